@@ -221,7 +221,7 @@ test-images:
 		deploy/test-images.sh; deploy/test-databases.sh; .ci/docker-clients; .ci/actions-image'
 
 e2e-tools:
-	@$(FIRST_RUN) bash -ec 'for tool in forges providers registry-tools moto pebble openapi-client; do .ci/$$tool; done; \
+	@$(FIRST_RUN) bash -ec 'for tool in forges providers registry-tools moto pebble openapi-client turbo; do .ci/$$tool; done; \
 		cd deploy/examples/shop; go mod download'
 
 e2e-binaries: build
@@ -278,8 +278,8 @@ recipes: build bin/testrun test-images ## build and serve one application for ea
 	@archive=$$(.ci/toolchains) && SLIPWAY_TOOLCHAINS=$$archive $(E2ERUN) -jobs 1 recipes $(ARGS)
 
 .PHONY: tool-caches
-tool-caches: build bin/testrun test-images ## Turborepo, Nx, Gradle, Bazel and sccache build on one host and hit on another (root; npm, micromamba)
-	@.ci/build-tools
+tool-caches: build bin/testrun test-images ## all six cached tools hit on another host, and give the results of --no-cache (root; npm, micromamba)
+	@.ci/build-tools && .ci/turbo
 	@$(E2ERUN) tool-caches $(ARGS)
 
 .PHONY: chaos drills load

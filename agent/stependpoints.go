@@ -85,7 +85,9 @@ func (d stepEndpoints) Open(ctx context.Context, a *supervisor.Assignment, e sup
 		}
 	}
 	if len(a.ToolCaches) > 0 {
-		want.ToolCaches = &gateway.ToolCaches{Grants: a.ToolCaches, Prefix: logpath.Caches(rootOf(a), a.Tenant), Hits: e.ToolHits, Token: e.ToolToken}
+		want.ToolCaches = &gateway.ToolCaches{
+			Grants: a.ToolCaches, Prefix: logpath.Caches(rootOf(a), a.Tenant), Hits: e.ToolHits, Token: e.ToolToken, Context: []byte(e.ToolContext),
+		}
 	}
 	got, err := d.link.Open(ctx, want)
 	if err != nil {
@@ -130,6 +132,10 @@ func (d stepEndpoints) EngineLost(ctx context.Context, attempt ci.AttemptID) (bo
 
 func (d stepEndpoints) FinishToolCaches(ctx context.Context, attempt ci.AttemptID, passed bool) ([]ci.ToolCacheUse, []string, error) {
 	return d.link.FinishToolCaches(ctx, attempt, passed)
+}
+
+func (d stepEndpoints) ToolCacheNotes(ctx context.Context, attempt ci.AttemptID) ([]string, error) {
+	return d.link.ToolCacheNotes(ctx, attempt)
 }
 
 func (d stepEndpoints) Close(ctx context.Context, a *supervisor.Assignment) error {

@@ -221,7 +221,7 @@ func (m *Manager) create(ctx context.Context, req Request, v *volume, tell func(
 		}
 	}
 	rec := record{Tenant: req.Tenant, Scope: v.scope, Key: v.spec.Key, Created: m.cfg.Now(), Used: m.cfg.Now(), Synced: synced}
-	rec.Generation = generationOf(req, v.spec.Key)
+	rec.Generation = generationOf(req, v.scope, v.spec.Key)
 	if err := writeRecord(part, rec); err != nil {
 		return err
 	}
@@ -393,7 +393,7 @@ func (m *Manager) dir(req Request, scope, key string) string {
 	for _, part := range []string{string(req.Tenant), scope, key} {
 		fmt.Fprintf(mac, "%d:%s", len(part), part)
 	}
-	generation := generationOf(req, key)
+	generation := generationOf(req, scope, key)
 	if generation != 0 {
 		fmt.Fprintf(mac, "generation %d", generation)
 	}

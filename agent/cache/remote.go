@@ -1,6 +1,7 @@
 package cache
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/hmac"
@@ -48,6 +49,8 @@ type remote struct {
 	seed   []byte
 	prefix string
 	spec   ci.CacheSpec
+	repo   caches.Repo
+	label  string // the object that names repo
 
 	generation int64
 	removals   []ci.CacheRemoval
@@ -58,8 +61,14 @@ func (m *Manager) remoteOf(req Request, spec ci.CacheSpec) *remote {
 	if m.cfg.Bucket == nil {
 		return nil
 	}
-	r := &remote{bucket: m.cfg.Bucket, seed: req.Seed, spec: spec, generation: generationOf(req, spec.Key), removals: req.Removals}
-	r.prefix = logpath.Caches(req.Root, req.Tenant) + req.Trust.String() + "-" + r.digest("scope", scopeOf(req, spec)) + "-"
+	scope := scopeOf(req, spec)
+	r := &remote{
+		bucket: m.cfg.Bucket, seed: req.Seed, spec: spec, repo: caches.Repo{ID: caches.RepoInScope(scope)},
+		generation: generationOf(req, scope, spec.Key), removals: reaching(req.Removals, scope),
+	}
+	dir := logpath.Caches(req.Root, req.Tenant)
+	r.prefix = dir + req.Trust.String() + "-" + r.digest("scope", scope) + "-"
+	r.label = dir + caches.LabelOf(r.object())
 	return r
 }
 
@@ -312,6 +321,10 @@ func (r *remote) upload(ctx context.Context, data string) error {
 	_ = pr.Close() // ends the packer after a failed upload
 	if packErr := packing.Wait(); packErr != nil && !errors.Is(packErr, io.ErrClosedPipe) {
 		err = packErr
+	}
+	if err == nil && r.repo.ID != "" {
+		label := r.repo.Label()
+		_, err = r.bucket.Put(ctx, r.label, bytes.NewReader(label), int64(len(label)), objectstore.PutOptions{})
 	}
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)

@@ -12,8 +12,13 @@ import (
 
 // generationOf returns the generation in which an attempt uses a key. It depends only on the request,
 // so it is the same when the attempt is adopted.
-func generationOf(req Request, key string) int64 {
-	return caches.Generation(req.Removals, key, req.Trust.String())
+func generationOf(req Request, scope, key string) int64 {
+	return caches.Generation(reaching(req.Removals, scope), key, req.Trust.String())
+}
+
+// reaching leaves out the removals that are limited to another repository than that of a scope.
+func reaching(removals []ci.CacheRemoval, scope string) []ci.CacheRemoval {
+	return caches.Reaching(removals, caches.RepoInScope(scope))
 }
 
 // splitScope reverses scopeOf. It returns the name of the trust level, and the scope within that level.
@@ -29,7 +34,7 @@ func splitScope(scope string) (trust, rest string) {
 // outdatedBy reports whether the volume was created before one of its tenant's removals that covers it.
 func (r record) outdatedBy(removals []ci.CacheRemoval) bool {
 	trust, _ := splitScope(r.Scope)
-	return r.Generation < caches.Generation(removals, r.Key, trust)
+	return r.Generation < caches.Generation(reaching(removals, r.Scope), r.Key, trust)
 }
 
 // removalsOf returns the latest removals of a tenant that this process has received.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/internal/runs/toolserver"
 	"github.com/slipway-ci/slipway/agent/internal/runs/toolstore"
+	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -19,6 +20,8 @@ type ToolCaches struct {
 	Prefix string              `json:"prefix"` // of the tenant's caches in the bucket
 	Hits   string              `json:"hits"`   // directory that receives the files of Go's hits
 	Token  string              `json:"token"`
+	// Context has an internal format. A repeated Open replaces it.
+	Context []byte `json:"context,omitempty"`
 }
 
 // openToolCaches keeps a server that has the attempt's token. The caller holds mu.
@@ -26,7 +29,9 @@ func (s *Server) openToolCaches(ctx context.Context, d *attemptEndpoints, a Atte
 	if a.ToolCaches == nil {
 		return nil
 	}
+	toolContext := caches.DecodeToolContext(a.ToolCaches.Context)
 	if d.tools != nil && d.tools.Token() == a.ToolCaches.Token {
+		d.tools.SetContext(toolContext)
 		return nil
 	}
 	s.closeToolCaches(d)
@@ -34,7 +39,7 @@ func (s *Server) openToolCaches(ctx context.Context, d *attemptEndpoints, a Atte
 		Store: toolstore.Config{
 			Dir: filepath.Join(s.cfg.Dir, toolstore.DirName), Bucket: s.store.current, Prefix: a.ToolCaches.Prefix, Tenant: a.API.Step.Tenant,
 		},
-		Grants: a.ToolCaches.Grants, Sockets: sockets, Hits: a.ToolCaches.Hits, Token: a.ToolCaches.Token,
+		Grants: a.ToolCaches.Grants, Context: toolContext, Sockets: sockets, Hits: a.ToolCaches.Hits, Token: a.ToolCaches.Token,
 	})
 	return err
 }
@@ -81,6 +86,17 @@ func (c *Client) finishToolCaches(ctx context.Context, req finishRequest) (*tool
 // FinishToolCaches waits until the entries of an attempt whose step has ended are in the bucket, or have
 // failed to get there. It can be repeated until Close.
 func (l *Links) FinishToolCaches(ctx context.Context, attempt ci.AttemptID, passed bool) (uses []ci.ToolCacheUse, warnings []string, err error) {
+	result, err := l.awaitToolCaches(ctx, attempt, passed)
+	return result.Uses, result.Warnings, err
+}
+
+// ToolCacheNotes returns lines for the step's log that explain its misses. It follows FinishToolCaches.
+func (l *Links) ToolCacheNotes(ctx context.Context, attempt ci.AttemptID) ([]string, error) {
+	result, err := l.awaitToolCaches(ctx, attempt, false)
+	return result.Notes, err
+}
+
+func (l *Links) awaitToolCaches(ctx context.Context, attempt ci.AttemptID, passed bool) (toolserver.Result, error) {
 	for ctx.Err() == nil {
 		result, err := withGateway(ctx, l.linkFor(attempt), func(c Control) (*toolserver.Result, error) {
 			finisher, ok := c.(toolFinisher)
@@ -90,11 +106,11 @@ func (l *Links) FinishToolCaches(ctx context.Context, attempt ci.AttemptID, pass
 			return finisher.finishToolCaches(ctx, finishRequest{attempt, passed})
 		})
 		if err != nil {
-			return nil, nil, err
+			return toolserver.Result{}, err
 		}
 		if result != nil {
-			return result.Uses, result.Warnings, nil
+			return *result, nil
 		}
 	}
-	return nil, nil, ctx.Err()
+	return toolserver.Result{}, ctx.Err()
 }

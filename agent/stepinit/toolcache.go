@@ -11,10 +11,7 @@ import (
 
 // withToolCaches returns the step's environment with the settings of its tool caches, and warnings for its log.
 func withToolCaches(spec Spec) (env []string, warnings string) {
-	return toolclient.Configure(toolclient.Step{Env: spec.Env, Dir: spec.Dir, HasProgram: func(name string) bool {
-		_, err := lookPath(Spec{Argv: []string{name}, Env: spec.Env, Dir: spec.Dir})
-		return err == nil
-	}})
+	return toolclient.Configure(toolclient.Step{Env: spec.Env, Dir: spec.Dir})
 }
 
 // serveGoCache runs the init as a GOCACHEPROG. It only passes messages on, so one thread that polls its

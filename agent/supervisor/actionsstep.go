@@ -92,6 +92,7 @@ func (w *worker) runActionsJob(e *Entry, creds *ci.Credentials, spec *runtime.Sp
 		IDToken: a.Step.Actions.Permissions["id-token"] == "write" && a.Trust != ci.TrustUntrusted,
 		Home:    actionsHomeTarget, Dir: actionsWorkTarget, ResultsDir: e.Workspace.Dir,
 		ReportDir: w.reportDir(), Socket: dockerSocket, HostEngine: hostEngine, Shells: w.shellConfig(e).Variable(),
+		ToolConditions: w.observedFile(a),
 	})
 	dir := w.actionsDir()
 	if err := writePrivate(dir, map[string][]byte{"job.json": data}); err != nil {

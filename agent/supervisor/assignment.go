@@ -48,6 +48,7 @@ type Assignment struct {
 
 	CacheRemovals []ci.CacheRemoval   `json:",omitempty"` // of the tenant, for a step with caches
 	ToolCaches    []ci.ToolCacheGrant `json:",omitempty"`
+	ToolContext   []byte              `json:",omitempty"`
 }
 
 // Phases of a report.

@@ -164,6 +164,8 @@ type Entrance struct {
 	Job *JobSocket
 	// ToolHits is the directory for the files of Go's cache hits, and ToolToken authorizes the other tools.
 	ToolHits, ToolToken string
+	// ToolContext is Assignment.ToolContext with the step's environment.
+	ToolContext string
 }
 
 // JobSocket describes the Docker socket of a GitHub Actions job on the host's engine.

@@ -224,7 +224,10 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 		return withReason(ci.ReasonInfra, err)
 	}
 	w.updateProgress(func(p *Progress) { p.ImageDigest = e.Handle.ImageDigest })
-	return nil
+	if len(a.ToolCaches) > 0 {
+		_, err = w.openEndpoints(ctx, e) // with the digests of the images
+	}
+	return err
 }
 
 // openEndpoints opens the step's endpoints with the credentials in e. A repeated call, even in a later agent
@@ -237,7 +240,7 @@ func (w *worker) openEndpoints(ctx context.Context, e *Entry) (Opened, error) {
 	want := Entrance{
 		Executor: executorOf(step), Path: w.path, Token: e.Token, ReportDir: w.reportDir(),
 		Docker: dockerMode(&e.Assignment) == ci.DockerHost, Job: w.jobSocket(e),
-		ToolHits: w.toolHitsDir(), ToolToken: toolToken(e),
+		ToolHits: w.toolHitsDir(), ToolToken: toolToken(e), ToolContext: toolContext(e),
 	}
 	if w.engines(&e.Assignment) != nil {
 		want.Private = &PrivateSocket{Caches: e.Caches, Paths: w.actionsPaths(e)}

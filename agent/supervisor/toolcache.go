@@ -4,18 +4,25 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/internal/runs/toolclient"
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/runs/caches"
+	"github.com/slipway-ci/slipway/internal/runs/stepenv"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
 )
 
 const (
 	toolHitsTarget = apiTarget + "/toolcache"
+	// toolScratch is toolclient.Config.Scratch in the report directory.
+	toolScratch = ".toolcache"
 	// toolCacheWait bounds how long dependent steps wait for the entries of this one.
 	toolCacheWait = 5 * time.Second
 )
@@ -24,6 +31,38 @@ const (
 type toolCacheEndpoints interface {
 	// FinishToolCaches returns once the attempt's entries are in the bucket. It precedes Close.
 	FinishToolCaches(ctx context.Context, attempt ci.AttemptID, passed bool) (uses []ci.ToolCacheUse, warnings []string, err error)
+}
+
+// toolCacheExplainer extends toolCacheEndpoints.
+type toolCacheExplainer interface {
+	ToolCacheNotes(ctx context.Context, attempt ci.AttemptID) ([]string, error)
+}
+
+// toolContext adds the step's environment to the coordinator's conditions. Until the digests of the images
+// are known, the attempt shares no results.
+func toolContext(e *Entry) string {
+	if len(e.Assignment.ToolCaches) == 0 {
+		return ""
+	}
+	c := caches.DecodeToolContext(e.Assignment.ToolContext)
+	images := append([]string{e.Handle.ImageDigest}, strings.Fields(e.Handle.ServiceDigests)...)
+	parts, err := stepenv.Of(&e.Assignment.Step, c.Host, images)
+	if err != nil {
+		c.Unshared = "the digests of the step's images are unknown"
+	} else {
+		maps.Copy(parts, c.Conditions)
+		c.Conditions = parts
+	}
+	data, _ := json.Marshal(c) // plain data
+	return string(data)
+}
+
+// observedFile returns where the runner of a GitHub Actions job adds conditions, or "" without tool caches.
+func (w *worker) observedFile(a *Assignment) string {
+	if len(a.ToolCaches) == 0 {
+		return ""
+	}
+	return filepath.Join(w.reportDir(), toolScratch, toolclient.ObservedFile)
 }
 
 func (w *worker) toolHitsDir() string { return filepath.Join(w.dir(), "toolcache") }
@@ -36,7 +75,7 @@ func (w *worker) useToolCaches(e *Entry, endpoints Opened, spec *runtime.Spec) e
 	if len(e.Assignment.ToolCaches) == 0 {
 		return nil
 	}
-	cfg := toolclient.Config{Sockets: endpoints.Folder, Token: toolToken(e), Hits: w.toolHitsDir(), Scratch: filepath.Join(w.reportDir(), ".toolcache")}
+	cfg := toolclient.Config{Sockets: endpoints.Folder, Token: toolToken(e), Hits: w.toolHitsDir(), Scratch: filepath.Join(w.reportDir(), toolScratch)}
 	err := os.MkdirAll(cfg.Hits, 0o755)
 	if err != nil {
 		return fmt.Errorf("cannot create the directory of the step's tool caches: %w", err)
@@ -78,17 +117,40 @@ func (w *worker) saveToolCaches(ctx context.Context, e *Entry, o *Outcome) bool 
 	for _, warning := range warnings {
 		w.log.Say("warning: %s", warning)
 	}
+	var notes []string
+	explainer, ok := endpoints.(toolCacheExplainer)
+	if ok && err == nil {
+		notes, _ = explainer.ToolCacheNotes(ctx, w.id) // the counts are enough
+	}
 	for _, u := range uses {
-		if u.Hits+u.Misses+u.Uploaded == 0 {
-			w.log.Say("tool cache %s: not used", u.Tool)
+		explained := slices.ContainsFunc(notes, func(note string) bool { return strings.HasPrefix(note, "tool cache "+u.Tool+":") })
+		if u.Hits+u.Misses+u.Uploaded == 0 && !explained {
+			w.log.Say("tool cache %s: not used: %s", u.Tool, w.whyUnused(e, u.Tool))
 			continue
 		}
 		w.log.Say("tool cache %s: hits %d (%s), misses %d, downloaded %s, uploaded %s",
 			u.Tool, u.Hits, ci.Size(u.HitBytes), u.Misses, ci.Size(u.Downloaded), ci.Size(u.Uploaded))
 	}
+	for _, note := range notes {
+		w.log.Say("%s", oneLine(note))
+	}
 	w.toolUses = uses
 	return true
 }
+
+// whyUnused returns what the step's init has found out about a tool that has sent no request.
+func (w *worker) whyUnused(e *Entry, tool string) string {
+	reason, err := newReportDir(w.reportDir(), w.secrets).readUpTo(toolclient.ReasonFile(toolScratch, tool), maxMessage)
+	switch {
+	case err != nil:
+		return "slipway-init did not configure the tool"
+	case e.Assignment.Step.Actions != nil:
+		return oneLine(string(reason)) + "; a job's container and Docker actions have no tool caches"
+	}
+	return oneLine(string(reason))
+}
+
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // awaitToolCaches holds back the final report, after which the host may be destroyed.
 func (w *worker) awaitToolCaches(ctx context.Context, e *Entry) {

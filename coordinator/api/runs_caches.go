@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -42,14 +43,17 @@ type cacheSearch struct {
 	hosts []*ci.Agent // that can have the tenant's caches
 
 	mu      sync.Mutex
+	repos   *cacheRepos
 	copies  []*pb.CacheCopy
 	gaps    []*pb.CacheGap
 	objects []string                 // the matches in the bucket, including outdated ones
 	tools   map[string]*pb.CacheCopy // the tool caches among copies, by scope
+	// unlabeled counts the matches of GitHub Actions jobs that may belong to the selected repository.
+	unlabeled int
 }
 
 // searchCaches authorizes a request, and asks the hosts and the bucket for the caches that match covers.
-func (a *API) searchCaches(ctx context.Context, tenantName string, match ci.CacheRemoval) (*cacheSearch, error) {
+func (a *API) searchCaches(ctx context.Context, tenantName, repo string, match ci.CacheRemoval) (*cacheSearch, error) {
 	tenant, err := a.tenant(ctx, tenantName)
 	if err != nil {
 		return nil, err
@@ -60,9 +64,12 @@ func (a *API) searchCaches(ctx context.Context, tenantName string, match ci.Cach
 		return nil, ci.FieldErrorf(ci.Invalid, "trust", "there is no trust level %q; there are %s", match.Trust, strings.Join(levels, ", "))
 	case len(match.Key) > maxCacheKey:
 		return nil, ci.FieldErrorf(ci.Invalid, "key", "the key has %d bytes, the limit is %d; use a prefix", len(match.Key), maxCacheKey)
+	case len(repo) > maxCacheKey:
+		return nil, ci.FieldErrorf(ci.Invalid, "repo", "the repository's name has %d bytes, the limit is %d", len(repo), maxCacheKey)
 	}
 	v := a.cfg.Store.View()
 	s := &cacheSearch{a: a, query: caches.Query{Tenant: tenant.ID, Removals: state.CacheRemovalsOf(v, tenant.ID), Match: match}}
+	s.repos = newCacheRepos(v, tenant.ID, repo)
 	s.tools = map[string]*pb.CacheCopy{}
 	for _, ag := range v.Agents() {
 		serves := ag.Tenant == "" || ag.Tenant == tenant.ID
@@ -72,7 +79,8 @@ func (a *API) searchCaches(ctx context.Context, tenantName string, match ci.Cach
 	}
 	s.everywhere(ctx, s.listBucket, s.listHost)
 	slices.SortFunc(s.copies, func(x, y *pb.CacheCopy) int {
-		return cmp.Or(cmp.Compare(x.GetKey(), y.GetKey()), cmp.Compare(x.GetTrust(), y.GetTrust()), cmp.Compare(x.GetAgent(), y.GetAgent()), cmp.Compare(x.GetId(), y.GetId()))
+		return cmp.Or(cmp.Compare(x.GetKey(), y.GetKey()), cmp.Compare(x.GetRepo(), y.GetRepo()), cmp.Compare(x.GetTrust(), y.GetTrust()),
+			cmp.Compare(x.GetAgent(), y.GetAgent()), cmp.Compare(x.GetId(), y.GetId()))
 	})
 	return s, nil
 }
@@ -128,8 +136,13 @@ func (s *cacheSearch) listHost(ctx context.Context, ag *ci.Agent) *pb.CacheGap {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range listing.Copies {
+		c.Repo.ID = cmp.Or(c.Repo.ID, caches.RepoInScope(c.Scope))
+		if !s.repos.admit(c.Repo) {
+			continue
+		}
 		m := &pb.CacheCopy{
 			Id: string(ag.ID) + "/" + c.ID, Key: c.Key, Trust: c.Trust, Scope: c.Scope, Agent: ag.Name, UsedAt: timestamppb.New(c.Used), InUse: c.InUse,
+			Repo: s.repos.name(c.Repo),
 		}
 		if c.Bytes != nil {
 			m.Bytes = new(float64(*c.Bytes))
@@ -149,18 +162,41 @@ func (s *cacheSearch) listBucket(ctx context.Context) *pb.CacheGap {
 		return nil
 	}
 	prefix := logpath.Caches(s.a.cfg.Root, s.query.Tenant)
+	matches, err := s.matchingObjects(ctx, prefix)
+	if err != nil {
+		return s.bucketGap(ctx, err)
+	}
+	repos, err := readCacheLabels(ctx, s.a.cfg.Caches, prefix, slices.Collect(maps.Keys(matches)))
+	if err != nil {
+		return s.bucketGap(ctx, err)
+	}
+	for label, objects := range matches {
+		for _, o := range objects {
+			s.addObject(o, repos[label])
+		}
+	}
+	if s.unlabeled > 0 {
+		return &pb.CacheGap{Problem: "the bucket has matching caches of GitHub Actions jobs whose repository is unknown; to include them, name no repository"}
+	}
+	return nil
+}
+
+// matchingObjects returns the objects that the query covers, by the name of their label.
+func (s *cacheSearch) matchingObjects(ctx context.Context, prefix string) (map[string][]objectstore.Object, error) {
+	matches := map[string][]objectstore.Object{}
 	after := ""
 	for {
 		page, err := s.a.cfg.Caches.List(ctx, prefix, after)
-		if err != nil {
-			return s.bucketGap(ctx, err)
-		}
 		for _, o := range page {
-			s.addObject(o)
+			cache, ok := caches.ParseObject(o.Key)
+			if ok && cache.CoveredBy(s.query.Match) {
+				label := caches.LabelOf(o.Key)
+				matches[label] = append(matches[label], o)
+			}
 			after = o.Key
 		}
-		if len(page) < objectstore.ListPage {
-			return nil
+		if err != nil || len(page) < objectstore.ListPage {
+			return matches, err
 		}
 	}
 }
@@ -171,25 +207,29 @@ func (s *cacheSearch) bucketGap(ctx context.Context, err error) *pb.CacheGap {
 	return &pb.CacheGap{Problem: "the bucket is unavailable; see `slipway cluster status`"}
 }
 
-func (s *cacheSearch) addObject(o objectstore.Object) {
-	cache, ok := caches.ParseObject(o.Key)
-	if !ok || !cache.CoveredBy(s.query.Match) {
-		return
-	}
+func (s *cacheSearch) addObject(o objectstore.Object, repo caches.Repo) {
+	cache, _ := caches.ParseObject(o.Key) // it has matched
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !s.repos.admit(repo) {
+		if cache.Actions && repo.ID == "" { // a removal outdates the other kinds without finding them
+			s.unlabeled++
+		}
+		return
+	}
 	s.objects = append(s.objects, o.Key)
 	if cache.Actions {
 		s.objects = append(s.objects, o.Key+jobendpoint.CacheUseSuffix)
 	}
-	if cache.Outdated(s.query.Removals) && !cache.Truncated {
+	if cache.Outdated(caches.Reaching(s.query.Removals, repo.ID)) && !cache.Truncated {
 		return
 	}
 	if cache.ToolScope != "" {
-		s.addToolObject(cache, o)
+		s.addToolObject(cache, o, repo)
 		return
 	}
 	m := &pb.CacheCopy{Id: path.Base(o.Key), Key: strings.ToValidUTF8(cache.Key, ""), Trust: cache.Trust, Bytes: new(float64(o.Size)), UsedAt: timestamppb.New(o.ModTime)}
+	m.Repo = s.repos.name(repo)
 	if cache.Actions {
 		m.Scope = "actions"
 	}
@@ -197,10 +237,10 @@ func (s *cacheSearch) addObject(o objectstore.Object) {
 }
 
 // addToolObject sums up the objects of a scope in one copy. The caller holds mu.
-func (s *cacheSearch) addToolObject(cache caches.Object, o objectstore.Object) {
+func (s *cacheSearch) addToolObject(cache caches.Object, o objectstore.Object, repo caches.Repo) {
 	m := s.tools[cache.ToolScope]
 	if m == nil {
-		m = &pb.CacheCopy{Id: cache.ToolScope, Key: cache.Key, Trust: cache.Trust, Bytes: new(float64)}
+		m = &pb.CacheCopy{Id: cache.ToolScope, Key: cache.Key, Trust: cache.Trust, Repo: s.repos.name(repo), Bytes: new(float64)}
 		s.tools[cache.ToolScope] = m
 		s.copies = append(s.copies, m)
 	}
@@ -212,7 +252,7 @@ func (s *cacheSearch) addToolObject(cache caches.Object, o objectstore.Object) {
 
 // ListCaches lists a tenant's caches.
 func (s fleetService) ListCaches(ctx context.Context, req *pb.ListCachesRequest) (*pb.ListCachesResponse, error) {
-	found, err := s.a.searchCaches(ctx, req.GetTenant(), ci.CacheRemoval{Key: req.GetPrefix(), Prefix: true, Trust: req.GetTrust()})
+	found, err := s.a.searchCaches(ctx, req.GetTenant(), req.GetRepo(), ci.CacheRemoval{Key: req.GetPrefix(), Prefix: true, Trust: req.GetTrust()})
 	if err != nil {
 		return nil, err
 	}
@@ -228,24 +268,27 @@ func (s fleetService) RemoveCaches(ctx context.Context, req *pb.RemoveCachesRequ
 	if req.GetKey() == "" {
 		return nil, ci.FieldErrorf(ci.Invalid, "key", "name the key of a cache; `slipway cache ls` lists them")
 	}
-	found, err := s.a.searchCaches(ctx, req.GetTenant(), ci.CacheRemoval{Key: req.GetKey(), Prefix: req.GetPrefix(), Trust: req.GetTrust()})
+	found, err := s.a.searchCaches(ctx, req.GetTenant(), req.GetRepo(), ci.CacheRemoval{Key: req.GetKey(), Prefix: req.GetPrefix(), Trust: req.GetTrust()})
 	if err != nil {
 		return nil, err
 	}
 	tenant := found.query.Tenant
 	if len(found.copies) == 0 && len(found.objects) == 0 && len(found.gaps) == 0 {
-		return nil, ci.FieldErrorf(ci.NotFound, "key", "no cache of tenant %s matches %q; `slipway cache ls` lists their keys", tenant, req.GetKey())
+		owner := cmp.Or(found.repos.wanted, "tenant "+string(tenant))
+		return nil, ci.FieldErrorf(ci.NotFound, "key", "no cache of %s matches %q; `slipway cache ls` lists their keys and repositories", owner, req.GetKey())
 	}
 	if req.GetDryRun() {
-		return &pb.RemoveCachesResponse{Removed: found.copies, Gaps: found.gaps}, nil
+		return &pb.RemoveCachesResponse{Removed: found.copies, Gaps: found.gaps, Repo: req.GetRepo()}, nil
 	}
-	err = s.a.propose(ctx, "", &state.RemoveCaches{Tenant: tenant, Key: req.GetKey(), Prefix: req.GetPrefix(), Trust: req.GetTrust()})
+	err = s.a.propose(ctx, "", &state.RemoveCaches{
+		Tenant: tenant, Key: req.GetKey(), Prefix: req.GetPrefix(), Trust: req.GetTrust(), Repo: found.repos.wanted, RepoIDs: found.repos.selected(),
+	})
 	if err != nil {
 		return nil, err
 	}
 	found.query.Removals = state.CacheRemovalsOf(s.a.cfg.Store.View(), tenant)
 	found.deleteCopies(ctx)
-	return &pb.RemoveCachesResponse{Removed: found.copies, Gaps: found.gaps}, nil
+	return &pb.RemoveCachesResponse{Removed: found.copies, Gaps: found.gaps, Repo: req.GetRepo()}, nil
 }
 
 // deleteCopies deletes what the search has found. Its gaps replace those of the search.

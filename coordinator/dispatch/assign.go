@@ -32,6 +32,11 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 	// Use the resources that the scheduler reserved, because a retry rule may have raised them.
 	def.Resources = def.OwnResources(at.Resources)
 	def.Services = expr.WithStartedServices(r, &def).Services
+	grants := toolCaches(v, r.ForReading(), r.Workflow.Step(step), at)
+	var toolContext []byte
+	if len(grants) > 0 {
+		toolContext = reuse.ToolContext(v, r.ForReading(), &def, at)
+	}
 	if def.Actions != nil {
 		job := ci.ActionsStep{Secrets: def.Actions.Secrets, Permissions: def.Actions.Permissions, Features: def.Actions.Features}
 		if job.Task, err = jobTask(v, r, step, at); err != nil {
@@ -89,8 +94,8 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 	}
 	return wire.AssignmentMessage(&wire.Assignment{
 		WorkflowKey: workflowKey, Partition: partition, CacheRemovals: removals,
-		ToolCaches: toolCaches(v, r.ForReading(), r.Workflow.Step(step), at),
-		Attempt:    at.ID, Fence: at.Fence, Number: at.Number, Generation: at.Generation,
+		ToolCaches: grants, ToolContext: toolContext,
+		Attempt: at.ID, Fence: at.Fence, Number: at.Number, Generation: at.Generation,
 		Tenant: r.Tenant, Run: r.ID, RunState: ci.RunState(vars["RUN_STATE"]), RunReason: r.Reason,
 		Workflow: r.Workflow.Name, Step: def, Source: r.Source,
 		Params: expr.Params(r, step), Outputs: outputs,

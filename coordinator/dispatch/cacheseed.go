@@ -2,12 +2,11 @@ package dispatch
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/id"
 )
 
 // CacheSeed returns the secret that names and signs the caches of a run's attempt at a trust level.
@@ -28,7 +27,7 @@ func cacheNames(v *state.View, r *ci.Run, trust ci.Trust) (workflow, partition s
 		return "", ""
 	}
 	repository := cmp.Or(link.Key().Repository(), string(r.Trigger.Repo))
-	digest := id.Hash(fmt.Sprint(repository, " ", unchecked))[:16]
+	digest := caches.RepoID(repository, unchecked)
 	if trust == ci.TrustProtected {
 		partition = digest
 	}

@@ -4,10 +4,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"slices"
-	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/stepsecrets"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -26,11 +25,8 @@ func (l *Releaser) addJobSecrets(ctx context.Context, v *state.View, r *ci.Run, 
 	if s.Actions == nil {
 		return nil
 	}
-	all, size := slices.Contains(s.Actions.Secrets, ci.AllNames), 0
-	for _, secret := range secretsOfRun(v, r, at.AssignedAt) {
-		if !at.Trust.MayRead(secret) || !all && !slices.Contains(s.Actions.Secrets, strings.ToUpper(secret.ID.Name)) {
-			continue
-		}
+	size := 0
+	for _, secret := range stepsecrets.OfJob(v, r, s, at) {
 		value, err := l.Vault.open(ctx, secret)
 		if err != nil {
 			return undecryptable(err)

@@ -2,10 +2,7 @@ package secrets
 
 import (
 	"context"
-	"slices"
-	"strings"
 
-	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -33,13 +30,4 @@ func (v *Vault) LinkValue(ctx context.Context, tenant ci.TenantID, link ci.RepoI
 		return nil, undecryptable(err)
 	}
 	return value, nil
-}
-
-// secretsOfRun returns the secrets of a run's link, and those of the tenant that they do not hide. Jobs ignore the case of names.
-func secretsOfRun(v *state.View, r *ci.Run, at ci.ClusterTime) []*ci.Secret {
-	own := v.SecretsAt(r.Tenant, ci.LinkSecret(state.LinkOf(v, r.ForReading()).Key()), at)
-	shared := slices.DeleteFunc(v.SecretsAt(r.Tenant, ci.SecretValue, at), func(s *ci.Secret) bool {
-		return slices.ContainsFunc(own, func(o *ci.Secret) bool { return strings.EqualFold(o.ID.Name, s.ID.Name) })
-	})
-	return append(shared, own...)
 }

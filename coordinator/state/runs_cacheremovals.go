@@ -30,6 +30,9 @@ type RemoveCaches struct {
 	Key    string
 	Prefix bool
 	Trust  string
+	// Repo names the repository of RepoIDs for the audit log.
+	Repo    string `json:",omitempty" level:"7"`
+	RepoIDs string `json:",omitempty" level:"7"`
 }
 
 // Name returns "cache.remove".
@@ -40,11 +43,11 @@ func (o *RemoveCaches) apply(x *tx) error {
 		return ci.FieldErrorf(ci.NotFound, "tenant", "there is no tenant %q", o.Tenant)
 	}
 	// The wall clock keeps generations growing after the state is restored from a backup.
-	next := ci.CacheRemoval{Key: o.Key, Prefix: o.Prefix, Trust: o.Trust, Generation: max(x.stamp.Wall.UnixMilli(), 1)}
+	next := ci.CacheRemoval{Key: o.Key, Prefix: o.Prefix, Trust: o.Trust, RepoIDs: o.RepoIDs, Generation: max(x.stamp.Wall.UnixMilli(), 1)}
 	var kept []ci.CacheRemoval
 	for _, old := range CacheRemovalsOf(x.view(), o.Tenant) {
 		next.Generation = max(next.Generation, old.Generation+1)
-		if old.Key != o.Key || old.Prefix != o.Prefix || old.Trust != o.Trust {
+		if old.Key != o.Key || old.Prefix != o.Prefix || old.Trust != o.Trust || old.RepoIDs != o.RepoIDs {
 			kept = append(kept, old)
 		}
 	}
@@ -63,7 +66,11 @@ func (o *RemoveCaches) describe() string {
 	if o.Trust != "" {
 		text = o.Trust + " " + text
 	}
-	return text + strconv.Quote(o.Key)
+	text += strconv.Quote(o.Key)
+	if o.Repo != "" {
+		text += " of the repository " + o.Repo
+	}
+	return text
 }
 
 // CacheRemovalsOf returns a tenant's latest cache removals, oldest first. The caller must not change them.

@@ -9,4 +9,6 @@ type CacheRemoval struct {
 	Trust  string `json:",omitempty"` // a result of Trust.String; empty covers all levels
 	// Generation is greater than that of the tenant's earlier removals.
 	Generation int64
+	// RepoIDs limits it to one repository. It has the IDs of that repository's caches, separated by spaces.
+	RepoIDs string `json:",omitempty" level:"7"`
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // Assignment is everything an agent needs to run one attempt. Of two for the
-// same attempt only Want, WantReason, State, CacheRemovals and ToolCaches may differ.
+// same attempt only Want, WantReason, State, CacheRemovals, ToolCaches and ToolContext may differ.
 type Assignment struct {
 	Attempt    ci.AttemptID
 	Fence      uint64
@@ -54,6 +54,8 @@ type Assignment struct {
 	CacheRemovals []ci.CacheRemoval
 	// ToolCaches has one grant for each tool. An agent keeps the first that it receives.
 	ToolCaches []ci.ToolCacheGrant
+	// ToolContext accompanies ToolCaches. Its format is internal.
+	ToolContext []byte
 }
 
 // strictCBOR refuses unknown fields: an agent that dropped one would run a
@@ -88,10 +90,10 @@ func AssignmentMessage(a *Assignment) (*pb.Assignment, error) {
 		Want: a.Want.String(), WantReason: string(a.WantReason),
 		Trust: string(a.Trust), Restricted: a.Restricted, Credentials: a.Credentials, Requires: CapabilityNames(a.Requires),
 		NoCache: a.NoCache, WorkflowKey: a.WorkflowKey, Partition: a.Partition,
-		ToolCaches: toolGrantMessages(a.ToolCaches),
+		ToolCaches: toolGrantMessages(a.ToolCaches), ToolContext: a.ToolContext,
 	}
 	for _, r := range a.CacheRemovals {
-		m.CacheRemovals = append(m.CacheRemovals, &pb.WireCacheRemoval{Key: r.Key, Prefix: r.Prefix, Trust: r.Trust, Generation: r.Generation})
+		m.CacheRemovals = append(m.CacheRemovals, &pb.WireCacheRemoval{Key: r.Key, Prefix: r.Prefix, Trust: r.Trust, Generation: r.Generation, RepoIds: r.RepoIDs})
 	}
 	if a.State != 0 {
 		m.State = a.State.String()
@@ -113,10 +115,12 @@ func AssignmentFrom(m *pb.Assignment) (*Assignment, error) {
 		Trust:      ci.Trust(m.GetTrust()), Restricted: m.GetRestricted(), Credentials: m.GetCredentials(),
 		Requires: CapabilitiesFrom(m.GetRequires()), NoCache: m.GetNoCache(),
 		WorkflowKey: m.GetWorkflowKey(), Partition: m.GetPartition(),
-		ToolCaches: toolGrantsFrom(m.GetToolCaches()),
+		ToolCaches: toolGrantsFrom(m.GetToolCaches()), ToolContext: m.GetToolContext(),
 	}
 	for _, r := range m.GetCacheRemovals() {
-		a.CacheRemovals = append(a.CacheRemovals, ci.CacheRemoval{Key: r.GetKey(), Prefix: r.GetPrefix(), Trust: r.GetTrust(), Generation: r.GetGeneration()})
+		a.CacheRemovals = append(a.CacheRemovals, ci.CacheRemoval{
+			Key: r.GetKey(), Prefix: r.GetPrefix(), Trust: r.GetTrust(), Generation: r.GetGeneration(), RepoIDs: r.GetRepoIds(),
+		})
 	}
 	if len(a.Requires) != len(m.GetRequires()) {
 		return nil, fmt.Errorf("cannot take attempt %s: it needs the capabilities %q; upgrade this agent", a.Attempt, m.GetRequires())

@@ -117,9 +117,10 @@ func TestE2EToolCacheInContainers(t *testing.T) {
 	f.dockerHost("one")
 	f.dockerHost("two")
 	code := f.newRepo(tinyGoProject)
+	around := "network: none"
 	run := func(host, tools, script string) toolResult {
-		return f.toolResult(f.startIn(code, fmt.Sprintf("steps: [{ id: s, image: %q, network: none, timeout: 9m, tags: { host: %s }, tool_cache: %s, run: %q }]",
-			image, host, tools, script), "--tenant", "shop"))
+		return f.toolResult(f.startIn(code, fmt.Sprintf("steps: [{ id: s, image: %q, %s, timeout: 9m, tags: { host: %s }, tool_cache: %s, run: %q }]",
+			image, around, host, tools, script), "--tenant", "shop"))
 	}
 	const build = "go telemetry off; go build -trimpath -buildvcs=false; ./tiny 2>&1; echo output $(sha256sum tiny); "
 	plain := run("one", "[]", build)
@@ -135,6 +136,13 @@ func TestE2EToolCacheInContainers(t *testing.T) {
 	got := run("two", "nx", nxGet)
 	if got.output != "output through the relay" {
 		t.Errorf("%+v", got)
+	}
+	f.dockerHost("three")
+	f.feed("a-hidden-value", "secret", "set", "KEY", "--tenant", "shop")
+	around = fmt.Sprintf("secrets: [KEY], services: [{ id: db, image: %q, command: [sleep, 9m] }]", image)
+	got = run("three", "go", "export GOFLAGS=-v; "+build)
+	if got.output != plain.output || strings.Contains(got.log, "internal/abi") || strings.Contains(got.log, "tiny/lib") {
+		t.Errorf("with a service and a secret: %+v", got)
 	}
 }
 
@@ -256,6 +264,110 @@ func TestE2EToolCacheOfActionsJobs(t *testing.T) {
 	if strings.Contains(f.must("repo", "link", code.dir, "--tool-cache=").stdout, "tool caches") {
 		t.Error("the setting cannot be removed")
 	}
+}
+
+// A job shares no result with one that has set up another toolchain or service, or has obtained other secrets.
+func TestE2EToolCacheConditionsOfJobs(t *testing.T) {
+	t.Parallel()
+	f := startActionsFleet(t)
+	f.must("tenant", "create", "shop")
+	f.seed()
+	f.feed("a-hidden-value", "secret", "set", "KEY", "--tenant", "shop")
+	code := f.newRepo(map[string]string{"README": ""})
+	f.must("repo", "link", code.dir, "--actions", "--tool-cache", "nx", "--tenant", "shop")
+	const maskToken = `echo "::add-mask::$(printf x-access-token:${{ github.token }} | base64 -w0)"`
+	for _, c := range []struct{ name, keys, before, want, says string }{
+		{"first", "", "true", "miss", ""},
+		{"the mask of actions/checkout", "", maskToken, "first", ""},
+		{"a matrix", "strategy: { matrix: { node: [20] } },", "true", "miss", "the matrix differs"},
+		{"a setup action", "", "echo /opt/tool/20/bin >>$GITHUB_PATH", "miss", "GITHUB_PATH differs"},
+		{"a secret", `env: { KEY: "${{ secrets.KEY }}" },`, "true", "miss", "without secret KEY"},
+		{"a fetched secret", "", "echo ::add-mask::from-a-vault", "miss", "add-mask"},
+		{"the same fetched secret", "", "echo ::add-mask::from-a-vault", "a fetched secret", ""},
+		{"the token", `env: { T: "${{ github.token }}" },`, "true", "miss", "without secret GITHUB_TOKEN"},
+		{"a service", "services: { db: { image: '" + shopBase + "', command: sleep 9m } },", "true", "miss", "the image of service db differs"},
+	} {
+		job := fmt.Sprintf(" { job: { runs-on: ubuntu-latest, %s steps: [run: %q, run: %q] } }", c.keys, c.before, nxGet+nxPut(c.name))
+		code.git("checkout", "-qB", "topic") // a protected run cannot use the seeded image
+		code.commit(map[string]string{".github/workflows/ci.yml": actionsWorkflow(job)})
+		code.git("checkout", "-q", "main")
+		var r runJSON
+		f.must("run", ".github/workflows/ci.yml", "--repo", code.dir, "--ref", "topic", "--tenant", "shop", "-o", "json").decode(t, &r)
+		got := f.toolResult(r.ID)
+		if got.output != "output "+c.want || !strings.Contains(got.log, c.says) {
+			t.Errorf("%s:\n%s", c.name, got.log)
+		}
+	}
+}
+
+// Process steps have the same image, so other things tell their toolchains apart.
+func TestE2EToolCacheConditionsOfProcesses(t *testing.T) {
+	t.Parallel()
+	f := startFleet(t, noDocker())
+	code := f.newRepo(map[string]string{"v20/node": "#!/bin/sh\necho 20", "v22/node": "#!/bin/sh\necho 22"})
+	const entry = " $TURBO_API/v8/artifacts/1"
+	const withToken = "id_tokens: { T: { audience: vault } },"
+	for _, c := range []struct{ name, keys, node, want, says string }{
+		{"first", "", "v20", "miss", ""},
+		{"another variable", "env: { BUILD: two },", "v20", "first", ""},
+		{"the script selects another Node.js", "", "v22", "miss", "the program node differs"},
+		{"a matrix", "matrix: { zone: [utc] },", "v22", "miss", "matrix value zone differs"},
+		{"tags", "tags: { os: linux },", "v22", "miss", "tags differs"},
+		{"an ID token", withToken, "v22", "miss", "has an ID token"},
+		{"another ID token", withToken, "v22", "miss", "has an ID token"},
+		{"back", "", "v20", "another variable", "tool cache nx: not used: Nx ran no"},
+	} {
+		script := fmt.Sprintf("chmod +x */node; PATH=$PWD/%s:$PATH; echo output $(curl -fs%s || echo miss); curl -fs -X PUT -d '%s'%[2]s", c.node, entry, c.name)
+		got := f.toolResult(f.startIn(code, fmt.Sprintf("steps: [{ id: s, executor: process, timeout: 5m, tool_cache: [nx, turbo], %s run: %q }]", c.keys, script)))
+		if got.output != "output "+c.want || !strings.Contains(got.log, c.says) {
+			t.Errorf("%s:\n%s", c.name, got.log)
+		}
+	}
+}
+
+func TestE2ECacheRemovalOfOneRepository(t *testing.T) {
+	t.Parallel()
+	f := startFleet(t, noDocker())
+	files := map[string]string{".slipway/ci.yaml": `steps:
+  - id: s
+    executor: process
+    timeout: 5m
+    tool_cache: turbo
+    cache: { path: kept, key: tools-1, restore: [tools-], remote: true }
+    run: |
+      echo output has $(ls kept/) $(curl -fs $TURBO_API/v8/artifacts/1)
+      touch kept/file
+      curl -fs -X PUT -d entry $TURBO_API/v8/artifacts/1
+`}
+	check := func(code *repo, want string) {
+		t.Helper()
+		var r runJSON
+		f.must("run", "ci", "--repo", code.dir, "--ref", "main", "-o", "json").decode(t, &r)
+		got := f.toolResult(r.ID)
+		if got.output != "output "+want {
+			t.Errorf("want %q:\n%s", want, got.log)
+		}
+	}
+	api := f.newRepo(files)
+	web := f.newRepo(files)
+	for _, code := range []*repo{api, web} {
+		f.must("repo", "link", code.dir)
+		check(code, "has")
+		f.eventually("both caches are on the host and in the bucket", func() bool {
+			var listed struct{ Caches []struct{ Repo string } }
+			f.must("cache", "ls", "--repo", code.dir, "-o", "json").decode(t, &listed)
+			return len(listed.Caches) == 4 && listed.Caches[0].Repo == code.dir
+		})
+	}
+	f.do("cache", "rm", "tool:turbo", "--repo", "shop/unknown").want(t, 5, "no cache of shop/unknown")
+	f.must("cache", "rm", "--prefix", "tool", "--repo", api.dir)
+	listed := f.must("cache", "ls").stdout
+	if strings.Contains(listed, api.dir) || strings.Count(listed, web.dir) != 4 {
+		t.Errorf("cache ls:\n%s", listed)
+	}
+	check(api, "has")
+	check(web, "has file entry")
+	check(api, "has file entry")
 }
 
 // checkToolCacheInBucket has a tenant's only host write an entry, lose it, and find it through the bucket's index.

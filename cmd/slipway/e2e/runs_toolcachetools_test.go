@@ -3,19 +3,28 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// cachedTools are tiny projects whose script creates out/result. hit is what the tool prints for a cache hit.
-var cachedTools = []struct {
+// tinyProject has a script that creates out/result. hit is what the tool prints for a cache hit.
+type tinyProject struct {
 	name, script, hit string
 	files             map[string]string
-}{
+}
+
+func cachedTool(name string) tinyProject {
+	return cachedTools[slices.IndexFunc(cachedTools, func(p tinyProject) bool { return p.name == name })]
+}
+
+var cachedTools = []tinyProject{
 	{"turbo", "turbo run build", "cache hit", map[string]string{
 		"package.json":      `{"name": "tiny", "packageManager": "npm@10.0.0", "scripts": {"build": "mkdir out; sort input >out/result"}}`,
 		"package-lock.json": `{"name": "tiny", "lockfileVersion": 3, "packages": {}}`,
@@ -51,7 +60,7 @@ sort = rule(run, attrs = {"input": attr.label(allow_files = True)})`,
 	}},
 }
 
-// toolWorkflow gives each run an empty home, and turns off telemetry and update checks.
+// toolWorkflow sets the home, and turns off telemetry and update checks.
 const toolWorkflow = `
 tool_cache: [%[1]s]
 env:
@@ -71,37 +80,82 @@ env:
   npm_config_update_notifier: "false"
 `
 
-// Each tool builds on one host and hits on another, with the output of a build without a cache.
+// toolProject runs a tinyProject in process steps.
+type toolProject struct {
+	*fleet
+	tinyProject
+	code        *repo
+	tools, home string
+}
+
+func startToolProject(t *testing.T, tool tinyProject) *toolProject {
+	p := &toolProject{tinyProject: tool, tools: needs.Cached(t, "build-tools-1", ".ci/build-tools")}
+	p.fleet = startFleet(t, noDocker())
+	p.code = p.newRepo(tool.files)
+	p.code.commit(map[string]string{"input": "b\na\n", ".gitignore": "out\nnode_modules\n.nx\n.turbo\n"})
+	p.newHost()
+	return p
+}
+
+// newHost empties the agent's tool cache and the home of its steps. Other tags would be another environment.
+func (p *toolProject) newHost() {
+	home, err := os.MkdirTemp("/var/tmp", "home") // Nx ignores a home below /tmp
+	err = errors.Join(err, os.RemoveAll(filepath.Join(p.DataDir, "agent", "toolcache")))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	p.t.Cleanup(func() { _ = os.RemoveAll(home) })
+	p.home = home
+}
+
+func (p *toolProject) build(what, cache string, hits bool, flags ...string) toolResult {
+	p.t.Helper()
+	workflow := fmt.Sprintf(toolWorkflow, cache, p.tools, os.Getenv("PATH"), p.home) +
+		fmt.Sprintf("steps: [{ id: s, executor: process, timeout: 5m, run: %q }]", p.script+"; test -s out/result; echo output $(sha256sum out/result)")
+	res := p.toolResult(p.startIn(p.code, workflow, flags...))
+	if strings.Contains(res.log, p.hit) != hits {
+		p.t.Fatalf("%s: want a hit: %t\n%s", what, hits, res.log)
+	}
+	return res
+}
+
+// Each tool hits on a new host, with the output of a build without a cache, and keeps no copy of its own.
 //
 //test:suite tool-caches
 func TestE2ECachedTools(t *testing.T) {
-	tools := needs.Cached(t, "build-tools-1", ".ci/build-tools")
-	fleet := startFleet(t, noDocker())
-	for _, name := range []string{"one", "two"} {
-		fleet.kit(fleet.path(name))
-		fleet.host(name, fleet.path(name), true)
-	}
 	for _, tool := range cachedTools {
 		t.Run(tool.name, func(t *testing.T) {
-			f := fleet.inSubtest(t)
-			code := f.newRepo(tool.files)
-			code.commit(map[string]string{"input": "b\na\n", ".gitignore": "out\nnode_modules\n.nx\n.turbo\n"})
-			run := func(host, cache string) toolResult {
-				head := fmt.Sprintf(toolWorkflow, cache, tools, os.Getenv("PATH"), t.TempDir())
-				return f.toolResult(f.startIn(code, head+stepsOn(host, tool.script+"; test -s out/result; echo output $(sha256sum out/result)")))
+			p := startToolProject(t, tool)
+			cold := p.build("the first build", tool.name, false)
+			p.newHost()
+			warm := p.build("on a new host", tool.name, true)
+			if cold.Hits != 0 || cold.UploadedBytes == 0 || warm.Hits == 0 || warm.DownloadedBytes == 0 {
+				t.Errorf("cold: %+v\nwarm: %+v", cold, warm)
 			}
-			cold := run("one", tool.name)
-			if cold.Hits != 0 || cold.UploadedBytes == 0 || strings.Contains(cold.log, tool.hit) {
-				t.Fatalf("the first build:\n%s", cold.log)
+			forced := p.build("--no-cache", tool.name, false, "--no-cache")
+			p.must("cache", "rm", "tool:"+tool.name)
+			removed := p.build("after cache rm", tool.name, false)
+			if forced.UploadedBytes == 0 || removed.UploadedBytes == 0 {
+				t.Errorf("the tool has used a copy of its own:\n%s\n%s", forced.log, removed.log)
 			}
-			warm := run("two", tool.name)
-			if warm.Hits == 0 || !strings.Contains(warm.log, tool.hit) {
-				t.Fatalf("on another host:\n%s", warm.log)
-			}
-			plain := run("two", "")
+			plain := p.build("without a cache", "", false)
 			if plain.output == "" || cold.output != plain.output || warm.output != plain.output {
 				t.Errorf("without a cache %q, cold %q, warm %q", plain.output, cold.output, warm.output)
 			}
 		})
 	}
+}
+
+//test:suite tool-caches
+func TestE2EGradleFlagsWin(t *testing.T) {
+	p := startToolProject(t, cachedTool("gradle"))
+	p.build("the first build", "gradle", false)
+	p.script = strings.Replace(p.script, "--no-daemon", "--no-daemon --no-build-cache", 1)
+	p.build("--no-build-cache", "gradle", false)
+	p.script = strings.Replace(p.script, "--no-build-cache", "--offline", 1)
+	p.build("the first offline build", "gradle", false)
+	p.build("the second offline build", "gradle", true)
+	p.build("offline with --no-cache", "gradle", false, "--no-cache")
+	p.must("cache", "rm", "tool:gradle")
+	p.build("offline after cache rm", "gradle", false)
 }

@@ -34,4 +34,6 @@ type Job struct {
 	HostEngine *HostEngine
 	// Shells is the result of stepshell.Config.Variable.
 	Shells string
+	// ToolConditions is the file through which the runner adds to the conditions of the job's tool caches, if it has any.
+	ToolConditions string
 }

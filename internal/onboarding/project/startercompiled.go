@@ -27,6 +27,7 @@ func goStarter(s source) *Starter {
 		t.ToolCache = []string{"go"}
 	} else {
 		t.cache("GOCACHE", StarterCache{Name: "go-build"})
+		t.Test = "go test -count=1 ./..." // a directory cache would replay results after a change of the images
 	}
 	generated := missingEmbed(s)
 	if generated != "" {

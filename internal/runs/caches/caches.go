@@ -5,6 +5,7 @@
 package caches
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
@@ -28,7 +29,17 @@ func Covers(r ci.CacheRemoval, key, trust string) bool {
 	return key == r.Key || bareKey(key) == r.Key
 }
 
-// Generation returns the current generation of a key at a trust level.
+// Reaches reports whether a removal applies to the caches of a Repo.ID.
+func Reaches(r ci.CacheRemoval, repo string) bool {
+	return r.RepoIDs == "" || slices.Contains(strings.Fields(r.RepoIDs), repo)
+}
+
+// Reaching returns the removals that apply to the caches of a Repo.ID.
+func Reaching(removals []ci.CacheRemoval, repo string) []ci.CacheRemoval {
+	return slices.DeleteFunc(slices.Clone(removals), func(r ci.CacheRemoval) bool { return !Reaches(r, repo) })
+}
+
+// Generation returns the current generation of a key at a trust level, given a result of Reaching.
 func Generation(removals []ci.CacheRemoval, key, trust string) int64 {
 	var generation int64
 	for _, r := range removals {

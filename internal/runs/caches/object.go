@@ -19,8 +19,8 @@ const (
 
 // The names that agent/cache and coordinator/internal/actions/jobstorage give their objects.
 var (
-	nativeName  = lazyregexp.New(`^([a-z]+)-[0-9a-f]+-(.*)__[0-9a-f]+(?:-([0-9a-z]+))?\.tar\.zst$`)
-	actionsName = lazyregexp.New(`^([a-z]+)-actions\.[0-9a-f]+-[0-9a-f]+-(.*)__[0-9a-f]+$`)
+	nativeName  = lazyregexp.New(`^([a-z]+)-([0-9a-f]+)-(.*)__[0-9a-f]+(?:-([0-9a-z]+))?\.tar\.zst$`)
+	actionsName = lazyregexp.New(`^([a-z]+)-actions\.([0-9a-f]+)-[0-9a-f]+-(.*)__[0-9a-f]+$`)
 )
 
 // GenerationSuffix is what a generation adds to an object's name, before the extension.
@@ -53,14 +53,30 @@ func ParseObject(name string) (Object, bool) {
 	name = path.Base(name)
 	m := actionsName.FindStringSubmatch(name)
 	if m != nil {
-		return Object{Trust: m[1], Key: unescape(m[2]), Truncated: len(m[2]) >= MaxActionsKeyInName, Actions: true}, true
+		return Object{Trust: m[1], Key: unescape(m[3]), Truncated: len(m[3]) >= MaxActionsKeyInName, Actions: true}, true
 	}
 	m = nativeName.FindStringSubmatch(name)
 	if m == nil {
 		return Object{}, false
 	}
-	generation, _ := strconv.ParseInt(m[3], 36, 64) // 0 without a suffix
-	return Object{Trust: m[1], Key: unescape(m[2]), Truncated: len(m[2]) >= MaxKeyInName, Generation: generation}, true
+	generation, _ := strconv.ParseInt(m[4], 36, 64) // 0 without a suffix
+	return Object{Trust: m[1], Key: unescape(m[3]), Truncated: len(m[3]) >= MaxKeyInName, Generation: generation}, true
+}
+
+// LabelOf returns the LabelName of an object that ParseObject accepts.
+func LabelOf(name string) string {
+	tool, ok := parseToolObject(name)
+	if ok {
+		return LabelName(tool.Trust, tool.ToolScope)
+	}
+	m := actionsName.FindStringSubmatch(path.Base(name))
+	if m == nil {
+		m = nativeName.FindStringSubmatch(path.Base(name))
+	}
+	if m == nil {
+		return ""
+	}
+	return LabelName(m[1], m[2])
 }
 
 // unescape decodes each _XX, and drops one that is cut off at the end.

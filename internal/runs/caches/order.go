@@ -37,6 +37,7 @@ type Copy struct {
 	Key   string
 	Trust string
 	Scope string
+	Repo  Repo
 	Bytes *int64 // nil until it has been measured
 	Used  time.Time
 	InUse bool

@@ -944,6 +944,7 @@ type Assignment struct {
 	Partition     string                 `protobuf:"bytes,27,opt,name=partition,proto3" json:"partition,omitempty"`                              // separates the engines and build caches of one trust level
 	CacheRemovals []*WireCacheRemoval    `protobuf:"bytes,40,rep,name=cache_removals,json=cacheRemovals,proto3" json:"cache_removals,omitempty"` // of the tenant, for a step with caches
 	ToolCaches    []*WireToolCacheGrant  `protobuf:"bytes,59,rep,name=tool_caches,json=toolCaches,proto3" json:"tool_caches,omitempty"`
+	ToolContext   []byte                 `protobuf:"bytes,60,opt,name=tool_context,json=toolContext,proto3" json:"tool_context,omitempty"` // JSON: the conditions under which the tool caches share results
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1181,6 +1182,13 @@ func (x *Assignment) GetToolCaches() []*WireToolCacheGrant {
 	return nil
 }
 
+func (x *Assignment) GetToolContext() []byte {
+	if x != nil {
+		return x.ToolContext
+	}
+	return nil
+}
+
 // WireCacheRemoval is a ci.CacheRemoval.
 type WireCacheRemoval struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1188,6 +1196,7 @@ type WireCacheRemoval struct {
 	Prefix        bool                   `protobuf:"varint,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	Trust         string                 `protobuf:"bytes,3,opt,name=trust,proto3" json:"trust,omitempty"`
 	Generation    int64                  `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
+	RepoIds       string                 `protobuf:"bytes,5,opt,name=repo_ids,json=repoIds,proto3" json:"repo_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1248,6 +1257,13 @@ func (x *WireCacheRemoval) GetGeneration() int64 {
 		return x.Generation
 	}
 	return 0
+}
+
+func (x *WireCacheRemoval) GetRepoIds() string {
+	if x != nil {
+		return x.RepoIds
+	}
+	return ""
 }
 
 // WireToolCacheGrant is a ci.ToolCacheGrant.
@@ -2545,7 +2561,7 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\tR\aattempt\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x03R\x04from\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x05R\x05limit\x12!\n" +
-	"\fwait_seconds\x18\x05 \x01(\x01R\vwaitSeconds\"\xa9\b\n" +
+	"\fwait_seconds\x18\x05 \x01(\x01R\vwaitSeconds\"\xcc\b\n" +
 	"\n" +
 	"Assignment\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x14\n" +
@@ -2586,20 +2602,22 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\tpartition\x18\x1b \x01(\tR\tpartition\x12C\n" +
 	"\x0ecache_removals\x18( \x03(\v2\x1c.slipway.v1.WireCacheRemovalR\rcacheRemovals\x12?\n" +
 	"\vtool_caches\x18; \x03(\v2\x1e.slipway.v1.WireToolCacheGrantR\n" +
-	"toolCaches\x1a9\n" +
+	"toolCaches\x12!\n" +
+	"\ftool_context\x18< \x01(\fR\vtoolContext\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"r\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8d\x01\n" +
 	"\x10WireCacheRemoval\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\bR\x06prefix\x12\x14\n" +
 	"\x05trust\x18\x03 \x01(\tR\x05trust\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x04 \x01(\x03R\n" +
-	"generation\"\xd0\x01\n" +
+	"generation\x12\x19\n" +
+	"\brepo_ids\x18\x05 \x01(\tR\arepoIds\"\xd0\x01\n" +
 	"\x12WireToolCacheGrant\x12\x12\n" +
 	"\x04tool\x18\x01 \x01(\tR\x04tool\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x12\n" +

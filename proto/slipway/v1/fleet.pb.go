@@ -1094,6 +1094,7 @@ type CacheCopy struct {
 	Bytes         *float64               `protobuf:"fixed64,6,opt,name=bytes,proto3,oneof" json:"bytes,omitempty"`         // compressed in the bucket; unset until the host has measured it
 	UsedAt        *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=used_at,json=usedAt,proto3" json:"used_at,omitempty"` // in the bucket, the last upload
 	InUse         bool                   `protobuf:"varint,8,opt,name=in_use,json=inUse,proto3" json:"in_use,omitempty"`
+	Repo          string                 `protobuf:"bytes,9,opt,name=repo,proto3" json:"repo,omitempty"` // empty if repositories share the cache, or if no step has saved it since version 0.5.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1184,6 +1185,13 @@ func (x *CacheCopy) GetInUse() bool {
 	return false
 }
 
+func (x *CacheCopy) GetRepo() string {
+	if x != nil {
+		return x.Repo
+	}
+	return ""
+}
+
 // CacheGap is a host, or the bucket, that a call did not reach.
 type CacheGap struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1250,6 +1258,7 @@ type ListCachesRequest struct {
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"` // default: the caller's
 	Prefix        string                 `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"` // only keys that start with it
 	Trust         string                 `protobuf:"bytes,3,opt,name=trust,proto3" json:"trust,omitempty"`   // only this level
+	Repo          string                 `protobuf:"bytes,4,opt,name=repo,proto3" json:"repo,omitempty"`     // only the caches of this repository
 	PageSize      int32                  `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string                 `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1303,6 +1312,13 @@ func (x *ListCachesRequest) GetPrefix() string {
 func (x *ListCachesRequest) GetTrust() string {
 	if x != nil {
 		return x.Trust
+	}
+	return ""
+}
+
+func (x *ListCachesRequest) GetRepo() string {
+	if x != nil {
+		return x.Repo
 	}
 	return ""
 }
@@ -1388,6 +1404,7 @@ type RemoveCachesRequest struct {
 	Prefix        bool                   `protobuf:"varint,3,opt,name=prefix,proto3" json:"prefix,omitempty"`               // remove every key that starts with key
 	Trust         string                 `protobuf:"bytes,4,opt,name=trust,proto3" json:"trust,omitempty"`                  // only this level
 	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // change nothing
+	Repo          string                 `protobuf:"bytes,6,opt,name=repo,proto3" json:"repo,omitempty"`                    // only the caches of this repository
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1457,10 +1474,18 @@ func (x *RemoveCachesRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *RemoveCachesRequest) GetRepo() string {
+	if x != nil {
+		return x.Repo
+	}
+	return ""
+}
+
 type RemoveCachesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Removed       []*CacheCopy           `protobuf:"bytes,1,rep,name=removed,proto3" json:"removed,omitempty"` // a copy that is in use is deleted when its steps end, and no new step gets it
 	Gaps          []*CacheGap            `protobuf:"bytes,2,rep,name=gaps,proto3" json:"gaps,omitempty"`       // the removal is incomplete if any is not deferred
+	Repo          string                 `protobuf:"bytes,3,opt,name=repo,proto3" json:"repo,omitempty"`       // as in the request; a coordinator that ignores that field leaves it empty
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1507,6 +1532,13 @@ func (x *RemoveCachesResponse) GetGaps() []*CacheGap {
 		return x.Gaps
 	}
 	return nil
+}
+
+func (x *RemoveCachesResponse) GetRepo() string {
+	if x != nil {
+		return x.Repo
+	}
+	return ""
 }
 
 var File_slipway_v1_fleet_proto protoreflect.FileDescriptor
@@ -1602,7 +1634,7 @@ const file_slipway_v1_fleet_proto_rawDesc = "" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\"[\n" +
 	"\x14ResumeAgentsResponse\x12)\n" +
 	"\x06agents\x18\x01 \x03(\v2\x11.slipway.v1.AgentR\x06agents\x12\x18\n" +
-	"\askipped\x18\x02 \x03(\tR\askipped\"\xe0\x01\n" +
+	"\askipped\x18\x02 \x03(\tR\askipped\"\xf4\x01\n" +
 	"\tCacheCopy\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
@@ -1611,32 +1643,36 @@ const file_slipway_v1_fleet_proto_rawDesc = "" +
 	"\x05agent\x18\x05 \x01(\tR\x05agent\x12\x19\n" +
 	"\x05bytes\x18\x06 \x01(\x01H\x00R\x05bytes\x88\x01\x01\x123\n" +
 	"\aused_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x06usedAt\x12\x15\n" +
-	"\x06in_use\x18\b \x01(\bR\x05inUseB\b\n" +
+	"\x06in_use\x18\b \x01(\bR\x05inUse\x12\x12\n" +
+	"\x04repo\x18\t \x01(\tR\x04repoB\b\n" +
 	"\x06_bytes\"V\n" +
 	"\bCacheGap\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x1a\n" +
-	"\bdeferred\x18\x03 \x01(\bR\bdeferred\"\x95\x01\n" +
+	"\bdeferred\x18\x03 \x01(\bR\bdeferred\"\xa9\x01\n" +
 	"\x11ListCachesRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x14\n" +
-	"\x05trust\x18\x03 \x01(\tR\x05trust\x12\x1b\n" +
+	"\x05trust\x18\x03 \x01(\tR\x05trust\x12\x12\n" +
+	"\x04repo\x18\x04 \x01(\tR\x04repo\x12\x1b\n" +
 	"\tpage_size\x18d \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18e \x01(\tR\tpageToken\"\x95\x01\n" +
 	"\x12ListCachesResponse\x12-\n" +
 	"\x06caches\x18\x01 \x03(\v2\x15.slipway.v1.CacheCopyR\x06caches\x12(\n" +
 	"\x04gaps\x18\x02 \x03(\v2\x14.slipway.v1.CacheGapR\x04gaps\x12&\n" +
-	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\x86\x01\n" +
+	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\x9a\x01\n" +
 	"\x13RemoveCachesRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x16\n" +
 	"\x06prefix\x18\x03 \x01(\bR\x06prefix\x12\x14\n" +
 	"\x05trust\x18\x04 \x01(\tR\x05trust\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"q\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x12\n" +
+	"\x04repo\x18\x06 \x01(\tR\x04repo\"\x85\x01\n" +
 	"\x14RemoveCachesResponse\x12/\n" +
 	"\aremoved\x18\x01 \x03(\v2\x15.slipway.v1.CacheCopyR\aremoved\x12(\n" +
-	"\x04gaps\x18\x02 \x03(\v2\x14.slipway.v1.CacheGapR\x04gaps2\xe3\x06\n" +
+	"\x04gaps\x18\x02 \x03(\v2\x14.slipway.v1.CacheGapR\x04gaps\x12\x12\n" +
+	"\x04repo\x18\x03 \x01(\tR\x04repo2\xe3\x06\n" +
 	"\fFleetService\x12Z\n" +
 	"\fInspectAgent\x12\x1f.slipway.v1.InspectAgentRequest\x1a .slipway.v1.InspectAgentResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12a\n" +
 	"\rGetAgentUsage\x12 .slipway.v1.GetAgentUsageRequest\x1a!.slipway.v1.GetAgentUsageResponse\"\v\xa8\xf4#\x03\xc8\xf4#\x01\x90\x02\x01\x12T\n" +

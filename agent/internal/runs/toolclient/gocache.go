@@ -151,6 +151,9 @@ func (h *goHelper) put(r *bufio.Reader, req goRequest, key [32]byte) error {
 	}
 	h.own[key] = m
 	h.respond(goResponse{ID: req.ID, DiskPath: path})
+	if IsGoTestResult(path, m.Size) {
+		m.Kind = PutResult
+	}
 	h.calls <- goCall{Message: m}
 	return nil
 }
@@ -179,7 +182,7 @@ func (h *goHelper) work() {
 	var conn *net.UnixConn
 	for call := range h.calls {
 		if conn == nil {
-			conn, _ = dial(h.socket) // nil is a miss
+			conn = h.connect() // nil is a miss
 		}
 		answer, err := h.exchange(conn, call.Message)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -190,7 +193,7 @@ func (h *goHelper) work() {
 			conn = nil
 		}
 		switch {
-		case call.Kind == Put:
+		case call.Kind != Get:
 		case err == nil && answer.Kind == Hit:
 			h.respondHit(call.id, answer, h.hits)
 		default:
@@ -200,6 +203,19 @@ func (h *goHelper) work() {
 	if conn != nil {
 		_ = conn.Close()
 	}
+}
+
+func (h *goHelper) connect() *net.UnixConn {
+	conn, err := dial(h.socket)
+	if err != nil {
+		return nil
+	}
+	err = sendObserved(conn, readObserved(h.scratch))
+	if err != nil {
+		_ = conn.Close()
+		return nil
+	}
+	return conn
 }
 
 func (h *goHelper) exchange(conn *net.UnixConn, m Message) (Message, error) {

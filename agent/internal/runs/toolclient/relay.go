@@ -29,7 +29,7 @@ func listenOnLoopback() (*net.TCPListener, error) {
 
 // relay forwards connections to a socket until the listener is closed. The tools need a TCP port, and a step
 // with network: none has only its own loopback.
-func relay(l net.Listener, socket string) {
+func relay(l net.Listener, socket string, observe func(net.Conn) map[string]string) {
 	var connections sync.WaitGroup
 	defer connections.Wait()
 	for {
@@ -40,12 +40,12 @@ func relay(l net.Listener, socket string) {
 		case err != nil:
 			<-time.After(retryPause)
 		default:
-			connections.Go(func() { forward(tool, socket) })
+			connections.Go(func() { forward(tool, socket, observe) })
 		}
 	}
 }
 
-func forward(tool net.Conn, socket string) {
+func forward(tool net.Conn, socket string, observe func(net.Conn) map[string]string) {
 	defer tool.Close()
 	deadline := time.Now().Add(restartWait)
 	gateway, err := dial(socket)
@@ -66,7 +66,7 @@ func forward(tool net.Conn, socket string) {
 	response := observer(func([]byte) { unanswered.Store(false) })
 	var requests sync.WaitGroup
 	requests.Go(func() {
-		_, _ = io.Copy(gateway, io.TeeReader(tool, request)) // the tool sees the failure
+		_, _ = io.Copy(gateway, io.TeeReader(withObserved(tool, observe), request)) // the tool sees the failure
 		_ = gateway.CloseWrite()
 	})
 	_, _ = io.Copy(tool, io.TeeReader(gateway, response))

@@ -18,22 +18,22 @@ import (
 type Step struct {
 	Env []string
 	Dir string
-	// HasProgram reports whether a program is on the step's PATH.
-	HasProgram func(name string) bool
 }
 
 // setup points the tools of one step at their caches.
 type setup struct {
 	Step
 	Config
+	path     string // the step's PATH
 	address  string // of the relay, once it runs
 	relaying sync.WaitGroup
+	warnings string
 }
 
 // Configure returns the step's environment with the settings of the tools that Variable names, and lines for
 // its log. A tool that cannot be configured runs without the cache. The relay lasts as long as this process.
 func Configure(step Step) (env []string, warnings string) {
-	s := &setup{Step: step}
+	s := &setup{Step: step, path: valueOf(step.Env, "PATH")}
 	config := s.get(Variable)
 	if config == "" {
 		return step.Env, ""
@@ -52,11 +52,45 @@ func Configure(step Step) (env []string, warnings string) {
 	}
 	for _, name := range s.Tools {
 		err = s.configure(name)
+		reason := s.whyUnused(name)
 		if err != nil {
-			warnings += fmt.Sprintf("warning: tool cache %s is off: %v\n", name, err)
+			reason = err.Error()
+			s.warnings += fmt.Sprintf("warning: tool cache %s is off: %v\n", name, err)
+		}
+		_ = writeFile(ReasonFile(s.Scratch, name), reason) // the agent has a general one
+	}
+	return s.Env, s.warnings
+}
+
+// whyUnused returns the likely reasons for a configured tool to send no request.
+func (s *setup) whyUnused(name string) string {
+	t := tools[name]
+	if name == "go" {
+		version := outdatedGo(s.find("go"))
+		if version != "" {
+			return "it needs Go 1.24, and the step has " + version
 		}
 	}
-	return s.Env, warnings
+	if name == "sccache" && s.find("sccache") == "" {
+		return "sccache was not on PATH when the step started; a script that installs it must set RUSTC_WRAPPER, and use a build with WebDAV"
+	}
+	if t.variables != "" && slices.Contains(s.Tools, "turbo") {
+		return t.unused + "; Turborepo's tasks get " + t.variables + " only through globalPassThroughEnv"
+	}
+	return t.unused
+}
+
+func (s *setup) find(program string) string { return findProgram(s.path, s.Dir, program) }
+
+// keepLocalCacheInStep points a variable at a directory that ends with the step. The tool copies each hit there,
+// and would replay it under other conditions, after `cache rm`, and despite --no-cache.
+func (s *setup) keepLocalCacheInStep(variable string) {
+	if s.get(variable) == "" {
+		s.set(variable, filepath.Join(s.Scratch, strings.ToLower(variable)))
+		return
+	}
+	s.warnings += fmt.Sprintf("warning: the step sets %s; if that directory outlasts the step, "+
+		"its results are replayed whatever the image, the secrets or --no-cache\n", variable)
 }
 
 func (s *setup) configure(name string) error {
@@ -75,7 +109,7 @@ func (s *setup) configure(name string) error {
 			return err
 		}
 		s.address = l.Addr().String()
-		s.relaying.Go(func() { relay(l, filepath.Join(s.Sockets, HTTPSocket)) })
+		s.relaying.Go(func() { relay(l, filepath.Join(s.Sockets, HTTPSocket), s.observe) })
 		// The agent has exempted loopback only from a proxy that it knows of, not from the image's.
 		for variable, value := range noproxy.Exempt(s.get, "127.0.0.1") {
 			s.set(variable, value)
@@ -84,8 +118,10 @@ func (s *setup) configure(name string) error {
 	return t.configure(s, "http://"+s.address+"/"+s.Token+"/"+name)
 }
 
-func (s *setup) get(name string) string {
-	for _, variable := range slices.Backward(s.Env) {
+func (s *setup) get(name string) string { return valueOf(s.Env, name) }
+
+func valueOf(env []string, name string) string {
+	for _, variable := range slices.Backward(env) {
 		value, ok := strings.CutPrefix(variable, name+"=")
 		if ok {
 			return value

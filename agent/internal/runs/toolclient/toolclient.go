@@ -35,12 +35,16 @@ func FileOf(dir string, digest [32]byte) string {
 	return filepath.Join(dir, hex.EncodeToString(digest[:]))
 }
 
+// ReasonFile returns the file in Config.Scratch that says why a tool may not use its cache.
+func ReasonFile(scratch, tool string) string { return filepath.Join(scratch, tool+".unused") }
+
 // The kinds of messages.
 const (
-	Get  = 'g' // answered with Hit or Done
-	Put  = 'p' // followed by the content, and answered with Done
-	Hit  = 'h'
-	Done = 'd'
+	Get       = 'g' // answered with Hit or Done
+	Put       = 'p' // followed by the content, and answered with Done
+	PutResult = 'r' // a Put of a test's result
+	Hit       = 'h'
+	Done      = 'd'
 )
 
 // Message is a request or a response on GoSocket. After an upgrade, the two sides may be of different builds.

@@ -3,6 +3,7 @@ package toolclient
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -68,7 +70,7 @@ func TestConfigureKeepsTheStepsSettings(t *testing.T) {
 	}
 	config, _ := json.Marshal(Config{Tools: []string{"turbo", "sccache", "bazel", "gradle"}, Scratch: t.TempDir(), OwnHome: true})
 	own := []string{"TURBO_TOKEN=secret", "RUSTC_WRAPPER=", "HOME=" + home, "GRADLE_USER_HOME=.bazelrc"}
-	env, warnings := Configure(Step{Env: append(own, Variable+"="+string(config)), Dir: home, HasProgram: func(string) bool { return true }})
+	env, warnings := Configure(Step{Env: append(own, Variable+"="+string(config)), Dir: home})
 	if !slices.Equal(env[:len(own)], own) || strings.Contains(fmt.Sprint(env), "TURBO_API") {
 		t.Errorf("the environment is %q", env)
 	}
@@ -133,5 +135,35 @@ func TestGoCanExpireTestResultsOnANewHost(t *testing.T) {
 				t.Errorf("%v: %s", err, out)
 			}
 		})
+	}
+}
+
+func TestUnusableToolsAreExplained(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name, tool, help, reason string
+		configured               bool
+	}{
+		{"sccache with WebDAV", "sccache", "Enabled features: S3: false WebDAV:    true", "no cacheable compilation", true},
+		{"sccache of Debian 13", "sccache", "Enabled features: S3: false WebDAV:    false", "without WebDAV", false},
+		{"sccache of Debian 12", "sccache", "Enabled features: S3: false Azure: false", "without WebDAV", false},
+		{"an old sccache with all features", "sccache", "Enabled features: S3: true Azure: true", "no cacheable compilation", true},
+		{"an old Go", "go", "", "the step has Go 1.23", true},
+	} {
+		dir := t.TempDir()
+		program := filepath.Join(dir, "bin", c.tool)
+		syscall.ForkLock.RLock() // a child of another test would keep the program open for writing
+		err := writeFile(program, "#!/bin/sh\necho '"+c.help+"'")
+		syscall.ForkLock.RUnlock()
+		err = errors.Join(err, os.Chmod(program, 0o755), writeFile(dir+"/VERSION", "go1.23.4\n"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		config, _ := json.Marshal(Config{Tools: []string{c.tool}, Scratch: dir})
+		env, _ := Configure(Step{Env: []string{"PATH=" + dir + "/bin", Variable + "=" + string(config)}})
+		reason, _ := os.ReadFile(ReasonFile(dir, c.tool))
+		if !strings.Contains(string(reason), c.reason) || (len(env) > 1) != c.configured {
+			t.Errorf("%s: the reason is %q, and the environment %q", c.name, reason, env)
+		}
 	}
 }

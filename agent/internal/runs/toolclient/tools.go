@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -16,18 +17,51 @@ type tool struct {
 	// conflicts are the variables with which a step selects another cache.
 	conflicts []string
 	configure func(s *setup, url string) error
+	// unused says when the tool sends no request, and variables what it needs if another tool starts it.
+	unused, variables string
 }
 
 var tools = map[string]tool{
-	"bazel":  {nil, configureBazel},
-	"go":     {[]string{"GOCACHEPROG"}, configureGo},
-	"gradle": {nil, configureGradle},
-	"nx":     {[]string{"NX_SELF_HOSTED_REMOTE_CACHE_SERVER"}, configureNx},
-	"sccache": {[]string{
-		"SCCACHE_WEBDAV_ENDPOINT", "SCCACHE_BUCKET", "SCCACHE_GCS_BUCKET", "SCCACHE_AZURE_BLOB_CONTAINER",
-		"SCCACHE_REDIS", "SCCACHE_REDIS_ENDPOINT", "SCCACHE_MEMCACHED_ENDPOINT",
-	}, configureSccache},
-	"turbo": {[]string{"TURBO_API", "TURBO_TOKEN"}, configureTurbo},
+	"bazel": {
+		configure: configureBazel, variables: "BAZELRC",
+		unused: "Bazel executed no cacheable action, or ran without --bazelrc=$SLIPWAY_BAZELRC, which a process step needs before Bazel 9",
+	},
+	"go": {
+		conflicts: []string{"GOCACHEPROG"}, configure: configureGo, variables: "GOCACHEPROG",
+		unused: "no go command of version 1.24 or later built anything with the step's GOCACHEPROG",
+	},
+	"gradle": {
+		configure: configureGradle, variables: "GRADLE_* and SLIPWAY_GRADLE_CACHE",
+		unused: "Gradle executed no cacheable task, or ran with --no-build-cache, another GRADLE_USER_HOME, or other GRADLE_OPTS and no --build-cache",
+	},
+	"nx": {
+		conflicts: []string{"NX_SELF_HOSTED_REMOTE_CACHE_SERVER"}, configure: configureNx,
+		unused: "Nx ran no cacheable task, is older than 20.8, uses Nx Cloud, or was told to skip its cache",
+	},
+	"sccache": {
+		conflicts: []string{
+			"SCCACHE_WEBDAV_ENDPOINT", "SCCACHE_BUCKET", "SCCACHE_GCS_BUCKET", "SCCACHE_AZURE_BLOB_CONTAINER",
+			"SCCACHE_REDIS", "SCCACHE_REDIS_ENDPOINT", "SCCACHE_MEMCACHED_ENDPOINT",
+		},
+		configure: configureSccache, variables: "RUSTC_WRAPPER and SCCACHE_*",
+		unused: "sccache saw no cacheable compilation; Cargo's debug builds need CARGO_INCREMENTAL=0, and C compilers need sccache as their launcher",
+	},
+	"turbo": {
+		conflicts: []string{"TURBO_API", "TURBO_TOKEN"}, configure: configureTurbo,
+		unused: "Turborepo ran no cacheable task, or its flags or turbo.json turn the remote cache off",
+	},
+}
+
+// outdatedGo returns the version of a go command that ignores GOCACHEPROG, and otherwise "".
+func outdatedGo(program string) string {
+	program, _ = filepath.EvalSymlinks(program)                        // the version is then unknown
+	version, _ := os.ReadFile(filepath.Join(program, "../../VERSION")) // likewise
+	var minor int
+	_, err := fmt.Sscanf(string(version), "go1.%d", &minor)
+	if err != nil || minor >= 24 {
+		return ""
+	}
+	return "Go 1." + strconv.Itoa(minor)
 }
 
 func configureGo(s *setup, _ string) error {
@@ -69,16 +103,23 @@ func configureTurbo(s *setup, url string) error {
 	s.set("TURBO_API", url)
 	s.set("TURBO_TOKEN", "slipway") // Turborepo uses no remote cache without a token and a team
 	s.setDefault("TURBO_TEAM", "slipway")
+	s.keepLocalCacheInStep("TURBO_CACHE_DIR")
 	return nil
 }
 
 func configureNx(s *setup, url string) error {
 	s.set("NX_SELF_HOSTED_REMOTE_CACHE_SERVER", url)
+	s.keepLocalCacheInStep("NX_CACHE_DIRECTORY")
+	s.keepLocalCacheInStep("NX_WORKSPACE_DATA_DIRECTORY")
 	return nil
 }
 
 // configureSccache gives the step a server of its own. A shared one would write with another step's trust level.
 func configureSccache(s *setup, url string) error {
+	program := s.find("sccache")
+	if program != "" && s.lacksWebDAV(program) {
+		return fmt.Errorf("%s was built without WebDAV, as Debian's and Ubuntu's are; install a release of the sccache project", program)
+	}
 	l, err := listenOnLoopback()
 	if err != nil {
 		return err
@@ -89,63 +130,31 @@ func configureSccache(s *setup, url string) error {
 	s.set("SCCACHE_SERVER_UDS", `\x00slipway-sccache-`+s.address)
 	s.set("SCCACHE_WEBDAV_ENDPOINT", url)
 	s.setDefault("SCCACHE_IGNORE_SERVER_IO_ERROR", "1")
-	if s.HasProgram("sccache") {
+	if program != "" {
 		s.setDefault("RUSTC_WRAPPER", "sccache")
 	}
 	return nil
 }
 
-// gradleScript does nothing without its variable, because Gradle's home may outlive the step. Gradle would
-// not upload what it finds in its local cache.
-const gradleScript = `// Written by Slipway for steps with tool_cache: [gradle].
-def address = System.getenv('SLIPWAY_GRADLE_CACHE')
-if (address) {
-    gradle.startParameter.buildCacheEnabled = true
-    gradle.settingsEvaluated { settings ->
-        settings.buildCache {
-            local { enabled = false }
-            remote(HttpBuildCache) {
-                url = address
-                enabled = true
-                push = true
-            }
-        }
-    }
-}
-`
-
-func configureGradle(s *setup, url string) error {
-	home := s.get("GRADLE_USER_HOME")
-	switch {
-	case home == "":
-		home = filepath.Join(s.javaHome(), ".gradle")
-	case !filepath.IsAbs(home):
-		home = filepath.Join(s.Dir, home)
+// lacksWebDAV reads the list of features in sccache's help. Not every build with WebDAV lists it.
+func (s *setup) lacksWebDAV(program string) bool {
+	help := exec.Command(program, "--help")
+	help.Env = s.Env
+	help.Dir = s.Dir
+	text, _ := help.Output() // the step reports a broken program
+	words := strings.Join(strings.Fields(string(text)), " ")
+	if strings.Contains(words, "WebDAV:") {
+		return strings.Contains(words, "WebDAV: false")
 	}
-	err := writeFile(filepath.Join(home, "init.d", "slipway-tool-cache.gradle"), gradleScript)
-	if err != nil {
-		return fmt.Errorf("%w; set GRADLE_USER_HOME to a writable directory", err)
-	}
-	s.set("SLIPWAY_GRADLE_CACHE", url+"/")
-	return nil
-}
-
-// javaHome returns Java's user.home, which prefers /etc/passwd to HOME. os/user would need cgo.
-func (s *setup) javaHome() string {
-	users, _ := os.ReadFile("/etc/passwd") // an image need not have it
-	for line := range strings.Lines(string(users)) {
-		fields := strings.Split(line, ":")
-		if len(fields) == 7 && fields[2] == strconv.Itoa(os.Getuid()) {
-			return fields[5]
-		}
-	}
-	return filepath.Join("/", s.get("HOME"))
+	_, features, listed := strings.Cut(words, "Enabled features:")
+	return listed && strings.Contains(features, "false")
 }
 
 // configureBazel downloads all outputs, because an output that is evicted before a later download fails the build.
+// It turns off the local action cache, through which an output base that outlasts the step would replay results.
 func configureBazel(s *setup, url string) error {
 	path := filepath.Join(s.Scratch, "bazelrc")
-	err := writeFile(path, "build --remote_cache="+url+" --remote_download_outputs=all\n")
+	err := writeFile(path, "build --remote_cache="+url+" --remote_download_outputs=all --nouse_action_cache\n")
 	if err != nil {
 		return err
 	}

@@ -6,15 +6,33 @@ import (
 	"net/http"
 	"path"
 	"strings"
+
+	"github.com/slipway-ci/slipway/agent/internal/runs/toolclient"
 )
 
 // adapters has the tools that speak HTTP.
 var adapters = map[string]func(exchange){
 	"bazel":   func(x exchange) { x.serve() }, // ac/HASH and cas/HASH
-	"gradle":  func(x exchange) { x.serve() },
+	"gradle":  serveGradle,
 	"nx":      serveNx,
 	"sccache": serveSccache,
 	"turbo":   serveTurbo,
+}
+
+// serveGradle also names the local cache of an offline build, for which Gradle uses no remote one. The name
+// changes with the conditions and with each removal. It is empty if the build must not have such a cache.
+func serveGradle(x exchange) {
+	if x.name != toolclient.GradleOffline {
+		x.serve()
+		return
+	}
+	grant := x.cache.grant
+	if x.under.mayHaveSecrets() || len(grant.Read) == 0 || grant.Seed == nil {
+		x.cache.note.Store(new("with --offline, Gradle uses no remote cache"))
+		return
+	}
+	x.cache.note.Store(new("with --offline, Gradle uses only a local cache in GRADLE_USER_HOME"))
+	fmt.Fprintf(x.w, "%.12x", x.under.sum([]byte("offline"), grant.Write.PublicKey, x.under.encoded))
 }
 
 // serveNx accepts every upload, because Nx fails a run on status 413 or a closed connection.

@@ -1,6 +1,7 @@
 package toolserver
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"io"
@@ -33,10 +34,7 @@ func (s *Server) serveGo(ctx context.Context, l net.Listener) {
 		started := s.serving.Go("go connection", func(ctx context.Context) {
 			defer conn.Close()
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-			var err error
-			for err == nil {
-				err = s.answerGo(ctx, session, conn)
-			}
+			s.answerAllGo(ctx, session, conn)
 		})
 		if !started {
 			_ = conn.Close()
@@ -44,17 +42,48 @@ func (s *Server) serveGo(ctx context.Context, l net.Listener) {
 	}
 }
 
-// answerGo handles one request. An error ends the connection, which refuses a put without reading it.
-func (s *Server) answerGo(ctx context.Context, session *toolstore.Session, conn net.Conn) error {
-	m, err := toolclient.Receive(conn)
+// answerAllGo returns at the first error. The end of the connection refuses a put without reading it.
+func (s *Server) answerAllGo(ctx context.Context, session *cache, conn net.Conn) {
+	in := bufio.NewReaderSize(conn, toolclient.MaxObserved)
+	observed, err := toolclient.ReceiveObserved(in)
+	under := newConditions(s.attempt.Load(), observed, "")
+	for err == nil {
+		err = s.answerGo(ctx, session, under, in, conn)
+	}
+}
+
+// findGo counts the request, which does not say whether it is for a test's result.
+func findGo(ctx context.Context, c *cache, under *conditions, key toolstore.Key) (toolstore.Entry, bool) {
+	e, ok := c.Find(ctx, key)
+	if ok && toolclient.IsGoTestResult(e.Path, e.Size) {
+		ok = false // version 0.5.0 has stored it without its conditions
+	}
+	// After a test's result, Go asks for its coverage profile. A run without one has stored an empty entry there.
+	mayBeProfile := e.Size == 0 && c.replayed.Load()
+	if !ok || mayBeProfile {
+		result, found := c.findResult(ctx, under, key)
+		if found {
+			e = result
+			ok = true
+		}
+	}
+	c.Count(e, ok)
+	return e, ok
+}
+
+// answerGo handles one request.
+func (s *Server) answerGo(ctx context.Context, session *cache, under *conditions, in io.Reader, out io.Writer) error {
+	m, err := toolclient.Receive(in)
 	if err != nil {
 		return err
 	}
+	isPut := m.Kind == toolclient.Put || m.Kind == toolclient.PutResult
 	answer := toolclient.Message{Kind: toolclient.Done}
 	switch {
 	case m.Kind == toolclient.Get:
-		e, ok := session.Get(ctx, m.Key)
+		e, ok := findGo(ctx, session, under, m.Key)
 		if !ok {
+			session.explainMiss(ctx, under, m.Key)
 			break
 		}
 		err = expose(e, toolclient.FileOf(s.cfg.Hits, e.Digest))
@@ -62,9 +91,13 @@ func (s *Server) answerGo(ctx context.Context, session *toolstore.Session, conn 
 		if err == nil {
 			answer = toolclient.Message{Kind: toolclient.Hit, Digest: e.Digest, Size: e.Size, Written: e.Written.UnixNano()}
 		}
-	case m.Kind == toolclient.Put && m.Size >= 0:
-		body := io.LimitReader(conn, m.Size)
-		err = session.Put(m.Key, body, m.Size, &m.Digest)
+	case isPut && m.Size >= 0:
+		body := io.LimitReader(in, m.Size)
+		if m.Kind == toolclient.PutResult {
+			err = session.putResult(under, m.Key, body, m.Size, &m.Digest)
+		} else {
+			err = session.Put(m.Key, body, m.Size, &m.Digest)
+		}
 		if err == nil {
 			_, err = io.Copy(io.Discard, body) // an attempt that only reads has left it
 		}
@@ -74,7 +107,7 @@ func (s *Server) answerGo(ctx context.Context, session *toolstore.Session, conn 
 	default:
 		return errors.ErrUnsupported
 	}
-	return answer.Send(conn)
+	return answer.Send(out)
 }
 
 // expose gives the step the file of a hit. A hard link survives eviction, and shows no other entry.

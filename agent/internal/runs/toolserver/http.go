@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
+	"encoding/json"
 	"errors"
 	"io"
 	"net"
@@ -12,14 +13,23 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/toolclient"
 	"github.com/slipway-ci/slipway/agent/internal/runs/toolstore"
+	"github.com/slipway-ci/slipway/internal/runs/caches"
+	"github.com/slipway-ci/slipway/internal/runs/stepenv"
 )
+
+// observedKey finds the conditions that the step has reported for a request's connection.
+type observedKey struct{}
 
 // serveHTTP returns after the last request. It has no timeouts, because Nx fails on a closed connection.
 func (s *Server) serveHTTP(ctx context.Context, l net.Listener) {
 	server := &http.Server{
-		Handler: http.HandlerFunc(s.route), MaxHeaderBytes: 16 << 10,
+		Handler: http.HandlerFunc(s.route), MaxHeaderBytes: toolclient.MaxObserved,
 		BaseContext: func(net.Listener) context.Context { return ctx },
+		ConnContext: func(ctx context.Context, _ net.Conn) context.Context {
+			return context.WithValue(ctx, observedKey{}, stepenv.Parts{})
+		},
 	}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
 	_ = server.Serve(l) // the tools see a failure
@@ -33,6 +43,8 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer s.requests.RUnlock()
+	observed, _ := r.Context().Value(observedKey{}).(stepenv.Parts)
+	_ = json.Unmarshal([]byte(r.Header.Get(toolclient.ObservedHeader)), &observed) // only the first request has it
 	token, rest, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	tool, name, _ := strings.Cut(rest, "/")
 	switch {
@@ -41,16 +53,29 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 	case s.sessions[tool] == nil || adapters[tool] == nil:
 		http.Error(w, "the step's tool_cache does not have this tool", http.StatusNotFound)
 	default:
-		adapters[tool](exchange{w, r, s.sessions[tool], name})
+		adapters[tool](s.newExchange(w, r, tool, name, observed))
 	}
+}
+
+func (s *Server) newExchange(w http.ResponseWriter, r *http.Request, tool, name string, observed stepenv.Parts) exchange {
+	x := exchange{w: w, r: r, cache: s.sessions[tool], name: name, compiled: caches.KeyCoversToolchain(tool)}
+	prefix := ""
+	if x.compiled {
+		prefix = stepenv.SecretPrefix
+	}
+	x.under = newConditions(s.attempt.Load(), observed, prefix)
+	return x
 }
 
 // exchange is a request for an entry.
 type exchange struct {
-	w       http.ResponseWriter
-	r       *http.Request
-	session *toolstore.Session
-	name    string
+	w     http.ResponseWriter
+	r     *http.Request
+	cache *cache
+	name  string
+	under *conditions
+	// compiled marks a compiler's output. Secrets are its only conditions: a Rust macro can read one that the key omits.
+	compiled bool
 }
 
 func (x exchange) key() toolstore.Key { return sha256.Sum256([]byte(x.name)) }
@@ -85,12 +110,30 @@ func (x exchange) put(headers []string) error {
 	if size >= 0 {
 		size = min(size, toolstore.MaxEntry+1) + int64(lines.Len())
 	}
-	return x.session.Put(x.key(), io.MultiReader(strings.NewReader(lines.String()), x.r.Body), size, nil)
+	content := io.MultiReader(strings.NewReader(lines.String()), x.r.Body)
+	if x.compiled && !x.under.mayHaveSecrets() {
+		return x.cache.Put(x.key(), content, size, nil)
+	}
+	return x.cache.putResult(x.under, x.key(), content, size, nil)
+}
+
+// find counts the request. Any step can read what a compiler has produced without secrets.
+func (x exchange) find() (toolstore.Entry, bool) {
+	if x.compiled && !x.under.mayHaveSecrets() {
+		return x.cache.Get(x.r.Context(), x.key())
+	}
+	e, ok := x.cache.findResult(x.r.Context(), x.under, x.key())
+	if !ok && x.compiled {
+		return x.cache.Get(x.r.Context(), x.key())
+	}
+	x.cache.Count(e, ok)
+	return e, ok
 }
 
 func (x exchange) get(headers []string) {
-	e, ok := x.session.Get(x.r.Context(), x.key())
+	e, ok := x.find()
 	if !ok {
+		x.cache.explainMiss(x.r.Context(), x.under, x.key())
 		x.w.WriteHeader(http.StatusNotFound)
 		return
 	}

@@ -9,12 +9,14 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/netutil"
 
 	"github.com/slipway-ci/slipway/agent/internal/runs/toolclient"
 	"github.com/slipway-ci/slipway/agent/internal/runs/toolstore"
+	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
@@ -30,6 +32,7 @@ const (
 type Config struct {
 	Store                toolstore.Config // without a grant
 	Grants               []ci.ToolCacheGrant
+	Context              caches.ToolContext
 	Sockets, Hits, Token string
 }
 
@@ -37,12 +40,15 @@ type Config struct {
 type Result struct {
 	Uses     []ci.ToolCacheUse
 	Warnings []string
+	// Notes explain misses.
+	Notes []string
 }
 
 // Server serves one attempt.
 type Server struct {
 	cfg      Config
-	sessions map[string]*toolstore.Session // by tool; one that could not be opened has only misses
+	attempt  atomic.Pointer[caches.ToolContext]
+	sessions map[string]*cache // by tool; one that could not be opened has only misses
 	serving  *lifecycle.Tasks
 	requests sync.RWMutex // held for reading by each HTTP request
 	saving   *lifecycle.Tasks
@@ -63,11 +69,13 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		return nil, errors.Join(err, goListener.Close())
 	}
 	s := &Server{
-		cfg: cfg, sessions: map[string]*toolstore.Session{}, finished: make(chan struct{}),
+		cfg: cfg, sessions: map[string]*cache{}, finished: make(chan struct{}),
 		serving: lifecycle.NewTasks(ctx), saving: lifecycle.NewTasks(ctx),
 	}
+	s.SetContext(cfg.Context)
 	for _, grant := range cfg.Grants {
 		store := cfg.Store
+		store.Repo = cfg.Context.Repo
 		store.Grant = grant
 		session, err := toolstore.Open(ctx, store)
 		if err != nil {
@@ -75,7 +83,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 			session, _ = toolstore.Open(ctx, store) // without scopes, it cannot fail
 			session.Warn("cannot use the host's disk", err)
 		}
-		s.sessions[grant.Tool] = session
+		s.sessions[grant.Tool] = &cache{Session: session, grant: grant}
 	}
 	s.serving.Go("go", func(ctx context.Context) { s.serveGo(ctx, goListener) })
 	s.serving.Go("http", func(ctx context.Context) { s.serveHTTP(ctx, httpListener) })
@@ -94,6 +102,9 @@ func listen(path string) (net.Listener, error) {
 	}
 	return netutil.LimitListener(l, maxConnections), nil
 }
+
+// SetContext replaces Config.Context. A server starts to read ahead before the digests of the step's images are known.
+func (s *Server) SetContext(c caches.ToolContext) { s.attempt.Store(&c) }
 
 // Token returns Config.Token.
 func (s *Server) Token() string { return s.cfg.Token }
@@ -128,6 +139,10 @@ func (s *Server) finish(ctx context.Context, passed bool) {
 	}
 	finishing.Wait()
 	for i, grant := range s.cfg.Grants {
+		note := s.sessions[grant.Tool].note.Load()
+		if note != nil {
+			s.result.Notes = append(s.result.Notes, "tool cache "+grant.Tool+": "+*note)
+		}
 		for _, warning := range warnings[i] {
 			s.result.Warnings = append(s.result.Warnings, "tool cache "+grant.Tool+": "+warning)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -31,6 +32,7 @@ type label struct {
 	Tenant             ci.TenantID
 	Tool, Trust, Owner string
 	Generation         int64
+	Repo               caches.Repo `json:",omitzero"`
 }
 
 // record is what the host knows about an entry.

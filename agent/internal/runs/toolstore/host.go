@@ -30,7 +30,7 @@ type Copy struct {
 }
 
 func (c Copy) outdatedBy(removals []ci.CacheRemoval) bool {
-	return c.generation < caches.Generation(removals, c.Key, c.Trust)
+	return c.generation < caches.Generation(caches.Reaching(removals, c.Repo.ID), c.Key, c.Trust)
 }
 
 // Copies returns all scopes, without their sizes. A leftover has only an ID.
@@ -44,7 +44,7 @@ func (h Host) Copies() (all []Copy) {
 		info, err := os.Stat(path)
 		err = errors.Join(err, json.Unmarshal(data, &l))
 		if err == nil && filepath.Ext(c.ID) != evictedSuffix {
-			c = Copy{caches.Copy{ID: c.ID, Key: caches.ToolKey(l.Tool), Trust: l.Trust, Scope: l.Owner, Used: info.ModTime()}, l.Tenant, l.Generation}
+			c = Copy{caches.Copy{ID: c.ID, Key: caches.ToolKey(l.Tool), Trust: l.Trust, Scope: l.Owner, Repo: l.Repo, Used: info.ModTime()}, l.Tenant, l.Generation}
 		}
 		lock, err := lockDir(filepath.Join(h.Dir, c.ID), unix.LOCK_EX|unix.LOCK_NB)
 		if err == nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
@@ -96,6 +97,7 @@ func (s *Session) Finish(ctx context.Context, passed bool) (ci.ToolCacheUse, []s
 		if passed || !s.fetcher.hasPlan[s.write.id] {
 			publishing.Go(func() { s.Warn(cannotUpload, s.writePlan(ctx)) })
 		}
+		publishing.Go(func() { s.Warn(cannotUpload, s.writeLabel(ctx)) })
 		s.Warn(cannotUpload, s.publish(ctx))
 		publishing.Wait()
 	}
@@ -178,4 +180,13 @@ func (s *Session) writePlan(ctx context.Context) error {
 		return nil
 	}
 	return s.bucket.write(ctx, s.bucket.key(s.write, kindPlan, s.step), bytes.NewReader(plan), int64(len(plan)))
+}
+
+func (s *Session) writeLabel(ctx context.Context) error {
+	if s.repo.ID == "" {
+		return nil
+	}
+	label := s.repo.Label()
+	key := s.bucket.prefix + caches.LabelName(s.write.Trust, s.write.id.String())
+	return s.bucket.write(ctx, key, bytes.NewReader(label), int64(len(label)))
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -24,12 +25,14 @@ type Config struct {
 	Bucket func() objectstore.Bucket
 	Prefix string // of the tenant's caches in the bucket
 	Tenant ci.TenantID
+	Repo   caches.Repo
 	Grant  ci.ToolCacheGrant
 }
 
 // Session is one attempt's use of one tool's cache. It is safe for concurrent use.
 type Session struct {
 	bucket  *bucket
+	repo    caches.Repo
 	step    string
 	read    []*scope
 	write   *scope // nil for an attempt that only reads
@@ -60,7 +63,7 @@ type use struct {
 func Open(ctx context.Context, cfg Config) (*Session, error) {
 	s := &Session{
 		bucket: &bucket{current: cfg.Bucket, prefix: cfg.Prefix, tool: cfg.Grant.Tool},
-		step:   planName(cfg.Grant.Step), turns: make(chan struct{}, parallelUploads),
+		repo:   cfg.Repo, step: planName(cfg.Grant.Step), turns: make(chan struct{}, parallelUploads),
 		used: map[Key]*use{}, packs: packContents{}, counts: ci.ToolCacheUse{Tool: cfg.Grant.Tool},
 	}
 	err := s.openScopes(cfg)
@@ -74,7 +77,7 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 }
 
 func (s *Session) openScopes(cfg Config) (err error) {
-	l := label{Tenant: cfg.Tenant, Tool: cfg.Grant.Tool, Owner: cfg.Grant.Owner}
+	l := label{Tenant: cfg.Tenant, Tool: cfg.Grant.Tool, Owner: cfg.Grant.Owner, Repo: cfg.Repo}
 	for _, readable := range cfg.Grant.Read {
 		if len(readable.PublicKey) != ed25519.PublicKeySize {
 			return errors.New("the coordinator sent an unknown kind of key")
@@ -121,8 +124,15 @@ func (s *Session) Warn(what string, err error) {
 	}
 }
 
-// Get returns an entry from the host's disk or the bucket. If ctx ends first, it is a miss.
+// Get is Find and Count.
 func (s *Session) Get(ctx context.Context, key Key) (Entry, bool) {
+	e, ok := s.Find(ctx, key)
+	s.Count(e, ok)
+	return e, ok
+}
+
+// Find returns an entry from the host's disk or the bucket. If ctx ends first, it is a miss.
+func (s *Session) Find(ctx context.Context, key Key) (Entry, bool) {
 	u, ok := s.onDisk(key)
 	if !ok {
 		s.fetcher.fetch(ctx, key, func() bool {
@@ -130,18 +140,24 @@ func (s *Session) Get(ctx context.Context, key Key) (Entry, bool) {
 			return ok
 		})
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if !ok {
-		s.counts.Misses++
 		return Entry{}, false
 	}
-	if s.used[key] == nil { // otherwise the attempt has already read or written it
+	return Entry{u.digest, u.size, time.Unix(0, u.written), u.scope.contentPath(key, u.content), u}, true
+}
+
+// Count records the answer to a tool's request. A hit becomes part of the step's plan.
+func (s *Session) Count(e Entry, hit bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case !hit:
+		s.counts.Misses++
+	case s.used[e.found.key] == nil: // otherwise the attempt has already read or written it
 		s.counts.Hits++
-		s.counts.HitBytes += u.size
-		s.track(u)
+		s.counts.HitBytes += e.Size
+		s.track(e.found)
 	}
-	return Entry{u.digest, u.size, time.Unix(0, u.written), u.scope.contentPath(key, u.content)}, true
 }
 
 // onDisk finds the attempt's own entries by their digests, because it may not be allowed to read the scope that it writes.

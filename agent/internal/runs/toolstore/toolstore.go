@@ -44,6 +44,8 @@ type Entry struct {
 	Written time.Time
 	// Path is the file with the content, unless Size is 0. It may be evicted at any time, and must not be written.
 	Path string
+
+	found use
 }
 
 // Open returns the content.

@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/actions"
 	"github.com/slipway-ci/slipway/internal/actions/jobendpoint"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
@@ -135,7 +136,21 @@ func (s session) writeCache(ctx context.Context, u *upload, content io.Reader, s
 	if ci.KindOf(err) == ci.Conflict {
 		return nil
 	}
+	if err == nil {
+		s.label(ctx, s.cacheObject(*u.Cache))
+	}
 	return err
+}
+
+// label names the repository of a cache's scope. After a failure, the cache is listed without one.
+func (s session) label(ctx context.Context, cache string) {
+	repo := caches.RepoOf(state.LinkOf(s.cfg.View(), s.Run.ForReading()), s.Run.Source.Repo)
+	if repo.ID == "" {
+		return
+	}
+	label := repo.Label()
+	key := logpath.Caches(s.cfg.Root, s.Run.Tenant) + caches.LabelOf(cache)
+	_, _ = s.cfg.Bucket.Put(ctx, key, bytes.NewReader(label), int64(len(label)), objectstore.PutOptions{})
 }
 
 // readKey reads the start of a cache's content.
@@ -223,6 +238,7 @@ func (s session) markUse(ctx context.Context, cache objectstore.Object) {
 	mark := cache.Key + jobendpoint.CacheUseSuffix
 	if o, err := s.cfg.Bucket.Stat(ctx, mark); err != nil || time.Since(o.ModTime) >= markUseAfter {
 		_, _ = s.cfg.Bucket.Put(ctx, mark, strings.NewReader(""), 0, objectstore.PutOptions{})
+		s.label(ctx, cache.Key)
 	}
 }
 

@@ -335,3 +335,13 @@ func TestCacheMode(t *testing.T) {
 		})
 	}
 }
+
+func TestCacheNamesItsRepository(t *testing.T) {
+	t.Parallel()
+	job := newBed(t).job(ci.Run{Source: ci.Source{Repo: "https://user:password@git.test/a.git"}})
+	job.saveCache("k", "content")
+	labels := job.keys(caches.LabelOf(job.keys("-actions.")[0]))
+	if len(labels) != 1 || job.content(labels[0]) != string(caches.RepoOf(nil, "https://git.test/a").Label()) {
+		t.Errorf("the bucket has %v", job.bucket.Keys())
+	}
+}

@@ -22,9 +22,6 @@ const (
 	maxAsked = 2
 )
 
-// digestOf returns the digest in a reference or in an Attempt.ImageDigest.
-func digestOf(image string) string { return image[strings.LastIndexByte(image, '@')+1:] }
-
 // resolver finds the images that the steps of a run would get now. It lasts for one pass over the run.
 type resolver struct {
 	*term
@@ -41,7 +38,7 @@ func (r *resolver) images(ctx context.Context, step *ci.Step) (digests []string,
 		if err != nil {
 			return nil, fmt.Errorf("cannot resolve the image %s: %w", container.Image, err)
 		}
-		digests = append(digests, digestOf(digest))
+		digests = append(digests, digest)
 	}
 	return digests, nil
 }
@@ -113,19 +110,12 @@ func (r *resolver) candidates(step *ci.Step) []*ci.Agent {
 	return agents[:min(len(agents), maxAsked)]
 }
 
+// matches reports whether an agent can be asked for the step's images.
 func (r *resolver) matches(a *ci.Agent, step *ci.Step) bool {
-	for name, value := range step.Tags {
-		has, ok := a.Tags[name]
-		if !ok || has != value {
-			return false
-		}
-	}
-	pool := r.view.Pool(a.Pool)
 	connected := a.State == ci.AgentReady || a.State == ci.AgentDraining
-	able := a.Has(ci.ExecutorDocker) && slices.Contains(a.Capabilities, ci.CapSources) && slices.Contains(a.Queues, step.Queue)
 	// A query carries registry logins, and the step on a single-use host may control it.
 	trusted := !state.ScalingOf(r.view).SingleUse(a)
-	return connected && able && trusted && pool != nil && pool.Serves(r.run.Tenant)
+	return connected && trusted && suits(r.view, r.run.Tenant, a, step)
 }
 
 func (r *resolver) ask(ctx context.Context, agent *ci.Agent, step *ci.Step, image string, pull ci.PullPolicy) (string, error) {

@@ -27,6 +27,8 @@ type entry struct {
 	Failed bool `json:",omitempty"`
 	At     time.Time
 	Result state.ReusedResult
+	// Platform is empty in entries of version 0.5.0 and earlier.
+	Platform string `json:",omitempty"`
 }
 
 // index keeps entries and outlines among a tenant's remote caches, whose age and size limits apply to them.

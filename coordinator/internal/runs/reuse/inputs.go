@@ -14,7 +14,7 @@ import (
 
 var errRetried = errors.New("a step before it has been retried")
 
-// gather collects the inputs of a step, except its images. With an attempt, they are those that the
+// gather collects the inputs of a step, except its environment. With an attempt, they are those that the
 // attempt had, and it fails unless that is certain. Without one, they are those that an attempt would get now.
 func (t *term) gather(ctx context.Context, v *state.View, r *ci.Run, def *ci.Step, at *ci.Attempt) (*inputs, error) {
 	err := checkAncestors(r, def, at)
@@ -78,9 +78,13 @@ func (t *term) secretVersions(v *state.View, r *ci.Run, step *ci.Step, at *ci.At
 		if at != nil && secret.SetAt.After(at.QueuedAt) {
 			return nil, fmt.Errorf("secret %s changed during the step", ref.Name)
 		}
-		versions[ref.Name] = fmt.Sprint(secret.ID.Kind, " ", secret.Version, " ", secret.SetAt.UnixNano())
+		versions[ref.Name] = versionOf(secret)
 	}
 	return versions, nil
+}
+
+func versionOf(secret *ci.Secret) string {
+	return fmt.Sprint(secret.ID.Kind, " ", secret.Version, " ", secret.SetAt.UnixNano())
 }
 
 // inputManifests returns the manifests from which an agent restores a step's inputs, by step.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/internal/runs/stepenv"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
@@ -19,12 +20,12 @@ const keyVersion = "1"
 
 // inputs is everything that a step can see, apart from its caches and the network.
 type inputs struct {
-	step      *ci.Step // rendered, with the services that start
-	variables map[string]string
-	secrets   map[string]string // the identity of each version, by name
-	images    []string          // the digests of the step's image and of its services'
-	artifacts map[string]*logpath.Manifest
-	files     []File
+	step        *ci.Step // rendered, with the services that start
+	variables   map[string]string
+	secrets     map[string]string // the identity of each version, by name
+	environment stepenv.Parts
+	artifacts   map[string]*logpath.Manifest
+	files       []File
 }
 
 // parts maps a description of each input, such as "variable CI", to a text that changes with it.
@@ -34,12 +35,11 @@ func (in *inputs) parts() map[string]string {
 		parts["variable "+name] = value
 	}
 	for name, version := range in.secrets {
-		parts["secret "+name] = version
+		parts[stepenv.SecretPrefix+name] = version
 	}
-	parts["the image"] = in.images[0]
-	for i, service := range in.step.Services {
-		parts["the image of service "+service.ID] = in.images[i+1]
-	}
+	maps.Copy(parts, in.environment)
+	// The entry has the platform, so that a failure on any host that can run the step hides an earlier pass.
+	delete(parts, stepenv.Platform)
 	for step, m := range in.artifacts {
 		parts["the input from step "+step] = restored(m)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/runs/stepenv"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -139,7 +140,11 @@ func (t *term) find(ctx context.Context, images *resolver, def *ci.Step) (none s
 	if err != nil {
 		return none, err
 	}
-	in.images, err = images.images(ctx, in.step)
+	digests, err := images.images(ctx, in.step)
+	if err != nil {
+		return none, err
+	}
+	in.environment, err = stepenv.Of(in.step, stepenv.Host{}, digests)
 	if err != nil {
 		return none, err
 	}
@@ -158,6 +163,9 @@ func (t *term) find(ctx context.Context, images *resolver, def *ci.Step) (none s
 	result := newest.Result
 	if newest.Failed {
 		return none, fmt.Errorf("the step failed with the same inputs in run %s", nameOf(result.From))
+	}
+	if !mayRunOn(v, r.Tenant, in.step, newest.Platform) {
+		return none, fmt.Errorf("run %s passed on the platform %s, which no host for this step has", nameOf(result.From), newest.Platform)
 	}
 	result.Attempt = ci.AttemptID(id.New())
 	return result, t.checkArtifacts(ctx, r, def.ID, &result)

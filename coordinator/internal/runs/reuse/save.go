@@ -10,6 +10,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/runs/stepenv"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -64,18 +65,20 @@ func (t *term) save(ctx context.Context, v *state.View, r *ci.Run, i int) error 
 	if err != nil {
 		return err
 	}
-	for _, image := range slices.Concat([]string{at.ImageDigest}, at.ServiceDigests) {
-		in.images = append(in.images, digestOf(image))
+	host, err := hostOf(v, r.Tenant, in.step, at)
+	if err != nil && passed {
+		return err
 	}
-	if len(in.images) != 1+len(in.step.Services) || slices.Contains(in.images, "") {
-		return errors.New("its agent has not reported the digests of its images")
+	in.environment, err = stepenv.Of(in.step, host, slices.Concat([]string{at.ImageDigest}, at.ServiceDigests))
+	if err != nil {
+		return err
 	}
 	t.noteAgent(v, r, s.ID, at.Agent)
 	from := ci.ReusedAttempt{
 		Run: r.ID, RunName: ci.RunName(r.Workflow.Name, r.Number), Number: at.Number, Fence: at.Fence,
 		Duration: max(at.FinishedAt.Sub(at.StartedAt), 0),
 	}
-	e := entry{Failed: !passed, At: s.FinishedAt, Result: state.ReusedResult{From: from}}
+	e := entry{Failed: !passed, At: s.FinishedAt, Result: state.ReusedResult{From: from}, Platform: in.environment[stepenv.Platform]}
 	if passed {
 		e.Result = state.ReusedResult{
 			From: from, ImageDigest: at.ImageDigest, Outputs: at.Outputs, Log: at.WholeLog(), Artifacts: at.Artifacts, Split: s.Split,

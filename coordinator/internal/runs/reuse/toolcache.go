@@ -19,18 +19,22 @@ func ToolCacheGrant(v *state.View, r *ci.Run, step *ci.Step, at *ci.Attempt, too
 	if state.LinkOf(v, r) != nil {
 		grant.Owner = state.LinkOf(v, r).String()
 	}
-	grant.Write, grant.Seed = toolKeys(v, write, tool)
+	if !caches.KeyCoversToolchain(tool) { // the step must not read ahead what it cannot use
+		grant.Step = id.Hash(grant.Step + string(encode(secretConditions(v, r, step, at))))
+	}
+	removals := caches.Reaching(state.CacheRemovalsOf(v, r.Tenant), caches.RepoOf(state.LinkOf(v, r), r.Source.Repo).ID)
+	grant.Write, grant.Seed = toolKeys(v, write, tool, removals)
 	for _, s := range read {
-		public, _ := toolKeys(v, s, tool)
+		public, _ := toolKeys(v, s, tool, removals)
 		grant.Read = append(grant.Read, public)
 	}
 	return grant
 }
 
 // toolKeys derives the keys of a scope. All workflows and steps of its owner share them.
-func toolKeys(v *state.View, s scope, tool string) (public ci.ToolCacheScope, seed []byte) {
+func toolKeys(v *state.View, s scope, tool string, removals []ci.CacheRemoval) (public ci.ToolCacheScope, seed []byte) {
 	public.Trust = s.trust.String()
-	public.Generation = caches.Generation(state.CacheRemovalsOf(v, s.tenant), caches.ToolKey(tool), public.Trust)
+	public.Generation = caches.Generation(removals, caches.ToolKey(tool), public.Trust)
 	mac := hmac.New(sha256.New, v.Cluster().Seed)
 	fmt.Fprintf(mac, "tool cache %q %q %q %q %q %d", s.tenant, s.owner, public.Trust, s.fork, tool, public.Generation)
 	seed = mac.Sum(nil)

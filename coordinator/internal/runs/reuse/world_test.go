@@ -191,14 +191,14 @@ func (w *world) execute(run ci.RunID, step string) {
 	w.must(&state.AssignAttempt{Run: run, Step: step, Attempt: attempt, Agent: "host"})
 	r := w.view().Run(run)
 	at := r.Step(step).Last()
-	w.must(&state.AcceptAttempt{Run: run, Step: step, Attempt: attempt, Fence: at.Fence, Agent: "host", Incarnation: 1})
+	w.must(&state.AcceptAttempt{Run: run, Step: step, Attempt: attempt, Fence: at.Fence, Agent: "host", Incarnation: w.view().Agent("host").Incarnation})
 	def, err := expr.RenderStep(r, r.Workflow.Step(step))
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	seen := fmt.Sprintf("%x", sha256.Sum256([]byte(w.visible(r, &def))))
 	report := &state.ReportAttempt{
-		Run: run, Step: step, Attempt: attempt, Fence: at.Fence, Agent: "host", Incarnation: 1, Phase: state.PhaseFinal,
+		Run: run, Step: step, Attempt: attempt, Fence: at.Fence, Agent: "host", Incarnation: w.view().Agent("host").Incarnation, Phase: state.PhaseFinal,
 		Outcome: ci.AttemptSucceeded, Outputs: map[string]string{"seen": seen}, ImageDigest: w.images[def.Image],
 		StartedAt: time.Now(), FinishedAt: time.Now().Add(10 * time.Second),
 	}

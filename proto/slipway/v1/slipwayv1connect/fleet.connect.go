@@ -80,7 +80,7 @@ type FleetServiceClient interface {
 	GetPoolScaling(context.Context, *v1.GetPoolScalingRequest) (*v1.GetPoolScalingResponse, error)
 	// ListCaches lists the copies of a tenant's caches on all hosts and in the bucket.
 	ListCaches(context.Context, *v1.ListCachesRequest) (*v1.ListCachesResponse, error)
-	// RemoveCaches removes a key in all workflows and scopes of a tenant, from all hosts and the bucket.
+	// RemoveCaches removes a key in all workflows and scopes of a tenant or a repository, from all hosts and the bucket.
 	RemoveCaches(context.Context, *v1.RemoveCachesRequest) (*v1.RemoveCachesResponse, error)
 }
 
@@ -269,7 +269,7 @@ type FleetServiceHandler interface {
 	GetPoolScaling(context.Context, *v1.GetPoolScalingRequest) (*v1.GetPoolScalingResponse, error)
 	// ListCaches lists the copies of a tenant's caches on all hosts and in the bucket.
 	ListCaches(context.Context, *v1.ListCachesRequest) (*v1.ListCachesResponse, error)
-	// RemoveCaches removes a key in all workflows and scopes of a tenant, from all hosts and the bucket.
+	// RemoveCaches removes a key in all workflows and scopes of a tenant or a repository, from all hosts and the bucket.
 	RemoveCaches(context.Context, *v1.RemoveCachesRequest) (*v1.RemoveCachesResponse, error)
 }
 

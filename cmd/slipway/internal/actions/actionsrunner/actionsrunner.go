@@ -77,8 +77,11 @@ func newJob(input *actionsjob.Job, engine *jobdocker.Client, variables []string,
 	host := newLocal(variables)
 	host.env["HOME"] = input.Home
 	shells, _ := stepshell.TakeConfig([]string{input.Shells})
+	tools := newToolConditions(input.ToolConditions, input.Token)
+	log := newJobLog(out)
+	log.onMask = tools.addMask
 	return &job{
-		Job: input, log: newJobLog(out), local: host, executor: host, engine: engine, shells: &jobShells{Config: shells},
+		Job: input, log: log, tools: tools, local: host, executor: host, engine: engine, shells: &jobShells{Config: shells},
 		contexts: object{}, jobContext: object{}, env: map[string]string{}, services: map[string]string{}, images: map[string]bool{},
 		stepCount: new(atomic.Int64), executions: new(atomic.Int64), slots: make(chan struct{}, maxBackground),
 	}

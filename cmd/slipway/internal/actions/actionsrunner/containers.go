@@ -42,6 +42,7 @@ func (s *containerSpec) UnmarshalJSON(data []byte) error {
 // containerState is the engine's description of a container.
 type containerState struct {
 	ID     string
+	Image  string
 	Config struct{ Env []string }
 	State  struct {
 		Running  bool
@@ -93,6 +94,10 @@ func (j *job) startContainers(ctx context.Context) error {
 		state, err := j.awaitHealth(ctx, name)
 		if err != nil {
 			return fmt.Errorf("service %s did not become healthy: %w", name, err)
+		}
+		err = j.tools.addService(name, state.Image, services[name])
+		if err != nil {
+			return err
 		}
 		described[name] = j.describe(state)
 	}

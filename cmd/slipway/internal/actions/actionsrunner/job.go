@@ -55,6 +55,7 @@ type job struct {
 	stop      context.Context
 	log       *jobLog
 	shells    *jobShells
+	tools     *toolConditions
 	local     *local
 	executor  executor
 	engine    *jobdocker.Client

@@ -30,8 +30,9 @@ type jobLog struct {
 type sharedLog struct {
 	out       io.Writer
 	workspace string
-	paths     pathMap // of all containers
-	debug     bool    // print ::debug:: lines
+	paths     pathMap            // of all containers
+	debug     bool               // print ::debug:: lines
+	onMask    func(value string) // optional; called for each add-mask
 
 	mu       sync.Mutex
 	secrets  []string

@@ -87,6 +87,9 @@ func (o *output) accept(text string) {
 		return
 	case strings.EqualFold(c.name, "add-mask"):
 		o.log.hide(c.data)
+		if o.log.onMask != nil {
+			o.log.onMask(c.data)
+		}
 		return
 	default:
 		l.command = &c

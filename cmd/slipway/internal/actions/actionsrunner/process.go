@@ -132,6 +132,10 @@ func exemptEndpoint(env map[string]string) map[string]string {
 
 // start runs a script or a JavaScript action. p.env has only the action's inputs.
 func (x *execution) start(ctx context.Context, p process, out *output) error {
+	err := x.job.tools.setPaths(x.job.paths, x.job.path(tempDir))
+	if err != nil {
+		return err
+	}
 	x.notePlace(p.dir)
 	p.env = x.processVariables(p.env)
 	return x.job.executor.run(ctx, p, out)
@@ -190,5 +194,7 @@ func (x *execution) runScript(ctx context.Context, out *output) error {
 	if !filepath.IsAbs(dir) {
 		dir = filepath.Join(j.workspace, dir)
 	}
+	done := j.tools.watchScript(script, merged(j.env, x.env))
+	defer done()
 	return x.start(ctx, process{argv: argv, dir: dir}, out)
 }

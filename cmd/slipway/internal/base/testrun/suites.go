@@ -38,7 +38,7 @@ var suites = []suite{
 	{name: "load", tier: tierRelease, timeout: time.Hour, isolated: true, env: fullForm},
 	{name: "chaos", tier: tierRelease, timeout: time.Hour, isolated: true, env: fullForm},
 	{name: "scale", tier: tierRelease, timeout: time.Hour, isolated: true},
-	{name: "tool-caches", tier: tierRelease, timeout: 20 * time.Minute, isolated: true},
+	{name: "tool-caches", tier: tierRelease, timeout: 40 * time.Minute, isolated: true, env: fullForm},
 	{name: "actions-proof", tier: tierRelease, timeout: time.Hour},
 	{name: "hosts", tier: tierRelease},
 	{name: "aws-module", tier: tierRelease},

@@ -4,12 +4,14 @@ package cachecmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
@@ -60,6 +62,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 			})
 		},
 	}
+	cmd.Flags().StringVar(&req.Repo, "repo", "", "show only the caches of this `REPOSITORY`")
 	cmd.Flags().StringVar(&req.Trust, "trust", "", "show only caches of this trust `LEVEL`: protected, member or untrusted")
 	return cmd
 }
@@ -70,18 +73,22 @@ func removeCommand(env *cli.Env) *cobra.Command {
 		Use:     "rm KEY",
 		Aliases: []string{"remove"},
 		Short:   "Remove a cache from all hosts and the bucket",
-		Long: `Remove the caches with a key, in all of the tenant's workflows, scopes and trust levels.
+		Long: `Remove the caches with a key, in all of the tenant's repositories, scopes and trust levels.
 A running step keeps its copy until it ends, and that copy is not saved. An offline host
 applies the removal when it returns. The command fails if a host is too old to do so.
 
 The next step can still start from another key that matches its restore prefix. To make
 it start empty, remove that prefix with --prefix.`,
 		Example: `  slipway cache rm gomod-4f2a9c
+  slipway cache rm tool:go --repo shop/api
   slipway cache rm --prefix gomod- --dry-run`,
 		Args: cli.Exactly(1, "the key of a cache"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if args[0] == "" {
 				return cli.Usagef("the key is empty; `slipway cache ls` lists the keys")
+			}
+			if cmd.Flags().Changed("repo") && req.GetRepo() == "" {
+				return cli.Usagef("--repo is empty; omit it to remove the caches of all repositories")
 			}
 			req.Tenant = env.Tenant
 			req.Key = args[0]
@@ -90,6 +97,7 @@ it start empty, remove that prefix with --prefix.`,
 	}
 	f := cmd.Flags()
 	f.BoolVar(&req.Prefix, "prefix", false, "remove every key that starts with KEY")
+	f.StringVar(&req.Repo, "repo", "", "remove only the caches of this `REPOSITORY`, as cache ls names it")
 	f.StringVar(&req.Trust, "trust", "", "remove only caches of this trust `LEVEL`: protected, member or untrusted")
 	f.BoolVar(&req.DryRun, "dry-run", false, "list what would be removed")
 	return cmd
@@ -101,7 +109,7 @@ func remove(ctx context.Context, env *cli.Env, req *pb.RemoveCachesRequest) erro
 		return err
 	}
 	done := sayIfSlow(env)
-	res, err := fleet.RemoveCaches(ctx, req)
+	res, err := removeChecked(ctx, fleet, req)
 	done()
 	if err != nil {
 		return err
@@ -125,6 +133,22 @@ func remove(ctx context.Context, env *cli.Env, req *pb.RemoveCachesRequest) erro
 		return &cli.ExitError{Code: cli.ExitFailed, Err: fmt.Errorf("steps may still find the cache in these places:\n  %s", strings.Join(missed, "\n  "))}
 	}
 	return nil
+}
+
+// removeChecked does not let a coordinator that ignores --repo remove the caches of all repositories.
+func removeChecked(ctx context.Context, fleet slipwayv1connect.FleetServiceClient, req *pb.RemoveCachesRequest) (*pb.RemoveCachesResponse, error) {
+	if req.GetRepo() != "" {
+		trial := proto.CloneOf(req)
+		trial.DryRun = true
+		res, err := fleet.RemoveCaches(ctx, trial)
+		if err == nil && res.GetRepo() == "" {
+			err = errors.New("the coordinators are too old for --repo: upgrade them")
+		}
+		if err != nil || req.GetDryRun() {
+			return res, err
+		}
+	}
+	return fleet.RemoveCaches(ctx, req)
 }
 
 func printRemoved(env *cli.Env, req *pb.RemoveCachesRequest, copies []*pb.CacheCopy) error {
@@ -184,7 +208,11 @@ func table(env *cli.Env, copies []*pb.CacheCopy) error {
 		if c.GetInUse() {
 			used = "in use"
 		}
-		rows = append(rows, []string{c.GetKey(), c.GetTrust(), cmp.Or(c.GetScope(), "-"), cmp.Or(c.GetAgent(), "(bucket)"), size, used})
+		scope := c.GetScope()
+		if scope == c.GetRepo() {
+			scope = ""
+		}
+		rows = append(rows, []string{c.GetKey(), c.GetTrust(), cmp.Or(scope, "-"), cmp.Or(c.GetAgent(), "(bucket)"), size, used, cmp.Or(c.GetRepo(), "-")})
 	}
-	return render.Table(env.Out, []string{"KEY", "TRUST", "SCOPE", "HOST", "SIZE", "USED"}, rows)
+	return render.Table(env.Out, []string{"KEY", "TRUST", "SCOPE", "HOST", "SIZE", "USED", "REPOSITORY"}, rows)
 }

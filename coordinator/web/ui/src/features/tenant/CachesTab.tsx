@@ -17,9 +17,10 @@ import { toast } from "@/components/Toasts";
 import { bytes, count, shellWord, words } from "@/lib/format";
 import { useFilters } from "@/lib/hooks";
 
-/** The copies of one key at one trust level. */
+/** The copies of one key of one repository at one trust level. */
 interface Cache {
   key: string;
+  repo: string;
   trust: string;
   copies: CacheCopy[];
 }
@@ -29,8 +30,8 @@ const shownCopies = 5;
 function byKey(copies: CacheCopy[]): Cache[] {
   const caches = new Map<string, Cache>();
   for (const copy of copies) {
-    const id = `${copy.trust} ${copy.key}`;
-    const cache = caches.get(id) ?? { key: copy.key, trust: copy.trust, copies: [] };
+    const id = `${copy.trust} ${copy.repo} ${copy.key}`;
+    const cache = caches.get(id) ?? { key: copy.key, repo: copy.repo, trust: copy.trust, copies: [] };
     cache.copies.push(copy);
     caches.set(id, cache);
   }
@@ -68,9 +69,10 @@ export function CachesTab({ tenant }: { tenant: string }) {
             return (
               <Table
                 rows={rows}
-                rowKey={({ trust, key }) => `${trust} ${key}`}
+                rowKey={({ trust, repo, key }) => `${trust} ${repo} ${key}`}
                 columns={[
                   { title: "Key", cell: ({ key }) => <code className="cache-key">{key}</code> },
+                  { title: "Repository", cell: ({ repo }) => <span className="cache-key">{repo}</span> },
                   { title: "Trust", cell: ({ trust }) => <Badge>{words(trust)}</Badge> },
                   { title: "Copies", cell: ({ copies }) => <Copies copies={copies} /> },
                   operate && {
@@ -94,7 +96,7 @@ function Copies({ copies }: { copies: CacheCopy[] }) {
         <span key={copy.id}>
           {copy.agent || "Bucket"}{" "}
           <small>
-            {[copy.scope, copy.bytes === undefined ? "" : bytes(copy.bytes)].filter(Boolean).join(" · ")} ·{" "}
+            {[copy.scope === copy.repo ? "" : copy.scope, copy.bytes === undefined ? "" : bytes(copy.bytes)].filter(Boolean).join(" · ")} ·{" "}
             {copy.inUse ? "in use" : <Ago at={copy.usedAt} />}
           </small>
         </span>
@@ -125,6 +127,7 @@ interface RemoveProps {
 }
 
 function RemoveDialog({ tenant, cache, onMissed, onClose }: RemoveProps) {
+  const repoFlag = cache.repo && ` --repo ${shellWord(cache.repo)}`;
   return (
     <FormDialog
       title="Remove a cache?"
@@ -132,9 +135,9 @@ function RemoveDialog({ tenant, cache, onMissed, onClose }: RemoveProps) {
       submit="Remove"
       danger
       onClose={onClose}
-      command={`slipway cache rm --tenant ${tenant} --trust ${cache.trust} ${shellWord(cache.key)}`}
+      command={`slipway cache rm --tenant ${tenant}${repoFlag} --trust ${cache.trust} ${shellWord(cache.key)}`}
       onSubmit={async (values) => {
-        const request = { tenant, key: values("key"), prefix: values("prefix") !== "", trust: values("trust") };
+        const request = { tenant, key: values("key"), prefix: values("prefix") !== "", trust: values("trust"), repo: values("repo") };
         const { removed, gaps } = await act(FleetService.method.removeCaches, request);
         onMissed(gaps.filter(({ deferred }) => !deferred));
         const later = gaps.filter(({ deferred }) => deferred).length;
@@ -143,6 +146,16 @@ function RemoveDialog({ tenant, cache, onMissed, onClose }: RemoveProps) {
     >
       <Input name="key" label="Key" defaultValue={cache.key} required />
       <Checkbox name="prefix" label="Every key that starts with this" hint="Otherwise a restore prefix can still match another key." />
+      {cache.repo && (
+        <Select
+          name="repo"
+          label="Repository"
+          options={[
+            [cache.repo, `Only ${cache.repo}`],
+            ["", "All repositories"],
+          ]}
+        />
+      )}
       <Select
         name="trust"
         label="Trust level"
