@@ -33,7 +33,7 @@ type release4Upgrade struct {
 // TestE2ECompatRelease4 upgrades a cluster of f59b9327 node by node, under traffic and under a running
 // GitHub Actions job. It then uses everything that the release has stored.
 //
-//test:suite e2e core compat
+//test:suite compat
 //test:once
 //test:long
 func TestE2ECompatRelease4(t *testing.T) {

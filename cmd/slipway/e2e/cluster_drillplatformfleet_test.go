@@ -69,7 +69,7 @@ func newPlatform(t *testing.T) *platform {
 }
 
 // startPlatform starts the coordinators and the agent with the given binary, or the current one for "".
-func startPlatform(t *testing.T, bin string, members int) *platform {
+func startPlatform(t *testing.T, bin string, members int, settings ...string) *platform {
 	t.Helper()
 	needs.Root(t)
 	needs.Image(t, busybox)
@@ -79,7 +79,7 @@ func startPlatform(t *testing.T, bin string, members int) *platform {
 	d.c.bin = cmp.Or(bin, current)
 	for i := range members {
 		address := free(t)
-		d.c.more = "debug_listen: " + address + "\n"
+		d.c.more = "debug_listen: " + address + "\n" + strings.Join(settings, "")
 		if d.c.add(fmt.Sprint("z", i), members); i == 0 {
 			d.metricsURL = "http://" + address + "/metrics"
 		}
