@@ -7,6 +7,7 @@ package mirrorref
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -23,12 +24,32 @@ const (
 	Hub = "docker.io"
 	// HubPort is the port of HubAddress.
 	HubPort = "5000"
-	// HubAddress is the entry in a private engine's registry-mirrors. It serves Docker Hub's own paths.
+	// HubAddress is where a private engine asks before Docker Hub. It serves Docker Hub's own paths, but only confirmed tags.
 	HubAddress = ci.RegistryHost + ":" + HubPort
+	// HubFallbackPort is the port of HubFallbackAddress.
+	HubFallbackPort = "5001"
+	// HubFallbackAddress is where a private engine asks after Docker Hub. It also serves unconfirmed tags.
+	HubFallbackAddress = ci.RegistryHost + ":" + HubFallbackPort
+	// ConfirmedOnly in a User-Agent refuses unconfirmed tags at any address. An engine passes its client's on to registries.
+	ConfirmedOnly = "slipway-confirmed-tags"
+	// OwnFallbackHeader tells a step's Docker proxy that the client turns to the mirror itself if a pull fails.
+	OwnFallbackHeader = "Slipway-Own-Fallback"
+	// LookupPrefix precedes the repository at HubFallbackAddress if a step's Docker proxy asks, instead of a build.
+	LookupPrefix = Namespace + "/"
 
+	// OutdatedPrefix starts the lines of Outdated.
+	OutdatedPrefix = "warning: image "
+
+	supersededHeader = "Slipway-Superseded"
 	// warningPrefix starts a Warning header of the distribution specification.
 	warningPrefix = "299 - "
 )
+
+// HubMirrors returns the end of a private engine's registry-mirrors. Docker Hub is among them,
+// so that the engine tries a step's own login before an unconfirmed tag.
+func HubMirrors() []string {
+	return []string{"http://" + HubAddress, "https://registry-1.docker.io", "http://" + HubFallbackAddress}
+}
 
 // Name returns the engine's name for a repository with a full name, such as docker.io/library/alpine.
 func Name(endpoint, repository string) string {
@@ -57,11 +78,28 @@ func Origin(name string) string {
 // SetWarning marks the response for a tag that the origin has not confirmed.
 func SetWarning(h http.Header, text string) { h.Set("Warning", warningPrefix+strconv.Quote(text)) }
 
+// SetSuperseded marks the response for a tag that has since moved to an image that the mirror lacks.
+func SetSuperseded(h http.Header) { h.Set(supersededHeader, "true") }
+
+// Outdated returns the line of a step's log about an unconfirmed tag.
+func Outdated(image, why string) string {
+	return OutdatedPrefix + image + " may be out of date: " + why
+}
+
 // Image is an image that the mirror offers.
 type Image struct {
 	Digest string
-	// Warning is set if the tag may be out of date, and says why.
+	// Warning is set if the tag may be out of date, and says why. A client then tries the origin first.
 	Warning string
+
+	superseded bool
+}
+
+// MayReplace reports whether an unconfirmed image is at least as new as the one that has its tag on an engine, given
+// that one's RepoDigests. This is certain only if the engine has never pulled it from anywhere but the mirror.
+func (i Image) MayReplace(repoDigests []string) bool {
+	direct := slices.ContainsFunc(repoDigests, func(name string) bool { return Origin(name) == name })
+	return len(repoDigests) > 0 && !direct && !i.superseded
 }
 
 // Resolve asks the endpoint of a login for a tag or a digest of a repository with a full name.
@@ -78,7 +116,13 @@ func Resolve(ctx context.Context, client *http.Client, endpoint ci.RegistryLogin
 		return Image{}, false
 	}
 	defer res.Body.Close()
-	image := Image{Digest: res.Header.Get("Docker-Content-Digest")}
-	image.Warning, _ = strconv.Unquote(strings.TrimPrefix(res.Header.Get("Warning"), warningPrefix)) // it is usually absent
+	image := ImageOf(res.Header)
 	return image, res.StatusCode == http.StatusOK && image.Digest != ""
+}
+
+// ImageOf reads the mirror's response for a manifest.
+func ImageOf(h http.Header) Image {
+	image := Image{Digest: h.Get("Docker-Content-Digest"), superseded: h.Get(supersededHeader) != ""}
+	image.Warning, _ = strconv.Unquote(strings.TrimPrefix(h.Get("Warning"), warningPrefix)) // it is usually absent
+	return image
 }

@@ -16,3 +16,22 @@ func TestOnlyTheAgentsNamesHaveAnOrigin(t *testing.T) {
 		}
 	}
 }
+
+func TestMayReplace(t *testing.T) {
+	const direct = "a.test/box@sha256:1"
+	mirrored := Name("127.0.0.1:12000", direct)
+	for name, c := range map[string]struct {
+		offer   Image
+		digests []string
+		want    bool
+	}{
+		"pulled through the mirror":         {digests: []string{mirrored}, want: true},
+		"pulled directly after a rollback":  {digests: []string{mirrored, direct}},
+		"built on the host":                 {},
+		"the mirror has lost a newer image": {offer: Image{superseded: true}, digests: []string{mirrored}},
+	} {
+		if c.offer.MayReplace(c.digests) != c.want {
+			t.Errorf("%s: want %t", name, c.want)
+		}
+	}
+}

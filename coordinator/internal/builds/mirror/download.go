@@ -31,6 +31,8 @@ type content struct {
 	Endpoint string // of the origin that has authorized it
 }
 
+func (c content) lastPart() int64 { return (c.Size - 1) / partSize }
+
 // want is a part that a reader has not found in the bucket.
 type want struct {
 	content
@@ -195,10 +197,6 @@ func (m *Mirror) store(ctx context.Context, body io.Reader, c content, stored fu
 
 // open uses the cluster's login only for manifests, which are what Docker Hub counts as pulls.
 func (m *Mirror) open(ctx context.Context, from source, of object) (*http.Response, error) {
-	err := from.paused()
-	if err != nil {
-		return nil, err
-	}
 	if of.Kind == manifests && from.settings.Password != nil {
 		res, err := m.openWithLogin(ctx, from, of)
 		if err == nil {
@@ -206,13 +204,13 @@ func (m *Mirror) open(ctx context.Context, from source, of object) (*http.Respon
 		}
 		m.report(ctx, from, fmt.Errorf("cannot use the login of %s, and tried without it: %w", from.settings.Username, err))
 	}
-	return from.request(ctx, http.MethodGet, of, authn.Anonymous)
+	return from.get(ctx, of, authn.Anonymous)
 }
 
 func (m *Mirror) openWithLogin(ctx context.Context, from source, of object) (*http.Response, error) {
-	password, err := m.cfg.Open(ctx, "", from.settings.PasswordPurpose(), *from.settings.Password)
+	login, err := m.login(ctx, from)
 	if err != nil {
 		return nil, err
 	}
-	return from.request(ctx, http.MethodGet, of, &authn.Basic{Username: from.settings.Username, Password: string(password)})
+	return from.get(ctx, of, login)
 }

@@ -35,6 +35,7 @@ type fixture struct {
 	ahead    time.Duration
 	objects  map[string]string // by REPOSITORY/KIND/VERSION
 	private  map[string]int    // the status for an anonymous client, by repository
+	limited  string            // anonymous requests for paths with this text get 429
 	fault    http.HandlerFunc  // replaces the origin
 	log      []string          // USER METHOD PATH
 }
@@ -116,6 +117,7 @@ func (f *fixture) serveOrigin(w http.ResponseWriter, r *http.Request) {
 	data, exists := f.objects[path]
 	refusal := f.private[repository]
 	fault := f.fault
+	limited := f.limited != "" && strings.Contains(path, f.limited)
 	f.mu.Unlock()
 	switch {
 	case fault != nil:
@@ -125,6 +127,8 @@ func (f *fixture) serveOrigin(w http.ResponseWriter, r *http.Request) {
 	case !hasToken:
 		w.Header().Set("WWW-Authenticate", `Bearer realm="http://`+r.Host+`/token"`)
 		w.WriteHeader(http.StatusUnauthorized)
+	case limited && user == "anonymous":
+		w.WriteHeader(http.StatusTooManyRequests)
 	case refusal != 0 && user == "anonymous":
 		w.WriteHeader(refusal)
 	case !exists:

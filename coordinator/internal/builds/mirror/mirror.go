@@ -48,6 +48,8 @@ type Mirror struct {
 	changed  chan struct{}
 	space    space
 
+	completing sync.Map // the manifests for which complete runs
+
 	mu        sync.Mutex
 	origins   map[string]*origin   // by name
 	downloads map[string]*download // by directory
@@ -83,6 +85,12 @@ func (m *Mirror) Run(ctx context.Context) error {
 type source struct {
 	*origin
 	settings state.MirroredRegistry
+}
+
+// content returns the content that an object has according to d.
+func (s source) content(of object, d descriptor) content {
+	of.Version = d.Digest
+	return content{object: of, Size: d.Size, Endpoint: s.endpoint}
 }
 
 // source returns ci.NotFound unless a registry is mirrored.

@@ -53,11 +53,25 @@ type origin struct {
 	transport              *http.Transport
 	now                    func() time.Time
 
-	mu          sync.Mutex
-	sessions    map[string]session // anonymous, by repository
-	pausedUntil time.Time
-	pauseCause  error
-	reported    time.Time // of the last stored error
+	mu       sync.Mutex
+	sessions map[string]session // anonymous, by repository
+	pauses   map[rateLimit]pause
+	reported time.Time // of the last stored error
+}
+
+// rateLimit names the requests that an origin limits together. The zero value stands for all requests.
+type rateLimit struct {
+	kind      string
+	anonymous bool
+}
+
+func limitOf(of object, auth authn.Authenticator) rateLimit {
+	return rateLimit{kind: of.Kind, anonymous: auth == authn.Anonymous}
+}
+
+type pause struct {
+	until time.Time
+	cause error
 }
 
 type session struct {
@@ -66,7 +80,7 @@ type session struct {
 }
 
 func (m *Mirror) newOrigin(r state.MirroredRegistry, t *http.Transport) *origin {
-	o := &origin{endpoint: r.Endpoint(), caCert: r.CACert, transport: t, now: m.now, sessions: map[string]session{}}
+	o := &origin{endpoint: r.Endpoint(), caCert: r.CACert, transport: t, now: m.now, sessions: map[string]session{}, pauses: map[rateLimit]pause{}}
 	o.scheme, o.host, _ = strings.Cut(o.endpoint, "://")
 	return o
 }
@@ -175,6 +189,15 @@ func (o *origin) request(ctx context.Context, method string, of object, auth aut
 	return nil, &responseError{status: res.StatusCode, retryAfter: time.Duration(seconds) * time.Second}
 }
 
+// get starts a download. It fails immediately while the origin is paused.
+func (o *origin) get(ctx context.Context, of object, auth authn.Authenticator) (*http.Response, error) {
+	err := o.paused(limitOf(of, auth))
+	if err != nil {
+		return nil, err
+	}
+	return o.request(ctx, http.MethodGet, of, auth)
+}
+
 // describe asks for an object with HEAD, which Docker Hub does not count as a pull.
 func (o *origin) describe(ctx context.Context, of object, auth authn.Authenticator) (descriptor, error) {
 	res, err := o.request(ctx, http.MethodHead, of, auth)
@@ -202,42 +225,43 @@ func (o *origin) describe(ctx context.Context, of object, auth authn.Authenticat
 	return d, nil
 }
 
-// check describes an object as an anonymous client sees it. It fails immediately while the origin is paused.
-func (o *origin) check(ctx context.Context, of object) (descriptor, error) {
-	err := o.paused()
+// check describes an object within checkTimeout. It fails immediately while the origin is paused.
+func (o *origin) check(ctx context.Context, of object, auth authn.Authenticator) (descriptor, error) {
+	err := o.paused(limitOf(of, auth))
 	if err != nil {
 		return descriptor{}, err
 	}
 	brief, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	d, err := o.describe(brief, of, authn.Anonymous)
+	d, err := o.describe(brief, of, auth)
 	switch {
 	case err == nil, ctx.Err() != nil:
 	case brief.Err() != nil:
-		o.pause(timeoutPause, err)
+		o.pause(rateLimit{}, timeoutPause, err)
 	case statusOf(err) == http.StatusTooManyRequests:
 		pause := limitPause
 		limited, ok := errors.AsType[*responseError](err)
 		if ok {
 			pause = min(max(pause, limited.retryAfter), maxLimitPause)
 		}
-		o.pause(pause, err)
+		o.pause(limitOf(of, auth), pause, err)
 	}
 	return d, err
 }
 
-func (o *origin) pause(d time.Duration, cause error) {
+func (o *origin) pause(limit rateLimit, d time.Duration, cause error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.pausedUntil = o.now().Add(d)
-	o.pauseCause = cause
+	o.pauses[limit] = pause{until: o.now().Add(d), cause: cause}
 }
 
-func (o *origin) paused() error {
+func (o *origin) paused(limit rateLimit) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.now().Before(o.pausedUntil) {
-		return o.pauseCause
+	for _, p := range []pause{o.pauses[rateLimit{}], o.pauses[limit]} {
+		if o.now().Before(p.until) {
+			return p.cause
+		}
 	}
 	return nil
 }

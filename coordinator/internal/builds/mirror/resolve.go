@@ -15,7 +15,7 @@ import (
 )
 
 // Resolve returns the digest that a new host would get for an image, with a step's own logins. Like a host, it asks
-// the mirror's origin first. It uses neither the cluster's login nor a stale tag. A tenant may read its errors.
+// the mirror's origin first. It never uses a stale tag. A tenant may read its errors.
 func (m *Mirror) Resolve(ctx context.Context, image string, logins []ci.RegistryLogin) (string, error) {
 	of, err := manifestOf(image)
 	if err != nil {
@@ -28,7 +28,7 @@ func (m *Mirror) Resolve(ctx context.Context, image string, logins []ci.Registry
 	}
 	from, err := m.source(of.Registry)
 	if err == nil {
-		d, err := from.check(ctx, of)
+		d, err := m.confirm(ctx, from, of)
 		if err == nil {
 			return d.Digest, nil
 		}

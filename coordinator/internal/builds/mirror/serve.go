@@ -77,7 +77,15 @@ func (m *Mirror) serve(w *response, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	granted := from.content(of, g.descriptor)
+	used := g.renewed || r.Method == http.MethodGet // a host that has the image sends only HEAD
+	if of.Kind == manifests && used {
+		m.completeLater(from, granted)
+	}
 	h := w.Header()
+	if g.superseded {
+		mirrorref.SetSuperseded(h)
+	}
 	if g.outage != nil && of.byTag() {
 		w.result = "stale"
 		mirrorref.SetWarning(h, fmt.Sprintf("%s, and the cluster's mirror last checked the tag at %s",
@@ -94,8 +102,7 @@ func (m *Mirror) serve(w *response, r *http.Request) error {
 	if r.Method == http.MethodHead {
 		return nil
 	}
-	of.Version = g.Digest
-	return m.send(r.Context(), w, content{object: of, Size: g.Size, Endpoint: from.endpoint}, offset)
+	return m.send(r.Context(), w, granted, offset)
 }
 
 // resumeAt returns the start of a range that runs to the end. HTTP lets a server ignore any other range.

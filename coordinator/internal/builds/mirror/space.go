@@ -158,7 +158,7 @@ func (m *Mirror) SettingsChanged() {
 	}
 }
 
-// Sweep trims the mirror and deletes expired records during a term of leadership.
+// Sweep trims the mirror, renews proofs and deletes expired records during a term of leadership.
 func (m *Mirror) Sweep(ctx context.Context) error {
 	for {
 		select {
@@ -181,5 +181,5 @@ func (m *Mirror) sweep(ctx context.Context) error {
 	err := m.trim(ctx)
 	m.space.mu.Unlock()
 	expired := func(o objectstore.Object) bool { return m.now().Sub(o.ModTime) > proofLife }
-	return errors.Join(err, m.deleteIf(ctx, m.cfg.Prefix+"proofs/", expired), m.deleteIf(ctx, m.cfg.Prefix+"errors/", expired))
+	return errors.Join(err, m.deleteIf(ctx, m.cfg.Prefix+"errors/", expired), m.renewProofs(ctx))
 }
