@@ -30,6 +30,8 @@ type EnginePressure struct {
 	Memory bool // the kernel killed a process
 	Pids   bool
 	Shared bool // with a concurrent attempt, which may be the cause
+	// Warnings has a line for each image that the engine has used although it may be out of date.
+	Warnings string
 }
 
 // EngineUse holds the arguments of Engines.Attach that are not in the journal entry.

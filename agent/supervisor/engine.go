@@ -3,6 +3,7 @@ package supervisor
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -60,10 +61,15 @@ func (w *worker) enginePressure(ctx context.Context, a *Assignment) EnginePressu
 }
 
 // attributeToEngineLimits names the limits that the step's containers or builds have reached. The step itself
-// sees only an exit code.
+// sees only an exit code. It also logs the engine's warnings.
 func (w *worker) attributeToEngineLimits(ctx context.Context, o *Outcome) {
 	a := &w.entry.Assignment
-	if note := w.enginePressure(ctx, a).explain(o, a.Step.Resources); note != "" {
+	met := w.enginePressure(ctx, a)
+	for line := range strings.Lines(met.Warnings) {
+		w.log.Say("%s", strings.TrimSpace(line))
+	}
+	note := met.explain(o, a.Step.Resources)
+	if note != "" {
 		w.log.Say("%s", note)
 	}
 }

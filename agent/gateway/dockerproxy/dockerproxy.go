@@ -115,6 +115,7 @@ func New(cfg Config) (*Proxy, error) {
 
 func (p *Proxy) modifyResponse(res *http.Response) error {
 	if p.cfg.Private != nil {
+		p.rescuePull(res)
 		return p.syncPorts(res) // the tenant controls the engine, so its answers are never buffered
 	}
 	if p.cfg.Job != nil {
@@ -188,6 +189,8 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		defer watchOf(r.Context()).finish(r.Context())
 		p.noteNamed(r)
+	} else {
+		requireConfirmed(r)
 	}
 	path := r.URL.Path
 	create, update := createPath.FindStringSubmatch(path), updatePath.FindStringSubmatch(path)

@@ -29,7 +29,7 @@ func (r *Runtime) Identify(ctx context.Context, s runtime.Spec) (string, error) 
 		}
 	}
 	mirrored, ok := askMirror(ctx, s, named)
-	if ok {
+	if ok && mirrored.Warning == "" {
 		return named.Name() + "@" + mirrored.Digest, nil
 	}
 	with := loginFor(ctx, s, reference.Domain(named))

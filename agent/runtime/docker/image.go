@@ -3,8 +3,10 @@ package docker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
@@ -27,6 +29,8 @@ type found struct {
 	// unproven says that digest may be one that the engine derived from a tag; see checkOrigin.
 	unproven bool
 	platform string // such as linux/arm64; empty if the image does not say
+	// repoDigests are as the engine lists them, with the mirror's names.
+	repoDigests []string
 }
 
 // resolve makes sure that the image is on the host and tells which one it is.
@@ -56,7 +60,10 @@ func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (found, error) {
 		}
 	}
 	before, _ := r.find(ctx, s) // what people pulled themselves stays theirs
-	proof, err := r.fetch(ctx, s)
+	proof, unconfirmed, err := r.fetch(ctx, s)
+	if unconfirmed != nil {
+		return r.useUnconfirmed(ctx, s, *unconfirmed, err)
+	}
 	if err == nil && proof == "" && s.Restricted {
 		proof, err = r.proveAccess(ctx, s)
 	}
@@ -90,7 +97,7 @@ func (r *Runtime) inspect(ctx context.Context, name string) (found, error) {
 	case err != nil:
 		return found{}, infra(err, "inspect image %s", name)
 	}
-	f := found{id: i.ID, digest: pickDigest(mirrorref.Origin(name), originNames(i.RepoDigests), i.ID)}
+	f := found{id: i.ID, digest: pickDigest(mirrorref.Origin(name), originNames(i.RepoDigests), i.ID), repoDigests: i.RepoDigests}
 	f.names = originNames(slices.Concat(i.RepoTags, i.RepoDigests))
 	if i.Os != "" && i.Architecture != "" {
 		f.platform = i.Os + "/" + i.Architecture
@@ -131,6 +138,11 @@ func pickDigest(name string, digests []string, id string) string {
 // pull has the engine fetch the step's image, and returns the pullProof. The proof is empty if the engine may not
 // have asked the registry: the classic store answers a pull by digest from its cache, whatever the login.
 func (r *Runtime) pull(ctx context.Context, s runtime.Spec) (proof string, err error) {
+	return r.pullWithin(ctx, s, pullStall)
+}
+
+// pullWithin is pull with a limit on the wait for the registry's first answer.
+func (r *Runtime) pullWithin(ctx context.Context, s runtime.Spec, wait time.Duration) (proof string, err error) {
 	name := s.Image
 	named, err := reference.ParseNormalizedNamed(name)
 	if err != nil {
@@ -140,7 +152,11 @@ func (r *Runtime) pull(ctx context.Context, s runtime.Spec) (proof string, err e
 	with := loginFor(ctx, s, reference.Domain(named))
 	watched, watch, stop := watchPull(ctx)
 	defer stop()
+	watched, cancel := context.WithCancelCause(watched)
+	defer cancel(nil)
+	silence := time.AfterFunc(wait, func() { cancel(fmt.Errorf("timeout: the pull has made no progress for at least %s", wait)) })
 	body, err := r.api().ImagePull(watched, name, image.PullOptions{RegistryAuth: with.encoded})
+	silence.Stop()
 	if err == nil {
 		err = errors.Join(watch.follow(body), body.Close())
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
@@ -17,6 +18,9 @@ import (
 // The agent does not configure the host's engine. It pulls a public image by digest under the mirror's name, and
 // adds the origin's tag. An engine cannot add a name with a digest, so inspect and find translate those.
 
+// originWait is how long a step waits for a silent registry if the mirror has an unconfirmed image.
+const originWait = 20 * time.Second
+
 // loopbackClient uses no proxy.
 var loopbackClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
@@ -26,57 +30,117 @@ func askMirror(ctx context.Context, s runtime.Spec, named reference.Named) (mirr
 		return mirrorref.Image{}, false
 	}
 	version := named.String()[len(named.Name())+1:]
-	image, ok := mirrorref.Resolve(ctx, loopbackClient, s.Registry.Login(), named.Name(), version)
-	// Only a step has a log for the warning. A deployment must not silently get an older image.
-	return image, ok && (image.Warning == "" || s.Say != nil)
+	return mirrorref.Resolve(ctx, loopbackClient, s.Registry.Login(), named.Name(), version)
 }
 
-// fetch is pull, through the cluster's mirror if possible.
-func (r *Runtime) fetch(ctx context.Context, s runtime.Spec) (proof string, err error) {
+// fetch is pull, through the cluster's mirror if the origin has confirmed its image. If the origin is
+// unavailable to the step's own login too, fetch returns that error with the mirror's unconfirmed image.
+func (r *Runtime) fetch(ctx context.Context, s runtime.Spec) (proof string, unconfirmed *mirrorref.Image, err error) {
+	var image mirrorref.Image
+	offered := false
 	named, err := reference.ParseDockerRef(s.Image)
-	if err != nil {
-		return r.pull(ctx, s) // which explains the name
+	if err == nil { // otherwise, pull explains the name
+		image, offered = askMirror(ctx, s, named)
 	}
-	image, ok := askMirror(ctx, s, named)
-	if !ok {
-		return r.pull(ctx, s)
-	}
-	err = r.pullMirrored(ctx, s, named, image.Digest)
-	if err == nil {
-		if image.Warning != "" {
-			s.Say("warning: image " + s.Image + " may be out of date: " + image.Warning)
+	switch {
+	case offered && image.Warning == "":
+		err = r.pullConfirmed(ctx, s, named, image)
+		if err == nil {
+			return pullProof(s, named, login{}), nil, nil
 		}
-		return pullProof(s, named, login{}), nil
+		if ctx.Err() != nil {
+			return "", nil, context.Cause(ctx)
+		}
+		r.cfg.Log.Warn("cannot pull an image from the cluster's mirror", "image", s.Image, "error", err)
+		if s.Say != nil {
+			s.Say("cannot pull " + s.Image + " from the cluster's mirror; trying " + reference.Domain(named))
+		}
+	case offered && s.Say != nil: // only a step has a log for the warning; a deployment must not silently get an older image
+		proof, err = r.pullWithin(ctx, s, originWait)
+		answered := err == nil || ci.KindOf(err) == ci.NotFound || ci.KindOf(err) == ci.Forbidden
+		if answered || ctx.Err() != nil {
+			return proof, nil, err
+		}
+		return "", &image, err
 	}
-	if ctx.Err() != nil {
-		return "", context.Cause(ctx)
-	}
-	r.cfg.Log.Warn("cannot pull an image from the cluster's mirror", "image", s.Image, "error", err)
-	if s.Say != nil {
-		s.Say("cannot pull " + s.Image + " from the cluster's mirror; trying " + reference.Domain(named))
-	}
-	return r.pull(ctx, s)
+	proof, err = r.pull(ctx, s)
+	return proof, nil, err
 }
 
-func (r *Runtime) pullMirrored(ctx context.Context, s runtime.Spec, named reference.Named, digest string) error {
-	endpoint := s.Registry.Login()
-	s.Image = mirrorref.Name(endpoint.Registry, named.Name()) + "@" + digest
-	s.Registries = []ci.RegistryLogin{endpoint}
-	img, err := r.inspect(ctx, s.Image)
-	if errdefs.IsNotFound(err) {
-		_, err = r.pull(ctx, s)
-		if err == nil {
-			img, err = r.inspect(ctx, s.Image)
-		}
-	}
+// pullConfirmed pulls the mirror's image and gives it the step's tag.
+func (r *Runtime) pullConfirmed(ctx context.Context, s runtime.Spec, named reference.Named, image mirrorref.Image) error {
+	before, _ := r.inspect(ctx, s.Image) // empty if the host lacks it
+	img, err := r.pullMirrored(ctx, s, named, image.Digest)
 	_, tagged := named.(reference.Tagged)
 	if err != nil || !tagged {
 		return err
 	}
-	r.book.note(img.id, reference.FamiliarString(named), func(r *imageRecord) *[]string { return &r.MirroredTags })
+	now, _ := r.inspect(ctx, s.Image)
+	if now.id == before.id || now.id == img.id {
+		return r.tagMirrored(ctx, img, named)
+	}
+	// Another pull has moved the tag during the download, perhaps to a newer image.
+	image, offered := askMirror(ctx, s, named)
+	if !offered || image.Warning != "" {
+		return ci.Errorf(ci.Conflict, "the tag has moved during the pull")
+	}
+	return r.pullConfirmed(ctx, s, named, image)
+}
+
+// useUnconfirmed returns the image for a tag whose origin has failed with cause. The host's own image is used if it may be newer
+// than the mirror's. A host that lacks the tag does not get it, because later steps would use it without a warning.
+func (r *Runtime) useUnconfirmed(ctx context.Context, s runtime.Spec, image mirrorref.Image, cause error) (found, error) {
+	named, _ := reference.ParseDockerRef(s.Image) // fetch has parsed it
+	own, err := r.inspect(ctx, s.Image)
+	if err != nil && !errdefs.IsNotFound(err) {
+		return found{}, err
+	}
+	fromRegistry := own.digest != own.id
+	if fromRegistry && r.mayUse(s, own) && !image.MayReplace(own.repoDigests) {
+		s.Say(mirrorref.Outdated(s.Image, image.Warning+"; using the image on this host"))
+		return own, nil
+	}
+	img, err := r.pullMirrored(ctx, s, named, image.Digest)
+	if err != nil {
+		r.cfg.Log.Warn("cannot pull an image from the cluster's mirror", "image", s.Image, "error", err)
+		return found{}, cause
+	}
+	r.book.notePull(img.id, pullProof(s, named, login{}))
+	s.Say(mirrorref.Outdated(s.Image, image.Warning))
+	now, _ := r.inspect(ctx, s.Image) // another pull may have moved the tag
+	if now.id == own.id && image.MayReplace(now.repoDigests) {
+		err = r.tagMirrored(ctx, img, named)
+	}
+	return img, err
+}
+
+// pullMirrored puts an image on the host under the mirror's name.
+func (r *Runtime) pullMirrored(ctx context.Context, s runtime.Spec, named reference.Named, digest string) (found, error) {
+	endpoint := s.Registry.Login()
+	s.Image = mirrorref.Name(endpoint.Registry, named.Name()) + "@" + digest
+	s.Registries = []ci.RegistryLogin{endpoint}
+	img, err := r.inspect(ctx, s.Image)
+	if !errdefs.IsNotFound(err) {
+		return img, err
+	}
+	_, err = r.pull(ctx, s)
+	if err != nil {
+		return found{}, err
+	}
+	img, err = r.inspect(ctx, s.Image)
+	img.pulled = len(slices.Compact(slices.Clone(img.names))) == 1 // with another name, it was here before
+	return img, err
+}
+
+func (r *Runtime) tagMirrored(ctx context.Context, img found, tag reference.Named) error {
+	r.book.note(img.id, reference.FamiliarString(tag), func(r *imageRecord) *[]string { return &r.MirroredTags })
 	ctx, cancel := r.patient(ctx)
 	defer cancel()
-	return r.api().ImageTag(ctx, s.Image, named.String())
+	err := r.api().ImageTag(ctx, img.id, tag.String())
+	if err != nil {
+		return infra(err, "tag image %s", tag)
+	}
+	return nil
 }
 
 // find inspects the image of a spec. It also finds a digest that was pulled through the mirror.

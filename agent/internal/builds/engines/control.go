@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime/cgroup"
@@ -29,6 +30,8 @@ type attached struct {
 	disk   diskAccount
 	oom    *cgroup.OOMWatch
 	shared bool // another attempt has been attached concurrently
+	// warnings are about unconfirmed tags.
+	warnings []string
 }
 
 var errUnknownAttempt = errors.New("the private engine does not know the attempt")
@@ -172,6 +175,9 @@ func (k *keeper) detach(ctx context.Context, id ci.AttemptID) {
 		label = ""
 	}
 	err = errors.Join(removeObjects(ctx, k.cfg.Paths.docker(), label), k.mounts.removeAll(a.targets))
+	if last {
+		err = errors.Join(err, k.removeUnconfirmed(ctx))
+	}
 	k.mu.Lock()
 	delete(k.attempts, id)
 	a.oom.Close()
@@ -258,7 +264,7 @@ func (k *keeper) pressure(id ci.AttemptID) (Pressure, error) {
 		return Pressure{}, errUnknownAttempt
 	}
 	pids := a.Resources.Pids > 0 && k.nest.PeakPids(shareName(id)) >= a.Resources.Pids
-	return Pressure{Memory: a.oom.Happened(), Pids: pids, Shared: a.shared}, nil
+	return Pressure{Memory: a.oom.Happened(), Pids: pids, Shared: a.shared, Warnings: strings.Join(a.warnings, "\n")}, nil
 }
 
 func (k *keeper) syncPorts(ctx context.Context) {

@@ -61,13 +61,15 @@ type keeper struct {
 	mu        sync.Mutex
 	attempts  map[ci.AttemptID]*attached
 	idleSince time.Time
+	// unconfirmed has the digests of the tags that the mirror has supplied since the engine was last idle.
+	unconfirmed map[string]string
 }
 
 // RunKeeper is the process that Config.Command starts. It reads its configuration from in,
 // reports the result of the start to out and closes it, and returns when the engine has stopped.
 // The keeper starts the same command again as the engine's init.
 func RunKeeper(ctx context.Context, in io.Reader, out io.WriteCloser) error {
-	k := &keeper{attempts: map[ci.AttemptID]*attached{}}
+	k := &keeper{attempts: map[ci.AttemptID]*attached{}, unconfirmed: map[string]string{}}
 	k.registry.Store(new(string))
 	report := func() {
 		_, _ = io.WriteString(out, readyWord) // the agent may have been killed

@@ -171,7 +171,7 @@ func (k *keeper) connect(ctx context.Context, mtu int) error {
 			return err
 		}
 	}
-	return nil
+	return k.serveFallback()
 }
 
 // answerRegistry answers a DNS query for the cluster's registry or the job endpoint, and returns nil for any other.

@@ -86,6 +86,8 @@ type Pressure struct {
 	Pids bool
 	// Shared is set if another attempt used the engine concurrently.
 	Shared bool
+	// Warnings has a line for each image that the engine has used although it may be out of date.
+	Warnings string
 }
 
 // status is a keeper's answer to GET /status.

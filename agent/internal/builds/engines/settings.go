@@ -119,8 +119,8 @@ func (s settings) daemonConfig(mtu int, storage string) map[string]any {
 		"log-opts":       map[string]string{"max-size": "10m", "max-file": "2"},
 		"builder":        map[string]any{"gc": map[string]any{"enabled": true}},
 		// BuildKit uses plain HTTP only if the entry has the scheme.
-		"insecure-registries": append([]string{"http://" + ci.RegistryHost, "http://" + mirrorref.HubAddress}, s.Insecure...),
-		"registry-mirrors":    append(slices.Clone(s.Mirrors), "http://"+mirrorref.HubAddress),
+		"insecure-registries": append([]string{"http://" + ci.RegistryHost, "http://" + mirrorref.HubAddress, "http://" + mirrorref.HubFallbackAddress}, s.Insecure...),
+		"registry-mirrors":    slices.Concat(s.Mirrors, mirrorref.HubMirrors()),
 	}
 	if len(s.Pools) > 0 {
 		config["default-address-pools"] = s.Pools

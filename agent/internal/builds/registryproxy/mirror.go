@@ -21,21 +21,40 @@ const (
 
 // forHub reports whether a private engine asks its mirror of Docker Hub. That needs no login: an engine
 // would answer a challenge with the user's login for Docker Hub, and the content is public.
-func forHub(r *http.Request) bool { return r.Host == mirrorref.HubAddress }
+func forHub(r *http.Request) bool {
+	return r.Host == mirrorref.HubAddress || r.Host == mirrorref.HubFallbackAddress
+}
 
-// mirrorHandler forwards pulls of public images to the cluster's mirror.
-func (e *Endpoint) mirrorHandler(log *slog.Logger) http.Handler {
-	proxy := &httputil.ReverseProxy{
+// needsConfirmed reports whether a client would use an unconfirmed tag before it has tried the origin, or in place of a newer image.
+func needsConfirmed(r *http.Request) bool {
+	return r.Host == mirrorref.HubAddress || strings.Contains(r.UserAgent(), mirrorref.ConfirmedOnly)
+}
+
+func (e *Endpoint) mirrorProxy(log *slog.Logger, confirmedOnly bool) http.Handler {
+	return &httputil.ReverseProxy{
 		Rewrite: rewriteMirror, Transport: e.upstream, BufferPool: &buffers{}, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ModifyResponse: func(res *http.Response) error {
 			if res.StatusCode >= http.StatusMultipleChoices {
 				return errors.New(res.Status)
 			}
+			if confirmedOnly && mirrorref.ImageOf(res.Header).Warning != "" {
+				return errors.New("the origin has not confirmed the tag")
+			}
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { notMirrored(w) },
 	}
+}
+
+// mirrorHandler forwards pulls of public images to the cluster's mirror.
+func (e *Endpoint) mirrorHandler(log *slog.Logger) http.Handler {
+	allTags := e.mirrorProxy(log, false)
+	confirmedTags := e.mirrorProxy(log, true)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		proxy := allTags
+		if needsConfirmed(r) {
+			proxy = confirmedTags
+		}
 		switch r.Method {
 		case http.MethodGet:
 			proxy.ServeHTTP(w, r)

@@ -10,6 +10,27 @@ import (
 	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
 )
 
+func TestUnconfirmedTagsComeLast(t *testing.T) {
+	t.Parallel()
+	e := open(t, "", coordinator(t, func(w http.ResponseWriter, _ *http.Request) { mirrorref.SetWarning(w.Header(), "an outage") }))
+	for name, c := range map[string]struct {
+		address, client string
+		status          int
+	}{
+		"before Docker Hub":          {mirrorref.HubAddress, "docker", http.StatusNotFound},
+		"after Docker Hub":           {mirrorref.HubFallbackAddress, "docker", http.StatusOK},
+		"a pull that can move a tag": {mirrorref.HubFallbackAddress, "docker UpstreamClient(" + mirrorref.ConfirmedOnly + ")", http.StatusNotFound},
+	} {
+		req := httptest.NewRequestWithContext(t.Context(), http.MethodHead, "http://"+c.address+"/v2/a/manifests/1", nil)
+		req.Header.Set("User-Agent", c.client)
+		res := httptest.NewRecorder()
+		e.server.Handler.ServeHTTP(res, req)
+		if res.Code != c.status {
+			t.Errorf("%s: got %d, want %d", name, res.Code, c.status)
+		}
+	}
+}
+
 func TestMirrorRequests(t *testing.T) {
 	t.Parallel()
 	working := open(t, "", coordinator(t, echo))

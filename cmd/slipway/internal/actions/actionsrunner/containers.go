@@ -142,7 +142,8 @@ func (j *job) pull(ctx context.Context, c *jobdocker.Container, login jobdocker.
 	}
 	j.log.say("Pulling %s", c.Image)
 	login.ConfigDir = j.dockerConfig()
-	if err := j.engine.Pull(ctx, c.Image, c.Platform, login); err != nil {
+	warn := func(line string) { j.log.say("%s", line) }
+	if err := j.engine.Pull(ctx, c.Image, c.Platform, login, warn); err != nil {
 		return fmt.Errorf("cannot pull %s: %w", c.Image, err)
 	}
 	return nil

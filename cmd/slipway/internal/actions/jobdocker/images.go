@@ -20,6 +20,7 @@ import (
 	"github.com/moby/patternmatcher/ignorefile"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/builds/dockerclient"
+	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
 )
 
 // Login says how to sign in to a registry.
@@ -54,8 +55,8 @@ func (c *Client) HasImage(ctx context.Context, image, platform string) bool {
 	return err == nil && (platform == "" || slices.Contains(strings.Split(platform, "/"), found.Architecture))
 }
 
-// Pull pulls an image.
-func (c *Client) Pull(ctx context.Context, image, platform string, login Login) error {
+// Pull pulls an image. It calls warn if the tag may be out of date.
+func (c *Client) Pull(ctx context.Context, image, platform string, login Login, warn func(line string)) error {
 	name, err := reference.ParseDockerRef(image)
 	if err != nil {
 		return err
@@ -68,7 +69,11 @@ func (c *Client) Pull(ctx context.Context, image, platform string, login Login) 
 	if err != nil {
 		return dockerclient.Cause(err)
 	}
-	return dockerclient.ReadProgress(body, func(dockerclient.Message) {})
+	return dockerclient.ReadProgress(body, func(m dockerclient.Message) {
+		if strings.HasPrefix(m.Status, mirrorref.OutdatedPrefix) {
+			warn(m.Status)
+		}
+	})
 }
 
 // Tag gives an image another name.

@@ -120,21 +120,37 @@ func (b *builder) resolveExternal(ctx context.Context, base base) (digest string
 	if onHost && tagged.notFrom(repository) {
 		return "", nil
 	}
-	digest = b.fetchMirrored(ctx, base)
-	if digest != "" {
-		return digest, nil
+	offer, offered := b.askMirror(ctx, base)
+	unconfirmed := offered && offer.Warning != ""
+	if offered && !unconfirmed {
+		fetched := b.fetchMirrored(ctx, base, offer)
+		if fetched {
+			return offer.Digest, nil
+		}
 	}
 	recorded := recordedDigest(base.name, record)
 	// The containerd store does not say where an image is from, so this includes the images built on the host.
 	hostProvided := onHost && (recorded == "" || !mayReplace(tagged, record, repository))
 	deadline := time.Now().Add(retryWithoutRecord)
-	if recorded != "" {
+	if recorded != "" || unconfirmed {
 		deadline = time.Now().Add(retryWithRecord)
 	}
 	err = b.retry(ctx, func() (err error) {
 		digest, err = b.fetch(ctx, base, mayReplace(tagged, record, repository))
 		return err
 	}, func(err error) bool { return outage(err, base.name) && !hostProvided && time.Now().Before(deadline) })
+	if err != nil && unconfirmed && !refused(err, base.name) {
+		var own *image
+		if recorded != "" {
+			own = record
+		} else if onHost {
+			own = tagged
+		}
+		fetched := b.fetchUnconfirmed(ctx, base, offer, own)
+		if fetched {
+			return offer.Digest, nil
+		}
+	}
 	switch {
 	case err == nil:
 		if digest != recorded {

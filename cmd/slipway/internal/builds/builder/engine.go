@@ -54,7 +54,7 @@ func connectEngine(ctx context.Context, socket string) (*engine, error) {
 		return nil, err
 	}
 	upTo := func(minor int) client.Opt { return client.WithVersion("1." + strconv.Itoa(min(minor, newest))) }
-	api, apiErr := dockerclient.New(host, upTo(apiVersion))
+	api, apiErr := dockerclient.New(host, upTo(apiVersion), client.WithHTTPHeaders(map[string]string{mirrorref.OwnFallbackHeader: "true"}))
 	inspector, inspectorErr := dockerclient.New(host, upTo(inspectVersion))
 	return &engine{api: api, inspector: inspector}, errors.Join(apiErr, inspectorErr)
 }

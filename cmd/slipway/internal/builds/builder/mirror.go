@@ -8,32 +8,46 @@ import (
 	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
 )
 
-// fetchMirrored pulls a base through the cluster's mirror. It returns the digest, or "" if the origin must be asked.
-func (b *builder) fetchMirrored(ctx context.Context, base base) string {
+// askMirror reports whether the cluster's mirror offers a base.
+func (b *builder) askMirror(ctx context.Context, base base) (mirrorref.Image, bool) {
 	if base.foreign {
-		return "" // BuildKit pulls it, and could not fall back to the origin
+		return mirrorref.Image{}, false // BuildKit pulls it, and could not fall back to the origin
 	}
 	repository, version := splitName(base.name)
-	image, ok := mirrorref.Resolve(ctx, b.registry.client, b.registry.login, repository, version)
-	if !ok {
-		return ""
-	}
+	return mirrorref.Resolve(ctx, b.registry.client, b.registry.login, repository, version)
+}
+
+// fetchMirrored pulls a base through the cluster's mirror, and reports whether the build can use it.
+func (b *builder) fetchMirrored(ctx context.Context, base base, offer mirrorref.Image) bool {
+	repository, _ := splitName(base.name)
 	mirrored := mirrorref.Name(b.job.Registry, repository)
-	pulled := mirrored + "@" + image.Digest
+	pulled := mirrored + "@" + offer.Digest
 	_, err := b.engine.inspect(ctx, pulled)
 	if err != nil {
-		_, err = b.engine.pull(ctx, mirrored, image.Digest, b.auth(mirrored), func() { b.say("pulling %s", base.name) })
+		_, err = b.engine.pull(ctx, mirrored, offer.Digest, b.auth(mirrored), func() { b.say("pulling %s", base.name) })
 	}
 	if err != nil {
-		b.say("cannot pull %s from the cluster's mirror; trying its registry: %s", base.name, strings.ReplaceAll(err.Error(), mirrored, repository))
-		return ""
+		b.say("cannot pull %s from the cluster's mirror: %s", base.name, strings.ReplaceAll(err.Error(), mirrored, repository))
+		return false
 	}
-	if image.Warning != "" {
-		b.say("warning: image %s may be out of date: %s", base.name, image.Warning)
+	if offer.Warning == "" { // the record of an unconfirmed image would hide a newer one that a step pulls later
+		b.record(ctx, base, pulled)
 	}
-	b.record(ctx, base, pulled)
 	b.mirrored.Store(base, true)
-	return image.Digest
+	return true
+}
+
+// fetchUnconfirmed is fetchMirrored for an outage of the origin. It reports false if own, which the
+// build would use without the mirror, may be newer. own is nil if there is no such image.
+func (b *builder) fetchUnconfirmed(ctx context.Context, base base, offer mirrorref.Image, own *image) bool {
+	if own != nil && !offer.MayReplace(own.RepoDigests) {
+		return false
+	}
+	fetched := b.fetchMirrored(ctx, base, offer)
+	if fetched {
+		b.say("%s", mirrorref.Outdated(base.name, offer.Warning))
+	}
+	return fetched
 }
 
 // noteRecorded makes the build use the mirror's name for a recorded digest, if the engine has the image under that.

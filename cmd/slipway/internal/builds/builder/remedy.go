@@ -15,6 +15,7 @@ var (
 	outageText    = lazyregexp.New(`(?i)(HTTP|code):? 5\d\d\b|: 5\d\d\b|no such host|unreachable|no route to host|deadline exceeded|` +
 		`timed out`)
 	loginText      = regexp.MustCompile(`(?i)(HTTP|status|code):? 40[13]\b|authorization failed`)
+	missingText    = lazyregexp.New(`(?i)not found|(manifest|name) unknown|no match`)
 	urlText        = regexp.MustCompile(`https?://[^\s"]*[^\s":]`)
 	unmappedIDText = lazyregexp.New(`(?i)(chown|chgrp|ownership|set(res)?[ug]id|setgroups|find (user|group)).*invalid argument|` +
 		`EINVAL.*chown|cannot be mapped to a host ID|unmapped user`)
@@ -52,6 +53,13 @@ func outage(err error, name string) bool {
 	}
 	answer := registryAnswer(err.Error(), name)
 	return temporaryText.MatchString(answer) || rateLimitText.MatchString(answer) || outageText.MatchString(answer)
+}
+
+// refused reports whether an image's registry has denied access to it, or does not have it.
+func refused(err error, name string) bool {
+	answer := registryAnswer(err.Error(), name)
+	definite := refusalText.MatchString(answer) || loginText.MatchString(answer) || missingText.MatchString(answer)
+	return definite && !outage(err, name)
 }
 
 // registryRemedy returns the remedy for a failure to read an image from another registry than the cluster's, or "".
