@@ -52,6 +52,8 @@ func TestE2EImageMirror(t *testing.T) {
 	f.wantDigest(t, f.passes(t, pulls), "box@"+digest, 3)
 	f.wantEachDownloadOnce(t, 5) // the index, the manifest, the configuration and two layers
 
+	f.useAfterPrunes(t, digest)
+
 	t.Log("the same on empty hosts, while the origin answers 429")
 	f.limited.Store(true)
 	f.emptyHosts(t)
@@ -66,14 +68,25 @@ func TestE2EImageMirror(t *testing.T) {
 	f.reuseWithoutAgents(t)
 }
 
-func newMirrorFleet(t *testing.T) *mirrorFleet {
+// startMirrorOrigin starts the origin, and an engine in each zone.
+func startMirrorOrigin(t *testing.T, name string, zones ...string) *mirrorFleet {
 	t.Helper()
 	server := needs.Cached(t, "docker-registry/usr/bin/docker-registry", ".ci/docker-registry")
-	f := &mirrorFleet{buildFleet: &buildFleet{hostingFleet: startEnginesIn(t, "mirror", localStepImage, "a", "b", "c")}}
+	f := &mirrorFleet{buildFleet: &buildFleet{hostingFleet: startEnginesIn(t, name, localStepImage, zones...)}}
 	f.project = f.home + "/git/project"
 	f.serveDNS(t)
 	f.serveGit(t)
 	f.serveOrigin(t, server)
+	run(t, "docker", "save", "-o", f.home+"/busybox.tar", localStepImage)
+	var err error
+	f.busybox, err = tarball.ImageFromPath(f.home+"/busybox.tar", nil)
+	noError(t, err)
+	return f
+}
+
+func newMirrorFleet(t *testing.T) *mirrorFleet {
+	t.Helper()
+	f := startMirrorOrigin(t, "mirror", "a", "b", "c")
 	f.foundCoordinators(t, "m", "membership: { stabilise: 1s, dead_after: 10m }\n")
 	_, err := f.try("secret", "image", "mirror", "add", "docker.io", "--endpoint", "http://"+hubRegistry, "--username", "ci", "--password-file", "-")
 	noError(t, err)
@@ -86,9 +99,6 @@ func newMirrorFleet(t *testing.T) *mirrorFleet {
 		part.startAgents(t, "--set", "slots=7", "--set", "warm_networks=0", "--set", "executors=docker,process",
 			"--set", "tags=engine="+engine, "--set", fmt.Sprint("private_engines=", engine == "private"))
 	}
-	run(t, "docker", "save", "-o", f.home+"/busybox.tar", localStepImage)
-	f.busybox, err = tarball.ImageFromPath(f.home+"/busybox.tar", nil)
-	noError(t, err)
 	return f
 }
 
@@ -131,6 +141,11 @@ func (f *mirrorFleet) publish(t *testing.T, tag string, size int64) string {
 	t.Helper()
 	layer, err := random.Layer(size, types.DockerLayer)
 	noError(t, err)
+	return f.publishLayer(t, tag, layer)
+}
+
+func (f *mirrorFleet) publishLayer(t *testing.T, tag string, layer v1.Layer) string {
+	t.Helper()
 	image, err := mutate.AppendLayers(f.busybox, layer)
 	noError(t, err)
 	config, err := image.ConfigFile()
@@ -211,27 +226,39 @@ func (f *mirrorFleet) pruneBesideContainers(t *testing.T) {
 	}
 }
 
+// useAfterPrunes needs confirmed tags, because no others stay on a host.
+func (f *mirrorFleet) useAfterPrunes(t *testing.T, digest string) {
+	t.Helper()
+	t.Log("a step and a build on hosts that have lost the mirror's name")
+	f.pruneBesideContainers(t)
+	f.wantDigest(t, f.passes(t, `steps: [{ id: pruned, image: "box:1", run: "true" }]`), "box@"+digest, 1)
+	f.pruneBesideContainers(t)
+	f.buildFrom(t, "host", digest)
+}
+
+// buildFrom builds on an engine, and checks the digest of the base.
+func (f *mirrorFleet) buildFrom(t *testing.T, engine, digest string) *client.Run {
+	t.Helper()
+	noError(t, os.WriteFile(f.project+"/Dockerfile", []byte("FROM box:1\nCOPY --from=box:1 /bin/busybox /copy\n"), 0o644))
+	r := f.passes(t, "steps: [{ id: image, build: ., tags: { engine: "+engine+" } }]")
+	bases := r.GetSteps()[0].GetOutputs()["bases"]
+	if bases != "docker.io/library/box@"+digest {
+		t.Errorf("the build has recorded the bases %q", bases)
+	}
+	return r
+}
+
 // useEverywhere needs the mirror for everything but a step's tag.
 func (f *mirrorFleet) useEverywhere(t *testing.T, digest string) {
 	t.Helper()
 	t.Log("a pinned image, and a step's service")
-	f.pruneBesideContainers(t)
 	r := f.passes(t, fmt.Sprintf(`steps:
 - { id: pinned, image: "box@%s", run: "true", services: { web: { image: "box:1", command: [httpd, -f] } } }`, digest))
 	f.wantDigest(t, r, "box@"+digest, 1)
-	f.pruneBesideContainers(t)
-	f.wantDigest(t, f.passes(t, `steps: [{ id: pruned, image: "box:1", run: "true" }]`), "box@"+digest, 1)
 
-	noError(t, os.WriteFile(f.project+"/Dockerfile", []byte("FROM box:1\nCOPY --from=box:1 /bin/busybox /copy\n"), 0o644))
 	for _, engine := range []string{"host", "private"} {
 		t.Log("a build's base on the engine", engine)
-		f.pruneBesideContainers(t)
-		r = f.passes(t, "steps: [{ id: image, build: ., tags: { engine: "+engine+" } }]")
-		f.wantLog(t, r, "may be out of date")
-		bases := r.GetSteps()[0].GetOutputs()["bases"]
-		if bases != "docker.io/library/box@"+digest {
-			t.Errorf("the build has recorded the bases %q", bases)
-		}
+		f.wantLog(t, f.buildFrom(t, engine, digest), "may be out of date")
 	}
 
 	t.Log("a script on a private engine")
