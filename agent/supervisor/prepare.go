@@ -224,10 +224,7 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 		return withReason(ci.ReasonInfra, err)
 	}
 	w.updateProgress(func(p *Progress) { p.ImageDigest = e.Handle.ImageDigest })
-	if len(a.ToolCaches) > 0 {
-		_, err = w.openEndpoints(ctx, e) // with the digests of the images
-	}
-	return err
+	return w.reportImagesToToolCaches(ctx, e)
 }
 
 // openEndpoints opens the step's endpoints with the credentials in e. A repeated call, even in a later agent

@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -55,6 +56,15 @@ func toolContext(e *Entry) string {
 	}
 	data, _ := json.Marshal(c) // plain data
 	return string(data)
+}
+
+// reportImagesToToolCaches repeats the opening of the endpoints, now that e has the digests of the images.
+func (w *worker) reportImagesToToolCaches(ctx context.Context, e *Entry) error {
+	if len(e.Assignment.ToolCaches) == 0 {
+		return nil
+	}
+	_, err := w.openEndpoints(ctx, e)
+	return err
 }
 
 // observedFile returns where the runner of a GitHub Actions job adds conditions, or "" without tool caches.
@@ -140,14 +150,16 @@ func (w *worker) saveToolCaches(ctx context.Context, e *Entry, o *Outcome) bool 
 
 // whyUnused returns what the step's init has found out about a tool that has sent no request.
 func (w *worker) whyUnused(e *Entry, tool string) string {
-	reason, err := newReportDir(w.reportDir(), w.secrets).readUpTo(toolclient.ReasonFile(toolScratch, tool), maxMessage)
-	switch {
-	case err != nil:
+	found, err := newReportDir(w.reportDir(), w.secrets).readUpTo(toolclient.ReasonFile(toolScratch, tool), maxMessage)
+	if err != nil {
 		return "slipway-init did not configure the tool"
-	case e.Assignment.Step.Actions != nil:
-		return oneLine(string(reason)) + "; a job's container and Docker actions have no tool caches"
 	}
-	return oneLine(string(reason))
+	withTurbo := slices.ContainsFunc(e.Assignment.ToolCaches, func(g ci.ToolCacheGrant) bool { return g.Tool == "turbo" })
+	reason := cmp.Or(oneLine(string(found)), toolclient.LikelyReason(tool, withTurbo))
+	if e.Assignment.Step.Actions != nil {
+		reason += "; a job's container and Docker actions have no tool caches"
+	}
+	return reason
 }
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }

@@ -275,7 +275,7 @@ func TestE2EToolCacheConditionsOfJobs(t *testing.T) {
 	f.feed("a-hidden-value", "secret", "set", "KEY", "--tenant", "shop")
 	code := f.newRepo(map[string]string{"README": ""})
 	f.must("repo", "link", code.dir, "--actions", "--tool-cache", "nx", "--tenant", "shop")
-	const maskToken = `echo "::add-mask::$(printf x-access-token:${{ github.token }} | base64 -w0)"`
+	const maskToken = `echo "::add-mask::$(printf x-access-token:$ACTIONS_RUNTIME_TOKEN | base64 -w0)"`
 	for _, c := range []struct{ name, keys, before, want, says string }{
 		{"first", "", "true", "miss", ""},
 		{"the mask of actions/checkout", "", maskToken, "first", ""},
@@ -285,6 +285,7 @@ func TestE2EToolCacheConditionsOfJobs(t *testing.T) {
 		{"a fetched secret", "", "echo ::add-mask::from-a-vault", "miss", "add-mask"},
 		{"the same fetched secret", "", "echo ::add-mask::from-a-vault", "a fetched secret", ""},
 		{"the token", `env: { T: "${{ github.token }}" },`, "true", "miss", "without secret GITHUB_TOKEN"},
+		{"the token in a file", "", "echo ${{ github.token }} >token", "miss", "secret GITHUB_TOKEN differs"},
 		{"a service", "services: { db: { image: '" + shopBase + "', command: sleep 9m } },", "true", "miss", "the image of service db differs"},
 	} {
 		job := fmt.Sprintf(" { job: { runs-on: ubuntu-latest, %s steps: [run: %q, run: %q] } }", c.keys, c.before, nxGet+nxPut(c.name))

@@ -6,25 +6,24 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 )
 
-const (
-	// GradleOffline is the request for the name of an offline build's cache, and the directory of such caches in Gradle's home.
-	GradleOffline = "slipway-offline"
-	// offlineRetention is how long an unused one is kept.
-	offlineRetention = 7 * 24 * time.Hour
-)
+// GradleOffline is the request for the name of an offline build's cache, and the directory of such caches in Gradle's home.
+const GradleOffline = "slipway-offline"
 
 // gradleScript does nothing without its variable, because Gradle's home may outlive the step. Gradle would
-// not upload what it finds in its local cache.
+// not upload what it finds in its local cache, and cleans only the one that a build uses.
 const gradleScript = `// Written by Slipway for steps with tool_cache: [gradle].
 def address = System.getenv('SLIPWAY_GRADLE_CACHE')
 if (address) {
     gradle.settingsEvaluated { settings ->
         def offline = gradle.startParameter.offline ? new URI(address + '` + GradleOffline + `').toURL().text : ''
         def offlineDir = new File(gradle.gradleUserHomeDir, '` + GradleOffline + `/' + offline)
-        offlineDir.setLastModified(System.currentTimeMillis())
+        if (offline) {
+            offlineDir.setLastModified(System.currentTimeMillis())
+            def weekAgo = System.currentTimeMillis() - 7 * 24 * 3600 * 1000
+            offlineDir.parentFile.listFiles()?.findAll { it.lastModified() < weekAgo }*.deleteDir()
+        }
         settings.buildCache {
             local {
                 enabled = offline != ''
@@ -55,18 +54,7 @@ func configureGradle(s *setup, url string) error {
 	s.set("SLIPWAY_GRADLE_CACHE", url+"/")
 	// The step's own options come later and win, as does --no-build-cache.
 	s.set("GRADLE_OPTS", strings.TrimSpace("-Dorg.gradle.caching=true "+s.get("GRADLE_OPTS")))
-	trimOfflineCaches(filepath.Join(home, GradleOffline))
 	return nil
-}
-
-// trimOfflineCaches is needed because Gradle cleans only the cache that a build uses.
-func trimOfflineCaches(dir string) {
-	for _, name := range namesIn(dir) {
-		info, err := os.Lstat(filepath.Join(dir, name))
-		if err == nil && time.Since(info.ModTime()) > offlineRetention {
-			_ = os.RemoveAll(filepath.Join(dir, name)) // a later step tries again
-		}
-	}
 }
 
 // javaHome returns Java's user.home, which prefers /etc/passwd to HOME. os/user would need cgo.

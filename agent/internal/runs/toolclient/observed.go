@@ -7,10 +7,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 )
 
@@ -47,15 +45,19 @@ func sendObserved(w io.Writer, observed map[string]string) error {
 	return json.NewEncoder(w).Encode(observed)
 }
 
-// withObserved waits for the first line of an HTTP request, and returns the connection's data with ObservedHeader after it.
-func withObserved(tool net.Conn, observe func(net.Conn) map[string]string) io.Reader {
-	rest := bufio.NewReaderSize(tool, MaxObserved)
+// copyRequests copies a tool's HTTP requests, and adds ObservedHeader after the first line.
+func copyRequests(to io.Writer, from io.Reader, observe func() map[string]string) error {
+	rest := bufio.NewReaderSize(from, MaxObserved)
 	line, err := rest.ReadSlice('\n')
 	if err != nil {
-		return strings.NewReader("") // there is no request
+		return err
 	}
-	observed, _ := json.Marshal(observe(tool)) // strings always encode
-	return io.MultiReader(strings.NewReader(fmt.Sprintf("%s%s: %s\r\n", line, ObservedHeader, observed)), rest)
+	observed, _ := json.Marshal(observe()) // strings always encode
+	_, err = fmt.Fprintf(to, "%s%s: %s\r\n", line, ObservedHeader, observed)
+	if err == nil {
+		_, err = io.Copy(to, rest)
+	}
+	return err
 }
 
 // ReceiveObserved reads the conditions at the start of a connection to GoSocket, if it has any. r's buffer must have the size MaxObserved.

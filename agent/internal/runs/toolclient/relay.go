@@ -66,7 +66,7 @@ func forward(tool net.Conn, socket string, observe func(net.Conn) map[string]str
 	response := observer(func([]byte) { unanswered.Store(false) })
 	var requests sync.WaitGroup
 	requests.Go(func() {
-		_, _ = io.Copy(gateway, io.TeeReader(withObserved(tool, observe), request)) // the tool sees the failure
+		_ = copyRequests(gateway, io.TeeReader(tool, request), func() map[string]string { return observe(tool) }) // the tool sees the failure
 		_ = gateway.CloseWrite()
 	})
 	_, _ = io.Copy(tool, io.TeeReader(gateway, response))

@@ -52,7 +52,7 @@ func Configure(step Step) (env []string, warnings string) {
 	}
 	for _, name := range s.Tools {
 		err = s.configure(name)
-		reason := s.whyUnused(name)
+		reason := s.obstacle(name)
 		if err != nil {
 			reason = err.Error()
 			s.warnings += fmt.Sprintf("warning: tool cache %s is off: %v\n", name, err)
@@ -62,31 +62,13 @@ func Configure(step Step) (env []string, warnings string) {
 	return s.Env, s.warnings
 }
 
-// whyUnused returns the likely reasons for a configured tool to send no request.
-func (s *setup) whyUnused(name string) string {
-	t := tools[name]
-	if name == "go" {
-		version := outdatedGo(s.find("go"))
-		if version != "" {
-			return "it needs Go 1.24, and the step has " + version
-		}
-	}
-	if name == "sccache" && s.find("sccache") == "" {
-		return "sccache was not on PATH when the step started; a script that installs it must set RUSTC_WRAPPER, and use a build with WebDAV"
-	}
-	if t.variables != "" && slices.Contains(s.Tools, "turbo") {
-		return t.unused + "; Turborepo's tasks get " + t.variables + " only through globalPassThroughEnv"
-	}
-	return t.unused
-}
-
 func (s *setup) find(program string) string { return findProgram(s.path, s.Dir, program) }
 
-// keepLocalCacheInStep points a variable at a directory that ends with the step. The tool copies each hit there,
+// keepLocalCacheInStep points a variable at a directory that no other step uses. The tool copies each hit there,
 // and would replay it under other conditions, after `cache rm`, and despite --no-cache.
-func (s *setup) keepLocalCacheInStep(variable string) {
+func (s *setup) keepLocalCacheInStep(variable, dir string) {
 	if s.get(variable) == "" {
-		s.set(variable, filepath.Join(s.Scratch, strings.ToLower(variable)))
+		s.set(variable, dir)
 		return
 	}
 	s.warnings += fmt.Sprintf("warning: the step sets %s; if that directory outlasts the step, "+

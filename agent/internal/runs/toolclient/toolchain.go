@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"hash/fnv"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -54,10 +53,15 @@ func fingerprint(file string) string {
 		return file
 	}
 	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return file
+	}
+	start := make([]byte, 64<<10)
+	_, _ = f.ReadAt(start, 0) // a script is shorter
 	hash := fnv.New64a()
-	_, _ = io.CopyN(hash, f, 64<<10) // a script is shorter
-	size, _ := f.Seek(0, io.SeekEnd) // it is a regular file
-	return fmt.Sprint(size, " ", hash.Sum64())
+	_, _ = hash.Write(start) // never fails
+	return fmt.Sprintf("%d %d", info.Size(), hash.Sum64())
 }
 
 // peerEnvironment returns the variables of the process at the other end of a loopback connection. It returns
@@ -83,7 +87,7 @@ func peerInode(conn net.Conn) string {
 	for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
 		rows, _ := os.ReadFile(table) // IPv6 may be off
 		for row := range strings.Lines(string(rows)) {
-			fields := strings.Fields(row)
+			fields := strings.FieldsFunc(row, func(c rune) bool { return c == ' ' })
 			if len(fields) > 9 && strings.HasSuffix(fields[1], from) && strings.HasSuffix(fields[2], to) {
 				return fields[9]
 			}

@@ -35,9 +35,6 @@ func FileOf(dir string, digest [32]byte) string {
 	return filepath.Join(dir, hex.EncodeToString(digest[:]))
 }
 
-// ReasonFile returns the file in Config.Scratch that says why a tool may not use its cache.
-func ReasonFile(scratch, tool string) string { return filepath.Join(scratch, tool+".unused") }
-
 // The kinds of messages.
 const (
 	Get       = 'g' // answered with Hit or Done

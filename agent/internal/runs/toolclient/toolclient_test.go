@@ -144,10 +144,10 @@ func TestUnusableToolsAreExplained(t *testing.T) {
 		name, tool, help, reason string
 		configured               bool
 	}{
-		{"sccache with WebDAV", "sccache", "Enabled features: S3: false WebDAV:    true", "no cacheable compilation", true},
+		{"sccache with WebDAV", "sccache", "Enabled features: S3: false WebDAV:    true", "", true},
 		{"sccache of Debian 13", "sccache", "Enabled features: S3: false WebDAV:    false", "without WebDAV", false},
 		{"sccache of Debian 12", "sccache", "Enabled features: S3: false Azure: false", "without WebDAV", false},
-		{"an old sccache with all features", "sccache", "Enabled features: S3: true Azure: true", "no cacheable compilation", true},
+		{"an old sccache with all features", "sccache", "Enabled features: S3: true Azure: true", "", true},
 		{"an old Go", "go", "", "the step has Go 1.23", true},
 	} {
 		dir := t.TempDir()

@@ -194,7 +194,9 @@ func (x *execution) runScript(ctx context.Context, out *output) error {
 	if !filepath.IsAbs(dir) {
 		dir = filepath.Join(j.workspace, dir)
 	}
-	done := j.tools.watchScript(script, merged(j.env, x.env))
-	defer done()
+	err = j.tools.addScript(script, merged(j.env, x.env))
+	if err != nil {
+		return err
+	}
 	return x.start(ctx, process{argv: argv, dir: dir}, out)
 }

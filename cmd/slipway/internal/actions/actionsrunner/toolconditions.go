@@ -26,11 +26,10 @@ type toolConditions struct {
 	file  string // empty without tool caches
 	token string
 
-	mu         sync.Mutex
-	parts      stepenv.Parts
-	masked     map[string]bool
-	tokenUsers int
-	err        error
+	mu     sync.Mutex
+	parts  stepenv.Parts
+	masked map[string]bool
+	err    error
 }
 
 func newToolConditions(file, token string) *toolConditions {
@@ -51,9 +50,6 @@ func (c *toolConditions) update(change func()) error {
 	}
 	if len(c.masked) > 0 {
 		digests[maskedCondition] = id.Hash(fmt.Sprintf("%q", slices.Sorted(maps.Keys(c.masked))))
-	}
-	if c.tokenUsers > 0 {
-		digests[tokenCondition] = id.Hash(c.token)
 	}
 	data, _ := json.Marshal(digests) // strings always encode
 	err := atomicfile.WriteUnsynced(c.file, data, 0o644)
@@ -85,12 +81,11 @@ func (c *toolConditions) setPaths(paths []string, temp string) error {
 	return c.update(func() { c.parts[pathCondition] = strings.Join(stable, ":") })
 }
 
-// watchScript counts the job's token as a secret until done is called, if the workflow passes it to a script.
-func (c *toolConditions) watchScript(script string, env map[string]string) (done func()) {
+// addScript counts the job's token as a secret once the workflow has passed it to a script, which may keep it in a file.
+func (c *toolConditions) addScript(script string, env map[string]string) error {
 	texts := slices.AppendSeq([]string{script}, maps.Values(env))
 	if !slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, c.token) }) {
-		return func() {}
+		return nil
 	}
-	_ = c.update(func() { c.tokenUsers++ }) // the next process reports a failure
-	return func() { _ = c.update(func() { c.tokenUsers-- }) }
+	return c.update(func() { c.parts[tokenCondition] = c.token })
 }
