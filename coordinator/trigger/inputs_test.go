@@ -70,6 +70,7 @@ func TestChangedInputStartsARunOrHasAWarning(t *testing.T) {
 	)
 	service := files{"service": apiService}
 	child := workflowOf("dispatch", buildsLib)
+	filtered := workflowOf("dispatch", "{ id: unit, run: make, if_changed: lib }")
 	for name, c := range map[string]struct {
 		on, step, upload string
 		more             files
@@ -86,6 +87,7 @@ func TestChangedInputStartsARunOrHasAWarning(t *testing.T) {
 		"build that is not released": {on: "push", step: buildsLib, more: service},
 		"build of a child":           {on: "push", step: callsChild, more: files{"service": apiService, "child": child}},
 		"sources outside paths":      {on: onlyAPI, step: readsLib, warning: "add it to on.push.paths"},
+		"if_changed of a child":      {on: onlyAPI, step: callsChild, more: files{"child": filtered}, warning: "paths of test, with the other inputs in lib"},
 		"child outside paths":        {on: onlyAPI, step: callsChild, more: files{"child": child}, warning: "step image"},
 		"sources outside if_changed": {on: "push", step: "{ id: unit, run: make, sources: [api, lib], if_changed: api }", warning: "does not run step unit"},
 		"paths with a part of each":  {on: "{ push: { paths: ['*/code'] } }", step: readsLib},

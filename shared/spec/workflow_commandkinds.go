@@ -3,6 +3,7 @@ package spec
 import (
 	"path"
 	"slices"
+	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
 )
@@ -45,6 +46,15 @@ func (c call) canFail() bool {
 }
 
 func (c call) isReader() bool { return c.match(readers) != "" && c.match(checkingReaders) == "" }
+
+// listsNamedFiles reports whether a call lists paths that can be missing.
+func (c call) listsNamedFiles() bool {
+	isNamed := func(arg string) bool { return path.Clean(arg) != "." && !strings.HasPrefix(arg, "-") }
+	if c.name == "find" {
+		return len(c.args) > 0 && isNamed(c.args[0])
+	}
+	return c.name == "ls" && slices.ContainsFunc(c.args, isNamed)
+}
 
 // matters reports whether a call does work or reads its input.
 func (c call) matters() bool { return !c.isIncidental() }

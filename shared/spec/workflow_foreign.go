@@ -21,9 +21,10 @@ const codeForeign = "foreign_syntax"
 const outputHint = "append NAME=VALUE to $SLIPWAY_REPORT_DIR/outputs, and list NAME under outputs"
 
 var (
-	foreignVariable = regexp.MustCompile(`\$\{?((?:GITHUB|BUILDKITE|CIRCLE|CI)_[A-Z0-9_]+)(:?[-+=?])?`)
+	foreignVariable = regexp.MustCompile(`\$\{?((?:GITHUB|GITLAB|BUILDKITE|CIRCLE|CI)[A-Z0-9_]*)(:?[-+=?])?`)
 	// foreignVariables has a remedy for each variable that only another system sets.
 	foreignVariables = map[string]string{
+		"BUILDKITE": "use $CI", "CIRCLECI": "use $CI", "GITLAB_CI": "use $CI", "GITHUB_ACTIONS": "use $CI",
 		"GITHUB_OUTPUT": outputHint, "GITHUB_ENV": "export the variable; later steps get values through outputs",
 		"GITHUB_PATH": "export PATH in the script", "GITHUB_STEP_SUMMARY": "write a file and name it under annotations.markdown",
 		"GITHUB_SHA": "use $SLIPWAY_SHA", "BUILDKITE_COMMIT": "use $SLIPWAY_SHA", "CIRCLE_SHA1": "use $SLIPWAY_SHA",

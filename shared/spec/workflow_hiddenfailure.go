@@ -55,6 +55,8 @@ func (p *parser) lintFailures(sc *script, role scriptRole) {
 		l.sequence(f.Stmts, syntax.Pos{}, statusReturned)
 		l.ending()
 		l.bashWords()
+		l.earlyExits()
+		l.escapedDollars()
 	}
 }
 
@@ -179,6 +181,7 @@ func (l *failureLint) dropped(stmt *syntax.Stmt, next syntax.Pos) {
 		l.withoutErrexit(stmt)
 		return
 	}
+	l.assertion(stmt)
 	if l.file.list != nil && l.file.list.endsItem(stmt, next) { // checkChain has decided
 		return
 	}

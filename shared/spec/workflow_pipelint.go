@@ -48,7 +48,7 @@ func (l *failureLint) hiddenByPipe(members []*syntax.Stmt) string {
 	}
 	// In "cat schema.sql | psql", a missing file leaves the work undone.
 	if firstCall(members[len(members)-1], call.works) != "" {
-		return firstCall(members[0], call.matters)
+		return firstCall(members[0], func(c call) bool { return c.matters() || c.listsNamedFiles() })
 	}
 	return ""
 }

@@ -43,12 +43,17 @@ func EventFilters(p Project, w *ci.Workflow, isSource func(file string) bool) (f
 	add := func(event ci.TriggerEvent, paths ci.Filter) {
 		including := withoutExclusions(paths)
 		if len(including) == 0 {
-			filters = append(filters, SourcesFilter(p, isSource)...)
+			for _, f := range SourcesFilter(p, isSource) {
+				if p.Service == nil { // the warning may be in a child's run
+					f.remedy += " of " + w.Name
+				}
+				filters = append(filters, f)
+			}
 			return
 		}
 		filters = append(filters, Filter{
 			selects: glob.NewFilter(glob.Paths, including).Match,
-			effect:  "starts no run of " + w.Name, remedy: fmt.Sprintf("add it to on.%s.paths", event),
+			effect:  "starts no run of " + w.Name, remedy: fmt.Sprintf("add it to on.%s.paths of %s", event, w.Name),
 		})
 	}
 	if w.On.Push != nil {
@@ -136,12 +141,20 @@ func (g *Gaps) find(steps []ci.Step, filters []Filter, written bool) (gaps []str
 				return gaps, err
 			}
 			if file != "" {
-				gaps = append(gaps, fmt.Sprintf("%s is in %s, but its change %s (%s)", file, in.reason, f.effect, f.remedy))
+				gaps = append(gaps, describeGap(file, in, f))
 				break
 			}
 		}
 	}
 	return slices.Compact(gaps), nil
+}
+
+func describeGap(file string, in input, f Filter) string {
+	remedy := f.remedy
+	if in.root != file && in.root != "." {
+		remedy += ", with the other inputs in " + in.root
+	}
+	return fmt.Sprintf("%s is in %s, but its change %s (%s)", file, in.reason, f.effect, remedy)
 }
 
 // input is a set of files that a step reads.
@@ -155,7 +168,7 @@ func (g *Gaps) inputsOf(steps []ci.Step) (inputs []input, _ error) {
 	seen := map[string]bool{}
 	for _, step := range g.Project.withChildren(steps) {
 		dir := g.Project.otherDir(&step)
-		key := fmt.Sprintf("%q %t %q", step.Sources, step.Checkout.Submodules, dir)
+		key := fmt.Sprintf("%q %q %t %q", step.Sources, step.IfChanged, step.Checkout.Submodules, dir)
 		if step.Build != nil {
 			key = fmt.Sprint(buildOf(".", step.Build))
 		}
@@ -177,6 +190,9 @@ func (g *Gaps) inputsOf(steps []ci.Step) (inputs []input, _ error) {
 			set.add(dir, "", nil)
 		case len(step.Sources) > 0:
 			set.addInputs(InputsOf(step.Sources, step.Checkout), "")
+		default:
+			reason = "the if_changed of step "
+			set.addChangeFilter(&step, "")
 		}
 		for _, r := range set.rules {
 			// These two are precautions, and nothing that the step declares.

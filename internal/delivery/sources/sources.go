@@ -124,12 +124,17 @@ func (s *Set) addStepSources(file string, w *ci.Workflow) {
 			s.addInputs(inputs, "a source"+where)
 			s.add(".", "configures the checkout"+where, inputs.Configures)
 		}
-		// A pattern for the whole repository, such as **/*.go, narrows the directory's sources and names no others.
-		filter := InputsOf(step.IfChanged, step.Checkout)
-		for _, root := range filter.roots() {
-			if root != "." {
-				s.add(root, "matches if_changed"+where, filter.Selects)
-			}
+		s.addChangeFilter(step, "matches if_changed"+where)
+	}
+}
+
+// addChangeFilter adds what a step's if_changed names. A pattern for the whole repository, such
+// as **/*.go, narrows the directory's sources and names no others.
+func (s *Set) addChangeFilter(step *ci.Step, reason string) {
+	filter := InputsOf(step.IfChanged, step.Checkout)
+	for _, root := range filter.roots() {
+		if root != "." {
+			s.add(root, reason, filter.Selects)
 		}
 	}
 }
