@@ -1,5 +1,5 @@
 import { checkAppearance } from "../support/appearance";
-import { expect, logLines, test } from "../support/test";
+import { expect, logLines, submitDialog, test } from "../support/test";
 
 test("a step shows the hits and misses of its tool caches", async ({ page, fleet, tenant, signIn }) => {
   const entry = "$NX_SELF_HOSTED_REMOTE_CACHE_SERVER/v1/cache/";
@@ -14,4 +14,23 @@ test("a step shows the hits and misses of its tool caches", async ({ page, fleet
   await page.getByText("Details", { exact: true }).click();
   await expect(page.getByText("1 hit (5 B), 2 misses")).toBeVisible();
   await checkAppearance(page, "light-desktop-tool-caches");
+});
+
+test("a cache is removed for one repository", async ({ page, fleet, tenant, signIn }) => {
+  const run = "curl -fsS -X PUT -d built $NX_SELF_HOSTED_REMOTE_CACHE_SERVER/v1/cache/1";
+  const steps = [{ id: "build", executor: "process", timeout: "5m", checkout: false, tool_cache: ["nx"], run }];
+  for (const name of ["api", "web"]) {
+    const source = { repo: `https://git.test/shop/${name}`, sha: "1".repeat(40) };
+    await fleet.finished(await fleet.submit(tenant, { steps }, source));
+  }
+  await signIn("member");
+  await page.goto(`/tenants/${tenant}/caches`);
+  const api = page.getByRole("row", { name: "git.test/shop/api" });
+  await expect(api).toContainText("Bucket");
+  await checkAppearance(page, "caches-repositories");
+  await api.getByRole("button", { name: "Remove tool:nx" }).click();
+  await checkAppearance(page, "caches-remove-repository");
+  await submitDialog(page, "Remove");
+  await expect(api).toHaveCount(0);
+  await expect(page.getByRole("row", { name: "git.test/shop/web" })).toBeVisible();
 });
