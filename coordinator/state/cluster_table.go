@@ -8,14 +8,39 @@ import (
 // table is an ordered set of rows by key, with secondary indexes. Copies are
 // O(1): trees are copied on write. A value, once stored, is never edited; it is
 // replaced by another.
+//
+// Its operations are fields, which bindTable sets to the methods of tableRows. Each package that imports
+// this one compiles all methods of the generic types that a View can reach, so table must have none.
 type table[K, V any] struct {
-	rows    tree[row[K]]
+	get             func(k K) (V, bool)
+	len             func() int
+	put             func(k K, v V)
+	delete          func(k K)
+	scan, reverse   func(fn func(k K, v V) bool)
+	ascend, descend func(k K, fn func(k K, v V) bool)
+
+	tree    any // a tree[row[K]]
 	indexes []index
 	keys    []indexKeys[V] // one for each index
 	changed bool           // since the last frozen copy
 	// heed, on the writer's own table, is told of each row that was put or
 	// deleted; the zero value stands for no row. Copies have none.
 	heed func(old, now V)
+}
+
+// tableRows implements the operations of a table.
+type tableRows[K, V any] struct {
+	table[K, V]
+	rows tree[row[K]]
+}
+
+func bindTable[K, V any](rows tree[row[K]], indexes []index, keys []indexKeys[V]) *table[K, V] {
+	t := &tableRows[K, V]{rows: rows}
+	t.table = table[K, V]{
+		get: t.get, len: rows.Len, put: t.put, delete: t.delete, scan: t.scan, reverse: t.reverse, ascend: t.ascend, descend: t.descend,
+		tree: rows, indexes: indexes, keys: keys,
+	}
+	return &t.table
 }
 
 // row has no type parameter for its value, so that the tree is compiled once for
@@ -43,7 +68,7 @@ func allKeys[V any](keys func(v V, emit func(string))) indexKeys[V] {
 }
 
 func newTable[K, V any](less func(a, b K) bool, keys ...indexKeys[V]) *table[K, V] {
-	return &table[K, V]{rows: newRows(less), indexes: newIndexes(len(keys)), keys: keys}
+	return bindTable(newRows(less), newIndexes(len(keys)), keys)
 }
 
 func newRows[K any](less func(a, b K) bool) tree[row[K]] {
@@ -61,7 +86,7 @@ func newIndexes(n int) []index {
 // copyTable returns a table that shares all nodes with t. Either may then be
 // written without the other's seeing it, but each by one writer only.
 func copyTable[K, V any](t *table[K, V]) *table[K, V] {
-	return &table[K, V]{rows: copyTree(t.rows), indexes: copyIndexes(t.indexes), keys: t.keys}
+	return bindTable(copyTree(t.tree.(tree[row[K]])), copyIndexes(t.indexes), t.keys)
 }
 
 func copyIndexes(indexes []index) []index {
@@ -82,16 +107,14 @@ func frozen[K, V any](t, prev *table[K, V]) *table[K, V] {
 	return copyTable(t)
 }
 
-func (t *table[K, V]) get(k K) (V, bool) {
+func (t *tableRows[K, V]) get(k K) (V, bool) {
 	r, _ := t.rows.Get(row[K]{key: k})
 	v, ok := r.val.(V)
 	return v, ok
 }
 
-func (t *table[K, V]) len() int { return t.rows.Len() }
-
 // put stores v under k, in the place of what was there.
-func (t *table[K, V]) put(k K, v V) {
+func (t *tableRows[K, V]) put(k K, v V) {
 	t.changed = true
 	r, _ := t.rows.Set(row[K]{key: k, val: v})
 	old, had := r.val.(V)
@@ -108,7 +131,7 @@ func (t *table[K, V]) put(k K, v V) {
 	}
 }
 
-func (t *table[K, V]) delete(k K) {
+func (t *tableRows[K, V]) delete(k K) {
 	r, _ := t.rows.Delete(row[K]{key: k})
 	old, had := r.val.(V)
 	if !had {
@@ -147,13 +170,15 @@ func buildIndexes[K, V any](t *table[K, V], keys []indexKeys[V]) {
 }
 
 // scan calls fn for each row in order until it returns false.
-func (t *table[K, V]) scan(fn func(k K, v V) bool) { t.rows.Scan(visit(fn)) }
+func (t *tableRows[K, V]) scan(fn func(k K, v V) bool) { t.rows.Scan(visit(fn)) }
 
 // ascend is scan from k on.
-func (t *table[K, V]) ascend(k K, fn func(k K, v V) bool) { t.rows.Ascend(row[K]{key: k}, visit(fn)) }
+func (t *tableRows[K, V]) ascend(k K, fn func(k K, v V) bool) {
+	t.rows.Ascend(row[K]{key: k}, visit(fn))
+}
 
 // descend calls fn for each row below k in falling order until it returns false.
-func (t *table[K, V]) descend(k K, fn func(k K, v V) bool) {
+func (t *tableRows[K, V]) descend(k K, fn func(k K, v V) bool) {
 	first := true
 	t.rows.Descend(row[K]{key: k}, func(r row[K]) bool {
 		if first {
@@ -167,7 +192,7 @@ func (t *table[K, V]) descend(k K, fn func(k K, v V) bool) {
 }
 
 // reverse calls fn for each row in falling order until it returns false.
-func (t *table[K, V]) reverse(fn func(k K, v V) bool) { t.rows.Reverse(visit(fn)) }
+func (t *tableRows[K, V]) reverse(fn func(k K, v V) bool) { t.rows.Reverse(visit(fn)) }
 
 // visit adapts fn to the rows of a tree.
 func visit[K, V any](fn func(k K, v V) bool) func(row[K]) bool {

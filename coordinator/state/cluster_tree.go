@@ -4,8 +4,7 @@ import "github.com/tidwall/btree"
 
 // tree is an ordered set that is copied on write. It is an interface for the compiler:
 // every package that uses a View compiles all methods of the generic types that a View
-// refers to, and btree.BTreeG has about a hundred. For the same reason, only functions
-// and no methods of table may call newTree and copyTree.
+// refers to, and btree.BTreeG has about a hundred.
 type tree[T any] interface {
 	Len() int
 	Less(a, b T) bool
