@@ -12,10 +12,10 @@ MAKEFLAGS   += --no-print-directory
 export CGO_ENABLED := 0
 # The coordinators of tests, demos and benchmarks do not contact Docker Hub or other public registries.
 export SLIPWAY_TEST_OFFLINE := 1
-# The linker strips the debug information, so the compiler need not write it. In the
-# environment, the flag also reaches linters and tests that run the go command.
-NO_DWARF := -gcflags=all=-dwarf=false
-export GOFLAGS := $(strip $(NO_DWARF) $(filter-out $(NO_DWARF),$(shell go env GOFLAGS)))
+# In the environment, the flags also reach linters and tests that run the go command.
+export GOFLAGS := $(shell .ci/go-flags)
+# Releases optimize every library, and do not depend on the clone's directory.
+RELEASE_FLAGS := -trimpath -gcflags=all=-dwarf=false
 
 GOLANGCI_VERSION := v2.15.0
 BUF_VERSION      := v1.75.0
@@ -94,7 +94,7 @@ $(EMBED):
 
 # The architecture of packages, which can be built again to the byte.
 ARCH ?= $(shell go env GOARCH)
-TRIMPATH ?= -trimpath
+TRIMPATH ?= $(RELEASE_FLAGS)
 
 .PHONY: packages
 packages: export GOARCH := $(ARCH)
@@ -107,6 +107,7 @@ packages: $(TOOLS)/nfpm $(EMBED) ## .deb and .rpm into bin/packages (ARCH=arm64 
 	done
 
 .PHONY: image
+image: export GOFLAGS += $(if $(VERSION),$(RELEASE_FLAGS))
 image: build ## the container image of coordinators and agents (IMAGE=NAME BASE=IMAGE)
 	@mkdir -p bin/image && cp bin/slipway bin/image/slipway
 	docker build -q -t $(or $(IMAGE),slipway:latest) $(if $(BASE),--build-arg BASE=$(BASE)) -f deploy/Dockerfile bin/image
@@ -350,7 +351,7 @@ bench: build ## the whole fleet beside its floors, in one run (ARGS="-quick -run
 	go run ./cmd/slipway/bench -bin bin/slipway $(ARGS)
 
 .PHONY: bench-build
-bench-build: ## the CPU time of a cold build beside that of its standard library packages (ARGS="-top 40")
+bench-build: ## the CPU time of `make build` and `make test` from an empty cache, beside version 0.5.0 (ARGS="-base COMMIT -rounds 3")
 	go run ./cmd/slipway/bench/coldbuild $(ARGS)
 
 .PHONY: bench-fleet
@@ -445,6 +446,10 @@ microbench: $(EMBED) ## the benchmarks of packages, with allocations
 lint: $(TOOLS)/golangci-lint $(EMBED) ## golangci-lint with go vet, and formatting
 	GOGC=$${GOGC:-400} $(TOOLS)/golangci-lint run
 
+.PHONY: build-size
+build-size: $(EMBED) ## fail if the compiled packages have grown by a tenth over .ci/build-sizes (ARGS=-update accepts that)
+	@go run ./cmd/slipway/bench/buildsize $(ARGS)
+
 .PHONY: observability
 observability: ## check the alerts and the dashboard with Prometheus's and Grafana's own code
 	cd deploy/observability && GOGC=400 $(CURDIR)/$(FIRST_RUN) bash -ec 'go vet .; go test .'
@@ -480,14 +485,14 @@ downloads: test-images $(TOOLS)/buf $(UI)/node_modules
 # conda-forge has only older versions, whose errcheck misses errors that are received from a channel.
 $(TOOLS)/golangci-lint:
 	@echo "building golangci-lint $(GOLANGCI_VERSION), once (some minutes)"
-	@GOBIN=$(TOOLS) GOFLAGS=$(NO_DWARF) GOGC=400 go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
+	@GOBIN=$(TOOLS) GOGC=400 go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
 
 $(TOOLS)/buf:
 	@.ci/install-buf $(BUF_VERSION) $(TOOLS)
 
 $(APIDIFF)/apidiff:
 	@echo "building apidiff $(APIDIFF_VERSION), once"
-	@GOBIN=$(APIDIFF) GOFLAGS=$(NO_DWARF) go install golang.org/x/exp/cmd/apidiff@$(APIDIFF_VERSION)
+	@GOBIN=$(APIDIFF) go install golang.org/x/exp/cmd/apidiff@$(APIDIFF_VERSION)
 
 $(SYFT):
 	@command -v micromamba >/dev/null || { echo "cannot install syft, which writes the bill of materials: install micromamba, or pass SYFT=PATH" >&2; exit 1; }
@@ -495,7 +500,7 @@ $(SYFT):
 
 $(TOOLS)/nfpm:
 	@echo "building nfpm $(NFPM_VERSION), once"
-	@GOBIN=$(TOOLS) GOFLAGS=$(NO_DWARF) GOARCH= go install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
+	@GOBIN=$(TOOLS) GOARCH= go install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
 
 # The generators are built at the versions of go.mod, so that generated code and
 # the library that runs it never drift. Always asked: go knows whether to build.

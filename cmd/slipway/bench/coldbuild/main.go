@@ -1,76 +1,80 @@
-// Command coldbuild runs `make build` with an empty build cache. It prints the CPU time of
-// the compiler, assembler and linker, as a multiple of the standard library's share, and the
-// most expensive packages and modules. Run it from the repository's root: `make bench-build`.
+// Command coldbuild runs `make build` and then `make test` with an empty build cache, alternating between HEAD
+// and an earlier commit. It prints their times, and the most expensive packages and modules of HEAD's build.
+// Run it from the repository's root: `make bench-build`.
 package main
 
 import (
 	"context"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
-	"path/filepath"
-	"strings"
+	"runtime"
+	"time"
 )
 
-// targets are built one after the other, because each `go build` overwrites the action graph.
-var targets = []string{"agent/stepinit/embedded/bin/slipway-init", "build"}
+// release is version 0.5.0.
+const release = "be7fe08700897104f158e9918e91150a916f10ab"
 
 func main() {
+	base := flag.String("base", release, "`commit` to compare with")
+	rounds := flag.Int("rounds", 1, "number of comparisons")
 	top := flag.Int("top", 15, "number of packages and modules to list")
 	flag.Parse()
-	if err := run(*top); err != nil {
+	err := run(*base, *rounds, *top)
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "coldbuild:", err)
 		os.Exit(1)
 	}
 }
 
-func run(top int) error {
+func run(base string, rounds, top int) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	dir, err := os.MkdirTemp("", "slipway-coldbuild-")
+	fmt.Printf("HEAD against %.8s on %d cores\n", base, runtime.NumCPU())
+	for range rounds {
+		err := compare(ctx, base, top)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func compare(ctx context.Context, base string, top int) error {
+	dir, err := os.MkdirTemp("", "coldbuild")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-
-	var actions []action
-	for _, target := range targets {
-		more, err := build(ctx, dir, target)
-		if err != nil {
-			return fmt.Errorf("cannot build %s: %w", target, err)
-		}
-		actions = append(actions, more...)
-	}
-	modules, err := exec.CommandContext(ctx, "go", "list", "-deps", "-f", "{{with .Module}}{{.Path}}{{end}}", "./cmd/slipway").Output()
+	earlier, err := checkOut(ctx, dir+"/base", base)
 	if err != nil {
-		return fmt.Errorf("cannot list the modules: %w", err)
+		return err
 	}
-	return report(os.Stdout, actions, strings.Fields(string(modules)), top)
+	head, err := checkOut(ctx, dir+"/head", "HEAD")
+	if err != nil {
+		return err
+	}
+	err = compareTarget(ctx, "build", (*checkout).build, head, earlier)
+	if err == nil {
+		err = report(os.Stdout, head.actions, head.modules, top)
+	}
+	if err != nil {
+		return err
+	}
+	return compareTarget(ctx, "test", (*checkout).test, head, earlier)
 }
 
-// build makes a target with the build cache in dir, and returns what the go command did.
-func build(ctx context.Context, dir, target string) ([]action, error) {
-	flags, err := exec.CommandContext(ctx, "go", "env", "GOFLAGS").Output()
-	if err != nil {
-		return nil, err
+func compareTarget(ctx context.Context, name string, target func(*checkout, context.Context) error, head, earlier *checkout) error {
+	for _, c := range []*checkout{head, earlier} {
+		c.cpu = 0
+		c.wall = 0
+		err := target(c, ctx)
+		if err != nil {
+			return err
+		}
 	}
-	graph := filepath.Join(dir, "actions.json")
-	cmd := exec.CommandContext(ctx, "make", "-s", target)
-	cmd.Env = append(os.Environ(),
-		"GOCACHE="+filepath.Join(dir, "cache"),
-		"GOFLAGS="+strings.TrimSpace(string(flags))+" -debug-actiongraph="+graph)
-	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
-	if err := cmd.Run(); err != nil {
-		return nil, err
-	}
-	data, err := os.ReadFile(graph)
-	if err != nil {
-		return nil, err
-	}
-	var actions []action
-	err = json.Unmarshal(data, &actions)
-	return actions, err
+	fmt.Printf("\nmake %s: %.2fx the CPU time: %.0f CPU s in %s, against %.0f CPU s in %s\n", name, head.cpu.Seconds()/earlier.cpu.Seconds(),
+		head.cpu.Seconds(), head.wall.Round(time.Second), earlier.cpu.Seconds(), earlier.wall.Round(time.Second))
+	return nil
 }
