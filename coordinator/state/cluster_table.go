@@ -35,12 +35,20 @@ type tableRows[K, V any] struct {
 }
 
 func bindTable[K, V any](rows tree[row[K]], indexes []index, keys []indexKeys[V]) *table[K, V] {
+	t := bindReads(rows, indexes, keys)
+	t.table.put = t.put
+	t.table.delete = t.delete
+	return &t.table
+}
+
+// bindReads leaves put and delete nil.
+func bindReads[K, V any](rows tree[row[K]], indexes []index, keys []indexKeys[V]) *tableRows[K, V] {
 	t := &tableRows[K, V]{rows: rows}
 	t.table = table[K, V]{
-		get: t.get, len: rows.Len, put: t.put, delete: t.delete, scan: t.scan, reverse: t.reverse, ascend: t.ascend, descend: t.descend,
+		get: t.get, len: rows.Len, scan: t.scan, reverse: t.reverse, ascend: t.ascend, descend: t.descend,
 		tree: rows, indexes: indexes, keys: keys,
 	}
-	return &t.table
+	return t
 }
 
 // row has no type parameter for its value, so that the tree is compiled once for
@@ -54,7 +62,8 @@ type row[K any] struct {
 // may stand in it any number of times. Keys must hold enough of the row's own
 // key to be unique.
 type index struct {
-	set tree[string]
+	set     tree[string]
+	changed bool // since the last frozen copy
 }
 
 // indexKeys emits the keys of row v in one index. For large rows of which little
@@ -104,7 +113,25 @@ func frozen[K, V any](t, prev *table[K, V]) *table[K, V] {
 		return prev
 	}
 	t.changed = false
-	return copyTable(t)
+	var earlier []index
+	if prev != nil {
+		earlier = prev.indexes
+	}
+	return &bindReads(copyTree(t.tree.(tree[row[K]])), frozenIndexes(t.indexes, earlier), t.keys).table
+}
+
+// frozenIndexes is frozen for each index.
+func frozenIndexes(indexes, prev []index) []index {
+	copies := make([]index, len(indexes))
+	for i, x := range indexes {
+		if prev != nil && !x.changed {
+			copies[i] = prev[i]
+			continue
+		}
+		indexes[i].changed = false
+		copies[i].set = copyTree(x.set)
+	}
+	return copies
 }
 
 func (t *tableRows[K, V]) get(k K) (V, bool) {
@@ -206,16 +233,18 @@ func emitted[V any](keys indexKeys[V], v, other V) []string {
 }
 
 // replace exchanges the keys that a row had for those that it has now.
-func (x index) replace(stale, fresh []string) {
+func (x *index) replace(stale, fresh []string) {
 	for _, s := range stale {
 		if !slices.Contains(fresh, s) {
 			x.set.Delete(s)
+			x.changed = true
 		}
 	}
 	for _, s := range fresh {
 		// Setting what is there would copy its way down for nothing.
 		if !slices.Contains(stale, s) {
 			x.set.Set(s)
+			x.changed = true
 		}
 	}
 }
