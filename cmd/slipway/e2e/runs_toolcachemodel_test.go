@@ -111,7 +111,8 @@ check = rule(run, attrs = {"inputs": attr.label_list(allow_files = True)})`
 		{
 			"sccache", `sh check.sh seen >/dev/null; echo "const char *seen = \"$(cat seen)\";" >a.c; sccache gcc -B/bin -nostdinc -c a.c -o a.o; ` +
 				"strings a.o; sccache --show-stats",
-			"Cache hits (C/C++)", packLinked("$TOOLS/conda", "gcc as $(gcc -print-prog-name=cc1)"), map[string]string{},
+			"Cache hits (C/C++)", packLinked("$TOOLS/conda", "gcc as $(gcc -print-prog-name=cc1)"),
+			map[string]string{},
 		},
 	}
 }

@@ -165,7 +165,7 @@ func TestE2ESccacheInAwkwardEnvironments(t *testing.T) {
 	p := startToolProject(t, cachedTool("sccache"))
 	long := filepath.Join(p.home, strings.Repeat("d", 99))
 	workflow := fmt.Sprintf(toolWorkflow, "sccache", p.tools, os.Getenv("PATH"), p.home) + fmt.Sprintf(`steps:
-  - { executor: process, timeout: 5m, env: { TMPDIR: %s, CARGO_INCREMENTAL: "1" }, run: 'mkdir $TMPDIR; test -z $RUSTC_WRAPPER; sccache gcc -c a.c' }`, long)
+  - { executor: process, timeout: 5m, env: { TMPDIR: %s, CARGO_INCREMENTAL: "1" }, run: 'mkdir $TMPDIR; test -z $RUSTC_WRAPPER; CARGO_INCREMENTAL=0 sccache gcc -c a.c' }`, long)
 	res := p.toolResult(p.startIn(p.code, workflow))
 	if res.UploadedBytes == 0 {
 		t.Errorf("nothing was stored:\n%s", res.log)

@@ -62,4 +62,4 @@ trap 'systemctl unset-environment SLIPWAY_PRIVATE_ENGINES; systemctl restart sli
 systemctl set-environment SLIPWAY_PRIVATE_ENGINES=false
 systemctl restart slipway-agent
 SLIPWAY_TENANT=default records "\"$image@$digest\"" admin
-prints slipway.invalid/base docker images --format '{{.Repository}}'
+prints '/default/it$' docker images --format '{{.Repository}}' # the host's engine has built it
