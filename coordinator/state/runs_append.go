@@ -25,8 +25,8 @@ type AppendSteps struct {
 	To      string
 	// Role becomes the run's if it has none.
 	Role ci.Role `json:",omitempty" level:"4" optional:"true"`
-	// Warnings are added to the run's, until that has maxUploadWarnings.
-	Warnings []ci.Warning `json:",omitempty" level:"7" optional:"true"`
+	// Warnings are added to the run's, until that has maxUploadWarnings. A slice would make the type incomparable.
+	Warnings *[]ci.Warning `json:",omitempty" level:"7" optional:"true"`
 }
 
 const maxUploadWarnings = 50
@@ -52,7 +52,7 @@ func (o *AppendSteps) apply(x *tx) error {
 		return err
 	}
 	grown.Role = cmp.Or(r.Role, o.Role)
-	for _, warning := range o.Warnings {
+	for _, warning := range *cmp.Or(o.Warnings, new([]ci.Warning)) {
 		if len(grown.Warnings) < maxUploadWarnings && !slices.Contains(grown.Warnings, warning) {
 			grown.Warnings = append(slices.Clip(grown.Warnings), warning)
 		}

@@ -40,7 +40,10 @@ func (s *Submitter) Append(ctx context.Context, ref state.AttemptRef, fence uint
 		if err != nil {
 			return nil, err
 		}
-		op := &state.AppendSteps{Run: r.ID, Step: ref.Step, Attempt: ref.Attempt, Fence: fence, From: r.WorkflowHash, To: hash, Warnings: warnings}
+		op := &state.AppendSteps{Run: r.ID, Step: ref.Step, Attempt: ref.Attempt, Fence: fence, From: r.WorkflowHash, To: hash}
+		if len(warnings) > 0 {
+			op.Warnings = &warnings
+		}
 		op.Role = roleOf(w, false) // the role of the run's creator is no longer known
 		_, err = s.cfg.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: op})
 		switch e, _ := errors.AsType[*ci.Error](err); {
