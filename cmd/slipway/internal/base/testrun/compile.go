@@ -8,13 +8,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 )
-
-// fewCores is the number up to which each core always has a package to work on. Threads within the tools then only cost time.
-const fewCores = 4
 
 // compile builds the test binaries of all jobs below bin/tests. The go command does not link a current binary again.
 func compile(ctx context.Context, root string, jobs []*job, out io.Writer) error {
@@ -41,12 +37,7 @@ func compile(ctx context.Context, root string, jobs []*job, out io.Writer) error
 		// `make lint` runs vet. Here, it would analyze every dependency again.
 		cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-s", "-tags="+strings.Join(tags, ","), "-o", dir+"/")
 		// The compiler and the linker spend less time collecting garbage; see .ci/go-build.
-		cmd.Env = append(os.Environ(), "GOGC=1600", "GOMEMLIMIT=2GiB")
-		cores := runtime.GOMAXPROCS(0)
-		if cores <= fewCores {
-			cmd.Args = append(cmd.Args, fmt.Sprint("-p=", cores))
-			cmd.Env = append(cmd.Env, "GOMAXPROCS=1")
-		}
+		cmd.Env = append(os.Environ(), "GOGC=400", "GOMEMLIMIT=2GiB")
 		v := batches[dir][0].variant()
 		cmd.Args = append(cmd.Args, v.flags...)
 		cmd.Env = append(cmd.Env, v.env...)
