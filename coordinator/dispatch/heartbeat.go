@@ -24,6 +24,9 @@ const (
 	seenItems     = 1000
 )
 
+// usageInterval is how often the usage of a running attempt is committed. The final report has the exact figures.
+const usageInterval = time.Minute
+
 // heartbeat is a request that waits for its batch.
 type heartbeat struct {
 	agent ci.AgentID
@@ -77,7 +80,7 @@ func (s *Service) reconnectWindow() time.Duration {
 
 // newProgress returns the reported progress that the state does not have yet, so that an idle fleet writes
 // none.
-func (s *Service) newProgress(v *state.View, a *ci.Agent, sent []*pb.AttemptProgress) []state.ProgressItem {
+func (s *Service) newProgress(v *state.View, a *ci.Agent, sent []*pb.AttemptProgress, now ci.ClusterTime) []state.ProgressItem {
 	if len(sent) == 0 {
 		return nil
 	}
@@ -98,7 +101,11 @@ func (s *Service) newProgress(v *state.View, a *ci.Agent, sent []*pb.AttemptProg
 			continue // finished, or assigned to another agent
 		}
 		_, at := resolveAttempt(v, ref)
-		if at.Fence != p.Fence || at.State < ci.AttemptAccepted || alreadyRecorded(at, p) {
+		if at.Fence != p.Fence || at.State < ci.AttemptAccepted {
+			continue
+		}
+		newUsage := at.Usage.Max(p.Usage) != at.Usage && s.usageDue(a, at, now)
+		if alreadyRecorded(at, p) && !newUsage {
 			continue
 		}
 		out = append(out, state.ProgressItem{
@@ -111,13 +118,26 @@ func (s *Service) newProgress(v *state.View, a *ci.Agent, sent []*pb.AttemptProg
 	return out
 }
 
-// alreadyRecorded reports whether applying p would leave the attempt unchanged. It mirrors state.Progress,
-// under which progress only advances.
+// usageDue is true for an attempt's first figures, and at its agent's first checkpoint in each minute of the attempt.
+// That spreads the commits over time, and needs no record of the previous one.
+func (s *Service) usageDue(a *ci.Agent, at *ci.Attempt, now ci.ClusterTime) bool {
+	if at.Usage == (ci.Usage{}) {
+		return true
+	}
+	minuteBegan := at.AssignedAt.Add(now.Sub(at.AssignedAt).Truncate(usageInterval))
+	return minuteBegan > max(a.Seen, at.AssignedAt) && s.checkpointDue(a, now)
+}
+
+func (s *Service) checkpointDue(a *ci.Agent, now ci.ClusterTime) bool {
+	return now.Sub(a.Seen) >= s.cfg.Checkpoint
+}
+
+// alreadyRecorded reports whether applying p would change nothing but the attempt's usage. It mirrors
+// state.Progress, under which progress only advances.
 func alreadyRecorded(at *ci.Attempt, p *wire.Progress) bool {
 	return at.State >= p.State && at.Progress >= p.Progress &&
 		(p.Note == "" || at.Note == p.Note) &&
 		(p.ImageDigest == "" || at.ImageDigest != "") &&
-		at.Usage.Max(p.Usage) == at.Usage &&
 		(p.StartedAt.IsZero() || !at.StartedAt.IsZero())
 }
 
@@ -167,6 +187,7 @@ func (s *Service) processHeartbeats(ctx context.Context, batch []*heartbeat) (kn
 // heartbeat whether its session is current.
 func (s *Service) commitHeartbeats(ctx context.Context, batch []*heartbeat) (known []bool, err error) {
 	v := s.cfg.Store.View()
+	now := s.cfg.Now()
 	known = make([]bool, len(batch))
 	mark := func() {
 		for i, b := range batch {
@@ -184,7 +205,7 @@ func (s *Service) commitHeartbeats(ctx context.Context, batch []*heartbeat) (kno
 			continue // reported as unknown, once leadership is confirmed
 		}
 		known[i] = true
-		items = append(items, s.newProgress(v, a, b.req.GetAttempts())...)
+		items = append(items, s.newProgress(v, a, b.req.GetAttempts(), now)...)
 		if op := selfReport(a, b.req); op != nil {
 			ops = append(ops, op)
 		}
@@ -194,7 +215,7 @@ func (s *Service) commitHeartbeats(ctx context.Context, batch []*heartbeat) (kno
 		switch {
 		case a.State == ci.AgentSilent:
 			ops = append(ops, &state.AgentHeard{ID: a.ID})
-		case s.cfg.Now().Sub(a.Seen) >= s.cfg.Checkpoint:
+		case s.checkpointDue(a, now):
 			seen = append(seen, state.AgentSeen{ID: a.ID, Wall: time.Now().UTC().Round(0)})
 		}
 	}
