@@ -120,13 +120,21 @@ func (f *Fair) Charge(item Item) {
 // After a refusal the rest of its lane is not offered in this pass, for it asks
 // the same.
 func (f *Fair) Pass(take func(Item) bool) {
+	f.PassWhile(func() bool { return true }, take)
+}
+
+// PassWhile is Pass, but stops once more returns false. It reports whether it has finished every lane.
+func (f *Fair) PassWhile(more func() bool, take func(Item) bool) bool {
+	if !more() {
+		return len(f.lanes) == 0
+	}
 	line := make(turns, 0, len(f.lanes))
 	for key, l := range f.lanes {
 		first, _ := l.Min()
 		line = append(line, turn{key: key, head: first, at: f.turnOf(key.tenant)})
 	}
 	heap.Init(&line)
-	for len(line) > 0 {
+	for len(line) > 0 && more() {
 		next := &line[0]
 		// Clocks only go forward: whose turn is still where it was is before all others.
 		if at := f.turnOf(next.key.tenant); at != next.at {
@@ -147,6 +155,7 @@ func (f *Fair) Pass(take func(Item) bool) {
 		next.head, _ = l.Min()
 		heap.Fix(&line, 0)
 	}
+	return len(line) == 0
 }
 
 // Preview is Pass on a copy: it leaves the items and the tenants' clocks as they are.

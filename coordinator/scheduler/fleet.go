@@ -120,6 +120,17 @@ func (f *Fleet) beginPass(now ci.ClusterTime) []*Host {
 	return slices.Compact(improved)
 }
 
+// freeSlots returns an upper bound of the steps that the fleet can take now.
+func (f *Fleet) freeSlots() int {
+	free := 0
+	for _, h := range f.hosts {
+		if h.Slots > 0 && h.Agent.TakesWork() {
+			free += h.Slots
+		}
+	}
+	return free
+}
+
 // reserve holds a host for one attempt until the next pass.
 func (f *Fleet) reserve(h *Host, id ci.AttemptID) {
 	h.Kept, f.reserved = id, append(f.reserved, h)

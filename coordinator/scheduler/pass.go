@@ -28,7 +28,8 @@ type lane struct {
 	failuresExpired bool            // the result of failures.expired at the refusal
 	commit          string          // of the step that was refused
 	unsatisfiable   bool            // no host could run the step even if it were empty
-	why             *WhyNot         // set for a quota; otherwise computed when a caller asks
+	why             WhyNot          // computed when a caller asks
+	explainedPass   uint64          // the pass that why describes
 	withGroups      map[bool]WhyNot // caches Fleet.explainGroups for why, by its argument overflow
 }
 
@@ -36,7 +37,7 @@ type lane struct {
 // to propose, and the time when another pass is due even if nothing changes (0 for never).
 //
 // Its cost grows with the lanes and the improved hosts, not with the queue or the fleet. Only a lane that was
-// not blocked searches all hosts.
+// not blocked searches all hosts. The pass stops when no slot is free, except once a second, for reservations.
 func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAttempt, next ci.ClusterTime) {
 	f := t.fleet
 	if t.settled && len(f.improved) == 0 && (f.next == 0 || now < f.next) {
@@ -49,13 +50,18 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 	t.applyReservations(f)
 	t.passes, t.settled = t.passes+1, true
 	quota := &quotas{view: v}
-	t.fair.Pass(func(item queue.Item) bool {
+	search := now >= t.nextSearch
+	free := f.freeSlots()
+	more := func() bool { return search || len(placed) < free }
+	t.skippedLanes = !t.fair.PassWhile(more, func(item queue.Item) bool {
 		w := t.waiting[item.Attempt]
 		l, n := w.lane, w.request(quota)
 		f.setExclusion(&n)
 		known := l.blocked && l.refusedPass == t.passes-1 && l.refusedSame(&n, now)
 		if why, exceeded := quota.exceeded(n); exceeded {
-			l.blocked, l.refusedPass, l.why, t.settled = false, t.passes, &why, false
+			l.blocked, l.refusedPass, t.settled = false, t.passes, false
+			l.why = why
+			l.explainedPass = t.passes
 			delete(t.reservations, item.Attempt) // a free agent would not help
 			return false
 		}
@@ -69,7 +75,7 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 			if !known || l.unsatisfiable {
 				l.unsatisfiable = !slices.ContainsFunc(candidates, func(h *Host) bool { return h.matches(&n) })
 			}
-			l.blocked, l.resources, l.refusedPass, l.why = true, n.Resources, t.passes, nil
+			l.blocked, l.resources, l.refusedPass = true, n.Resources, t.passes
 			l.exclusion = n.exclusion
 			l.failuresExpired = n.failed.expired(now)
 			l.commit = n.commit
@@ -85,8 +91,11 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 		t.unindex(w)
 		return true
 	})
-	if t.searched {
-		t.searched, t.nextSearch = false, now.Add(reservationSearchInterval)
+	if search {
+		t.nextSearch = now.Add(reservationSearchInterval)
+	}
+	if t.skippedLanes {
+		f.wakeAt(t.nextSearch)
 	}
 	t.settled = t.settled && len(t.reservations) == 0
 	return placed, f.next
@@ -125,17 +134,28 @@ func (t *planner) reason(v *state.View, w *waiting) ci.WaitReason {
 	case t.paused[w.attempt.ID]:
 		out.Code, out.Message = ci.WaitBackoff, "pausing before it is tried again"
 		out.Detail = "until cluster time " + w.attempt.NotBefore.String()
-	case l.refusedPass == t.passes:
-		if l.why == nil {
-			l.why = new(t.fleet.explain(w.request(&quotas{view: v})))
+	case l.refusedPass == t.passes || t.skippedLanes:
+		if l.explainedPass != t.passes {
+			l.explainedPass = t.passes
+			l.why = t.explainRefusal(v, w)
 			l.withGroups = map[bool]WhyNot{}
 		}
-		why := t.explainScaling(v, w, *l.why)
+		why := t.explainScaling(v, w, l.why)
 		out.Code, out.Message, out.Detail = why.Code, why.Message, why.Detail
 	default:
 		out.Code, out.Message = ci.WaitFairShare, "its turn comes next"
 	}
 	return out
+}
+
+func (t *planner) explainRefusal(v *state.View, w *waiting) WhyNot {
+	quota := &quotas{view: v}
+	n := w.request(quota)
+	why, exceeded := quota.exceeded(n)
+	if exceeded {
+		return why
+	}
+	return t.fleet.explain(n)
 }
 
 // backlog counts the waiting steps by their queue and the reason for their wait.

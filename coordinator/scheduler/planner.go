@@ -30,14 +30,14 @@ type planner struct {
 	results      resultIndex
 	platforms    platformIndex
 	reservations map[ci.AttemptID]*reservation
-	// searched is set when the current pass searches for an agent to reserve. No later pass searches before
-	// nextSearch.
-	searched   bool
+	// nextSearch is when a pass next visits every lane and may search for agents to reserve.
 	nextSearch ci.ClusterTime
 	passes     uint64
 	firstPass  uint64 // the value of passes when the term began
 	// settled means that another pass would place nothing unless a host improves or time passes.
 	settled bool
+	// skippedLanes means that the latest pass stopped because no slot was free.
+	skippedLanes bool
 
 	// The latest forecast found hosts for packed. unpacked has the lanes with further steps, and the quota that holds them, if one does.
 	packed   map[ci.AttemptID]bool
@@ -102,6 +102,7 @@ func (t *planner) lead(v *state.View, log *slog.Logger, reachable func(ci.AgentI
 	t.fleet, t.settled = NewFleet(v, 0), false
 	t.passes++ // no lane was refused in this term
 	t.firstPass = t.passes
+	t.skippedLanes = false
 	for _, l := range t.lanes {
 		l.blocked = false
 	}

@@ -64,7 +64,6 @@ func (t *planner) maybeReserve(w *waiting, n Need, f *Fleet) {
 		f.wakeAt(due)
 		return
 	}
-	t.searched = true
 	active := 0
 	for _, k := range t.reservations {
 		if f.now < k.until {
