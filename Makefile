@@ -355,7 +355,7 @@ bench-build: ## the CPU time of `make build` and `make test` from an empty cache
 	go run ./cmd/slipway/bench/coldbuild $(ARGS)
 
 .PHONY: bench-fleet
-bench-fleet: build ## three coordinators with 200 and with 2,000 simulated agents (ARGS="-scales 1 -profiles DIR -o json")
+bench-fleet: build ## coordinators with 200 and 2,000 simulated agents, long steps and history (ARGS="-scales 1 -base BINARY -profiles DIR -o json")
 	go run ./cmd/slipway/bench/fleet -bin bin/slipway $(ARGS)
 
 .PHONY: bench-proxy

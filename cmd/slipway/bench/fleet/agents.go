@@ -157,6 +157,7 @@ func (f *fleet) finishOldest(ctx context.Context) error {
 	report := wire.Report{
 		Attempt: p.Attempt, Fence: p.Fence, Outcome: ci.AttemptSucceeded, Exited: true,
 		StartedAt: p.StartedAt, FinishedAt: time.Now(), Log: ci.LogManifest{Lines: 100, Bytes: 8000, Chunks: 1},
+		Usage: usageAfter(time.Since(p.StartedAt)),
 	}
 	for _, report.Phase = range []string{wire.PhaseExited, wire.PhaseFinal} {
 		if err := whileUnavailable(ctx, func() error { _, err := a.session.Report(ctx, report); return err }); err != nil {
@@ -225,7 +226,20 @@ func (a *agent) Seen() session.Index {
 func (a *agent) Progress() []wire.Progress {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return slices.Collect(maps.Values(a.running))
+	all := slices.Collect(maps.Values(a.running))
+	for i := range all {
+		all[i].Usage = usageAfter(time.Since(all[i].StartedAt).Truncate(usageInterval))
+	}
+	return all
+}
+
+// usageInterval is how often a real agent updates a step's usage.
+const usageInterval = 6 * time.Second
+
+// usageAfter returns the usage of a step that has kept one CPU busy.
+func usageAfter(elapsed time.Duration) ci.Usage {
+	bytes := elapsed.Milliseconds() << 10
+	return ci.Usage{CPU: elapsed, MaxMemory: min(bytes, 256<<20), ReadBytes: bytes, WriteBytes: bytes}
 }
 
 // Fencing does nothing: no simulated step stops when its agent is disconnected.

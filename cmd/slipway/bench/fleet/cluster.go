@@ -37,7 +37,7 @@ type member struct {
 }
 
 // startCluster returns a cluster that the caller must stop, also after an error.
-func startCluster(ctx context.Context, binary, dir string, coordinators int) (*cluster, error) {
+func startCluster(ctx context.Context, binary, dir string, coordinators int, env ...string) (*cluster, error) {
 	c := &cluster{http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 2 * writers}}}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return c, err
@@ -64,6 +64,7 @@ func startCluster(ctx context.Context, binary, dir string, coordinators int) (*c
 		name := fmt.Sprint("coordinator-", i)
 		config := filepath.Join(dir, name+".yaml")
 		m.process = newProcess(binary, dir, name, "coordinator", "--config", config)
+		m.env = env
 		text := fmt.Sprintf("data_dir: %q\nsecret_file: %q\nzone: zone-%d\n", filepath.Join(dir, name), secret, i) +
 			fmt.Sprintf("bootstrap_expect: %d\nseeds: [%s]\n", coordinators, strings.Join(seeds, ", ")) +
 			fmt.Sprintf("listen: %s\nnode_listen: %s\ngossip_listen: %s\ndebug_listen: %s\n", m.api, m.node, m.gossip, m.debug) +

@@ -35,10 +35,16 @@ type options struct {
 	base                     size
 	scales, selected, nomad  string
 	slots                    int
+	baseBinary               string
+	historyRuns              int
 	window                   time.Duration
 }
 
-const allPhases = "idle,submit,restart,steady,saturated,flood,failover"
+const (
+	// sizedPhases run once for each of -scales.
+	sizedPhases = "idle,submit,restart,steady,saturated,flood,failover"
+	allPhases   = sizedPhases + ",usage,history"
+)
 
 // wants reports whether any of the phases is selected.
 func (o options) wants(phases ...string) bool {
@@ -48,6 +54,8 @@ func (o options) wants(phases ...string) bool {
 func main() {
 	var o options
 	flag.StringVar(&o.binary, "bin", "bin/slipway", "the slipway binary")
+	flag.StringVar(&o.baseBinary, "base", "", "an earlier slipway binary; the usage phase compares its Raft log")
+	flag.IntVar(&o.historyRuns, "runs", 50_000, "runs of 50 steps in the history phase")
 	flag.IntVar(&o.base.Agents, "agents", 200, "agents at scale 1")
 	flag.IntVar(&o.base.Tenants, "tenants", 60, "tenants at scale 1")
 	flag.IntVar(&o.base.Queued, "queued", 20_000, "queued one-step runs at scale 1")
@@ -86,10 +94,24 @@ func run(ctx context.Context, o options) error {
 			return fmt.Errorf("comparing with Nomad: %w", err)
 		}
 	}
-	if o.output == "json" {
-		return json.NewEncoder(os.Stdout).Encode(map[string]any{"results": results, "goals": goals(results)})
+	f := figures{Results: results}
+	if o.wants("usage") {
+		f.LogBytes, err = measureLogBytes(ctx, o)
+		if err != nil {
+			return fmt.Errorf("running long steps: %w", err)
+		}
 	}
-	report(os.Stdout, results)
+	if o.wants("history") {
+		f.History, err = measureHistory(ctx, o)
+		if err != nil {
+			return fmt.Errorf("filling the history: %w", err)
+		}
+	}
+	f.Goals = goals(f)
+	if o.output == "json" {
+		return json.NewEncoder(os.Stdout).Encode(f)
+	}
+	report(os.Stdout, f)
 	return nil
 }
 
@@ -101,6 +123,8 @@ func (o options) sizes() ([]size, error) {
 		return nil, errors.New("-agents, -tenants and -slots must be at least 1, and -window at least 1s")
 	case o.base.Queued < 4*o.base.Agents*o.slots:
 		return nil, errors.New("-queued must be at least four times the slots of all agents, or the queue runs empty")
+	case o.historyRuns < 1 || o.historyRuns%historyParts != 0:
+		return nil, fmt.Errorf("-runs must be a positive multiple of %d", historyParts)
 	case o.nomad != "" && !o.wants("submit"):
 		return nil, errors.New("-nomad needs the phase submit")
 	}
@@ -111,6 +135,9 @@ func (o options) sizes() ([]size, error) {
 	}
 	if _, err := exec.LookPath(o.nomad); o.nomad != "" && err != nil {
 		return nil, fmt.Errorf("-nomad: %w", err)
+	}
+	if !o.wants(strings.Split(sizedPhases, ",")...) {
+		return nil, nil
 	}
 	var sizes []size
 	for text := range strings.SplitSeq(o.scales, ",") {

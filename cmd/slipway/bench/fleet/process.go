@@ -18,6 +18,7 @@ import (
 // process is a server that can be killed and started again.
 type process struct {
 	args []string
+	env  []string
 	dir  string
 	log  string
 	proc *launch.Process // nil while it is not running
@@ -30,6 +31,7 @@ func newProcess(binary, dir, name string, args ...string) *process {
 func (p *process) start() (err error) {
 	cmd := exec.Command(p.args[0], p.args[1:]...)
 	cmd.Env = []string{"HOME=" + p.dir, "AWS_ACCESS_KEY_ID=bench", "AWS_SECRET_ACCESS_KEY=bench-secret-key"}
+	cmd.Env = append(cmd.Env, p.env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	p.proc, err = launch.Start(cmd, p.log)
 	return err

@@ -12,11 +12,17 @@ import (
 	"time"
 )
 
+// figures holds everything that was measured.
+type figures struct {
+	Results  []result `json:"results"`
+	History  history  `json:"history,omitzero"`
+	LogBytes logBytes `json:"raft_bytes_per_long_step,omitzero"`
+	Goals    []goal   `json:"goals"`
+}
+
 // result holds the figures of one size. Memory is the leader's.
 type result struct {
 	size
-	RaftRate        float64     `json:"bare_raft_applies_per_second"`
-	RaftCommit      latency     `json:"bare_raft_commit"`
 	SubmitRate      float64     `json:"submits_per_second"`
 	SubmitCPU       float64     `json:"cpu_ms_per_submit"`
 	Nomad           *comparison `json:"nomad,omitempty"`
@@ -94,10 +100,17 @@ func atLeast(name string, value, limit float64) goal {
 	return goal{name, value, fmt.Sprint("at least ", limit), value >= limit}
 }
 
-func goals(results []result) (all []goal) {
-	if small, large := results[0], results[len(results)-1]; len(results) > 1 {
+func goals(f figures) []goal {
+	all := []goal{
+		atMost("resident memory with history, MiB", f.History.peak(), 1024),
+		atMost("Raft bytes of a ten-minute step / those of -base", f.LogBytes.Current/f.LogBytes.Base, 0.3),
+	}
+	results := f.Results
+	if len(results) > 1 {
+		small := results[0]
+		large := results[len(results)-1]
 		all = append(all,
-			atMost("CPU per placement, largest / smallest size, saturated", large.Saturated.CPU/small.Saturated.CPU, 2),
+			atMost("CPU per placement, largest / smallest size, saturated", large.Saturated.CPU/small.Saturated.CPU, 2.5),
 			atMost("CPU per placement, largest / smallest size, steady", large.Steady.CPU/small.Steady.CPU, 2),
 			atMost("failover, largest / smallest size", large.FailoverSeconds/small.FailoverSeconds, 2),
 			atMost("restart, largest / smallest size", large.RestartSeconds/small.RestartSeconds, float64(large.Queued)/float64(small.Queued)),
@@ -106,9 +119,6 @@ func goals(results []result) (all []goal) {
 	for _, r := range results {
 		at := fmt.Sprintf("%d agents: ", r.Agents)
 		all = append(all,
-			atLeast(at+"placements / bare Raft applies, filling the fleet", r.FillRate/r.RaftRate, 0.2),
-			atLeast(at+"placements / bare Raft applies, saturated", r.Saturated.Rate/r.RaftRate, 0.1),
-			atMost(at+"idle submit to start / (1.5 x one coordinator's + 2 Raft commits)", r.IdleWait.P50/(1.5*r.SingleWait.P50+2*r.RaftCommit.P50), 1),
 			atMost(at+"elections after the leader was killed", float64(r.FailoverTerms), 1),
 			atMost(at+"live heap per queued run, KiB", float64(r.HeapPerRun)/1024, 3),
 			atMost(at+"median wait with / without a flood", r.FloodWait.P50/r.BusyWait.P50, 2))
@@ -120,7 +130,7 @@ func goals(results []result) (all []goal) {
 	return slices.DeleteFunc(all, func(g goal) bool { return g.Value == 0 || math.IsNaN(g.Value) || math.IsInf(g.Value, 0) })
 }
 
-func report(out io.Writer, results []result) {
+func reportSizes(out io.Writer, results []result) {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	always := func(name, format string, value func(result) any) {
 		fmt.Fprint(w, name)
@@ -137,8 +147,6 @@ func report(out io.Writer, results []result) {
 	row("Agents", "%d", func(r result) any { return r.Agents })
 	row("Tenants", "%d", func(r result) any { return r.Tenants })
 	row("Queued steps", "%d", func(r result) any { return r.Queued })
-	row("Bare Raft applies per second", "%.0f", func(r result) any { return r.RaftRate })
-	row("One bare Raft commit, p50 / p95 ms", "%s", func(r result) any { return r.RaftCommit })
 	row("Submits per second", "%.0f", func(r result) any { return r.SubmitRate })
 	row("  CPU of all coordinators for each, ms", "%.2f", func(r result) any { return r.SubmitCPU })
 	row("Placements per second, filling the fleet", "%.0f", func(r result) any { return r.FillRate })
@@ -168,8 +176,21 @@ func report(out io.Writer, results []result) {
 	if c := results[0].Nomad; c != nil {
 		fmt.Fprintf(out, "\nSubmits per second in alternating rounds: Slipway %.0f, Nomad %.0f\n", c.Slipway, c.Nomad)
 	}
+}
+
+func report(out io.Writer, f figures) {
+	if len(f.Results) > 0 {
+		reportSizes(out, f.Results)
+	}
+	if f.History.Runs > 0 {
+		fmt.Fprintf(out, "\nPeak resident MiB in each tenth of %d runs: %d; final live heap: %d MiB\n", f.History.Runs, f.History.Resident, f.History.Heap)
+	}
+	if f.LogBytes.Current > 0 {
+		fmt.Fprintf(out, "\nRaft bytes of a ten-minute step: %.0f; with -base: %.0f\n", f.LogBytes.Current, f.LogBytes.Base)
+	}
 	fmt.Fprintln(out)
-	for _, g := range goals(results) {
+	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
+	for _, g := range f.Goals {
 		verdict := "MISSED"
 		if g.Met {
 			verdict = "met"

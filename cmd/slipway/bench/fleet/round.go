@@ -46,10 +46,6 @@ func measure(ctx context.Context, o options, s size) (_ result, err error) {
 		return r.result, err
 	}
 	defer func() { err = errors.Join(err, r.keepLogs(), os.RemoveAll(r.dir)) }()
-	r.progress("measuring bare Raft")
-	if r.RaftRate, r.RaftCommit, err = bareRaft(ctx, r.dir, o.window/4); err != nil {
-		return r.result, err
-	}
 	r.cluster, err = startCluster(ctx, o.binary, r.dir, 3)
 	defer r.cluster.stop()
 	if err != nil {

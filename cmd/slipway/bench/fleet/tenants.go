@@ -17,13 +17,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/id"
 )
 
-// writers is the number of concurrent clients, of Slipway and of bare Raft.
+// writers is the number of concurrent clients.
 const writers = 64
 
-const workflow = `version: 1
-name: %s
-steps:
-  - id: test
+const stepYAML = `  - id: test%d
     image: golang:1
     run: go test ./...
     resources: { cpu: 1, memory: 1Gi }
@@ -61,12 +58,18 @@ func createTenants(ctx context.Context, c *cluster, prefix string, n int) ([]*te
 	})
 }
 
-// submit creates a one-step run of a new commit. It retries while the cluster is unavailable.
-func (t *tenant) submit(ctx context.Context) error {
+func (t *tenant) submit(ctx context.Context) error { return t.submitSteps(ctx, 1) }
+
+// submitSteps creates a run of independent steps for a new commit. It retries while the cluster is unavailable.
+func (t *tenant) submitSteps(ctx context.Context, steps int) error {
+	workflow := fmt.Appendf(nil, "version: 1\nname: %s\nsteps:\n", t.id)
+	for i := range steps {
+		workflow = fmt.Appendf(workflow, stepYAML, i)
+	}
 	var sha [20]byte
 	_, _ = rand.Read(sha[:]) // never fails
 	req := &pb.SubmitRunRequest{
-		WorkflowYaml: fmt.Sprintf(workflow, t.id), File: "ci.yaml", IdempotencyKey: id.New(),
+		WorkflowYaml: string(workflow), File: "ci.yaml", IdempotencyKey: id.New(),
 		Repo: "https://git.example.com/company/" + string(t.id) + ".git", Sha: hex.EncodeToString(sha[:]), Ref: "refs/heads/main", Branch: "main",
 	}
 	return whileUnavailable(ctx, func() error {
