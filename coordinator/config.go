@@ -16,6 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/consensus"
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/join"
+	"github.com/slipway-ci/slipway/internal/cluster/memorybudget"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 	"github.com/slipway-ci/slipway/shared/pki"
@@ -128,6 +129,8 @@ type Config struct {
 	// Retention limits the history that stays in the replicated state. Older history is only in the bucket.
 	// Zero fields get their defaults.
 	Retention archive.Policy
+	// Memory is the number of bytes from which the limits of the history and the queue follow. It defaults to the host's.
+	Memory int64
 
 	// Ready is called once the node serves a cluster with a leader; nil is allowed.
 	Ready func(Info)
@@ -180,6 +183,10 @@ func (c Config) withDefaults() (Config, error) {
 			"the heartbeat checkpoint interval %s is too long: a new leader could mark an agent as lost too early; the maximum is %s",
 			c.Checkpoint, maxCheckpoint)
 	}
+	memory := memorybudget.OrHost(c.Memory)
+	c.Memory = int64(memory)
+	c.Retention.MaxTotalBytes = cmp.Or(c.Retention.MaxTotalBytes, memory.History())
+	c.Retention.MaxIdle = cmp.Or(c.Retention.MaxIdle, memory.IdleWorkflows())
 	c.Retention = c.Retention.WithDefaults()
 	dir, err := filepath.Abs(c.Dir)
 	if err != nil {

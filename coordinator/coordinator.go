@@ -347,7 +347,7 @@ func (c *coordinator) wire() {
 	c.releaser = &secrets.Releaser{Vault: c.vault, Issuer: issuer}
 	c.submit = submit.New(submit.Config{
 		Store: c.store, Proposer: c.node, First: c.nextOps, Now: c.node.Now, Uploads: c.bucket, Root: c.root, Seal: c.vault.Seal,
-		UploadWarnings: c.uploadWarnings,
+		UploadWarnings: c.uploadWarnings, Memory: cfg.Memory,
 	})
 	c.results = results.New(c.bucket, c.root)
 	c.wireUsage()

@@ -21,7 +21,7 @@ const (
 	// state only keeps more than it should.
 	retry = 30 * time.Second
 	// The pause between two looks is a tenth of the retention within these bounds.
-	minPause, maxPause = time.Second, time.Minute
+	minPause, maxPause = time.Second, 10 * time.Second
 )
 
 // Source is the state as the keeper needs it.

@@ -20,6 +20,9 @@ type Policy struct {
 
 	Caches        time.Duration // how long a remote cache stays in the bucket after its last upload
 	MaxCacheBytes int64         // the total size of one tenant's remote caches
+
+	// MaxTotalBytes limits the memory of all tenants' finished runs. Zero means no limit.
+	MaxTotalBytes int
 }
 
 // WithDefaults fills what is left out.
@@ -27,8 +30,8 @@ func (p Policy) WithDefaults() Policy {
 	const day = 24 * time.Hour
 	return Policy{
 		Runs: cmp.Or(p.Runs, 30*day), MaxRuns: cmp.Or(p.MaxRuns, 10_000), MaxBytes: cmp.Or(p.MaxBytes, 512<<20),
-		MaxIdle: cmp.Or(p.MaxIdle, 256<<20),
-		Audit:   cmp.Or(p.Audit, 90*day), MaxAudit: cmp.Or(p.MaxAudit, 100_000), MaxEvents: p.MaxEvents,
+		MaxIdle: cmp.Or(p.MaxIdle, 256<<20), MaxTotalBytes: p.MaxTotalBytes,
+		Audit: cmp.Or(p.Audit, 90*day), MaxAudit: cmp.Or(p.MaxAudit, 100_000), MaxEvents: p.MaxEvents,
 		Caches: cmp.Or(p.Caches, 7*day), MaxCacheBytes: cmp.Or(p.MaxCacheBytes, 50<<30),
 	}
 }
@@ -36,12 +39,7 @@ func (p Policy) WithDefaults() Policy {
 // runs returns the oldest runs that need not stay, at most n.
 func (p Policy) runs(v *state.View, now time.Time, n int) (due []*ci.Run) {
 	limit, over := now.Add(-p.Runs), v.Finished()-p.MaxRuns
-	heavy := map[ci.TenantID]int{} // bytes that have to go
-	for _, t := range v.Tenants() {
-		if more := v.TenantBytes(t.ID) - p.MaxBytes; more > 0 {
-			heavy[t.ID] = more
-		}
-	}
+	heavy := p.excess(v)
 	v.FinishedRuns(func(r *ci.Run) bool {
 		if over <= 0 && len(heavy) == 0 && r.CreatedAt.After(limit) {
 			return false // and so are all that follow

@@ -16,7 +16,10 @@ const rowBytes = 600
 // weight is about how many bytes a run takes, with its workflow: others may use that, but
 // need not.
 func (t *tables) weight(r *ci.Run) int {
-	n := rowBytes + textBytes(r.Params)
+	n := rowBytes + textBytes(r.Params) + textBytes(r.Vars)
+	if r.Actions != nil {
+		n += len(r.Actions.Payload)
+	}
 	if w, ok := t.workflows.get(r.WorkflowHash); ok {
 		n += w.size
 	}
@@ -27,7 +30,7 @@ func (t *tables) weight(r *ci.Run) int {
 }
 
 func stepWeight(s *ci.StepRun) int {
-	n := rowBytes + textBytes(s.Outputs) + textBytes(s.Override.Params) + textBytes(s.Override.Env)
+	n := rowBytes + len(s.Message) + textBytes(s.Outputs) + textBytes(s.Override.Params) + textBytes(s.Override.Env)
 	if s.Reuse != nil {
 		n += len(s.Reuse.Miss) + len(s.Reuse.NotSaved)
 	}
@@ -36,7 +39,7 @@ func stepWeight(s *ci.StepRun) int {
 		n += len(a.Note) + textBytes(a.Fields)
 	}
 	for _, a := range s.Attempts {
-		n += rowBytes + textBytes(a.Outputs)
+		n += rowBytes + len(a.Message) + len(a.Note) + textBytes(a.Outputs)
 		for _, f := range a.Artifacts {
 			n += len(f.Path) + len(f.SHA256)
 		}

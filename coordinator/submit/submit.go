@@ -7,8 +7,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/cluster/memorybudget"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -17,9 +17,6 @@ import (
 
 const (
 	maxKey = 256 // bytes of an idempotency key
-	// maxTenant limits the memory that one tenant's runs take on each coordinator, in
-	// bytes. Archiving of finished runs starts at half of it.
-	maxTenant = 1 << 30
 	// maxFirst limits the ops that share a log entry with a new run; the engine
 	// proposes the rest.
 	maxFirst = 128
@@ -48,6 +45,8 @@ type Config struct {
 	Seal func(ctx context.Context, tenant ci.TenantID, purpose string, plaintext []byte) (ci.Sealed, error)
 	// UploadWarnings returns the warnings about uploaded steps that need the run's repository. It may be nil.
 	UploadWarnings func(ctx context.Context, r *ci.Run, uploader string, steps []ci.Step) []ci.Warning
+	// Memory is the coordinator's memory in bytes, which limits the runs that it accepts. Zero counts as 8 GiB.
+	Memory int64
 }
 
 // Request describes a run to create.
@@ -202,7 +201,7 @@ func (s *Submitter) create(ctx context.Context, req Request, run ci.Run) error {
 	if _, repeat := v.Key(run.Tenant, req.Key); !repeat {
 		// The state checks the queue again, but by then it would hold the workflow for
 		// an hour. A client that submits in a loop must not be able to fill it.
-		if err := capacity(v, state.NewRun(&run, req.Workflow, ci.System, state.Stamp{})); err != nil {
+		if err := capacity(v, state.NewRun(&run, req.Workflow, ci.System, state.Stamp{}), memorybudget.Budget(s.cfg.Memory)); err != nil {
 			return err
 		}
 	}
@@ -248,12 +247,4 @@ func (s *Submitter) commit(ctx context.Context, req Request, run ci.Run) error {
 	}
 	// If the key names an earlier run, this run does not exist and the other commands fail.
 	return s.cfg.Proposer.ProposeAll(ctx, cmds)[0]
-}
-
-// capacity refuses a run when its tenant's queue or memory share is full.
-func capacity(v *state.View, r *ci.Run) error {
-	if v.TenantBytes(r.Tenant) > maxTenant {
-		return backpressure.Errorf("the runs of tenant %s take more than %d MiB: finished runs are being archived;", r.Tenant, maxTenant>>20)
-	}
-	return v.Room(r)
 }

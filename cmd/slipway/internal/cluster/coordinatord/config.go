@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator"
 	"github.com/slipway-ci/slipway/coordinator/archive"
 	"github.com/slipway-ci/slipway/coordinator/consensus"
+	"github.com/slipway-ci/slipway/internal/cluster/memorybudget"
 	"github.com/slipway-ci/slipway/internal/runs/otlp"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -102,6 +103,8 @@ func (f *Settings) check() error {
 		return ci.FieldErrorf(ci.Invalid, "raft_snapshot_entries", "cannot use raft_snapshot_entries %d: the minimum is %d", f.SnapshotEntries, minSnapshotEntries)
 	case f.Membership.Voters != 0 && f.Membership.Voters != 1 && f.Membership.Voters != 3 && f.Membership.Voters != 5 && f.Membership.Voters != 7:
 		return ci.FieldErrorf(ci.Invalid, "membership.voters", "cannot use membership.voters %d: it is 1, 3, 5 or 7", f.Membership.Voters)
+	case f.Memory != 0 && f.Memory < memorybudget.Minimum:
+		return ci.FieldErrorf(ci.Invalid, "memory", "cannot use a memory of %d bytes: the minimum is %dMi", f.Memory, memorybudget.Minimum>>20)
 	case f.Retention.Runs != 0 && f.Retention.Runs < minRetention:
 		return ci.FieldErrorf(ci.Invalid, "retention.runs", "cannot use retention.runs %s: the state keeps finished runs for at least %s", f.Retention.Runs, minRetention)
 	case f.Retention.Audit != 0 && f.Retention.Audit < minRetention:
@@ -183,6 +186,7 @@ func (f *Settings) Config() coordinator.Config {
 		Fencing:   ci.Fencing{SelfFence: f.Agents.SelfFence, Grace: f.Agents.FenceGrace, LostAfter: f.Agents.LostAfterStop},
 	}
 	c.Retention.Caches, c.Retention.MaxCacheBytes = f.Retention.Caches, int64(f.Retention.MaxCaches)
+	c.Memory = int64(f.Memory)
 	c.ImageRetention, c.ImageQuota = f.Retention.Images, int64(f.Retention.MaxImages)
 	c.AgentSTS, c.AgentRole, c.AgentSTSDuration = f.Store.AgentSTS, f.Store.AgentRole, f.Store.AgentSTSDuration
 	c.SnapshotEntries, c.Retention.MaxEvents = uint64(f.SnapshotEntries), f.Retention.MaxEvents

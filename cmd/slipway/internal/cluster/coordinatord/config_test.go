@@ -97,6 +97,7 @@ func TestCoordinatorSettingsRefused(t *testing.T) {
 		"two voters":       {good, []string{"membership.voters=2"}, "1, 3, 5 or 7"},
 		"slow raft":        {good, []string{"raft_multiplier=0"}, "raft_multiplier"},
 		"many events":      {good, []string{"retention.max_events=100001"}, "retention.max_events"},
+		"little memory":    {good, []string{"memory=100Mi"}, "memory"},
 		"short raft log":   {good, []string{"raft_snapshot_entries=5"}, "raft_snapshot_entries"},
 		"long certificate": {good, []string{"node_certificates=168h"}, "node_certificates"},
 		"negative window":  {good, []string{"rejoin_window=-1h"}, "rejoin_window"},

@@ -9,8 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,6 +22,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/daemon"
 	"github.com/slipway-ci/slipway/coordinator"
 	"github.com/slipway-ci/slipway/coordinator/consensus"
+	"github.com/slipway-ci/slipway/internal/cluster/memorybudget"
 	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
@@ -107,6 +110,7 @@ func run(ctx context.Context, env *cli.Env, o options) error {
 	}
 	daemon.IgnoreSIGPIPE()
 	cfg := file.Config()
+	limitMemory(memorybudget.OrHost(cfg.Memory), log)
 	seeds := file.Seeds
 	if o.join != "" {
 		joined, err := joinCoordinators(ctx, file, o)
@@ -144,6 +148,14 @@ func run(ctx context.Context, env *cli.Env, o options) error {
 		return &cli.ExitError{Code: cli.ExitInterrupted}
 	}
 	return nil
+}
+
+// limitMemory makes the garbage collector run before the process outgrows its budget. GOMEMLIMIT takes precedence.
+func limitMemory(budget memorybudget.Budget, log *slog.Logger) {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(budget.Runtime())
+	}
+	log.Info("memory limits", "total_mib", int64(budget)>>20, "finished_runs_mib", budget.History()>>20, "all_runs_mib", budget.AllRuns()>>20)
 }
 
 // clusterSecret reads the secret; a node that founds a cluster alone makes it.

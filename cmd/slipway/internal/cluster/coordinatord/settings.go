@@ -75,6 +75,10 @@ type Settings struct {
 	// A lower value keeps the log smaller on disk and writes more snapshots.
 	// Default: `8192`
 	SnapshotEntries int `key:"raft_snapshot_entries"`
+	// Memory that the coordinator may use, at least 512Mi. Set it on a shared host. See docs/operate/cluster.md#memory.
+	// Default: the host's memory, or the limit of the service or container
+	// Example: 2Gi
+	Memory settings.Size `key:"memory"`
 	// Level of the coordinator's log on standard error: `debug`, `info`, `warn` or `error`.
 	// Default: `info`
 	LogLevel string `key:"log_level"`
