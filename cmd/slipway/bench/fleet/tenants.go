@@ -21,6 +21,7 @@ import (
 const writers = 64
 
 const stepYAML = `  - id: test%d
+    needs: []
     image: golang:1
     run: go test ./...
     resources: { cpu: 1, memory: 1Gi }
