@@ -168,3 +168,8 @@ func (c dockerRuntime) Prepare(ctx context.Context, s runtime.Spec) (h runtime.H
 	})
 	return h, err
 }
+
+// PullAhead gets a step's images, waiting for the engine if it is unavailable.
+func (c dockerRuntime) PullAhead(ctx, keep context.Context, s runtime.Spec) error {
+	return c.engine.withRetry(ctx, s.Say, func() error { return c.Runtime.PullAhead(ctx, keep, s) })
+}

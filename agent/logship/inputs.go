@@ -22,6 +22,7 @@ import (
 	"github.com/docker/go-units"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/preparation"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -89,6 +90,7 @@ func (s *Shipper) InputsWithin(ctx context.Context, patience time.Duration, inpu
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
+	preparation.Downloaded(ctx, size)
 	for name, target := range links {
 		if err := link(root, name, target); err != nil {
 			return nil, fmt.Errorf("cannot restore the link %s: %w", name, err)

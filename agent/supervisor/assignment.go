@@ -79,6 +79,7 @@ type Report struct {
 	// ServiceDigests is ci.Attempt.ServiceDigests.
 	ServiceDigests []string
 	ToolCaches     []ci.ToolCacheUse
+	Preparation    []ci.PreparationPart
 }
 
 // Progress is the live status of an attempt. Every heartbeat repeats it, so delivery may fail. Its fields

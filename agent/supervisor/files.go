@@ -8,19 +8,13 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/preparation"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// prepareFiles restores the step's inputs into the checked-out workspace, and checks what its
-// caches would cover. It precedes the caches so that hash() sees the inputs.
-func (w *worker) prepareFiles(ctx context.Context, e *Entry, logLine func(string)) error {
+// checkCachePaths checks what the step's caches would cover in its workspace.
+func checkCachePaths(e *Entry, logLine func(string)) error {
 	step := &e.Assignment.Step
-	if len(step.Inputs) > 0 {
-		err := w.restoreInputs(ctx, e, logLine)
-		if err != nil {
-			return withReason(fileErrorReason(err, ci.ReasonInfra), err)
-		}
-	}
 	for _, c := range step.Caches {
 		if err := checkCachePath(e.Workspace.Dir, c.Path, executorOf(step), logLine); err != nil {
 			return withReason(ci.ReasonInvalidPath, err)
@@ -29,19 +23,26 @@ func (w *worker) prepareFiles(ctx context.Context, e *Entry, logLine func(string
 	return nil
 }
 
-func (w *worker) restoreInputs(ctx context.Context, e *Entry, logLine func(string)) error {
+func (w *worker) restoreInputs(ctx context.Context, a *Assignment, dir string, logLine func(string)) (err error) {
+	inputs := a.Step.Inputs
+	if len(inputs) == 0 {
+		return nil
+	}
+	ctx, finish := preparation.Start(ctx, "inputs", "")
+	defer finish()
 	d := &w.sup.deps
-	inputs := e.Assignment.Step.Inputs
 	switch {
 	case d.InputsWithin != nil:
-		restored, err := d.InputsWithin(ctx, inputTimeout(&e.Assignment), inputs, e.Workspace.Dir, logLine)
-		w.restored = restored
-		return err
+		w.restored, err = d.InputsWithin(ctx, inputTimeout(a), inputs, dir, logLine)
 	case d.Inputs != nil:
-		return d.Inputs(ctx, inputs, e.Workspace.Dir, logLine)
+		err = d.Inputs(ctx, inputs, dir, logLine)
 	default:
-		return ci.Errorf(ci.Unsupported, "this agent cannot restore inputs")
+		err = ci.Errorf(ci.Unsupported, "this agent cannot restore inputs")
 	}
+	if err != nil {
+		return withReason(fileErrorReason(err, ci.ReasonInfra), err)
+	}
+	return nil
 }
 
 // inputTimeout returns how long an attempt waits for an unavailable bucket. Early attempts give up quickly,

@@ -57,7 +57,8 @@ type Entry struct {
 	// RepoLoginOmitted: the repository URL was assigned with a password, which is not journaled.
 	RepoLoginOmitted bool `json:",omitempty"`
 
-	ToolCaches []ci.ToolCacheUse `json:",omitempty"`
+	ToolCaches  []ci.ToolCacheUse    `json:",omitempty"`
+	Preparation []ci.PreparationPart `json:",omitempty"`
 }
 
 // Outcome is how an attempt ended.

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/preparation"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/failpoint"
@@ -35,7 +36,9 @@ func (w *worker) prepare(ctx, wantCtx context.Context) (finished bool, err error
 	})
 	var provisionErr error
 	g.Go(func() error {
-		provisionErr = w.provision(gctx, &next)
+		recorded, record := preparation.New(gctx)
+		provisionErr = w.provision(recorded, &next)
+		next.Preparation = record.Parts()
 		return provisionErr
 	})
 	_ = g.Wait() // both errors are handled below
@@ -132,19 +135,9 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 		return err
 	}
 	w.secrets.set(w.maskerFor(a, creds))
-	e.Workspace, err = w.checkout(ctx, e, creds.Git, logLine)
+	err = w.fetchAll(ctx, rt, e, creds, logLine)
 	if err != nil {
-		return withReason(ci.ReasonCheckout, fmt.Errorf("cannot check out: %w", err))
-	}
-	if err := w.prepareFiles(ctx, e, logLine); err != nil {
 		return err
-	}
-	if len(a.Step.Caches) > 0 {
-		// Acquire would block forever on an exclusive volume that a failed try still holds.
-		d.Caches.Release(w.id, false)
-		if e.Caches, err = d.Caches.Acquire(ctx, a, e.Workspace.Dir, logLine); err != nil {
-			return withReason(ci.ReasonCache, err)
-		}
 	}
 	if slices.ContainsFunc(e.Caches, func(c CacheLease) bool { return c.Spec.Mode == "exclusive" }) {
 		if err := d.Workspaces.Date(ctx, w.id); err != nil {

@@ -444,7 +444,7 @@ func (w *worker) reportOf(phase string, o Outcome) Report {
 	r := Report{
 		Attempt: w.id, Fence: e.Assignment.Fence, Phase: phase, Outcome: o.State,
 		Reason: o.Reason, Message: o.Message, Exited: o.Exited, ExitCode: o.ExitCode, Outputs: o.Outputs,
-		Log: e.Manifest, Artifacts: e.Artifacts, ToolCaches: e.ToolCaches,
+		Log: e.Manifest, Artifacts: e.Artifacts, ToolCaches: e.ToolCaches, Preparation: e.Preparation,
 		StartedAt: e.StartedAt, FinishedAt: o.FinishedAt, ImageDigest: e.Handle.ImageDigest, Usage: e.Usage,
 	}
 	if e.Handle.ServiceDigests != "" {

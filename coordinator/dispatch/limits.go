@@ -36,7 +36,22 @@ func truncateReport(o *state.ReportAttempt, at *ci.Attempt) {
 	if at != nil && at.Outcome != 0 && maps.Equal(at.Outputs, o.Outputs) {
 		o.Outputs = nil
 	}
+	o.Preparation = o.Preparation[:min(len(o.Preparation), maxPreparationParts)]
+	if at != nil && len(at.Preparation) > 0 {
+		o.Preparation = nil
+	}
+	for i, part := range o.Preparation {
+		o.Preparation[i].Kind = ci.Cut(part.Kind, maxPartKind)
+		o.Preparation[i].Name = ci.Cut(part.Name, maxPartName)
+	}
 }
+
+// The limits of an attempt's preparation in the state.
+const (
+	maxPreparationParts = 24
+	maxPartKind         = 16
+	maxPartName         = 100
+)
 
 // maxMetadata limits the metadata in an agent's registration, in bytes. Every coordinator stores it.
 const maxMetadata = 16 << 10

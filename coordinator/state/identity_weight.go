@@ -13,6 +13,9 @@ type share struct {
 // rowBytes is about what a step takes without its texts, and so does an attempt.
 const rowBytes = 600
 
+// partBytes is the size of a ci.PreparationPart without its name.
+const partBytes = 80
+
 // weight is about how many bytes a run takes, with its workflow: others may use that, but
 // need not.
 func (t *tables) weight(r *ci.Run) int {
@@ -40,6 +43,9 @@ func stepWeight(s *ci.StepRun) int {
 	}
 	for _, a := range s.Attempts {
 		n += rowBytes + len(a.Message) + len(a.Note) + textBytes(a.Outputs)
+		for _, part := range a.Preparation {
+			n += partBytes + len(part.Name)
+		}
 		for _, f := range a.Artifacts {
 			n += len(f.Path) + len(f.SHA256)
 		}

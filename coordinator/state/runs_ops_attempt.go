@@ -98,8 +98,9 @@ type ReportAttempt struct {
 	ImageDigest string
 	Usage       ci.Usage
 	// ServiceDigests is ci.Attempt.ServiceDigests.
-	ServiceDigests []string          `json:",omitempty" level:"5"`
-	ToolCaches     []ci.ToolCacheUse `json:",omitempty" level:"6"`
+	ServiceDigests []string             `json:",omitempty" level:"5"`
+	ToolCaches     []ci.ToolCacheUse    `json:",omitempty" level:"6"`
+	Preparation    []ci.PreparationPart `json:",omitempty" level:"7" optional:"true"`
 }
 
 // WantAttempt tells an attempt's agent to stop it. One that is not accepted

@@ -189,6 +189,9 @@ func (o *ReportAttempt) write(x *tx, a *ci.Attempt, to ci.AttemptState, decidesA
 	if o.ImageDigest != "" {
 		a.ImageDigest = o.ImageDigest
 	}
+	if len(o.Preparation) > 0 {
+		a.Preparation = slices.Clone(o.Preparation)
+	}
 	if len(o.ToolCaches) > 0 {
 		a.ToolCaches = slices.Clone(o.ToolCaches)
 	}

@@ -148,6 +148,8 @@ type Attempt struct {
 	ServiceDigests []string `json:",omitempty" level:"5"`
 	// ToolCaches comes with the final report.
 	ToolCaches []ToolCacheUse `json:",omitempty" level:"6"`
+	// Preparation comes with the report of the outcome.
+	Preparation []PreparationPart `json:",omitempty" level:"7" optional:"true"`
 	// AgentName and Zone describe the host at the time of the assignment. They are empty in older records.
 	AgentName string `json:",omitempty" level:"6"`
 	Zone      string `json:",omitempty" level:"6"`

@@ -37,6 +37,7 @@ type Report struct {
 	// ServiceDigests is ci.Attempt.ServiceDigests.
 	ServiceDigests []string
 	ToolCaches     []ci.ToolCacheUse
+	Preparation    []ci.PreparationPart
 }
 
 // ReportMessage renders a report of an agent's session.
@@ -52,7 +53,7 @@ func ReportMessage(incarnation uint64, r *Report) *pb.ReportRequest {
 		},
 		StartedAt: stamp(r.StartedAt), FinishedAt: stamp(r.FinishedAt), ImageDigest: r.ImageDigest,
 		Usage: usageMessage(r.Usage), ServiceDigests: r.ServiceDigests,
-		ToolCaches: toolUseMessages(r.ToolCaches),
+		ToolCaches: toolUseMessages(r.ToolCaches), Preparation: preparationMessages(r.Preparation),
 	}
 	if r.Outcome != 0 {
 		m.Outcome = r.Outcome.String()
@@ -78,7 +79,7 @@ func ReportFrom(m *pb.ReportRequest) (*Report, error) {
 		},
 		StartedAt: unstamp(m.GetStartedAt()), FinishedAt: unstamp(m.GetFinishedAt()),
 		ImageDigest: m.GetImageDigest(), Usage: usageFrom(m.GetUsage()), ServiceDigests: m.GetServiceDigests(),
-		ToolCaches: toolUsesFrom(m.GetToolCaches()),
+		ToolCaches: toolUsesFrom(m.GetToolCaches()), Preparation: preparationFrom(m.GetPreparation()),
 	}
 	for _, f := range m.GetArtifacts() {
 		r.Artifacts = append(r.Artifacts, ci.Artifact{Path: f.GetPath(), Size: f.GetSize(), SHA256: f.GetSha256()})

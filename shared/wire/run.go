@@ -162,6 +162,7 @@ func attempt(r *ci.Run, step string, a *ci.Attempt, c RunContext) *pb.Attempt {
 	}
 	m.Zone = a.Zone
 	m.ToolCaches = toolCaches(a.ToolCaches)
+	m.Preparation = preparation(a.Preparation)
 	if a.Fence != 0 && c.LogPath != nil {
 		m.LogPath = c.LogPath(r, step, a)
 	}

@@ -126,6 +126,8 @@ type Runtime struct {
 	originals sync.Map // of originalKey to a small tar archive
 
 	users sync.Map // of shared folders: the image's user who had each last
+
+	ahead sync.Map // aheadKey to *found; see PullAhead
 }
 
 // memo is what this process remembers of an attempt until its Remove; nothing

@@ -8,6 +8,8 @@ import (
 	"io"
 	"strings"
 	"time"
+
+	"github.com/slipway-ci/slipway/agent/internal/runs/preparation"
 )
 
 const (
@@ -22,6 +24,7 @@ const (
 type pullWatch struct {
 	timer  *time.Timer
 	layers map[string]layerProgress
+	sizes  map[string]int64 // of the layers that it has downloaded
 }
 
 type layerProgress struct {
@@ -32,12 +35,15 @@ type layerProgress struct {
 // watchPull returns the context for a pull. The caller must call stop.
 func watchPull(ctx context.Context) (watched context.Context, w *pullWatch, stop func()) {
 	watched, cancel := context.WithCancelCause(ctx)
-	w = &pullWatch{layers: map[string]layerProgress{}}
+	w = &pullWatch{layers: map[string]layerProgress{}, sizes: map[string]int64{}}
 	w.timer = time.AfterFunc(pullStall, func() {
 		cancel(fmt.Errorf("timeout: the pull has made no progress for at least %s", pullStall))
 	})
 	return watched, w, func() {
 		w.timer.Stop()
+		for _, size := range w.sizes {
+			preparation.Downloaded(ctx, size)
+		}
 		cancel(nil)
 	}
 }
@@ -54,6 +60,9 @@ func (w *pullWatch) note(m *progressMessage) {
 		return
 	}
 	w.layers[m.ID] = now
+	if m.Status == "Downloading" {
+		w.sizes[m.ID] = max(m.ProgressDetail.Total, now.bytes)
+	}
 	w.timer.Reset(w.limit())
 }
 
@@ -93,6 +102,7 @@ type progressMessage struct {
 	Status         string `json:"status"`
 	ProgressDetail struct {
 		Current int64 `json:"current"`
+		Total   int64 `json:"total"`
 	} `json:"progressDetail"`
 	Error       string `json:"error"`
 	ErrorDetail struct {

@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/image"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/preparation"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -156,6 +157,12 @@ func (r *Runtime) removeImage(ctx context.Context, id string) error {
 
 // take makes sure that the image is on the host and stays there until release.
 func (r *Runtime) take(ctx context.Context, s runtime.Spec) (img found, release func(), err error) {
+	ahead := r.pulledAhead(ctx, s)
+	if ahead != nil {
+		return *ahead, func() {}, nil
+	}
+	ctx, finish := preparation.Start(ctx, "image", s.Image)
+	defer finish()
 	ours := "" // pulled on the way: the next look finds it there
 	for {
 		version := r.book.version()

@@ -2,7 +2,6 @@ package docker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -46,10 +45,7 @@ func (r *Runtime) prepareServices(ctx context.Context, s runtime.Spec) (string, 
 				digests[i] = img.digest
 				err = r.createService(ctx, own, svc, img)
 			}
-			if p, ok := errors.AsType[*runtime.Problem](err); ok {
-				return &runtime.Problem{Reason: p.Reason, Err: fmt.Errorf("service %s: %w", svc.ID, p.Err)}
-			}
-			return err
+			return ofService(svc, err)
 		})
 	}
 	err := g.Wait()

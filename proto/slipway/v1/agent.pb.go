@@ -1947,6 +1947,7 @@ type ReportRequest struct {
 	Usage          *WireUsage             `protobuf:"bytes,16,opt,name=usage,proto3" json:"usage,omitempty"`
 	ServiceDigests []string               `protobuf:"bytes,17,rep,name=service_digests,json=serviceDigests,proto3" json:"service_digests,omitempty"` // of the services' images, in order; only for a step with skip_if_passed
 	ToolCaches     []*WireToolCacheUse    `protobuf:"bytes,59,rep,name=tool_caches,json=toolCaches,proto3" json:"tool_caches,omitempty"`
+	Preparation    []*WirePreparationPart `protobuf:"bytes,18,rep,name=preparation,proto3" json:"preparation,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2107,6 +2108,90 @@ func (x *ReportRequest) GetToolCaches() []*WireToolCacheUse {
 	return nil
 }
 
+func (x *ReportRequest) GetPreparation() []*WirePreparationPart {
+	if x != nil {
+		return x.Preparation
+	}
+	return nil
+}
+
+// WirePreparationPart is a ci.PreparationPart.
+type WirePreparationPart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	DurationNanos int64                  `protobuf:"varint,4,opt,name=duration_nanos,json=durationNanos,proto3" json:"duration_nanos,omitempty"`
+	Bytes         int64                  `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WirePreparationPart) Reset() {
+	*x = WirePreparationPart{}
+	mi := &file_slipway_v1_agent_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WirePreparationPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WirePreparationPart) ProtoMessage() {}
+
+func (x *WirePreparationPart) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_agent_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WirePreparationPart.ProtoReflect.Descriptor instead.
+func (*WirePreparationPart) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *WirePreparationPart) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *WirePreparationPart) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *WirePreparationPart) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *WirePreparationPart) GetDurationNanos() int64 {
+	if x != nil {
+		return x.DurationNanos
+	}
+	return 0
+}
+
+func (x *WirePreparationPart) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 // WireUsage is an attempt's resource usage so far.
 type WireUsage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2120,7 +2205,7 @@ type WireUsage struct {
 
 func (x *WireUsage) Reset() {
 	*x = WireUsage{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[24]
+	mi := &file_slipway_v1_agent_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2217,7 @@ func (x *WireUsage) String() string {
 func (*WireUsage) ProtoMessage() {}
 
 func (x *WireUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[24]
+	mi := &file_slipway_v1_agent_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2230,7 @@ func (x *WireUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WireUsage.ProtoReflect.Descriptor instead.
 func (*WireUsage) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *WireUsage) GetCpuNanos() int64 {
@@ -2189,7 +2274,7 @@ type WireManifest struct {
 
 func (x *WireManifest) Reset() {
 	*x = WireManifest{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[25]
+	mi := &file_slipway_v1_agent_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2201,7 +2286,7 @@ func (x *WireManifest) String() string {
 func (*WireManifest) ProtoMessage() {}
 
 func (x *WireManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[25]
+	mi := &file_slipway_v1_agent_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2214,7 +2299,7 @@ func (x *WireManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WireManifest.ProtoReflect.Descriptor instead.
 func (*WireManifest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *WireManifest) GetLines() int64 {
@@ -2263,7 +2348,7 @@ type WireArtifact struct {
 
 func (x *WireArtifact) Reset() {
 	*x = WireArtifact{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[26]
+	mi := &file_slipway_v1_agent_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2275,7 +2360,7 @@ func (x *WireArtifact) String() string {
 func (*WireArtifact) ProtoMessage() {}
 
 func (x *WireArtifact) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[26]
+	mi := &file_slipway_v1_agent_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2288,7 +2373,7 @@ func (x *WireArtifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WireArtifact.ProtoReflect.Descriptor instead.
 func (*WireArtifact) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WireArtifact) GetPath() string {
@@ -2321,7 +2406,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[27]
+	mi := &file_slipway_v1_agent_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2333,7 +2418,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[27]
+	mi := &file_slipway_v1_agent_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2346,7 +2431,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReportResponse) GetAccepted() bool {
@@ -2370,7 +2455,7 @@ type TailRequest struct {
 
 func (x *TailRequest) Reset() {
 	*x = TailRequest{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[28]
+	mi := &file_slipway_v1_agent_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2382,7 +2467,7 @@ func (x *TailRequest) String() string {
 func (*TailRequest) ProtoMessage() {}
 
 func (x *TailRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[28]
+	mi := &file_slipway_v1_agent_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2395,7 +2480,7 @@ func (x *TailRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TailRequest.ProtoReflect.Descriptor instead.
 func (*TailRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{28}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TailRequest) GetId() string {
@@ -2448,7 +2533,7 @@ type TailResponse struct {
 
 func (x *TailResponse) Reset() {
 	*x = TailResponse{}
-	mi := &file_slipway_v1_agent_proto_msgTypes[29]
+	mi := &file_slipway_v1_agent_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2460,7 +2545,7 @@ func (x *TailResponse) String() string {
 func (*TailResponse) ProtoMessage() {}
 
 func (x *TailResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_agent_proto_msgTypes[29]
+	mi := &file_slipway_v1_agent_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2473,7 +2558,7 @@ func (x *TailResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TailResponse.ProtoReflect.Descriptor instead.
 func (*TailResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{29}
+	return file_slipway_v1_agent_proto_rawDescGZIP(), []int{30}
 }
 
 var File_slipway_v1_agent_proto protoreflect.FileDescriptor
@@ -2670,7 +2755,7 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\x05fence\x18\x03 \x01(\x04R\x05fence\"6\n" +
 	"\x0eAcceptResponse\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\bR\x03run\x12\x12\n" +
-	"\x04want\x18\x02 \x01(\tR\x04want\"\x8a\x06\n" +
+	"\x04want\x18\x02 \x01(\tR\x04want\"\xcd\x06\n" +
 	"\rReportRequest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\tR\aattempt\x12\x14\n" +
@@ -2693,10 +2778,18 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\x05usage\x18\x10 \x01(\v2\x15.slipway.v1.WireUsageR\x05usage\x12'\n" +
 	"\x0fservice_digests\x18\x11 \x03(\tR\x0eserviceDigests\x12=\n" +
 	"\vtool_caches\x18; \x03(\v2\x1c.slipway.v1.WireToolCacheUseR\n" +
-	"toolCaches\x1a:\n" +
+	"toolCaches\x12A\n" +
+	"\vpreparation\x18\x12 \x03(\v2\x1f.slipway.v1.WirePreparationPartR\vpreparation\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x87\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb5\x01\n" +
+	"\x13WirePreparationPart\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x129\n" +
+	"\n" +
+	"started_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12%\n" +
+	"\x0eduration_nanos\x18\x04 \x01(\x03R\rdurationNanos\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"\x87\x01\n" +
 	"\tWireUsage\x12\x1b\n" +
 	"\tcpu_nanos\x18\x01 \x01(\x03R\bcpuNanos\x12\x1d\n" +
 	"\n" +
@@ -2752,7 +2845,7 @@ func file_slipway_v1_agent_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_agent_proto_rawDescData
 }
 
-var file_slipway_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_slipway_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_slipway_v1_agent_proto_goTypes = []any{
 	(*RegisterRequest)(nil),       // 0: slipway.v1.RegisterRequest
 	(*CapacityInfo)(nil),          // 1: slipway.v1.CapacityInfo
@@ -2778,77 +2871,80 @@ var file_slipway_v1_agent_proto_goTypes = []any{
 	(*AcceptRequest)(nil),         // 21: slipway.v1.AcceptRequest
 	(*AcceptResponse)(nil),        // 22: slipway.v1.AcceptResponse
 	(*ReportRequest)(nil),         // 23: slipway.v1.ReportRequest
-	(*WireUsage)(nil),             // 24: slipway.v1.WireUsage
-	(*WireManifest)(nil),          // 25: slipway.v1.WireManifest
-	(*WireArtifact)(nil),          // 26: slipway.v1.WireArtifact
-	(*ReportResponse)(nil),        // 27: slipway.v1.ReportResponse
-	(*TailRequest)(nil),           // 28: slipway.v1.TailRequest
-	(*TailResponse)(nil),          // 29: slipway.v1.TailResponse
-	nil,                           // 30: slipway.v1.RegisterRequest.TagsEntry
-	nil,                           // 31: slipway.v1.Assignment.ParamsEntry
-	nil,                           // 32: slipway.v1.Assignment.OutputsEntry
-	nil,                           // 33: slipway.v1.ReportRequest.OutputsEntry
-	(*PoolInfo)(nil),              // 34: slipway.v1.PoolInfo
-	(*DiskReport)(nil),            // 35: slipway.v1.DiskReport
-	(*DiskEviction)(nil),          // 36: slipway.v1.DiskEviction
-	(*timestamppb.Timestamp)(nil), // 37: google.protobuf.Timestamp
-	(*LogRecord)(nil),             // 38: slipway.v1.LogRecord
-	(*RenewRequest)(nil),          // 39: slipway.v1.RenewRequest
-	(*RenewResponse)(nil),         // 40: slipway.v1.RenewResponse
+	(*WirePreparationPart)(nil),   // 24: slipway.v1.WirePreparationPart
+	(*WireUsage)(nil),             // 25: slipway.v1.WireUsage
+	(*WireManifest)(nil),          // 26: slipway.v1.WireManifest
+	(*WireArtifact)(nil),          // 27: slipway.v1.WireArtifact
+	(*ReportResponse)(nil),        // 28: slipway.v1.ReportResponse
+	(*TailRequest)(nil),           // 29: slipway.v1.TailRequest
+	(*TailResponse)(nil),          // 30: slipway.v1.TailResponse
+	nil,                           // 31: slipway.v1.RegisterRequest.TagsEntry
+	nil,                           // 32: slipway.v1.Assignment.ParamsEntry
+	nil,                           // 33: slipway.v1.Assignment.OutputsEntry
+	nil,                           // 34: slipway.v1.ReportRequest.OutputsEntry
+	(*PoolInfo)(nil),              // 35: slipway.v1.PoolInfo
+	(*DiskReport)(nil),            // 36: slipway.v1.DiskReport
+	(*DiskEviction)(nil),          // 37: slipway.v1.DiskEviction
+	(*timestamppb.Timestamp)(nil), // 38: google.protobuf.Timestamp
+	(*LogRecord)(nil),             // 39: slipway.v1.LogRecord
+	(*RenewRequest)(nil),          // 40: slipway.v1.RenewRequest
+	(*RenewResponse)(nil),         // 41: slipway.v1.RenewResponse
 }
 var file_slipway_v1_agent_proto_depIdxs = []int32{
-	30, // 0: slipway.v1.RegisterRequest.tags:type_name -> slipway.v1.RegisterRequest.TagsEntry
+	31, // 0: slipway.v1.RegisterRequest.tags:type_name -> slipway.v1.RegisterRequest.TagsEntry
 	1,  // 1: slipway.v1.RegisterRequest.capacity:type_name -> slipway.v1.CapacityInfo
 	3,  // 2: slipway.v1.RegisterResponse.store:type_name -> slipway.v1.StoreInfo
-	34, // 3: slipway.v1.RegisterResponse.pool:type_name -> slipway.v1.PoolInfo
+	35, // 3: slipway.v1.RegisterResponse.pool:type_name -> slipway.v1.PoolInfo
 	4,  // 4: slipway.v1.AssignmentsRequest.seen:type_name -> slipway.v1.SetIndex
 	4,  // 5: slipway.v1.AssignmentsResponse.index:type_name -> slipway.v1.SetIndex
 	11, // 6: slipway.v1.AssignmentsResponse.assignments:type_name -> slipway.v1.Assignment
 	10, // 7: slipway.v1.AssignmentsResponse.tails:type_name -> slipway.v1.TailOrder
 	7,  // 8: slipway.v1.AssignmentsResponse.orders:type_name -> slipway.v1.AgentOrder
 	11, // 9: slipway.v1.AgentOrder.assignment:type_name -> slipway.v1.Assignment
-	35, // 10: slipway.v1.AnswerRequest.disk:type_name -> slipway.v1.DiskReport
-	36, // 11: slipway.v1.AnswerRequest.evicted:type_name -> slipway.v1.DiskEviction
-	31, // 12: slipway.v1.Assignment.params:type_name -> slipway.v1.Assignment.ParamsEntry
-	32, // 13: slipway.v1.Assignment.outputs:type_name -> slipway.v1.Assignment.OutputsEntry
+	36, // 10: slipway.v1.AnswerRequest.disk:type_name -> slipway.v1.DiskReport
+	37, // 11: slipway.v1.AnswerRequest.evicted:type_name -> slipway.v1.DiskEviction
+	32, // 12: slipway.v1.Assignment.params:type_name -> slipway.v1.Assignment.ParamsEntry
+	33, // 13: slipway.v1.Assignment.outputs:type_name -> slipway.v1.Assignment.OutputsEntry
 	12, // 14: slipway.v1.Assignment.cache_removals:type_name -> slipway.v1.WireCacheRemoval
 	13, // 15: slipway.v1.Assignment.tool_caches:type_name -> slipway.v1.WireToolCacheGrant
 	14, // 16: slipway.v1.WireToolCacheGrant.read:type_name -> slipway.v1.WireToolCacheScope
 	14, // 17: slipway.v1.WireToolCacheGrant.write:type_name -> slipway.v1.WireToolCacheScope
 	17, // 18: slipway.v1.HeartbeatRequest.attempts:type_name -> slipway.v1.AttemptProgress
-	37, // 19: slipway.v1.AttemptProgress.started_at:type_name -> google.protobuf.Timestamp
-	24, // 20: slipway.v1.AttemptProgress.usage:type_name -> slipway.v1.WireUsage
-	33, // 21: slipway.v1.ReportRequest.outputs:type_name -> slipway.v1.ReportRequest.OutputsEntry
-	25, // 22: slipway.v1.ReportRequest.log:type_name -> slipway.v1.WireManifest
-	26, // 23: slipway.v1.ReportRequest.artifacts:type_name -> slipway.v1.WireArtifact
-	37, // 24: slipway.v1.ReportRequest.started_at:type_name -> google.protobuf.Timestamp
-	37, // 25: slipway.v1.ReportRequest.finished_at:type_name -> google.protobuf.Timestamp
-	24, // 26: slipway.v1.ReportRequest.usage:type_name -> slipway.v1.WireUsage
+	38, // 19: slipway.v1.AttemptProgress.started_at:type_name -> google.protobuf.Timestamp
+	25, // 20: slipway.v1.AttemptProgress.usage:type_name -> slipway.v1.WireUsage
+	34, // 21: slipway.v1.ReportRequest.outputs:type_name -> slipway.v1.ReportRequest.OutputsEntry
+	26, // 22: slipway.v1.ReportRequest.log:type_name -> slipway.v1.WireManifest
+	27, // 23: slipway.v1.ReportRequest.artifacts:type_name -> slipway.v1.WireArtifact
+	38, // 24: slipway.v1.ReportRequest.started_at:type_name -> google.protobuf.Timestamp
+	38, // 25: slipway.v1.ReportRequest.finished_at:type_name -> google.protobuf.Timestamp
+	25, // 26: slipway.v1.ReportRequest.usage:type_name -> slipway.v1.WireUsage
 	15, // 27: slipway.v1.ReportRequest.tool_caches:type_name -> slipway.v1.WireToolCacheUse
-	38, // 28: slipway.v1.TailRequest.records:type_name -> slipway.v1.LogRecord
-	0,  // 29: slipway.v1.AgentService.Register:input_type -> slipway.v1.RegisterRequest
-	5,  // 30: slipway.v1.AgentService.Assignments:input_type -> slipway.v1.AssignmentsRequest
-	16, // 31: slipway.v1.AgentService.Heartbeat:input_type -> slipway.v1.HeartbeatRequest
-	19, // 32: slipway.v1.AgentService.Leave:input_type -> slipway.v1.LeaveRequest
-	21, // 33: slipway.v1.AgentService.Accept:input_type -> slipway.v1.AcceptRequest
-	23, // 34: slipway.v1.AgentService.Report:input_type -> slipway.v1.ReportRequest
-	28, // 35: slipway.v1.AgentService.Tail:input_type -> slipway.v1.TailRequest
-	8,  // 36: slipway.v1.AgentService.Answer:input_type -> slipway.v1.AnswerRequest
-	39, // 37: slipway.v1.AgentService.Renew:input_type -> slipway.v1.RenewRequest
-	2,  // 38: slipway.v1.AgentService.Register:output_type -> slipway.v1.RegisterResponse
-	6,  // 39: slipway.v1.AgentService.Assignments:output_type -> slipway.v1.AssignmentsResponse
-	18, // 40: slipway.v1.AgentService.Heartbeat:output_type -> slipway.v1.HeartbeatResponse
-	20, // 41: slipway.v1.AgentService.Leave:output_type -> slipway.v1.LeaveResponse
-	22, // 42: slipway.v1.AgentService.Accept:output_type -> slipway.v1.AcceptResponse
-	27, // 43: slipway.v1.AgentService.Report:output_type -> slipway.v1.ReportResponse
-	29, // 44: slipway.v1.AgentService.Tail:output_type -> slipway.v1.TailResponse
-	9,  // 45: slipway.v1.AgentService.Answer:output_type -> slipway.v1.AnswerResponse
-	40, // 46: slipway.v1.AgentService.Renew:output_type -> slipway.v1.RenewResponse
-	38, // [38:47] is the sub-list for method output_type
-	29, // [29:38] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	24, // 28: slipway.v1.ReportRequest.preparation:type_name -> slipway.v1.WirePreparationPart
+	38, // 29: slipway.v1.WirePreparationPart.started_at:type_name -> google.protobuf.Timestamp
+	39, // 30: slipway.v1.TailRequest.records:type_name -> slipway.v1.LogRecord
+	0,  // 31: slipway.v1.AgentService.Register:input_type -> slipway.v1.RegisterRequest
+	5,  // 32: slipway.v1.AgentService.Assignments:input_type -> slipway.v1.AssignmentsRequest
+	16, // 33: slipway.v1.AgentService.Heartbeat:input_type -> slipway.v1.HeartbeatRequest
+	19, // 34: slipway.v1.AgentService.Leave:input_type -> slipway.v1.LeaveRequest
+	21, // 35: slipway.v1.AgentService.Accept:input_type -> slipway.v1.AcceptRequest
+	23, // 36: slipway.v1.AgentService.Report:input_type -> slipway.v1.ReportRequest
+	29, // 37: slipway.v1.AgentService.Tail:input_type -> slipway.v1.TailRequest
+	8,  // 38: slipway.v1.AgentService.Answer:input_type -> slipway.v1.AnswerRequest
+	40, // 39: slipway.v1.AgentService.Renew:input_type -> slipway.v1.RenewRequest
+	2,  // 40: slipway.v1.AgentService.Register:output_type -> slipway.v1.RegisterResponse
+	6,  // 41: slipway.v1.AgentService.Assignments:output_type -> slipway.v1.AssignmentsResponse
+	18, // 42: slipway.v1.AgentService.Heartbeat:output_type -> slipway.v1.HeartbeatResponse
+	20, // 43: slipway.v1.AgentService.Leave:output_type -> slipway.v1.LeaveResponse
+	22, // 44: slipway.v1.AgentService.Accept:output_type -> slipway.v1.AcceptResponse
+	28, // 45: slipway.v1.AgentService.Report:output_type -> slipway.v1.ReportResponse
+	30, // 46: slipway.v1.AgentService.Tail:output_type -> slipway.v1.TailResponse
+	9,  // 47: slipway.v1.AgentService.Answer:output_type -> slipway.v1.AnswerResponse
+	41, // 48: slipway.v1.AgentService.Renew:output_type -> slipway.v1.RenewResponse
+	40, // [40:49] is the sub-list for method output_type
+	31, // [31:40] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_agent_proto_init() }
@@ -2865,7 +2961,7 @@ func file_slipway_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_agent_proto_rawDesc), len(file_slipway_v1_agent_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

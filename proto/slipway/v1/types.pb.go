@@ -1498,6 +1498,7 @@ type Attempt struct {
 	Reused        *ReusedAttempt         `protobuf:"bytes,20,opt,name=reused,proto3" json:"reused,omitempty"`                           // set if it ran on no agent; its log and artifacts are those of that attempt
 	Zone          string                 `protobuf:"bytes,21,opt,name=zone,proto3" json:"zone,omitempty"`                               // of its host
 	ToolCaches    []*ToolCacheUse        `protobuf:"bytes,59,rep,name=tool_caches,json=toolCaches,proto3" json:"tool_caches,omitempty"` // set once the attempt has finished
+	Preparation   []*PreparationPart     `protobuf:"bytes,22,rep,name=preparation,proto3" json:"preparation,omitempty"`                 // set once the attempt has finished
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1686,6 +1687,90 @@ func (x *Attempt) GetToolCaches() []*ToolCacheUse {
 	return nil
 }
 
+func (x *Attempt) GetPreparation() []*PreparationPart {
+	if x != nil {
+		return x.Preparation
+	}
+	return nil
+}
+
+// PreparationPart is one thing that an agent provided before a step started. The parts of an attempt overlap.
+type PreparationPart struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Kind            string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // checkout, image, inputs or cache
+	Name            string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // of the image, or the cache's path
+	StartedAt       *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	Seconds         float64                `protobuf:"fixed64,4,opt,name=seconds,proto3" json:"seconds,omitempty"`
+	DownloadedBytes float64                `protobuf:"fixed64,5,opt,name=downloaded_bytes,json=downloadedBytes,proto3" json:"downloaded_bytes,omitempty"` // 0 if the host had everything
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *PreparationPart) Reset() {
+	*x = PreparationPart{}
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreparationPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreparationPart) ProtoMessage() {}
+
+func (x *PreparationPart) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreparationPart.ProtoReflect.Descriptor instead.
+func (*PreparationPart) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *PreparationPart) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *PreparationPart) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PreparationPart) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *PreparationPart) GetSeconds() float64 {
+	if x != nil {
+		return x.Seconds
+	}
+	return 0
+}
+
+func (x *PreparationPart) GetDownloadedBytes() float64 {
+	if x != nil {
+		return x.DownloadedBytes
+	}
+	return 0
+}
+
 // ToolCacheUse counts what an attempt did with the cache of one tool.
 type ToolCacheUse struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -1701,7 +1786,7 @@ type ToolCacheUse struct {
 
 func (x *ToolCacheUse) Reset() {
 	*x = ToolCacheUse{}
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1713,7 +1798,7 @@ func (x *ToolCacheUse) String() string {
 func (*ToolCacheUse) ProtoMessage() {}
 
 func (x *ToolCacheUse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1726,7 +1811,7 @@ func (x *ToolCacheUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToolCacheUse.ProtoReflect.Descriptor instead.
 func (*ToolCacheUse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ToolCacheUse) GetTool() string {
@@ -1786,7 +1871,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1798,7 +1883,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1811,7 +1896,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Usage) GetCpuSeconds() float64 {
@@ -1870,7 +1955,7 @@ type LogManifest struct {
 
 func (x *LogManifest) Reset() {
 	*x = LogManifest{}
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1882,7 +1967,7 @@ func (x *LogManifest) String() string {
 func (*LogManifest) ProtoMessage() {}
 
 func (x *LogManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1895,7 +1980,7 @@ func (x *LogManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogManifest.ProtoReflect.Descriptor instead.
 func (*LogManifest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LogManifest) GetLines() float64 {
@@ -1951,7 +2036,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1963,7 +2048,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1976,7 +2061,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Artifact) GetPath() string {
@@ -2048,7 +2133,7 @@ type WaitReason struct {
 
 func (x *WaitReason) Reset() {
 	*x = WaitReason{}
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2060,7 +2145,7 @@ func (x *WaitReason) String() string {
 func (*WaitReason) ProtoMessage() {}
 
 func (x *WaitReason) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2073,7 +2158,7 @@ func (x *WaitReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitReason.ProtoReflect.Descriptor instead.
 func (*WaitReason) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WaitReason) GetCode() string {
@@ -2135,7 +2220,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2147,7 +2232,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2160,7 +2245,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Agent) GetId() string {
@@ -2331,7 +2416,7 @@ type AgentHealth struct {
 
 func (x *AgentHealth) Reset() {
 	*x = AgentHealth{}
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2343,7 +2428,7 @@ func (x *AgentHealth) String() string {
 func (*AgentHealth) ProtoMessage() {}
 
 func (x *AgentHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2356,7 +2441,7 @@ func (x *AgentHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentHealth.ProtoReflect.Descriptor instead.
 func (*AgentHealth) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AgentHealth) GetSource() string {
@@ -2409,7 +2494,7 @@ type AgentDrain struct {
 
 func (x *AgentDrain) Reset() {
 	*x = AgentDrain{}
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2421,7 +2506,7 @@ func (x *AgentDrain) String() string {
 func (*AgentDrain) ProtoMessage() {}
 
 func (x *AgentDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2434,7 +2519,7 @@ func (x *AgentDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentDrain.ProtoReflect.Descriptor instead.
 func (*AgentDrain) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AgentDrain) GetBy() string {
@@ -2498,7 +2583,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2510,7 +2595,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2523,7 +2608,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Upgrade) GetId() string {
@@ -2610,7 +2695,7 @@ type AgentUpgrade struct {
 
 func (x *AgentUpgrade) Reset() {
 	*x = AgentUpgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +2707,7 @@ func (x *AgentUpgrade) String() string {
 func (*AgentUpgrade) ProtoMessage() {}
 
 func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +2720,7 @@ func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentUpgrade.ProtoReflect.Descriptor instead.
 func (*AgentUpgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AgentUpgrade) GetId() string {
@@ -2686,7 +2771,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2698,7 +2783,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2711,7 +2796,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DiskReport) GetFileSystems() []*FileSystem {
@@ -2761,7 +2846,7 @@ type FileSystem struct {
 
 func (x *FileSystem) Reset() {
 	*x = FileSystem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2773,7 +2858,7 @@ func (x *FileSystem) String() string {
 func (*FileSystem) ProtoMessage() {}
 
 func (x *FileSystem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2786,7 +2871,7 @@ func (x *FileSystem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSystem.ProtoReflect.Descriptor instead.
 func (*FileSystem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FileSystem) GetPath() string {
@@ -2873,7 +2958,7 @@ type DiskKind struct {
 
 func (x *DiskKind) Reset() {
 	*x = DiskKind{}
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2885,7 +2970,7 @@ func (x *DiskKind) String() string {
 func (*DiskKind) ProtoMessage() {}
 
 func (x *DiskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2898,7 +2983,7 @@ func (x *DiskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskKind.ProtoReflect.Descriptor instead.
 func (*DiskKind) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DiskKind) GetKind() string {
@@ -2950,7 +3035,7 @@ type DiskEviction struct {
 
 func (x *DiskEviction) Reset() {
 	*x = DiskEviction{}
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2962,7 +3047,7 @@ func (x *DiskEviction) String() string {
 func (*DiskEviction) ProtoMessage() {}
 
 func (x *DiskEviction) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2975,7 +3060,7 @@ func (x *DiskEviction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskEviction.ProtoReflect.Descriptor instead.
 func (*DiskEviction) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DiskEviction) GetKind() string {
@@ -3026,7 +3111,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_slipway_v1_types_proto_msgTypes[28]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3038,7 +3123,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[28]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3051,7 +3136,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Resources) GetCpu() float64 {
@@ -3102,7 +3187,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_slipway_v1_types_proto_msgTypes[29]
+	mi := &file_slipway_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3114,7 +3199,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[29]
+	mi := &file_slipway_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3127,7 +3212,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AuditEntry) GetIndex() string {
@@ -3220,7 +3305,7 @@ type LogRecord struct {
 
 func (x *LogRecord) Reset() {
 	*x = LogRecord{}
-	mi := &file_slipway_v1_types_proto_msgTypes[30]
+	mi := &file_slipway_v1_types_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3232,7 +3317,7 @@ func (x *LogRecord) String() string {
 func (*LogRecord) ProtoMessage() {}
 
 func (x *LogRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[30]
+	mi := &file_slipway_v1_types_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3245,7 +3330,7 @@ func (x *LogRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRecord.ProtoReflect.Descriptor instead.
 func (*LogRecord) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{30}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LogRecord) GetAt() *timestamppb.Timestamp {
@@ -3288,7 +3373,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_slipway_v1_types_proto_msgTypes[31]
+	mi := &file_slipway_v1_types_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3300,7 +3385,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[31]
+	mi := &file_slipway_v1_types_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3313,7 +3398,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{31}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ErrorDetail) GetKind() string {
@@ -3354,7 +3439,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[32]
+	mi := &file_slipway_v1_types_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3366,7 +3451,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[32]
+	mi := &file_slipway_v1_types_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3379,7 +3464,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{32}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Problem) GetFile() string {
@@ -3451,7 +3536,7 @@ type RunFailure struct {
 
 func (x *RunFailure) Reset() {
 	*x = RunFailure{}
-	mi := &file_slipway_v1_types_proto_msgTypes[33]
+	mi := &file_slipway_v1_types_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3463,7 +3548,7 @@ func (x *RunFailure) String() string {
 func (*RunFailure) ProtoMessage() {}
 
 func (x *RunFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[33]
+	mi := &file_slipway_v1_types_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3476,7 +3561,7 @@ func (x *RunFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunFailure.ProtoReflect.Descriptor instead.
 func (*RunFailure) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{33}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RunFailure) GetStep() string {
@@ -3522,7 +3607,7 @@ type LogExcerpt struct {
 
 func (x *LogExcerpt) Reset() {
 	*x = LogExcerpt{}
-	mi := &file_slipway_v1_types_proto_msgTypes[34]
+	mi := &file_slipway_v1_types_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3534,7 +3619,7 @@ func (x *LogExcerpt) String() string {
 func (*LogExcerpt) ProtoMessage() {}
 
 func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[34]
+	mi := &file_slipway_v1_types_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3547,7 +3632,7 @@ func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogExcerpt.ProtoReflect.Descriptor instead.
 func (*LogExcerpt) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{34}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LogExcerpt) GetAttempt() int32 {
@@ -3603,7 +3688,7 @@ type ExcerptLine struct {
 
 func (x *ExcerptLine) Reset() {
 	*x = ExcerptLine{}
-	mi := &file_slipway_v1_types_proto_msgTypes[35]
+	mi := &file_slipway_v1_types_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3615,7 +3700,7 @@ func (x *ExcerptLine) String() string {
 func (*ExcerptLine) ProtoMessage() {}
 
 func (x *ExcerptLine) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[35]
+	mi := &file_slipway_v1_types_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3628,7 +3713,7 @@ func (x *ExcerptLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExcerptLine.ProtoReflect.Descriptor instead.
 func (*ExcerptLine) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{35}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExcerptLine) GetLine() float64 {
@@ -3659,7 +3744,7 @@ type CriticalPath struct {
 
 func (x *CriticalPath) Reset() {
 	*x = CriticalPath{}
-	mi := &file_slipway_v1_types_proto_msgTypes[36]
+	mi := &file_slipway_v1_types_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3671,7 +3756,7 @@ func (x *CriticalPath) String() string {
 func (*CriticalPath) ProtoMessage() {}
 
 func (x *CriticalPath) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[36]
+	mi := &file_slipway_v1_types_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3684,7 +3769,7 @@ func (x *CriticalPath) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CriticalPath.ProtoReflect.Descriptor instead.
 func (*CriticalPath) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{36}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CriticalPath) GetTotalSeconds() float64 {
@@ -3738,7 +3823,7 @@ type PathSegment struct {
 
 func (x *PathSegment) Reset() {
 	*x = PathSegment{}
-	mi := &file_slipway_v1_types_proto_msgTypes[37]
+	mi := &file_slipway_v1_types_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3750,7 +3835,7 @@ func (x *PathSegment) String() string {
 func (*PathSegment) ProtoMessage() {}
 
 func (x *PathSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[37]
+	mi := &file_slipway_v1_types_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3763,7 +3848,7 @@ func (x *PathSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathSegment.ProtoReflect.Descriptor instead.
 func (*PathSegment) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{37}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PathSegment) GetStep() string {
@@ -3988,7 +4073,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x06fields\x18\x04 \x03(\v2%.slipway.v1.BlockApproval.FieldsEntryR\x06fields\x1a9\n" +
 	"\vFieldsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9d\x06\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdc\x06\n" +
 	"\aAttempt\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x05R\x06number\x12\x1e\n" +
@@ -4017,9 +4102,17 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x06reused\x18\x14 \x01(\v2\x19.slipway.v1.ReusedAttemptR\x06reused\x12\x12\n" +
 	"\x04zone\x18\x15 \x01(\tR\x04zone\x129\n" +
 	"\vtool_caches\x18; \x03(\v2\x18.slipway.v1.ToolCacheUseR\n" +
-	"toolCachesB\f\n" +
+	"toolCaches\x12=\n" +
+	"\vpreparation\x18\x16 \x03(\v2\x1b.slipway.v1.PreparationPartR\vpreparationB\f\n" +
 	"\n" +
-	"_exit_code\"\xbd\x01\n" +
+	"_exit_code\"\xb9\x01\n" +
+	"\x0fPreparationPart\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x129\n" +
+	"\n" +
+	"started_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12\x18\n" +
+	"\aseconds\x18\x04 \x01(\x01R\aseconds\x12)\n" +
+	"\x10downloaded_bytes\x18\x05 \x01(\x01R\x0fdownloadedBytes\"\xbd\x01\n" +
 	"\fToolCacheUse\x12\x12\n" +
 	"\x04tool\x18\x01 \x01(\tR\x04tool\x12\x12\n" +
 	"\x04hits\x18\x02 \x01(\x01R\x04hits\x12\x16\n" +
@@ -4239,7 +4332,7 @@ func file_slipway_v1_types_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_types_proto_rawDescData
 }
 
-var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_slipway_v1_types_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: slipway.v1.Run
 	(*ActionsRun)(nil),            // 1: slipway.v1.ActionsRun
@@ -4255,107 +4348,110 @@ var file_slipway_v1_types_proto_goTypes = []any{
 	(*BlockField)(nil),            // 11: slipway.v1.BlockField
 	(*BlockApproval)(nil),         // 12: slipway.v1.BlockApproval
 	(*Attempt)(nil),               // 13: slipway.v1.Attempt
-	(*ToolCacheUse)(nil),          // 14: slipway.v1.ToolCacheUse
-	(*Usage)(nil),                 // 15: slipway.v1.Usage
-	(*LogManifest)(nil),           // 16: slipway.v1.LogManifest
-	(*Artifact)(nil),              // 17: slipway.v1.Artifact
-	(*WaitReason)(nil),            // 18: slipway.v1.WaitReason
-	(*Agent)(nil),                 // 19: slipway.v1.Agent
-	(*AgentHealth)(nil),           // 20: slipway.v1.AgentHealth
-	(*AgentDrain)(nil),            // 21: slipway.v1.AgentDrain
-	(*Upgrade)(nil),               // 22: slipway.v1.Upgrade
-	(*AgentUpgrade)(nil),          // 23: slipway.v1.AgentUpgrade
-	(*DiskReport)(nil),            // 24: slipway.v1.DiskReport
-	(*FileSystem)(nil),            // 25: slipway.v1.FileSystem
-	(*DiskKind)(nil),              // 26: slipway.v1.DiskKind
-	(*DiskEviction)(nil),          // 27: slipway.v1.DiskEviction
-	(*Resources)(nil),             // 28: slipway.v1.Resources
-	(*AuditEntry)(nil),            // 29: slipway.v1.AuditEntry
-	(*LogRecord)(nil),             // 30: slipway.v1.LogRecord
-	(*ErrorDetail)(nil),           // 31: slipway.v1.ErrorDetail
-	(*Problem)(nil),               // 32: slipway.v1.Problem
-	(*RunFailure)(nil),            // 33: slipway.v1.RunFailure
-	(*LogExcerpt)(nil),            // 34: slipway.v1.LogExcerpt
-	(*ExcerptLine)(nil),           // 35: slipway.v1.ExcerptLine
-	(*CriticalPath)(nil),          // 36: slipway.v1.CriticalPath
-	(*PathSegment)(nil),           // 37: slipway.v1.PathSegment
-	nil,                           // 38: slipway.v1.Run.ParamsEntry
-	nil,                           // 39: slipway.v1.Run.VarsEntry
-	nil,                           // 40: slipway.v1.Step.OutputsEntry
-	nil,                           // 41: slipway.v1.Step.MatrixEntry
-	nil,                           // 42: slipway.v1.BlockApproval.FieldsEntry
-	nil,                           // 43: slipway.v1.Agent.TagsEntry
-	(*timestamppb.Timestamp)(nil), // 44: google.protobuf.Timestamp
+	(*PreparationPart)(nil),       // 14: slipway.v1.PreparationPart
+	(*ToolCacheUse)(nil),          // 15: slipway.v1.ToolCacheUse
+	(*Usage)(nil),                 // 16: slipway.v1.Usage
+	(*LogManifest)(nil),           // 17: slipway.v1.LogManifest
+	(*Artifact)(nil),              // 18: slipway.v1.Artifact
+	(*WaitReason)(nil),            // 19: slipway.v1.WaitReason
+	(*Agent)(nil),                 // 20: slipway.v1.Agent
+	(*AgentHealth)(nil),           // 21: slipway.v1.AgentHealth
+	(*AgentDrain)(nil),            // 22: slipway.v1.AgentDrain
+	(*Upgrade)(nil),               // 23: slipway.v1.Upgrade
+	(*AgentUpgrade)(nil),          // 24: slipway.v1.AgentUpgrade
+	(*DiskReport)(nil),            // 25: slipway.v1.DiskReport
+	(*FileSystem)(nil),            // 26: slipway.v1.FileSystem
+	(*DiskKind)(nil),              // 27: slipway.v1.DiskKind
+	(*DiskEviction)(nil),          // 28: slipway.v1.DiskEviction
+	(*Resources)(nil),             // 29: slipway.v1.Resources
+	(*AuditEntry)(nil),            // 30: slipway.v1.AuditEntry
+	(*LogRecord)(nil),             // 31: slipway.v1.LogRecord
+	(*ErrorDetail)(nil),           // 32: slipway.v1.ErrorDetail
+	(*Problem)(nil),               // 33: slipway.v1.Problem
+	(*RunFailure)(nil),            // 34: slipway.v1.RunFailure
+	(*LogExcerpt)(nil),            // 35: slipway.v1.LogExcerpt
+	(*ExcerptLine)(nil),           // 36: slipway.v1.ExcerptLine
+	(*CriticalPath)(nil),          // 37: slipway.v1.CriticalPath
+	(*PathSegment)(nil),           // 38: slipway.v1.PathSegment
+	nil,                           // 39: slipway.v1.Run.ParamsEntry
+	nil,                           // 40: slipway.v1.Run.VarsEntry
+	nil,                           // 41: slipway.v1.Step.OutputsEntry
+	nil,                           // 42: slipway.v1.Step.MatrixEntry
+	nil,                           // 43: slipway.v1.BlockApproval.FieldsEntry
+	nil,                           // 44: slipway.v1.Agent.TagsEntry
+	(*timestamppb.Timestamp)(nil), // 45: google.protobuf.Timestamp
 }
 var file_slipway_v1_types_proto_depIdxs = []int32{
-	38, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
-	44, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
-	44, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
-	44, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
+	39, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
+	45, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
+	45, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
+	45, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
 	6,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
-	32, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
-	33, // 6: slipway.v1.Run.failure:type_name -> slipway.v1.RunFailure
-	18, // 7: slipway.v1.Run.wait_reason:type_name -> slipway.v1.WaitReason
-	36, // 8: slipway.v1.Run.critical_path:type_name -> slipway.v1.CriticalPath
+	33, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
+	34, // 6: slipway.v1.Run.failure:type_name -> slipway.v1.RunFailure
+	19, // 7: slipway.v1.Run.wait_reason:type_name -> slipway.v1.WaitReason
+	37, // 8: slipway.v1.Run.critical_path:type_name -> slipway.v1.CriticalPath
 	5,  // 9: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
 	3,  // 10: slipway.v1.Run.change:type_name -> slipway.v1.ChangeSummary
-	39, // 11: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
+	40, // 11: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
 	1,  // 12: slipway.v1.Run.actions:type_name -> slipway.v1.ActionsRun
 	4,  // 13: slipway.v1.Run.debug:type_name -> slipway.v1.DebugRun
 	2,  // 14: slipway.v1.ActionsRun.pins:type_name -> slipway.v1.ActionPin
-	44, // 15: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
-	18, // 16: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
-	40, // 17: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
-	44, // 18: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
-	44, // 19: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
+	45, // 15: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
+	19, // 16: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
+	41, // 17: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
+	45, // 18: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
+	45, // 19: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
 	13, // 20: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
-	41, // 21: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
+	42, // 21: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
 	10, // 22: slipway.v1.Step.block:type_name -> slipway.v1.Block
 	9,  // 23: slipway.v1.Step.services:type_name -> slipway.v1.StepService
-	34, // 24: slipway.v1.Step.excerpt:type_name -> slipway.v1.LogExcerpt
+	35, // 24: slipway.v1.Step.excerpt:type_name -> slipway.v1.LogExcerpt
 	7,  // 25: slipway.v1.Step.reuse:type_name -> slipway.v1.StepReuse
 	8,  // 26: slipway.v1.StepReuse.from:type_name -> slipway.v1.ReusedAttempt
 	11, // 27: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
 	12, // 28: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
-	44, // 29: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
-	42, // 30: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
-	44, // 31: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
-	44, // 32: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	44, // 33: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	16, // 34: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
-	17, // 35: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
-	15, // 36: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
+	45, // 29: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
+	43, // 30: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
+	45, // 31: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
+	45, // 32: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	45, // 33: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	17, // 34: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
+	18, // 35: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
+	16, // 36: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
 	8,  // 37: slipway.v1.Attempt.reused:type_name -> slipway.v1.ReusedAttempt
-	14, // 38: slipway.v1.Attempt.tool_caches:type_name -> slipway.v1.ToolCacheUse
-	44, // 39: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
-	44, // 40: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
-	43, // 41: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
-	28, // 42: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
-	28, // 43: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
-	44, // 44: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
-	44, // 45: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
-	21, // 46: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
-	20, // 47: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
-	44, // 48: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
-	44, // 49: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
-	44, // 50: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
-	44, // 51: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
-	23, // 52: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
-	44, // 53: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
-	25, // 54: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
-	26, // 55: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
-	44, // 56: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
-	44, // 57: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
-	44, // 58: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	44, // 59: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
-	32, // 60: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
-	35, // 61: slipway.v1.LogExcerpt.lines:type_name -> slipway.v1.ExcerptLine
-	37, // 62: slipway.v1.CriticalPath.segments:type_name -> slipway.v1.PathSegment
-	63, // [63:63] is the sub-list for method output_type
-	63, // [63:63] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	15, // 38: slipway.v1.Attempt.tool_caches:type_name -> slipway.v1.ToolCacheUse
+	14, // 39: slipway.v1.Attempt.preparation:type_name -> slipway.v1.PreparationPart
+	45, // 40: slipway.v1.PreparationPart.started_at:type_name -> google.protobuf.Timestamp
+	45, // 41: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
+	45, // 42: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
+	44, // 43: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
+	29, // 44: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
+	29, // 45: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
+	45, // 46: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
+	45, // 47: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
+	22, // 48: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
+	21, // 49: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
+	45, // 50: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
+	45, // 51: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
+	45, // 52: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
+	45, // 53: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
+	24, // 54: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
+	45, // 55: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
+	26, // 56: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
+	27, // 57: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
+	45, // 58: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
+	45, // 59: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
+	45, // 60: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	45, // 61: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
+	33, // 62: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
+	36, // 63: slipway.v1.LogExcerpt.lines:type_name -> slipway.v1.ExcerptLine
+	38, // 64: slipway.v1.CriticalPath.segments:type_name -> slipway.v1.PathSegment
+	65, // [65:65] is the sub-list for method output_type
+	65, // [65:65] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_types_proto_init() }
@@ -4371,7 +4467,7 @@ func file_slipway_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_types_proto_rawDesc), len(file_slipway_v1_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   44,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -13,6 +13,7 @@ import { bytes, duration, elapsed, words } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import { isFinished } from "@/lib/states";
 import { ArtifactTable } from "./ArtifactsTab";
+import { partCost, partName } from "./preparation";
 import { stepRef } from "./dialogs";
 import { LiveServiceLog } from "./LiveServiceLog";
 import { StepFiles } from "./StepFiles";
@@ -62,6 +63,11 @@ export function StepDetails({ run, step, attempt }: { run: Run; step: Step; atte
               { title: "Duration", cell: (each) => <Elapsed of={each} /> },
             ]}
           />
+        </Card>
+      )}
+      {attempt && attempt.preparation.length > 0 && (
+        <Card title="Preparation" lead="The agent fetches these concurrently, before the command starts." padded>
+          <Facts rows={attempt.preparation.map((part) => [partName(part), partCost(part)])} />
         </Card>
       )}
       {step.services.length > 0 && (

@@ -1,18 +1,26 @@
-import { type Timestamp, timestampMs } from "@bufbuild/protobuf/wkt";
+import { type Timestamp, timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { useQuery } from "@connectrpc/connect-query";
 import { useEffect } from "react";
 import { Link } from "wouter";
 import { RunService } from "@proto/api_pb";
+import type { PreparationPart, Step } from "@proto/types_pb";
 import { StatusIcon } from "@/components/Status";
 import { Elapsed } from "@/components/Time";
-import { duration, words } from "@/lib/format";
+import { bytes, duration, words } from "@/lib/format";
 import { useNow } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { isFinished, toneOf } from "@/lib/states";
 import { PathSummary, Segments } from "./CriticalPath";
+import { isNotable, partCost, partName } from "./preparation";
 import type { RunTabProps } from "./RunPage";
 import { stepInterval, stepName } from "./useRun";
 import { VirtualList } from "./VirtualList";
+
+/** Returns a step's row, followed by those of its latest preparation. */
+function rowsOf(step: Step): { id: string; step: Step; part?: PreparationPart }[] {
+  const parts = step.attempts.at(-1)?.preparation.filter(isNotable) ?? [];
+  return [{ id: step.id, step }, ...parts.map((part, index) => ({ id: `${step.id} ${index}`, step, part }))];
+}
 
 export function TimelineTab({ run }: RunTabProps) {
   const finished = isFinished(run.state);
@@ -39,6 +47,18 @@ export function TimelineTab({ run }: RunTabProps) {
       title={`${label}: ${duration((ms(to) - ms(from)) / 1000)}`}
     />
   );
+  const partRow = (part: PreparationPart) => (
+    <div className="timeline-row timeline-part" title={`${partName(part)}: ${partCost(part)}`}>
+      <span>
+        <small className="truncate">{partName(part)}</small>
+        {part.downloadedBytes > 0 && <small>{bytes(part.downloadedBytes)}</small>}
+      </span>
+      <span className="timeline-track">
+        {bar("timeline-wait", partName(part), part.startedAt, timestampFromMs(Math.round(ms(part.startedAt) + 1000 * part.seconds)))}
+      </span>
+      <small>{duration(part.seconds)}</small>
+    </div>
+  );
   return (
     <div className="timeline">
       {path && <PathSummary path={path} />}
@@ -61,30 +81,39 @@ export function TimelineTab({ run }: RunTabProps) {
           <small>{duration(path.totalSeconds)}</small>
         </div>
       )}
-      <VirtualList items={run.steps} rowHeight={34}>
-        {(step) => (
-          <Link className="timeline-row" href={paths.step(run.id, step.id)}>
-            <span className="inline">
-              <StatusIcon state={step.state} />
-              <span className="truncate">{stepName(step)}</span>
-            </span>
-            <span className="timeline-track">
-              <Segments segments={onPath(step.id)} total={length / 1000} />
-              {step.attempts
-                .filter(({ number }) => !onPath(step.id).some(({ attempt }) => attempt === number))
-                .map(({ id, number, state, queuedAt, startedAt, finishedAt }) => (
-                  <span key={id} className={path && "off-path"}>
-                    {bar("timeline-wait", `Attempt ${number} waited`, queuedAt, startedAt ?? finishedAt)}
-                    {startedAt &&
-                      bar(`timeline-work tone-${toneOf(state)}`, `Attempt ${number}, ${words(state).toLowerCase()}`, startedAt, finishedAt)}
-                  </span>
-                ))}
-            </span>
-            <small>
-              <Elapsed of={stepInterval(step)} />
-            </small>
-          </Link>
-        )}
+      <VirtualList items={run.steps.flatMap(rowsOf)} rowHeight={34}>
+        {({ step, part }) =>
+          part ? (
+            partRow(part)
+          ) : (
+            <Link className="timeline-row" href={paths.step(run.id, step.id)}>
+              <span className="inline">
+                <StatusIcon state={step.state} />
+                <span className="truncate">{stepName(step)}</span>
+              </span>
+              <span className="timeline-track">
+                <Segments segments={onPath(step.id)} total={length / 1000} />
+                {step.attempts
+                  .filter(({ number }) => !onPath(step.id).some(({ attempt }) => attempt === number))
+                  .map(({ id, number, state, queuedAt, startedAt, finishedAt }) => (
+                    <span key={id} className={path && "off-path"}>
+                      {bar("timeline-wait", `Attempt ${number} waited`, queuedAt, startedAt ?? finishedAt)}
+                      {startedAt &&
+                        bar(
+                          `timeline-work tone-${toneOf(state)}`,
+                          `Attempt ${number}, ${words(state).toLowerCase()}`,
+                          startedAt,
+                          finishedAt,
+                        )}
+                    </span>
+                  ))}
+              </span>
+              <small>
+                <Elapsed of={stepInterval(step)} />
+              </small>
+            </Link>
+          )
+        }
       </VirtualList>
     </div>
   );
