@@ -10,6 +10,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/cache"
 	"github.com/slipway-ci/slipway/agent/checkout"
+	"github.com/slipway-ci/slipway/agent/internal/runs/filetimes"
 	"github.com/slipway-ci/slipway/agent/logship"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/session"
@@ -86,6 +87,7 @@ func (w workspaces) PrepareWith(ctx context.Context, a *supervisor.Assignment, g
 		Attempt: a.Attempt, Tenant: a.Tenant, Run: a.Run, Workflow: a.Workflow, Step: a.Step.ID,
 		Source: a.Source, Checkout: a.Step.Checkout, Shown: a.Step.Docker.Reaches() || a.Step.Docker == ci.DockerPrivate,
 		Access: &checkout.Access{Restricted: a.Restricted, Credentials: git, KeyDir: keyDir}, Limit: limit,
+		ContentTimes: filetimes.ScopeOf(&a.Step, a.ToolCaches),
 	}, logLine)
 	if errors.Is(err, checkout.ErrNoSources) { // a retry would fail too
 		err = &runtime.Problem{Reason: ci.ReasonInvalidPath, Err: err}

@@ -32,12 +32,13 @@ type Access struct {
 // through its environment and keys through KeyDir, so neither is in a command line or in a
 // repository's configuration.
 type remote struct {
-	m      *Manager
-	repo   string // without a password
-	sha256 bool   // the repository's object format
-	access Access // its Credentials are sorted, shortest URL first
-	env    []string
-	masker *mask.Masker // for error text, in which a server may echo a password
+	m       *Manager
+	repo    string // without a password
+	sha256  bool   // the repository's object format
+	access  Access // its Credentials are sorted, shortest URL first
+	env     []string
+	masker  *mask.Masker // for error text, in which a server may echo a password
+	purpose string       // separates the mirror of a variant from all others
 }
 
 // openRemote prepares the environment for a request. The caller must call close.
@@ -91,7 +92,7 @@ func (r *remote) git(ctx context.Context, dir string, args ...string) error {
 // identity says with what rights the repository is fetched. Checkouts share a mirror only if
 // it is equal, because a commit that is in the mirror is handed out without asking the server.
 func (r *remote) identity() string {
-	id := r.repo
+	id := r.repo + r.purpose
 	if r.access.Restricted {
 		id += "\nrestricted"
 	}
@@ -102,6 +103,14 @@ func (r *remote) identity() string {
 		id += "\n" + ci.CanonicalRepo(c.URL)
 	}
 	return id
+}
+
+// variant returns a remote with the same logins, whose mirror only serves one purpose of r's checkouts.
+func (r *remote) variant(repo, purpose string) *remote {
+	other := *r
+	other.repo = repo
+	other.purpose = fmt.Sprintf("\x00%s of %q", purpose, r.identity())
+	return &other
 }
 
 // credential returns the one for the repository itself, or nil.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/preparation"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -108,6 +109,10 @@ func (m *Manager) download(ctx context.Context, req Request, kept string) error 
 	defer os.RemoveAll(part)
 	if err := save(packed(part), in, req.Source.Archive); err != nil {
 		return err
+	}
+	info, err := os.Stat(packed(part))
+	if err == nil {
+		preparation.Downloaded(ctx, info.Size())
 	}
 	return os.Rename(part, kept)
 }

@@ -18,6 +18,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/filetimes"
+	"github.com/slipway-ci/slipway/agent/internal/runs/preparation"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/rmtree"
 )
@@ -52,7 +54,7 @@ type Manager struct {
 	dirs    map[ci.AttemptID]string          // the workspace of each attempt
 	uses    map[string]map[ci.AttemptID]bool // mirrors in use
 	grown   map[string]bool                  // mirrors to tidy up
-	trees   map[ci.AttemptID]string          // work trees of repositories
+	trees   map[ci.AttemptID]checkedOut      // work trees of repositories
 	stalled map[string]stalledFetch          // by mirror
 	current []refresh                        // the latest updates of refs, oldest first
 }
@@ -67,7 +69,7 @@ func New(cfg Config) *Manager {
 	}
 	return &Manager{
 		cfg: cfg, patience: gitWithin, mirrors: map[string]chan struct{}{}, taken: map[string]ci.AttemptID{},
-		dirs: map[ci.AttemptID]string{}, uses: map[string]map[ci.AttemptID]bool{}, grown: map[string]bool{}, trees: map[ci.AttemptID]string{},
+		dirs: map[ci.AttemptID]string{}, uses: map[string]map[ci.AttemptID]bool{}, grown: map[string]bool{}, trees: map[ci.AttemptID]checkedOut{},
 		stall: stallLimit, stalled: map[string]stalledFetch{},
 	}
 }
@@ -86,6 +88,8 @@ type Request struct {
 	Run ci.RunID
 	// Limit, if set, leaves only its sources in the workspace, and no .git.
 	Limit *Limit
+	// ContentTimes selects the files whose times follow their contents.
+	ContentTimes filetimes.Scope
 }
 
 // Limit selects the files of a workspace. Empty Sources select all.
@@ -158,6 +162,11 @@ func (m *Manager) Prepare(ctx context.Context, req Request, tell func(string)) (
 	if err != nil {
 		return ws, err
 	}
+	if req.Source.Archive != "" || req.Source.Repo != "" {
+		var finish func()
+		ctx, finish = preparation.Start(ctx, "checkout", "")
+		defer finish()
+	}
 	switch {
 	case req.Source.Archive != "":
 		err = m.unpack(ctx, req, target, tell)
@@ -170,6 +179,9 @@ func (m *Manager) Prepare(ctx context.Context, req Request, tell func(string)) (
 		delete(m.trees, req.Attempt)
 		m.mu.Unlock()
 		err = keepSources(target, req.Limit.Sources, tell)
+	}
+	if err == nil {
+		err = m.setContentTimes(ctx, req, target)
 	}
 	if err == nil && req.Shown {
 		warnOfPointers(req, target, tell)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/preparation"
 	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -43,16 +44,9 @@ func (m *Manager) fetch(ctx context.Context, req Request, origin *remote, tell f
 	}
 	defer unlock()
 	defer m.touch(mirror)
-	if !packsIntact(ctx, mirror, origin, false) {
-		err = m.discard(mirror, tell)
-	}
+	err = m.ensureMirror(ctx, req, origin, mirror, tell)
 	if err != nil {
-		return "", fmt.Errorf("cannot replace the damaged mirror of %s: %w", req.Source.Repo, err)
-	}
-	if _, err := os.Stat(filepath.Join(mirror, "HEAD")); errors.Is(err, fs.ErrNotExist) {
-		if err := m.newMirror(ctx, mirror, sha); err != nil {
-			return "", fmt.Errorf("cannot create a mirror of %s: %w", req.Source.Repo, err)
-		}
+		return "", err
 	}
 	had, err := m.holds(ctx, mirror, sha)
 	if err != nil && !packsIntact(ctx, mirror, origin, true) {
@@ -106,6 +100,48 @@ func (m *Manager) fetch(ctx context.Context, req Request, origin *remote, tell f
 	return mirror, nil
 }
 
+// ensureMirror creates a mirror that is missing or damaged. The caller holds its lock.
+func (m *Manager) ensureMirror(ctx context.Context, req Request, origin *remote, mirror string, tell func(string)) error {
+	if !packsIntact(ctx, mirror, origin, false) {
+		err := m.discard(mirror, tell)
+		if err != nil {
+			return fmt.Errorf("cannot replace the damaged mirror of %s: %w", req.Source.Repo, err)
+		}
+	}
+	_, err := os.Stat(filepath.Join(mirror, "HEAD"))
+	if !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	err = m.newMirror(ctx, mirror, req.Source.SHA)
+	if err != nil {
+		return fmt.Errorf("cannot create a mirror of %s: %w", req.Source.Repo, err)
+	}
+	return nil
+}
+
+// packsOf returns the sizes of a mirror's packs, by name. Each fetch adds one.
+func packsOf(mirror string) map[string]int64 {
+	sizes := map[string]int64{}
+	entries, _ := os.ReadDir(filepath.Join(mirror, "objects", "pack")) // the mirror need not exist
+	for _, entry := range entries {
+		info, err := entry.Info()
+		if err == nil && filepath.Ext(entry.Name()) == ".pack" {
+			sizes[entry.Name()] = info.Size()
+		}
+	}
+	return sizes
+}
+
+// countPacks returns a function that counts the packs that have arrived since as downloads.
+func countPacks(ctx context.Context, mirror string) func() {
+	before := packsOf(mirror)
+	return func() {
+		for name, size := range packsOf(mirror) {
+			preparation.Downloaded(ctx, size-before[name])
+		}
+	}
+}
+
 // holds is has, with git's error if that suggests damage.
 func (m *Manager) holds(ctx context.Context, mirror, sha string) (bool, error) {
 	err := m.git(ctx, mirror, "cat-file", "-e", sha+"^{commit}")
@@ -147,6 +183,7 @@ func (r *remote) fetchRefs(ctx context.Context, mirror string) error {
 // fetch gives the mirror as much history as the origin has. Without the shallow flags, git
 // would store the commits of a shallow origin without recording where their history ends.
 func (r *remote) fetch(ctx context.Context, mirror string, args ...string) error {
+	defer countPacks(ctx, mirror)()
 	shallow := "--update-shallow"
 	if _, err := os.Stat(filepath.Join(mirror, "shallow")); err == nil {
 		shallow = "--unshallow"

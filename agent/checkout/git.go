@@ -48,23 +48,39 @@ func (m *Manager) checkout(ctx context.Context, req Request, target string, tell
 		return "", err
 	}
 	if req.Checkout.Submodules {
-		if err := origin.submodules(ctx, target, origin.workTree()); err != nil {
+		if err := origin.submodules(ctx, req, target, origin.workTree()); err != nil {
 			return "", fmt.Errorf("cannot check out the submodules of %s: %w", req.Source.Repo, err)
 		}
 	}
 	if req.Checkout.LFS {
-		if err := largeFiles(ctx, origin, target, req.Checkout.Submodules); err != nil {
+		if err := largeFiles(ctx, req, origin, target); err != nil {
 			return "", fmt.Errorf("cannot fetch the large files of %s (is git-lfs on this host?): %w", req.Source.Repo, err)
 		}
 	}
+	tree := checkedOut{target, configOf(target)}
 	m.mu.Lock()
-	m.trees[req.Attempt] = target
+	m.trees[req.Attempt] = tree
 	m.mu.Unlock()
 	return mirror, nil
 }
 
 // fetchInto fetches the commit into its mirror, and checks it out in target.
 func (m *Manager) fetchInto(ctx context.Context, req Request, origin *remote, target string, tell func(string)) (mirror string, err error) {
+	if req.Checkout.Depth > 0 && len(packsOf(m.mirrorDir(req.Tenant, origin))) == 0 {
+		mirror, err = m.checkOutShallow(ctx, req, origin, target, tell)
+		switch {
+		case err == nil:
+			return mirror, nil
+		case errors.Is(err, errStalled) || ctx.Err() != nil:
+			return "", fmt.Errorf("cannot fetch from %s: %w", req.Source.Repo, err)
+		}
+		// Some servers refuse shallow fetches, or commits without a branch.
+		tell(fmt.Sprintf("trying the full history, because a shallow fetch failed: %v", err))
+		err = m.empty(target)
+		if err != nil {
+			return "", err
+		}
+	}
 	mirror, err = m.fetch(ctx, req, origin, tell)
 	if err != nil {
 		return "", err
@@ -83,30 +99,43 @@ const workspaceConfig = "[core]\n\tcheckStat = minimal\n\ttrustctime = false\n"
 // populate makes target a repository whose objects are the mirror's own, or,
 // with a depth, a shallow clone of it.
 func (m *Manager) populate(ctx context.Context, req Request, mirror, target string) error {
-	sha := req.Source.SHA
-	if err := m.git(ctx, target, "init", "--quiet", "--initial-branch=slipway", objectFormat(sha), "."); err != nil {
+	err := m.initWorkspace(ctx, req, target)
+	if err != nil {
+		return err
+	}
+	if req.Checkout.Depth > 0 {
+		pushed := req.Source.Branch != "" && m.git(ctx, mirror, "show-ref", "--verify", "--quiet", "refs/heads/"+req.Source.Branch) == nil
+		err = m.copyCommits(ctx, req, mirror, target, pushed)
+	} else {
+		_, err = borrowObjects(mirror, target)
+		err = errors.Join(err, m.refs(ctx, mirror, target))
+	}
+	if err != nil {
+		return err
+	}
+	return m.checkOutFiles(ctx, req, target)
+}
+
+func (m *Manager) initWorkspace(ctx context.Context, req Request, target string) error {
+	if err := m.git(ctx, target, "init", "--quiet", "--initial-branch=slipway", objectFormat(req.Source.SHA), "."); err != nil {
 		return err
 	}
 	if err := m.git(ctx, target, "remote", "add", "origin", req.Source.Repo); err != nil {
 		return err
 	}
-	if err := appendTo(filepath.Join(target, ".git", "config"), workspaceConfig); err != nil {
-		return err
-	}
-	if req.Checkout.Depth > 0 {
-		if err := m.shallow(ctx, req, mirror, target); err != nil {
-			return err
-		}
-	} else {
-		alternates := filepath.Join(target, ".git", "objects", "info", "alternates")
-		if err := os.WriteFile(alternates, []byte(filepath.Join(mirror, "objects")+"\n"), 0o644); err != nil {
-			return err
-		}
-		if err := m.refs(ctx, mirror, target); err != nil {
-			return err
-		}
-	}
-	if err := m.git(ctx, target, "-c", "advice.detachedHead=false", "checkout", "--quiet", "--detach", sha); err != nil {
+	return appendTo(filepath.Join(target, ".git", "config"), workspaceConfig)
+}
+
+// borrowObjects lets target read the mirror's objects, and returns the file that says so.
+func borrowObjects(mirror, target string) (string, error) {
+	alternates := filepath.Join(target, ".git", "objects", "info", "alternates")
+	return alternates, os.WriteFile(alternates, []byte(filepath.Join(mirror, "objects")+"\n"), 0o644)
+}
+
+// checkOutFiles writes the commit's files, and names the commit as the run does.
+func (m *Manager) checkOutFiles(ctx context.Context, req Request, target string) error {
+	sha := req.Source.SHA
+	if err := m.git(ctx, target, "-c", "advice.detachedHead=false", "-c", "checkout.workers=4", "checkout", "--quiet", "--detach", sha); err != nil {
 		return err
 	}
 	if req.Shown && req.Checkout.Depth == 0 {
@@ -115,8 +144,8 @@ func (m *Manager) populate(ctx context.Context, req Request, mirror, target stri
 		}
 	}
 	if req.Source.Branch != "" {
-		// a local branch of the same name, so that tools which ask git see it
-		if err := m.git(ctx, target, "checkout", "--quiet", "-B", req.Source.Branch, sha); err != nil {
+		// a local branch of the same name, so that tools which ask git see it. Without a start point, git reads no file.
+		if err := m.git(ctx, target, "switch", "--quiet", "-C", req.Source.Branch); err != nil {
 			m.cfg.Log.Debug("no local branch", "branch", req.Source.Branch, "error", err)
 		} else if err := m.git(ctx, target, "branch", "--quiet", "--set-upstream-to=refs/remotes/origin/"+req.Source.Branch); err != nil {
 			m.cfg.Log.Debug("no upstream branch", "branch", req.Source.Branch, "error", err)
@@ -134,24 +163,6 @@ func (m *Manager) populate(ctx context.Context, req Request, mirror, target stri
 func (m *Manager) tagged(ctx context.Context, target, tag, sha string) bool {
 	at, err := m.gitOutput(ctx, target, "rev-parse", "--quiet", "--verify", "refs/tags/"+tag+"^{commit}")
 	return err == nil && at == sha
-}
-
-// shallow fetches the last commits from the mirror, with the tags that point to them.
-func (m *Manager) shallow(ctx context.Context, req Request, mirror, target string) error {
-	// Git follows tags only for a refspec with a destination. -c overrides the environment.
-	const temporary = "refs/slipway/head"
-	sha := req.Source.SHA
-	err := m.git(ctx, target, "-c", "protocol.file.allow=always", "fetch", "--quiet", "--update-shallow",
-		fmt.Sprintf("--depth=%d", req.Checkout.Depth), "file://"+mirror, sha+":"+temporary)
-	if err != nil {
-		return err
-	}
-	edits := "delete " + temporary + "\n"
-	if branch := req.Source.Branch; branch != "" && m.git(ctx, mirror, "show-ref", "--verify", "--quiet", "refs/heads/"+branch) == nil {
-		edits += "update refs/remotes/origin/" + branch + " " + sha + "\n"
-	}
-	_, err = m.gitInput(ctx, target, strings.NewReader(edits), "update-ref", "--stdin")
-	return err
 }
 
 // refs gives target the branches, tags and history limits of its mirror, as a clone has them.

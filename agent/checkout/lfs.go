@@ -3,7 +3,7 @@ package checkout
 import (
 	"context"
 	"os"
-	"slices"
+	"strings"
 
 	"github.com/slipway-ci/slipway/internal/forges/lfs"
 )
@@ -18,25 +18,37 @@ const (
 		`then git cat-file blob :%f; else cat "$t"; fi; rm -f "$t"`
 )
 
-// largeFiles fetches the files of Git LFS. Its filter is installed first: without one, git lfs
-// pull leaves the pointers and reports success.
-func largeFiles(ctx context.Context, origin *remote, target string, submodules bool) error {
+// largeFiles fetches the files of Git LFS, also in the checked-out submodules.
+func largeFiles(ctx context.Context, req Request, origin *remote, target string) error {
+	submodules := ""
+	err := largeFilesIn(ctx, req, origin, target)
+	if err == nil && req.Checkout.Submodules {
+		submodules, err = origin.m.gitOutput(ctx, target, "submodule", "--quiet", "foreach", "--recursive", `printf '%s\0' "$PWD"`)
+	}
+	for dir := range strings.SplitSeq(submodules, "\x00") {
+		if err == nil && dir != "" {
+			err = largeFilesIn(ctx, req, origin, dir)
+		}
+	}
+	return err
+}
+
+// largeFilesIn installs the filter first: without one, git lfs pull leaves the pointers and reports success.
+func largeFilesIn(ctx context.Context, req Request, origin *remote, dir string) error {
+	err := origin.git(ctx, dir, "lfs", "install", "--local", "--skip-repo")
+	if err == nil {
+		err = origin.pullLFS(ctx, req, dir)
+	}
 	for _, args := range [][]string{
-		{"lfs", "install", "--local", "--skip-repo"},
-		{"lfs", "pull"},
 		{"config", "--remove-section", "filter.lfs"},
 		{"config", "filter.lfs.clean", lfsClean},
 		{"config", "filter.lfs.smudge", lfsSmudge},
 	} {
-		err := origin.git(ctx, target, args...)
-		if err == nil && submodules {
-			err = origin.git(ctx, target, slices.Concat([]string{"submodule", "--quiet", "foreach", "--recursive", "git"}, args)...)
-		}
-		if err != nil {
-			return err
+		if err == nil {
+			err = origin.git(ctx, dir, args...)
 		}
 	}
-	return nil
+	return err
 }
 
 // warnOfPointers reports the files whose content is missing from a workspace from which a script can build an image.

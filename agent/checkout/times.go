@@ -2,11 +2,14 @@ package checkout
 
 import (
 	"context"
+	"crypto/sha256"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/filetimes"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -15,13 +18,55 @@ import (
 // than its sources, and another commit's outcome must not be.
 func (m *Manager) Date(ctx context.Context, attempt ci.AttemptID) error {
 	m.mu.Lock()
-	dir, target := m.dirs[attempt], m.trees[attempt]
+	dir := m.dirs[attempt]
 	m.mu.Unlock()
 	size, err := stamp(dir, time.Now())
-	if err != nil || target == "" || size > refreshed {
+	if err != nil {
 		return err
 	}
-	return m.git(ctx, target, "update-index", "-q", "--refresh")
+	return m.refreshIndex(ctx, attempt, size)
+}
+
+func (m *Manager) setContentTimes(ctx context.Context, req Request, target string) error {
+	size, err := filetimes.Apply(ctx, target, req.ContentTimes)
+	if err != nil || size == 0 {
+		return err
+	}
+	return m.refreshIndex(ctx, req.Attempt, size)
+}
+
+// checkedOut is a work tree, with its git configuration as the checkout left it.
+type checkedOut struct{ dir, config string }
+
+// configOf returns the hash of a work tree's configuration, or "" if git would read another file.
+func configOf(dir string) string {
+	_, err := os.Lstat(filepath.Join(dir, ".git", "commondir"))
+	if err == nil {
+		return ""
+	}
+	f, err := os.OpenInRoot(dir, ".git/config")
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	sum := sha256.New()
+	_, err = io.Copy(sum, f)
+	if err != nil {
+		return ""
+	}
+	return string(sum.Sum(nil))
+}
+
+// refreshIndex tells git that files of this total size are unchanged. It does nothing if the step's inputs
+// have replaced the configuration, whose filters would run on the host.
+func (m *Manager) refreshIndex(ctx context.Context, attempt ci.AttemptID, size int64) error {
+	m.mu.Lock()
+	tree := m.trees[attempt]
+	m.mu.Unlock()
+	if tree.config == "" || size > refreshed || configOf(tree.dir) != tree.config {
+		return nil
+	}
+	return m.git(ctx, tree.dir, "--git-dir=.git", "update-index", "-q", "--refresh")
 }
 
 // refreshed is the largest work tree of which git is told that its files are unchanged, though
