@@ -3,7 +3,6 @@ package cache
 import (
 	"archive/tar"
 	"context"
-	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -12,11 +11,9 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/klauspost/compress/zstd"
 )
@@ -28,6 +25,7 @@ const (
 	signatureName = "signature"
 	zstdWindow    = 8 << 20
 	maxEntries    = 2_000_000
+	copyBuffer    = 256 << 10
 )
 
 // visitor receives an entry of a volume: its open parent directory and its path in the volume.
@@ -131,16 +129,19 @@ func (b *budget) take(bytes int64) error {
 type packer struct {
 	out    *tar.Writer
 	budget budget
+	buffer []byte
 	linked map[uint64]string // by inode, the first name of each file with several hard links
 }
 
 // pack writes the archive of a volume, whose files may have at most limit bytes.
 func pack(ctx context.Context, w io.Writer, dir string, mac hash.Hash, limit int64) error {
-	zip, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(zstdWindow))
+	zip, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(2), zstd.WithWindowSize(zstdWindow))
 	if err != nil {
 		return err
 	}
 	p := packer{out: tar.NewWriter(io.MultiWriter(zip, mac)), budget: budget{limit: limit}, linked: map[uint64]string{}}
+	p.buffer = make([]byte, copyBuffer)
+	defer zip.Reset(io.Discard) // waits for its goroutines
 	if err := walk(ctx, dir, p.add); err != nil {
 		return err
 	}
@@ -191,7 +192,7 @@ func (p *packer) addFile(parent *os.Root, base string, h *tar.Header) error {
 	if err := p.header(h); err != nil {
 		return err
 	}
-	if _, err := io.CopyN(p.out, f, h.Size); err != nil && !errors.Is(err, io.EOF) {
+	if _, err := io.CopyBuffer(p.out, io.LimitReader(f, h.Size), p.buffer); err != nil {
 		return err
 	}
 	after, err := f.Stat()
@@ -206,105 +207,6 @@ func (p *packer) header(h *tar.Header) error {
 		return err
 	}
 	return p.out.WriteHeader(h)
-}
-
-// unpacker creates the entries of a tar stream. Every path goes through os.Root, so no name
-// or link leads out of the volume.
-type unpacker struct {
-	root *os.Root
-	now  time.Time
-	// open are the directories above the current entry. Each gets its mode once it is complete,
-	// because it may be read-only, as in Go's module cache.
-	open []*tar.Header
-}
-
-// unpack extracts an archive into an empty directory and returns the size of its files. The
-// signature comes last, so the caller must discard the directory after an error.
-func unpack(r io.Reader, dir string, mac hash.Hash, limit int64) (int64, error) {
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return 0, err
-	}
-	defer root.Close()
-	zip, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(zstdWindow))
-	if err != nil {
-		return 0, err
-	}
-	defer zip.Close()
-	in, u, left := tar.NewReader(io.TeeReader(zip, mac)), unpacker{root: root, now: time.Now()}, budget{limit: limit}
-	for {
-		h, err := in.Next()
-		switch {
-		case errors.Is(err, io.EOF):
-			return 0, errors.New("the archive has no signature")
-		case err != nil:
-			return 0, err
-		case h.Name == signatureName:
-			want, got := mac.Sum(nil), make([]byte, mac.Size())
-			if _, err := io.ReadFull(in, got); err != nil || !hmac.Equal(got, want) {
-				return 0, errors.New("the archive's signature is invalid")
-			}
-			return left.bytes, u.closeOutside("")
-		}
-		if err := left.take(h.Size); err != nil {
-			return 0, err
-		}
-		if err := u.add(h, in); err != nil {
-			return 0, fmt.Errorf("%q: %w", h.Name, err)
-		}
-	}
-}
-
-func (u *unpacker) add(entry *tar.Header, content io.Reader) error {
-	h, ok := *entry, false
-	if h.Name, ok = strings.CutPrefix(h.Name, dataPrefix); !ok || !filepath.IsLocal(h.Name) {
-		return errors.New("the path is outside the cache")
-	}
-	if err := u.closeOutside(h.Name); err != nil {
-		return err
-	}
-	switch h.Typeflag {
-	case tar.TypeDir:
-		u.open = append(u.open, &h)
-		return u.root.Mkdir(h.Name, 0o700)
-	case tar.TypeSymlink:
-		return u.root.Symlink(h.Linkname, h.Name)
-	case tar.TypeLink:
-		return u.root.Link(strings.TrimPrefix(h.Linkname, dataPrefix), h.Name)
-	case tar.TypeReg:
-		f, err := u.root.OpenFile(h.Name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-		if err != nil {
-			return err
-		}
-		_, err = io.Copy(f, content)
-		if err = errors.Join(err, f.Close()); err != nil {
-			return err
-		}
-		return u.finish(&h)
-	}
-	return fmt.Errorf("entries of type %q are not supported", h.Typeflag)
-}
-
-// closeOutside finishes the open directories that do not contain name.
-func (u *unpacker) closeOutside(name string) error {
-	for n := len(u.open); n > 0 && !strings.HasPrefix(name, u.open[n-1].Name+"/"); n-- {
-		if err := u.finish(u.open[n-1]); err != nil {
-			return err
-		}
-		u.open = u.open[:n-1]
-	}
-	return nil
-}
-
-// finish sets the owner, time and mode. A time from a host whose clock is ahead would make
-// stale output look newer than the workspace.
-func (u *unpacker) finish(h *tar.Header) error {
-	_ = u.root.Lchown(h.Name, h.Uid, h.Gid) // only root may; otherwise the runtime opens the files for the step's user
-	modified := h.ModTime
-	if modified.After(u.now) {
-		modified = u.now
-	}
-	return errors.Join(u.root.Chtimes(h.Name, time.Time{}, modified), u.root.Chmod(h.Name, h.FileInfo().Mode().Perm()))
 }
 
 func sizeText(bytes int64) string {

@@ -23,6 +23,9 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/slipway-ci/slipway/agent/internal/runs/preparation"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/dirsize"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -115,11 +118,10 @@ type Mount struct {
 // the key is new. An exclusive volume is waited for.
 func (m *Manager) Acquire(ctx context.Context, req Request, tell func(string)) ([]Mount, error) {
 	m.catchUp(req)
-	for _, v := range m.volumesOf(req) {
-		if err := m.acquire(ctx, req, v, tell); err != nil {
-			m.Release(req.Attempt, false)
-			return nil, fmt.Errorf("cannot prepare the cache %q for %s: %w", v.spec.Key, v.spec.Path, err)
-		}
+	err := m.acquireAll(ctx, req, serialized(tell))
+	if err != nil {
+		m.Release(req.Attempt, false)
+		return nil, err
 	}
 	var mounts []Mount
 	for _, spec := range req.Caches {
@@ -153,7 +155,41 @@ func (m *Manager) volumesOf(req Request) []*volume {
 	return slices.SortedFunc(maps.Values(byDir), func(a, b *volume) int { return cmp.Compare(a.dir, b.dir) })
 }
 
-func (m *Manager) acquire(ctx context.Context, req Request, v *volume, tell func(string)) error {
+// concurrentRestores limits the memory of an attempt's downloads.
+const concurrentRestores = 4
+
+// acquireAll takes the volumes in order, and fills them concurrently.
+func (m *Manager) acquireAll(ctx context.Context, req Request, tell func(string)) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(concurrentRestores)
+	for _, v := range m.volumesOf(req) {
+		ctx, finish := preparation.Start(ctx, "cache", v.spec.Path)
+		err := m.hold(ctx, req, v, tell)
+		g.Go(func() error {
+			defer finish()
+			if err == nil {
+				err = m.acquire(ctx, req, v, tell)
+			}
+			if err != nil {
+				return fmt.Errorf("cannot prepare the cache %q for %s: %w", v.spec.Key, v.spec.Path, err)
+			}
+			return nil
+		})
+	}
+	return g.Wait()
+}
+
+func serialized(tell func(string)) func(string) {
+	var mu sync.Mutex
+	return func(line string) {
+		mu.Lock()
+		defer mu.Unlock()
+		tell(line)
+	}
+}
+
+// hold counts the attempt as a user of a volume. It waits for an exclusive one.
+func (m *Manager) hold(ctx context.Context, req Request, v *volume, tell func(string)) error {
 	if v.exclusive {
 		if err := m.enter(ctx, v.dir, func() {
 			tell(fmt.Sprintf("waiting for the cache %q, which another step uses exclusively", v.spec.Key))
@@ -165,6 +201,10 @@ func (m *Manager) acquire(ctx context.Context, req Request, v *volume, tell func
 	m.held[req.Attempt] = append(m.held[req.Attempt], v)
 	m.counts[v.dir]++
 	m.mu.Unlock()
+	return nil
+}
+
+func (m *Manager) acquire(ctx context.Context, req Request, v *volume, tell func(string)) error {
 	// Steps that begin together want the same new volume: the first makes it.
 	making := v.dir + ".new"
 	if err := m.enter(ctx, making, func() {}); err != nil {

@@ -172,7 +172,7 @@ func (m *Manager) fill(ctx context.Context, req Request, v *volume, data string,
 		}
 	}
 	begun := m.cfg.Now()
-	size, err := r.download(ctx, found.Key, data)
+	size, err := m.download(ctx, r, found, data)
 	if err != nil {
 		if failed := cmp.Or(ctx.Err(), m.cfg.RemoveAll(data)); failed != nil {
 			return false, "", failed
@@ -190,24 +190,6 @@ func (m *Manager) fill(ctx context.Context, req Request, v *volume, data string,
 	}
 	tell(fmt.Sprintf("cache %q restored from %s: %s in %.1f s", v.spec.Key, from, sizeText(size), m.cfg.Now().Sub(begun).Seconds()))
 	return true, synced, nil
-}
-
-func (r *remote) download(ctx context.Context, object, data string) (int64, error) {
-	if err := makeData(data); err != nil {
-		return 0, err
-	}
-	ctx, watch := watchStalls(ctx)
-	defer watch.stop()
-	body, err := r.bucket.Get(ctx, object, 0, -1)
-	if err != nil {
-		return 0, cmp.Or(context.Cause(ctx), err)
-	}
-	defer body.Close()
-	size, err := unpack(io.TeeReader(body, watch), data, r.signer(object), r.limit())
-	if err != nil {
-		return 0, cmp.Or(context.Cause(ctx), err)
-	}
-	return size, nil
 }
 
 // makeData creates an empty data directory that any image's user can write.
