@@ -31,6 +31,7 @@ func (a *agent) openRegistry(ctx context.Context) (stop func(), err error) {
 		File: filepath.Join(a.cfg.Dir, "registry.json"), JobDir: a.jobEndpointDir(), Log: a.cfg.Log,
 		TLS:          func() *tls.Config { return a.cfg.Identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
 		Coordinators: a.coordinatorAddrs,
+		Store:        a.bucket.LinkClient(),
 		HasHubMirror: a.runtimes.engine.HasHubMirror,
 	})
 	if err != nil {

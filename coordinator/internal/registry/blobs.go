@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
+	"github.com/slipway-ci/slipway/internal/builds/bloblinks"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -67,6 +68,13 @@ func (c *call) getBlob() error {
 		c.w.WriteHeader(status)
 		return nil
 	}
+	if bloblinks.Wanted(c.r, b.Size) {
+		links := c.links(ctx, b)
+		if links != nil {
+			bloblinks.Write(c.w, links)
+			return nil
+		}
+	}
 	return c.copyParts(ctx, c.w, b.parts(offset, n), func() {
 		c.setDeadline(transferTimeout)
 		if !c.responding {
@@ -74,6 +82,18 @@ func (c *call) getBlob() error {
 			c.w.WriteHeader(status)
 		}
 	})
+}
+
+// links returns the links to a blob's parts, or nil if the store cannot sign them.
+func (s space) links(ctx context.Context, b content) (links []bloblinks.Link) {
+	for _, p := range b.parts(0, b.Size) {
+		url, err := s.cfg.Bucket.URL(ctx, s.prefix+p.key, bloblinks.Lifetime)
+		if err != nil {
+			return nil
+		}
+		links = append(links, bloblinks.Link{URL: url, Size: p.size})
+	}
+	return links
 }
 
 // parseRange returns the bytes that a Range header selects, with n zero if it cannot be satisfied.

@@ -32,7 +32,7 @@ func needsConfirmed(r *http.Request) bool {
 
 func (e *Endpoint) mirrorProxy(log *slog.Logger, confirmedOnly bool) http.Handler {
 	return &httputil.ReverseProxy{
-		Rewrite: rewriteMirror, Transport: e.upstream, BufferPool: &buffers{}, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		Rewrite: rewriteMirror, Transport: e.layers, BufferPool: &buffers{}, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ModifyResponse: func(res *http.Response) error {
 			if res.StatusCode >= http.StatusMultipleChoices {
 				return errors.New(res.Status)

@@ -19,7 +19,7 @@ var forwarded = []string{"Accept", "Content-Type", "Content-Range", "Range", "If
 
 func (e *Endpoint) handler(log *slog.Logger) http.Handler {
 	proxy := &httputil.ReverseProxy{
-		Rewrite: e.rewrite, Transport: e.upstream, ModifyResponse: relativeLocation, BufferPool: &buffers{},
+		Rewrite: e.rewrite, Transport: e.layers, ModifyResponse: relativeLocation, BufferPool: &buffers{},
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			refuse(w, http.StatusServiceUnavailable, "UNAVAILABLE", err.Error())

@@ -48,6 +48,8 @@ type Config struct {
 	Coordinators func() []string
 	TLS          func() *tls.Config
 	Log          *slog.Logger
+	// Store follows presigned links to layers. Without it, they come through a coordinator.
+	Store *http.Client
 	// HasHubMirror reports whether the host's engine has its own mirror of Docker Hub, which takes
 	// precedence over the cluster's. It may be nil.
 	HasHubMirror func(context.Context) bool
@@ -66,6 +68,7 @@ type Endpoint struct {
 	runners  net.Listener // nil without the job endpoint's socket
 	server   *http.Server
 	upstream *upstream
+	layers   *directLayers
 
 	hasHubMirror func(context.Context) bool
 }
@@ -97,6 +100,7 @@ func Open(cfg Config) (*Endpoint, error) {
 		}
 	}
 	e := &Endpoint{key: s.Key, listener: listener, upstream: newUpstream(cfg), hasHubMirror: cfg.HasHubMirror}
+	e.layers = &directLayers{coordinators: e.upstream, store: cfg.Store, log: cfg.Log}
 	if cfg.JobDir != "" {
 		if e.runners, err = listenForRunners(cfg.JobDir); err != nil {
 			cfg.Log.Warn("cannot open the socket of the job endpoint; builds and GitHub Actions jobs cannot run on this agent", "error", err)

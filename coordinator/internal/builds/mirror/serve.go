@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/builds/bloblinks"
 	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -102,7 +103,34 @@ func (m *Mirror) serve(w *response, r *http.Request) error {
 	if r.Method == http.MethodHead {
 		return nil
 	}
+	if bloblinks.Wanted(r, g.Size) {
+		links := m.links(r.Context(), granted)
+		if links != nil {
+			bloblinks.Write(w, links)
+			return nil
+		}
+	}
 	return m.send(r.Context(), w, granted, offset)
+}
+
+// links returns the links to the parts of some content, or nil if its download has not finished.
+func (m *Mirror) links(ctx context.Context, c content) (links []bloblinks.Link) {
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
+	defer cancel()
+	dir := m.contentDir(c.Endpoint, c.Version)
+	_, err := m.cfg.Bucket.Stat(ctx, partKey(dir, (c.Size-1)/partSize))
+	if err != nil {
+		return nil
+	}
+	for at := int64(0); at < c.Size; at += partSize {
+		url, err := m.cfg.Bucket.URL(ctx, partKey(dir, at/partSize), bloblinks.Lifetime)
+		if err != nil {
+			return nil
+		}
+		links = append(links, bloblinks.Link{URL: url, Size: min(partSize, c.Size-at)})
+	}
+	m.markUsed(ctx, dir)
+	return links
 }
 
 // resumeAt returns the start of a range that runs to the end. HTTP lets a server ignore any other range.
