@@ -39,7 +39,7 @@ steps:
       (cd out && sha256sum slipway slipway-init > SHA256SUMS)
     # Go checks the modules in its cache, so one key serves every commit.
     cache: &go
-      - { path: .cache/mod, key: go-mod, scope: tenant, mode: shared }
+      - { path: .cache/mod, key: go-mod, scope: tenant, mode: shared, remote: true }
     tool_cache: [go]
     # The checksum differs for every commit. As an output, it would be an input of vet and test.
     artifacts:

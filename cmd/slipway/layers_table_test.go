@@ -81,7 +81,7 @@ var libs = []lib{
 	{"github.com/spf13/pflag", []string{"cmd/*"}, "only a program has flags"},
 	{"github.com/tidwall/btree", []string{"coordinator/state", "coordinator/queue"}, "tables are the state's, and the order is the queue's; everybody else gets values"},
 	{"github.com/yuin/goldmark", []string{"coordinator/internal/delivery/dependson"}, "a code block ends where the forge ends it"},
-	{"github.com/moby/patternmatcher", []string{"internal/delivery/sources", "cmd/slipway/internal/actions/jobdocker"}, "a .dockerignore means to us what it means to Docker"},
+	{"github.com/moby/patternmatcher", []string{"internal/onboarding/project", "internal/delivery/sources", "cmd/slipway/internal/actions/jobdocker"}, "a .dockerignore means to us what it means to Docker"},
 	{"github.com/tonistiigi/fsutil", []string{"cmd/slipway/internal/builds/builder"}, "the protocol in which BuildKit receives a build context"},
 	{"github.com/versity/versitygw", []string{"shared/objectstore/s3dev"}, "18 MB of server that only dev and tests want"},
 	{"github.com/gofiber/fiber", []string{"shared/objectstore/s3dev"}, "part of the embedded S3 server"},

@@ -21,6 +21,7 @@ FROM {{.Toolchain}} AS build
 {{with .TargetJDK}}COPY --from=eclipse-temurin:{{.}}-jdk /opt/java/openjdk /usr/lib/jvm/target{{end}}
 WORKDIR /app
 {{args}}
+{{.Dependencies}}
 {{install "" ""}}
 {{with .Wrapper}}RUN {{.}}{{end}}
 {{assets}}
@@ -84,7 +85,8 @@ func javaRecipe(s source) (*Recipe, error) {
 	distribution := !maven && gradleApp.MatchString(script) && !springBoot.MatchString(script)
 	if maven {
 		r.Toolchain = mavenImage(version)
-		r.values["Build"] = "--mount=type=cache,target=/root/.m2,sharing=locked mvn --batch-mode -DskipTests package"
+		r.values["Build"] = mavenDependencies.build("mvn --batch-mode -DskipTests package")
+		r.values["Dependencies"] = mavenDependencies.instructions(s)
 		r.note("Java %s, built with Maven", version)
 	} else {
 		out = path.Join(module, "build")
@@ -173,7 +175,9 @@ func (r *Recipe) gradle(s source, version string, distribution bool) {
 	if distribution {
 		tasks += " installDist"
 	}
-	r.values["Build"] = "--mount=type=cache,target=/cache,sharing=locked " + g.program + " --no-daemon --gradle-user-home /cache " + tasks
+	dependencies := gradleDependencies(g.program, g.wrapper)
+	r.values["Dependencies"] = dependencies.instructions(s)
+	r.values["Build"] = dependencies.build(g.program + " --no-daemon --gradle-user-home /cache " + tasks)
 	r.note("Java %s, built with `%s %s`", version, g.program, tasks)
 }
 

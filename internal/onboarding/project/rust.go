@@ -15,6 +15,7 @@ const rustTemplate = `
 FROM {{.Toolchain}} AS build
 WORKDIR /app
 {{args}}
+{{.Dependencies}}
 {{install "" ""}}
 {{assets}}
 {{run .Build}} && \
@@ -79,7 +80,8 @@ func rustRecipe(s source) (*Recipe, error) {
 	} else if s.web != "" || rustServer.MatchString(text) {
 		r.port = r.sourcePort(text, rustReadsPort, rustPort, defaultPort)
 	}
-	build := "--mount=type=cache,target=/usr/local/cargo/registry,sharing=locked cargo build --release --workspace"
+	r.values["Dependencies"] = cargoDependencies.instructions(s)
+	build := cargoDependencies.build("cargo build --release --workspace")
 	if s.has("Cargo.lock") {
 		build += " --locked"
 	}

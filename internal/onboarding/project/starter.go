@@ -33,6 +33,8 @@ type StarterCache struct {
 	Name string
 	// Exclusive says that the tool does not share the directory safely.
 	Exclusive bool
+	// Compiled says that it holds code for one platform, so it stays on its host.
+	Compiled bool
 }
 
 // starterKind is a language with a starter. covers reports whether the starter of a project also tests those below it.

@@ -8,11 +8,13 @@ import (
 )
 
 var (
-	goTestFile   = regexp.MustCompile(`_test\.go$`)
-	goEmbed      = regexp.MustCompile(`(?m)^\s*//go:embed +(?:all:)?([\w./-]+)`)
-	rustFile     = regexp.MustCompile(`\.rs$`)
-	rustTest     = regexp.MustCompile(`#\[[\w:]*test\b`)
-	javaTestFile = regexp.MustCompile(`(^|/)src/\w*[tT]est/.*\.(java|kt|groovy|scala)$`)
+	goTestFile    = regexp.MustCompile(`_test\.go$`)
+	goTestSupport = regexp.MustCompile(`test.*\.go$`)
+	goSourcePath  = regexp.MustCompile(`runtime\.(Caller\(0|GOROOT\()\)`)
+	goEmbed       = regexp.MustCompile(`(?m)^\s*//go:embed +(?:all:)?([\w./-]+)`)
+	rustFile      = regexp.MustCompile(`\.rs$`)
+	rustTest      = regexp.MustCompile(`#\[[\w:]*test\b`)
+	javaTestFile  = regexp.MustCompile(`(^|/)src/\w*[tT]est/.*\.(java|kt|groovy|scala)$`)
 )
 
 // goWithCacheProgram is the first minor version with GOCACHEPROG.
@@ -25,8 +27,9 @@ func goStarter(s source) *Starter {
 	t.cache("GOMODCACHE", StarterCache{Name: "go-mod"})
 	if minor >= goWithCacheProgram {
 		t.ToolCache = []string{"go"}
+		t.trimPaths(s)
 	} else {
-		t.cache("GOCACHE", StarterCache{Name: "go-build"})
+		t.cache("GOCACHE", StarterCache{Name: "go-build", Compiled: true})
 		t.Test = "go test -count=1 ./..." // a directory cache would replay results after a change of the images
 	}
 	generated := missingEmbed(s)
@@ -37,6 +40,16 @@ func goStarter(s source) *Starter {
 	t.run("go vet ./...")
 	t.noteServers(s.read("go.mod"))
 	return t
+}
+
+// trimPaths lets all workspaces share compiled packages, unless the tests may find their files by the paths of their sources.
+func (t *Starter) trimPaths(s source) {
+	users := s.testFiles(goTestSupport, goSourcePath)
+	if len(users) > 0 {
+		t.note("%s uses a path that -trimpath would change; if the tests pass with `GOFLAGS: -trimpath`, they get more cache hits", users[0])
+		return
+	}
+	t.Env = append(t.Env, "GOFLAGS: -trimpath")
 }
 
 // missingEmbed returns an embedded path that only a build creates, or "".
@@ -59,7 +72,7 @@ func rustStarter(s source) *Starter {
 		t.Test += " --locked"
 	}
 	t.cache("CARGO_HOME", StarterCache{Name: "cargo"})
-	t.cache("CARGO_TARGET_DIR", StarterCache{Name: "cargo-target", Exclusive: true})
+	t.cache("CARGO_TARGET_DIR", StarterCache{Name: "cargo-target", Exclusive: true, Compiled: true})
 	t.assets(s)
 	t.noteServers(s.read("Cargo.toml"))
 	return t

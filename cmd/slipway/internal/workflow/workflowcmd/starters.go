@@ -82,6 +82,7 @@ func stepIDs(starters []*project.Starter) (ids []string) {
 
 func (w *workflowText) step(id string, s *project.Starter, dir string) {
 	w.line("  - id: %s\n    image: %s\n    timeout: 30m", id, s.Image)
+	w.line("    checkout: { depth: 1 } # remove this if the tests need earlier commits or tags")
 	if len(s.Env) > 0 {
 		w.line("    env:\n      %s", strings.Join(s.Env, "\n      "))
 	}
@@ -101,6 +102,9 @@ func (w *workflowText) step(id string, s *project.Starter, dir string) {
 			w.line("        key: %[1]s-${{ hash('%[2]s') }}\n        restore: [%[1]s-]", c.Name, manifest)
 		} else {
 			w.line("        key: %s", c.Name)
+		}
+		if !c.Compiled {
+			w.line("        remote: true")
 		}
 		if c.Exclusive {
 			w.line("        mode: exclusive")
