@@ -279,9 +279,9 @@ recipes: build bin/testrun test-images ## build and serve one application for ea
 	@archive=$$(.ci/toolchains) && SLIPWAY_TOOLCHAINS=$$archive $(E2ERUN) -jobs 1 recipes $(ARGS)
 
 .PHONY: tool-caches
-tool-caches: build bin/testrun test-images ## all six cached tools hit on another host, and give the results of --no-cache (root; npm, micromamba)
+tool-caches: build bin/testrun test-images $(TOOLS)/golangci-lint ## all six cached tools hit on another host, and give the results of --no-cache (root; npm, micromamba)
 	@.ci/build-tools && .ci/turbo
-	@$(E2ERUN) tool-caches $(ARGS)
+	@PATH="$(TOOLS):$$PATH" $(E2ERUN) tool-caches $(ARGS)
 
 .PHONY: chaos drills load
 chaos: export SLIPWAY_CLOCK_BIN := $(CURDIR)/bin/slipway-clock
@@ -423,6 +423,10 @@ bench-reuse: build ## runs of 20 services that reuse results, beside the first r
 .PHONY: bench-tool-cache
 bench-tool-cache: build ## a Go build on a new host, beside a warm host and directory caches (ARGS="-toolcache.packages 32 -toolcache.rounds 1")
 	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkToolCache$$' -benchtime 1x -timeout 1h $(ARGS)
+
+.PHONY: bench-new-host
+bench-new-host: build test-images ## this repository's builds on a new and a warm host (root; npm, zstd; RUN=go ARGS="-newhost.rounds 1")
+	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkNewHost$$/$(value RUN)' -benchtime 1x -timeout 2h $(ARGS)
 
 .PHONY: bench-usage
 bench-usage: ## slipway usage over 90 days of 10,000 steps each, beside 1,000 each
