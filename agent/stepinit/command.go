@@ -51,8 +51,8 @@ func Command(args []string) int {
 			return failed(fmt.Errorf("cannot read the command: %w", err), ExecUnusable)
 		}
 		return Exec(held)
-	case len(args) == 4 && args[0] == toolclient.GoVerb:
-		return failed(serveGoCache(args[1], args[2], args[3]), 1)
+	case len(args) == 4 && (args[0] == toolclient.GoVerb || args[0] == toolclient.LintVerb):
+		return failed(serveGoCache(args[0], args[1], args[2], args[3]), 1)
 	case len(args) == 1 && args[0] == PauseVerb:
 		Pause()
 		return 0

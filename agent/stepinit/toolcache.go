@@ -16,10 +16,10 @@ func withToolCaches(spec Spec) (env []string, warnings string) {
 
 // serveGoCache runs the init as a GOCACHEPROG. It only passes messages on, so one thread that polls its
 // input and the gateway saves a wake-up for each of them.
-func serveGoCache(socket, hits, scratch string) error {
+func serveGoCache(verb, socket, hits, scratch string) error {
 	// The go command survives these signals to its process group, but fails if its helper exits first.
 	signal.Ignore(syscall.SIGINT, syscall.SIGQUIT)
 	runtime.GOMAXPROCS(1)
 	_ = syscall.SetNonblock(0, true) // a blocking input is only slower
-	return toolclient.ServeGo(os.NewFile(0, "stdin"), os.Stdout, socket, hits, scratch)
+	return toolclient.ServeGo(os.NewFile(0, "stdin"), os.Stdout, verb, socket, hits, scratch)
 }

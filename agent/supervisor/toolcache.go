@@ -100,6 +100,9 @@ func (w *worker) useToolCaches(e *Entry, endpoints Opened, spec *runtime.Spec) e
 	for _, grant := range e.Assignment.ToolCaches {
 		cfg.Tools = append(cfg.Tools, grant.Tool)
 	}
+	if slices.Contains(cfg.Tools, "gradle") {
+		cfg.GradleScript = toolclient.GradleScript
+	}
 	data, _ := json.Marshal(cfg) // plain data
 	spec.Env = append(spec.Env, toolclient.Variable+"="+string(data))
 	return nil

@@ -14,7 +14,7 @@ const pageDockerfile = "\nCOPY . /www/\nSTOPSIGNAL SIGKILL\nCMD [\"httpd\", \"-f
 // quickDeploy is the deploy section of a service without the default health wait.
 const quickDeploy = "deploy: { port: 8080, health: { interval: 200ms, healthy_after: 0 } }\n"
 
-func (r result) want(t *testing.T, code int, texts ...string) result {
+func (r result) want(t testing.TB, code int, texts ...string) result {
 	t.Helper()
 	for _, text := range append(texts, "") {
 		if r.code != code || !strings.Contains(r.stdout+r.stderr, text) {

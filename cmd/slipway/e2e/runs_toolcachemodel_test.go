@@ -263,6 +263,11 @@ func checkToolModel(t *testing.T, tool modelTool, tools string, rounds int) {
 	}
 	current := modelVersions{editSecret: 1}
 	check(current)
+	m.awaitWorkspaces(m.path(m.hosts[0]))
+	_, log := check(current)
+	if tool.name == "go" && strings.Count(log, tool.hit) < 2 {
+		t.Errorf("the test that reads a file is not cached:\n%s", log)
+	}
 	random := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 	for range rounds {
 		for _, kind := range random.Perm(editKinds) {
@@ -306,7 +311,7 @@ func TestE2EToolCacheMatchesNoCacheTurbo(t *testing.T) {
 //test:suite tool-caches
 //test:long
 func TestE2EToolCacheMatchesNoCacheOthers(t *testing.T) {
-	tools := needs.Cached(t, "build-tools-1", ".ci/build-tools")
+	tools := needs.Cached(t, "build-tools-2", ".ci/build-tools")
 	for _, tool := range longModels() {
 		t.Run(tool.name, func(t *testing.T) { checkToolModel(t, tool, tools, 1) })
 	}

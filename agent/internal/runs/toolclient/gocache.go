@@ -17,6 +17,9 @@ import (
 // GoVerb makes the init a GOCACHEPROG. The arguments of ServeGo follow.
 const GoVerb = "gocache"
 
+// LintVerb is GoVerb for golangci-lint. All its entries are results, because its keys do not cover its plugins.
+const LintVerb = "lintcache"
+
 const (
 	// goConnections is how many requests of one go command are with the gateway at a time.
 	goConnections = 8
@@ -53,6 +56,7 @@ type goCall struct {
 type goHelper struct {
 	socket, hits, scratch string
 	calls                 chan goCall
+	lint                  bool
 	hung                  atomic.Bool
 	// own has this command's puts. The go command expects to read them back, whatever the gateway does.
 	own map[[32]byte]Message
@@ -62,8 +66,9 @@ type goHelper struct {
 }
 
 // ServeGo answers a go command until it closes its input. Any failure of the gateway is a miss.
-func ServeGo(in io.Reader, out io.Writer, socket, hits, scratch string) error {
+func ServeGo(in io.Reader, out io.Writer, verb, socket, hits, scratch string) error {
 	h := &goHelper{socket: socket, hits: hits, scratch: scratch, calls: make(chan goCall), own: map[[32]byte]Message{}, out: json.NewEncoder(out)}
+	h.lint = verb == LintVerb
 	// Without "close", the go command closes the input and waits for the end of the output.
 	h.respond(goResponse{KnownCommands: []string{"get", "put"}})
 	var workers sync.WaitGroup
@@ -151,7 +156,7 @@ func (h *goHelper) put(r *bufio.Reader, req goRequest, key [32]byte) error {
 	}
 	h.own[key] = m
 	h.respond(goResponse{ID: req.ID, DiskPath: path})
-	if IsGoTestResult(path, m.Size) {
+	if h.lint || IsGoTestResult(path, m.Size) {
 		m.Kind = PutResult
 	}
 	h.calls <- goCall{Message: m}
@@ -210,7 +215,11 @@ func (h *goHelper) connect() *net.UnixConn {
 	if err != nil {
 		return nil
 	}
-	err = sendObserved(conn, readObserved(h.scratch))
+	observed := readObserved(h.scratch)
+	if h.lint {
+		observed["working directory"], _ = os.Getwd() // some versions store absolute paths under keys without them
+	}
+	err = sendObserved(conn, observed)
 	if err != nil {
 		_ = conn.Close()
 		return nil

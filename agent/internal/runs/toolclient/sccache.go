@@ -36,6 +36,9 @@ func configureSccache(s *setup, url string) error {
 	if program != "" && s.get("CARGO_INCREMENTAL") != "1" { // with that, sccache fails every compilation
 		s.setDefault("RUSTC_WRAPPER", "sccache")
 	}
+	if filepath.Base(s.get("RUSTC_WRAPPER")) == "sccache" {
+		s.setDefault("CARGO_INCREMENTAL", "0") // sccache skips incremental compilations, the default of debug builds
+	}
 	return nil
 }
 

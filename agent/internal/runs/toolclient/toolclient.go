@@ -28,6 +28,8 @@ type Config struct {
 	Hits, Scratch string
 	// OwnHome says that the home directory ends with the step.
 	OwnHome bool
+	// GradleScript comes from the agent, to keep the init small.
+	GradleScript string `json:",omitempty"`
 }
 
 // FileOf returns the file of some content in Config.Hits or Config.Scratch.

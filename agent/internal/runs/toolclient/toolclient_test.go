@@ -32,7 +32,7 @@ func TestGoWorksWithoutAGateway(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	var out bytes.Buffer
-	err := ServeGo(strings.NewReader(putAndGets), &out, filepath.Join(dir, "none"), dir, dir)
+	err := ServeGo(strings.NewReader(putAndGets), &out, GoVerb, filepath.Join(dir, "none"), dir, dir)
 	var got []string
 	for line := range bytes.Lines(out.Bytes()) {
 		var res goResponse
@@ -52,7 +52,7 @@ func FuzzServeGo(f *testing.F) {
 	f.Fuzz(func(t *testing.T, input string) {
 		dir := t.TempDir()
 		var out bytes.Buffer
-		_ = ServeGo(strings.NewReader(input), &out, filepath.Join(dir, "none"), dir, dir)
+		_ = ServeGo(strings.NewReader(input), &out, GoVerb, filepath.Join(dir, "none"), dir, dir)
 		for line := range bytes.Lines(out.Bytes()) {
 			if !json.Valid(line) {
 				t.Errorf("it answered %q", line)

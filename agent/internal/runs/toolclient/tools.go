@@ -47,6 +47,8 @@ func configureGo(s *setup, _ string) error {
 		return errors.New("the agent's directory has a quotation mark in its path")
 	}
 	s.set("GOCACHEPROG", `"`+strings.Join(words, `" "`)+`"`)
+	words[1] = LintVerb
+	s.setDefault("GOLANGCI_LINT_CACHEPROG", `"`+strings.Join(words, `" "`)+`"`)
 	s.createGoCacheDir()
 	return nil
 }
