@@ -47,7 +47,7 @@ func BenchmarkNewHost(b *testing.B) {
 func startNewHostBench(b *testing.B) *newHostBench {
 	store := s3devtest.Start(b)
 	store.Endpoint = delayed(b, store.Endpoint, requestDelay)
-	f := &newHostBench{fleet: startFleet(b, noDocker(), onStore(store)), b: b, times: map[string][]float64{}}
+	f := &newHostBench{fleet: startFleet(b, noDocker(), onStore(store), withEnv("AWS_EC2_METADATA_DISABLED=true")), b: b, times: map[string][]float64{}}
 	f.code = &repo{f.fleet, f.path("code")}
 	f.shell(`git clone -q --no-local --single-branch "$(git rev-parse --show-toplevel)" "$1"`, f.code.dir)
 	f.code.git("checkout", "-qB", "main")
@@ -70,11 +70,11 @@ func (f *newHostBench) measure(p newHostProject) {
 		f.removeImage() // the hosts share this machine's engine
 		fresh := f.newHost()
 		f.change("new", p, workflow, fresh)
-		fresh.end(syscall.SIGTERM)
+		f.destroy(fresh)
 		f.plain("clone", `git clone -q --depth 1 "$2" "$1"`, f.url)
 		f.plainRestore()
 	}
-	warm.end(syscall.SIGTERM)
+	f.destroy(warm)
 	f.removeImage()
 
 	medians := map[string]float64{}
@@ -100,7 +100,13 @@ func (f *newHostBench) newHost() *host {
 	if err != nil {
 		f.b.Fatal(err)
 	}
-	return f.launch(&host{bin: f.bin, name: name, dir: f.path(name), executors: "docker"}, true)
+	return f.launch(&host{bin: f.bin, name: name, dir: f.path(name), executors: "docker", env: f.env}, true)
+}
+
+// destroy removes an agent, which then also stops its private engines.
+func (f *newHostBench) destroy(h *host) {
+	f.must("agent", "remove", h.name, "--yes", "-m", "measured")
+	h.over()
 }
 
 // timedRun is the part of a run that the benchmark reads.
