@@ -40,7 +40,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore"
 	"github.com/slipway-ci/slipway/shared/pki"
 	"github.com/slipway-ci/slipway/shared/systemd"
-	"github.com/slipway-ci/slipway/shared/version"
 )
 
 // stopTimeout limits how long an exiting agent waits for the steps it has canceled, and for the Docker engine
@@ -114,7 +113,7 @@ func (a *agent) runIncarnation(ctx context.Context) error {
 		return err
 	}
 	defer unlockIdentity()
-	if a.link, err = newLink(cfg, version.String(), func(h gateway.Hint) { a.sup.Hint(h.Attempt, h.Name, h.Body) }); err != nil {
+	if a.link, err = newLink(cfg, helperBuild(), func(h gateway.Hint) { a.sup.Hint(h.Attempt, h.Name, h.Body) }); err != nil {
 		return err
 	}
 	machine, err := host.Read(cfg.Dir)
@@ -239,6 +238,7 @@ func (a *agent) wire(ctx context.Context) error {
 		Registry: a.attemptRegistry, JobEndpoint: a.jobEndpoint, Builder: a.builder(),
 		StepEnv: cfg.StepEnv, MaxAttempts: cfg.Life.Steps, UploadDeadline: cfg.UploadDeadline, Boottime: host.Boottime, Log: cfg.Log,
 	}
+	deps.HostAddress = a.runtimes.gateway
 	a.engines.addTo(ctx, &deps)
 	if a.sup, err = supervisor.New(deps); err != nil {
 		return err

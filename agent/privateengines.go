@@ -111,6 +111,7 @@ func engineKey(a *supervisor.Assignment) engines.Key {
 	if a.Step.RunEngine || a.Trust == ci.TrustUntrusted {
 		key.Run = a.Run
 	}
+	key.ProxyLogin = supervisor.GetsProxyLogin(a)
 	key.Exclusive = a.Step.Actions != nil // workflows assume a machine of their own
 	return key
 }

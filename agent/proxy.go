@@ -8,14 +8,19 @@ import (
 	"os"
 
 	"github.com/slipway-ci/slipway/agent/proxy"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/service"
 	"github.com/slipway-ci/slipway/shared/version"
 )
 
+// helperBuild identifies the gateway and the service proxy that this agent needs. They outlive it, and read the
+// network setting only at their start, so a changed setting replaces them as an upgrade does.
+func helperBuild() string { return version.String() + hostnet.Current().Revision() }
+
 // newProxy returns the client of this host's service proxy. Gossip must have started.
 func (a *agent) newProxy() *proxy.Client {
 	return proxy.NewClient(proxy.Config{
-		Dir: a.cfg.Dir, Agent: a.id(), Build: version.String(), Command: a.cfg.ProxyCommand, RunAsRoot: a.runAsRoot,
+		Dir: a.cfg.Dir, Agent: a.id(), Build: helperBuild(), Command: a.cfg.ProxyCommand, RunAsRoot: a.runAsRoot,
 		Settings: proxySettings(a.cfg.Proxy, a.cfg.GossipBind, a.gossip.Addr()), Log: a.cfg.Log,
 		CloudCredentials: func(ctx context.Context, key service.Key) (*service.CloudCredentials, error) {
 			return a.session.CloudCredentials(ctx, key) // the session is created later

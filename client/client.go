@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"net"
 	"net/http"
 	"net/url"
@@ -175,7 +176,15 @@ func (r router) Do(req *http.Request) (*http.Response, error) {
 	}
 	req.URL.Scheme, req.URL.Host, req.Host = to.Scheme, to.Host, to.Host
 	req.URL.Path = strings.TrimRight(to.Path, "/") + req.URL.Path
-	return r.c.transport.RoundTrip(req)
+	res, err := r.c.transport.RoundTrip(req)
+	if err == nil || req.Context().Err() != nil {
+		return res, err
+	}
+	proxy, _ := http.ProxyFromEnvironment(req) // err reports an invalid one
+	if proxy != nil {
+		err = fmt.Errorf("%w (through the proxy %s; to connect directly, add %s to NO_PROXY)", err, proxy.Host, to.Hostname())
+	}
+	return nil, err
 }
 
 type memberKey struct{}

@@ -41,9 +41,20 @@
 ##   Disk space that steps may reserve. Default: the host's.
 #   disk: 200Gi
 
-## Environment variables for every step, such as proxies or GOPROXY. If a step has a proxy, its
-## S3 endpoint and the host are added to NO_PROXY and no_proxy.
-# step_env: { HTTPS_PROXY: "http://proxy.internal:3128" }
+# network:
+##   URL of the HTTP proxy for the agent and everything that it starts. It may have a password.
+##   See docs/operate/network.md.
+#   proxy: http://proxy.internal:3128
+
+##   Hosts, domains and CIDR ranges to reach without that proxy.
+#   no_proxy: [.corp.example, 10.0.0.0/8]
+
+##   PEM file of CA certificates to trust beside the usual roots.
+#   ca_file: /etc/slipway/network-ca.pem
+
+## Environment variables for every step, such as GOPROXY. If a step has a proxy, its S3 endpoint
+## and the host are added to NO_PROXY and no_proxy.
+# step_env: { GOPROXY: "https://goproxy.internal" }
 
 ## A shell command that tests this host. While it fails, the agent is unhealthy and takes no
 ## steps. See docs/operate/agent.md#health-command.

@@ -212,6 +212,17 @@
 ##   docs/delivery/notifications.md#private-addresses.
 #   allow_networks: [10.20.0.0/16]
 
+# network:
+##   URL of the HTTP proxy for the bucket, forges, registries and other outside servers. It may
+##   have a password. See docs/operate/network.md.
+#   proxy: http://proxy.internal:3128
+
+##   Hosts, domains and CIDR ranges to reach without that proxy.
+#   no_proxy: [.corp.example, 10.0.0.0/8]
+
+##   PEM file of CA certificates to trust beside the usual roots.
+#   ca_file: /etc/slipway/network-ca.pem
+
 # otlp:
 ##   URL of the OTLP/HTTP receiver of the traces of runs and promotions. See
 ##   docs/operate/monitoring.md#opentelemetry.

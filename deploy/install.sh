@@ -20,8 +20,9 @@ unit=/etc/systemd/system/slipway-agent.service
 data=/var/lib/slipway/agent
 packaged=/usr/bin/slipway
 packaged_unit=/usr/lib/systemd/system/slipway-agent.service
+engine_unit=/etc/systemd/system/docker.service.d/slipway-network.conf
 messages=1   # the file descriptor of say
-action=start # restart once the program or the unit has changed
+action=start # restart once the program, the unit or the network setting has changed
 
 say() { echo "slipway: $*" >&"$messages"; }
 die() { echo "slipway: $*" >&2; exit 1; }
@@ -30,15 +31,22 @@ systemd() { [ -d /run/systemd/system ] && has systemctl; }
 sum() { sha256sum "$1" | cut -c1-64; }
 
 # fetch URL FILE. Nobody's certificate is looked at: the hash of what comes is.
-fetch() {
+# A proxy often cannot reach the coordinators, so the second try is without it.
+fetch() (
+	download "$@" 2>/dev/null && return
+	unset http_proxy https_proxy HTTPS_PROXY all_proxy ALL_PROXY
+	download "$@"
+)
+
+download() (
 	if has curl; then
-		curl -fsSkg -o "$2" "$1"
+		curl -fsSkg --connect-timeout 10 -o "$2" "$1"
 	elif has wget; then
 		wget -q --no-check-certificate -O "$2" "$1"
 	else
 		die "there is neither curl nor wget to download the program with"
 	fi
-}
+)
 
 here() {
 	case "$(uname -m)" in
@@ -110,6 +118,32 @@ engine_packages() {
 	say "cannot install them: install ip and iptables, then restart the agent"
 }
 
+engine_variables() { cat "$data/docker.env" 2>/dev/null || true; }
+
+# engine_network gives the host's Docker engine, which pulls the images of steps, the agent's proxy and CA.
+# $1 is the output of engine_variables before this installation.
+engine_network() {
+	[ -s "$data/docker.env" ] && has dockerd || return 0
+	if ! systemd; then
+		say "start Docker with the variables in $data/docker.env, so that it has the proxy and the CA"
+		return
+	fi
+	if [ -f "$engine_unit" ]; then
+		[ "$(engine_variables)" != "$1" ] || return 0
+	elif [ -n "$(docker info -f '{{.HTTPProxy}}{{.HTTPSProxy}}' 2>/dev/null)" ]; then
+		say "Docker keeps its own proxy and CA settings; see docs/operate/network.md"
+		return
+	fi
+	mkdir -p "${engine_unit%/*}"
+	printf '[Service]\nEnvironmentFile=-%s/docker.env\n' "$data" >"$engine_unit"
+	systemctl daemon-reload
+	if [ -z "$(docker ps -q 2>/dev/null)" ] && systemctl try-restart docker.service; then
+		say "Docker has the agent's proxy and CA: $engine_unit"
+	else
+		say "Docker gets the proxy and the CA at its next start, which stops its containers: systemctl restart docker"
+	fi
+}
+
 start() {
 	if ! systemd; then
 		say "there is no systemd here: let what starts services on this host run: $program agent run --data $data"
@@ -142,6 +176,10 @@ UNIT
 }
 
 uninstall() {
+	if systemd && [ -f "$engine_unit" ]; then
+		rm -f "$engine_unit"
+		systemctl daemon-reload
+	fi
 	if systemd && [ -f "$unit" ]; then
 		joined=$(sed -n 's/^Environment="SLIPWAY_DATA_DIR=\(.*\)"$/\1/p' "$unit")
 		data=${joined:-$data}
@@ -156,7 +194,7 @@ uninstall() {
 }
 
 main() {
-	[ "$(id -u)" = 0 ] || die "this needs root: put sudo before sh"
+	[ "$(id -u)" = 0 ] || die "this needs root: put sudo before sh, or use a root shell, which also keeps the variables of a proxy"
 	if [ "${1-}" = --uninstall ]; then
 		uninstall
 		return
@@ -177,10 +215,13 @@ main() {
 		SLIPWAY_JOIN_TOKEN=$token "$new" coordinator install --join "$@"
 		return
 	fi
+	joined_folder "$@"
+	before=$(engine_variables)
 	SLIPWAY_JOIN_TOKEN=$token "$new" agent join "$@"
 	put_program
-	joined_folder "$@"
+	[ "$(engine_variables)" = "$before" ] || action=restart
 	engine_packages
+	engine_network "$before"
 	start
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/agent/mask"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -162,7 +163,7 @@ func schemeOf(repo string) string {
 
 // addPasswords configures a credential helper for each password.
 func (r *remote) addPasswords(env []string, config []setting) ([]string, []setting, error) {
-	var secrets []string
+	secrets := hostnet.Current().Secrets()
 	for i, c := range r.access.Credentials {
 		scheme := schemeOf(c.URL)
 		if scheme != "http" && scheme != "https" {
@@ -201,7 +202,7 @@ func isolatedEnv(host []string) []string {
 	env := slices.DeleteFunc(host, func(variable string) bool {
 		switch name, _, _ := strings.Cut(variable, "="); strings.ToUpper(name) {
 		case "PATH", "TMPDIR", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY",
-			"SSL_CERT_FILE", "SSL_CERT_DIR", "GIT_SSL_CAINFO", "GIT_SSL_CAPATH", "SLIPWAY_HELPS":
+			"SSL_CERT_FILE", "SSL_CERT_DIR", "GIT_SSL_CAINFO", "GIT_SSL_CAPATH", "GIT_PROXY_SSL_CAINFO", "SLIPWAY_HELPS":
 			return false
 		}
 		return true

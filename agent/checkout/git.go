@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/mask"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -291,7 +292,7 @@ func (m *Manager) run(ctx context.Context, dir string, env []string, secrets *ma
 			return "", ci.Errorf(ci.Forbidden, "steps in containers cannot use a directory on the host as their repository: push the commit to a remote, or send the work tree with --local (%s)", text)
 		}
 		if text != "" {
-			return "", fmt.Errorf("git %s: %s: %w", args[0], text, err)
+			return "", fmt.Errorf("git %s: %s: %w%s", args[0], text, err, hostnet.Hint(text))
 		}
 		return "", fmt.Errorf("git %s: %w", args[0], err)
 	}

@@ -12,7 +12,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/slipway-ci/slipway/agent/internal/network/containerca"
 	"github.com/slipway-ci/slipway/internal/base/retry"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -99,6 +101,9 @@ func (w *worker) launch(ctx scope, a *service.Assignment, c containerState) erro
 		if err != nil {
 			return fmt.Errorf("cannot create the container: %w", err)
 		}
+		if err := containerca.Install(ctx.agent, w.m.engine.api, hostnet.Current(), containerName(a.ID)); err != nil {
+			return err
+		}
 		if err := w.m.engine.putFiles(ctx.agent, containerName(a.ID), a, w.snapshot().Secrets); err != nil || isOneOff(a) {
 			return err
 		}
@@ -133,7 +138,7 @@ func (w *worker) ensureContainer(ctx context.Context, a *service.Assignment, c c
 		}
 	}
 	w.note(func(r *record) { r.Created = true })
-	return w.m.engine.create(ctx, a, img, environment(a, w.snapshot().Secrets), at, mounts)
+	return w.m.engine.create(ctx, a, img, w.m.withHostNetwork(a, at, environment(a, w.snapshot().Secrets)), at, mounts)
 }
 
 func (w *worker) start(ctx scope, a *service.Assignment) error {

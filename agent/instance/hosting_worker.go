@@ -16,6 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/mask"
 	"github.com/slipway-ci/slipway/agent/proxy/table"
 	"github.com/slipway-ci/slipway/internal/base/retry"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -78,7 +79,7 @@ func newMasker(secrets map[string][]byte) *mask.Masker {
 	for _, v := range secrets {
 		values = append(values, string(v))
 	}
-	return mask.New(values...)
+	return mask.New(append(values, hostnet.Current().Secrets()...)...)
 }
 
 // running reports whether a state implies a running container.

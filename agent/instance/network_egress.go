@@ -38,7 +38,8 @@ type enforcer struct {
 	firewall *egress.Firewall
 	dirty    chan struct{}
 
-	mu sync.Mutex // held while the firewall changes
+	mu      sync.Mutex // held while the firewall changes
+	proxies proxyAddresses
 	// failing has since when the rules of a service could not be installed. Only run uses it.
 	failing map[service.Key]time.Time
 }
@@ -101,6 +102,7 @@ func (e *enforcer) admit(ctx context.Context, key service.Key, required bool) er
 	defer e.mu.Unlock()
 	if limits != nil {
 		e.firewall.Verify(ctx)
+		e.proxies.resolved = time.Time{} // a new network gives the host another address
 	}
 	return e.apply(ctx, networks[i])
 }
@@ -114,7 +116,9 @@ func (e *enforcer) apply(ctx context.Context, network table.Network) error {
 	case limits == nil:
 		return e.firewall.Remove(ctx, network.Subnet)
 	}
-	return e.firewall.Install(ctx, e.describe(network, limits))
+	rules := e.describe(network, limits)
+	rules.Proxies = e.proxies.get(ctx)
+	return e.firewall.Install(ctx, rules)
 }
 
 func (e *enforcer) describe(network table.Network, limits *service.EgressLimits) *egress.Network {
@@ -169,6 +173,7 @@ func (e *enforcer) sync(ctx context.Context, verify bool) (problems error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.firewall.Collect() {
+		e.logBlockedProxy()
 		signal(e.m.changed)
 	}
 	if verify && !e.firewall.Verify(ctx) && ctx.Err() == nil {

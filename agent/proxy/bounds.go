@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -25,10 +26,24 @@ func checkBounds(limits *service.EgressLimits, to netip.AddrPort) error {
 	return nil
 }
 
+// checkHostProxy refuses an external peer that is the host's HTTP proxy, and would lead around the bounds.
+func checkHostProxy(ctx context.Context, limits *service.EgressLimits, to netip.AddrPort) error {
+	if limits == nil {
+		return nil
+	}
+	to = netip.AddrPortFrom(to.Addr().Unmap(), to.Port())
+	for _, bound := range limits.Bounds {
+		if !hostnet.AllowsProxy(&bound.Egress, to) && slices.Contains(hostnet.Current().ProxyAddresses(ctx), to) {
+			return failf(denied, "the external peer is the host's HTTP proxy %s, which the egress of %s does not list", to, bound.Policy)
+		}
+	}
+	return nil
+}
+
 // transportFor returns the transport for callers with certain bounds. They must not reuse the connections of other callers.
-func (e *egress) transportFor(limits *service.EgressLimits) *http.Transport {
+func (e *egress) transportFor(limits *service.EgressLimits) http.RoundTripper {
 	if limits == nil || len(limits.Bounds) == 0 {
-		return e.transport
+		return e.unbounded
 	}
 	limits = &service.EgressLimits{Bounds: limits.Bounds}
 	key := fmt.Sprint(limits.Bounds)

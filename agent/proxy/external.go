@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/proxy/table"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -56,6 +57,8 @@ type egress struct {
 	allowed   []netip.Prefix
 	routes    func() *routes
 	transport *http.Transport
+	// unbounded is transport with the host's HTTP proxy, which callers with egress bounds do not get.
+	unbounded hostnet.Transport
 
 	mu     sync.Mutex
 	local  []netip.Prefix
@@ -73,6 +76,7 @@ func newEgress(allowed []netip.Prefix, routes func() *routes) *egress {
 		ForceAttemptHTTP2: true, DisableCompression: true, TLSHandshakeTimeout: externalDialTimeout,
 		MaxIdleConnsPerHost: maxIdleConns, IdleConnTimeout: externalIdle, MaxResponseHeaderBytes: maxHeaderBytes,
 	}
+	e.unbounded = hostnet.Current().Guarded(e.transport, e.check)
 	return e
 }
 
@@ -83,7 +87,7 @@ func (e *egress) dial(ctx context.Context, network, address string, limits *serv
 		if err != nil {
 			return err
 		}
-		return cmp.Or(e.check(addr.Addr()), checkBounds(limits, addr))
+		return cmp.Or(e.check(addr.Addr()), checkBounds(limits, addr), checkHostProxy(ctx, limits, addr))
 	}}
 	conn, err := dialer.DialContext(ctx, network, address)
 	if _, refused := errors.AsType[*failure](err); err != nil && !refused {

@@ -214,7 +214,7 @@ func (s *server) close() error {
 	_, _ = s.front.Close(), s.mesh.Close()
 	s.flushMetrics(time.Now())
 	s.routes.Load().closeUnused(&routes{})
-	s.egress.transport.CloseIdleConnections()
+	s.egress.unbounded.CloseIdleConnections()
 	return err
 }
 

@@ -50,6 +50,11 @@ func (w *worker) runBuilder(e *Entry, creds *ci.Credentials, spec *runtime.Spec)
 		Uploaded: a.Source.Archive != "", PrivateEngine: dockerMode(a) == ci.DockerPrivate,
 		RegistrySocket: filepath.Join(endpoint.Target, jobendpoint.SocketName),
 		Inputs:         w.restored,
+		HostProxy:      w.network(a).Proxy,
+	}
+	job.CABundle, err = w.network(a).Bundle()
+	if err != nil {
+		return fmt.Errorf("cannot read the certificates of network.ca_file: %w", err)
 	}
 	for _, ref := range a.Step.Secrets {
 		job.Secrets[ref.Name] = filepath.Join(secretsTarget, ref.Env)

@@ -66,6 +66,8 @@ type Deps struct {
 	// waiting steps. The field may be nil.
 	Trouble func() error
 	StepEnv map[string]string // added to every step, with the lowest precedence
+	// HostAddress is the address at which container steps reach the host, or empty.
+	HostAddress string
 	// MaxAttempts limits the total number of attempts that the supervisor takes. Zero means no limit.
 	MaxAttempts int
 	// UploadDeadline is how long an attempt waits for the bucket after its step ends. It then finishes with

@@ -33,7 +33,7 @@ func jobHosts(s *ci.Step) []string {
 
 // maskerFor masks a step's credentials and the ones that the agent issues itself.
 func (w *worker) maskerFor(a *Assignment, creds *ci.Credentials) *mask.Masker {
-	var tokens []string
+	tokens := w.network(a).Secrets()
 	if a.Step.Actions != nil {
 		if token, _, err := w.jobEndpoint(); err == nil {
 			tokens = append(tokens, token)

@@ -177,13 +177,7 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 	spec := specOf(e, w.dir(), w.reportDir(), endpoints, env)
 	spec.Say, spec.Registries, spec.Registry = logLine, creds.Registries, w.registryAccess()
 	secrets.apply(&spec)
-	if err := enterWorkdir(e, &spec); err != nil {
-		return err
-	}
-	if err := w.runBuilder(e, creds, &spec); err != nil {
-		return err
-	}
-	if err := w.runActionsJob(e, creds, &spec); err != nil {
+	if err := w.completeSpec(e, creds, &spec); err != nil {
 		return err
 	}
 	err = w.useToolCaches(e, endpoints, &spec)
@@ -193,7 +187,7 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 	if a.Step.Build == nil && a.Step.Actions == nil { // the runner of a job serves its shells
 		spec.Env = append(spec.Env, w.shellConfig(e).Variable())
 	}
-	if spec.Services, err = servicesOf(&a.Step, creds); err != nil {
+	if spec.Services, err = servicesOf(&a.Step, creds, w.network(a)); err != nil {
 		return err
 	}
 	if err := w.attachEngine(ctx, e, endpoints, &spec); err != nil {
@@ -218,6 +212,20 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 	}
 	w.updateProgress(func(p *Progress) { p.ImageDigest = e.Handle.ImageDigest })
 	return w.reportImagesToToolCaches(ctx, e)
+}
+
+// completeSpec adds the proxy and the working directory, and then the program of a build step or an Actions job.
+func (w *worker) completeSpec(e *Entry, creds *ci.Credentials, spec *runtime.Spec) error {
+	if err := w.useProxy(&e.Assignment, spec); err != nil {
+		return err
+	}
+	if err := enterWorkdir(e, spec); err != nil {
+		return err
+	}
+	if err := w.runBuilder(e, creds, spec); err != nil {
+		return err
+	}
+	return w.runActionsJob(e, creds, spec)
 }
 
 // openEndpoints opens the step's endpoints with the credentials in e. A repeated call, even in a later agent

@@ -43,7 +43,7 @@ func (w *worker) withRegistryLogin(a *Assignment, creds *ci.Credentials) *ci.Cre
 
 // localMasker masks the values that a step receives without a coordinator. It is nil if there are none.
 func (w *worker) localMasker(a *Assignment) *mask.Masker {
-	if w.registryLogins(a) != nil || a.Step.Actions != nil {
+	if w.registryLogins(a) != nil || a.Step.Actions != nil || w.network(a).HasLogin() {
 		return w.maskerFor(a, &ci.Credentials{})
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
@@ -21,7 +22,7 @@ const (
 )
 
 // servicesOf returns the services of a step for its runtime.
-func servicesOf(step *ci.Step, creds *ci.Credentials) ([]runtime.Service, error) {
+func servicesOf(step *ci.Step, creds *ci.Credentials, network hostnet.Network) ([]runtime.Service, error) {
 	var all []runtime.Service
 	for _, s := range step.Services {
 		env, _, err := splitValues(&ci.Step{Secrets: s.Secrets}, creds)
@@ -31,6 +32,7 @@ func servicesOf(step *ci.Step, creds *ci.Credentials) ([]runtime.Service, error)
 		for name, value := range s.Env {
 			env = append(env, name+"="+value)
 		}
+		env = network.WithProxy(env, peerNames(step)...)
 		slices.Sort(env)
 		all = append(all, runtime.Service{
 			ID: s.ID, Image: s.Image, Pull: s.Pull, Entrypoint: s.Entrypoint, Command: s.Command,

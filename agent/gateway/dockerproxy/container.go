@@ -34,6 +34,9 @@ func (p *Proxy) patchContainer(ctx context.Context, o *object, version string) e
 	if err := p.patchPorts(&host); err != nil {
 		return err
 	}
+	if err := patchCA(o, host); err != nil {
+		return err
+	}
 	err = p.patchJobContainer(ctx, o, &host, version)
 	if err != nil {
 		return err

@@ -215,6 +215,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.tunnel(w, r)
 		return
 	default:
+		p.installCA(r)
 		err = p.adaptJobRequest(r)
 	}
 	if err != nil {

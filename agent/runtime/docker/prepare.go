@@ -15,9 +15,11 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/network"
 
+	"github.com/slipway-ci/slipway/agent/internal/network/containerca"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/stepinit"
 	"github.com/slipway-ci/slipway/internal/base/retry"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -84,6 +86,9 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 			if err == nil && len(s.Replaced) > 0 && !r.hasStarted(ctx, h.ID) {
 				err = r.fillReplaced(copying, s, img, h.ID)
 			}
+			if err == nil {
+				err = containerca.Install(ctx, r.api(), networkOf(s), h.ID)
+			}
 			h.ServiceDigests = serviceDigests
 			return h, err
 		}
@@ -132,6 +137,7 @@ func (r *Runtime) createFor(ctx context.Context, s runtime.Spec, img found, gate
 	for {
 		cfg, host := r.container(s, img, gateway, sandbox)
 		host.Ulimits = ulimits
+		cfg.Env = containerca.Environ(networkOf(s), cfg.Env)
 		if err := checkWithoutInit(cfg, r.noInitFor(cfg.Entrypoint)); err != nil {
 			return container.CreateResponse{}, nil, err
 		}
@@ -145,10 +151,20 @@ func (r *Runtime) createFor(ctx context.Context, s runtime.Spec, img found, gate
 		case sandbox != "" && errdefs.IsNotFound(err): // somebody has removed it
 			r.unclaim(m, false)
 			sandbox = ""
-		default:
+		case err != nil:
 			return made, cfg, err
+		default:
+			return made, cfg, containerca.Install(ctx, r.api(), networkOf(s), made.ID)
 		}
 	}
+}
+
+// networkOf returns the network whose CA a step's container gets. A builder connects to nothing itself.
+func networkOf(s runtime.Spec) hostnet.Network {
+	if s.Builder {
+		return hostnet.Network{}
+	}
+	return hostnet.Current()
 }
 
 // makePoints makes the places at which something is mounted into a folder that is

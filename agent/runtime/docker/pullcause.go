@@ -49,7 +49,7 @@ var pullCauses = []pullCause{
 	{
 		ci.Unavailable,
 		[]string{"no such host", "server misbehaving", "name resolution"},
-		"%s is not known to this host; check the image's name and the host's DNS",
+		"%s is not known to this host; check the image's name and the host's DNS, or give the engine a proxy (docs/operate/network.md)",
 	},
 	{
 		ci.Unavailable,

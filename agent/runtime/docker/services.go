@@ -12,9 +12,11 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slipway-ci/slipway/agent/internal/network/containerca"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/stepinit"
 	"github.com/slipway-ci/slipway/internal/base/retry"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -60,6 +62,7 @@ func (r *Runtime) createService(ctx context.Context, s runtime.Spec, svc runtime
 		Image: img.id, Hostname: svc.ID, Env: svc.Env, Entrypoint: svc.Entrypoint, Cmd: svc.Command, Labels: r.childLabels(s),
 	}
 	cfg.Labels[labelStepService], cfg.Labels[labelImage] = svc.ID, svc.Image
+	cfg.Env = containerca.Environ(hostnet.Current(), cfg.Env)
 	host := &container.HostConfig{
 		NetworkMode: container.NetworkMode(attemptNetwork(s.Attempt)), ShmSize: sharedMemory,
 		LogConfig: container.LogConfig{Type: "json-file", Config: map[string]string{"max-size": "5m", "max-file": "2"}},
@@ -86,7 +89,7 @@ func (r *Runtime) createService(ctx context.Context, s runtime.Spec, svc runtime
 		_, err := r.api().ContainerCreate(long, cfg, host, endpoints, nil, serviceName(s.Attempt, svc.ID))
 		switch {
 		case err == nil:
-			return nil
+			return containerca.Install(ctx, r.api(), hostnet.Current(), serviceName(s.Attempt, svc.ID))
 		case r.invisible(err):
 			host.Mounts, err = nil, nil
 		case errdefs.IsConflict(err): // of an earlier try

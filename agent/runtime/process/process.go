@@ -22,6 +22,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/stepinit"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/rmtree"
 )
@@ -185,7 +186,7 @@ func (r *Runtime) write(dir string, s runtime.Spec) error {
 func environment(env []string, dir string) []string {
 	out := env[:len(env):len(env)]
 	add := func(key, value string) {
-		for _, kv := range env {
+		for _, kv := range out {
 			if strings.HasPrefix(kv, key+"=") {
 				return
 			}
@@ -200,6 +201,11 @@ func environment(env []string, dir string) []string {
 	}
 	add("PATH", path)
 	add("HOME", os.Getenv("HOME"))
+	if hostnet.Current().CAFile != "" {
+		for _, name := range hostnet.CANames {
+			add(name, os.Getenv(name))
+		}
+	}
 	for _, name := range caVariables {
 		add(name, os.Getenv(name))
 	}

@@ -75,6 +75,11 @@ func (t tree) mapping(n *yaml.Node, into reflect.Value, prefix string) {
 func (t tree) value(n *yaml.Node, into reflect.Value, name string) {
 	switch into.Kind() {
 	case reflect.Slice:
+		// A list with a type of its own, such as no_proxy, can also be written as in its variable.
+		if n.ShortTag() == "!!str" && into.Type().Name() != "" {
+			_ = parse(into, n.Value) // any text is a list
+			return
+		}
 		if n.Kind != yaml.SequenceNode {
 			t.problem(n, "%s must be a list", name)
 			return

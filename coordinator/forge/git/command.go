@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 )
 
 const (
@@ -24,7 +25,7 @@ const (
 
 // inherited are the variables of the coordinator that git gets. None holds a git
 // login or git configuration.
-var inherited = []string{"PATH", "https_proxy", "HTTPS_PROXY", "http_proxy", "no_proxy", "NO_PROXY"}
+var inherited = []string{"PATH", "https_proxy", "HTTPS_PROXY", "http_proxy", "no_proxy", "NO_PROXY", "GIT_PROXY_SSL_CAINFO"}
 
 // sshCommand uses only the files of the command's directory. ssh ignores HOME, so
 // each of the host's own files needs an option that turns it off.
@@ -60,8 +61,12 @@ func (c *client) remote(ctx context.Context, a address, gitDir string, args ...s
 		env = append(env, "GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=credential."+a.protocol+"://"+a.host+".helper", "GIT_CONFIG_VALUE_0="+credentialHelper,
 			"SLIPWAY_GIT_USERNAME="+credentials.Username, "SLIPWAY_GIT_PASSWORD="+credentials.Password)
 	}
-	if c.cfg.CACert != "" {
-		files["ca.pem"] = c.cfg.CACert
+	roots, err := hostnet.Current().Bundle()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", forge.ErrUnavailable, err)
+	}
+	if c.cfg.CACert != "" || roots != nil {
+		files["ca.pem"] = string(roots) + c.cfg.CACert
 		env = append(env, "GIT_SSL_CAINFO="+filepath.Join(dir, "ca.pem"))
 	}
 	for name, content := range files {
@@ -128,7 +133,7 @@ func classify(stderr string) error {
 	case has("' not found", "repository not found", "cannot find repository", "does not appear to be a git repository", "repository not exported", "not our ref"):
 		kind = forge.ErrNotFound
 	}
-	return fmt.Errorf("%w: git: %s", kind, string(text[:min(len(text), 500)]))
+	return fmt.Errorf("%w: git: %s%s", kind, string(text[:min(len(text), 500)]), hostnet.Hint(stderr))
 }
 
 // limitedBuffer discards what exceeds its limit.

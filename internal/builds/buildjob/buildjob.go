@@ -48,6 +48,10 @@ type Job struct {
 	Secrets map[string]string
 	// Proxies holds the proxy variables, which are default build arguments.
 	Proxies map[string]string
+	// HostProxy is the host's proxy with its password, which Proxies lacks.
+	HostProxy string
+	// CABundle has the roots that RUN instructions trust, if the host has a private CA.
+	CABundle []byte
 }
 
 // uniqueMark separates a tag from the suffix that UniqueTag adds.

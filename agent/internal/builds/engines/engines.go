@@ -69,6 +69,8 @@ type Key struct {
 	Seed string
 	// Exclusive gives each attempt an engine to itself, from the pool of the other fields.
 	Exclusive bool
+	// ProxyLogin gives the engine the password of the host's proxy. It is not part of the engine's name.
+	ProxyLogin bool
 }
 
 // formatSuffix ends the directory names of current engines. An engine without it may have exported
@@ -206,6 +208,9 @@ func (m *Manager) Attach(ctx context.Context, key Key, a Attempt, say func(strin
 	p := m.pathsOf(key, a.ID)
 	if p.obsolete() {
 		return "", errors.New("an upgrade has replaced the private Docker engine while the step was starting")
+	}
+	if err := m.stopOutdated(ctx, key, p); err != nil {
+		return "", fmt.Errorf("cannot restart the private Docker engine with the new network setting: %w", err)
 	}
 	release, err := m.take(ctx, p)
 	if err != nil {

@@ -155,7 +155,7 @@ func (k *keeper) start(ctx context.Context, log io.Writer) (err error) {
 	if err := errors.Join(ownData(k.cfg.Paths.data(), k.root, storage), k.removeSockets()); err != nil {
 		return err
 	}
-	if err := buildRoot(k.cfg.Paths, k.root, k.cfg.Settings.daemonConfig(mtu, storage)); err != nil {
+	if err := buildRoot(k.cfg.Paths, k.root, k.cfg.Settings.daemonConfig(mtu, storage), k.cfg.Settings.CABundle); err != nil {
 		return err
 	}
 	if err := k.nest.Create(ctx, k.root); err != nil {

@@ -101,7 +101,7 @@ func (m *Manager) start(ctx context.Context, key Key, p paths) error {
 	if r.Discard {
 		cfg.Idle = min(cfg.Idle, runIdle)
 	}
-	if cfg.Settings, err = readSettings(ctx, m.cfg.HostSocket, m.cfg.StepEnv); err != nil {
+	if cfg.Settings, err = m.settingsFor(ctx, key, p); err != nil {
 		return err
 	}
 	if cfg.Uplink.ID, cfg.Uplink.PID, cfg.Uplink.Gateway, err = m.cfg.Uplinks.StartUplink(ctx, uplinkName(p)); err != nil {

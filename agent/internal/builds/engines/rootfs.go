@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -38,14 +39,9 @@ var programDirs = []string{
 // publicFiles are copied from the host.
 var publicFiles = []string{"/etc/ld.so.cache", "/etc/os-release", "/etc/protocols", "/etc/localtime"}
 
-// caBundles are the places of the system's CA certificates, as crypto/x509 knows them.
-var caBundles = []string{
-	"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem",
-}
-
 // buildRoot mounts the engine's root file system at rootDir. The engine does not run yet, so
 // paths below it are still safe to follow.
-func buildRoot(p paths, root int, daemonConfig map[string]any) error {
+func buildRoot(p paths, root int, daemonConfig map[string]any, caBundle string) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("cannot detach from the host's mounts: %w", err)
 	}
@@ -58,7 +54,7 @@ func buildRoot(p paths, root int, daemonConfig map[string]any) error {
 	if err := bind(source, "", unix.MountAttr{Attr_clr: restrictions}); err != nil {
 		return err
 	}
-	files, err := etcFiles(daemonConfig)
+	files, err := etcFiles(daemonConfig, caBundle)
 	if err != nil {
 		return err
 	}
@@ -94,7 +90,7 @@ func removeRoot(p paths) error {
 var devices = []string{"null", "zero", "full", "random", "urandom", "tty"}
 
 // etcFiles returns the engine's configuration by path. It takes no credentials from the host.
-func etcFiles(daemonConfig map[string]any) (map[string][]byte, error) {
+func etcFiles(daemonConfig map[string]any, caBundle string) (map[string][]byte, error) {
 	daemon, err := json.Marshal(daemonConfig)
 	if err != nil {
 		return nil, err
@@ -115,9 +111,9 @@ func etcFiles(daemonConfig map[string]any) (map[string][]byte, error) {
 			files[path] = data
 		}
 	}
-	for _, path := range caBundles {
+	for _, path := range append([]string{caBundle}, hostnet.SystemBundles...) {
 		if data, err := os.ReadFile(path); err == nil {
-			files[caBundles[0]] = data
+			files[hostnet.SystemBundles[0]] = data
 			break
 		}
 	}

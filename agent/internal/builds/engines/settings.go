@@ -23,6 +23,7 @@ type settings struct {
 	Insecure []string
 	Bridge   string // the default bridge's address
 	Pools    []addressPool
+	CABundle string // a file of the host that replaces its roots, or empty
 
 	HTTPProxy, HTTPSProxy, NoProxy string
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/agent/proxy/table"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -25,6 +26,8 @@ type Network struct {
 	Earlier []Containers
 	// Bounds apply to all containers.
 	Bounds []service.Egress
+	// Proxies are the addresses of the host's HTTP proxy; see hostnet.AllowsProxy.
+	Proxies []netip.AddrPort
 }
 
 // Containers are running containers that have other rules than new ones.
@@ -97,6 +100,11 @@ func installScript(n *Network) string {
 	// only returns a chain that blocks what a list does not allow.
 	only := func(e *service.Egress) string {
 		name := r.chain(fmt.Sprintf("%s-%d", first, len(r.chains)))
+		for _, proxy := range n.Proxies {
+			if !hostnet.AllowsProxy(e, proxy) {
+				r.add(name, "-d %s -p tcp --dport %d -j %s", proxy.Addr(), proxy.Port(), block)
+			}
+		}
 		if e != nil {
 			r.allow(name, e.Rules)
 			r.add(name, "-j %s", block)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/actions/jobdocker"
 	"github.com/slipway-ci/slipway/internal/base/retry"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 )
 
 const healthInterval = 200 * time.Millisecond
@@ -79,6 +80,7 @@ func (j *job) startContainers(ctx context.Context) error {
 		return fmt.Errorf("cannot create the job's network: %w", err)
 	}
 	names := slices.Sorted(maps.Keys(services))
+	j.exemptFromProxy(names)
 	for _, name := range names {
 		if err := j.startService(ctx, name, services[name]); err != nil {
 			return fmt.Errorf("cannot start service %s: %w", name, err)
@@ -185,7 +187,7 @@ func (j *job) startService(ctx context.Context, name string, s containerSpec) er
 		return fmt.Errorf("command: %w", err)
 	}
 	c := &jobdocker.Container{Name: j.containerName("-" + name), Aliases: []string{name}, Cmd: cmd}
-	id, err := j.startContainer(ctx, s, c, flags("--entrypoint", []scalar{s.Entrypoint}))
+	id, err := j.startContainer(ctx, s, c, slices.Concat(flags("--env", j.proxyVariables()), flags("--entrypoint", []scalar{s.Entrypoint})))
 	if err == nil {
 		j.services[name] = id
 	}
@@ -241,6 +243,24 @@ func (j *job) printServiceLogs(ctx context.Context) {
 		j.log.begin("Log of service "+name, false)
 		j.log.say("%s", strings.TrimRight(text.String(), "\n"))
 	}
+}
+
+// exemptFromProxy adds hosts to the job's NO_PROXY, if it has one.
+func (j *job) exemptFromProxy(hosts []string) {
+	for _, name := range []string{"NO_PROXY", "no_proxy"} {
+		if j.local.env[name] != "" {
+			j.local.env[name] = hostnet.Hosts{j.local.env[name]}.With(hosts...).String()
+		}
+	}
+}
+
+// proxyVariables returns the step's proxy as NAME=VALUE pairs.
+func (j *job) proxyVariables() []string {
+	env := maps.Clone(j.local.env)
+	maps.DeleteFunc(env, func(name, _ string) bool {
+		return !slices.Contains([]string{"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"}, strings.ToUpper(name))
+	})
+	return environ(env)
 }
 
 // containerVariables returns the variables that containers inherit from the step.

@@ -94,9 +94,12 @@ func (j *job) buildAction(ctx context.Context, a *action) (string, error) {
 	// BuildKit, which GitHub uses, needs a session that only its client provides.
 	if exec.CommandContext(ctx, "docker", "buildx", "version").Run() == nil {
 		argv := []string{"docker", "buildx", "build", "--builder=default", "--tag", image, "--file", dockerfile, "."}
+		for name := range parseEnviron(j.proxyVariables()) {
+			argv = append(argv, "--build-arg", name) // the value, which may have a password, comes from the environment
+		}
 		err = j.local.run(ctx, process{argv: argv, dir: filepath.Dir(dockerfile)}, out)
 	} else {
-		err = j.engine.Build(ctx, dockerfile, image, j.dockerConfig(), &out.stdout)
+		err = j.engine.Build(ctx, dockerfile, image, j.dockerConfig(), parseEnviron(j.proxyVariables()), &out.stdout)
 	}
 	if err != nil {
 		return "", fmt.Errorf("cannot build the action's image: %w", err)

@@ -88,7 +88,7 @@ func (c *Client) RemoveImage(ctx context.Context, image string) error {
 }
 
 // Build builds a Dockerfile with the classic builder. Its directory is the context.
-func (c *Client) Build(ctx context.Context, dockerfile, tag, configDir string, out io.Writer) error {
+func (c *Client) Build(ctx context.Context, dockerfile, tag, configDir string, args map[string]string, out io.Writer) error {
 	dir, err := filepath.EvalSymlinks(filepath.Dir(dockerfile))
 	if err != nil {
 		return err
@@ -112,6 +112,10 @@ func (c *Client) Build(ctx context.Context, dockerfile, tag, configDir string, o
 	}
 	logins, _ := file.GetAllCredentials() // as in the Docker CLI, a broken helper does not stop a build from public images
 	request := build.ImageBuildOptions{Tags: []string{tag}, Dockerfile: name, Remove: true, ForceRemove: true}
+	request.BuildArgs = map[string]*string{}
+	for arg, value := range args {
+		request.BuildArgs[arg] = &value
+	}
 	err = convert(logins, &request.AuthConfigs)
 	if err != nil {
 		return err

@@ -133,6 +133,7 @@ func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]stri
 	if err != nil {
 		return nil, err
 	}
+	b.useHostNetwork()
 	b.session, err = openSession(ctx, b.engine, job, b.source)
 	if err != nil {
 		return nil, err
@@ -190,6 +191,7 @@ func (b *builder) uniqueName(tag string) string {
 // canonical restores the user's names in a text of the engine: that of the cluster's registry, and the images in flags.
 func (b *builder) canonical(text string) string {
 	text = strings.ReplaceAll(b.withOrigins(text), b.job.Registry+"/", ci.RegistryHost+"/")
+	text = strings.ReplaceAll(text, caMounts(), "")
 	for name, use := range b.pinned {
 		text = strings.ReplaceAll(text, "from="+name, "from="+use.written)
 	}

@@ -40,7 +40,7 @@ func (b *builder) explain(err error, p *progress) error {
 	if errors.Is(err, errEngineLost) {
 		return err
 	}
-	cause := b.canonical(err.Error())
+	cause := b.source.withUserLine(b.canonical(err.Error()))
 	v := p.failed(cause)
 	in := b.culprit(v, cause)
 	remedy := b.remedy(v, in, cause)

@@ -164,6 +164,10 @@ func loginFor(job *buildjob.Job, host string) ci.RegistryLogin {
 }
 
 func (s *session) secret(_ context.Context, req *buildkitpb.GetSecretRequest) (*buildkitpb.GetSecretResponse, error) {
+	data := caSecrets(s.job.CABundle)[req.Id]
+	if data != nil {
+		return &buildkitpb.GetSecretResponse{Data: data}, nil
+	}
 	file, ok := s.job.Secrets[req.Id]
 	if !ok {
 		s.mu.Lock()

@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/archive"
 	"github.com/slipway-ci/slipway/coordinator/consensus"
 	"github.com/slipway-ci/slipway/internal/cluster/memorybudget"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/internal/runs/otlp"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -73,6 +74,9 @@ func (f *Settings) check() error {
 		if _, _, err := net.SplitHostPort(seed); err != nil {
 			return ci.FieldErrorf(ci.Invalid, "seeds", "cannot use the seed %q: it must look like HOST:PORT, of another coordinator's gossip", seed)
 		}
+	}
+	if err := hostnet.Settings(f.Network).Check(); err != nil {
+		return err
 	}
 	if err := f.checkRoles(); err != nil {
 		return err

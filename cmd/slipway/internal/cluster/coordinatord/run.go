@@ -108,6 +108,9 @@ func run(ctx context.Context, env *cli.Env, o options) error {
 	if err != nil {
 		return err
 	}
+	if err := file.applyNetwork(); err != nil {
+		return err
+	}
 	daemon.IgnoreSIGPIPE()
 	cfg := file.Config()
 	limitMemory(memorybudget.OrHost(cfg.Memory), log)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/settings"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 )
 
 // Settings is the configuration of `slipway coordinator`. `make docs` generates
@@ -228,6 +229,18 @@ type Settings struct {
 		// Example: [10.20.0.0/16]
 		AllowNetworks []string `key:"allow_networks"`
 	} `key:"notify"`
+
+	Network struct {
+		// URL of the HTTP proxy for the bucket, forges, registries and other outside servers. It may have a password. See docs/operate/network.md.
+		// Example: http://proxy.internal:3128
+		Proxy string `key:"proxy"`
+		// Hosts, domains and CIDR ranges to reach without that proxy.
+		// Example: [.corp.example, 10.0.0.0/8]
+		NoProxy hostnet.Hosts `key:"no_proxy"`
+		// PEM file of CA certificates to trust beside the usual roots.
+		// Example: /etc/slipway/network-ca.pem
+		CAFile string `key:"ca_file"`
+	} `key:"network"`
 
 	OTLP struct {
 		// URL of the OTLP/HTTP receiver of the traces of runs and promotions. See docs/operate/monitoring.md#opentelemetry.

@@ -18,11 +18,11 @@ import (
 var hostKeys = []string{
 	"data_dir", "zone", "listen", "api_advertise", "node_listen", "node_advertise", "gossip_listen", "gossip_advertise",
 	"seeds", "bootstrap_expect", "secret_file", "secrets_key_file", "debug_listen", "log_level", "log_format",
-	"tls.cert_file", "tls.key_file", "store.access_key", "store.secret_key",
+	"tls.cert_file", "tls.key_file", "store.access_key", "store.secret_key", "network.proxy", "network.no_proxy", "network.ca_file",
 }
 
 // secretKeys have values that no message may show.
-var secretKeys = []string{"store.access_key", "store.secret_key", "otlp.headers"}
+var secretKeys = []string{"store.access_key", "store.secret_key", "otlp.headers", "network.proxy"}
 
 // field is one setting of a Settings value.
 type field struct {

@@ -29,6 +29,9 @@ const (
 func (in *installation) openBucket(ctx context.Context) (*objectstore.S3, error) {
 	store := &in.settings.Store
 	in.progress("checking the bucket %s", in.bucketURL())
+	if err := in.useNetwork(); err != nil {
+		return nil, err
+	}
 	bucket, err := objectstore.Open(ctx, in.settings.Config().Bucket)
 	if err != nil {
 		return nil, err
@@ -43,7 +46,7 @@ func (in *installation) openBucket(ctx context.Context) (*objectstore.S3, error)
 	found, err := bucket.ServiceConfig().Credentials.Retrieve(ctx)
 	switch {
 	case err != nil:
-		return nil, ci.Errorf(ci.Invalid, "there are no credentials for the bucket: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (sudo drops them without -E), or use an AWS profile or an instance role: %w", err)
+		return nil, ci.Errorf(ci.Invalid, "there are no credentials for the bucket: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (in a root shell, because sudo drops them), or use an AWS profile or an instance role: %w", err)
 	case found.Source == instanceRole:
 	case found.SessionToken != "" || found.CanExpire:
 		return nil, ci.Errorf(ci.Invalid, "the credentials for the bucket are temporary (%s), so the coordinator would lose access: use an instance role or a long-lived access key", found.Source)

@@ -29,9 +29,6 @@ const (
 	configHeader    = "# Written by `slipway coordinator install`. docs/reference/configuration.md describes every key.\n"
 )
 
-// proxyVariables are passed on to the service, which needs them to reach the bucket as the checks did.
-var proxyVariables = []string{"HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy", "NO_PROXY", "no_proxy"}
-
 // host has the paths of an installation, and creates the files that are missing.
 type host struct {
 	program, configFile, dataDir string
@@ -52,7 +49,7 @@ func findHost(dir string) (*host, error) {
 		}, err
 	}
 	if os.Geteuid() != 0 {
-		return nil, cli.Usagef("installing a coordinator needs root: use sudo -E, or install into a directory with --dir")
+		return nil, cli.Usagef("installing a coordinator needs root: run it in a root shell (sudo -i), or install into a directory with --dir")
 	}
 	h := &host{
 		program: localProgram, configFile: "/etc/slipway/coordinator.yaml",
@@ -70,17 +67,11 @@ func exists(path string) bool {
 	return err == nil
 }
 
-func (h *host) envFile() string { return filepath.Join(filepath.Dir(h.configFile), "coordinator.env") }
+func (h *host) envFile() string { return coordinatord.EnvironmentFile(h.configFile) }
 
 // environment returns the variables of the unit's EnvironmentFile.
-func (h *host) environment() (variables []string) {
-	text, _ := os.ReadFile(h.envFile()) // it is optional
-	for line := range strings.Lines(string(text)) {
-		name, value, ok := strings.Cut(strings.TrimSpace(line), "=")
-		if ok && !strings.HasPrefix(name, "#") {
-			variables = append(variables, name+"="+strings.Trim(value, `"'`))
-		}
-	}
+func (h *host) environment() []string {
+	variables, _ := coordinatord.Environment(h.configFile) // it is optional
 	return variables
 }
 
@@ -150,43 +141,13 @@ func (h *host) create(path, text string, mode os.FileMode) error {
 	return localfile.Write(path, []byte(text), mode)
 }
 
-// writeSettings writes the environment file, and then the configuration.
+// writeSettings writes the configuration unless it exists.
 func (h *host) writeSettings(s *coordinatord.Settings) error {
-	err := h.writeEnvironment()
-	if err != nil {
-		return err
-	}
 	text, err := s.YAML()
 	if err != nil {
 		return fmt.Errorf("cannot encode the configuration: %w", err)
 	}
 	return h.create(h.configFile, configHeader+string(text), 0o600)
-}
-
-func (h *host) writeEnvironment() error {
-	var text strings.Builder
-	for _, name := range proxyVariables {
-		if value := os.Getenv(name); value != "" {
-			fmt.Fprintf(&text, "%s=%s\n", name, quote(value))
-		}
-	}
-	if source := os.Getenv("AWS_CA_BUNDLE"); source != "" {
-		// The service cannot read home directories or /tmp.
-		bundle := filepath.Join(filepath.Dir(h.configFile), "store-ca.pem")
-		certificates, err := os.ReadFile(source)
-		if err != nil {
-			return err
-		}
-		err = h.create(bundle, string(certificates), 0o644)
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(&text, "AWS_CA_BUNDLE=%s\n", quote(bundle))
-	}
-	if text.Len() == 0 {
-		return nil
-	}
-	return h.create(h.envFile(), text.String(), 0o600)
 }
 
 // installProgram copies the running binary into place, unless there is one.

@@ -31,10 +31,14 @@ type installation struct {
 	// token is the join token of --join.
 	token    pki.JoinToken
 	warnings []string
+	// ca has the certificates of a new installation's private CA. scratch is the directory in which the checks find them.
+	ca      []byte
+	scratch string
 }
 
 func install(ctx context.Context, env *cli.Env, o options) error {
 	in := &installation{env: env, o: o}
+	defer func() { _ = os.RemoveAll(in.scratch) }()
 	err := in.inspect()
 	if err != nil {
 		return err
@@ -123,6 +127,7 @@ func (in *installation) checkConflict() error {
 	if in.installed == nil {
 		return nil
 	}
+	in.compareNetwork()
 	differences := in.installed.Differences(in.settings)
 	if len(differences) == 0 {
 		return nil
@@ -158,7 +163,7 @@ func (in *installation) create(ctx context.Context) error {
 			return err
 		}
 	}
-	return in.host.writeSettings(in.settings)
+	return in.writeSettings()
 }
 
 // join saves the secret last: with it, a repeated command needs neither the token nor the cluster.
@@ -168,7 +173,7 @@ func (in *installation) join(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = in.host.writeSettings(in.settings)
+	err = in.writeSettings()
 	if err != nil {
 		return err
 	}

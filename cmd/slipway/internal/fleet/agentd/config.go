@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/notice"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/localfile"
 	"github.com/slipway-ci/slipway/cmd/slipway/settings"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/internal/runs/otlp"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -143,7 +144,7 @@ func (s *Settings) check() error {
 			}
 		}
 	}
-	return nil
+	return hostnet.Settings(s.Network).Check()
 }
 
 // ec2 is where the metadata service of EC2 is asked for notices; empty for nowhere.

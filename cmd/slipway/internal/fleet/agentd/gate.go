@@ -8,6 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/gateway"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/daemon"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/version"
 )
 
@@ -31,7 +32,7 @@ func GateCommand(env *cli.Env) *cobra.Command {
 			log := gateway.NewLog()
 			defer daemon.LogStatsOnSignal(cmd.Context(), log)()
 			return gateway.RunProcess(cmd.Context(), gateway.Config{
-				Dir: dir, RuntimeDir: filepath.Dir(filepath.Dir(socket)), Build: version.String(), Log: log,
+				Dir: dir, RuntimeDir: filepath.Dir(filepath.Dir(socket)), Build: version.String() + hostnet.Current().Revision(), Log: log,
 			}, socket, gateway.Life{})
 		},
 	}

@@ -61,10 +61,11 @@ uses the first coordinator that is available.
 
 The private key is generated on this host and never leaves it. The node credentials
 and an initial agent.yaml are saved in the data directory, so the token is needed only
-once.
+once. A proxy and a private CA in the usual variables are added to agent.yaml, unless it
+has them; see docs/operate/network.md.
 
 If the directory already belongs to a matching agent of that cluster, the command
-changes nothing and does not use up the token. If that agent's certificate has expired,
+changes nothing else and does not use up the token. If that agent's certificate has expired,
 it rejoins with the same identity, and becomes a new agent only if the cluster refuses.
 The command refuses to replace any other agent unless you pass --force.`,
 		Example: `  slipway agent join ci-1.example.com:7071 --token TOKEN --zone a --tag gpu=true`,
@@ -96,6 +97,9 @@ func joinAgent(ctx context.Context, env *cli.Env, addresses []string, o joinOpti
 	if token.Role != pki.RoleAgent {
 		return cli.Usagef("cannot join as an agent with a token for a %s: create an agent token with slipway agent token create", token.Role)
 	}
+	if _, err := detectNetwork(""); err != nil { // before the token is used up
+		return err
+	}
 	dir, err := filepath.Abs(cmp.Or(o.data, agentData()))
 	if err != nil {
 		return fmt.Errorf("cannot use the data directory: %w", err)
@@ -104,7 +108,7 @@ func joinAgent(ctx context.Context, env *cli.Env, addresses []string, o joinOpti
 		return fmt.Errorf("cannot create the data directory: %w", err)
 	}
 	if kit := joined(dir, token, o); kit != nil { // an agent that runs has the lock
-		return showJoined(env, dir, kit, kit)
+		return finishJoin(env, dir, kit, kit)
 	}
 	lock, err := dirlock.Take(filepath.Join(dir, "lock"))
 	if errors.Is(err, dirlock.ErrHeld) {
@@ -124,7 +128,7 @@ func joinAgent(ctx context.Context, env *cli.Env, addresses []string, o joinOpti
 	if mayRejoin(dir, old, token, o) {
 		kit, err := rejoin(ctx, env, dir, addresses, old)
 		if err == nil {
-			return showJoined(env, dir, kit, kit)
+			return finishJoin(env, dir, kit, kit)
 		}
 		if k := ci.KindOf(err); k != ci.Forbidden && k != ci.Unsupported {
 			return fmt.Errorf("%w (--force joins as a new agent)", err)
@@ -142,7 +146,7 @@ func joinAgent(ctx context.Context, env *cli.Env, addresses []string, o joinOpti
 	if err := keepJoined(dir, kit, old, o); err != nil {
 		return err
 	}
-	return showJoined(env, dir, kit, old)
+	return finishJoin(env, dir, kit, old)
 }
 
 // joined returns the kit of a folder that is all that is asked for: an agent of the

@@ -21,6 +21,7 @@ import (
 	"github.com/slipway-ci/slipway/agent"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/daemon"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
 	"github.com/slipway-ci/slipway/shared/pki"
@@ -108,6 +109,9 @@ func runAgent(ctx context.Context, env *cli.Env, o runOptions) error {
 			return err
 		}
 		_, err := fmt.Fprintf(env.Out, "slipway %s can run this agent\n", version.Version)
+		return err
+	}
+	if err := applyNetwork(hostnet.Settings(s.Network), s.DataDir); err != nil {
 		return err
 	}
 	cfg.CancelOnStop = func() bool { return o.cancel }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/settings"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 )
 
 // Settings is agent.yaml. `make docs` generates docs/reference/configuration.md and
@@ -53,9 +54,21 @@ type Settings struct {
 		Disk settings.Size `key:"disk"`
 	} `key:"capacity"`
 
-	// Environment variables for every step, such as proxies or `GOPROXY`. If a step has a proxy, its S3 endpoint and the host are
+	Network struct {
+		// URL of the HTTP proxy for the agent and everything that it starts. It may have a password. See docs/operate/network.md.
+		// Example: http://proxy.internal:3128
+		Proxy string `key:"proxy"`
+		// Hosts, domains and CIDR ranges to reach without that proxy.
+		// Example: [.corp.example, 10.0.0.0/8]
+		NoProxy hostnet.Hosts `key:"no_proxy"`
+		// PEM file of CA certificates to trust beside the usual roots.
+		// Example: /etc/slipway/network-ca.pem
+		CAFile string `key:"ca_file"`
+	} `key:"network"`
+
+	// Environment variables for every step, such as `GOPROXY`. If a step has a proxy, its S3 endpoint and the host are
 	// added to `NO_PROXY` and `no_proxy`.
-	// Example: { HTTPS_PROXY: "http://proxy.internal:3128" }
+	// Example: { GOPROXY: "https://goproxy.internal" }
 	StepEnv map[string]string `key:"step_env"`
 
 	// A shell command that tests this host. While it fails, the agent is `unhealthy` and takes no steps.

@@ -75,9 +75,13 @@ func run(ctx context.Context, env *cli.Env, o options) error {
 	if o.aws {
 		return runAWS(ctx, env)
 	}
+	cleanup, err := useServiceSettings(o)
+	defer cleanup()
+	if err != nil {
+		return err
+	}
 	found := []doctor.Finding{doctor.Kernel(), doctor.Cgroups(), doctor.Files()}
 	var more []doctor.Finding
-	var err error
 	if o.coordinator != "" {
 		more, err = doctorCoordinator(ctx, o.coordinator)
 	} else {

@@ -105,7 +105,12 @@ func addCommand(env *cli.Env) *cobra.Command {
 		Example: `  slipway context add prod --server https://ci-1:7070,https://ci-2:7070 --token-file token --ca-file ca.pem`,
 		Args:    cli.Exactly(1, "a name"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			if err := cli.CheckServers("--server", ctx.URL); err != nil {
+			flag := "--server"
+			if ctx.URL == "" && env.URL != "" {
+				flag = "--url"
+				ctx.URL = env.URL
+			}
+			if err := cli.CheckServers(flag, ctx.URL); err != nil {
 				return err
 			}
 			file, err := cli.LoadContexts()
@@ -140,7 +145,7 @@ func addCommand(env *cli.Env) *cobra.Command {
 			return cli.SaveContexts(file)
 		},
 	}
-	cmd.Flags().StringVar(&ctx.URL, "server", "", "`URL` of the server, or a comma-separated list of cluster members (required)")
+	cmd.Flags().StringVar(&ctx.URL, "server", "", "`URL` of the server, or a comma-separated list of cluster members (required, or --url)")
 	cmd.Flags().StringVar(&ctx.TokenFile, "token-file", "", "read the API token from `FILE`")
 	return cmd
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/localfile"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/daemon"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/fleet/agentd"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/runview"
 	"github.com/slipway-ci/slipway/internal/runs/otlp"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -145,6 +146,9 @@ func run(ctx context.Context, env *cli.Env, o options) error {
 		return err
 	}
 	defer data.close()
+	if err := agentd.UseNetworkVariables(data.dir); err != nil {
+		return err
+	}
 	fleet := &devFleet{cli: env, opt: o, data: data, log: log}
 	// Without an engine steps run as processes: the fleet is useful all the same.
 	if !o.noDocker {

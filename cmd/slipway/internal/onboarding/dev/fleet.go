@@ -25,6 +25,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator"
 	"github.com/slipway-ci/slipway/coordinator/archive"
 	"github.com/slipway-ci/slipway/coordinator/consensus"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -263,6 +264,9 @@ var passedOn = []string{
 func stepEnv() map[string]string {
 	env := map[string]string{}
 	for _, name := range passedOn {
+		if hostnet.IsVariable(name) && hostnet.Current().Proxy != "" {
+			continue // the agent decides which steps get it
+		}
 		if v, ok := os.LookupEnv(name); ok {
 			env[name] = v
 		}

@@ -22,7 +22,7 @@ const cancelTimeout = 10 * time.Second
 
 // build uploads the plan's files, follows their build and returns the run if it passed.
 func build(ctx context.Context, env *cli.Env, cl *slipway.Client, p *plan, tenant string, noCache bool) (*pb.Run, error) {
-	archive, err := runcmd.Upload(ctx, cl, p.upload, tenant, env.Err)
+	archive, err := runcmd.Upload(ctx, cl, env.StoreClient(), p.upload, tenant, env.Err)
 	if err != nil {
 		return nil, err
 	}

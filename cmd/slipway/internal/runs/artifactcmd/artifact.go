@@ -138,7 +138,7 @@ func getCommand(env *cli.Env) *cobra.Command {
 func fetch(ctx context.Context, env *cli.Env, res *pb.GetArtifactResponse, to string) error {
 	a := res.GetArtifact()
 	if to == "-" || localfile.IsStdout(to) {
-		return download(ctx, res.GetUrl(), a, env.Out)
+		return download(ctx, env.StoreClient(), res.GetUrl(), a, env.Out)
 	}
 	if to == "" {
 		to = path.Base(a.GetPath())
@@ -146,7 +146,7 @@ func fetch(ctx context.Context, env *cli.Env, res *pb.GetArtifactResponse, to st
 	if info, err := os.Stat(to); err == nil && info.IsDir() {
 		to = filepath.Join(to, path.Base(a.GetPath()))
 	}
-	err := localfile.Replace(to, modeOf(a), func(w io.Writer) error { return download(ctx, res.GetUrl(), a, w) })
+	err := localfile.Replace(to, modeOf(a), func(w io.Writer) error { return download(ctx, env.StoreClient(), res.GetUrl(), a, w) })
 	if err != nil {
 		return err
 	}
@@ -171,12 +171,12 @@ func modeOf(a *pb.Artifact) os.FileMode {
 	return os.FileMode(a.GetMode()) & 0o755
 }
 
-func download(ctx context.Context, url string, a *pb.Artifact, w io.Writer) error {
+func download(ctx context.Context, store *http.Client, url string, a *pb.Artifact, w io.Writer) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return fmt.Errorf("cannot fetch %s: %w", a.GetPath(), err)
 	}
-	res, err := storeClient.Do(req)
+	res, err := store.Do(req)
 	if err != nil {
 		return ci.Errorf(ci.Unavailable, "cannot fetch %s from the store: %w", a.GetPath(), err)
 	}

@@ -23,9 +23,6 @@ import (
 // downloads is the number of files that are fetched concurrently.
 const downloads = 8
 
-// storeClient does not decompress, so a file that was stored with a Content-Encoding keeps its bytes.
-var storeClient = &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: downloads, DisableCompression: true}}
-
 type lister func(context.Context, *pb.ListArtifactsRequest) (*pb.ListArtifactsResponse, error)
 
 // fetchDirectory downloads the artifacts below req.Directory into the directory to. It reports
@@ -51,8 +48,9 @@ func fetchDirectory(ctx context.Context, env *cli.Env, list lister, req *pb.List
 	if req.GetStep() != "" && len(page.GetArtifacts()) > 0 {
 		req.Attempt = page.GetArtifacts()[0].GetAttempt() // a retry must not supply the later pages
 	}
+	store := env.StoreClient()
 	for len(page.GetUrls()) > 0 {
-		if err := fetchPage(ctx, root, req.GetDirectory(), page); err != nil {
+		if err := fetchPage(ctx, store, root, req.GetDirectory(), page); err != nil {
 			return true, err
 		}
 		for _, a := range page.GetArtifacts() {
@@ -77,7 +75,7 @@ func fetchDirectory(ctx context.Context, env *cli.Env, list lister, req *pb.List
 	})
 }
 
-func fetchPage(ctx context.Context, root *os.Root, dir string, page *pb.ListArtifactsResponse) error {
+func fetchPage(ctx context.Context, store *http.Client, root *os.Root, dir string, page *pb.ListArtifactsResponse) error {
 	if len(page.GetUrls()) != len(page.GetArtifacts()) {
 		return ci.Errorf(ci.Internal, "the server sent %d URLs for %d artifacts", len(page.GetUrls()), len(page.GetArtifacts()))
 	}
@@ -85,7 +83,7 @@ func fetchPage(ctx context.Context, root *os.Root, dir string, page *pb.ListArti
 	g.SetLimit(downloads)
 	for i, a := range page.GetArtifacts() {
 		g.Go(func() error {
-			return fetchBelow(ctx, root, strings.TrimPrefix(a.GetPath(), dir+"/"), page.GetUrls()[i], a)
+			return fetchBelow(ctx, store, root, strings.TrimPrefix(a.GetPath(), dir+"/"), page.GetUrls()[i], a)
 		})
 	}
 	return g.Wait()
@@ -93,7 +91,7 @@ func fetchPage(ctx context.Context, root *os.Root, dir string, page *pb.ListArti
 
 // fetchBelow writes one file, which appears only once it is verified. A step chose the name,
 // so it must not leave root or add a git hook or configuration to the user's repository.
-func fetchBelow(ctx context.Context, root *os.Root, name, url string, a *pb.Artifact) error {
+func fetchBelow(ctx context.Context, store *http.Client, root *os.Root, name, url string, a *pb.Artifact) error {
 	if first, _, _ := strings.Cut(name, "/"); strings.EqualFold(first, ".git") {
 		if _, err := root.Lstat(".git/HEAD"); err == nil && root.Name() == "." {
 			return cli.Usagef("cannot write %s into the repository in the current directory; name another directory with --to", name)
@@ -108,7 +106,7 @@ func fetchBelow(ctx context.Context, root *os.Root, name, url string, a *pb.Arti
 	if err != nil {
 		return fmt.Errorf("cannot write %s: %w", name, err)
 	}
-	if err = errors.Join(download(ctx, url, a, f), f.Close()); err == nil {
+	if err = errors.Join(download(ctx, store, url, a, f), f.Close()); err == nil {
 		err = root.Rename(part, name)
 	}
 	if err != nil {

@@ -148,7 +148,7 @@ func submitLocal(ctx context.Context, env *cli.Env, f options, args []string) (*
 		if err != nil {
 			return nil, err
 		}
-		if req.Archive, err = Upload(ctx, cl, worktree.Upload{Tree: tree, Files: files, History: true}, env.Tenant, env.Err); err != nil {
+		if req.Archive, err = Upload(ctx, cl, env.StoreClient(), worktree.Upload{Tree: tree, Files: files, History: true}, env.Tenant, env.Err); err != nil {
 			return nil, err
 		}
 	}

@@ -20,7 +20,7 @@ import (
 
 // Upload sends files of a work tree as they are, and returns the archive's sha256.
 // An archive that the server has already is not sent again.
-func Upload(ctx context.Context, cl *slipway.Client, u worktree.Upload, tenant string, notes io.Writer) (_ string, err error) {
+func Upload(ctx context.Context, cl *slipway.Client, store *http.Client, u worktree.Upload, tenant string, notes io.Writer) (_ string, err error) {
 	t := u.Tree
 	var executables map[string]bool
 	if runtime.GOOS == "windows" { // its files have no executable bit, but the steps' scripts need one
@@ -58,10 +58,10 @@ func Upload(ctx context.Context, cl *slipway.Client, u worktree.Upload, tenant s
 	if err != nil || res.GetExists() {
 		return sum, err
 	}
-	return sum, putFile(ctx, res.GetUrl(), file, length)
+	return sum, putFile(ctx, store, res.GetUrl(), file, length)
 }
 
-func putFile(ctx context.Context, url string, file *os.File, length int64) error {
+func putFile(ctx context.Context, store *http.Client, url string, file *os.File, length int64) error {
 	sum := md5.New()
 	_, err := io.Copy(sum, io.NewSectionReader(file, 0, length))
 	if err == nil {
@@ -76,7 +76,7 @@ func putFile(ctx context.Context, url string, file *os.File, length int64) error
 	}
 	req.ContentLength = length
 	req.Header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum.Sum(nil))) // Object Lock requires a checksum
-	res, err := http.DefaultClient.Do(req)
+	res, err := store.Do(req)
 	if err != nil {
 		return ci.Errorf(ci.Unavailable, "cannot send the work tree: %w", err)
 	}

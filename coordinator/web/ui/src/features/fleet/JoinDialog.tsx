@@ -8,7 +8,8 @@ import { Form, Input, type Values } from "@/components/Form";
 /** The line that `slipway agent token create` prints. It runs the script only if its hash is the one that this page received. */
 function installLine(url: string, sha256: string, address: string, secret: string): string {
   return (
-    `u='${url}'; s=$(if command -v curl >/dev/null; then curl -fsSkg --connect-timeout 10 "$u"; else wget -qO- --no-check-certificate "$u"; fi); ` +
+    `u='${url}'; s=$(get() { if command -v curl >/dev/null; then curl -fsSkg --connect-timeout 10 "$u"; else wget -qO- --no-check-certificate "$u"; fi; }; ` +
+    `get 2>/dev/null || { unset http_proxy https_proxy HTTPS_PROXY all_proxy ALL_PROXY; get; }); ` +
     `case $(printf %s "$s" | sha256sum) in ${sha256}*) ;; ` +
     `*) s="echo 'refused: $u is unreachable, or not the script of this line; check the port, or create another token' >&2; exit 1";; esac; ` +
     `printf '%s\\n' token=${secret} "$s" | sh -s -- "\${u%%/install.sh}" '${address}'`

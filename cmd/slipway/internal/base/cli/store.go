@@ -1,0 +1,61 @@
+package cli
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"sync"
+
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
+)
+
+// storeConnections is how many connections to the bucket stay open for concurrent downloads.
+const storeConnections = 32
+
+// StoreClient returns a client for the bucket's presigned URLs. Call it after Client. It trusts the server's CA file and
+// the usual CA variables beside the system's roots. It does not decompress, so a file that was stored with a
+// Content-Encoding keeps its bytes.
+func (env *Env) StoreClient() *http.Client {
+	return &http.Client{Transport: storeTransport{plain: newStoreTransport(), secure: sync.OnceValue(env.secureStoreTransport)}}
+}
+
+func newStoreTransport() *http.Transport {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.MaxIdleConnsPerHost = storeConnections
+	transport.DisableCompression = true
+	return transport
+}
+
+func (env *Env) secureStoreTransport() *http.Transport {
+	roots, err := x509.SystemCertPool()
+	if err != nil {
+		roots = x509.NewCertPool()
+	}
+	own, _ := os.ReadFile(env.dialledAt.CAFile) // it is optional, and Client has reported an unreadable one
+	roots.AppendCertsFromPEM(hostnet.Merge(own, hostnet.EnvironmentRoots()))
+	transport := newStoreTransport()
+	transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
+	return transport
+}
+
+// storeTransport loads the roots only for HTTPS, because that takes longer than a small transfer.
+type storeTransport struct {
+	plain  *http.Transport
+	secure func() *http.Transport
+}
+
+// RoundTrip implements http.RoundTripper.
+func (t storeTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.URL.Scheme == "http" {
+		return t.plain.RoundTrip(req)
+	}
+	res, err := t.secure().RoundTrip(req)
+	_, unknown := errors.AsType[x509.UnknownAuthorityError](err)
+	if unknown {
+		err = fmt.Errorf("%w; add the bucket's CA to the file of --ca-file, or name it in SSL_CERT_FILE", err)
+	}
+	return res, err
+}
