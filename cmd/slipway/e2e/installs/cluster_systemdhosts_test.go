@@ -23,8 +23,9 @@ var (
 // storageDrivers has the driver that the engine of each host must report.
 var storageDrivers = map[string]string{"debian12": "overlay2", "debian13": "overlay2", "containerd": "overlayfs"}
 
-// guestChecks are the scripts in testdata/guest, in order. The last three need the service that "up" deploys.
-var guestChecks = []string{"installer", "doctor", "step", "private", "mirror", "up", "push", "actions", "withdraw", "egress", "data", "restart", "reboot"}
+// guestChecks are the scripts in testdata/guest, in order. "data", "restart" and "reboot" need the service that "up" deploys,
+// and "company" replaces the fleet.
+var guestChecks = []string{"installer", "doctor", "step", "private", "mirror", "up", "push", "actions", "withdraw", "egress", "data", "restart", "reboot", "company"}
 
 // TestE2ESystemdHosts installs the .deb as docs/operate/install.md says, on Debian's own kernels
 // with systemd, cgroup v2 and AppArmor, and uses it as a restricted tenant.
@@ -41,6 +42,9 @@ func TestE2ESystemdHosts(t *testing.T) {
 	if slices.Contains(checks, "mirror") {
 		sh(t, ".ci/docker-registry")
 		sh(t, "cp "+needs.Cached(t, "docker-registry/usr/bin/docker-registry", ".ci/docker-registry")+" "+packageDir)
+	}
+	if slices.Contains(checks, "company") {
+		companyPrograms(t, packageDir)
 	}
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {

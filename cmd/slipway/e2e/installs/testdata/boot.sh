@@ -4,7 +4,7 @@
 # groups.sh.
 set -euo pipefail
 top=$1 root=$1/root
-mkdir -p "$top"/{up,work,root}
+mkdir -p "$top"/{up,work,root,disk}
 mount -t overlay overlay -o "lowerdir=/,upperdir=$top/up,workdir=$top/work" "$root"
 # The new host has none of this machine's saved contexts.
 chroot "$root" rm -rf /root/.config/slipway
@@ -23,6 +23,12 @@ else
 		mount -t cgroup -o "$controller" cgroup "$root/sys/fs/cgroup/$controller"
 	done
 fi
+# Docker and private engines cannot keep their data on an overlay.
+mkdir -p "$root/srv/disk"
+mount --bind "$top/disk" "$root/srv/disk"
 ip link set lo up
 export container=slipway
-exec chroot "$root" /lib/systemd/systemd --system --unit=basic.target
+# Below a plain chroot, the kernel refuses user namespaces.
+cd "$root"
+mount --move . /
+exec chroot . /lib/systemd/systemd --system --unit=basic.target
