@@ -43,7 +43,7 @@ var hints = map[Reason]hint{
 	},
 	ReasonCheckout: {
 		"the agent could not check out the run's source",
-		"check that the repository and the commit still exist and that the host can read them",
+		"the message has the cause, such as a missing commit, a refused login, or the host's proxy or CA",
 	},
 	ReasonCache: {
 		"the agent could not prepare a cache volume",
