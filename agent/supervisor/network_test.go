@@ -30,3 +30,15 @@ func TestNetworkFor(t *testing.T) {
 		})
 	}
 }
+
+func TestForkSharesNoResultThatSawTheProxyPassword(t *testing.T) {
+	host := hostnet.Network{Proxy: "http://ci:password@proxy.example:3128"}
+	conditions := func(trust ci.Trust) string {
+		e := &Entry{Assignment: Assignment{Trust: trust, ToolCaches: []ci.ToolCacheGrant{{Tool: "go"}}}}
+		e.Assignment.Step.Executor = ci.ExecutorProcess
+		return toolContext(e, networkFor(host, &e.Assignment, ""))
+	}
+	if conditions(ci.TrustProtected) == conditions(ci.TrustUntrusted) {
+		t.Errorf("both have the conditions %s", conditions(ci.TrustProtected))
+	}
+}

@@ -238,7 +238,7 @@ func (w *worker) openEndpoints(ctx context.Context, e *Entry) (Opened, error) {
 	want := Entrance{
 		Executor: executorOf(step), Path: w.path, Token: e.Token, ReportDir: w.reportDir(),
 		Docker: dockerMode(&e.Assignment) == ci.DockerHost, Job: w.jobSocket(e),
-		ToolHits: w.toolHitsDir(), ToolToken: toolToken(e), ToolContext: toolContext(e),
+		ToolHits: w.toolHitsDir(), ToolToken: toolToken(e), ToolContext: toolContext(e, w.network(&e.Assignment)),
 	}
 	if w.engines(&e.Assignment) != nil {
 		want.Private = &PrivateSocket{Caches: e.Caches, Paths: w.actionsPaths(e)}

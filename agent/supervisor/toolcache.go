@@ -14,6 +14,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/internal/runs/toolclient"
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/internal/runs/stepenv"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -41,7 +42,7 @@ type toolCacheExplainer interface {
 
 // toolContext adds the step's environment to the coordinator's conditions. Until the digests of the images
 // are known, the attempt shares no results.
-func toolContext(e *Entry) string {
+func toolContext(e *Entry, network hostnet.Network) string {
 	if len(e.Assignment.ToolCaches) == 0 {
 		return ""
 	}
@@ -53,6 +54,9 @@ func toolContext(e *Entry) string {
 	} else {
 		maps.Copy(parts, c.Conditions)
 		c.Conditions = parts
+		if network.HasLogin() { // a result includes its log, and forks read the results of branches
+			parts[stepenv.SecretPrefix+"of the host's proxy"] = "given"
+		}
 	}
 	data, _ := json.Marshal(c) // plain data
 	return string(data)
