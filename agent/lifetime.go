@@ -160,6 +160,8 @@ func (a *agent) awaitIdle(ctx context.Context) {
 func (a *agent) watchNotices(ctx context.Context) error {
 	cfg := a.cfg.Notice
 	cfg.Log = a.cfg.Log
+	// The replacement of a scaled host would often get the same recommendation.
+	cfg.IgnoresRebalance = a.session.MayBeScaled
 	n, ok := notice.Await(ctx, cfg)
 	if ok {
 		a.instances.SetDeadline(n.At)

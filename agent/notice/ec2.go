@@ -22,9 +22,10 @@ var metadata = &http.Client{Transport: &http.Transport{Proxy: nil}}
 
 // ec2 is the metadata service, by its second version: with a token.
 type ec2 struct {
-	base  string
-	token string
-	got   time.Time
+	base             string
+	token            string
+	got              time.Time
+	ignoresRebalance func() bool // optional
 }
 
 func (e *ec2) look(ctx context.Context) (*Notice, error) {
@@ -50,6 +51,9 @@ func (e *ec2) look(ctx context.Context) (*Notice, error) {
 	}
 	if there && strings.TrimSpace(state) == "Terminated" {
 		return &Notice{Why: "its auto-scaling group ends this instance"}, nil
+	}
+	if e.ignoresRebalance != nil && e.ignoresRebalance() {
+		return nil, nil
 	}
 	if _, there, err = e.call(ctx, http.MethodGet, "/latest/meta-data/events/recommendations/rebalance"); err != nil || !there {
 		return nil, err

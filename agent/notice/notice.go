@@ -37,6 +37,8 @@ type Config struct {
 	Command []string // the host goes once it ends with 0
 	EC2     string   // base URL of the metadata service
 	Log     *slog.Logger
+	// IgnoresRebalance reports whether the host stays despite a rebalance recommendation. It is optional.
+	IgnoresRebalance func() bool
 }
 
 // Await returns the first notice; false when ctx ends before, or there is nothing to
@@ -60,7 +62,7 @@ func (c Config) await(ctx context.Context, enough func(Notice) bool) (Notice, bo
 		looks = append(looks, c.command)
 	}
 	if c.EC2 != "" {
-		looks = append(looks, (&ec2{base: strings.TrimRight(c.EC2, "/")}).look)
+		looks = append(looks, (&ec2{base: strings.TrimRight(c.EC2, "/"), ignoresRebalance: c.IgnoresRebalance}).look)
 	}
 	if len(looks) == 0 {
 		return Notice{}, false

@@ -38,6 +38,7 @@ func TestAwait(t *testing.T) {
 		t.Fatal(err)
 	}
 	at := time.Date(2026, 9, 18, 8, 22, 0, 0, time.UTC)
+	scaled := func() bool { return true }
 	for name, tc := range map[string]struct {
 		cfg  Config
 		why  string
@@ -45,6 +46,10 @@ func TestAwait(t *testing.T) {
 	}{
 		"spot":      {Config{EC2: service(t, "spot/instance-action", `{"action": "terminate", "time": "2026-09-18T08:22:00Z"}`)}, "EC2 will terminate", at},
 		"rebalance": {Config{EC2: service(t, "events/recommendations/rebalance", `{"noticeTime": "2026-09-18T08:22:00Z"}`)}, "recommends to leave", time.Time{}},
+
+		"scaled host, rebalance": {Config{EC2: service(t, "events/recommendations/rebalance", "{}"), IgnoresRebalance: scaled}, "", time.Time{}},
+		"scaled host, spot":      {Config{EC2: service(t, "spot/instance-action", `{"action": "stop"}`), IgnoresRebalance: scaled}, "EC2 will stop", time.Time{}},
+
 		"scaled in": {Config{EC2: service(t, "autoscaling/target-lifecycle-state", "Terminated")}, "auto-scaling group", time.Time{}},
 		"stays":     {Config{EC2: service(t, "autoscaling/target-lifecycle-state", "InService")}, "", time.Time{}},
 		"file":      {Config{File: file}, "new kernel", time.Time{}},

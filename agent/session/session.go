@@ -145,6 +145,7 @@ type Session struct {
 	up          chan struct{} // closed while connected; replaced on disconnect
 	incarnation uint64        // 0 if the agent must register
 	registered  bool          // this process has registered at least once
+	unscaled    bool          // the latest registration found the host in no group that scales
 	executors   []string      // currently offered
 	root        string
 	heartbeat   time.Duration
@@ -175,6 +176,13 @@ func (s *Session) Root() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.root
+}
+
+// MayBeScaled reports whether the host belongs to a pool's group that scales. It is true before the first registration.
+func (s *Session) MayBeScaled() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.unscaled
 }
 
 // LastAck returns the send time, by Config.Boottime, of the latest acknowledged heartbeat, or zero if there
@@ -354,6 +362,7 @@ func (s *Session) register(ctx context.Context, conn *connection) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.registered = true
+	s.unscaled = !resp.GetScaled()
 	s.incarnation, s.root = resp.GetIncarnation(), resp.GetStore().GetRoot()
 	if d := seconds(resp.GetHeartbeatSeconds()); d > 0 {
 		s.heartbeat = d

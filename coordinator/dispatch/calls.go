@@ -55,6 +55,7 @@ func (s *Service) Register(ctx context.Context, req *pb.RegisterRequest) (*pb.Re
 	s.cfg.Log.InfoContext(ctx, "agent registered", "agent", id, "name", got.Name, "session", got.Incarnation)
 	return &pb.RegisterResponse{
 		Pool:    join.PoolMessage(pool(s.cfg.Store.View(), got)),
+		Scaled:  state.ScalingOf(s.cfg.Store.View()).HostOf(id) != nil,
 		AgentId: string(id), Incarnation: got.Incarnation, Cluster: cluster,
 		Store:            &pb.StoreInfo{Root: s.cfg.Root},
 		HeartbeatSeconds: s.cfg.Heartbeat.Seconds(),

@@ -242,6 +242,7 @@ type RegisterResponse struct {
 	SelfFenceSeconds  float64                `protobuf:"fixed64,6,opt,name=self_fence_seconds,json=selfFenceSeconds,proto3" json:"self_fence_seconds,omitempty"`    // steps with on_disconnect: stop are stopped after this long without an acknowledged heartbeat
 	FenceGraceSeconds float64                `protobuf:"fixed64,7,opt,name=fence_grace_seconds,json=fenceGraceSeconds,proto3" json:"fence_grace_seconds,omitempty"` // time between SIGTERM and SIGKILL for those steps
 	Pool              *PoolInfo              `protobuf:"bytes,8,opt,name=pool,proto3" json:"pool,omitempty"`                                                        // the agent's assigned pool
+	Scaled            bool                   `protobuf:"varint,20,opt,name=scaled,proto3" json:"scaled,omitempty"`                                                  // the host belongs to a group that scales
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -330,6 +331,13 @@ func (x *RegisterResponse) GetPool() *PoolInfo {
 		return x.Pool
 	}
 	return nil
+}
+
+func (x *RegisterResponse) GetScaled() bool {
+	if x != nil {
+		return x.Scaled
+	}
+	return false
 }
 
 // StoreInfo is the location of logs and artifacts.
@@ -2589,7 +2597,7 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\tmilli_cpu\x18\x01 \x01(\x03R\bmilliCpu\x12\x16\n" +
 	"\x06memory\x18\x02 \x01(\x03R\x06memory\x12\x12\n" +
 	"\x04disk\x18\x03 \x01(\x03R\x04disk\x12\x12\n" +
-	"\x04pids\x18\x04 \x01(\x03R\x04pids\"\xcb\x02\n" +
+	"\x04pids\x18\x04 \x01(\x03R\x04pids\"\xe3\x02\n" +
 	"\x10RegisterResponse\x12\x19\n" +
 	"\bagent_id\x18\x01 \x01(\tR\aagentId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -2598,7 +2606,8 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\x11heartbeat_seconds\x18\x05 \x01(\x01R\x10heartbeatSeconds\x12,\n" +
 	"\x12self_fence_seconds\x18\x06 \x01(\x01R\x10selfFenceSeconds\x12.\n" +
 	"\x13fence_grace_seconds\x18\a \x01(\x01R\x11fenceGraceSeconds\x12(\n" +
-	"\x04pool\x18\b \x01(\v2\x14.slipway.v1.PoolInfoR\x04pool\"\x1f\n" +
+	"\x04pool\x18\b \x01(\v2\x14.slipway.v1.PoolInfoR\x04pool\x12\x16\n" +
+	"\x06scaled\x18\x14 \x01(\bR\x06scaled\"\x1f\n" +
 	"\tStoreInfo\x12\x12\n" +
 	"\x04root\x18\x01 \x01(\tR\x04root\":\n" +
 	"\bSetIndex\x12\x14\n" +
