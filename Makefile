@@ -263,8 +263,8 @@ release-check: bin/testrun ## all that CI leaves out or shortens; each part is a
 	@.ci/release-check $(or $(PARTS),ci-full $$(bin/testrun -release-parts) scaler-model cgroup2 fuzz dist-check)
 
 .PHONY: scaler-model
-scaler-model: ## 500 histories of pools that scale, with faulty drivers, hosts and leaders
-	$(GOTEST) -count=1 -run '^TestFaults$$' ./coordinator/internal/fleet/scaler -scaler.histories 500
+scaler-model: ## the safety, progress and cost of pools that scale, with faulty drivers, hosts and leaders
+	$(GOTEST) -count=1 -timeout 60m ./coordinator/internal/fleet/scaler -scaler.histories 500
 
 .PHONY: ci-full
 ci-full: ## .ci/run without its deadline, so that no check is deferred

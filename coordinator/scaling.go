@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 
+	"github.com/slipway-ci/slipway/coordinator/hosting"
 	"github.com/slipway-ci/slipway/coordinator/internal/aws/asgdriver"
 	"github.com/slipway-ci/slipway/coordinator/internal/fleet/commanddriver"
 	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
@@ -18,12 +19,14 @@ type scaling struct{ c *coordinator }
 
 func (s scaling) run(ctx context.Context) error {
 	c := s.c
-	loop := scaler.Scaler{View: c.store.View, Proposer: c.node, Scheduler: c.sched, Open: s.open, NewToken: s.newToken, Log: c.cfg.Log}
+	loop := scaler.Scaler{
+		View: c.store.View, Proposer: c.node, Scheduler: c.sched, Movable: hosting.Movable, Open: s.open, NewToken: s.newToken, Log: c.cfg.Log,
+	}
 	return loop.Run(ctx)
 }
 
 func (s scaling) open(g *scale.Group) scale.Machines {
-	if g.ASG != "" {
+	if g.Kind() == scale.AutoScaling {
 		return asgdriver.New(asgdriver.APIOf(s.c.aws, g))
 	}
 	return commanddriver.Driver{
@@ -38,7 +41,7 @@ func (s scaling) newToken() (secret, hash string) {
 
 // CheckDriver implements api.Scaling.
 func (s scaling) CheckDriver(ctx context.Context, g *scale.Group) error {
-	if g.ASG != "" {
+	if g.Kind() == scale.AutoScaling {
 		return s.checkASG(ctx, g)
 	}
 	_, err := s.open(g).List(ctx)

@@ -71,6 +71,11 @@
 ## snapshots.
 # raft_snapshot_entries: 8192
 
+## Memory that the coordinator may use, at least 512Mi. Set it on a shared host. See
+## docs/operate/cluster.md#memory. Default: the host's memory, or the limit of the service or
+## container.
+# memory: 2Gi
+
 ## Level of the coordinator's log on standard error: debug, info, warn or error.
 # log_level: info
 

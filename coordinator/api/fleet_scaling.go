@@ -34,6 +34,9 @@ func (s fleetService) ScalePool(ctx context.Context, req *pb.ScalePoolRequest) (
 		return nil, ci.Errorf(ci.Unsupported, "this server does not scale pools")
 	}
 	g := &scale.Group{Pool: req.GetPool(), Name: cmp.Or(req.GetGroup(), scale.DefaultGroup)}
+	if req.GetSettings().GetCommand()+req.GetSettings().GetAsg() == "" {
+		g.Name = s.groupName(g.Pool, req.GetGroup())
+	}
 	old := state.ScalingOf(s.a.cfg.Store.View()).Group(g.Key())
 	g.Spec, err = mergeScaleSettings(old, cmp.Or(req.GetSettings(), &pb.ScaleSettings{}), req.GetClearTags())
 	err = cmp.Or(scale.CheckName(g.Name), err)
@@ -110,15 +113,49 @@ func setScaled[T ~int | ~int64, N int32 | float64](to *T, number *N, unit T) {
 
 // UnscalePool retires a group's hosts, after which the group is deleted.
 func (s fleetService) UnscalePool(ctx context.Context, req *pb.UnscalePoolRequest) (*pb.UnscalePoolResponse, error) {
-	key := scale.KeyOf(req.GetPool(), cmp.Or(req.GetGroup(), scale.DefaultGroup))
+	name := s.groupName(req.GetPool(), req.GetGroup())
+	key := scale.KeyOf(req.GetPool(), name)
 	hosts := state.ScalingOf(s.a.cfg.Store.View()).Hosts(key)
 	err := s.a.propose(ctx, "", &state.RemoveScaleGroup{Group: key, Abandon: req.GetAbandon()})
 	if err != nil {
 		return nil, err
 	}
-	res := &pb.UnscalePoolResponse{}
+	res := &pb.UnscalePoolResponse{Group: name}
 	for _, h := range hosts {
 		res.Hosts = append(res.Hosts, cmp.Or(h.Machine, h.ID))
+	}
+	return res, nil
+}
+
+// groupName returns the group that a request means: the one that it names, or the pool's only one.
+func (s fleetService) groupName(pool, requested string) string {
+	groups := state.ScalingOf(s.a.cfg.Store.View()).GroupsOf(pool)
+	if len(groups) == 1 {
+		return cmp.Or(requested, groups[0].Name)
+	}
+	return cmp.Or(requested, scale.DefaultGroup)
+}
+
+// RefreshPool makes the present hosts of a pool's groups outdated.
+func (s fleetService) RefreshPool(ctx context.Context, req *pb.RefreshPoolRequest) (*pb.RefreshPoolResponse, error) {
+	_, err := s.findPool(ctx, req.GetPool())
+	if err != nil {
+		return nil, err
+	}
+	err = scale.CheckName(cmp.Or(req.GetGroup(), scale.DefaultGroup))
+	if err != nil {
+		return nil, err
+	}
+	err = s.a.propose(ctx, req.GetIdempotencyKey(), &state.RefreshScaleGroups{Pool: req.GetPool(), Group: req.GetGroup()})
+	if err != nil {
+		return nil, err
+	}
+	res := &pb.RefreshPoolResponse{}
+	view := s.scalingView(ctx)
+	for _, g := range view.GroupsOf(req.GetPool()) {
+		if !g.Removing && g.Name == cmp.Or(req.GetGroup(), g.Name) {
+			res.Groups = append(res.Groups, view.group(g))
+		}
 	}
 	return res, nil
 }

@@ -65,10 +65,10 @@ func (s scalingView) settings(g *scale.Group) *pb.ScaleSettings {
 		IdleSeconds: new(g.Idle.Seconds()), JoinTimeoutSeconds: new(g.JoinTimeout.Seconds()),
 		Slots: new(int32(g.Slots)), Cpus: new(float64(g.MilliCPU) / 1000), Memory: new(float64(g.Memory)), Queues: g.Queues, Tags: g.Tags,
 	}
-	if s.admin && g.Command != "" {
+	if s.admin && g.Kind() == scale.Program {
 		m.Command = new(g.Command)
 	}
-	if s.admin && g.ASG != "" {
+	if s.admin && g.Kind() == scale.AutoScaling {
 		m.Asg = new(g.ASG)
 		m.AwsRole = new(g.Role)
 		m.AwsRegion = new(g.Region)
@@ -78,6 +78,16 @@ func (s scalingView) settings(g *scale.Group) *pb.ScaleSettings {
 
 func (s scalingView) host(h *scale.Host) *pb.ScaledHost {
 	m := &pb.ScaledHost{Id: h.ID, State: string(h.State), Since: timestamppb.New(h.Since), Detail: h.Reason, Steps: int32(s.Steps(h))}
+	m.Outdated = h.Generation != s.Group(h.Group).Generation
+	unreturned := h.Returned < len(h.Tokens)
+	switch {
+	case m.GetOutdated() && h.State == scale.Ready:
+		m.Detail = "it is outdated, and will be replaced"
+	case unreturned && h.State == scale.Starting && h.Returned == 0:
+		m.Detail += "; the driver's start has not returned yet"
+	case unreturned && h.State == scale.Stopping:
+		m.Detail += "; an unfinished start may still create its machine"
+	}
 	if s.admin {
 		m.Machine = h.Machine
 	}
@@ -93,9 +103,25 @@ func (s scalingView) host(h *scale.Host) *pb.ScaledHost {
 	}
 	occupant := s.Occupant(h)
 	if occupant != "" && m.GetSteps() == 0 {
-		m.Detail = "it cannot stop while it has " + occupant
+		m.Detail = "it cannot stop while it has " + occupant + s.serviceNames(h)
 	}
 	return m
+}
+
+// serviceNames lists the services on a host that the caller may see, as the end of a sentence.
+func (s scalingView) serviceNames(h *scale.Host) string {
+	var names []string
+	for _, id := range h.Agents {
+		for _, svc := range s.v.ServicesOn(id) {
+			if s.who.sees(svc.Tenant) {
+				names = append(names, svc.Key.String())
+			}
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "; another host must take " + strings.Join(names, ", ")
 }
 
 func (s scalingView) problem(g *scale.Group) string {

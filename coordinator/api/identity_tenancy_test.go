@@ -74,6 +74,7 @@ var crossings = map[string]crossing{
 	"FleetService/GetPoolScaling": {`{"pool":"shop-hosts"}`, notFound},
 	"FleetService/ScalePool":      {`{"pool":"shop-hosts"}`, governs},
 	"FleetService/UnscalePool":    {`{"pool":"shop-hosts"}`, governs},
+	"ScalingService/RefreshPool":  {`{"pool":"shop-hosts"}`, governs},
 	"FleetService/ListCaches":     {`{"tenant":"shop"}`, notFound},
 	"FleetService/RemoveCaches":   {`{"tenant":"shop","key":"k"}`, notFound},
 

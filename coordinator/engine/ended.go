@@ -121,6 +121,7 @@ const maxRejected = 3
 
 // maxFurtherHosts is how many hosts after the first may reject a step without using up its retries.
 // The scheduler repeats a host only if no other is left, so a step that gets this far is at fault itself.
+// A host that was started for the attempt is not among them, or an outage would buy that many machines.
 const maxFurtherHosts = 8
 
 // rejectedBackoff is the wait before these: long enough for a registry to come
@@ -162,7 +163,7 @@ func plan(def *ci.Step, s *ci.StepRun) retry {
 		movable := hostfault.Movable(a) && len(def.Retry) > 0
 		further := false
 		if movable && !slices.Contains(hosts, a.Agent) {
-			further = len(hosts) > 0 && len(hosts) <= maxFurtherHosts
+			further = len(hosts) > 0 && len(hosts) <= maxFurtherHosts && !a.NewHost
 			hosts = append(hosts, a.Agent)
 		}
 		switch {

@@ -139,6 +139,13 @@ func (e *Engine) silence(s *ci.Step) time.Duration {
 	return s.SilenceOf(e.d.LostAfter, e.d.LostAfterStop)
 }
 
+// lostEarly reports whether an attempt need not wait for its silent agent, because the scaler has found that
+// the machine is gone. A step that must never run twice does not rely on a driver's list.
+func lostEarly(v *state.View, a *ci.Agent, def *ci.Step) bool {
+	node := v.Node(string(a.ID))
+	return a.State == ci.AgentGone && node != nil && node.Scaled && def.OnDisconnect != ci.DisconnectStop
+}
+
 // heard is from when on the agent's silence counts.
 func (e *Engine) heard(a *ci.Agent) ci.ClusterTime {
 	if e.d.Heard == nil {
@@ -158,7 +165,11 @@ func held(v *state.View, id ci.AgentID, f func(r *ci.Run, def *ci.Step, a *ci.At
 // lostAt is when the first attempt of a silent agent is to be judged; 0 is never.
 func (e *Engine) lostAt(v *state.View, a *ci.Agent) (first ci.ClusterTime) {
 	held(v, a.ID, func(_ *ci.Run, def *ci.Step, _ *ci.Attempt) {
-		if at := max(e.heard(a).Add(e.silence(def)), 1); first == 0 || at < first {
+		at := max(e.heard(a).Add(e.silence(def)), 1)
+		if lostEarly(v, a, def) {
+			at = 1
+		}
+		if first == 0 || at < first {
 			first = at
 		}
 	})
@@ -189,12 +200,17 @@ func (e *Engine) judgeSilent(ctx context.Context, ids []ci.AgentID, agents *dead
 			continue
 		}
 		held(v, id, func(r *ci.Run, def *ci.Step, at *ci.Attempt) {
-			if silence := e.silence(def); e.heard(a).Add(silence) <= now {
-				list = append(list, suspect{
-					run: r, step: def.ID, attempt: at, reason: ci.ReasonAgentLost,
-					message: fmt.Sprintf("agent %s was not heard for %s", a.Name, silence),
-				})
+			lost := suspect{run: r, step: def.ID, attempt: at, reason: ci.ReasonAgentLost}
+			silence := e.silence(def)
+			switch {
+			case lostEarly(v, a, def):
+				lost.message = fmt.Sprintf("the machine of agent %s is gone", a.Name)
+			case e.heard(a).Add(silence) <= now:
+				lost.message = fmt.Sprintf("agent %s was not heard for %s", a.Name, silence)
+			default:
+				return
 			}
+			list = append(list, lost)
 		})
 	}
 	e.settle(ctx, list)

@@ -140,6 +140,7 @@ func (p *planner) hosts(d *service.Deployment, mounts []service.Mount) (hosts []
 	for _, a := range p.View.Agents() {
 		switch pool := p.View.Pool(a.Pool); {
 		case !p.env.HasPool(a.Pool) || pool == nil || !pool.Serves(d.Tenant) || a.State == ci.AgentGone:
+		case a.ID == p.vacated:
 		case a.State != ci.AgentReady:
 			reason = fmt.Sprintf("agent %s is %s", a.Name, a.State)
 		case !a.Has(ci.ExecutorDocker):
@@ -198,6 +199,10 @@ type candidate struct {
 	// inZone and onHost count the deployment's instances; fewer is better.
 	inZone, onHost int
 	free           ci.Resources
+	// keepsAlive is 1 if an instance would keep a group from scaling to zero, which outweighs the spread.
+	keepsAlive int
+	// transience is 0 for a permanent host, 1 for a temporary one, and 2 for a scaled host that is outdated or has no instance.
+	transience int
 }
 
 func (c *candidate) compare(o *candidate) int {
@@ -207,7 +212,7 @@ func (c *candidate) compare(o *candidate) int {
 		}
 		return 1
 	}
-	return cmp.Or(cmp.Compare(c.inZone, o.inZone), cmp.Compare(c.onHost, o.onHost), cmp.Compare(o.free.Memory, c.free.Memory))
+	return cmp.Or(c.keepsAlive-o.keepsAlive, c.inZone-o.inZone, c.onHost-o.onHost, c.transience-o.transience, cmp.Compare(o.free.Memory, c.free.Memory))
 }
 
 // spread counts the instances of one deployment.
@@ -235,6 +240,7 @@ func (p *planner) spreadOf(d *service.Deployment) spread {
 func (p *planner) rate(a *ci.Agent, d *service.Deployment, s spread, task bool) candidate {
 	c := candidate{agent: a, free: p.free(a), inZone: s.byZone[zoneOf(a)], onHost: s.byHost[a.ID]}
 	c.fits = service.Fits(d.Config.Resources, c.free)
+	c.keepsAlive, c.transience = rateLifetime(p.View, a)
 	if task { // a host that has the image starts it sooner
 		c.inZone, c.onHost = 0, -c.onHost
 	}

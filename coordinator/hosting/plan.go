@@ -46,6 +46,7 @@ type planner struct {
 	blocked           bool         // a job waits for a host or for quota
 	op                state.ReconcileService
 	wake              ci.ClusterTime
+	vacated           ci.AgentID // for Movable, the agent that is treated as drained
 }
 
 // Plan decides the next change to a service.
@@ -279,7 +280,7 @@ func (p *planner) displaced(in *service.Instance) bool {
 		return false
 	}
 	a := p.View.Agent(in.Agent)
-	return a.Drain != nil || state.DataOf(p.View).Leaving(a.ID) || !p.env.HasPool(a.Pool) || p.lost(in)
+	return a.Drain != nil || a.ID == p.vacated || state.DataOf(p.View).Leaving(a.ID) || !p.env.HasPool(a.Pool) || p.lost(in)
 }
 
 // lingers reports whether an instance out of rotation still keeps an exclusive

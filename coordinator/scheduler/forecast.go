@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"slices"
+	"sort"
 	"strconv"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
@@ -27,9 +28,10 @@ func (s *Scheduler) Passed() <-chan struct{} { return s.passed }
 // starting and then new ones. It uses the same order, quotas and obstacles as a real pass.
 type packing struct {
 	scale.Forecast
-	fleet *Fleet
-	open  []*Host // with a free slot
-	added int
+	fleet  *Fleet
+	open   []*Host // with a free slot
+	added  int
+	opened map[*scale.Host]bool // the starting hosts that have been added
 }
 
 // forecast packs the steps that could run now. Its cost grows with the hosts and lanes, not with the queue.
@@ -38,7 +40,8 @@ func (t *planner) forecast(v *state.View, now ci.ClusterTime) scale.Forecast {
 	quota := &quotas{view: v}
 	packed := map[*lane]int{}
 	t.unpacked = map[*lane]*WhyNot{}
-	t.packed = map[ci.AttemptID]bool{}
+	t.packed = map[ci.AttemptID]*scale.Host{}
+	t.packedFleet = p.fleet
 	t.fair.Preview(func(item queue.Item) bool {
 		w := t.waiting[item.Attempt]
 		n := w.request(quota)
@@ -47,67 +50,73 @@ func (t *planner) forecast(v *state.View, now ci.ClusterTime) scale.Forecast {
 			t.unpacked[w.lane] = &why
 			return false
 		}
-		if !p.pack(w.stepKey, &n) {
+		h := p.pack(w.stepKey, &n)
+		if h == nil {
+			clear(w.lane.withGroups)
 			t.unpacked[w.lane] = nil
 			p.overflow(&n, w.lane.size-packed[w.lane])
 			return false
 		}
 		quota.charge(n)
 		packed[w.lane]++
-		t.packed[item.Attempt] = true
+		t.packed[item.Attempt] = h.scaled
 		return true
 	})
+	p.lookAhead(v, t.singleUses)
 	return p.Forecast
 }
 
 func (t *planner) newPacking(v *state.View, now ci.ClusterTime) *packing {
 	p := &packing{
-		Forecast: scale.Forecast{Demand: map[scale.Key]scale.Demand{}, Needed: map[string]bool{}, LastFence: map[ci.AgentID]uint64{}},
-		fleet:    NewFleet(v, now),
+		Forecast: scale.Forecast{
+			Demand: map[scale.Key]scale.Demand{}, Needed: map[string]bool{}, InTheWay: map[string]bool{}, LastFence: map[ci.AgentID]uint64{},
+		},
+		opened: map[*scale.Host]bool{},
+		fleet:  NewFleet(v, now),
 	}
 	p.fleet.results = t.results
 	p.fleet.locks = newLockIndex()
 	for step, held := range t.locks.byStep {
 		p.fleet.locks.hold(step, held)
 	}
+	for id, k := range t.reservations {
+		i, present := p.fleet.find(k.agent)
+		if present && now < k.until && t.waiting[id] != nil {
+			p.fleet.hosts[i].Kept = id
+		}
+	}
 	for _, h := range p.fleet.hosts {
 		p.LastFence[h.Agent.ID] = t.results[h.Agent.ID].fence
 		if h.Slots > 0 {
-			p.open = append(p.open, h)
+			p.open = append(p.open, new(*p.fleet.expected(h)))
 		}
 	}
 	slices.SortStableFunc(p.open, comparePacking)
-	for _, g := range p.fleet.groups {
-		for _, h := range g.starting {
-			if !g.Paused {
-				p.add(g, h)
-			}
-		}
-	}
 	return p
 }
 
 // add opens an empty host of a group, and returns its index.
-func (p *packing) add(g *group, row *scale.Host) int {
+func (p *packing) add(expected *Host, row *scale.Host) int {
 	p.added++
-	h := g.template
+	h := *expected
 	h.Agent = new(*h.Agent)
 	h.Agent.ID = ci.AgentID("future " + strconv.Itoa(p.added))
 	h.scaled = row
+	p.opened[row] = true
 	p.open = append(p.open, &h)
 	return len(p.open) - 1
 }
 
-// pack puts a step on the first host that takes it, and reports whether there is one.
-func (p *packing) pack(step stepKey, n *Need) bool {
+// pack puts a step on the first host that takes it. It returns nil if there is none.
+func (p *packing) pack(step stepKey, n *Need) *Host {
 	f := p.fleet
 	f.setExclusion(n)
 	i := slices.IndexFunc(p.open, func(h *Host) bool { return h.fits(n) && f.obstacle(n, h) == noObstacle })
 	if i < 0 {
-		i = p.request(n)
+		i = p.grow(n)
 	}
 	if i < 0 {
-		return false
+		return nil
 	}
 	h := p.open[i]
 	h.Free = h.Free.Sub(n.Resources)
@@ -120,36 +129,116 @@ func (p *packing) pack(step stepKey, n *Need) bool {
 		p.Needed[h.scaled.ID] = true
 		p.demand(h.scaled.Group, func(d *scale.Demand) { d.Steps++ })
 	}
-	return true
+	return h
 }
 
-// request adds a host of the first group that can deliver one for a step. It returns its index, or -1.
-func (p *packing) request(n *Need) int {
-	for _, g := range p.fleet.groups {
-		if g.allowed > p.Demand[g.Key()].Hosts && p.fleet.delivers(g, n) {
-			p.demand(g.Key(), func(d *scale.Demand) { d.Hosts++ })
-			return p.add(g, &scale.Host{Group: g.Key()})
+// grow adds a host for a step, and returns its index or -1. A group whose cloud lacks capacity comes last.
+func (p *packing) grow(n *Need) int {
+	groups := p.fleet.groups
+	outlooks := make([]outlook, len(groups))
+	for i, g := range groups {
+		o := p.fleet.outlook(g, n)
+		outlooks[i] = o
+		row := p.unopened(g.coming)
+		// One miss says little about the hosts that are already starting.
+		if row != nil && o.likely && o.misses <= 1 {
+			return p.add(o.host, row)
 		}
-		if g.Paused && g.suits(n) {
-			p.demand(g.Key(), func(d *scale.Demand) { d.Trial = true })
+	}
+	for i, g := range groups {
+		o := outlooks[i]
+		if len(g.delayed) == 0 && o.suits() && p.mayRequest(g) {
+			return p.request(g, o)
+		}
+		if o.likely {
+			p.try(g, o)
+		}
+	}
+	for i, g := range groups {
+		o := outlooks[i]
+		row := p.unopened(g.delayed)
+		switch {
+		case !o.suits():
+		case row != nil:
+			return p.add(o.host, row)
+		case p.mayRequest(g):
+			return p.request(g, o)
 		}
 	}
 	return -1
 }
 
-// overflow accounts for the steps of a lane for which no host can start.
-func (p *packing) overflow(n *Need, steps int) {
-	groups := p.fleet.groups
-	i := slices.IndexFunc(groups, func(g *group) bool { return g.suits(n) })
-	if i >= 0 {
-		p.demand(groups[i].Key(), func(d *scale.Demand) { d.Steps += steps })
-		return
+func (p *packing) unopened(hosts []*scale.Host) *scale.Host {
+	// Hosts are opened in order.
+	i := sort.Search(len(hosts), func(i int) bool { return !p.opened[hosts[i]] })
+	if i == len(hosts) {
+		return nil
 	}
-	for _, g := range groups {
-		// A restore can set cluster time back.
-		old := g.Profile != nil && p.fleet.now.Sub(g.Profile.Updated).Abs() >= scale.ProfileTrust
-		if old && g.optimistic.matches(n) {
-			p.demand(g.Key(), func(d *scale.Demand) { d.Trial = true })
+	return hosts[i]
+}
+
+func (p *packing) mayRequest(g *group) bool {
+	d := p.Demand[g.Key()]
+	return !g.Paused && g.allowed > d.Hosts+d.Ahead
+}
+
+func (p *packing) request(g *group, o outlook) int {
+	p.demand(g.Key(), func(d *scale.Demand) { d.Hosts++ })
+	return p.add(o.host, &scale.Host{Group: g.Key()})
+}
+
+// try asks for one host of a group that is paused or does not suit a step.
+func (p *packing) try(g *group, o outlook) {
+	inDoubt := g.Paused || (!o.suits() && g.starting == 0)
+	if inDoubt && p.fleet.trialDue(g, o) {
+		p.demand(g.Key(), func(d *scale.Demand) { d.Trial = true })
+	}
+}
+
+// reliesOn reports whether it is a fault of a group that it cannot run a step. Otherwise the step is meant for other hosts.
+func (f *Fleet) reliesOn(o outlook, n *Need) bool {
+	if o.likely || o.misses == 0 {
+		return true
+	}
+	otherGroup := slices.ContainsFunc(f.groups, func(g *group) bool { return g.Max > 0 && f.outlook(g, n).suits() })
+	return !otherGroup && !f.hasHostFor(n)
+}
+
+func (f *Fleet) hasHostFor(n *Need) bool {
+	return slices.ContainsFunc(f.hosts, func(h *Host) bool { return h.runs(n) && f.availability(n, h) == noObstacle })
+}
+
+// overflow accounts for the steps of a lane for which no host is expected.
+func (p *packing) overflow(n *Need, steps int) {
+	f := p.fleet
+	for _, g := range f.groups {
+		o := f.outlook(g, n)
+		if o.host == nil || !f.reliesOn(o, n) {
+			continue
+		}
+		p.try(g, o)
+		if g.allowed <= 0 && f.trialDue(g, o) {
+			p.markInTheWay(g, n)
+		}
+		p.demand(g.Key(), func(d *scale.Demand) {
+			d.Steps += steps
+			if o.misses > 0 && g.Max > 0 { // the order of lanes varies, and the text should not
+				d.Unfit = max(d.Unfit, "its latest host cannot run a waiting step: "+f.whyUnfit(g, n))
+			}
+		})
+		steps = 0
+	}
+}
+
+// markInTheWay marks a group's hosts that cannot run a step: the empty ones, and all if no other host can.
+func (p *packing) markInTheWay(g *group, n *Need) {
+	f := p.fleet
+	key := g.Key()
+	starves := !f.hasHostFor(n)
+	for _, h := range f.hosts {
+		dispensable := starves || h.Slots == h.Agent.Slots
+		if dispensable && h.inService() && h.scaled.Group == key && !f.expected(h).runs(n) {
+			p.InTheWay[h.scaled.ID] = true
 		}
 	}
 }
@@ -158,23 +247,4 @@ func (p *packing) demand(key scale.Key, change func(*scale.Demand)) {
 	d := p.Demand[key]
 	change(&d)
 	p.Demand[key] = d
-}
-
-// explainScaling adds the latest forecast for a step to the explanation of the present hosts.
-func (t *planner) explainScaling(v *state.View, w *waiting, present WhyNot) WhyNot {
-	if len(t.fleet.groups) == 0 || present.Code == ci.WaitTenantQuota {
-		return present
-	}
-	quota, overflow := t.unpacked[w.lane]
-	overflow = overflow && !t.packed[w.attempt.ID]
-	if overflow && quota != nil {
-		return WhyNot{Code: quota.Code, Message: "with the steps ahead of it, " + quota.Message, Detail: quota.Detail}
-	}
-	why, cached := w.lane.withGroups[overflow]
-	if !cached {
-		n := w.request(&quotas{view: v})
-		why = t.fleet.explainGroups(&n, present, overflow)
-		w.lane.withGroups[overflow] = why
-	}
-	return why
 }

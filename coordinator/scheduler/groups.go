@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
 
@@ -14,11 +13,14 @@ import (
 // group is a group of a pool that scales, as a source of hosts that have not joined yet.
 type group struct {
 	*scale.Group
-	// template is an empty host as the group is expected to deliver it, and optimistic is the most that it may deliver.
-	template   Host
-	optimistic Host
-	starting   []*scale.Host
-	allowed    int // how many more hosts it may request
+	pool   ci.Pool
+	recent []example // newest first; the first call of Fleet.outlook sets it
+	// coming has the starting hosts that steps can count on, and delayed the requests for which the cloud lacks capacity.
+	coming   []*scale.Host
+	delayed  []*scale.Host
+	starting int // all, including those that are in doubt after a failure
+	retiring int
+	allowed  int // how many more hosts it may request
 }
 
 // readGroups reads the groups in the order in which they are asked for hosts: by declared size, and then by name.
@@ -30,12 +32,10 @@ func (f *Fleet) readGroups(v *state.View) {
 		if row.Removing || pool == nil {
 			continue
 		}
-		empty := func(a *ci.Agent) Host {
-			return Host{Agent: a, Pool: *pool, Free: a.Capacity, Slots: a.Slots, hosting: f.hosted[pool.Name], proxy: true}
+		g := &group{Group: row, pool: *pool, allowed: row.Max}
+		for _, h := range scaling.Hosts(row.Key()) {
+			g.count(h)
 		}
-		hosts := scaling.Hosts(row.Key())
-		g := &group{Group: row, template: empty(row.Template(false)), optimistic: empty(row.Template(true)), allowed: row.Max - len(hosts)}
-		g.starting = slices.DeleteFunc(hosts, func(h *scale.Host) bool { return h.State != scale.Starting })
 		f.groups = append(f.groups, g)
 	}
 	compareSizes := func(a, b int64) int { return cmp.Compare(cmp.Or(a, math.MaxInt64), cmp.Or(b, math.MaxInt64)) }
@@ -44,33 +44,34 @@ func (f *Fleet) readGroups(v *state.View) {
 	})
 }
 
-// suits reports whether a new host of the group is expected to take the step.
-func (g *group) suits(n *Need) bool {
-	return g.template.matches(n) && !slices.Contains(n.failed.platforms, platformOf(g.template.Agent))
+func (f *Fleet) emptyHost(g *group, offer scale.Offer) Host {
+	a := g.AgentOf(offer)
+	return Host{Agent: a, Pool: g.pool, Free: a.Capacity, Slots: a.Slots, hosting: f.hosted[g.Pool], proxy: !offer.ProxyDown}
 }
 
-// disappoints reports whether most hosts that the group has delivered cannot take the step.
-// More of them would only cost money.
-func (f *Fleet) disappoints(g *group, n *Need) bool {
-	hosts := 0
-	useless := 0
-	key := g.Key()
-	for _, h := range f.hosts {
-		current := h.scaled != nil && h.scaled.Group == key && h.scaled.Generation == g.Generation
-		if !current {
-			continue
-		}
-		hosts++
-		if !h.matches(n) || h.Agent.HealthCause() != "" {
-			useless++
-		}
+func (g *group) count(h *scale.Host) {
+	g.allowed--
+	if !h.Active() {
+		g.retiring++
 	}
-	return useless >= 2 && 2*useless > hosts
+	if h.State != scale.Starting {
+		return
+	}
+	g.starting++
+	// One failure says little about the hosts that were requested before it.
+	trusted := !g.Paused || (g.Failures == 1 && h.Round != g.Round)
+	switch {
+	case h.Shortage != "":
+		g.delayed = append(g.delayed, h)
+	case trusted:
+		g.coming = append(g.coming, h)
+	}
 }
 
 // delivers reports whether a host of the group that will take the step is starting, or can be requested.
 func (f *Fleet) delivers(g *group, n *Need) bool {
-	return g.suits(n) && !g.Paused && len(g.starting)+max(g.allowed, 0) > 0 && !f.disappoints(g, n)
+	available := len(g.coming) > 0 || (g.allowed > 0 && !g.Paused)
+	return available && f.outlook(g, n).suits()
 }
 
 // awaitsNewHost reports whether a step that has failed on all present hosts should wait for a new one.
@@ -81,51 +82,6 @@ func (f *Fleet) awaitsNewHost(n *Need) bool {
 		return false
 	}
 	return slices.ContainsFunc(f.groups, func(g *group) bool { return f.delivers(g, n) })
-}
-
-// explainGroups adds to the explanation of the present hosts that a host is starting for a step, or why none will.
-// overflow means that the steps ahead of it need all the hosts that its groups may have.
-func (f *Fleet) explainGroups(n *Need, present WhyNot, overflow bool) WhyNot {
-	var suitable, unsuitable *group
-	for _, g := range f.groups {
-		switch {
-		case !g.template.Pool.Serves(n.Tenant):
-		case !overflow && f.delivers(g, n) && g.DriverError == "":
-			return WhyNot{
-				Code: ci.WaitHostStarting, Message: fmt.Sprintf("a host of group %s is starting", g.Key()),
-				Detail: "the step takes the first free slot on any matching host",
-			}
-		case g.suits(n):
-			suitable = cmp.Or(suitable, g)
-		case unsuitable == nil || slices.Contains(g.Queues, n.Queue):
-			unsuitable = g
-		}
-	}
-	if suitable != nil {
-		return f.explainNoGrowth(suitable, n, present)
-	}
-	if unsuitable == nil {
-		return present
-	}
-	denial, _ := unsuitable.template.explainNotAllowed(n)
-	why := cmp.Or(unsuitable.template.mismatch(n, fmt.Sprintf), denial.Message, "the step's image does not run on it")
-	present.Message += fmt.Sprintf("; group %s starts no host, because a new host could not run the step: %s", unsuitable.Key(), why)
-	return present
-}
-
-func (f *Fleet) explainNoGrowth(g *group, n *Need, present WhyNot) WhyNot {
-	why := WhyNot{Code: ci.WaitScalingFailed, Detail: fmt.Sprintf("`slipway pool show %s` has the details", g.Pool)}
-	switch {
-	case g.Paused || g.DriverError != "":
-		why.Message = fmt.Sprintf("group %s has failed to provide hosts, and keeps trying", g.Key())
-	case f.disappoints(g, n):
-		why.Message = fmt.Sprintf("group %s starts no more hosts, because those that it has cannot take the step: %s", g.Key(), present.Message)
-	default:
-		why.Code = ci.WaitGroupAtMax
-		why.Message = fmt.Sprintf("group %s has reached its maximum of %s", g.Key(), scale.Plural(g.Max, "host"))
-		why.Detail = fmt.Sprintf("an administrator can raise it with `slipway pool scale %s --group %s --max N`", g.Pool, g.Name)
-	}
-	return why
 }
 
 // comparePacking orders two hosts so that scaled hosts can become idle. Permanent hosts come first. Scaled

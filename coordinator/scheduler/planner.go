@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
 	"github.com/slipway-ci/slipway/coordinator/queue"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/fleet/hostfault"
@@ -29,6 +30,7 @@ type planner struct {
 	locks        *lockIndex
 	results      resultIndex
 	platforms    platformIndex
+	singleUses   singleUseIndex
 	reservations map[ci.AttemptID]*reservation
 	// nextSearch is when a pass next visits every lane and may search for agents to reserve.
 	nextSearch ci.ClusterTime
@@ -40,8 +42,9 @@ type planner struct {
 	skippedLanes bool
 
 	// The latest forecast found hosts for packed. unpacked has the lanes with further steps, and the quota that holds them, if one does.
-	packed   map[ci.AttemptID]bool
-	unpacked map[*lane]*WhyNot
+	packed      map[ci.AttemptID]*scale.Host
+	packedFleet *Fleet
+	unpacked    map[*lane]*WhyNot
 
 	session func(ci.AgentID) uint64 // returns an agent's current incarnation
 	log     *slog.Logger            // discards on a follower
@@ -84,7 +87,7 @@ func newPlanner() *planner {
 		fleet: &Fleet{}, fair: queue.NewFair(), lanes: map[laneKey]*lane{}, waiting: map[ci.AttemptID]*waiting{}, byStep: map[stepKey]*waiting{},
 		seen: map[ci.RunID][]*ci.StepRun{}, tenants: map[ci.TenantID]*ci.Tenant{}, paused: map[ci.AttemptID]bool{},
 		warm: map[stepName]ci.AgentID{}, reservations: map[ci.AttemptID]*reservation{}, caches: cacheIndex{}, log: slog.New(slog.DiscardHandler),
-		locks: newLockIndex(), results: resultIndex{}, platforms: platformIndex{},
+		locks: newLockIndex(), results: resultIndex{}, platforms: platformIndex{}, singleUses: singleUseIndex{},
 	}
 }
 
@@ -243,6 +246,7 @@ func (t *planner) syncStep(v *state.View, r *ci.Run, i int) {
 		}
 		t.warm[stepName{r.Tenant, r.WorkflowID(), s.ID}] = a.Agent
 		t.caches.add(cachesOf(r, def, a), a.Agent)
+		t.singleUses.add(v, r, s)
 	}
 	if queued(a) && t.waiting[a.ID] == nil {
 		t.addWaiting(v, r, i)

@@ -183,7 +183,7 @@ func (g *garbage) fleetOp() Op {
 	id := pick[ci.AgentID](g, "a1", "a2", "n1", "", "b\x00d")
 	switch g.below(12) {
 	case 11:
-		return pick(g, scalingOps()...)
+		return pick(g, append(scalingOps(), refreshOps()...)...)
 	case 9, 10:
 		return g.nodeOp()
 	case 7:

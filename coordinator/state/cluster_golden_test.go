@@ -301,6 +301,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		scalingOps(),
 		imageMirrorOps(),
 		shellOps(6),
+		refreshOps(),
 	}
 }
 

@@ -14,10 +14,12 @@ import (
 // operationEventLevel is the log level from which the changes to a service that are no deployment have events.
 const operationEventLevel = 6
 
-// Prefers returns the level from which an op has all its events, or 0 if that is the level that it needs.
+// Prefers returns the level from which an op has all its events and effects, or 0 if that is the level that it needs.
 // The op is also valid below that level, so a cluster that cannot be raised applies it without them.
 func Prefers(op Op) int {
 	switch o := op.(type) {
+	case *PutScaleGroup, *ChangeScaledHosts:
+		return evidenceLevel
 	case *PutEnvironment:
 		if !o.Create { // a new environment has no services
 			return operationEventLevel

@@ -78,7 +78,7 @@ func (s Scaling) claimedBy(a *ci.Agent) *scale.Host {
 	}
 	g := s.Group(h.Group)
 	taken := g.SingleUse && len(h.Agents) > 0
-	if g.ASG == "" || g.Pool != a.Pool || taken {
+	if !g.SharesJoinToken() || g.Pool != a.Pool || taken {
 		return nil
 	}
 	return h
@@ -121,6 +121,11 @@ func (s Scaling) Occupant(h *scale.Host) string {
 	return ""
 }
 
+// HasVolume reports whether a host has data, which neither moves by itself nor may be given up.
+func (s Scaling) HasVolume(h *scale.Host) bool {
+	return slices.ContainsFunc(h.Agents, func(id ci.AgentID) bool { return s.v.t.volumes.indexes[volumesByAgent].has(string(id)) })
+}
+
 func (s Scaling) hasInstances(agent ci.AgentID) bool {
 	for _, svc := range s.v.ServicesOn(agent) {
 		for _, in := range svc.Instances {
@@ -144,7 +149,7 @@ func (s Scaling) Steps(h *scale.Host) (n int) {
 // The instance must not be stopped then, because that agent takes steps.
 func (s Scaling) Unidentified(h *scale.Host) *ci.Agent {
 	g := s.Group(h.Group)
-	if g.ASG == "" || h.Machine == "" || len(h.Agents) > 0 {
+	if !g.SharesJoinToken() || h.Machine == "" || len(h.Agents) > 0 {
 		return nil
 	}
 	for _, a := range s.v.Agents() {
@@ -207,10 +212,33 @@ func (x *tx) useScaled(agent ci.AgentID) {
 	if h == nil || !s.Group(h.Group).SingleUse {
 		return
 	}
-	c := h.Change(scale.Drain, "it is single-use, and has taken its step")
+	c := h.Change(scale.Drain, scale.Used)
 	e := x.editGroup(h.Group)
-	e.judge(*h, c)
+	if !h.Unproven {
+		e.judge(*h, c)
+	}
 	e.drain(*h, c)
+	e.save()
+}
+
+// costsBoot reports whether an agent's host is single-use, or has joined while an attempt waited.
+func (x *tx) costsBoot(agent ci.AgentID, a *ci.Attempt) bool {
+	s := ScalingOf(x.view())
+	h := s.HostOf(agent)
+	if h == nil || !x.keepsEvidence() {
+		return false
+	}
+	return s.Group(h.Group).SingleUse || h.Since.After(a.QueuedAt)
+}
+
+// proveScaled credits a host with the first step that it has run to its end.
+func (x *tx) proveScaled(o *ReportAttempt) {
+	h := ScalingOf(x.view()).HostOf(o.Agent)
+	if h == nil || !h.Unproven || !o.Exited || o.Reason == ci.ReasonAgentShutdown {
+		return
+	}
+	e := x.editGroup(h.Group)
+	e.prove(*h)
 	e.save()
 }
 

@@ -11,6 +11,11 @@ import (
 
 func init() { addOp[ChangeScaledHosts](6) }
 
+// evidenceLevel is the log level from which a group remembers its recent hosts, and a host must prove itself.
+const evidenceLevel = 7
+
+func (x *tx) keepsEvidence() bool { return x.t.level.Level >= evidenceLevel }
+
 // ChangeScaledHosts applies the scaler's changes to one group. It skips each change that is out of date or
 // unsafe, so no proposer can exceed the maximum or stop a host that has work.
 type ChangeScaledHosts struct {
@@ -78,7 +83,10 @@ func (e *groupEdit) newHost(c scale.Change) scale.Host {
 		ID: c.Host, Group: e.group.Key(), State: scale.Starting, Since: e.stamp.Wall, Reason: c.Reason,
 		Adopted: c.Action == scale.Attach, Generation: e.group.Generation, Round: e.group.Round,
 	}
-	if e.group.Command != "" {
+	if e.keepsEvidence() {
+		h.RequestRound = h.Round
+	}
+	if !e.group.NamesMachines() {
 		h.Machine = h.ID
 	}
 	return h
@@ -108,9 +116,30 @@ func (e *groupEdit) change(h scale.Host, c scale.Change) {
 		e.stop(h, c)
 	case c.Action == scale.Forget && h.State == scale.Stopping:
 		e.t.scaledHosts.delete(h.ID)
+	case c.Action == scale.Recover && h.Unproven:
+		e.prove(h)
 	case c.Action == scale.Recover:
 		e.judge(h, c)
+	case !e.keepsEvidence():
+	case c.Action == scale.Resume && h.Round == e.group.Round:
+		e.group.Paused = false
+		e.group.Failure = ""
+	case c.Action == scale.Delay && h.State == scale.Starting && h.Machine == "":
+		h.Shortage = c.Reason
+		e.putHost(h)
+	case c.Action == scale.Lose && h.State == scale.Draining && e.mayLose(&h):
+		e.judge(h, c)
+		e.announce("pool.stop_host", "Give up "+h.Machine, c)
+		e.stop(h, c)
 	}
+}
+
+func (e *groupEdit) mayLose(h *scale.Host) bool {
+	connected := slices.ContainsFunc(h.Agents, func(id ci.AgentID) bool {
+		a := e.view().Agent(id)
+		return a != nil && !a.Away()
+	})
+	return !connected && !ScalingOf(e.view()).HasVolume(h)
 }
 
 // attach gives a host its machine, and the agents that have already registered from it.
@@ -120,6 +149,7 @@ func (e *groupEdit) attach(h scale.Host, machine string) {
 		return
 	}
 	h.Machine = machine
+	h.Shortage = ""
 	e.putHost(h)
 	for _, old := range s.v.Agents() {
 		if old.State != ci.AgentGone && s.HostOf(old.ID) == nil && s.claimedBy(old) == s.Host(h.ID) {
@@ -146,6 +176,10 @@ func (e *groupEdit) addToken(h scale.Host, c scale.Change) {
 // join binds an agent to a host, and gives it the group's shape. The caller stores the agent.
 func (e *groupEdit) join(h scale.Host, a *ci.Agent) {
 	g := &e.group
+	current := h.Generation == g.Generation
+	if e.keepsEvidence() && h.State == scale.Starting && current {
+		g.Learn(a, e.stamp.Wall.Sub(h.Since), e.stamp.Cluster)
+	}
 	g.Apply(a)
 	if !slices.Contains(h.Agents, a.ID) {
 		h.Agents = append(slices.Clone(h.Agents), a.ID)
@@ -153,10 +187,18 @@ func (e *groupEdit) join(h scale.Host, a *ci.Agent) {
 	if h.State == scale.Starting {
 		e.enter(&h, scale.Ready, scale.Change{})
 		h.Round = g.Round
-		g.Paused = false
+		if e.keepsEvidence() {
+			h.Unproven = true
+			h.Joined = e.stamp.Cluster
+		}
+		// After repeated failures a join is not enough, because the hosts may fail after it.
+		g.Paused = g.Paused && h.Unproven && g.Failures > 1
 	}
-	// A step that has run on a single-use host may control its agent.
-	if h.State == scale.Ready && h.Generation == g.Generation {
+	switch {
+	case h.State != scale.Ready: // a step that has run on a single-use host may control its agent
+	case e.keepsEvidence():
+		g.Revise(&h, a, false)
+	case current:
 		g.Profile = g.Profile.With(a, e.stamp.Cluster)
 	}
 	e.putHost(h)
@@ -165,16 +207,54 @@ func (e *groupEdit) join(h scale.Host, a *ci.Agent) {
 // judge updates the group's failures with the outcome of one host.
 func (e *groupEdit) judge(h scale.Host, c scale.Change) {
 	g := &e.group
+	isNews := h.Round == g.Round || g.Failures == 0
+	if e.keepsEvidence() {
+		isNews = h.RequestRound == g.Round || !g.Paused
+	}
 	switch {
-	case c.Failed && (h.Round == g.Round || g.Failures == 0):
+	case c.Failed && isNews:
 		g.Round++
 		g.Failures++
 		g.Failure = fmt.Sprintf("host %s: %s", cmp.Or(h.Machine, h.ID), c.Reason)
 		g.Paused = true
-		g.Profile = nil // it may describe only broken hosts
-	case !c.Failed && h.State == scale.Ready && h.Round == g.Round:
-		g.Failures = 0
-		g.Failure = ""
+		if !e.keepsEvidence() {
+			g.Profile = nil
+		}
+	case !c.Failed && h.State == scale.Ready:
+		e.credit(h)
+	}
+}
+
+// credit clears the failures that came before a working host joined.
+func (e *groupEdit) credit(h scale.Host) {
+	g := &e.group
+	if h.Round != g.Round {
+		return
+	}
+	g.Failures = 0
+	g.Failure = ""
+	g.Paused = g.Paused && !e.keepsEvidence()
+}
+
+func (e *groupEdit) prove(h scale.Host) {
+	h.Unproven = false
+	e.putHost(h)
+	e.credit(h)
+}
+
+// revise records what a host offers as it leaves service. Until then, the scheduler reads its agent.
+func (e *groupEdit) revise(h scale.Host) {
+	if h.State != scale.Ready {
+		return
+	}
+	v := e.view()
+	settled := e.stamp.Cluster.Sub(h.Joined) >= scale.SettleTime
+	expectsProxy := settled && len(v.EnvironmentsOf(e.group.Pool)) > 0
+	for _, id := range h.Agents {
+		a := v.Agent(id)
+		if a != nil {
+			e.group.Revise(&h, a, expectsProxy && v.Host(id) == nil)
+		}
 	}
 }
 
@@ -199,8 +279,7 @@ func (e *groupEdit) stop(h scale.Host, c scale.Change) {
 		e.t.joins.delete(token)
 	}
 	for _, id := range h.Agents {
-		e.t.agents.delete(id)
-		e.t.forgetLoad(id)
+		e.removeAgent(id)
 		n := *cmp.Or(e.view().Node(string(id)), &ci.Node{ID: string(id), Role: ci.NodeAgent})
 		n.Removed = cmp.Or(n.Removed, &ci.Removal{By: ci.System, Note: h.Reason, At: e.stamp.Wall})
 		n.Left = e.stamp.Cluster
@@ -210,7 +289,22 @@ func (e *groupEdit) stop(h scale.Host, c scale.Change) {
 	}
 }
 
+// removeAgent deletes an agent. That of a lost host stays as gone until the engine has settled its attempts.
+func (e *groupEdit) removeAgent(id ci.AgentID) {
+	old := e.view().Agent(id)
+	if old == nil || len(e.view().AttemptsOf(id)) == 0 {
+		e.t.agents.delete(id)
+		e.t.forgetLoad(id)
+		return
+	}
+	gone := *old
+	gone.State = ci.AgentGone
+	e.t.agents.put(id, &gone)
+}
+
 func (e *groupEdit) enter(h *scale.Host, state scale.State, c scale.Change) {
+	e.revise(*h)
+	h.Shortage = ""
 	h.State = state
 	h.Since = e.stamp.Wall
 	h.Reason = publicReason(c)

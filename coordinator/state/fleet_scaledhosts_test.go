@@ -50,6 +50,50 @@ func scalingOps() []Op {
 	)
 }
 
+func refreshOps() []Op {
+	return []Op{
+		scaledGroup(scale.Driver{Command: "c"}, false),
+		&ReportUnfitHosts{Group: scaledKey, Problem: "p"},
+		&RefreshScaleGroups{Pool: ci.DefaultPool, Group: "g"},
+	}
+}
+
+func TestOnlyADisconnectedHostWithoutDataIsLost(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		level          int
+		silent, volume bool
+		want           scale.State
+	}{
+		"silent":             {level: 7, silent: true, want: scale.Stopping},
+		"connected":          {level: 7, want: scale.Draining},
+		"with a volume":      {level: 7, silent: true, volume: true, want: scale.Draining},
+		"at the older level": {level: 6, silent: true, want: scale.Draining},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := scaledWorld(t, false)
+			w.must(&RaiseLevel{Level: c.level})
+			w.must(w.assignment("r", "scaled"))
+			if c.volume {
+				w.deploy("d", service.Config{})
+				volume := service.Volume{ID: "v", Key: apiKey, Name: "data", Tenant: "shop", Agent: "scaled"}
+				w.must(&ReconcileService{Key: apiKey, Version: w.s.View().Service(apiKey).Version, Volumes: []service.Volume{volume}})
+			}
+			if c.silent {
+				w.must(&AgentSilent{ID: "scaled"})
+			}
+			w.must(changeHosts(
+				scale.Change{Action: scale.Drain, Host: "h", From: scale.Ready},
+				scale.Change{Action: scale.Lose, Host: "h", From: scale.Draining},
+			))
+			got := ScalingOf(w.s.View()).Host("h").State
+			if got != c.want {
+				t.Errorf("the host is %s, want %s", got, c.want)
+			}
+		})
+	}
+}
+
 func scaledWorld(t *testing.T, singleUse bool) *world {
 	w := hostingWorld(t)
 	for _, op := range scaledHostOps(singleUse) {

@@ -15,6 +15,8 @@ func init() {
 	addOp[RemoveScaleGroup](6)
 	addOp[ReportScaleDriver](6)
 	addOp[SampleScaleGroup](6)
+	addOp[RefreshScaleGroups](evidenceLevel)
+	addOp[ReportUnfitHosts](evidenceLevel)
 }
 
 // ScaleGroupsTable is in Changes.Tables after a change of a group or of the state of one of its hosts.
@@ -24,6 +26,8 @@ const (
 	maxScaleDecisions = 30
 	scaleHistoryAge   = 24 * time.Hour
 	maxScaleSamples   = 24 * 60
+	// drainReportedAfter is how long a service or volume may hold a draining host before that is a problem.
+	drainReportedAfter = 15 * time.Minute
 )
 
 type scaleTables struct {
@@ -71,14 +75,24 @@ func (s Scaling) Group(key scale.Key) *scale.Group {
 
 // Problem returns what an operator must look at in a group, or "".
 func (s Scaling) Problem(g *scale.Group) string {
+	ofHost := ""
 	for _, h := range s.Hosts(g.Key()) {
+		ofHost = cmp.Or(ofHost, h.Shortage, s.stuckDrain(h))
 		a := s.Unidentified(h)
 		if a != nil && (h.Adopted || s.v.Stamp().Wall.Sub(h.Since) >= g.JoinTimeout) {
 			return fmt.Sprintf("instance %s has not joined the group, but is not stopped, because agent %s may run on it: "+
 				"its agent must be in pool %s and have the tag %s", h.Machine, a.Name, g.Pool, scale.TagInstance)
 		}
 	}
-	return cmp.Or(g.DriverError, g.Failure)
+	return cmp.Or(g.DriverError, g.Failure, g.Unfit, ofHost)
+}
+
+func (s Scaling) stuckDrain(h *scale.Host) string {
+	overdue := h.State == scale.Draining && s.v.Stamp().Wall.Sub(h.Since) >= drainReportedAfter
+	if !overdue || s.Steps(h) > 0 || s.Occupant(h) == "" {
+		return ""
+	}
+	return fmt.Sprintf("host %s cannot stop, because it has %s that does not move: see `slipway service ls`", h.Machine, s.Occupant(h))
 }
 
 // Samples returns about a day of a group's history, oldest first.
@@ -90,12 +104,24 @@ func (s Scaling) Samples(key scale.Key) []scale.Sample {
 	return h.Samples
 }
 
-// PutScaleGroup creates a group or replaces its settings. It also ends the group's backoff and
-// discards its profile, so an operator repeats it after repairing a driver or changing a machine image.
+// PutScaleGroup creates a group or replaces its settings. It also ends the group's pauses, so an operator
+// repeats it after repairing a driver.
 type PutScaleGroup struct {
 	Pool  string
 	Group string
 	Spec  scale.Spec
+}
+
+// RefreshScaleGroups makes all present hosts of a pool's groups outdated, and ends the groups' pauses.
+type RefreshScaleGroups struct {
+	Pool  string
+	Group string // empty for all
+}
+
+// ReportUnfitHosts sets or clears a group's Unfit.
+type ReportUnfitHosts struct {
+	Group   scale.Key
+	Problem string
 }
 
 // RemoveScaleGroup retires a group's hosts. The group is deleted with the last of them.
@@ -119,6 +145,12 @@ type SampleScaleGroup struct {
 // Name returns "pool.scale".
 func (*PutScaleGroup) Name() string { return "pool.scale" }
 
+// Name returns "pool.refresh".
+func (*RefreshScaleGroups) Name() string { return "pool.refresh" }
+
+// Name returns "pool.unfit".
+func (*ReportUnfitHosts) Name() string { return "pool.unfit" }
+
 // Name returns "pool.unscale".
 func (*RemoveScaleGroup) Name() string { return "pool.unscale" }
 
@@ -139,16 +171,77 @@ func (o *PutScaleGroup) apply(x *tx) error {
 	old := s.Group(g.Key())
 	if old != nil {
 		entry.Before = string(g.Key()) + ": " + old.String()
-		g.Decisions = old.Decisions
-		g.Round = old.Round + 1
-		g.Generation = old.Generation
+		x.inherit(&g, old)
 		if !old.Equal(o.Spec.Shape) {
 			g.Generation++
+			x.keepStarting(&g, old)
 		}
 	}
 	x.noteDecision(&g, "Settings saved by "+x.actor.Name, false)
 	x.putScaleGroup(&g)
 	x.record(entry, false)
+	return nil
+}
+
+// inherit copies what outlasts a change of the settings or a refresh.
+func (x *tx) inherit(g, old *scale.Group) {
+	g.Decisions = old.Decisions
+	g.Round = old.Round + 1
+	g.Generation = old.Generation
+	if x.keepsEvidence() {
+		g.Inherit(old)
+	}
+}
+
+// keepStarting moves the hosts that have not joined to a new generation of the same size. They get its shape when they join.
+func (x *tx) keepStarting(g, old *scale.Group) {
+	if !x.keepsEvidence() || g.MilliCPU != old.MilliCPU || g.Memory != old.Memory {
+		return
+	}
+	for _, h := range ScalingOf(x.view()).Hosts(g.Key()) {
+		if h.State == scale.Starting && h.Generation == old.Generation {
+			kept := *h
+			kept.Generation = g.Generation
+			x.t.scaledHosts.put(h.ID, &kept)
+		}
+	}
+}
+
+func (o *RefreshScaleGroups) subject(*tables) (ci.TenantID, string, bool) {
+	return "", string(scale.KeyOf(o.Pool, o.Group)), true
+}
+
+func (o *RefreshScaleGroups) apply(x *tx) error {
+	groups := slices.DeleteFunc(ScalingOf(x.view()).GroupsOf(o.Pool), func(g *scale.Group) bool {
+		return g.Removing || g.Name != cmp.Or(o.Group, g.Name)
+	})
+	if len(groups) == 0 {
+		return ci.FieldErrorf(ci.NotFound, "group", "there is no group %s to refresh; `slipway pool show` lists a pool's groups",
+			scale.KeyOf(o.Pool, cmp.Or(o.Group, "*")))
+	}
+	for _, old := range groups {
+		g := scale.Group{Pool: old.Pool, Name: old.Name, Spec: old.Spec, DriverError: old.DriverError}
+		x.inherit(&g, old)
+		g.Generation++
+		x.noteDecision(&g, "Refresh requested by "+x.actor.Name, false)
+		x.putScaleGroup(&g)
+		hosts := scale.Plural(len(ScalingOf(x.view()).Hosts(g.Key())), "host")
+		x.record(ci.AuditEntry{Tenant: x.t.pool(g.Pool).owner(), After: fmt.Sprintf("%s: replace %s", g.Key(), hosts)}, false)
+	}
+	return nil
+}
+
+func (o *ReportUnfitHosts) apply(x *tx) error {
+	old := ScalingOf(x.view()).Group(o.Group)
+	if old == nil {
+		return nil
+	}
+	g := *old
+	g.Unfit = ci.Cut(o.Problem, scale.MaxText)
+	if old.Unfit == "" && o.Problem != "" {
+		x.noteDecision(&g, "Unsuitable host: "+o.Problem, true)
+	}
+	x.putScaleGroup(&g)
 	return nil
 }
 
@@ -168,7 +261,7 @@ func (o *PutScaleGroup) checkFleet(s Scaling) error {
 			"add another group, or first run `slipway pool unscale %s --group %s`", key, o.Pool, o.Group)
 	}
 	for _, other := range s.Groups() {
-		if o.Spec.ASG != "" && other.Key() != key && other.SameMachines(o.Spec.Driver) {
+		if o.Spec.NamesMachines() && other.Key() != key && other.SameMachines(o.Spec.Driver) {
 			return ci.FieldErrorf(ci.Conflict, "asg", "group %s already uses the Auto Scaling group %s", other.Key(), o.Spec.ASG)
 		}
 	}
@@ -186,7 +279,7 @@ func (o *PutScaleGroup) checkFleet(s Scaling) error {
 
 // closesPool reports whether only the hosts of groups may run steps in the pool. Instances share the pool's
 // join token, so any other agent might be a single-use instance that has not been recognized.
-func closesPool(spec scale.Spec) bool { return spec.SingleUse && spec.ASG != "" }
+func closesPool(spec scale.Spec) bool { return spec.SingleUse && spec.SharesJoinToken() }
 
 func (s Scaling) closed(pool string) (closed bool) {
 	s.v.t.scaleGroups.scan(func(_ string, g *scale.Group) bool {

@@ -83,6 +83,7 @@ func (o *AssignAttempt) apply(x *tx) error {
 	b.AssignedAt, b.Trust = x.stamp.Cluster, r.Trust
 	b.AgentName = o.AgentName
 	b.Zone = o.Zone
+	b.NewHost = x.costsBoot(o.Agent, b)
 	if len(r.Workflow.Steps[i].IDTokens) > 0 {
 		b.IssuedAt = x.stamp.Wall.Unix()
 	}

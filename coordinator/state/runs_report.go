@@ -99,6 +99,7 @@ func (o *ReportAttempt) apply(x *tx) error {
 	o.write(x, e.attempt(i, j), to, final)
 	show(e.step(i))
 	e.save()
+	x.proveScaled(o)
 	return nil
 }
 

@@ -14,6 +14,7 @@ call FleetService/ResumeAgents '{"selector":{"pool":"default"}}' | grep 'is not 
 call FleetService/GetPoolScaling '{"pool":"default"}' | jq -e '.pool.shared and .groups == null'
 call FleetService/ScalePool '{"pool":"default","settings":{"command":"libvirt","max":3}}' | grep 'there is no program'
 call FleetService/UnscalePool '{"pool":"default"}' | grep 'there is no group'
+call ScalingService/RefreshPool '{"pool":"default"}' | grep 'there is no group'
 call FleetService/ListCaches '{"prefix":"gomod-"}' | jq -e '.gaps == null'
 call FleetService/RemoveCaches '{"key":"gomod-","prefix":true}' | grep 'no cache of tenant'
 

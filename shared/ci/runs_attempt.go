@@ -153,6 +153,8 @@ type Attempt struct {
 	// AgentName and Zone describe the host at the time of the assignment. They are empty in older records.
 	AgentName string `json:",omitempty" level:"6"`
 	Zone      string `json:",omitempty" level:"6"`
+	// NewHost means that a pool started a host for the attempt.
+	NewHost bool `json:",omitempty" level:"7"`
 	// TookShare is set once a shard has received its share of a plan that is Tracked.
 	TookShare bool `json:",omitempty" level:"6" optional:"true"`
 	// Shell is set once a user has opened a shell in the attempt.

@@ -36,6 +36,7 @@ type asgTest struct {
 	moto     string // its address
 	adminKey string // selects the account of the test's own calls
 	region   string
+	zone     soldOutZone
 	node     string
 	token    string
 	hosts    map[string]*host // by instance
@@ -112,7 +113,7 @@ func startASG(t *testing.T) *asgTest {
 	var err error
 	a.gate, err = iamgate.New(&url.URL{Scheme: "http", Host: a.moto}, a.roles(), "coordinator", scalerOwner)
 	a.check(err)
-	front := httptest.NewServer(a.gate)
+	front := httptest.NewServer(a.zone.before(a.gate))
 	t.Cleanup(front.Close)
 	cfg := objectstore.Config{Endpoint: front.URL, Region: "us-east-1", Bucket: storeBucket, AccessKey: "coordinator", SecretKey: "secret"}
 	store, err := objectstore.Open(t.Context(), cfg)

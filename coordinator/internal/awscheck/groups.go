@@ -14,7 +14,7 @@ import (
 
 func (c *Checker) planGroups(v *state.View) (tasks []*task) {
 	for _, g := range state.ScalingOf(v).Groups() {
-		if g.ASG != "" {
+		if g.Kind() == scale.AutoScaling {
 			run := func(ctx context.Context, t *task) { c.tryGroup(ctx, t, g) }
 			tasks = append(tasks, &task{scope: "pool " + g.Pool, check: "group " + g.Name, identity: coordinators, run: run})
 		}

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: slipway/v1/scaling.proto
 
-// The messages of pools that scale. FleetService has their calls.
+// The messages of pools that scale. FleetService has their other calls.
 
 package slipwayv1
 
@@ -188,7 +188,7 @@ type ScaleGroup struct {
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Settings      *ScaleSettings         `protobuf:"bytes,3,opt,name=settings,proto3" json:"settings,omitempty"`
 	Removing      bool                   `protobuf:"varint,4,opt,name=removing,proto3" json:"removing,omitempty"`
-	Problem       string                 `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"` // the driver's error, or the latest failure since a host last worked
+	Problem       string                 `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"` // why the group cannot start or stop hosts, or why its hosts cannot run a waiting step
 	RunningSteps  int32                  `protobuf:"varint,6,opt,name=running_steps,json=runningSteps,proto3" json:"running_steps,omitempty"`
 	WaitingSteps  int32                  `protobuf:"varint,7,opt,name=waiting_steps,json=waitingSteps,proto3" json:"waiting_steps,omitempty"` // that wait for its hosts
 	Hosts         []*ScaledHost          `protobuf:"bytes,8,rep,name=hosts,proto3" json:"hosts,omitempty"`
@@ -308,6 +308,7 @@ type ScaledHost struct {
 	Since         *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=since,proto3" json:"since,omitempty"`
 	Detail        string                 `protobuf:"bytes,6,opt,name=detail,proto3" json:"detail,omitempty"`
 	Steps         int32                  `protobuf:"varint,7,opt,name=steps,proto3" json:"steps,omitempty"`
+	Outdated      bool                   `protobuf:"varint,8,opt,name=outdated,proto3" json:"outdated,omitempty"` // it will be replaced, after a refresh or a change of the settings
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -389,6 +390,13 @@ func (x *ScaledHost) GetSteps() int32 {
 		return x.Steps
 	}
 	return 0
+}
+
+func (x *ScaledHost) GetOutdated() bool {
+	if x != nil {
+		return x.Outdated
+	}
+	return false
 }
 
 // ScaleDecision is a change of a group, with its reason.
@@ -524,7 +532,7 @@ func (x *ScaleSample) GetWaitingSteps() int32 {
 type ScalePoolRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Pool          string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
-	Group         string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"` // default: "default"
+	Group         string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"` // default: "default" or, if settings names no driver, the pool's only group
 	Settings      *ScaleSettings         `protobuf:"bytes,3,opt,name=settings,proto3" json:"settings,omitempty"`
 	ClearTags     bool                   `protobuf:"varint,4,opt,name=clear_tags,json=clearTags,proto3" json:"clear_tags,omitempty"` // remove the group's tags if settings has none
 	unknownFields protoimpl.UnknownFields
@@ -636,7 +644,7 @@ func (x *ScalePoolResponse) GetGroup() *ScaleGroup {
 type UnscalePoolRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Pool          string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
-	Group         string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`      // default: "default"
+	Group         string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`      // default: the pool's only group, or else "default"
 	Abandon       bool                   `protobuf:"varint,3,opt,name=abandon,proto3" json:"abandon,omitempty"` // forget each drained host even if the driver does not stop it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -696,6 +704,7 @@ func (x *UnscalePoolRequest) GetAbandon() bool {
 type UnscalePoolResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hosts         []string               `protobuf:"bytes,1,rep,name=hosts,proto3" json:"hosts,omitempty"` // the machines that the group had
+	Group         string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -737,6 +746,117 @@ func (x *UnscalePoolResponse) GetHosts() []string {
 	return nil
 }
 
+func (x *UnscalePoolResponse) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+type RefreshPoolRequest struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Pool           string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
+	Group          string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"` // default: all
+	IdempotencyKey string                 `protobuf:"bytes,3,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *RefreshPoolRequest) Reset() {
+	*x = RefreshPoolRequest{}
+	mi := &file_slipway_v1_scaling_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RefreshPoolRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RefreshPoolRequest) ProtoMessage() {}
+
+func (x *RefreshPoolRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_scaling_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RefreshPoolRequest.ProtoReflect.Descriptor instead.
+func (*RefreshPoolRequest) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_scaling_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *RefreshPoolRequest) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
+}
+
+func (x *RefreshPoolRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *RefreshPoolRequest) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
+}
+
+type RefreshPoolResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Groups        []*ScaleGroup          `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RefreshPoolResponse) Reset() {
+	*x = RefreshPoolResponse{}
+	mi := &file_slipway_v1_scaling_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RefreshPoolResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RefreshPoolResponse) ProtoMessage() {}
+
+func (x *RefreshPoolResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_scaling_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RefreshPoolResponse.ProtoReflect.Descriptor instead.
+func (*RefreshPoolResponse) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_scaling_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *RefreshPoolResponse) GetGroups() []*ScaleGroup {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
 type GetPoolScalingRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Pool          string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"` // default: all that the caller sees
@@ -746,7 +866,7 @@ type GetPoolScalingRequest struct {
 
 func (x *GetPoolScalingRequest) Reset() {
 	*x = GetPoolScalingRequest{}
-	mi := &file_slipway_v1_scaling_proto_msgTypes[9]
+	mi := &file_slipway_v1_scaling_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -758,7 +878,7 @@ func (x *GetPoolScalingRequest) String() string {
 func (*GetPoolScalingRequest) ProtoMessage() {}
 
 func (x *GetPoolScalingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_scaling_proto_msgTypes[9]
+	mi := &file_slipway_v1_scaling_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -771,7 +891,7 @@ func (x *GetPoolScalingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPoolScalingRequest.ProtoReflect.Descriptor instead.
 func (*GetPoolScalingRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_scaling_proto_rawDescGZIP(), []int{9}
+	return file_slipway_v1_scaling_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetPoolScalingRequest) GetPool() string {
@@ -791,7 +911,7 @@ type GetPoolScalingResponse struct {
 
 func (x *GetPoolScalingResponse) Reset() {
 	*x = GetPoolScalingResponse{}
-	mi := &file_slipway_v1_scaling_proto_msgTypes[10]
+	mi := &file_slipway_v1_scaling_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -803,7 +923,7 @@ func (x *GetPoolScalingResponse) String() string {
 func (*GetPoolScalingResponse) ProtoMessage() {}
 
 func (x *GetPoolScalingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_scaling_proto_msgTypes[10]
+	mi := &file_slipway_v1_scaling_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -816,7 +936,7 @@ func (x *GetPoolScalingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPoolScalingResponse.ProtoReflect.Descriptor instead.
 func (*GetPoolScalingResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_scaling_proto_rawDescGZIP(), []int{10}
+	return file_slipway_v1_scaling_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetPoolScalingResponse) GetPool() *Pool {
@@ -838,7 +958,7 @@ var File_slipway_v1_scaling_proto protoreflect.FileDescriptor
 const file_slipway_v1_scaling_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/scaling.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19slipway/v1/identity.proto\"\xd1\x05\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19slipway/v1/identity.proto\x1a\x18slipway/v1/options.proto\"\xd1\x05\n" +
 	"\rScaleSettings\x12\x1d\n" +
 	"\acommand\x18\x01 \x01(\tH\x00R\acommand\x88\x01\x01\x12\x15\n" +
 	"\x03asg\x18\x02 \x01(\tH\x01R\x03asg\x88\x01\x01\x12\x1e\n" +
@@ -888,7 +1008,7 @@ const file_slipway_v1_scaling_proto_rawDesc = "" +
 	"\x05hosts\x18\b \x03(\v2\x16.slipway.v1.ScaledHostR\x05hosts\x127\n" +
 	"\tdecisions\x18\t \x03(\v2\x19.slipway.v1.ScaleDecisionR\tdecisions\x121\n" +
 	"\ahistory\x18\n" +
-	" \x03(\v2\x17.slipway.v1.ScaleSampleR\ahistory\"\xc2\x01\n" +
+	" \x03(\v2\x17.slipway.v1.ScaleSampleR\ahistory\"\xde\x01\n" +
 	"\n" +
 	"ScaledHost\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -897,7 +1017,8 @@ const file_slipway_v1_scaling_proto_rawDesc = "" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x120\n" +
 	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
 	"\x06detail\x18\x06 \x01(\tR\x06detail\x12\x14\n" +
-	"\x05steps\x18\a \x01(\x05R\x05steps\"g\n" +
+	"\x05steps\x18\a \x01(\x05R\x05steps\x12\x1a\n" +
+	"\boutdated\x18\b \x01(\bR\boutdated\"g\n" +
 	"\rScaleDecision\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x16\n" +
@@ -918,14 +1039,23 @@ const file_slipway_v1_scaling_proto_rawDesc = "" +
 	"\x12UnscalePoolRequest\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x18\n" +
-	"\aabandon\x18\x03 \x01(\bR\aabandon\"+\n" +
+	"\aabandon\x18\x03 \x01(\bR\aabandon\"A\n" +
 	"\x13UnscalePoolResponse\x12\x14\n" +
-	"\x05hosts\x18\x01 \x03(\tR\x05hosts\"+\n" +
+	"\x05hosts\x18\x01 \x03(\tR\x05hosts\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\"g\n" +
+	"\x12RefreshPoolRequest\x12\x12\n" +
+	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\x12'\n" +
+	"\x0fidempotency_key\x18\x03 \x01(\tR\x0eidempotencyKey\"E\n" +
+	"\x13RefreshPoolResponse\x12.\n" +
+	"\x06groups\x18\x01 \x03(\v2\x16.slipway.v1.ScaleGroupR\x06groups\"+\n" +
 	"\x15GetPoolScalingRequest\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\"n\n" +
 	"\x16GetPoolScalingResponse\x12$\n" +
 	"\x04pool\x18\x01 \x01(\v2\x10.slipway.v1.PoolR\x04pool\x12.\n" +
-	"\x06groups\x18\x02 \x03(\v2\x16.slipway.v1.ScaleGroupR\x06groupsB\xa1\x01\n" +
+	"\x06groups\x18\x02 \x03(\v2\x16.slipway.v1.ScaleGroupR\x06groups2f\n" +
+	"\x0eScalingService\x12T\n" +
+	"\vRefreshPool\x12\x1e.slipway.v1.RefreshPoolRequest\x1a\x1f.slipway.v1.RefreshPoolResponse\"\x04\xa8\xf4#\x06B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fScalingProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -942,7 +1072,7 @@ func file_slipway_v1_scaling_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_scaling_proto_rawDescData
 }
 
-var file_slipway_v1_scaling_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_slipway_v1_scaling_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_slipway_v1_scaling_proto_goTypes = []any{
 	(*ScaleSettings)(nil),          // 0: slipway.v1.ScaleSettings
 	(*ScaleGroup)(nil),             // 1: slipway.v1.ScaleGroup
@@ -953,30 +1083,35 @@ var file_slipway_v1_scaling_proto_goTypes = []any{
 	(*ScalePoolResponse)(nil),      // 6: slipway.v1.ScalePoolResponse
 	(*UnscalePoolRequest)(nil),     // 7: slipway.v1.UnscalePoolRequest
 	(*UnscalePoolResponse)(nil),    // 8: slipway.v1.UnscalePoolResponse
-	(*GetPoolScalingRequest)(nil),  // 9: slipway.v1.GetPoolScalingRequest
-	(*GetPoolScalingResponse)(nil), // 10: slipway.v1.GetPoolScalingResponse
-	nil,                            // 11: slipway.v1.ScaleSettings.TagsEntry
-	(*timestamppb.Timestamp)(nil),  // 12: google.protobuf.Timestamp
-	(*Pool)(nil),                   // 13: slipway.v1.Pool
+	(*RefreshPoolRequest)(nil),     // 9: slipway.v1.RefreshPoolRequest
+	(*RefreshPoolResponse)(nil),    // 10: slipway.v1.RefreshPoolResponse
+	(*GetPoolScalingRequest)(nil),  // 11: slipway.v1.GetPoolScalingRequest
+	(*GetPoolScalingResponse)(nil), // 12: slipway.v1.GetPoolScalingResponse
+	nil,                            // 13: slipway.v1.ScaleSettings.TagsEntry
+	(*timestamppb.Timestamp)(nil),  // 14: google.protobuf.Timestamp
+	(*Pool)(nil),                   // 15: slipway.v1.Pool
 }
 var file_slipway_v1_scaling_proto_depIdxs = []int32{
-	11, // 0: slipway.v1.ScaleSettings.tags:type_name -> slipway.v1.ScaleSettings.TagsEntry
+	13, // 0: slipway.v1.ScaleSettings.tags:type_name -> slipway.v1.ScaleSettings.TagsEntry
 	0,  // 1: slipway.v1.ScaleGroup.settings:type_name -> slipway.v1.ScaleSettings
 	2,  // 2: slipway.v1.ScaleGroup.hosts:type_name -> slipway.v1.ScaledHost
 	3,  // 3: slipway.v1.ScaleGroup.decisions:type_name -> slipway.v1.ScaleDecision
 	4,  // 4: slipway.v1.ScaleGroup.history:type_name -> slipway.v1.ScaleSample
-	12, // 5: slipway.v1.ScaledHost.since:type_name -> google.protobuf.Timestamp
-	12, // 6: slipway.v1.ScaleDecision.at:type_name -> google.protobuf.Timestamp
-	12, // 7: slipway.v1.ScaleSample.at:type_name -> google.protobuf.Timestamp
+	14, // 5: slipway.v1.ScaledHost.since:type_name -> google.protobuf.Timestamp
+	14, // 6: slipway.v1.ScaleDecision.at:type_name -> google.protobuf.Timestamp
+	14, // 7: slipway.v1.ScaleSample.at:type_name -> google.protobuf.Timestamp
 	0,  // 8: slipway.v1.ScalePoolRequest.settings:type_name -> slipway.v1.ScaleSettings
 	1,  // 9: slipway.v1.ScalePoolResponse.group:type_name -> slipway.v1.ScaleGroup
-	13, // 10: slipway.v1.GetPoolScalingResponse.pool:type_name -> slipway.v1.Pool
-	1,  // 11: slipway.v1.GetPoolScalingResponse.groups:type_name -> slipway.v1.ScaleGroup
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	1,  // 10: slipway.v1.RefreshPoolResponse.groups:type_name -> slipway.v1.ScaleGroup
+	15, // 11: slipway.v1.GetPoolScalingResponse.pool:type_name -> slipway.v1.Pool
+	1,  // 12: slipway.v1.GetPoolScalingResponse.groups:type_name -> slipway.v1.ScaleGroup
+	9,  // 13: slipway.v1.ScalingService.RefreshPool:input_type -> slipway.v1.RefreshPoolRequest
+	10, // 14: slipway.v1.ScalingService.RefreshPool:output_type -> slipway.v1.RefreshPoolResponse
+	14, // [14:15] is the sub-list for method output_type
+	13, // [13:14] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_scaling_proto_init() }
@@ -985,6 +1120,7 @@ func file_slipway_v1_scaling_proto_init() {
 		return
 	}
 	file_slipway_v1_identity_proto_init()
+	file_slipway_v1_options_proto_init()
 	file_slipway_v1_scaling_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -992,9 +1128,9 @@ func file_slipway_v1_scaling_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_scaling_proto_rawDesc), len(file_slipway_v1_scaling_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
-			NumServices:   0,
+			NumServices:   1,
 		},
 		GoTypes:           file_slipway_v1_scaling_proto_goTypes,
 		DependencyIndexes: file_slipway_v1_scaling_proto_depIdxs,

@@ -73,6 +73,7 @@ func (d *Driver) List(ctx context.Context) (scale.Listing, error) {
 		return scale.Listing{}, err
 	}
 	listing.Refusal = refusal(activities, d.resizedAt)
+	listing.Retrying = listing.Refusal != "" && !isLasting(listing.Refusal)
 	return listing, nil
 }
 

@@ -95,6 +95,22 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
+func TestOnlyQuotasAndConfigurationLast(t *testing.T) {
+	t.Parallel()
+	for message, want := range map[string]bool{
+		"There is no Spot capacity available that matches your request.":                                                false,
+		"UnfulfillableCapacity - Unable to fulfill capacity due to your request configuration.":                         false,
+		"InvalidFleetConfiguration - Your requested instance type is not supported in your requested Availability Zone": false,
+		"Max spot instance count exceeded.":                                                                             true,
+		"You have requested more vCPU capacity than your current vCPU limit of 32 allows":                               true,
+		"The image id '[ami-1]' does not exist.":                                                                        true,
+	} {
+		if isLasting(message) != want {
+			t.Errorf("%q: lasting is not %t", message, want)
+		}
+	}
+}
+
 func TestOnlyThrottlingIsUnavailable(t *testing.T) {
 	t.Parallel()
 	for f, want := range map[failure]ci.Kind{

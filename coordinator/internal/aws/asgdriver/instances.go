@@ -2,6 +2,7 @@ package asgdriver
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,4 +62,17 @@ func refusal(activities []types.Activity, since time.Time) (reason string) {
 		since = began
 	}
 	return reason
+}
+
+// isLasting reports whether a launch has failed for a quota or the group's configuration, so that no other zone
+// or instance type will help. Activities have no error code.
+func isLasting(reason string) bool {
+	reason = strings.ToLower(reason)
+	mentions := func(phrases ...string) bool {
+		return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(reason, phrase) })
+	}
+	if mentions("availability zone", "insufficient", "request limit") {
+		return false
+	}
+	return mentions("limit", "exceeded", "quota", "does not exist", "not authorized", "invalid", "not valid")
 }

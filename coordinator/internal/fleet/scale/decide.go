@@ -10,12 +10,10 @@ import (
 )
 
 const (
-	// UnhealthyAfter is how long a host may be unhealthy or silent before it is replaced.
-	UnhealthyAfter = 3 * time.Minute
-	// missingAfter is how long a driver's list may lag behind its machines.
-	missingAfter = time.Minute
-	// provenAfter is how long a new host must be healthy to clear the group's failures.
-	provenAfter = 30 * time.Second
+	// One in replacedTogether hosts, and at least one, is replaced at a time.
+	replacedTogether = 4
+	// replacementWait is how long a new host must be healthy before the next old one goes.
+	replacementWait = 10 * time.Second
 
 	minBackoff = 10 * time.Second
 	maxBackoff = 10 * time.Minute
@@ -26,6 +24,8 @@ type Forecast struct {
 	Demand map[Key]Demand
 	// Needed has the IDs of the hosts that waiting steps are packed into.
 	Needed map[string]bool
+	// InTheWay has the hosts that cannot run a waiting step, and whose place in the maximum a new host needs.
+	InTheWay map[string]bool
 	// LastFence changes whenever an agent has run a step, however short.
 	LastFence map[ci.AgentID]uint64
 }
@@ -34,33 +34,11 @@ type Forecast struct {
 type Demand struct {
 	Hosts int // further hosts
 	Steps int // that wait for its hosts
-	// Trial asks for one host although the group is not known to help: it is paused, or its profile is old.
+	Ahead int // further hosts, for steps that will be ready when these have booted
+	// Trial asks for one host although the group is not known to help: it is paused, or its latest host cannot run a step.
 	Trial bool
-}
-
-// Status is what the leader knows about a host. The durations start again with each leader.
-type Status struct {
-	*Host
-	InState time.Duration
-
-	Occupied bool          // it has a step, an instance or a volume
-	Needed   bool          // see Forecast.Needed
-	IdleFor  time.Duration // since it was last occupied or needed
-
-	Departed  bool   // its agents have left or were removed
-	Silent    bool   // none of its agents is connected
-	Cordoned  bool   // a user has drained it
-	Fault     string // why it is unhealthy or silent
-	FaultFor  time.Duration
-	Ambiguous bool // an agent that names no instance may be this host's
-
-	Unlisted    bool // the driver's latest list lacks it
-	UnlistedFor time.Duration
-	Leaving     bool // see Listing.Leaving
-	Withdrawn   bool // it never had a machine, and the driver's size no longer includes it
-	// StopTried and Stopped mean that a stop had returned, and had succeeded, before that list began.
-	StopTried bool
-	Stopped   bool
+	// Unfit is why its latest host cannot run a waiting step that its settings allow.
+	Unfit string
 }
 
 // Situation is the input of Decide.
@@ -85,7 +63,7 @@ func Decide(s Situation) (changes []Change) {
 		if changed {
 			changes = append(changes, c)
 		}
-		stays := !changed || c.Action == Recover
+		stays := !changed || c.Action == Recover || c.Action == Resume
 		if stays && h.Active() && !h.Cordoned {
 			kept = append(kept, h)
 		}
@@ -94,64 +72,14 @@ func Decide(s Situation) (changes []Change) {
 	if slices.ContainsFunc(changes, func(c Change) bool { return c.Failed }) {
 		return changes
 	}
-	return slices.Concat(changes, s.shrink(kept), s.grow(kept))
-}
-
-// advance returns the change that a host needs whatever the demand is.
-func advance(g *Group, h Status) (Change, bool) {
-	switch h.State {
-	case Starting:
-		return advanceStarting(g, h)
-	case Ready:
-		return advanceReady(g, h)
-	case Draining:
-		return h.Change(Stop, h.Reason), !h.Occupied
-	default:
-		mayAppear := h.Returned < len(h.Tokens) && h.InState < g.JoinTimeout
-		confirmed := h.Stopped || (h.StopTried && h.UnlistedFor >= missingAfter)
-		gone := h.Unlisted && confirmed && !mayAppear
-		// A group's last request stays until the driver knows, or no list would find its machine.
-		canceled := h.Machine == "" && (h.Withdrawn || !g.Removing)
-		return h.Change(Forget, ""), gone || canceled || g.Abandon
+	// Each of these rules must see the results of the others, so only one retires hosts at a time.
+	for _, retire := range []func([]Status) []Change{s.shrink, s.renew, s.makeRoom} {
+		retired := retire(kept)
+		if len(retired) > 0 {
+			return slices.Concat(changes, retired, s.grow(kept))
+		}
 	}
-}
-
-func advanceStarting(g *Group, h Status) (Change, bool) {
-	switch {
-	case h.Leaving:
-		return h.Fail(Stop, "it was terminated or taken out of service before its agent joined"), true
-	case h.Ambiguous && h.UnlistedFor < missingAfter:
-		return Change{}, false
-	case h.Adopted && g.Command != "":
-		return h.Change(Stop, "it is left over from an earlier request"), true
-	case h.UnlistedFor >= missingAfter:
-		return h.Fail(Stop, "it was started, but the driver does not list it"), true
-	case h.InState >= g.JoinTimeout && h.Machine == "":
-		return h.Fail(Stop, fmt.Sprintf("no instance was launched within %s", g.JoinTimeout)), true
-	case h.InState >= g.JoinTimeout:
-		return h.Fail(Stop, fmt.Sprintf("its agent did not join within %s", g.JoinTimeout)), true
-	}
-	return Change{}, false
-}
-
-func advanceReady(g *Group, h Status) (Change, bool) {
-	switch {
-	case h.Leaving:
-		return h.Change(Drain, "its machine is being terminated or taken out of service"), true
-	case h.Departed:
-		return h.Change(Drain, "its agent has left"), true
-	case h.Silent && h.Unlisted: // a connected agent disproves the list
-		return h.Change(Drain, "its machine is gone"), true
-	case h.Cordoned:
-		return h.Change(Stop, "it is drained and idle"), h.IdleFor >= g.Idle
-	case h.FaultFor >= UnhealthyAfter:
-		return h.Fail(Drain, h.Fault), true
-	case h.Generation != g.Generation && !h.Occupied:
-		return h.Change(Stop, "the group's size, queues or tags have changed"), true
-	case g.Failures > 0 && h.Round == g.Round && h.Fault == "" && h.InState >= provenAfter:
-		return h.Change(Recover, ""), true
-	}
-	return Change{}, false
+	return append(changes, s.grow(kept)...)
 }
 
 func (h Status) spare() bool { return !h.Occupied && !h.Needed }
@@ -165,14 +93,40 @@ func count(hosts []Status, matches func(Status) bool) (n int) {
 	return n
 }
 
+// retire stops an empty host, and drains any other.
+func (h Status) retire(reason string) Change {
+	if h.Occupied || h.Needed {
+		return h.Change(Drain, reason)
+	}
+	return h.Change(Stop, reason)
+}
+
+func (s Situation) outdated(h Status) bool { return h.Generation != s.Group.Generation }
+
+func byUsefulness(hosts []Status) []Status {
+	rank := func(h Status) int {
+		return slices.Index([]bool{h.Fault != "", h.State == Starting, !h.Occupied, !h.Pinned, true}, true)
+	}
+	return slices.SortedStableFunc(slices.Values(hosts), func(a, b Status) int {
+		return cmp.Or(rank(a)-rank(b), a.Generation-b.Generation, a.Steps-b.Steps, cmp.Compare(b.IdleFor, a.IdleFor), b.Since.Compare(a.Since))
+	})
+}
+
+const outdatedReason = "it is older than the group's settings or latest refresh"
+
 // shrink retires the hosts above the maximum, and the idle ones that neither the minimum nor the spares need.
 func (s Situation) shrink(kept []Status) (changes []Change) {
 	g := s.Group
 	hosts := len(kept)
 	// A starting host does not replace a spare that is ready.
 	spares := count(kept, func(h Status) bool { return h.spare() && h.State == Ready })
-	for _, h := range slices.SortedStableFunc(slices.Values(kept), leastUseful) {
-		surplus := h.State == Ready && h.IdleFor >= g.Idle && hosts > g.Min && spares > g.Spare
+	moving := slices.ContainsFunc(s.Hosts, func(h Status) bool { return h.State == Draining && h.Occupied && h.Steps == 0 && !h.Pinned })
+	// A host that was requested for instances must stay until its proxy runs.
+	awaited := slices.ContainsFunc(s.Hosts, func(h Status) bool { return h.Replaced && h.Occupied })
+	for _, h := range byUsefulness(kept) {
+		optional := h.State == Ready && hosts > g.Min
+		surplus := optional && h.spare() && spares > g.Spare
+		idle := h.IdleFor >= g.Idle && (!awaited || h.InState >= SettleTime)
 		switch {
 		case h.Ambiguous && !g.Abandon:
 			continue
@@ -180,32 +134,119 @@ func (s Situation) shrink(kept []Status) (changes []Change) {
 			changes = append(changes, h.Change(Drain, "the group is being removed"))
 		case hosts > g.Max:
 			changes = append(changes, h.Change(Drain, fmt.Sprintf("the maximum is %d", g.Max)))
-		case surplus && h.Fault != "":
+		case surplus && idle && h.Fault != "":
 			changes = append(changes, h.Fail(Stop, h.Fault))
-		case surplus:
+		case surplus && idle:
 			changes = append(changes, h.Change(Stop, fmt.Sprintf("idle for %s", g.Idle)))
+		case surplus && s.outdated(h) && !g.Paused:
+			changes = append(changes, h.Change(Stop, outdatedReason))
+		case surplus && h.Unproven && h.Fault == "" && s.Demand.Unfit != "" && h.IdleFor >= UnhealthyAfter:
+			changes = append(changes, h.Change(Stop, "it cannot run the waiting steps"))
+		case optional && idle && h.Redundant && !moving:
+			changes = append(changes, h.Change(Drain, "it is idle, and its instances fit on other hosts"))
+			moving = true
 		default:
 			continue
 		}
 		hosts--
-		spares--
+		if h.spare() {
+			spares--
+		}
 	}
 	return changes
 }
 
-func leastUseful(a, b Status) int {
-	rank := func(h Status) int {
-		return slices.Index([]bool{h.Fault != "", h.State == Starting, !h.Occupied, true}, true)
+// renew retires outdated hosts, a few at a time. It waits while their replacements fail.
+func (s Situation) renew(kept []Status) (changes []Change) {
+	g := s.Group
+	hasRoom := len(s.Hosts) < g.Max
+	if g.Paused && hasRoom {
+		return nil
 	}
-	return cmp.Or(rank(a)-rank(b), cmp.Compare(b.IdleFor, a.IdleFor), b.Since.Compare(a.Since))
+	missing := count(s.Hosts, func(h Status) bool {
+		doubtful := h.Unproven && h.Reason != Used && (h.State != Ready || h.Fault != "" || h.InState < replacementWait)
+		return h.State == Starting || h.State == Stopping || (doubtful && !s.outdated(h))
+	})
+	missing += min(max(s.Demand.Hosts, g.Min-len(kept), g.Spare-count(kept, Status.spare)), max(g.Max-len(s.Hosts), 0))
+	draining := count(s.Hosts, func(h Status) bool { return h.State == Draining && s.outdated(h) && !h.Pinned })
+	limit := max(len(s.Hosts)/replacedTogether, 1)
+	for _, h := range byUsefulness(kept) {
+		if h.State != Ready || !s.outdated(h) || h.Pinned {
+			continue
+		}
+		unavailable := missing + len(changes)
+		if !h.spare() { // an empty host need not wait for another's long step
+			unavailable += draining
+		}
+		useless := h.spare() && h.InTheWay && g.Failure == ""
+		if unavailable < limit || useless {
+			changes = append(changes, h.retire(outdatedReason))
+		}
+	}
+	return changes
 }
+
+// makeRoom retires one host of a full group, so that a host for a waiting step can start.
+func (s Situation) makeRoom(kept []Status) []Change {
+	inState := func(state State) bool {
+		return slices.ContainsFunc(s.Hosts, func(h Status) bool { return h.State == state && !h.Pinned })
+	}
+	if inState(Starting) || inState(Stopping) {
+		return nil
+	}
+	draining := inState(Draining)
+	for _, h := range byUsefulness(kept) {
+		helps := h.spare() || !draining
+		if h.InTheWay && !h.Pinned && helps {
+			return []Change{h.retire("it cannot run a waiting step, and the group is at its maximum")}
+		}
+	}
+	return nil
+}
+
+// onTrial reports whether the group must await the outcome of this host before it tries another. A host
+// from before the latest failure may hang for the same reason, and does not count.
+func (s Situation) onTrial(h Status) bool {
+	if h.Round != s.Group.Round || h.Cordoned {
+		return false
+	}
+	inService := h.State == Ready || (h.State == Draining && h.InState <= SettleTime)
+	return h.State == Starting || (s.Group.Paused && h.Unproven && inService)
+}
+
+// Stranded reports whether a host should go, but has instances for which no host exists or was requested.
+func (s Situation) Stranded(h Status) bool {
+	shouldGo := s.outdated(h) || h.Cordoned || h.State == Draining
+	return shouldGo && h.Pinned && !h.Volume && !h.Replaced
+}
+
+func (s Situation) settling(h Status) bool {
+	return h.Unproven && h.InState < SettleTime && !s.outdated(h)
+}
+
+// Unfit returns why the group's hosts are not as its steps or settings require, if that will not change by itself.
+func (s Situation) Unfit() string {
+	unwanted := func(h Status) bool { return s.outdated(h) || h.InTheWay || h.Cordoned }
+	progresses := slices.ContainsFunc(s.Hosts, func(h Status) bool {
+		return h.State != Ready || s.settling(h) || (unwanted(h) && !h.Pinned)
+	})
+	full := len(s.Hosts) >= s.Group.Max
+	i := slices.IndexFunc(s.Hosts, func(h Status) bool { return unwanted(h) && (full || !s.Stranded(h)) })
+	if s.Demand.Unfit != "" || progresses || i < 0 {
+		return s.Demand.Unfit
+	}
+	return fmt.Sprintf("host %s cannot be replaced, because no other host can take its services or volumes: "+
+		"raise --max, add a permanent host, or use `slipway service move`", s.Hosts[i].Machine)
+}
+
+// ForInstances is the reason of a request for the instances of a Stranded host.
+const ForInstances = "for the instances of a host that is being replaced"
 
 // grow requests hosts for the demand, the minimum and the spares.
 func (s Situation) grow(kept []Status) (changes []Change) {
 	g := s.Group
 	allowed := g.Limit() - len(s.Hosts)
-	// A host from before the latest failure may hang for the same reason, and does not delay the next trial.
-	trying := count(kept, func(h Status) bool { return h.State == Starting && h.Round == g.Round }) > 0
+	trying := slices.ContainsFunc(s.Hosts, s.onTrial)
 	if g.Paused {
 		if trying || s.SinceFailure < Backoff(g.Failures) {
 			return nil
@@ -218,10 +259,17 @@ func (s Situation) grow(kept []Status) (changes []Change) {
 		}
 	}
 	request(s.Demand.Hosts, "for "+Plural(s.Demand.Steps, "waiting step"))
+	request(s.Demand.Ahead, "for "+Plural(s.Demand.Ahead, "step")+" that will soon be ready")
 	request(g.Spare-count(kept, Status.spare), "to keep "+Plural(g.Spare, "spare host"))
 	request(g.Min-len(kept)-len(changes), fmt.Sprintf("the minimum is %d", g.Min))
-	if s.Demand.Trial && !trying {
-		request(1-len(changes), "to try the group again for waiting steps")
+	switch {
+	case trying || len(changes) > 0:
+	case s.Demand.Trial:
+		request(1, "to try the group again for waiting steps")
+	case g.Paused && slices.ContainsFunc(kept, s.outdated):
+		request(1, "to try the group again before more hosts are replaced")
+	case !slices.ContainsFunc(kept, s.settling) && slices.ContainsFunc(s.Hosts, s.Stranded):
+		request(1, ForInstances)
 	}
 	return changes
 }

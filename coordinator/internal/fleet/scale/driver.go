@@ -36,12 +36,14 @@ type Listing struct {
 	// Leaving are those of Machines that are being terminated or taken out of service, and no longer count towards Desired.
 	Leaving []string
 	Desired int
-	// Refusal is why the machines that the latest Resize asked for will not come, such as a lack of capacity.
-	Refusal string
+	// Refusal is why the machines that the latest Resize asked for have not come. With Retrying, the
+	// cloud may still deliver them, for example in another zone.
+	Refusal  string
+	Retrying bool
 }
 
 // Match returns the changes that give each listed machine a host: an open request if there is one,
-// and otherwise a new host. It fails the requests that the driver has refused.
+// and otherwise a new host. It fails or delays the requests that the driver has refused.
 func Match(hosts []*Host, listing Listing, newID func(machine string) string) (changes []Change) {
 	known := map[string]bool{}
 	var open []*Host
@@ -65,9 +67,13 @@ func Match(hosts []*Host, listing Listing, newID func(machine string) string) (c
 		c.Machine = machine
 		changes = append(changes, c)
 	}
-	if listing.Refusal != "" {
-		for _, h := range open {
+	for _, h := range open {
+		switch {
+		case listing.Refusal == "":
+		case !listing.Retrying:
 			changes = append(changes, h.Fail(Stop, listing.Refusal))
+		case h.Shortage == "":
+			changes = append(changes, h.Change(Delay, listing.Refusal))
 		}
 	}
 	return changes

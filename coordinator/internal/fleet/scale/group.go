@@ -40,22 +40,24 @@ type Group struct {
 	Pool string
 	Name string
 	Spec
-	// Generation counts the changes of Shape. A host of an earlier one is replaced when it is idle.
+	// Generation counts refreshes and changes of Shape. A host of an earlier one is outdated.
 	Generation int
 	// Removing retires all hosts and then deletes the group. With Abandon, the driver need not confirm their stops.
 	Removing bool
 	Abandon  bool
-	// Profile is nil until a host has joined with the current settings.
+	// Recent has the latest hosts that have joined, oldest first. Below state level 7, Profile takes its place.
+	Recent  []Offer `json:",omitempty" level:"7"`
 	Profile *Profile
 
-	// Round counts all failures, and Failures those since a host last worked. Hosts that were
+	// Round counts all failures, and Failures those since a host was last proven. Hosts that were
 	// requested in the same round fail together, and count once.
 	Round    int
 	Failures int
-	Failure  string // the latest, while Failures is positive
-	// Paused is set from a failure until a host joins. The group then tries one host at a time, with
-	// backoff, and other groups take its demand.
+	Failure  string // the latest, until a new host works
+	// Paused is set by a failure. The group then tries one host at a time, with backoff, and other groups take its demand.
 	Paused bool
+	// Unfit is the latest Situation.Unfit.
+	Unfit string `json:",omitempty" level:"7"`
 	// DriverError is why the driver cannot list or stop hosts now.
 	DriverError string
 
@@ -83,24 +85,6 @@ type Spec struct {
 	Idle        time.Duration
 	JoinTimeout time.Duration
 	SingleUse   bool
-}
-
-// Driver names either a program or an Auto Scaling group.
-type Driver struct {
-	Command string
-	ASG     string
-	Region  string // empty for the bucket's
-	Role    string // empty for the coordinators' own credentials
-}
-
-// SameMachines reports whether two drivers manage the same machines.
-func (d Driver) SameMachines(other Driver) bool {
-	return d.Command == other.Command && d.ASG == other.ASG && d.Region == other.Region && d.account() == other.account()
-}
-
-func (d Driver) account() string {
-	account, _, _ := strings.Cut(d.Role, ":role/")
-	return account
 }
 
 // Shape is what each host offers to steps. A zero size is the host's own.
@@ -176,25 +160,6 @@ func (s Spec) Check() error {
 		return invalid("queues", "a group serves 1 to %d queues, and each needs a name of up to 128 bytes without spaces or commas", maxQueues)
 	case s.Tags[TagInstance] != "":
 		return invalid("tags", "the tag %s identifies one host, so a group cannot set it", TagInstance)
-	}
-	return nil
-}
-
-func (d Driver) check() error {
-	switch {
-	case (d.Command == "") == (d.ASG == ""):
-		return invalid("command", "a group needs exactly one driver: --command NAME or --asg NAME")
-	case d.Command != "" && !namePattern.MatchString(d.Command):
-		return invalid("command", "%.80q is not a program's name: give the name of a file in scalers/ of the coordinators' data directory, "+
-			"without a path or arguments", d.Command)
-	case d.Command != "" && d.Role+d.Region != "":
-		return invalid("aws_role", "--aws-role and --aws-region need --asg")
-	case len(d.ASG) > 255 || strings.Contains(d.ASG, ":"):
-		return invalid("asg", "%.80q is not the name of an Auto Scaling group; give its name, not its ARN", d.ASG)
-	case d.Role != "" && !rolePattern.MatchString(d.Role):
-		return invalid("aws_role", "%.80q is not the ARN of an IAM role, such as arn:aws:iam::123456789012:role/scaler", d.Role)
-	case d.Region != "" && !regionPattern.MatchString(d.Region):
-		return invalid("aws_region", "%.80q is not an AWS region, such as eu-north-1", d.Region)
 	}
 	return nil
 }

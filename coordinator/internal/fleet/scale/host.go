@@ -33,8 +33,14 @@ type Host struct {
 	// Adopted marks a machine that the driver listed without a request.
 	Adopted bool
 	// Generation is the group's at the request. Round is the group's at the request or, later, at the join.
-	Generation int
-	Round      int
+	Generation   int
+	Round        int
+	RequestRound int            `json:",omitempty" level:"7"`
+	Joined       ci.ClusterTime `json:",omitempty" level:"7"`
+	// Unproven is set from the join until the host has finished a step, or has lasted for provenAfter.
+	Unproven bool `json:",omitempty" level:"7"`
+	// Shortage is why a request still has no machine, while the driver keeps trying.
+	Shortage string `json:",omitempty" level:"7"`
 
 	// Tokens has a join token for each call of the program's start. Only one of them can be used.
 	Tokens []ci.TokenID
@@ -46,6 +52,22 @@ type Host struct {
 
 // Active reports whether the host takes steps now or once it has joined.
 func (h *Host) Active() bool { return h.State == Starting || h.State == Ready }
+
+// Used is the reason of a single-use host that drains because it has a step. It is stored.
+const Used = "it is single-use, and has taken its step"
+
+// Fault returns why a host's agent takes no steps although it should, or "".
+func Fault(a *ci.Agent, occupied bool) string {
+	switch {
+	case a.Away():
+		return "its agent does not respond"
+	case a.HealthCause() != "":
+		return "it is unhealthy: " + a.HealthCause()
+	case a.Refuses != "" && !occupied: // a disk can be full because of the steps that run
+		return "it refuses work: " + a.Refuses
+	}
+	return ""
+}
 
 // IDLength is the length of the random part of a host's ID.
 const IDLength = 10
@@ -74,7 +96,12 @@ const (
 	Drain      Action = "drain"
 	Stop       Action = "stop"    // applies only to a host without work or volumes
 	Forget     Action = "forget"  // deletes a stopping host
-	Recover    Action = "recover" // clears the group's failures, because this host works
+	Recover    Action = "recover" // clears the group's failures, because this host is proven
+
+	// The state skips these below level 7.
+	Delay  Action = "delay"  // sets the Shortage of a request
+	Resume Action = "resume" // ends the group's pause, because this host works so far
+	Lose   Action = "lose"   // is Stop for a host without a connected agent or a volume; its steps and instances are given up
 )
 
 // Change is a step in the life of one host. The state skips it if the host is no longer in the state From.

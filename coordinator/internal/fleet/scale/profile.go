@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -12,18 +11,10 @@ import (
 // TagInstance is the tag with which an agent names its EC2 instance.
 const TagInstance = "instance_id"
 
-const (
-	// unknownSize stands for a size that neither the settings nor a host have given. Every step fits it.
-	unknownSize = 1 << 50
-	// unknownSlots is the least that an agent has by default.
-	unknownSlots = 2
-	// ProfileTrust is how long after the last join a group is known to lack an executor or capability.
-	// Its machine image may then have changed, so one host may start to find out.
-	ProfileTrust = 30 * time.Minute
-)
+// unknownSize stands for a size that neither the settings nor a host have given. Every step fits it.
+const unknownSize = 1 << 50
 
-// Profile is the most that a group's hosts have offered. It keeps a step that the real hosts
-// cannot run from starting more of them, while one broken host does not lower it.
+// Profile describes what a host offers to steps.
 type Profile struct {
 	Slots        int
 	Capacity     ci.Resources
@@ -37,7 +28,7 @@ type Profile struct {
 // hostTags differ between the hosts of a group.
 var hostTags = []string{"hostname", "zone", TagInstance, ci.TagDockerEngine}
 
-// With returns a new profile that includes an agent. p may be nil.
+// With returns a new profile with the most that p and an agent offer. p may be nil.
 func (p *Profile) With(a *ci.Agent, now ci.ClusterTime) *Profile {
 	old := cmp.Or(p, &Profile{})
 	next := &Profile{
@@ -74,28 +65,4 @@ func (s Shape) Apply(a *ci.Agent) {
 		maps.Copy(tags, s.Tags)
 		a.Tags = tags
 	}
-}
-
-// Template returns the agent that a new host is expected to have. Without a profile, or if
-// optimistic is set, it has every executor and capability.
-func (g *Group) Template(optimistic bool) *ci.Agent {
-	a := &ci.Agent{
-		Name: "of group " + string(g.Key()), Pool: g.Pool, State: ci.AgentReady,
-		Slots: unknownSlots, Capacity: ci.Resources{MilliCPU: unknownSize, Memory: unknownSize},
-		Tags:      map[string]string{"os": "linux", "arch": "amd64"},
-		Executors: []string{ci.ExecutorDocker, ci.ExecutorProcess}, Capabilities: ci.Capabilities(),
-	}
-	p := g.Profile
-	if p != nil {
-		a.Slots = p.Slots
-		a.Capacity = p.Capacity
-		a.Tags = p.Tags
-		a.Version = p.Version
-	}
-	if p != nil && !optimistic {
-		a.Executors = p.Executors
-		a.Capabilities = p.Capabilities
-	}
-	g.Apply(a)
-	return a
 }

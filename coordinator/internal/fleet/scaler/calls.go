@@ -17,7 +17,7 @@ import (
 const (
 	listTimeout = time.Minute
 	stopTimeout = 5 * time.Minute
-	// A group is listed at listBusy while hosts start or stop, and otherwise at listQuiet. listPause is the minimum between lists.
+	// A group is listed at listBusy while hosts start, stop or are silent, and otherwise at listQuiet. listPause is the minimum between lists.
 	listBusy  = 3 * time.Second
 	listQuiet = 30 * time.Second
 	listPause = 500 * time.Millisecond
@@ -62,7 +62,9 @@ func (t *term) start(ctx context.Context, g *scale.Group, driver scale.Starter, 
 	}
 	call, cancel := context.WithTimeout(ctx, g.JoinTimeout)
 	defer cancel()
+	t.notes.beginStart(h, cancel)
 	err = driver.Start(call, h.Machine, secret)
+	t.notes.endStart(h, err)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -104,7 +106,7 @@ func (t *term) syncGroup(ctx context.Context, key scale.Key) (reconcile.Result, 
 		return reconcile.Done, err
 	}
 	retry.Pause(ctx, listPause)
-	if slices.ContainsFunc(hosts, func(h *scale.Host) bool { return h.State == scale.Starting || h.State == scale.Stopping }) {
+	if slices.ContainsFunc(hosts, t.notes.isChanging) {
 		return reconcile.After(listBusy), nil
 	}
 	return reconcile.After(listQuiet), nil

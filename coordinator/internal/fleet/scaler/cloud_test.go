@@ -26,10 +26,14 @@ type cloud struct {
 	created  int
 	billed   time.Duration
 
-	refuses bool // to create machines
-	desired int
-	refusal string
-	prepare func(*machine, *ci.Agent) // changes a new machine or its agent
+	refuses    bool // to create machines
+	soldOut    bool // an Auto Scaling group keeps trying
+	startTakes time.Duration
+	calls      int // of start, in progress
+	desired    int
+	refusal    string
+	image      func(*ci.Agent)           // what a healthy agent has beyond the defaults
+	prepare    func(*machine, *ci.Agent) // changes a new machine or its agent
 }
 
 type machine struct {
@@ -41,13 +45,18 @@ type machine struct {
 	running  int
 	steps    int
 	off      bool
+	offSince time.Time
+	leaving  bool // its agent leaves right after its join
 	broken   bool // it rejects its steps
 	// A driver that both ignores a stop and hides the machine leaves no way to know of it, so each machine gets one kind of lie.
 	stubborn bool
 }
 
 func (c *cluster) newCloud(name string, spec scale.Spec) *cloud {
-	return &cloud{cluster: c, key: scale.KeyOf(pool, name), spec: spec, existing: map[string]*machine{}, prepare: func(*machine, *ci.Agent) {}}
+	return &cloud{
+		cluster: c, key: scale.KeyOf(pool, name), spec: spec, existing: map[string]*machine{},
+		image: func(*ci.Agent) {}, prepare: func(*machine, *ci.Agent) {},
+	}
 }
 
 func (c *cloud) names() []string { return slices.Sorted(maps.Keys(c.existing)) }
@@ -81,6 +90,7 @@ func (c *cloud) join(m *machine, token string) {
 		return
 	}
 	c.machines[a.ID] = m
+	c.image(&a)
 	c.prepare(m, &a)
 	if !c.try(&state.RegisterAgent{Agent: a}) {
 		return
@@ -89,6 +99,13 @@ func (c *cloud) join(m *machine, token string) {
 	m.lastBusy = time.Now()
 	if token != "pool" && len(m.agents) > 1 {
 		c.t.Errorf("two agents have joined as %s", m.name)
+	}
+	if a.Has(ci.ExecutorDocker) {
+		c.startProxy(a.ID)
+	}
+	if m.leaving {
+		c.must(&state.AgentRefuses{ID: a.ID, Incarnation: 1, Why: "it is about to end"})
+		c.after(16*time.Second, func() { c.try(&state.LeaveAgent{ID: a.ID, Incarnation: 1}) })
 	}
 	if a.Failing || c.fault() {
 		c.must(&state.AgentRefuses{ID: a.ID, Incarnation: 1, Why: ci.UnhealthyPrefix + "its disk hangs", Failing: true})
@@ -113,6 +130,7 @@ func (c *cloud) powerOff(m *machine, takes time.Duration) {
 		return
 	}
 	m.off = true
+	m.offSince = time.Now()
 	c.billed += time.Since(m.created)
 	remove := func() {
 		delete(c.existing, m.name)
@@ -177,10 +195,23 @@ func (p program) List(ctx context.Context) (listing scale.Listing, err error) {
 }
 
 func (p program) Start(ctx context.Context, name, token string) error {
+	var takes time.Duration
+	var term context.Context
+	p.locked(func() {
+		takes = p.startTakes
+		term = p.term
+		p.calls++
+		if takes > 0 {
+			p.injected++
+		}
+	})
+	defer p.locked(func() { p.calls-- })
+	retry.Pause(ctx, takes)
 	done := false
 	err := p.call(ctx, func() error {
 		done = true
-		if p.refuses {
+		if p.refuses || p.soldOut {
+			p.injected++
 			return errCloud
 		}
 		if !p.fault() { // otherwise it reports a machine that does not exist
@@ -188,7 +219,7 @@ func (p program) Start(ctx context.Context, name, token string) error {
 		}
 		return nil
 	})
-	if !done && ctx.Err() != nil { // the program outlives its leader
+	if !done && term.Err() != nil { // the program outlives its leader
 		p.locked(func() { p.after(p.upTo(time.Minute), func() { p.create(name, token) }) })
 	}
 	return err
@@ -223,12 +254,22 @@ func (c *cloud) inService() (n int) {
 	return n
 }
 
+const noCapacity = "insufficient capacity"
+
 func (c *cloud) launch() {
 	for c.inService() < c.desired {
-		if c.refuses || c.fault() {
-			c.refusal = "insufficient capacity"
+		if c.soldOut {
+			c.injected++
+			c.refusal = noCapacity
+			c.after(time.Minute, c.launch)
 			return
 		}
+		if c.refuses || c.fault() {
+			c.injected++
+			c.refusal = "quota exceeded"
+			return
+		}
+		c.refusal = ""
 		c.create(fmt.Sprintf("i-%s%04d", c.spec.ASG, c.created), "pool")
 	}
 }
@@ -236,6 +277,7 @@ func (c *cloud) launch() {
 func (a autoScaling) List(ctx context.Context) (listing scale.Listing, err error) {
 	err = a.call(ctx, func() error {
 		listing = scale.Listing{Machines: a.names(), Desired: a.desired, Refusal: a.refusal}
+		listing.Retrying = a.refusal == noCapacity
 		listing.Leaving = slices.DeleteFunc(a.names(), func(name string) bool { return !a.existing[name].off })
 		return nil
 	})
@@ -261,3 +303,18 @@ func (a autoScaling) Stop(ctx context.Context, name string) error {
 		return nil
 	})
 }
+
+func (c *cloud) every(interval time.Duration, f func()) {
+	c.after(interval, func() {
+		f()
+		c.every(interval, f)
+	})
+}
+
+// edit saves the group's settings, as `pool scale` does. It needs the lock.
+func (c *cloud) edit(change func(*scale.Spec)) {
+	change(&c.spec)
+	c.must(&state.PutScaleGroup{Pool: pool, Group: c.scaling().Group(c.key).Name, Spec: c.spec})
+}
+
+func (c *cloud) refresh() { c.must(&state.RefreshScaleGroups{Pool: pool}) }

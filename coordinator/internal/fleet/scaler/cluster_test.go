@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/engine"
+	"github.com/slipway-ci/slipway/coordinator/hosting"
 	"github.com/slipway-ci/slipway/coordinator/internal/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
 	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scaler"
@@ -19,11 +21,13 @@ import (
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/service"
 )
 
 const pool = ci.DefaultPool
 
-// cluster is the real state, scheduler and scaler in virtual time, with simulated machines and steps.
+// cluster is the real state, engine, scheduler, hosting and scaler in virtual time, with simulated machines.
 type cluster struct {
 	t        *testing.T
 	ctx      context.Context
@@ -41,16 +45,26 @@ type cluster struct {
 	scheduler *scheduler.Scheduler
 	endTerm   func()
 	terms     int
+	term      context.Context
+	injected  int  // faults of the inputs
+	outage    bool // of the registry
 }
 
+// step is a run. It has one step, unless that needs others.
 type step struct {
+	def       ci.Step
 	length    time.Duration
 	submitted time.Time
 	wait      time.Duration
 	passed    bool
+	rejected  bool // at least once
 }
 
 func simulate(t *testing.T, seed uint64, scenario func(*cluster)) {
+	simulateAt(t, state.Level, seed, scenario)
+}
+
+func simulateAt(t *testing.T, level int, seed uint64, scenario func(*cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		c := &cluster{
@@ -61,13 +75,21 @@ func simulate(t *testing.T, seed uint64, scenario func(*cluster)) {
 		defer cancel()
 		c.proposer = &statetest.Proposer{Store: c.store, Stamp: statetest.Clock(c.now), Applied: c.applied}
 		c.must(&state.InitCluster{ID: "c", Seed: []byte("seed")})
+		c.must(&state.RaiseLevel{Level: level})
 		c.must(&state.CreateTenant{Tenant: ci.Tenant{ID: "a"}})
 		c.must(&state.CreateTenant{Tenant: ci.Tenant{ID: "b"}})
 		c.must(&state.CreateJoinToken{Token: ci.JoinToken{ID: "pool", Hash: "pool", Role: ci.NodeAgent, Uses: 10_000}, TTL: 100 * time.Hour})
+		c.must(&state.PutEnvironment{Environment: service.Environment{Name: "prod"}, Create: true})
 		c.tasks.Go(c.lead)
 		synctest.Wait()
 		scenario(c)
 	})
+}
+
+// elapse advances the virtual time.
+func elapse(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
 }
 
 func (c *cluster) now() ci.ClusterTime { return ci.ClusterTime(time.Since(c.began)) }
@@ -118,19 +140,31 @@ func (c *cluster) lead() {
 		c.locked(func() {
 			c.scheduler = sched
 			c.endTerm = cancel
+			c.term = ctx
 			c.terms++
 		})
 		loop := scaler.Scaler{
 			View: c.store.View, Proposer: mortalProposer{c}, Scheduler: sched, Log: log, Open: c.open,
+			Movable:  hosting.Movable,
 			NewToken: func() (string, string) { secret := id.New(); return secret, secret },
 		}
+		runs := engine.New(engine.Deps{Source: c.store, Proposer: c.proposer, Now: c.now, NewID: id.New, Status: emptyBucket{}, Root: "s3://b/c", Log: log})
+		services := hosting.Leader{Store: c.store, Proposer: c.proposer, Now: c.now, Log: log}
 		var term sync.WaitGroup
+		term.Go(func() { _ = runs.Run(ctx) })
+		term.Go(func() { _ = services.Run(ctx) })
 		term.Go(func() { _ = sched.Run(ctx) })
 		term.Go(func() { _ = loop.Run(ctx) })
 		term.Wait()
 		cancel()
 		retry.Pause(c.ctx, 2*time.Second)
 	}
+}
+
+type emptyBucket struct{}
+
+func (emptyBucket) Status(context.Context, logpath.Path) (logpath.Status, bool, error) {
+	return logpath.Status{}, false, nil
 }
 
 // killPoint may end the leader's term. There is one before and after each commit and each effect of a driver.
@@ -154,6 +188,9 @@ func (p mortalProposer) Propose(ctx context.Context, command state.Command) (uin
 	return index, cmp.Or(p.killPoint(ctx), err)
 }
 
+// ownSlots makes a group declare no slots.
+const ownSlots = -1
+
 // group creates or changes a group of four-slot hosts that boot in 45 seconds.
 func (c *cluster) group(name string, spec scale.Spec) *cloud {
 	if spec.ASG == "" {
@@ -162,7 +199,7 @@ func (c *cluster) group(name string, spec scale.Spec) *cloud {
 	if spec.Queues == nil {
 		spec.Queues = []string{"default"}
 	}
-	spec.Slots = cmp.Or(spec.Slots, 4)
+	spec.Slots = max(cmp.Or(spec.Slots, 4), 0)
 	spec.Idle = cmp.Or(spec.Idle, scale.DefaultIdle)
 	spec.JoinTimeout = cmp.Or(spec.JoinTimeout, 3*time.Minute)
 	c.mu.Lock()
@@ -183,13 +220,21 @@ func (c *cluster) open(g *scale.Group) scale.Machines {
 	return program{c.clouds[g.Name]}
 }
 
-// submit queues n runs of one step, and returns the last.
+// submit queues n runs of one step, and returns the last. The steps that it needs are copies that run in sequence.
 func (c *cluster) submit(tenant ci.TenantID, n int, length time.Duration, def ci.Step) (run ci.RunID) {
 	def.ID = "s"
 	def.Run = "x"
 	def.Executor = cmp.Or(def.Executor, ci.ExecutorProcess)
 	def.Queue = cmp.Or(def.Queue, "default")
-	hash, parts, err := state.PackWorkflow(&ci.Workflow{Version: 1, Name: "w", Steps: []ci.Step{def}})
+	def.Retry = []ci.RetryRule{{On: []ci.Reason{ci.ReasonAgentLost}, Limit: 30}}
+	var chain []ci.Step
+	for i, name := range def.Needs {
+		earlier := def
+		earlier.ID = name
+		earlier.Needs = def.Needs[:i]
+		chain = append(chain, earlier)
+	}
+	hash, parts, err := state.PackWorkflow(&ci.Workflow{Version: 1, Name: "w", Steps: append(chain, def)})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -198,24 +243,24 @@ func (c *cluster) submit(tenant ci.TenantID, n int, length time.Duration, def ci
 	c.must(&parts[0])
 	for range n {
 		run = ci.RunID(fmt.Sprintf("r%05d", len(c.steps)))
-		c.steps[run] = &step{length: length, submitted: time.Now()}
+		c.steps[run] = &step{def: def, length: length, submitted: time.Now()}
 		c.must(&state.CreateRun{Run: ci.Run{ID: run, Tenant: tenant, WorkflowHash: hash}})
-		c.queue(run)
 	}
 	return run
 }
 
-func (c *cluster) queue(run ci.RunID) {
-	r := c.store.View().Run(run)
-	attempt := ci.AttemptID(fmt.Sprint(run, "-", len(r.Steps[0].Attempts)))
-	c.must(&state.QueueAttempt{Run: run, Step: "s", Attempt: attempt, Resources: r.Workflow.Steps[0].Resources})
-}
-
-// applied plays the agents: it runs each step that has been assigned.
+// applied plays the agents: it runs each step and instance that has been assigned.
 func (c *cluster) applied(entry statetest.Applied) {
-	op, assigned := entry.Entry.Commands[0].Op.(*state.AssignAttempt)
-	if assigned && entry.Errs[0] == nil {
-		c.after(0, func() { c.execute(op) })
+	for i, command := range entry.Entry.Commands {
+		if entry.Errs[i] != nil {
+			continue
+		}
+		switch op := command.Op.(type) {
+		case *state.AssignAttempt:
+			c.after(0, func() { c.execute(op) })
+		case *state.ReconcileService:
+			c.after(time.Second, c.runInstances)
+		}
 	}
 }
 
@@ -223,36 +268,38 @@ func (c *cluster) execute(op *state.AssignAttempt) {
 	s := c.steps[op.Run]
 	s.wait = time.Since(s.submitted)
 	m := c.machines[op.Agent]
-	m.running++
 	m.steps++
 	if m.cloud.spec.SingleUse && m.steps > 1 {
 		c.t.Errorf("the single-use machine %s got a second step", m.name)
 	}
-	fence := c.store.View().Run(op.Run).Steps[0].Last().Fence
-	report := &state.ReportAttempt{Run: op.Run, Step: "s", Attempt: op.Attempt, Fence: fence, Agent: op.Agent}
-	if m.broken {
-		m.running--
+	fence := c.store.View().Run(op.Run).Step(op.Step).Attempt(op.Attempt).Fence
+	report := &state.ReportAttempt{Run: op.Run, Step: op.Step, Attempt: op.Attempt, Fence: fence, Agent: op.Agent}
+	if m.off || m.leaving {
+		c.after(15*time.Second, func() { c.try(&state.UnacceptAttempt{Run: op.Run, Step: op.Step, Attempt: op.Attempt, Fence: fence}) })
+		return
+	}
+	if m.broken || c.outage {
 		report.Phase = state.PhaseRejected
 		report.Outcome = ci.AttemptRejected
 		report.Reason = ci.ReasonImagePull
 		c.must(report)
-		c.after(time.Second, func() { c.queue(op.Run) })
+		s.rejected = true
 		return
 	}
-	c.must(&state.AcceptAttempt{Run: op.Run, Step: "s", Attempt: op.Attempt, Fence: fence, Agent: op.Agent, Incarnation: 1})
+	m.running++
+	incarnation := c.store.View().Agent(op.Agent).Incarnation
+	c.must(&state.AcceptAttempt{Run: op.Run, Step: op.Step, Attempt: op.Attempt, Fence: fence, Agent: op.Agent, Incarnation: incarnation})
 	c.after(s.length, func() {
 		m.running--
 		m.lastBusy = time.Now()
 		if m.off {
-			c.must(&state.LoseAttempt{Run: op.Run, Step: "s", Attempt: op.Attempt, Fence: fence, Reason: ci.ReasonAgentLost})
-			c.queue(op.Run)
 			return
 		}
 		report.Phase = state.PhaseFinal
 		report.Outcome = ci.AttemptSucceeded
 		report.Exited = true
 		c.must(report)
-		s.passed = true
+		s.passed = op.Step == s.def.ID
 	})
 }
 

@@ -90,13 +90,6 @@ func workingDay(c *cluster, seed uint64) {
 	synctest.Wait()
 }
 
-func (c *cloud) every(interval time.Duration, f func()) {
-	c.after(interval, func() {
-		f()
-		c.every(interval, f)
-	})
-}
-
 func (c *cloud) add(n int) {
 	for range min(n, dayHosts-len(c.existing)) {
 		c.create(fmt.Sprintf("i-%05d", c.created), "pool")

@@ -2,6 +2,7 @@ package scaler
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,6 +19,8 @@ const (
 	throttledAfter = time.Minute
 	// stuckAfter is how long a stopped machine may stay in the list before that is reported.
 	stuckAfter = 10 * time.Minute
+	// hungAfter is the least time after which a start counts as hung. It must also take twice as long as any that has worked.
+	hungAfter = 20 * time.Second
 )
 
 // notes has the timers and the results of driver calls. They last for one term, so each of a new
@@ -29,22 +32,31 @@ type notes struct {
 }
 
 type groupNotes struct {
-	opened     scale.Driver
-	driver     scale.Machines
-	round      tracked[int]
-	wokenRound tracked[int]
-	failing    tracked[bool] // its list or resize
+	opened       scale.Driver
+	driver       scale.Machines
+	round        tracked[int]
+	wokenRound   tracked[int]
+	failing      tracked[bool] // its list or resize
+	slowestStart time.Duration
 }
 
 type hostNotes struct {
-	state      tracked[scale.State]
-	wokenState scale.State
-	idle       tracked[idleness]
-	faulty     tracked[bool]
+	state       tracked[scale.State]
+	wokenState  scale.State
+	idle        tracked[idleness]
+	faulty      tracked[bool]
+	firstSeen   time.Time
+	silent      bool
+	wokenSilent bool
+	replaced    bool
+
+	calledAt    time.Time
+	cancelStart context.CancelFunc // nil unless a start is in progress
 
 	unlisted  tracked[bool]
 	listedAt  time.Time // when the latest list began
 	leaving   bool
+	disproved bool
 	withdrawn bool // its request has been taken back from the driver
 
 	triedAt   time.Time // the end of the first stop
@@ -54,8 +66,9 @@ type hostNotes struct {
 }
 
 type idleness struct {
-	idle  bool
-	fence uint64
+	idle     bool
+	occupied bool
+	fence    uint64
 }
 
 // tracked is a value with the time of its last change.
@@ -120,6 +133,71 @@ func (n *notes) isNewState(h *scale.Host) bool {
 	isNew := host.wokenState != h.State
 	host.wokenState = h.State
 	return isNew
+}
+
+// isNewSilence is true once each time that a host's agent stops responding.
+func (n *notes) isNewSilence(h *scale.Host) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	host := entry(n.hosts, h.ID)
+	isNew := host.silent && !host.wokenSilent
+	host.wokenSilent = host.silent
+	return isNew
+}
+
+// isChanging reports whether a host's machine may soon appear in the list or leave it.
+func (n *notes) isChanging(h *scale.Host) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	host := entry(n.hosts, h.ID)
+	newlySilent := host.silent && time.Since(host.faulty.since) < scale.UnhealthyAfter
+	return h.State == scale.Starting || h.State == scale.Stopping || newlySilent
+}
+
+func (n *notes) beginStart(h *scale.Host, cancel context.CancelFunc) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	host := entry(n.hosts, h.ID)
+	host.calledAt = time.Now()
+	host.cancelStart = cancel
+}
+
+func (n *notes) endStart(h *scale.Host, err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	host := n.hosts[h.ID]
+	if host == nil { // it was abandoned
+		return
+	}
+	host.cancelStart = nil
+	if err == nil {
+		group := entry(n.groups, h.Group)
+		group.slowestStart = max(group.slowestStart, time.Since(host.calledAt))
+	}
+}
+
+// cancelHung ends the hung starts of hosts that are no longer wanted, so that their stops can follow.
+func (n *notes) cancelHung(s scale.Situation) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, h := range s.Hosts {
+		cancel := entry(n.hosts, h.ID).cancelStart
+		overdue := h.Hung || s.Group.Abandon
+		if cancel != nil && h.State == scale.Stopping && overdue {
+			cancel()
+		}
+	}
+}
+
+// recordReplacement lets each stranded host cause one request, in case its instances do not fit the new host either.
+func (n *notes) recordReplacement(s scale.Situation, changes []scale.Change) {
+	if !slices.ContainsFunc(changes, func(c scale.Change) bool { return c.Reason == scale.ForInstances }) {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	stranded := s.Hosts[slices.IndexFunc(s.Hosts, s.Stranded)]
+	entry(n.hosts, stranded.ID).replaced = true
 }
 
 func (n *notes) recordStop(h *scale.Host, err error) {
@@ -193,15 +271,21 @@ func (n *notes) driverProblem(g *scale.Group, hosts []*scale.Host, err error) st
 func (n *notes) observe(v *state.View, g *scale.Group, forecast scale.Forecast) scale.Situation {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	situation := scale.Situation{Group: g, Demand: forecast.Demand[g.Key()], SinceFailure: entry(n.groups, g.Key()).round.set(g.Round)}
+	group := entry(n.groups, g.Key())
+	newRound := group.round.value != g.Round
+	situation := scale.Situation{Group: g, Demand: forecast.Demand[g.Key()], SinceFailure: group.round.set(g.Round)}
 	for _, h := range state.ScalingOf(v).Hosts(g.Key()) {
 		status := statusOf(v, g, h)
 		status.Needed = forecast.Needed[h.ID]
-		now := idleness{idle: h.State == scale.Ready && !status.Occupied && !status.Needed}
+		status.InTheWay = forecast.InTheWay[h.ID]
+		now := idleness{idle: h.State == scale.Ready && status.Steps == 0 && !status.Needed, occupied: status.Occupied}
 		for _, agent := range h.Agents {
 			now.fence += forecast.LastFence[agent]
 		}
-		entry(n.hosts, h.ID).complete(&status, now)
+		host := entry(n.hosts, h.ID)
+		host.replaced = host.replaced && !newRound
+		host.complete(&status, now)
+		status.Hung = status.Calling && time.Since(host.calledAt) >= max(hungAfter, 2*group.slowestStart)
 		situation.Hosts = append(situation.Hosts, status)
 	}
 	return situation
@@ -222,6 +306,13 @@ func (host *hostNotes) complete(s *scale.Status, now idleness) {
 	if s.Unlisted {
 		s.UnlistedFor = host.listedAt.Sub(host.unlisted.since)
 	}
+	host.disproved = s.Unlisted && (host.disproved || s.DisprovesList())
+	host.silent = s.Silent
+	host.firstSeen = cmp.Or(host.firstSeen, time.Now())
+	s.Disproved = host.disproved
+	s.WatchedFor = max(host.listedAt.Sub(host.firstSeen), 0)
+	s.Calling = host.cancelStart != nil
+	s.Replaced = host.replaced
 	s.Leaving = host.leaving
 	s.Withdrawn = host.withdrawn
 	s.StopTried = !host.triedAt.IsZero() && !host.listedAt.Before(host.triedAt)

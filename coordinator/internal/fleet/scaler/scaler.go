@@ -5,7 +5,7 @@
 //   - A host's key starts or stops one machine of a scale.Starter.
 //
 // A driver is called only for a committed host, and a host is forgotten only once the driver's list
-// lacks it. A new leader therefore repeats calls, but neither doubles nor loses a machine.
+// lacks it. A new leader therefore repeats calls, but neither doubles nor loses a machine. DESIGN.md has the model.
 package scaler
 
 import (
@@ -46,6 +46,8 @@ type Scaler struct {
 	Scheduler Scheduler
 	// Open returns a group's driver, which is a scale.Starter or a scale.Resizer. It must not block.
 	Open func(*scale.Group) scale.Machines
+	// Movable is hosting.Movable.
+	Movable func(*state.View, ci.AgentID) (movable, redundant bool)
 	// NewToken returns the secret and the hash of a new join token for an agent.
 	NewToken func() (secret, hash string)
 	Log      *slog.Logger
@@ -106,7 +108,11 @@ func (t *term) plan(ctx context.Context, _ struct{}) (reconcile.Result, error) {
 	for _, g := range groups {
 		situation := t.notes.observe(v, g, forecast)
 		situation.NewID = func() string { return newHostID(v, g) }
-		errs = append(errs, t.change(ctx, g.Key(), scale.Decide(situation)...))
+		t.checkInstances(v, situation)
+		changes := scale.Decide(situation)
+		t.notes.recordReplacement(situation, changes)
+		errs = append(errs, t.change(ctx, g.Key(), changes...), t.reportUnfit(ctx, v, situation))
+		t.notes.cancelHung(situation)
 		t.wakeDrivers(g)
 		sample, due := sampleOf(v, situation)
 		if due {
@@ -117,20 +123,35 @@ func (t *term) plan(ctx context.Context, _ struct{}) (reconcile.Result, error) {
 	return reconcile.After(planEvery - planPause), errors.Join(errs...)
 }
 
+func (t *term) reportUnfit(ctx context.Context, v *state.View, s scale.Situation) error {
+	problem := ci.Cut(s.Unfit(), scale.MaxText)
+	if problem == s.Group.Unfit {
+		return nil
+	}
+	op := &state.ReportUnfitHosts{Group: s.Group.Key(), Problem: problem}
+	if v.Level() < state.Needs(op) { // an older coordinator must not delay the plan
+		return nil
+	}
+	return t.propose(ctx, op)
+}
+
 // wakeDrivers queues the calls for a group's changes since the last plan.
 func (t *term) wakeDrivers(g *scale.Group) {
 	if t.notes.isNewRound(g) {
 		t.groups.AddNow(g.Key())
 	}
 	for _, h := range t.scaling().Hosts(g.Key()) {
+		if t.notes.isNewSilence(h) {
+			t.groups.Add(g.Key())
+		}
 		needsCall := h.State == scale.Starting || h.State == scale.Stopping
 		if !needsCall || !t.notes.isNewState(h) {
 			continue
 		}
-		if g.Command != "" {
-			t.hosts.AddNow(h.ID)
-		} else {
+		if g.NamesMachines() {
 			t.groups.Add(g.Key())
+		} else {
+			t.hosts.AddNow(h.ID)
 		}
 	}
 }

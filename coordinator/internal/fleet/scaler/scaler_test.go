@@ -1,6 +1,7 @@
 package scaler_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -15,7 +16,14 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-var histories = flag.Int("scaler.histories", 6, "number of random histories in TestFaults")
+const shortForm = 2
+
+var histories = flag.Int("scaler.histories", shortForm, "number of random histories in TestFaults; the oracles' tests grow with it")
+
+// sampled reports whether a case runs. The short form takes one in so many, which the seed selects.
+func sampled(seed uint64, i, oneIn int) bool {
+	return *histories > shortForm || (seed+uint64(i))%uint64(oneIn) == 0
+}
 
 // The cloud checks at every moment that no group exceeds its maximum, and that no running
 // step and no foreign machine is stopped. The seed fixes the scenario, but not the goroutines' order.
@@ -24,7 +32,9 @@ func TestFaults(t *testing.T) {
 	first := testkit.Seed(t)
 	for i := range uint64(*histories) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			simulate(t, first+i, func(c *cluster) { faultyHistory(c, rand.New(rand.NewPCG(first+i, 1))) })
+			// While an older coordinator is a member, the state keeps the rules of level 6.
+			level := []int{state.Level, 6, state.Level, state.Level}[i%4]
+			simulateAt(t, level, first+i, func(c *cluster) { faultyHistory(c, rand.New(rand.NewPCG(first+i, 1))) })
 		})
 	}
 }
@@ -188,15 +198,16 @@ var scenarios = map[string]func(c *cluster, spec scale.Spec){
 		spec.Memory = 16 << 30
 		g := c.group("g", spec)
 		run := c.submit("a", 1, time.Minute, ci.Step{Resources: ci.Resources{Memory: 16 << 30}})
-		g.expect(time.Hour, 0, 1)
-		c.expectWhy(run, ci.WaitNoAgent, "it has 15360 MiB")
+		g.expect(15*time.Minute, 0, 4)
+		c.expectWhy(run, ci.WaitScalingFailed, "it has 15360 MiB")
+		g.expectProblem("it has 15360 MiB")
 	},
 	"an image that later gets Docker": func(c *cluster, spec scale.Spec) {
 		g := c.group("g", spec)
 		c.submit("a", 1, time.Minute, ci.Step{Executor: ci.ExecutorDocker, Image: "x"})
-		g.expect(20*time.Minute, 0, 1)
+		g.expect(20*time.Minute, 0, 4)
 		c.locked(func() { g.prepare = func(_ *machine, a *ci.Agent) { a.Executors = []string{ci.ExecutorDocker} } })
-		g.expect(20*time.Minute, 0, 2)
+		g.expect(28*time.Minute, 0, 5)
 		c.expectPassed()
 	},
 	"a trickle of short steps keeps one host": func(c *cluster, spec scale.Spec) {
@@ -235,10 +246,10 @@ var scenarios = map[string]func(c *cluster, spec scale.Spec){
 		g := c.group("g", spec)
 		c.locked(func() { g.prepare = func(_ *machine, a *ci.Agent) { a.Failing = true; a.Executors = nil } })
 		c.submit("a", 1, time.Minute, ci.Step{})
-		g.expect(time.Hour, 0, 8) // 16 without backoff
+		g.expect(30*time.Minute, 0, 4) // 8 without backoff
 		g.expectProblem("its disk hangs")
 		c.locked(func() { g.prepare = func(*machine, *ci.Agent) {} })
-		g.expect(20*time.Minute, 0, 9)
+		g.expect(20*time.Minute, 0, 5)
 		g.expectProblem("")
 		c.expectPassed()
 	},
@@ -292,9 +303,13 @@ var scenarios = map[string]func(c *cluster, spec scale.Spec){
 
 func TestScenarios(t *testing.T) {
 	t.Parallel()
+	seed := testkit.Seed(t)
 	for name, scenario := range scenarios {
-		for driver, asg := range map[string]string{"program": "", "asg": "asg"} {
-			t.Run(name+"/"+driver, func(t *testing.T) {
+		for i, asg := range []string{"", "asg"} {
+			if !sampled(seed, len(name)+i, 2) {
+				continue
+			}
+			t.Run(name+"/"+cmp.Or(asg, "program"), func(t *testing.T) {
 				simulate(t, 0, func(c *cluster) { scenario(c, scale.Spec{Max: 10, Driver: scale.Driver{ASG: asg}}) })
 			})
 		}

@@ -1,6 +1,7 @@
 package scaler
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -12,7 +13,10 @@ import (
 // statusOf returns the part of a host's status that the state has.
 func statusOf(v *state.View, g *scale.Group, h *scale.Host) scale.Status {
 	scaling := state.ScalingOf(v)
-	s := scale.Status{Host: h, Occupied: scaling.Occupant(h) != "", Ambiguous: scaling.Unidentified(h) != nil}
+	s := scale.Status{
+		Host: h, Steps: scaling.Steps(h), Occupied: scaling.Occupant(h) != "", Volume: scaling.HasVolume(h),
+		Ambiguous: scaling.Unidentified(h) != nil,
+	}
 	var agent *ci.Agent // a connected one, if there is any
 	for _, id := range h.Agents {
 		a := v.Agent(id)
@@ -23,27 +27,45 @@ func statusOf(v *state.View, g *scale.Group, h *scale.Host) scale.Status {
 	}
 	if agent == nil {
 		s.Departed = true
+		s.Cordoned = slices.ContainsFunc(h.Agents, func(id ci.AgentID) bool { return removed(v, id) })
 		return s
 	}
 	s.Silent = agent.Away()
-	s.Cordoned = agent.Drain != nil
-	s.Fault = faultOf(g, agent, s.Occupied)
+	s.Cordoned = agent.Drain != nil && h.State == scale.Ready
+	s.Fault = cmp.Or(scale.Fault(agent, s.Occupied), engineFault(g, agent))
 	return s
 }
 
-func faultOf(g *scale.Group, a *ci.Agent, occupied bool) string {
-	othersHaveDocker := g.Profile != nil && slices.Contains(g.Profile.Executors, ci.ExecutorDocker)
-	switch {
-	case a.Away():
-		return "its agent does not respond"
-	case a.HealthCause() != "":
-		return "it is unhealthy: " + a.HealthCause()
-	case a.Refuses != "" && !occupied: // a disk can be full because of the steps that run
-		return "it refuses work: " + a.Refuses
-	case othersHaveDocker && a.Tags[ci.TagDockerEngine] != "":
-		return "its Docker engine is unavailable: " + a.Tags[ci.TagDockerEngine]
+func removed(v *state.View, id ci.AgentID) bool {
+	node := v.Node(string(id))
+	return node != nil && node.Removed != nil
+}
+
+// engineFault blames a host for lacking Docker only if its group is known to deliver it.
+func engineFault(g *scale.Group, a *ci.Agent) string {
+	cause := a.Tags[ci.TagDockerEngine]
+	hasDocker := func(o scale.Offer) bool { return slices.Contains(o.Executors, ci.ExecutorDocker) }
+	if cause == "" || !slices.ContainsFunc(g.Learned(), hasDocker) {
+		return ""
 	}
-	return ""
+	return "its Docker engine is unavailable: " + cause
+}
+
+// checkInstances finds out what a drain would do to the instances of each host.
+func (t *term) checkInstances(v *state.View, s scale.Situation) {
+	for i := range s.Hosts {
+		h := &s.Hosts[i]
+		if !h.Occupied {
+			continue
+		}
+		h.Pinned = h.Volume
+		h.Redundant = !h.Volume
+		for _, agent := range h.Agents {
+			movable, redundant := t.Movable(v, agent)
+			h.Pinned = h.Pinned || !movable
+			h.Redundant = h.Redundant && redundant
+		}
+	}
 }
 
 // sampleOf returns the peak of a group's current minute, and whether it differs from the last stored sample.
@@ -51,7 +73,7 @@ func sampleOf(v *state.View, s scale.Situation) (now scale.Sample, changed bool)
 	scaling := state.ScalingOf(v)
 	now = scale.Sample{At: time.Now().UTC().Truncate(time.Minute), Hosts: len(s.Hosts), Waiting: s.Demand.Steps}
 	for _, h := range s.Hosts {
-		now.Running += scaling.Steps(h.Host)
+		now.Running += h.Steps
 	}
 	var last scale.Sample
 	stored := scaling.Samples(s.Group.Key())

@@ -26,7 +26,7 @@ func suits(v *state.View, tenant ci.TenantID, a *ci.Agent, step *ci.Step) bool {
 func platformsFor(v *state.View, tenant ci.TenantID, step *ci.Step) (platforms []string) {
 	hosts := slices.DeleteFunc(v.Agents(), func(a *ci.Agent) bool { return a.State != ci.AgentReady })
 	for _, group := range state.ScalingOf(v).Groups() {
-		hosts = append(hosts, group.Template(true))
+		hosts = append(hosts, group.AgentOf(group.LatestOffer().Best()))
 	}
 	for _, a := range hosts {
 		platform := stepenv.HostOf(a).Platform

@@ -13,7 +13,8 @@ import (
 
 // Command returns `slipway pool`.
 func Command(env *cli.Env) *cobra.Command {
-	return cli.Noun("pool", "Manage agent pools", createCommand(env), listCommand(env), showCommand(env), scaleCommand(env), unscaleCommand(env), removeCommand(env))
+	return cli.Noun("pool", "Manage agent pools",
+		createCommand(env), listCommand(env), showCommand(env), scaleCommand(env), refreshCommand(env), unscaleCommand(env), removeCommand(env))
 }
 
 // Audience describes whose steps a pool runs.

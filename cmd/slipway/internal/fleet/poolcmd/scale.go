@@ -1,6 +1,7 @@
 package poolcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -35,8 +36,8 @@ func scaleCommand(env *cli.Env) *cobra.Command {
 driver: --asg or --command. For an existing group, only the given flags change; --queue
 and --tag replace the whole list. See docs/operate/autoscaling.md.
 
-The command also ends a group's backoff, so run it after you repair a driver or change
-the machine image.`,
+The command also ends a group's backoff, so run it after you repair a driver. After you
+change the machine image, use slipway pool refresh.`,
 		Example: `  slipway pool scale builders --asg ci-builders --max 50 --idle 5m --slots 4 --cpus 8 --memory 16Gi
   slipway pool scale builders --group big --command libvirt --max 3 --queue big --slots 1 --single-use`,
 		Args: cli.Exactly(1, "a pool"),
@@ -57,7 +58,7 @@ the machine image.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.group, "group", "default", "name of the `GROUP` within the pool")
+	f.StringVar(&o.group, "group", "", "name of the `GROUP` within the pool (default \"default\" or, without a driver flag, the only one)")
 	f.StringVar(&o.command, "command", "", "start hosts with the program `NAME` in scalers/ of the coordinators' data directory")
 	f.StringVar(&o.asg, "asg", "", "start hosts with the Auto Scaling group `NAME`")
 	f.StringVar(&o.role, "aws-role", "", "assume the role `ARN` for --asg (default the coordinators' credentials)")
@@ -135,6 +136,7 @@ group. The command waits for that; the removal continues if you interrupt it.`,
 			if err != nil {
 				return err
 			}
+			req.Group = cmp.Or(res.GetGroup(), req.GetGroup(), "default") // an older coordinator does not return it
 			name := req.GetPool() + "/" + req.GetGroup()
 			if req.GetAbandon() && len(res.GetHosts()) > 0 {
 				fmt.Fprintf(env.Err, "These machines may remain, and you must delete them: %s\n", strings.Join(res.GetHosts(), " "))
@@ -149,7 +151,7 @@ group. The command waits for that; the removal continues if you interrupt it.`,
 			return env.Print(res, name, env.Line("group %s is removed", name))
 		},
 	}
-	cmd.Flags().StringVar(&req.Group, "group", "default", "name of the `GROUP` within the pool")
+	cmd.Flags().StringVar(&req.Group, "group", "", "name of the `GROUP` within the pool (default the only one, or \"default\")")
 	cmd.Flags().BoolVar(&req.Abandon, "abandon", false, "forget each drained host even if the driver cannot stop it")
 	cmd.Flags().BoolVar(&detach, "detach", false, "do not wait for the hosts to stop")
 	return cmd
@@ -170,10 +172,7 @@ func awaitRemoval(ctx context.Context, env *cli.Env, fleet slipwayv1connect.Flee
 		if !g.GetRemoving() {
 			return fmt.Errorf("the removal of group %s was canceled by `slipway pool scale`", groupName(g))
 		}
-		progress := "Waiting for " + describeLoad(g)
-		if g.GetProblem() != "" {
-			progress += ": " + render.OneLine(g.GetProblem())
-		}
+		progress := "Waiting for " + describeLoad(g) + describeObstacles(g, g.GetHosts())
 		if progress != shown && !env.Quiet {
 			fmt.Fprintln(env.Err, progress)
 		}
@@ -182,4 +181,23 @@ func awaitRemoval(ctx context.Context, env *cli.Env, fleet slipwayv1connect.Flee
 			return ctx.Err()
 		}
 	}
+}
+
+// describeObstacles returns a line for the group's problem, and for each of the first hosts that a command waits for.
+func describeObstacles(g *pb.ScaleGroup, hosts []*pb.ScaledHost) string {
+	const shownHosts = 5
+	text := ""
+	if g.GetProblem() != "" {
+		text = "\n  problem: " + render.OneLine(g.GetProblem())
+	}
+	for _, h := range hosts[:min(len(hosts), shownHosts)] {
+		detail := h.GetDetail()
+		if h.GetSteps() > 0 {
+			detail = "it runs " + render.Count(h.GetSteps(), "step")
+		}
+		if detail != "" {
+			text += "\n  " + render.OneLine(fmt.Sprintf("%s is %s: %s", cmp.Or(h.GetMachine(), h.GetId()), h.GetState(), detail))
+		}
+	}
+	return text
 }

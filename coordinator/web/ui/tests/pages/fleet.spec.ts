@@ -107,7 +107,7 @@ test("the scaling tab shows hosts, demand and failures, and keeps a driver's out
     fleet.cli("pool", "scale", tenant, "--group", group, "--command", "slow", "--max", "4", "--slots", "2", "--queue", "burst");
   }
   const run = await fleet.submit(tenant, { steps: [{ id: "test", run: "true", queue: "burst", shards: 5 }] });
-  await signIn("admin");
+  const user = await signIn("admin");
   await page.goto("/fleet/scaling");
 
   const regular = page.getByRole("region", { name: `${tenant}/regular` });
@@ -120,6 +120,14 @@ test("the scaling tab shows hosts, demand and failures, and keeps a driver's out
   await checkAppearance(page, "scaling");
   await page.setViewportSize(phone);
   await checkAppearance(page, "scaling-phone");
+
+  await expect(button(page, "Replace hosts")).toHaveCount(0);
+  await fleet.api(MemberService).setRoleBinding({ user, role: "admin", allTenants: true });
+  await page.reload();
+  await regular.getByRole("button", { name: "Replace hosts" }).click();
+  await submitDialog(page, "Replace");
+  await expect(regular).toContainText(`Refresh requested by ${user}`);
+  await checkAppearance(page, "scaling-admin-phone");
 
   await fleet.api(RunService).cancelRun({ run });
   for (const group of ["cheap", "regular"]) fleet.cli("pool", "unscale", tenant, "--group", group, "--quiet");

@@ -1,18 +1,22 @@
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { useQuery } from "@connectrpc/connect-query";
-import { Scaling } from "lucide-react";
+import { RefreshCw, Scaling } from "lucide-react";
 import { useState } from "react";
 import { Link } from "wouter";
 import { FleetService } from "@proto/fleet_pb";
-import type { ScaledHost, ScaleGroup, ScaleSample, ScaleSettings } from "@proto/scaling_pb";
+import { type ScaledHost, type ScaleGroup, type ScaleSample, type ScaleSettings, ScalingService } from "@proto/scaling_pb";
+import { act } from "@/api/action";
 import { live } from "@/api/client";
+import { useSession } from "@/app/session";
+import { Button } from "@/components/Button";
+import { FormDialog, useDialog } from "@/components/Dialog";
 import { Card } from "@/components/Layout";
 import { Lines } from "@/components/Lines";
 import { Empty, Loaded } from "@/components/States";
 import { Badge, Callout, WithCode } from "@/components/Status";
 import { Table } from "@/components/Table";
 import { Ago } from "@/components/Time";
-import { bytes, count, duration, sentence, words } from "@/lib/format";
+import { bytes, count, duration, sentence, shellWord, words } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import "./scaling.css";
 
@@ -41,17 +45,20 @@ export function ScalingTab() {
 
 function Group({ group }: { group: ScaleGroup }) {
   const [hours, setHours] = useState(1);
-  const period = (
-    <select aria-label="Period" value={hours} onChange={(event) => setHours(Number(event.target.value))}>
-      {[1, 6, 24].map((n) => (
-        <option key={n} value={n}>
-          {count(n, "hour")}
-        </option>
-      ))}
-    </select>
+  const actions = (
+    <>
+      <RefreshButton group={group} />
+      <select aria-label="Period" value={hours} onChange={(event) => setHours(Number(event.target.value))}>
+        {[1, 6, 24].map((n) => (
+          <option key={n} value={n}>
+            {count(n, "hour")}
+          </option>
+        ))}
+      </select>
+    </>
   );
   return (
-    <Card title={`${group.pool}/${group.name}`} lead={group.settings && describe(group.settings)} actions={period}>
+    <Card title={`${group.pool}/${group.name}`} lead={group.settings && describe(group.settings)} actions={actions}>
       <div className="card-body scaling">
         {group.removing && <Callout tone="neutral">This group is being removed. Its hosts stop when their work has ended.</Callout>}
         {group.problem && (
@@ -71,6 +78,31 @@ function Group({ group }: { group: ScaleGroup }) {
         ]}
       />
     </Card>
+  );
+}
+
+function RefreshButton({ group }: { group: ScaleGroup }) {
+  const [dialog, open, close] = useDialog();
+  const { clusterRole } = useSession();
+  if (clusterRole !== "admin" || group.removing) return null;
+  const confirm = () =>
+    open(
+      <FormDialog
+        title={`Replace the hosts of ${group.pool}/${group.name}?`}
+        description="A quarter of the hosts drain at a time. Running steps finish, and services move first."
+        submit="Replace"
+        onClose={close}
+        command={`slipway pool refresh ${shellWord(group.pool)} --group ${shellWord(group.name)}`}
+        onSubmit={() => act(ScalingService.method.refreshPool, { pool: group.pool, group: group.name })}
+      />,
+    );
+  return (
+    <>
+      <Button icon={RefreshCw} onClick={confirm}>
+        Replace hosts
+      </Button>
+      {dialog}
+    </>
   );
 }
 

@@ -2,21 +2,22 @@
 // @generated from file slipway/v1/scaling.proto (package slipway.v1, syntax proto3)
 /* eslint-disable */
 
-// The messages of pools that scale. FleetService has their calls.
+// The messages of pools that scale. FleetService has their other calls.
 
-import type { GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
-import { fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
+import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
 import type { Pool } from "./identity_pb";
 import { file_slipway_v1_identity } from "./identity_pb";
+import { file_slipway_v1_options } from "./options_pb";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file slipway/v1/scaling.proto.
  */
 export const file_slipway_v1_scaling: GenFile = /*@__PURE__*/
-  fileDesc("ChhzbGlwd2F5L3YxL3NjYWxpbmcucHJvdG8SCnNsaXB3YXkudjEiwwQKDVNjYWxlU2V0dGluZ3MSFAoHY29tbWFuZBgBIAEoCUgAiAEBEhAKA2FzZxgCIAEoCUgBiAEBEhUKCGF3c19yb2xlGAMgASgJSAKIAQESFwoKYXdzX3JlZ2lvbhgEIAEoCUgDiAEBEhAKA21pbhgFIAEoBUgEiAEBEhAKA21heBgGIAEoBUgFiAEBEhIKBXNwYXJlGAcgASgFSAaIAQESGQoMaWRsZV9zZWNvbmRzGAggASgBSAeIAQESIQoUam9pbl90aW1lb3V0X3NlY29uZHMYCSABKAFICIgBARIXCgpzaW5nbGVfdXNlGAogASgISAmIAQESEgoFc2xvdHMYCyABKAVICogBARIRCgRjcHVzGAwgASgBSAuIAQESEwoGbWVtb3J5GA0gASgBSAyIAQESDgoGcXVldWVzGA4gAygJEjEKBHRhZ3MYDyADKAsyIy5zbGlwd2F5LnYxLlNjYWxlU2V0dGluZ3MuVGFnc0VudHJ5GisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgoKCF9jb21tYW5kQgYKBF9hc2dCCwoJX2F3c19yb2xlQg0KC19hd3NfcmVnaW9uQgYKBF9taW5CBgoEX21heEIICgZfc3BhcmVCDwoNX2lkbGVfc2Vjb25kc0IXChVfam9pbl90aW1lb3V0X3NlY29uZHNCDQoLX3NpbmdsZV91c2VCCAoGX3Nsb3RzQgcKBV9jcHVzQgkKB19tZW1vcnkipQIKClNjYWxlR3JvdXASDAoEcG9vbBgBIAEoCRIMCgRuYW1lGAIgASgJEisKCHNldHRpbmdzGAMgASgLMhkuc2xpcHdheS52MS5TY2FsZVNldHRpbmdzEhAKCHJlbW92aW5nGAQgASgIEg8KB3Byb2JsZW0YBSABKAkSFQoNcnVubmluZ19zdGVwcxgGIAEoBRIVCg13YWl0aW5nX3N0ZXBzGAcgASgFEiUKBWhvc3RzGAggAygLMhYuc2xpcHdheS52MS5TY2FsZWRIb3N0EiwKCWRlY2lzaW9ucxgJIAMoCzIZLnNsaXB3YXkudjEuU2NhbGVEZWNpc2lvbhIoCgdoaXN0b3J5GAogAygLMhcuc2xpcHdheS52MS5TY2FsZVNhbXBsZSKRAQoKU2NhbGVkSG9zdBIKCgJpZBgBIAEoCRIPCgdtYWNoaW5lGAIgASgJEg0KBWFnZW50GAMgASgJEg0KBXN0YXRlGAQgASgJEikKBXNpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZkZXRhaWwYBiABKAkSDQoFc3RlcHMYByABKAUiVQoNU2NhbGVEZWNpc2lvbhImCgJhdBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEdGV4dBgCIAEoCRIOCgZmYWlsZWQYAyABKAgicgoLU2NhbGVTYW1wbGUSJgoCYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWhvc3RzGAIgASgFEhUKDXJ1bm5pbmdfc3RlcHMYAyABKAUSFQoNd2FpdGluZ19zdGVwcxgEIAEoBSJwChBTY2FsZVBvb2xSZXF1ZXN0EgwKBHBvb2wYASABKAkSDQoFZ3JvdXAYAiABKAkSKwoIc2V0dGluZ3MYAyABKAsyGS5zbGlwd2F5LnYxLlNjYWxlU2V0dGluZ3MSEgoKY2xlYXJfdGFncxgEIAEoCCI6ChFTY2FsZVBvb2xSZXNwb25zZRIlCgVncm91cBgBIAEoCzIWLnNsaXB3YXkudjEuU2NhbGVHcm91cCJCChJVbnNjYWxlUG9vbFJlcXVlc3QSDAoEcG9vbBgBIAEoCRINCgVncm91cBgCIAEoCRIPCgdhYmFuZG9uGAMgASgIIiQKE1Vuc2NhbGVQb29sUmVzcG9uc2USDQoFaG9zdHMYASADKAkiJQoVR2V0UG9vbFNjYWxpbmdSZXF1ZXN0EgwKBHBvb2wYASABKAkiYAoWR2V0UG9vbFNjYWxpbmdSZXNwb25zZRIeCgRwb29sGAEgASgLMhAuc2xpcHdheS52MS5Qb29sEiYKBmdyb3VwcxgCIAMoCzIWLnNsaXB3YXkudjEuU2NhbGVHcm91cEI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_slipway_v1_identity]);
+  fileDesc("ChhzbGlwd2F5L3YxL3NjYWxpbmcucHJvdG8SCnNsaXB3YXkudjEiwwQKDVNjYWxlU2V0dGluZ3MSFAoHY29tbWFuZBgBIAEoCUgAiAEBEhAKA2FzZxgCIAEoCUgBiAEBEhUKCGF3c19yb2xlGAMgASgJSAKIAQESFwoKYXdzX3JlZ2lvbhgEIAEoCUgDiAEBEhAKA21pbhgFIAEoBUgEiAEBEhAKA21heBgGIAEoBUgFiAEBEhIKBXNwYXJlGAcgASgFSAaIAQESGQoMaWRsZV9zZWNvbmRzGAggASgBSAeIAQESIQoUam9pbl90aW1lb3V0X3NlY29uZHMYCSABKAFICIgBARIXCgpzaW5nbGVfdXNlGAogASgISAmIAQESEgoFc2xvdHMYCyABKAVICogBARIRCgRjcHVzGAwgASgBSAuIAQESEwoGbWVtb3J5GA0gASgBSAyIAQESDgoGcXVldWVzGA4gAygJEjEKBHRhZ3MYDyADKAsyIy5zbGlwd2F5LnYxLlNjYWxlU2V0dGluZ3MuVGFnc0VudHJ5GisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgoKCF9jb21tYW5kQgYKBF9hc2dCCwoJX2F3c19yb2xlQg0KC19hd3NfcmVnaW9uQgYKBF9taW5CBgoEX21heEIICgZfc3BhcmVCDwoNX2lkbGVfc2Vjb25kc0IXChVfam9pbl90aW1lb3V0X3NlY29uZHNCDQoLX3NpbmdsZV91c2VCCAoGX3Nsb3RzQgcKBV9jcHVzQgkKB19tZW1vcnkipQIKClNjYWxlR3JvdXASDAoEcG9vbBgBIAEoCRIMCgRuYW1lGAIgASgJEisKCHNldHRpbmdzGAMgASgLMhkuc2xpcHdheS52MS5TY2FsZVNldHRpbmdzEhAKCHJlbW92aW5nGAQgASgIEg8KB3Byb2JsZW0YBSABKAkSFQoNcnVubmluZ19zdGVwcxgGIAEoBRIVCg13YWl0aW5nX3N0ZXBzGAcgASgFEiUKBWhvc3RzGAggAygLMhYuc2xpcHdheS52MS5TY2FsZWRIb3N0EiwKCWRlY2lzaW9ucxgJIAMoCzIZLnNsaXB3YXkudjEuU2NhbGVEZWNpc2lvbhIoCgdoaXN0b3J5GAogAygLMhcuc2xpcHdheS52MS5TY2FsZVNhbXBsZSKjAQoKU2NhbGVkSG9zdBIKCgJpZBgBIAEoCRIPCgdtYWNoaW5lGAIgASgJEg0KBWFnZW50GAMgASgJEg0KBXN0YXRlGAQgASgJEikKBXNpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZkZXRhaWwYBiABKAkSDQoFc3RlcHMYByABKAUSEAoIb3V0ZGF0ZWQYCCABKAgiVQoNU2NhbGVEZWNpc2lvbhImCgJhdBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEdGV4dBgCIAEoCRIOCgZmYWlsZWQYAyABKAgicgoLU2NhbGVTYW1wbGUSJgoCYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWhvc3RzGAIgASgFEhUKDXJ1bm5pbmdfc3RlcHMYAyABKAUSFQoNd2FpdGluZ19zdGVwcxgEIAEoBSJwChBTY2FsZVBvb2xSZXF1ZXN0EgwKBHBvb2wYASABKAkSDQoFZ3JvdXAYAiABKAkSKwoIc2V0dGluZ3MYAyABKAsyGS5zbGlwd2F5LnYxLlNjYWxlU2V0dGluZ3MSEgoKY2xlYXJfdGFncxgEIAEoCCI6ChFTY2FsZVBvb2xSZXNwb25zZRIlCgVncm91cBgBIAEoCzIWLnNsaXB3YXkudjEuU2NhbGVHcm91cCJCChJVbnNjYWxlUG9vbFJlcXVlc3QSDAoEcG9vbBgBIAEoCRINCgVncm91cBgCIAEoCRIPCgdhYmFuZG9uGAMgASgIIjMKE1Vuc2NhbGVQb29sUmVzcG9uc2USDQoFaG9zdHMYASADKAkSDQoFZ3JvdXAYAiABKAkiSgoSUmVmcmVzaFBvb2xSZXF1ZXN0EgwKBHBvb2wYASABKAkSDQoFZ3JvdXAYAiABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAMgASgJIj0KE1JlZnJlc2hQb29sUmVzcG9uc2USJgoGZ3JvdXBzGAEgAygLMhYuc2xpcHdheS52MS5TY2FsZUdyb3VwIiUKFUdldFBvb2xTY2FsaW5nUmVxdWVzdBIMCgRwb29sGAEgASgJImAKFkdldFBvb2xTY2FsaW5nUmVzcG9uc2USHgoEcG9vbBgBIAEoCzIQLnNsaXB3YXkudjEuUG9vbBImCgZncm91cHMYAiADKAsyFi5zbGlwd2F5LnYxLlNjYWxlR3JvdXAyZgoOU2NhbGluZ1NlcnZpY2USVAoLUmVmcmVzaFBvb2wSHi5zbGlwd2F5LnYxLlJlZnJlc2hQb29sUmVxdWVzdBofLnNsaXB3YXkudjEuUmVmcmVzaFBvb2xSZXNwb25zZSIEqPQjBkI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_slipway_v1_identity, file_slipway_v1_options]);
 
 /**
  * ScaleSettings are a group's settings. In a request, an absent field keeps its value. Only cluster administrators see the driver.
@@ -162,7 +163,7 @@ export type ScaleGroup = Message<"slipway.v1.ScaleGroup"> & {
   removing: boolean;
 
   /**
-   * the driver's error, or the latest failure since a host last worked
+   * why the group cannot start or stop hosts, or why its hosts cannot run a waiting step
    *
    * @generated from field: string problem = 5;
    */
@@ -253,6 +254,13 @@ export type ScaledHost = Message<"slipway.v1.ScaledHost"> & {
    * @generated from field: int32 steps = 7;
    */
   steps: number;
+
+  /**
+   * it will be replaced, after a refresh or a change of the settings
+   *
+   * @generated from field: bool outdated = 8;
+   */
+  outdated: boolean;
 };
 
 /**
@@ -335,7 +343,7 @@ export type ScalePoolRequest = Message<"slipway.v1.ScalePoolRequest"> & {
   pool: string;
 
   /**
-   * default: "default"
+   * default: "default" or, if settings names no driver, the pool's only group
    *
    * @generated from field: string group = 2;
    */
@@ -388,7 +396,7 @@ export type UnscalePoolRequest = Message<"slipway.v1.UnscalePoolRequest"> & {
   pool: string;
 
   /**
-   * default: "default"
+   * default: the pool's only group, or else "default"
    *
    * @generated from field: string group = 2;
    */
@@ -419,6 +427,11 @@ export type UnscalePoolResponse = Message<"slipway.v1.UnscalePoolResponse"> & {
    * @generated from field: repeated string hosts = 1;
    */
   hosts: string[];
+
+  /**
+   * @generated from field: string group = 2;
+   */
+  group: string;
 };
 
 /**
@@ -427,6 +440,52 @@ export type UnscalePoolResponse = Message<"slipway.v1.UnscalePoolResponse"> & {
  */
 export const UnscalePoolResponseSchema: GenMessage<UnscalePoolResponse> = /*@__PURE__*/
   messageDesc(file_slipway_v1_scaling, 8);
+
+/**
+ * @generated from message slipway.v1.RefreshPoolRequest
+ */
+export type RefreshPoolRequest = Message<"slipway.v1.RefreshPoolRequest"> & {
+  /**
+   * @generated from field: string pool = 1;
+   */
+  pool: string;
+
+  /**
+   * default: all
+   *
+   * @generated from field: string group = 2;
+   */
+  group: string;
+
+  /**
+   * @generated from field: string idempotency_key = 3;
+   */
+  idempotencyKey: string;
+};
+
+/**
+ * Describes the message slipway.v1.RefreshPoolRequest.
+ * Use `create(RefreshPoolRequestSchema)` to create a new message.
+ */
+export const RefreshPoolRequestSchema: GenMessage<RefreshPoolRequest> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_scaling, 9);
+
+/**
+ * @generated from message slipway.v1.RefreshPoolResponse
+ */
+export type RefreshPoolResponse = Message<"slipway.v1.RefreshPoolResponse"> & {
+  /**
+   * @generated from field: repeated slipway.v1.ScaleGroup groups = 1;
+   */
+  groups: ScaleGroup[];
+};
+
+/**
+ * Describes the message slipway.v1.RefreshPoolResponse.
+ * Use `create(RefreshPoolResponseSchema)` to create a new message.
+ */
+export const RefreshPoolResponseSchema: GenMessage<RefreshPoolResponse> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_scaling, 10);
 
 /**
  * @generated from message slipway.v1.GetPoolScalingRequest
@@ -445,7 +504,7 @@ export type GetPoolScalingRequest = Message<"slipway.v1.GetPoolScalingRequest"> 
  * Use `create(GetPoolScalingRequestSchema)` to create a new message.
  */
 export const GetPoolScalingRequestSchema: GenMessage<GetPoolScalingRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_scaling, 9);
+  messageDesc(file_slipway_v1_scaling, 11);
 
 /**
  * @generated from message slipway.v1.GetPoolScalingResponse
@@ -469,5 +528,24 @@ export type GetPoolScalingResponse = Message<"slipway.v1.GetPoolScalingResponse"
  * Use `create(GetPoolScalingResponseSchema)` to create a new message.
  */
 export const GetPoolScalingResponseSchema: GenMessage<GetPoolScalingResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_scaling, 10);
+  messageDesc(file_slipway_v1_scaling, 12);
+
+/**
+ * ScalingService replaces the hosts of pools that scale.
+ *
+ * @generated from service slipway.v1.ScalingService
+ */
+export const ScalingService: GenService<{
+  /**
+   * RefreshPool drains and replaces the present hosts of a pool's groups, a few at a time. It does not wait for that.
+   *
+   * @generated from rpc slipway.v1.ScalingService.RefreshPool
+   */
+  refreshPool: {
+    methodKind: "unary";
+    input: typeof RefreshPoolRequestSchema;
+    output: typeof RefreshPoolResponseSchema;
+  },
+}> = /*@__PURE__*/
+  serviceDesc(file_slipway_v1_scaling, 0);
 
