@@ -70,6 +70,7 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 			candidates = improved
 		}
 		n.Warm, n.Cached = t.warm[stepName{l.tenant, w.identity, w.step}], t.caches.scores(w.caches)
+		n.Avoid = t.avoided.hostsFor(w)
 		agent, ok := f.place(&n, candidates)
 		if !ok {
 			if !known || l.unsatisfiable {

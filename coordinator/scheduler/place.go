@@ -19,7 +19,7 @@ type Need struct {
 	Queue     string
 	Tags      map[string]string
 	Resources ci.Resources
-	Avoid     []ci.AgentID // preferably not one of these
+	Avoid     []ci.AgentID // preferably not one of these, least of all the last
 	Warm      ci.AgentID   // preferably this one, which ran the step last
 	Passes    []Pass
 
@@ -80,8 +80,8 @@ type WhyNot struct {
 
 // Place chooses an agent for a step and subtracts the step from the agent's free capacity. It returns false
 // if no agent can take the step. In order of priority, it prefers an agent that:
-//   - is not in n.Avoid
 //   - is reachable
+//   - is not in n.Avoid, or else is early in it
 //   - runs no step that may hold this step's exclusive caches
 //   - has private engines, for a build or an Actions job
 //   - has the step's caches and engine
@@ -118,11 +118,12 @@ func (f *Fleet) place(n *Need, candidates []*Host) (agent ci.AgentID, ok bool) {
 }
 
 func (f *Fleet) better(n *Need, a, b *Host) bool {
-	if x, y := slices.Contains(n.Avoid, a.Agent.ID), slices.Contains(n.Avoid, b.Agent.ID); x != y {
-		return y
-	}
 	if a.reached != b.reached {
 		return a.reached
+	}
+	avoidance := slices.Index(n.Avoid, a.Agent.ID) - slices.Index(n.Avoid, b.Agent.ID)
+	if avoidance != 0 {
+		return avoidance < 0
 	}
 	if len(n.exclusive) > 0 && f.locks.mayBlock(n, a.Agent.ID) != f.locks.mayBlock(n, b.Agent.ID) {
 		return f.locks.mayBlock(n, b.Agent.ID)

@@ -26,6 +26,7 @@ type planner struct {
 	tenants      map[ci.TenantID]*ci.Tenant // likewise
 	paused       map[ci.AttemptID]bool      // not in the queue yet
 	warm         map[stepName]ci.AgentID
+	avoided      avoidIndex
 	caches       cacheIndex
 	locks        *lockIndex
 	results      resultIndex
@@ -60,6 +61,7 @@ type waiting struct {
 	workflow *ci.Workflow
 	def      *ci.Step
 	avoid    []ci.AgentID
+	debug    bool
 	caches   []cacheUse
 	identity ci.WorkflowID
 	priority int
@@ -88,6 +90,7 @@ func newPlanner() *planner {
 		seen: map[ci.RunID][]*ci.StepRun{}, tenants: map[ci.TenantID]*ci.Tenant{}, paused: map[ci.AttemptID]bool{},
 		warm: map[stepName]ci.AgentID{}, reservations: map[ci.AttemptID]*reservation{}, caches: cacheIndex{}, log: slog.New(slog.DiscardHandler),
 		locks: newLockIndex(), results: resultIndex{}, platforms: platformIndex{}, singleUses: singleUseIndex{},
+		avoided: avoidIndex{},
 	}
 }
 
@@ -237,6 +240,7 @@ func (t *planner) syncStep(v *state.View, r *ci.Run, i int) {
 	if a == nil || a.Reused != nil {
 		return
 	}
+	t.avoided.record(r, s)
 	if hostfault.Started(a) {
 		t.recordResult(a, true)
 	}
@@ -287,11 +291,8 @@ func (t *planner) addWaiting(v *state.View, r *ci.Run, i int) {
 	}
 	w.lane = t.joinLane(n)
 	w.identity = r.WorkflowID()
-	for _, old := range s.Attempts {
-		if a.PreferOther && old.Agent != "" {
-			w.avoid = append(w.avoid, old.Agent)
-		}
-	}
+	w.avoid = triedHosts(s)
+	w.debug = r.Debug != nil
 	t.waiting[a.ID], t.byStep[key], t.paused[a.ID] = w, w, true
 }
 
