@@ -233,7 +233,7 @@ func (a *agent) wire(ctx context.Context) error {
 		Dir: cfg.Dir, BootID: a.host.BootID, Runtimes: a.runtimes.byExecutor,
 		Credentials: adapter.Credentials, UploadSteps: adapter.UploadSteps, SplitTests: adapter.SplitTests, Attach: a.attach, SecretsPrefix: cfg.secretsPrefix(),
 		Session: adapter, Workspaces: workspaces{work}, Caches: cacheLeases{caches},
-		Doors: stepEndpoints{a.link, cfg.Bucket.Region, self.Cluster, a.id(), a.runtimes.engine, a.firewall, a.engines}, Logs: logs{ship}, Store: ship, InputsWithin: ship.InputsWithin, Disk: a.disk, Health: a.health, Trouble: ship.Trouble, Refused: ship.Refused, Serves: a.member.checkTenant,
+		Doors: stepEndpoints{a.link, cfg.Bucket.Region, self.Cluster, a.id(), a.runtimes.engine, a.firewall, a.engines}, Logs: logs{ship}, Store: ship, InputsWithin: ship.InputsWithin, Disk: a.disk, Health: a.health, Trouble: ship.Trouble, TroubleOf: ship.TroubleOf, Refused: ship.Refused, Serves: a.member.checkTenant,
 		Sweeps: sweeps(work, caches, cfg.Log), RemoveAll: a.removeAll(ctx), TakeOver: takeOver,
 		Registry: a.attemptRegistry, JobEndpoint: a.jobEndpoint, Builder: a.builder(),
 		StepEnv: cfg.StepEnv, MaxAttempts: cfg.Life.Steps, UploadDeadline: cfg.UploadDeadline, Boottime: host.Boottime, Log: cfg.Log,
@@ -328,8 +328,7 @@ func (a *agent) describe() ci.Agent {
 	if a.cfg.Builds {
 		described.Capabilities = append(described.Capabilities, ci.CapDataCare, ci.CapDataInventory)
 	}
-	a.engines.declare(&described)
-	a.runtimes.declare(&described)
+	a.declareHealth(&described)
 	return described
 }
 
@@ -344,7 +343,7 @@ func (a *agent) run(ctx context.Context) error {
 	defer quit()
 	a.quit = quit
 	if a.previous.stopRequested {
-		reason := "it was asked to stop, and exits when its steps have finished"
+		reason := ci.StoppingPrefix + ", and exits when its steps have finished"
 		a.drainReason.Store(&reason)
 		a.sup.CloseDoor()
 		a.stopSignal <- struct{}{}

@@ -1,7 +1,9 @@
 package agent
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"path/filepath"
 
 	"github.com/slipway-ci/slipway/agent/checkout"
@@ -9,9 +11,10 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/internal/fleet/bucketprobe"
 	"github.com/slipway-ci/slipway/internal/fleet/hostfault"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/join"
 )
 
 // checkHost answers the order "check". It tests what every step needs, and what the order's
@@ -19,15 +22,16 @@ import (
 func (a *agent) checkHost(ctx context.Context, order session.Order) error {
 	rejected := (*supervisor.Assignment)(order.Assignment)
 	reason := ci.Reason(order.Reason)
-	probes := a.directoryProbes()
+	probes := directoryProbes(a.cfg)
 	probes = append(probes, a.engineProbes(rejected)...)
 	if rejected != nil {
 		probes = append(probes, a.stepProbes(rejected, reason)...)
 	}
 	if involvesBucket(rejected, reason) {
-		probes = append(probes, hostprobe.Probe{Subject: "the bucket", Run: func(ctx context.Context) error {
-			return a.checkBucket(ctx, rejected)
-		}})
+		probes = append(probes, hostprobe.Probe{Subject: "the bucket", Run: a.checkBucket})
+	}
+	if reason == ci.ReasonExitCode && a.health.network != nil {
+		probes = append(probes, hostprobe.Probe{Subject: "the network", Run: a.health.network.Probe})
 	}
 	err := a.health.checker.Check(ctx, probes)
 	if err != nil {
@@ -37,16 +41,16 @@ func (a *agent) checkHost(ctx context.Context, order session.Order) error {
 	return nil
 }
 
-func (a *agent) directoryProbes() []hostprobe.Probe {
+func directoryProbes(cfg Config) []hostprobe.Probe {
 	probe := func(subject string, dirs ...string) hostprobe.Probe {
 		return hostprobe.Probe{Subject: subject, Run: func(context.Context) error { return checkDirectories(dirs) }}
 	}
-	in := func(name string) string { return filepath.Join(a.cfg.Dir, name) }
+	in := func(name string) string { return filepath.Join(cfg.Dir, name) }
 	return []hostprobe.Probe{
-		probe("the data directory", a.cfg.Dir, in("journal"), in("attempts"), in("process"), in("mirrors")),
+		probe("the data directory", cfg.Dir, in("journal"), in("attempts"), in("process"), in("mirrors")),
 		probe("the workspace directory", in("work")),
 		probe("the cache directory", in("cache")),
-		probe("the runtime directory", a.cfg.RuntimeDir),
+		probe("the runtime directory", cfg.RuntimeDir),
 	}
 }
 
@@ -154,19 +158,12 @@ func involvesBucket(rejected *supervisor.Assignment, reason ci.Reason) bool {
 	}
 }
 
-// checkBucket asks for an object that does not exist. S3 answers 403 for that if the caller
-// may not list the bucket.
-func (a *agent) checkBucket(ctx context.Context, rejected *supervisor.Assignment) error {
-	key := "host-check"
-	if rejected != nil {
-		path, err := logpath.Parse(rejected.LogPath)
-		if err == nil {
-			key = path.Key(key)
-		}
-	}
-	_, err := a.bucket.Stat(ctx, key)
-	kind := ci.KindOf(err)
-	if err == nil || kind == ci.NotFound || kind == ci.Forbidden {
+// checkBucket uploads and downloads with the credentials that the agent uses for steps.
+func (a *agent) checkBucket(ctx context.Context) error {
+	kit := cmp.Or(a.member.current(), &join.Kit{})
+	prefix := bucketprobe.StepPrefix(kit.Store.Prefix, a.cfg.Identity.Identity().Cluster, kit.Pool.Tenant)
+	err := bucketprobe.Run(ctx, a.bucket, prefix)
+	if errors.Is(err, bucketprobe.ErrNotDeleted) {
 		return nil
 	}
 	return err

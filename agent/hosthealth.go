@@ -22,6 +22,7 @@ type hostHealth struct {
 	checker hostprobe.Checker
 	disk    *hostprobe.DiskWatch
 	command *hostprobe.Command
+	network *hostprobe.NetworkWatch // nil without an engine; its fault is reported, and refuses no step
 }
 
 // newHostHealth is called before the supervisor is created. The callbacks use a.sup only later.
@@ -29,7 +30,8 @@ func (a *agent) newHostHealth() *hostHealth {
 	cfg := a.cfg
 	changed := func() { a.sup.Nudge() }
 	return &hostHealth{
-		disk: hostprobe.NewDiskWatch(cfg.Dir, func() float64 { return host.DiskFree(cfg.Dir) }, changed, cfg.Log),
+		network: a.newNetworkWatch(),
+		disk:    hostprobe.NewDiskWatch(cfg.Dir, func() float64 { return host.DiskFree(cfg.Dir) }, changed, cfg.Log),
 		command: hostprobe.NewCommand(hostprobe.CommandConfig{
 			Script: cfg.HealthCommand, Interval: cfg.HealthInterval, Timeout: cfg.HealthTimeout,
 			Env: append(os.Environ(), host.Mark(a.id())), Changed: changed, Log: cfg.Log,
@@ -70,7 +72,19 @@ func (h *hostHealth) Admit(ctx context.Context) error {
 func (h *hostHealth) ProbeDisk() error { return h.disk.Probe() }
 
 // StepFailed implements supervisor.Health.
-func (h *hostHealth) StepFailed() { h.command.Trigger() }
+func (h *hostHealth) StepFailed() {
+	h.command.Trigger()
+	if h.network != nil {
+		h.network.Trigger()
+	}
+}
+
+// declareHealth adds the tags and capabilities that depend on the host's health.
+func (a *agent) declareHealth(described *ci.Agent) {
+	a.engines.declare(described)
+	a.runtimes.declare(described)
+	a.health.declare(described)
+}
 
 // watchHealth runs the host's checks until ctx ends.
 func (a *agent) watchHealth(ctx context.Context) error {
@@ -78,6 +92,10 @@ func (a *agent) watchHealth(ctx context.Context) error {
 	g.Add("disk", a.health.disk.Run)
 	g.Add("command", a.health.command.Run)
 	g.Add("faults", func(ctx context.Context) error { return lifecycle.Every(ctx, faultInterval, a.applyFaults) })
+	if a.health.network != nil {
+		g.Add("network", a.health.network.Run)
+		g.Add("network reports", a.reportNetwork)
+	}
 	return g.Run(ctx)
 }
 

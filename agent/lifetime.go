@@ -91,7 +91,7 @@ func (a *agent) enforceLifetime(ctx context.Context, quit func()) error {
 // announceDrain reports that the agent refuses new steps. It waits up to drainAckTimeout for a coordinator to
 // acknowledge that.
 func (a *agent) announceDrain(ctx context.Context, reason string) {
-	reason = "it is about to end: " + reason
+	reason = ci.EndingPrefix + reason
 	a.drainReason.Store(&reason)
 	since := a.session.LastAck()
 	a.sup.Nudge()

@@ -68,8 +68,7 @@ func (c *coordinator) memberURLs() []string {
 func (c *coordinator) pollMemberURLs(ctx context.Context) error {
 	poll := func() {
 		urls := []string{c.apiURL()}
-		answers, _ := c.node.HelloAll(ctx, c.node.Others())
-		for _, h := range answers {
+		for _, h := range c.node.Survey(ctx) {
 			if h.GetApi() != "" {
 				urls = append(urls, h.GetApi())
 			}

@@ -47,6 +47,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/web"
+	"github.com/slipway-ci/slipway/internal/cluster/memberhealth"
 	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/gossip"
@@ -72,6 +73,7 @@ type coordinator struct {
 	scheme         string // of the API: http or https
 	bucket         *objectstore.S3
 	health         bootstrap.BucketHealth
+	host           atomic.Pointer[memberhealth.Report]
 	agentSTS       *cloud.Agents // nil without Config.AgentSTS
 	apiLn          net.Listener
 	store          *state.Store
@@ -151,6 +153,7 @@ func Run(ctx context.Context, cfg Config) error {
 	g.Add("api", func(ctx context.Context) error { return c.api.Serve(ctx, c.apiLn) })
 	g.Add("long polls", c.api.Run) // ends the long polls first, or the API's shutdown would wait for them
 	g.Add("certificate", c.certs.Renew)
+	g.Add("host", c.watchHost)
 	g.Add("first start", c.firstStart)
 	if cfg.DebugListen != "" {
 		g.Add("debug", c.serveDebug)
@@ -224,7 +227,7 @@ func (c *coordinator) open(ctx context.Context) error {
 		Dir: cfg.raftDir(), ID: c.identity.NodeID, ClusterID: c.identity.Cluster,
 		Listener: c.mux.Raft(), TLS: identity, Resolve: c.resolve,
 		Expect: cfg.BootstrapExpect, Seen: c.discoveredPeers, Rejection: c.gossip.Rejection, Claim: c.marker().Claim,
-		Addr: c.nodeAddr, Zone: cfg.Zone, API: c.apiURL(),
+		Addr: c.nodeAddr, Zone: cfg.Zone, API: c.apiURL(), Health: c.ownHealth,
 		Membership: c.membership(), Keys: c.keyStatus, Profile: cfg.profile(), Store: c.store, Log: cfg.Log,
 		SnapshotEntries: cfg.SnapshotEntries,
 	})

@@ -74,11 +74,14 @@ slipway_queue_depth{queue="gpu",state="queued",tenant="a"} 50
 slipway_agent_slots{of="used",pool="default"} 6
 slipway_agent_slots{of="total",pool="other"} 100
 `
+	const usable = `slipway_agent_slots{of="usable",pool="default"} 6
+`
 	for metrics, want := range map[string]string{
-		"slipway_raft_leader 1\n" + queued + slots: "Fleet=fleet-1 --value 150.0\n",
-		"slipway_raft_leader 1\n" + queued:         "--value 600.0\n",
-		"slipway_raft_leader 1\n":                  "--value 0.0\n",
-		"slipway_raft_leader 0\n" + queued + slots: "",
+		"slipway_raft_leader 1\n" + queued + usable + slots: "--value 200.0\n",
+		"slipway_raft_leader 1\n" + queued + slots:          "Fleet=fleet-1 --value 150.0\n",
+		"slipway_raft_leader 1\n" + queued:                  "--value 600.0\n",
+		"slipway_raft_leader 1\n":                           "--value 0.0\n",
+		"slipway_raft_leader 0\n" + queued + slots:          "",
 	} {
 		if got := awsCalls(t, "publish-load.sh", map[string]string{"metrics": metrics}); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("called %q, want %q, for\n%s", got, want, metrics)

@@ -50,3 +50,13 @@ func Measure(places []Place) ([]Usage, error) {
 	}
 	return out, nil
 }
+
+// Refusal returns why an agent with these marks would refuse steps for the disks of the places, or "".
+func (m Marks) Refusal(places []Place) (string, error) {
+	m, err := m.withDefaults()
+	if err != nil {
+		return "", err
+	}
+	disks, err := Measure(places)
+	return Refuse(disks, m, false), err
+}

@@ -2,8 +2,12 @@ package logship
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/fleet/hostfault"
+	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
 // slowAfter is how long the store may take for an object before people are told
@@ -24,19 +28,21 @@ type trouble struct {
 // wait is one who may be kept waiting.
 type wait struct {
 	in   *trouble
+	what string // names the object or the attempt
+	why  error
 	over bool
 	slow *time.Timer
 }
 
 // begin is called before the first try, and done when no try follows.
 func (t *trouble) begin(what string) *wait {
-	w := &wait{in: t}
+	w := &wait{in: t, what: what}
 	t.mu.Lock()
 	if t.under++; t.under == 1 && t.refused.IsZero() {
 		t.taken = time.Now()
 	}
 	t.mu.Unlock()
-	w.slow = time.AfterFunc(slowAfter, func() { w.meet(fmt.Errorf("cannot %s yet: no answer for %s", what, slowAfter)) })
+	w.slow = time.AfterFunc(slowAfter, func() { w.meet(fmt.Errorf("cannot %s yet: %s %s", what, hostfault.UploadSlow, slowAfter)) })
 	return w
 }
 
@@ -51,10 +57,12 @@ func (w *wait) meet(why error) {
 		w.in.waiting = map[*wait]bool{}
 	}
 	w.in.waiting[w], w.in.last = true, why
+	w.why = why
 }
 
 // refuse notes a try that failed.
 func (w *wait) refuse(why error) {
+	w.slow.Stop() // the error says more
 	w.in.mu.Lock()
 	if w.in.refused.IsZero() {
 		w.in.refused = time.Now()
@@ -112,4 +120,22 @@ func (s *Shipper) Trouble() error {
 		return nil
 	}
 	return s.trouble.last
+}
+
+// TroubleOf is Trouble for the uploads of one attempt.
+func (s *Shipper) TroubleOf(attempt logpath.Path) error {
+	s.trouble.mu.Lock()
+	defer s.trouble.mu.Unlock()
+	var first *wait // by name, because each change of the result is written to the cluster's log
+	for w := range s.trouble.waiting {
+		own := strings.Contains(w.what+"/", attempt.Key(""))
+		earlier := first == nil || w.what < first.what
+		if own && earlier {
+			first = w
+		}
+	}
+	if first == nil {
+		return nil
+	}
+	return first.why
 }

@@ -3,12 +3,14 @@ package logship
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/objectstore/objectstoretest"
 )
 
@@ -88,5 +90,34 @@ func TestAlive(t *testing.T) {
 		second.took()
 		alive(true, true, "takes again")
 		second.done()
+	})
+}
+
+func TestTroubleOfNamesOnlyOwnObjects(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newShipper(t, objectstoretest.Memory())
+		attempt := func(number string) logpath.Path {
+			p, err := logpath.Parse("s3://bucket/c/t/shop/r/run/test/" + number)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return p
+		}
+		tasks := lifecycle.NewTasks(t.Context())
+		defer tasks.Stop()
+		for _, number := range []string{"10", "2"} {
+			tasks.Go("put", func(ctx context.Context) {
+				_ = s.forever(ctx, "put "+attempt(number).Status(), func() error { return errors.New(number) })
+			})
+		}
+		time.Sleep(slowAfter)
+		synctest.Wait()
+		for number, want := range map[string]string{"1": "<nil>", "10": "10", "2": "2"} {
+			got := fmt.Sprint(s.TroubleOf(attempt(number)))
+			if got != want {
+				t.Errorf("attempt %s has the error %s", number, got)
+			}
+		}
 	})
 }

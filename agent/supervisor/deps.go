@@ -62,12 +62,13 @@ type Deps struct {
 	// agent can read them anyway.
 	TakeOver func(ctx context.Context, dirs ...string) error
 	Sweeps   []Sweep // additional cleanups, run at startup and every minute
-	// Trouble returns the error that currently blocks uploads, or nil. Users see it in the progress of the
-	// waiting steps. The field may be nil.
+	// Trouble returns the error that currently blocks any upload, or nil. The field may be nil.
 	Trouble func() error
-	StepEnv map[string]string // added to every step, with the lowest precedence
 	// HostAddress is the address at which container steps reach the host, or empty.
 	HostAddress string
+	// TroubleOf is Trouble for one attempt. Users see it in that attempt's progress. The field may be nil.
+	TroubleOf func(logpath.Path) error
+	StepEnv   map[string]string // added to every step, with the lowest precedence
 	// MaxAttempts limits the total number of attempts that the supervisor takes. Zero means no limit.
 	MaxAttempts int
 	// UploadDeadline is how long an attempt waits for the bucket after its step ends. It then finishes with

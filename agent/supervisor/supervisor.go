@@ -41,6 +41,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/internal/runs/relay"
+	"github.com/slipway-ci/slipway/internal/fleet/hostfault"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
@@ -242,6 +243,18 @@ func (s *Supervisor) Seen() Index {
 	return s.seen
 }
 
+// uploadNote says why an attempt waits for the bucket. The error of another attempt could name another tenant's object.
+func (s *Supervisor) uploadNote(w *worker) string {
+	if s.deps.TroubleOf == nil || w.pathErr != nil {
+		return hostfault.UploadWaits
+	}
+	own := s.deps.TroubleOf(w.path)
+	if own == nil {
+		return hostfault.UploadWaits
+	}
+	return truncateText(hostfault.UploadWaits+": "+own.Error(), maxNote)
+}
+
 // Progress returns the status of every accepted attempt, for a heartbeat.
 func (s *Supervisor) Progress() []Progress {
 	s.mu.Lock()
@@ -254,7 +267,7 @@ func (s *Supervisor) Progress() []Progress {
 	for _, w := range s.workers {
 		if p := w.progress(); p.State != 0 {
 			if trouble != nil && p.State == ci.AttemptReporting {
-				p.Note = truncateText("waiting for S3: "+trouble.Error(), maxNote)
+				p.Note = s.uploadNote(w)
 			}
 			all = append(all, p)
 		}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -219,6 +220,8 @@ type API struct {
 	search  *search.Index
 	parsed  parseCache
 	history historyCache
+	// revoking keeps the last two admin tokens from being revoked concurrently.
+	revoking sync.Mutex
 	// readerPatience is how long a reader of a stream may take for one message.
 	// After that its stream is cut, and it goes on from the last cursor it has read.
 	readerPatience time.Duration

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"time"
@@ -56,15 +57,24 @@ func (s clusterService) GetCluster(ctx context.Context, _ *pb.GetClusterRequest)
 	if s.a.cfg.Caller(ctx).Tenant != "" && res.GetRotation() != nil {
 		res.Rotation.WaitsFor = nil // it names the agents of other tenants
 	}
+	for _, m := range res.GetMembers() {
+		if s.a.cfg.Caller(ctx).Tenant != "" {
+			m.Warnings = nil // they name paths and the bucket
+		}
+		for _, warning := range m.GetWarnings() {
+			res.Warnings = append(res.Warnings, "member "+m.GetNode()+": "+warning)
+		}
+	}
 	if s.a.cfg.Caller(ctx).Tenant == "" {
 		res.Warnings = append(res.Warnings, s.a.securityWarnings()...)
 		res.Warnings = append(res.Warnings, s.a.oldAgentWarnings()...)
-		res.Warnings = append(res.Warnings, coordinatorCertificateWarnings(s.a.cfg.Store.View())...)
+		res.Warnings = append(res.Warnings, certificateWarnings(s.a.cfg.Store.View())...)
 		res.Warnings = append(res.Warnings, restoreWarnings(s.a.cfg.Store.View())...)
 		res.Warnings = append(res.Warnings, auditkey.Warnings(s.a.cfg.Store.View())...)
 	}
 	res.Warnings = append(res.Warnings, newScalingView(s.a.cfg.Store.View(), s.a.cfg.Caller(ctx)).warnings()...)
 	res.Warnings = append(res.Warnings, unhealthyHostWarnings(s.a.cfg.Store.View(), s.a.cfg.Caller(ctx))...)
+	res.Warnings = append(res.Warnings, silentHostWarnings(s.a.cfg.Store.View(), s.a.cfg.Caller(ctx))...)
 	res.Warnings = append(res.Warnings, s.a.bucketWarnings(ctx)...)
 	res.Warnings = append(res.Warnings, s.a.stsWarnings(ctx)...)
 	res.Warnings = append(res.Warnings, s.a.outlierWarnings(s.a.cfg.Caller(ctx))...)
@@ -93,10 +103,17 @@ func (s clusterService) RemoveMember(ctx context.Context, req *pb.RemoveMemberRe
 	if err != nil {
 		return nil, err
 	}
-	if err := s.a.propose(ctx, "", &state.RemoveNode{ID: node, Role: ci.NodeCoordinator, Note: req.GetReason()}); err != nil {
+	err = s.a.propose(ctx, "", &state.RemoveNode{ID: node, Role: ci.NodeCoordinator, Note: req.GetReason()})
+	// The leader can disconnect a member that removes itself before it has answered.
+	answerLost := node == s.a.cfg.Info.Node && ci.KindOf(err) == ci.Unavailable
+	if err != nil && !answerLost {
 		return nil, err
 	}
-	return &pb.RemoveMemberResponse{Node: node}, s.a.cfg.Coordinators.AwaitGone(ctx, node)
+	stillMember := s.a.cfg.Coordinators.AwaitGone(ctx, node)
+	if stillMember != nil {
+		return nil, cmp.Or(err, stillMember)
+	}
+	return &pb.RemoveMemberResponse{Node: node}, nil
 }
 
 // RotateKeys begins to replace a secret of the cluster; with force it begins the next

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -135,10 +136,7 @@ func (h *fleetHistory) counts(id ci.AgentID) *pb.AttemptCounts {
 // describeAgent is agentMessage with the warning of a host that seems broken and stays in use.
 func (h *fleetHistory) describeAgent(v *state.View, who Caller, ag *ci.Agent) *pb.Agent {
 	m := agentMessage(v, who, ag)
-	warning, found := h.warnings[ag.ID]
-	if found {
-		m.Warnings = append(m.Warnings, warning)
-	}
+	m.Warnings = h.warningsOf(v, ag)
 	return m
 }
 
@@ -146,13 +144,10 @@ func (h *fleetHistory) describeAgent(v *state.View, who Caller, ag *ci.Agent) *p
 func (a *API) outlierWarnings(who Caller) []string {
 	v := a.cfg.Store.View()
 	var warnings []string
-	for id, warning := range a.history.of(v).warnings {
+	for id, faults := range a.HostWarnings(v) {
 		ag := v.Agent(id)
-		if ag == nil || ag.State == ci.AgentGone {
-			continue
-		}
 		if ag.Tenant == "" || who.sees(ag.Tenant) {
-			warnings = append(warnings, "agent "+ag.Name+": "+warning+"; see `slipway agent show "+ag.Name+"`")
+			warnings = append(warnings, "agent "+ag.Name+": "+strings.Join(faults, "; ")+"; see `slipway agent show "+ag.Name+"`")
 		}
 	}
 	slices.Sort(warnings)

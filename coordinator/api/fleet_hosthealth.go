@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -13,7 +14,7 @@ import (
 // maxUnhealthyNamed bounds the hosts that the cluster's status names.
 const maxUnhealthyNamed = 10
 
-// unhealthyHostWarnings names the connected hosts that are broken, among those that the caller sees.
+// unhealthyHostWarnings names the connected hosts that take no steps because of a fault, among those that the caller sees.
 func unhealthyHostWarnings(v *state.View, who Caller) (warnings []string) {
 	for _, a := range v.Agents() {
 		visible := a.Tenant == "" || who.sees(a.Tenant)
@@ -24,16 +25,66 @@ func unhealthyHostWarnings(v *state.View, who Caller) (warnings []string) {
 		if w := a.Withdrawal; w != nil && !a.Failing && w.Detail != "" && who.sees(w.Tenant) {
 			cause += ": " + w.Detail
 		}
-		switch engine := a.Tags[ci.TagDockerEngine]; {
+		switch {
 		case cause != "":
 			warnings = append(warnings, fmt.Sprintf("agent %s is unhealthy and takes no steps: %s", a.Name, cause))
-		case engine != "":
-			warnings = append(warnings, fmt.Sprintf("agent %s takes no container steps, because its Docker engine is unavailable: %s", a.Name, engine))
+		case a.Status() == ci.AgentRefusing:
+			warnings = append(warnings, fmt.Sprintf("agent %s is refusing steps: %s", a.Name, a.Refuses))
 		}
 	}
 	more := len(warnings) - maxUnhealthyNamed
 	if more > 0 {
-		warnings = append(warnings[:maxUnhealthyNamed], fmt.Sprintf("%d more agents are unhealthy; `slipway agent ls` lists them", more))
+		warnings = append(warnings[:maxUnhealthyNamed], fmt.Sprintf("%d more agents take no steps; `slipway agent ls` lists them", more))
+	}
+	return warnings
+}
+
+// silentHostWarnings names the hosts that have disconnected without notice, among those that the caller sees.
+func silentHostWarnings(v *state.View, who Caller) []string {
+	var names []string
+	for _, a := range v.Agents() {
+		visible := a.Tenant == "" || who.sees(a.Tenant)
+		if visible && a.Status() == ci.AgentSilent {
+			names = append(names, a.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	more := len(names) - maxUnhealthyNamed
+	if more > 0 {
+		names = append(names[:maxUnhealthyNamed], fmt.Sprintf("and %d more", more))
+	}
+	return []string{"these agents are silent: " + strings.Join(names, ", ") + "; start them, or use `slipway agent remove`"}
+}
+
+// HostWarnings returns the faults of the connected hosts that stay in use, for the cluster's status and its metrics.
+func (a *API) HostWarnings(v *state.View) map[ci.AgentID][]string {
+	history := a.history.of(v)
+	all := map[ci.AgentID][]string{}
+	for _, ag := range v.Agents() {
+		if ag.Away() || ag.HealthCause() != "" {
+			continue
+		}
+		warnings := history.warningsOf(v, ag)
+		if len(warnings) > 0 {
+			all[ag.ID] = warnings
+		}
+	}
+	return all
+}
+
+// warningsOf returns the faults that a host's agent reports, and those that its attempts show.
+func (h *fleetHistory) warningsOf(v *state.View, ag *ci.Agent) []string {
+	warnings := ag.Warnings()
+	blocked := slices.ContainsFunc(v.AttemptsOf(ag.ID), func(ref state.AttemptRef) bool {
+		return hostfault.UploadFails(v.Run(ref.Run).Step(ref.Step).Attempt(ref.Attempt))
+	})
+	if blocked {
+		warnings = append(warnings, "its steps cannot finish, because their uploads to the bucket fail")
+	}
+	if h.warnings[ag.ID] != "" {
+		warnings = append(warnings, h.warnings[ag.ID])
 	}
 	return warnings
 }

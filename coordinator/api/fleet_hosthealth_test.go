@@ -53,3 +53,36 @@ func TestOnlyTheTenantSeesTheErrorOfAWithdrawal(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAFaultyRefusalIsAWarning(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		refusal, state string
+		warnings       int
+	}{
+		"a full disk":       {"the disk is full", "refusing", 1},
+		"a single-use host": {"it is about to end: it has taken its steps", "draining", 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newBed(t)
+			b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "host", Name: "host", BootID: "b"}})
+			before := b.store.View().EventsEnd()
+			b.do(&state.AgentRefuses{ID: "host", Incarnation: 1, Why: c.refusal})
+			v := b.store.View()
+			got := agentMessage(v, Caller{}, v.Agent("host")).GetState()
+			warnings := unhealthyHostWarnings(v, Caller{})
+			if got != c.state || len(warnings) != c.warnings {
+				t.Errorf("the host is %s, with the warnings %v", got, warnings)
+			}
+			var event ci.Event
+			v.Events(before, func(_ state.EventCursor, _ time.Time, e *ci.Event) bool {
+				event = *e
+				return true
+			})
+			if event.Kind != ci.EventAgentChanged || event.State != "ready" {
+				t.Errorf("the event differs from that of released versions: %+v", event)
+			}
+		})
+	}
+}

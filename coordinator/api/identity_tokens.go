@@ -91,9 +91,16 @@ func (a *API) ListTokens(ctx context.Context, req *pb.ListTokensRequest) (*pb.Li
 // RevokeToken ends a token.
 func (a *API) RevokeToken(ctx context.Context, req *pb.RevokeTokenRequest) (*pb.RevokeTokenResponse, error) {
 	who := a.cfg.Caller(ctx)
-	t := a.cfg.Store.View().Token(ci.TokenID(strings.ToLower(req.GetToken())))
+	a.revoking.Lock()
+	defer a.revoking.Unlock()
+	v := a.cfg.Store.View()
+	t := v.Token(ci.TokenID(strings.ToLower(req.GetToken())))
 	if t == nil || !who.sees(t.Tenant) {
 		return nil, ci.FieldErrorf(ci.NotFound, "token", "there is no token %q; `slipway token ls` lists their ids", req.GetToken())
+	}
+	if !req.GetForce() && isLastAdmin(v, t, a.cfg.Now(), time.Now()) {
+		return nil, ci.FieldErrorf(ci.Conflict, "force",
+			"without token %s, no user or lasting token would administer the cluster; create another with `slipway token create --role admin --all-tenants`, or force the revocation", t.ID)
 	}
 	if err := a.propose(ctx, "", &state.RevokeToken{ID: t.ID}); err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -86,12 +87,21 @@ func renderACME(v *state.View) *pb.Acme {
 	return out
 }
 
-// coordinatorCertificateWarnings is part of `cluster status`.
-func coordinatorCertificateWarnings(v *state.View) (warnings []string) {
-	for _, c := range certificates.Coordinators(v, time.Now()) {
-		if text := c.Warning(); text != "" {
+// maxCertificatesNamed bounds the certificates that the cluster's status names.
+const maxCertificatesNamed = 10
+
+// certificateWarnings is part of `cluster status`.
+func certificateWarnings(v *state.View) (warnings []string) {
+	for _, c := range certificates.InUse(v, time.Now()) {
+		text := c.Warning()
+		newService := c.ID.Environment != "" && c.State == certificates.Pending && c.Problem == ""
+		if text != "" && !newService {
 			warnings = append(warnings, text)
 		}
+	}
+	more := len(warnings) - maxCertificatesNamed
+	if more > 0 {
+		warnings = append(warnings[:maxCertificatesNamed], fmt.Sprintf("%d more certificates have warnings; `slipway certificate ls` lists them", more))
 	}
 	return warnings
 }

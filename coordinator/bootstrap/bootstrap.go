@@ -73,7 +73,37 @@ func (c Starter) try(ctx context.Context) error {
 	if c.Expect == 0 && c.Authority == nil {
 		return nil
 	}
-	return c.Prepare(ctx)
+	err := c.Prepare(ctx)
+	if err != nil {
+		return err
+	}
+	return c.recoverAccess(ctx)
+}
+
+// recoverAccess puts a new admin token into the token file if an operator has asked for one with the
+// file token.request. A user who can create that file can also read the cluster secret.
+func (c Starter) recoverAccess(ctx context.Context) error {
+	request := c.TokenFile + ".request"
+	_, err := os.Lstat(request)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	secret := id.Secret(tokenBytes)
+	token := ci.Token{ID: ci.TokenID(id.New()), Hash: c.Hash(secret), User: firstUser, Role: ci.RoleAdmin}
+	actor := ci.Actor{Kind: ci.ActorToken, Name: "token.request"} // the system's changes are not audited
+	_, err = c.Node.Propose(ctx, state.Command{Actor: actor, Op: &state.CreateToken{Token: token}})
+	if err != nil {
+		return err
+	}
+	err = writeToken(c.TokenFile, secret)
+	if err != nil {
+		return err
+	}
+	c.Log.WarnContext(ctx, "created an admin token on request", "token", token.ID, "file", c.TokenFile)
+	return os.Remove(request)
 }
 
 // Prepare creates the first token, then the default tenant. Once the tenant exists the

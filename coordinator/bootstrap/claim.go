@@ -50,7 +50,7 @@ func (c Marker) Claim(ctx context.Context, nodes []string) error {
 		return ci.Errorf(ci.Unavailable, "cannot create the cluster without its bucket: %w", err)
 	case have.Cluster != c.Cluster || !slices.Equal(have.Nodes, nodes):
 		return ci.Errorf(ci.Conflict,
-			"cannot create the cluster: %s/cluster.json says that the nodes %s created it on %s, and none of them was found without state; start this node with the seeds of that cluster, or, if all of its data directories are lost, remove the object and restore a snapshot",
+			"cannot create the cluster: %s/cluster.json says that the nodes %s created it on %s, and none of them was found without state; start this node with the seeds of that cluster and bootstrap_expect: 0, or, if all of its data directories are lost, remove the object and restore a snapshot",
 			c.Root, strings.Join(have.Nodes, ", "), have.MadeAt.Format(time.DateTime))
 	}
 	return nil

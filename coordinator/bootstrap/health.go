@@ -50,8 +50,8 @@ func (h *BucketHealth) probe(ctx context.Context, m Marker) (healthy bool) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	now := &outage{since: time.Now()}
-	// A new cluster has no marker yet.
-	if _, now.err = m.Bucket.Stat(ctx, m.Key); now.err == nil || ci.KindOf(now.err) == ci.NotFound {
+	now.err = m.reach(ctx)
+	if now.err == nil {
 		h.failure.Store(nil)
 		return true
 	}
@@ -60,4 +60,17 @@ func (h *BucketHealth) probe(ctx context.Context, m Marker) (healthy bool) {
 	}
 	h.failure.Store(now)
 	return false
+}
+
+// reach accepts a missing marker, because a new cluster has none yet, but not a missing bucket.
+func (c Marker) reach(ctx context.Context) error {
+	_, err := c.Bucket.Stat(ctx, c.Key)
+	if ci.KindOf(err) != ci.NotFound {
+		return err
+	}
+	_, err = c.Bucket.List(ctx, c.Key, "")
+	if ci.KindOf(err) == ci.NotFound {
+		return err
+	}
+	return nil
 }

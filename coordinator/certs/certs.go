@@ -39,6 +39,7 @@ type Node struct {
 	source *pki.Source
 	api    atomic.Pointer[tls.Certificate] // issued by the cluster CA
 
+	file      *fileCert // set by Secure, if the API has one
 	preferred preferred
 }
 
@@ -132,6 +133,7 @@ func (n *Node) Secure(ln net.Listener) (_ net.Listener, scheme string, _ error) 
 			return nil, "", ci.FieldErrorf(ci.Invalid, "tls", "cannot serve the API: %w", err)
 		}
 		get = f.get
+		n.file = f
 	case ok && a.IP.IsLoopback():
 		return ln, "http", nil
 	case n.cfg.Authority == nil:

@@ -7,7 +7,7 @@ import (
 )
 
 // rereadAfter is how long a certificate is used before its files are read again.
-const rereadAfter = time.Minute
+const rereadAfter = 5 * time.Second
 
 // fileCert is an API certificate in files that an external tool replaces.
 type fileCert struct {

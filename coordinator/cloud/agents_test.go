@@ -51,6 +51,7 @@ func checkAgentScopes(t *testing.T, cfg objectstore.Config) {
 		attempt("shop2").Status():                       {none, all},
 		logpath.Caches(root, "bank") + "key":            {none, all},
 		logpath.Source(root, "bank", "sum"):             {none, read},
+		logpath.Runs(root, "shop") + "_probe/doctor/x":  {all, all},
 		logpath.ProbeRoot(root, "shop") + "/doctor/x":   {all, none},
 		logpath.ProbeRoot(root, "") + "/doctor/x":       {none, all},
 		logpath.RunRecord(root, "shop", "run"):          {none, none},

@@ -209,7 +209,7 @@ func findDiverged(all map[string][]*pb.StateSum, voters []string) (diverged []st
 // removeSelf removes this diverged node from the cluster and stops it, because its responses may be wrong.
 func (n *Node) removeSelf(ctx context.Context) {
 	err := ci.Errorf(ci.Internal,
-		"this coordinator's state diverged from the majority's, though it had the same log: it leaves the cluster. Report it, with the directory %s; to reuse this host, empty that directory and join it again", n.cfg.Dir)
+		"this coordinator's state diverged from the majority's, though it had the same log: it leaves the cluster. Report it, with the directory %s; %s", n.cfg.Dir, reuseAdvice)
 	n.cfg.Log.Error("this coordinator leaves", "err", err)
 	n.HandOver()
 	ctx, cancel := context.WithTimeout(ctx, removeSelfTimeout)

@@ -30,7 +30,7 @@ func (n *Node) watchDuplicate(ctx context.Context) {
 		}
 	}
 	n.fail(ci.FieldErrorf(ci.Conflict, "identity",
-		"another coordinator with the id of this one, %s, runs at %s: one of them is a copy. Stop that one, or empty %s and join this host again", n.cfg.ID, at, n.cfg.Dir))
+		"another coordinator with the id of this one, %s, runs at %s: one of them is a copy. Stop that one; or, %s", n.cfg.ID, at, reuseAdvice))
 }
 
 // findDuplicate returns the address of an older process with this node's ID, or "".

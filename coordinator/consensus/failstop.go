@@ -102,7 +102,7 @@ func (s *failStop) StoreLog(l *raft.Log) error {
 func (s *failStop) StoreLogs(l []*raft.Log) error {
 	if s.forked(l) && s.broken.CompareAndSwap(false, true) {
 		s.fail(ci.Errorf(ci.Forbidden,
-			"this coordinator holds a restored state that the others never received, because it lost leadership during the restore: empty its data directory and join it again"))
+			"this coordinator holds a restored state that the others never received, because it lost leadership during the restore; %s", reuseAdvice))
 		return errBroken
 	}
 	now := time.Now()

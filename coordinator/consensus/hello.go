@@ -106,13 +106,22 @@ func (n *Node) hello() *pb.HelloResponse {
 	if n.fakeOldVersion.Load() {
 		level = 0
 	}
-	return &pb.HelloResponse{
+	res := &pb.HelloResponse{
 		Node: n.cfg.ID, Cluster: n.cfg.ClusterID, Zone: n.cfg.Zone, Api: n.cfg.API, Version: version.Version,
 		HasState: n.HasState(), Expect: int32(n.cfg.Expect), Promised: n.promise.candidate(),
 		State: stateNames[n.raft.State()], Term: n.raft.CurrentTerm(), Leader: leader,
 		Applied: n.raft.AppliedIndex(), Last: n.raft.LastIndex(), StateIndex: n.Index(),
 		Level: int32(level), Sums: n.checksums.message(), Keys: keys, Behind: agents, Build: n.build(),
+		Roster: n.roster.message(),
 	}
+	if n.cfg.Health != nil {
+		var store error
+		res.Warnings, store = n.cfg.Health()
+		if store != nil {
+			res.StoreProblem = strings.ToValidUTF8(ci.Cut(store.Error(), state.MaxRefusal), "")
+		}
+	}
+	return res
 }
 
 // Promise implements ClusterPeerService. Candidates call it on their own behalf.

@@ -48,6 +48,9 @@ type Config struct {
 	// The node port's address, the zone and the API URL that this node advertises.
 	Addr, Zone, API string
 	Membership      Membership
+	// Health returns the warnings about this node's host, and why it cannot use the bucket. It must not block,
+	// and may be nil.
+	Health func() (warnings []string, store error)
 	// Keys returns this node's key revision and some connected agents with an older one. It may be nil if
 	// keys are never rotated.
 	Keys    func() (revision uint64, agents []string)
@@ -92,6 +95,7 @@ type Node struct {
 	observed    chan raft.Observation
 	restoring   chan *restoreJob
 	promise     *promise
+	roster      *roster
 	heartbeats  heartbeatFailures
 	checksums   checksums
 	replay      *replayCost
@@ -142,7 +146,7 @@ func Open(cfg Config) (*Node, error) {
 	n := &Node{
 		cfg: cfg, disk: d, net: cfg.transport, peers: newPeers(cfg, dir), ctx: ctx, cancel: cancel,
 		tasks: lifecycle.NewTasks(ctx),
-		queue: newQueue(), terms: newTerms(),
+		queue: newQueue(), terms: newTerms(), roster: openRoster(cfg.Dir),
 		observed: make(chan raft.Observation, 1),
 		failed:   make(chan struct{}),
 

@@ -118,20 +118,16 @@ func (n *Node) waitNewLeader(ctx context.Context, before string) (string, error)
 }
 
 // Resign prepares a member for removal and returns its ID. It checks that a quorum would remain, unless force
-// is set, and transfers leadership away from the member. It succeeds for a member that is already removed, so
-// that a removal can be repeated.
+// is set, and transfers leadership away from the member. It succeeds for a former member, even one that is
+// already removed, so that a removal can be repeated.
 func (n *Node) Resign(ctx context.Context, ref string, force bool) (string, error) {
-	removed := func(id string) bool { return n.cfg.Store.View().Removed(id) != nil }
-	s, err := n.member(ref)
-	if err != nil {
-		if removed(ref) {
-			return ref, nil
-		}
-		return "", err
+	id, err := n.removalTarget(ref, force)
+	if err != nil || n.isRemoved(id) || n.addresses()[id] == "" {
+		return id, err
 	}
-	id := string(s.ID)
-	if removed(id) {
-		return id, nil
+	s, err := n.member(id)
+	if err != nil {
+		return "", err
 	}
 	if s.Suffrage == raft.Voter && !force {
 		if err := n.checkQuorumWithout(ctx, id); err != nil {
@@ -164,7 +160,8 @@ func (n *Node) checkQuorumWithout(ctx context.Context, id string) error {
 	return nil
 }
 
-// AwaitGone waits until the member has left the Raft configuration.
+// AwaitGone waits until the member has left the Raft configuration. A node does not see its own removal
+// there, so for itself it waits until the others refuse it.
 func (n *Node) AwaitGone(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
@@ -174,6 +171,9 @@ func (n *Node) AwaitGone(ctx context.Context, id string) error {
 		gone := true
 		for _, s := range n.servers() {
 			gone = gone && string(s.ID) != id
+		}
+		if !gone && id == n.cfg.ID {
+			gone = rejectedByPeers(n.HelloAll(ctx, n.Others()))
 		}
 		if gone {
 			return nil

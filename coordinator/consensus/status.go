@@ -25,10 +25,13 @@ func (n *Node) Status(ctx context.Context) *pb.GetClusterResponse {
 	}
 	answers, errs := n.HelloAll(ctx, ids)
 	answers[n.cfg.ID] = n.hello()
+	n.roster.learn(n.addresses(), answers, n.isRemoved)
+	known := n.roster.snapshot()
 	leader, _ := n.LeaderID()
 	cluster := n.cfg.Store.View().Cluster()
 	res := &pb.GetClusterResponse{
 		Cluster: n.cfg.ClusterID, Leader: leader, Term: n.raft.CurrentTerm(), Epoch: cluster.Epoch, AnsweredBy: n.cfg.ID,
+		Dropped: n.Dropped(),
 	}
 	if k := n.cfg.Store.View().Keys(); k.Phase != state.KeyRest {
 		reachable, others := withOlderKeys(answers, errs, k.Revision)
@@ -43,14 +46,29 @@ func (n *Node) Status(ctx context.Context) *pb.GetClusterResponse {
 		if h := answers[id]; h != nil {
 			m.Answers, m.Zone, m.State, m.Version, m.Api = true, h.GetZone(), h.GetState(), h.GetVersion(), h.GetApi()
 			m.Applied, m.Last = h.GetApplied(), h.GetLast()
+			m.Warnings = memberWarnings(h, answers[n.cfg.ID])
 		} else if err := errs[id]; err != nil {
 			m.Problem = err.Error()
+			m.Zone = known[id].Zone
 		}
 		res.Members = append(res.Members, m)
 	}
 	slices.SortFunc(res.Members, func(a, b *pb.ClusterMember) int { return strings.Compare(a.GetNode(), b.GetNode()) })
 	assessCluster(res)
 	return res
+}
+
+// memberWarnings returns what a member reports of itself. It omits a missing leader or bucket if the
+// answering member, own, has the same problem: the status then has one warning for all.
+func memberWarnings(h, own *pb.HelloResponse) []string {
+	warnings := h.GetWarnings()
+	if h.GetLeader() == "" && own.GetLeader() != "" && h.GetHasState() {
+		warnings = append(warnings, "it has no contact with the leader")
+	}
+	if h.GetStoreProblem() != "" && own.GetStoreProblem() == "" {
+		warnings = append(warnings, h.GetStoreProblem())
+	}
+	return warnings
 }
 
 // assessCluster fills in the failure tolerance and the health warnings.
@@ -70,6 +88,9 @@ func assessCluster(res *pb.GetClusterResponse) {
 			reachable++
 			zones[m.GetZone()]++
 		}
+	}
+	for _, m := range res.GetDropped() {
+		warnf("former member %[1]s was dropped for its silence, and can rejoin: start it, or run `slipway cluster remove %[1]s`", m.GetNode())
 	}
 	quorum := voters/2 + 1
 	res.Tolerates = int32(max(0, reachable-quorum))

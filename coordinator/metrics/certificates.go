@@ -5,6 +5,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/internal/network/certificates"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/cluster/memberhealth"
 	"github.com/slipway-ci/slipway/shared/metric"
 )
 
@@ -18,13 +19,9 @@ var (
 )
 
 // certificateGauges reports the certificates of environments without a tenant, and those of the coordinators also without an environment.
-func certificateGauges(v *state.View, t totals) {
-	now, seen := time.Now(), map[state.CertificateID]bool{}
+func certificateGauges(v *state.View, own []memberhealth.Certificate, t totals) {
+	now := time.Now()
 	count := func(c *certificates.Status) {
-		if c == nil || seen[c.ID] {
-			return
-		}
-		seen[c.ID] = true
 		tenant, env := string(c.ID.Tenant), c.ID.Environment
 		t.add(certificatesByState, 1, tenant, env, c.State)
 		t.add(failingOrders, one(c.Problem != ""), tenant, env)
@@ -36,13 +33,17 @@ func certificateGauges(v *state.View, t totals) {
 			t[s] = left
 		}
 	}
-	for _, c := range certificates.Coordinators(v, now) {
+	for _, c := range certificates.InUse(v, now) {
 		count(c)
 	}
-	for _, s := range v.Services() {
-		for _, n := range certificates.NamesOf(v, s, now) {
-			count(n.Serving)
-			count(n.Ordered)
+	for _, c := range own {
+		status := &certificates.Status{State: certificates.Valid, NotAfter: c.NotAfter}
+		switch {
+		case now.After(c.NotAfter):
+			status.State = certificates.Expired
+		case c.Due(now):
+			status.State = certificates.Expiring
 		}
+		count(status)
 	}
 }

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
@@ -15,7 +16,8 @@ var (
 	waiting = metric.NewGauge("slipway_queue_waiting", "Steps that wait for an agent, by the reason that `slipway step why` gives. Only the leader reports it.", "queue", "reason")
 	free    = metric.NewGauge("slipway_agent_free_slots", "Unused slots on the agents that take steps.", "pool")
 	agents  = metric.NewGauge("slipway_agents", "Agents, by their state.", "pool", "state")
-	slots   = metric.NewGauge("slipway_agent_slots", "Concurrent steps on agents: slots in use and in total.", "pool", "of")
+	warned  = metric.NewGauge("slipway_agents_degraded", "Agents that stay in use although they have a warning.", "pool")
+	slots   = metric.NewGauge("slipway_agent_slots", "Concurrent steps on agents: slots in use, usable and in total.", "pool", "of")
 	cores   = metric.NewGauge("slipway_agent_cpu_cores", "Cores: those that steps have reserved, and all.", "pool", "of")
 	memory  = metric.NewGauge("slipway_agent_memory_bytes", "Memory: what steps have reserved, and all.", "pool", "of")
 	scaled  = metric.NewGauge("slipway_scaler_hosts", "Hosts of the groups that scale, by their state.", "pool", "group", "state")
@@ -24,6 +26,8 @@ var (
 	leads   = metric.NewGauge("slipway_raft_leader", "1 on the member that leads.")
 	led     = metric.NewGauge("slipway_raft_has_leader", "1 where this member knows of a leader.")
 	voters  = metric.NewGauge("slipway_raft_voters", "Members that vote.")
+	missing = metric.NewGauge("slipway_raft_unreachable_members", "Members that do not answer this one.")
+	dropped = metric.NewGauge("slipway_raft_dropped_members", "Former members that were silent for too long, and can rejoin until they are removed.")
 	silent  = metric.NewGauge("slipway_raft_leader_silence_seconds", "Since this member heard its leader.")
 	astray  = metric.NewGauge("slipway_state_astray_members", "Members whose state was found to differ from that of the majority: each is a fault to report.")
 	index   = metric.NewGauge("slipway_state_index", "The last entry of the log that the state here has.")
@@ -44,13 +48,16 @@ func (m *Metrics) read(report metric.Report) {
 	hosting(v, t)
 	backups(v, t)
 	pipelines(v, t)
-	certificateGauges(v, t)
+	certificateGauges(v, m.host().Certificates, t)
+	m.degraded(v, t)
 	t.report(report)
 	m.readMember(report)
 	r := m.cfg.Raft()
 	report(leads, one(r.Leads))
 	report(led, one(r.HasLeader))
 	report(voters, float64(r.Voters))
+	report(missing, float64(r.Unreachable))
+	report(dropped, float64(r.Dropped))
 	report(silent, r.Silence.Seconds())
 	report(astray, float64(r.Astray))
 	report(index, float64(v.Index()))
@@ -117,7 +124,7 @@ func fleet(v *state.View, report metric.Report) {
 		load := v.Load(a.ID)
 		p.used, p.all = p.used.Add(load.Resources), p.all.Add(a.Capacity)
 		p.usedSlots, p.allSlots = p.usedSlots+load.Slots, p.allSlots+a.Slots
-		if a.TakesWork() {
+		if a.Status() == ci.AgentReady && !a.Stopping {
 			p.freeSlots += max(a.Slots-load.Slots, 0)
 		}
 	}
@@ -131,7 +138,17 @@ func fleet(v *state.View, report metric.Report) {
 		}
 		report(slots, float64(p.usedSlots), name, "used")
 		report(slots, float64(p.allSlots), name, "total")
+		report(slots, float64(p.usedSlots+p.freeSlots), name, "usable")
 		report(free, float64(p.freeSlots), name)
+	}
+}
+
+func (m *Metrics) degraded(v *state.View, t totals) {
+	if m.cfg.HostWarnings == nil {
+		return
+	}
+	for id := range m.cfg.HostWarnings(v) {
+		t.add(warned, 1, cmp.Or(v.Agent(id).Pool, ci.DefaultPool))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/cluster/memberhealth"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/metric"
 )
@@ -14,6 +15,8 @@ import (
 var (
 	missingKeys = metric.NewGauge("slipway_secret_keys_missing", "Wrapping keys that the state uses and this member lacks.")
 	storeUp     = metric.NewGauge("slipway_object_store_up", "1 if the S3 bucket answered this member's last probe.")
+	diskFree    = metric.NewGauge("slipway_disk_free_bytes", "Free space on the disk of this member's Raft log.")
+	diskLow     = metric.NewGauge("slipway_disk_low", "1 if that disk is nearly out of space or inodes.")
 	lastBackup  = metric.NewGauge("slipway_snapshot_saved_timestamp_seconds", "When this process last sent a complete snapshot to a client; 0 if it has not.")
 )
 
@@ -46,12 +49,24 @@ func newMember(s *metric.Set) *member {
 
 func (m *Metrics) readMember(report metric.Report) {
 	report(lastBackup, float64(m.member.saved.Load()))
+	disk := m.host().Disk
+	if disk.Size > 0 {
+		report(diskFree, float64(disk.Free))
+		report(diskLow, one(disk.Low()))
+	}
 	if m.cfg.MissingKeys != nil {
 		report(missingKeys, float64(len(m.cfg.MissingKeys())))
 	}
 	if m.cfg.StoreProblem != nil {
 		report(storeUp, one(m.cfg.StoreProblem() == nil))
 	}
+}
+
+func (m *Metrics) host() memberhealth.Report {
+	if m.cfg.Host == nil {
+		return memberhealth.Report{}
+	}
+	return m.cfg.Host()
 }
 
 // SnapshotSaved records that a client has received a complete snapshot.

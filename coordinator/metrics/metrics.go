@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/cluster/memberhealth"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/metric"
 )
@@ -24,6 +25,9 @@ type Raft struct {
 	Voters    int
 	Silence   time.Duration // since the leader was heard
 	Astray    int           // members whose state was not that of the majority
+
+	Unreachable int // members that do not answer this one
+	Dropped     int // former members that can rejoin
 }
 
 // Config is what metrics are made of.
@@ -38,6 +42,10 @@ type Config struct {
 	StoreProblem func() error
 	// Backlog calls count for each queue and reason for which steps wait. Optional.
 	Backlog func(count func(queue string, code ci.WaitCode, steps int))
+	// Host returns the state of this member's disk and certificates. Optional.
+	Host func() memberhealth.Report
+	// HostWarnings returns the faults of the agents that stay in use. Optional.
+	HostWarnings func(*state.View) map[ci.AgentID][]string
 }
 
 // Metrics follow the events of the state. All members count the same, so that a sum

@@ -109,12 +109,21 @@ func (r *recorder) attempt(run *ci.Run, s *ci.StepRun, a *ci.Attempt) {
 	r.emit(e)
 }
 
+// eventState is an agent's status without its refusal, which is the event's message. Events are part
+// of the state, so all versions must derive the same ones.
+func eventState(a *ci.Agent) ci.AgentState {
+	if a.State == ci.AgentReady && a.HealthCause() == "" {
+		return ci.AgentReady
+	}
+	return a.Status()
+}
+
 func (r *recorder) agent(old, now *ci.Agent) {
 	if now == nil {
 		r.emit(ci.Event{Kind: ci.EventAgentRemoved, Tenant: old.Tenant, Agent: old.ID, Name: old.Name})
 		return
 	}
-	e := ci.Event{Tenant: now.Tenant, Agent: now.ID, Name: now.Name, State: string(now.Status()), Message: now.Refuses}
+	e := ci.Event{Tenant: now.Tenant, Agent: now.ID, Name: now.Name, State: string(eventState(now)), Message: now.Refuses}
 	if cause := now.HealthCause(); cause != "" {
 		e.Message = cause
 	}
@@ -126,8 +135,8 @@ func (r *recorder) agent(old, now *ci.Agent) {
 		e.Kind = ci.EventAgentJoined
 	case old.Incarnation != now.Incarnation:
 		e.Kind = ci.EventAgentBack
-	case old.Status() != now.Status():
-		e.Kind = agentKinds.of(string(now.Status()), false)
+	case eventState(old) != eventState(now):
+		e.Kind = agentKinds.of(string(eventState(now)), false)
 	default:
 		was := *old
 		was.SeenAt, was.Seen = now.SeenAt, now.Seen

@@ -19,6 +19,38 @@ groups:
           summary: Coordinator {{ $labels.instance }} does not answer
           description: The cluster stands no further loss with three coordinators. If its host is lost, see "Replace a coordinator" in docs/operate/runbooks.md.
 
+      - alert: SlipwayMemberCutOff
+        expr: slipway_raft_has_leader == 0 and on () max(slipway_raft_has_leader) == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Coordinator {{ $labels.instance }} has no contact with the leader"
+          description: It runs, but does not count toward the quorum. slipway doctor --coordinator on its host names the peers that it cannot reach.
+
+      - alert: SlipwayMemberUnreachable
+        expr: max(slipway_raft_unreachable_members) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Not all coordinators reach each other"
+          description: The cluster tolerates fewer failures. slipway cluster status names the members that do not answer.
+
+      - alert: SlipwayMemberDropped
+        expr: max(slipway_raft_dropped_members) > 0
+        for: 15m
+        labels: { severity: info }
+        annotations:
+          summary: "{{ $value }} coordinators were dropped for their silence, and can rejoin"
+          description: slipway cluster members lists them. Start them, or revoke them with slipway cluster remove.
+
+      - alert: SlipwayMemberDiskLow
+        expr: slipway_disk_low > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of coordinator {{ $labels.instance }} is nearly full"
+          description: The coordinator stops when it cannot write its log. slipway cluster status names the directory.
+
       - alert: SlipwayTooFewVoters
         # Whoever has one coordinator, and watches one, wants it so.
         expr: max(slipway_raft_voters) < 3 and count(up{job="slipway"}) > 1
@@ -74,6 +106,22 @@ groups:
           summary: "{{ $value }} hosts of pool {{ $labels.pool }} are unhealthy"
           description: They take no steps, and return by themselves after a repair. slipway agent ls shows the cause.
 
+      - alert: SlipwayHostRefusing
+        expr: max by (pool) (slipway_agents{state="refusing"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} hosts of pool {{ $labels.pool }} refuse steps"
+          description: Usually their disks are full of files that the agent may not delete. slipway agent ls shows the cause.
+
+      - alert: SlipwayHostDegraded
+        expr: max by (pool) (slipway_agents_degraded) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} hosts of pool {{ $labels.pool }} have a fault and stay in use"
+          description: Steps may fail or wait there. slipway agent ls shows the warnings.
+
       - alert: SlipwayScalingFails
         expr: max by (pool, group) (slipway_scaler_failing) > 0
         for: 5m
@@ -91,7 +139,7 @@ groups:
 
       - alert: SlipwayPoolFull
         expr: |
-          max by (pool) (slipway_agent_slots{of="used"}) / max by (pool) (slipway_agent_slots{of="total"}) > 0.95
+          max by (pool) (slipway_agent_slots{of="used"}) / max by (pool) (slipway_agent_slots{of="usable"}) > 0.95
           unless on (pool) sum by (instance, pool) (slipway_scaler_hosts) < sum by (instance, pool) (slipway_scaler_max_hosts)
         for: 30m
         labels: { severity: info }
@@ -251,7 +299,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "A certificate of tenant {{ $labels.tenant }} in {{ $labels.environment }} cannot be issued or renewed"
+          summary: "A certificate {{ if $labels.environment }}of tenant {{ $labels.tenant }} in {{ $labels.environment }}{{ else }}of the coordinators{{ end }} cannot be issued or renewed"
           description: slipway certificate ls gives the reason, or slipway acme show for the coordinators.
 
       - alert: SlipwayCertificateExpiring
@@ -259,15 +307,15 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "A certificate of tenant {{ $labels.tenant }} in {{ $labels.environment }} expires within 14 days"
-          description: slipway certificate ls names it. Replace an uploaded one, or fix what keeps an automatic one from renewing.
+          summary: "A certificate {{ if $labels.environment }}of tenant {{ $labels.tenant }} in {{ $labels.environment }}{{ else }}of the coordinators{{ end }} expires within 14 days"
+          description: slipway cluster status names it. Replace an uploaded one or tls.cert_file, or fix what keeps an automatic one from renewing.
 
       - alert: SlipwayCertificateExpired
         expr: min by (tenant, environment) (slipway_certificate_expiry_seconds) < 0
         labels: { severity: critical }
         annotations:
-          summary: "A certificate of tenant {{ $labels.tenant }} in {{ $labels.environment }} has expired"
-          description: Clients refuse its host names. slipway certificate ls names it.
+          summary: "A certificate {{ if $labels.environment }}of tenant {{ $labels.tenant }} in {{ $labels.environment }}{{ else }}of the coordinators{{ end }} has expired"
+          description: Clients refuse its host names. slipway cluster status names it, or slipway doctor --coordinator if it is the API's.
 
       - alert: SlipwayPromotionStuck
         expr: max by (tenant, environment, state) (slipway_promotion_oldest_seconds{state=~"verifying|rolling_back"}) > 7200

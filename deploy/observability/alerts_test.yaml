@@ -27,6 +27,38 @@ tests:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{ labels: '{alertname="SlipwayHostUnhealthy"}', value: 1 }] }
       - { expr: 'ALERTS{alertname=~"SlipwayHost.*|SlipwayAgent.*"}', eval_time: 15m, exp_samples: [] }
 
+  - name: faults of hosts and members fire if they last, and end with the repair
+    interval: 1m
+    input_series:
+      - { series: 'slipway_raft_has_leader{instance="a"}', values: 1x30 }
+      - { series: 'slipway_raft_has_leader{instance="b"}', values: 0x20 1x9 }
+      - { series: 'slipway_raft_unreachable_members{instance="a"}', values: 1x20 0x9 }
+      - { series: 'slipway_raft_dropped_members{instance="a"}', values: 1x20 0x9 }
+      - { series: 'slipway_disk_low{instance="a"}', values: 1x20 0x9 }
+      - { series: 'slipway_agents{instance="a",pool="default",state="refusing"}', values: 1x20 stale }
+      - { series: 'slipway_agents_degraded{instance="a",pool="default"}', values: 1x20 stale }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 1m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - { labels: '{alertname="SlipwayMemberCutOff"}', value: 1 }
+          - { labels: '{alertname="SlipwayMemberUnreachable"}', value: 1 }
+          - { labels: '{alertname="SlipwayMemberDropped"}', value: 1 }
+          - { labels: '{alertname="SlipwayMemberDiskLow"}', value: 1 }
+          - { labels: '{alertname="SlipwayHostRefusing"}', value: 1 }
+          - { labels: '{alertname="SlipwayHostDegraded"}', value: 1 }
+      - { expr: ALERTS, eval_time: 22m, exp_samples: [] }
+
+  - name: a pool is full when its usable slots are
+    interval: 1m
+    input_series:
+      - { series: 'slipway_agent_slots{pool="default",of="used"}', values: 4x40 }
+      - { series: 'slipway_agent_slots{pool="default",of="usable"}', values: 4x40 }
+      - { series: 'slipway_agent_slots{pool="default",of="total"}', values: 12x40 }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertname="SlipwayPoolFull",alertstate="firing"})', eval_time: 35m, exp_samples: [{ labels: "{}", value: 1 }] }
+
   - name: a group that cannot scale fires until a new host works
     interval: 1m
     input_series:

@@ -9,12 +9,23 @@ import (
 const (
 	// AgentUnhealthy is a connected agent that takes no steps because its host is broken.
 	AgentUnhealthy AgentState = "unhealthy"
+	// AgentRefusing is a connected agent that takes no steps for now, usually because its disk is full.
+	AgentRefusing AgentState = "refusing"
 	// AgentStopped is a silent agent that announced its shutdown.
 	AgentStopped AgentState = "stopped"
 )
 
 // UnhealthyPrefix begins Agent.Refuses if the agent has found a fault in its own host. The cause follows.
 const UnhealthyPrefix = "unhealthy: "
+
+// One of these begins Agent.Refuses if the agent takes no steps because it is going to exit.
+const (
+	EndingPrefix   = "it is about to end: "
+	StoppingPrefix = "it was asked to stop"
+)
+
+// TagContainerNetwork is the tag with which an agent says that its containers have lost their network.
+const TagContainerNetwork = "container_network"
 
 // TagDockerEngine is the tag with which an agent that still runs processes says why its Docker engine is unavailable.
 const TagDockerEngine = "docker_engine"
@@ -49,21 +60,47 @@ func (w *Withdrawal) Cause() string {
 		return "cannot prepare caches that other hosts can"
 	case ReasonArtifactUpload, ReasonLogUpload:
 		return "cannot upload to the bucket, which other hosts can"
+	case ReasonExitCode:
+		return "has lost the network of its containers"
 	default:
 		return "cannot start steps that other hosts can"
 	}
 }
 
-// Status returns the state that users see. A drain and a lost connection rank above the host's health.
+// Status returns the state for the API, the CLI, the pages and the metrics. A drain and a lost connection rank above the host's health.
 func (a *Agent) Status() AgentState {
 	switch {
 	case a.State == AgentSilent && a.Stopping:
 		return AgentStopped
-	case a.State == AgentReady && a.HealthCause() != "":
-		return AgentUnhealthy
-	default:
+	case a.State != AgentReady:
 		return a.State
+	case a.HealthCause() != "":
+		return AgentUnhealthy
+	case strings.HasPrefix(a.Refuses, EndingPrefix), strings.HasPrefix(a.Refuses, StoppingPrefix):
+		return AgentDraining
+	case a.Refuses != "":
+		return AgentRefusing
+	default:
+		return AgentReady
 	}
+}
+
+// Warnings returns the faults that the agent reports although it still takes some steps.
+func (a *Agent) Warnings() []string {
+	var warnings []string
+	engine := a.Tags[TagDockerEngine]
+	if engine != "" {
+		warnings = append(warnings, "it takes no container steps, because its Docker engine is unavailable: "+engine)
+	}
+	private, failing := strings.CutPrefix(a.Tags[TagPrivateEngines], PrivateEnginesFailing)
+	if failing {
+		warnings = append(warnings, "it takes no steps that need a private engine, because those keep failing: "+private)
+	}
+	network := a.Tags[TagContainerNetwork]
+	if network != "" {
+		warnings = append(warnings, network)
+	}
+	return warnings
 }
 
 // HealthCause says why the host is unhealthy, or returns "".

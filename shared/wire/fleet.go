@@ -22,10 +22,7 @@ func Agent(a *ci.Agent, used ci.Resources, attempts []string) *pb.Agent {
 		Attempts: attempts, Refuses: a.Refuses,
 		Pool: cmp.Or(a.Pool, ci.DefaultPool), Tenant: string(a.Tenant),
 		Capabilities: CapabilityNames(a.Capabilities), Temporary: a.Temporary,
-		Health: agentHealth(a),
-	}
-	if cause := a.Tags[ci.TagDockerEngine]; cause != "" {
-		m.Warnings = append(m.Warnings, "it takes no container steps, because its Docker engine is unavailable: "+cause)
+		Health: agentHealth(a), Warnings: a.Warnings(),
 	}
 	if d := a.Drain; d != nil {
 		m.Drain = &pb.AgentDrain{By: d.By.String(), Reason: d.Note, Since: stamp(d.Since), Deadline: stamp(d.Until), Stop: d.Stop}

@@ -181,8 +181,7 @@ func New(cfg Config) (*Runtime, error) {
 		return nil, ci.Errorf(ci.Invalid, "cannot use the Docker engine at %q: %w", cfg.Host, err)
 	}
 	if cfg.Network == "" {
-		id := string(cfg.Agent)
-		cfg.Network = "slipway-" + id[max(0, len(id)-8):]
+		cfg.Network = NetworkName(cfg.Agent)
 	}
 	cfg.LogFile = cmp.Or(cfg.LogFile, "256m")
 	if cfg.Log == nil {

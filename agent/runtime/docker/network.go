@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -59,6 +60,21 @@ func (r *Runtime) Gateway(ctx context.Context) (string, error) {
 	}
 	return "", ci.Errorf(ci.Internal, "cannot use the network %s of steps: it has no gateway address; delete it: docker network rm %s",
 		r.cfg.Network, r.cfg.Network)
+}
+
+// NetworkName returns the default name of the network of an agent's steps.
+func NetworkName(agent ci.AgentID) string { return "slipway-" + string(agent[max(0, len(agent)-8):]) }
+
+// MTU returns the MTU of the steps' network, or the one that it will be created with.
+func (r *Runtime) MTU(ctx context.Context) (int, error) {
+	n, err := r.api().NetworkInspect(ctx, r.cfg.Network, network.InspectOptions{})
+	if errdefs.IsNotFound(err) {
+		n.Options, err = bridge.Options(ctx, r.api(), nil)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return strconv.Atoi(cmp.Or(n.Options[bridge.MTUOption], "1500"))
 }
 
 // gatewayOf is the host's address on a network, for IPv4.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/internal/fleet/bucketprobe"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
@@ -92,17 +92,41 @@ func Bucket(ctx context.Context, cfg objectstore.Config, prefix string) Finding 
 	b, err := objectstore.Open(ctx, cfg)
 	if err == nil {
 		defer b.Close()
-		key := strings.Trim(prefix+"/doctor/"+id.New(), "/")
-		_, err = b.Put(ctx, key, strings.NewReader("ok"), 2, objectstore.PutOptions{})
-		if err == nil {
-			_, err = b.Stat(ctx, key)
-			err = errors.Join(err, b.Delete(ctx, key))
-		}
+		err = bucketprobe.Run(ctx, b, prefix)
 	}
 	if err != nil {
 		return bad(check, Fail, "check that the endpoint is reachable from here, that the bucket exists, and that the keys may read, write and delete in it", "bucket %s: %v", where, err)
 	}
 	return ok(check, "bucket %s takes an object and gives it back in %s", where, time.Since(began).Round(time.Millisecond))
+}
+
+// BucketClock compares this host's clock with the object store's, which refuses the signatures of a
+// wrong one. It returns nothing if the store does not answer.
+func BucketClock(ctx context.Context, cfg objectstore.Config) []Finding {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	b, err := objectstore.Open(ctx, cfg)
+	if err != nil {
+		return nil
+	}
+	defer b.Close()
+	endpoint := b.Location().Endpoint
+	req, err := http.NewRequestWithContext(ctx, http.MethodHead, endpoint.String(), nil)
+	if err != nil {
+		return nil
+	}
+	client := *b.LinkClient()
+	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	res, err := client.Do(req) // a refusal has a date too
+	if err != nil {
+		return nil
+	}
+	defer res.Body.Close()
+	there, err := http.ParseTime(res.Header.Get("Date"))
+	if err != nil {
+		return nil
+	}
+	return []Finding{judgeClock("the bucket at "+endpoint.Host, time.Since(there)-time.Second/2)}
 }
 
 // Port checks that an address can be listened on.

@@ -2,8 +2,12 @@ package doctor
 
 import (
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
+
+	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
 func TestJudges(t *testing.T) {
@@ -51,5 +55,18 @@ func TestPort(t *testing.T) {
 	}
 	if f := Port(t.Context(), "nodes", "192.0.2.1:0"); f.State != Fail {
 		t.Errorf("of another host: %+v", f)
+	}
+}
+
+func TestBucketClockReadsARefusal(t *testing.T) {
+	t.Parallel()
+	store := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Date", time.Now().Add(time.Hour).UTC().Format(http.TimeFormat))
+		w.WriteHeader(http.StatusForbidden)
+	}))
+	defer store.Close()
+	found := BucketClock(t.Context(), objectstore.Config{Endpoint: store.URL, Region: "us-east-1", Bucket: "logs", AccessKey: "a", SecretKey: "s"})
+	if !Failed(found) {
+		t.Errorf("an hour's difference gives %+v", found)
 	}
 }

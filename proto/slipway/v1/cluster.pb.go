@@ -71,6 +71,7 @@ type GetClusterResponse struct {
 	Tolerates     int32                  `protobuf:"varint,7,opt,name=tolerates,proto3" json:"tolerates,omitempty"`                    // number of voters that can fail without loss of quorum
 	AnsweredBy    string                 `protobuf:"bytes,8,opt,name=answered_by,json=answeredBy,proto3" json:"answered_by,omitempty"` // node id
 	Rotation      *Rotation              `protobuf:"bytes,9,opt,name=rotation,proto3" json:"rotation,omitempty"`                       // unset unless a key rotation is in progress
+	Dropped       []*ClusterMember       `protobuf:"bytes,10,rep,name=dropped,proto3" json:"dropped,omitempty"`                        // former members that were silent for too long; they can rejoin until they are removed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -168,6 +169,13 @@ func (x *GetClusterResponse) GetRotation() *Rotation {
 	return nil
 }
 
+func (x *GetClusterResponse) GetDropped() []*ClusterMember {
+	if x != nil {
+		return x.Dropped
+	}
+	return nil
+}
+
 // Rotation is the progress of a key rotation.
 type Rotation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -239,10 +247,11 @@ type ClusterMember struct {
 	Answers       bool                   `protobuf:"varint,6,opt,name=answers,proto3" json:"answers,omitempty"` // the member responded to this status check, and reported its state and indexes itself
 	State         string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`      // leader, follower, candidate
 	Version       string                 `protobuf:"bytes,8,opt,name=version,proto3" json:"version,omitempty"`
-	Applied       uint64                 `protobuf:"varint,9,opt,name=applied,proto3" json:"applied,omitempty"` // index of the last applied log entry
-	Last          uint64                 `protobuf:"varint,10,opt,name=last,proto3" json:"last,omitempty"`      // index of the last entry of its log
-	Api           string                 `protobuf:"bytes,11,opt,name=api,proto3" json:"api,omitempty"`         // URL
-	Problem       string                 `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"` // why the member did not respond
+	Applied       uint64                 `protobuf:"varint,9,opt,name=applied,proto3" json:"applied,omitempty"`   // index of the last applied log entry
+	Last          uint64                 `protobuf:"varint,10,opt,name=last,proto3" json:"last,omitempty"`        // index of the last entry of its log
+	Api           string                 `protobuf:"bytes,11,opt,name=api,proto3" json:"api,omitempty"`           // URL
+	Problem       string                 `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"`   // why the member did not respond
+	Warnings      []string               `protobuf:"bytes,13,rep,name=warnings,proto3" json:"warnings,omitempty"` // about its disk, its certificates and its access to the bucket; only for cluster-wide callers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -361,6 +370,13 @@ func (x *ClusterMember) GetProblem() string {
 	return ""
 }
 
+func (x *ClusterMember) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type TransferLeaderRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -452,7 +468,7 @@ func (x *TransferLeaderResponse) GetLeader() string {
 type RemoveMemberRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`    // node ID or a unique part of it
-	Force         bool                   `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"` // remove it even if the remaining reachable voters do not form a quorum
+	Force         bool                   `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"` // remove it even if the remaining reachable voters do not form a quorum, or if the cluster has no record of this complete ID
 	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1160,7 +1176,7 @@ const file_slipway_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/cluster.proto\x12\n" +
 	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\x13\n" +
-	"\x11GetClusterRequest\"\xb2\x02\n" +
+	"\x11GetClusterRequest\"\xe7\x02\n" +
 	"\x12GetClusterResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x12\n" +
@@ -1171,11 +1187,13 @@ const file_slipway_v1_cluster_proto_rawDesc = "" +
 	"\ttolerates\x18\a \x01(\x05R\ttolerates\x12\x1f\n" +
 	"\vanswered_by\x18\b \x01(\tR\n" +
 	"answeredBy\x120\n" +
-	"\brotation\x18\t \x01(\v2\x14.slipway.v1.RotationR\brotation\"Q\n" +
+	"\brotation\x18\t \x01(\v2\x14.slipway.v1.RotationR\brotation\x123\n" +
+	"\adropped\x18\n" +
+	" \x03(\v2\x19.slipway.v1.ClusterMemberR\adropped\"Q\n" +
 	"\bRotation\x12\x14\n" +
 	"\x05phase\x18\x01 \x01(\tR\x05phase\x12\x1b\n" +
 	"\twaits_for\x18\x02 \x03(\tR\bwaitsFor\x12\x12\n" +
-	"\x04what\x18\x03 \x01(\tR\x04what\"\xa3\x02\n" +
+	"\x04what\x18\x03 \x01(\tR\x04what\"\xbf\x02\n" +
 	"\rClusterMember\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -1189,7 +1207,8 @@ const file_slipway_v1_cluster_proto_rawDesc = "" +
 	"\x04last\x18\n" +
 	" \x01(\x04R\x04last\x12\x10\n" +
 	"\x03api\x18\v \x01(\tR\x03api\x12\x18\n" +
-	"\aproblem\x18\f \x01(\tR\aproblem\"+\n" +
+	"\aproblem\x18\f \x01(\tR\aproblem\x12\x1a\n" +
+	"\bwarnings\x18\r \x03(\tR\bwarnings\"+\n" +
 	"\x15TransferLeaderRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\"0\n" +
 	"\x16TransferLeaderResponse\x12\x16\n" +
@@ -1294,28 +1313,29 @@ var file_slipway_v1_cluster_proto_goTypes = []any{
 var file_slipway_v1_cluster_proto_depIdxs = []int32{
 	3,  // 0: slipway.v1.GetClusterResponse.members:type_name -> slipway.v1.ClusterMember
 	2,  // 1: slipway.v1.GetClusterResponse.rotation:type_name -> slipway.v1.Rotation
-	12, // 2: slipway.v1.ListLogResponse.entries:type_name -> slipway.v1.LogEntry
-	18, // 3: slipway.v1.LogEntry.at:type_name -> google.protobuf.Timestamp
-	13, // 4: slipway.v1.LogEntry.commands:type_name -> slipway.v1.LogCommand
-	0,  // 5: slipway.v1.ClusterService.GetCluster:input_type -> slipway.v1.GetClusterRequest
-	4,  // 6: slipway.v1.ClusterService.TransferLeader:input_type -> slipway.v1.TransferLeaderRequest
-	6,  // 7: slipway.v1.ClusterService.RemoveMember:input_type -> slipway.v1.RemoveMemberRequest
-	8,  // 8: slipway.v1.ClusterService.RotateKeys:input_type -> slipway.v1.RotateKeysRequest
-	10, // 9: slipway.v1.ClusterService.ListLog:input_type -> slipway.v1.ListLogRequest
-	14, // 10: slipway.v1.ClusterService.SaveSnapshot:input_type -> slipway.v1.SaveSnapshotRequest
-	16, // 11: slipway.v1.ClusterService.RestoreSnapshot:input_type -> slipway.v1.RestoreSnapshotRequest
-	1,  // 12: slipway.v1.ClusterService.GetCluster:output_type -> slipway.v1.GetClusterResponse
-	5,  // 13: slipway.v1.ClusterService.TransferLeader:output_type -> slipway.v1.TransferLeaderResponse
-	7,  // 14: slipway.v1.ClusterService.RemoveMember:output_type -> slipway.v1.RemoveMemberResponse
-	9,  // 15: slipway.v1.ClusterService.RotateKeys:output_type -> slipway.v1.RotateKeysResponse
-	11, // 16: slipway.v1.ClusterService.ListLog:output_type -> slipway.v1.ListLogResponse
-	15, // 17: slipway.v1.ClusterService.SaveSnapshot:output_type -> slipway.v1.SaveSnapshotResponse
-	17, // 18: slipway.v1.ClusterService.RestoreSnapshot:output_type -> slipway.v1.RestoreSnapshotResponse
-	12, // [12:19] is the sub-list for method output_type
-	5,  // [5:12] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	3,  // 2: slipway.v1.GetClusterResponse.dropped:type_name -> slipway.v1.ClusterMember
+	12, // 3: slipway.v1.ListLogResponse.entries:type_name -> slipway.v1.LogEntry
+	18, // 4: slipway.v1.LogEntry.at:type_name -> google.protobuf.Timestamp
+	13, // 5: slipway.v1.LogEntry.commands:type_name -> slipway.v1.LogCommand
+	0,  // 6: slipway.v1.ClusterService.GetCluster:input_type -> slipway.v1.GetClusterRequest
+	4,  // 7: slipway.v1.ClusterService.TransferLeader:input_type -> slipway.v1.TransferLeaderRequest
+	6,  // 8: slipway.v1.ClusterService.RemoveMember:input_type -> slipway.v1.RemoveMemberRequest
+	8,  // 9: slipway.v1.ClusterService.RotateKeys:input_type -> slipway.v1.RotateKeysRequest
+	10, // 10: slipway.v1.ClusterService.ListLog:input_type -> slipway.v1.ListLogRequest
+	14, // 11: slipway.v1.ClusterService.SaveSnapshot:input_type -> slipway.v1.SaveSnapshotRequest
+	16, // 12: slipway.v1.ClusterService.RestoreSnapshot:input_type -> slipway.v1.RestoreSnapshotRequest
+	1,  // 13: slipway.v1.ClusterService.GetCluster:output_type -> slipway.v1.GetClusterResponse
+	5,  // 14: slipway.v1.ClusterService.TransferLeader:output_type -> slipway.v1.TransferLeaderResponse
+	7,  // 15: slipway.v1.ClusterService.RemoveMember:output_type -> slipway.v1.RemoveMemberResponse
+	9,  // 16: slipway.v1.ClusterService.RotateKeys:output_type -> slipway.v1.RotateKeysResponse
+	11, // 17: slipway.v1.ClusterService.ListLog:output_type -> slipway.v1.ListLogResponse
+	15, // 18: slipway.v1.ClusterService.SaveSnapshot:output_type -> slipway.v1.SaveSnapshotResponse
+	17, // 19: slipway.v1.ClusterService.RestoreSnapshot:output_type -> slipway.v1.RestoreSnapshotResponse
+	13, // [13:20] is the sub-list for method output_type
+	6,  // [6:13] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_cluster_proto_init() }

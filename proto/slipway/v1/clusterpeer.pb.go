@@ -73,13 +73,16 @@ type HelloResponse struct {
 	Term          uint64                 `protobuf:"varint,10,opt,name=term,proto3" json:"term,omitempty"`
 	Applied       uint64                 `protobuf:"varint,11,opt,name=applied,proto3" json:"applied,omitempty"` // Raft's applied index
 	Last          uint64                 `protobuf:"varint,12,opt,name=last,proto3" json:"last,omitempty"`
-	StateIndex    uint64                 `protobuf:"varint,13,opt,name=state_index,json=stateIndex,proto3" json:"state_index,omitempty"` // index of the last entry applied to the state
-	Leader        string                 `protobuf:"bytes,14,opt,name=leader,proto3" json:"leader,omitempty"`                            // node id
-	Level         int32                  `protobuf:"varint,15,opt,name=level,proto3" json:"level,omitempty"`                             // highest log format level that this binary can read
-	Sums          []*StateSum            `protobuf:"bytes,16,rep,name=sums,proto3" json:"sums,omitempty"`                                // the most recent checksums
-	Keys          uint64                 `protobuf:"varint,17,opt,name=keys,proto3" json:"keys,omitempty"`                               // revision of the keys that the node uses
-	Behind        []string               `protobuf:"bytes,18,rep,name=behind,proto3" json:"behind,omitempty"`                            // a sample of its connected agents that do not have these keys yet
-	Build         string                 `protobuf:"bytes,19,opt,name=build,proto3" json:"build,omitempty"`                              // release and commit; only members of the same build compare checksums
+	StateIndex    uint64                 `protobuf:"varint,13,opt,name=state_index,json=stateIndex,proto3" json:"state_index,omitempty"`      // index of the last entry applied to the state
+	Leader        string                 `protobuf:"bytes,14,opt,name=leader,proto3" json:"leader,omitempty"`                                 // node id
+	Level         int32                  `protobuf:"varint,15,opt,name=level,proto3" json:"level,omitempty"`                                  // highest log format level that this binary can read
+	Sums          []*StateSum            `protobuf:"bytes,16,rep,name=sums,proto3" json:"sums,omitempty"`                                     // the most recent checksums
+	Keys          uint64                 `protobuf:"varint,17,opt,name=keys,proto3" json:"keys,omitempty"`                                    // revision of the keys that the node uses
+	Behind        []string               `protobuf:"bytes,18,rep,name=behind,proto3" json:"behind,omitempty"`                                 // a sample of its connected agents that do not have these keys yet
+	Build         string                 `protobuf:"bytes,19,opt,name=build,proto3" json:"build,omitempty"`                                   // release and commit; only members of the same build compare checksums
+	Warnings      []string               `protobuf:"bytes,20,rep,name=warnings,proto3" json:"warnings,omitempty"`                             // about its disk and its certificates
+	StoreProblem  string                 `protobuf:"bytes,21,opt,name=store_problem,json=storeProblem,proto3" json:"store_problem,omitempty"` // why it cannot use the bucket
+	Roster        []*KnownMember         `protobuf:"bytes,22,rep,name=roster,proto3" json:"roster,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -247,6 +250,88 @@ func (x *HelloResponse) GetBuild() string {
 	return ""
 }
 
+func (x *HelloResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *HelloResponse) GetStoreProblem() string {
+	if x != nil {
+		return x.StoreProblem
+	}
+	return ""
+}
+
+func (x *HelloResponse) GetRoster() []*KnownMember {
+	if x != nil {
+		return x.Roster
+	}
+	return nil
+}
+
+// KnownMember is a current or former member that has not been removed permanently.
+type KnownMember struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Zone          string                 `protobuf:"bytes,2,opt,name=zone,proto3" json:"zone,omitempty"`
+	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KnownMember) Reset() {
+	*x = KnownMember{}
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KnownMember) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KnownMember) ProtoMessage() {}
+
+func (x *KnownMember) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KnownMember.ProtoReflect.Descriptor instead.
+func (*KnownMember) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_clusterpeer_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *KnownMember) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *KnownMember) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *KnownMember) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
 // StateSum is a hash of the state after one entry of the log.
 type StateSum struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -258,7 +343,7 @@ type StateSum struct {
 
 func (x *StateSum) Reset() {
 	*x = StateSum{}
-	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[2]
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -270,7 +355,7 @@ func (x *StateSum) String() string {
 func (*StateSum) ProtoMessage() {}
 
 func (x *StateSum) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[2]
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -283,7 +368,7 @@ func (x *StateSum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateSum.ProtoReflect.Descriptor instead.
 func (*StateSum) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_clusterpeer_proto_rawDescGZIP(), []int{2}
+	return file_slipway_v1_clusterpeer_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *StateSum) GetIndex() uint64 {
@@ -309,7 +394,7 @@ type PromiseRequest struct {
 
 func (x *PromiseRequest) Reset() {
 	*x = PromiseRequest{}
-	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[3]
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -321,7 +406,7 @@ func (x *PromiseRequest) String() string {
 func (*PromiseRequest) ProtoMessage() {}
 
 func (x *PromiseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[3]
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -334,7 +419,7 @@ func (x *PromiseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromiseRequest.ProtoReflect.Descriptor instead.
 func (*PromiseRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_clusterpeer_proto_rawDescGZIP(), []int{3}
+	return file_slipway_v1_clusterpeer_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PromiseRequest) GetCandidate() string {
@@ -355,7 +440,7 @@ type PromiseResponse struct {
 
 func (x *PromiseResponse) Reset() {
 	*x = PromiseResponse{}
-	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[4]
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -367,7 +452,7 @@ func (x *PromiseResponse) String() string {
 func (*PromiseResponse) ProtoMessage() {}
 
 func (x *PromiseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[4]
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -380,7 +465,7 @@ func (x *PromiseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromiseResponse.ProtoReflect.Descriptor instead.
 func (*PromiseResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_clusterpeer_proto_rawDescGZIP(), []int{4}
+	return file_slipway_v1_clusterpeer_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PromiseResponse) GetGranted() bool {
@@ -413,7 +498,7 @@ type TransferRequest struct {
 
 func (x *TransferRequest) Reset() {
 	*x = TransferRequest{}
-	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[5]
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -425,7 +510,7 @@ func (x *TransferRequest) String() string {
 func (*TransferRequest) ProtoMessage() {}
 
 func (x *TransferRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[5]
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -438,7 +523,7 @@ func (x *TransferRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRequest.ProtoReflect.Descriptor instead.
 func (*TransferRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_clusterpeer_proto_rawDescGZIP(), []int{5}
+	return file_slipway_v1_clusterpeer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TransferRequest) GetNode() string {
@@ -456,7 +541,7 @@ type TransferResponse struct {
 
 func (x *TransferResponse) Reset() {
 	*x = TransferResponse{}
-	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[6]
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -468,7 +553,7 @@ func (x *TransferResponse) String() string {
 func (*TransferResponse) ProtoMessage() {}
 
 func (x *TransferResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[6]
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -481,7 +566,7 @@ func (x *TransferResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferResponse.ProtoReflect.Descriptor instead.
 func (*TransferResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_clusterpeer_proto_rawDescGZIP(), []int{6}
+	return file_slipway_v1_clusterpeer_proto_rawDescGZIP(), []int{7}
 }
 
 type RestoreRequest struct {
@@ -496,7 +581,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[7]
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -508,7 +593,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[7]
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -521,7 +606,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_clusterpeer_proto_rawDescGZIP(), []int{7}
+	return file_slipway_v1_clusterpeer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RestoreRequest) GetData() []byte {
@@ -556,7 +641,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[8]
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -568,7 +653,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[8]
+	mi := &file_slipway_v1_clusterpeer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -581,7 +666,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_clusterpeer_proto_rawDescGZIP(), []int{8}
+	return file_slipway_v1_clusterpeer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RestoreResponse) GetEpoch() uint64 {
@@ -611,7 +696,7 @@ const file_slipway_v1_clusterpeer_proto_rawDesc = "" +
 	"\n" +
 	"\x1cslipway/v1/clusterpeer.proto\x12\n" +
 	"slipway.v1\x1a\x18slipway/v1/options.proto\"\x0e\n" +
-	"\fHelloRequest\"\xe1\x03\n" +
+	"\fHelloRequest\"\xd3\x04\n" +
 	"\rHelloResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -633,7 +718,14 @@ const file_slipway_v1_clusterpeer_proto_rawDesc = "" +
 	"\x04sums\x18\x10 \x03(\v2\x14.slipway.v1.StateSumR\x04sums\x12\x12\n" +
 	"\x04keys\x18\x11 \x01(\x04R\x04keys\x12\x16\n" +
 	"\x06behind\x18\x12 \x03(\tR\x06behind\x12\x14\n" +
-	"\x05build\x18\x13 \x01(\tR\x05build\"4\n" +
+	"\x05build\x18\x13 \x01(\tR\x05build\x12\x1a\n" +
+	"\bwarnings\x18\x14 \x03(\tR\bwarnings\x12#\n" +
+	"\rstore_problem\x18\x15 \x01(\tR\fstoreProblem\x12/\n" +
+	"\x06roster\x18\x16 \x03(\v2\x17.slipway.v1.KnownMemberR\x06roster\"O\n" +
+	"\vKnownMember\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
+	"\x04zone\x18\x02 \x01(\tR\x04zone\x12\x18\n" +
+	"\aaddress\x18\x03 \x01(\tR\aaddress\"4\n" +
 	"\bStateSum\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\".\n" +
@@ -677,33 +769,35 @@ func file_slipway_v1_clusterpeer_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_clusterpeer_proto_rawDescData
 }
 
-var file_slipway_v1_clusterpeer_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_slipway_v1_clusterpeer_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_slipway_v1_clusterpeer_proto_goTypes = []any{
 	(*HelloRequest)(nil),     // 0: slipway.v1.HelloRequest
 	(*HelloResponse)(nil),    // 1: slipway.v1.HelloResponse
-	(*StateSum)(nil),         // 2: slipway.v1.StateSum
-	(*PromiseRequest)(nil),   // 3: slipway.v1.PromiseRequest
-	(*PromiseResponse)(nil),  // 4: slipway.v1.PromiseResponse
-	(*TransferRequest)(nil),  // 5: slipway.v1.TransferRequest
-	(*TransferResponse)(nil), // 6: slipway.v1.TransferResponse
-	(*RestoreRequest)(nil),   // 7: slipway.v1.RestoreRequest
-	(*RestoreResponse)(nil),  // 8: slipway.v1.RestoreResponse
+	(*KnownMember)(nil),      // 2: slipway.v1.KnownMember
+	(*StateSum)(nil),         // 3: slipway.v1.StateSum
+	(*PromiseRequest)(nil),   // 4: slipway.v1.PromiseRequest
+	(*PromiseResponse)(nil),  // 5: slipway.v1.PromiseResponse
+	(*TransferRequest)(nil),  // 6: slipway.v1.TransferRequest
+	(*TransferResponse)(nil), // 7: slipway.v1.TransferResponse
+	(*RestoreRequest)(nil),   // 8: slipway.v1.RestoreRequest
+	(*RestoreResponse)(nil),  // 9: slipway.v1.RestoreResponse
 }
 var file_slipway_v1_clusterpeer_proto_depIdxs = []int32{
-	2, // 0: slipway.v1.HelloResponse.sums:type_name -> slipway.v1.StateSum
-	0, // 1: slipway.v1.ClusterPeerService.Hello:input_type -> slipway.v1.HelloRequest
-	3, // 2: slipway.v1.ClusterPeerService.Promise:input_type -> slipway.v1.PromiseRequest
-	5, // 3: slipway.v1.ClusterPeerService.Transfer:input_type -> slipway.v1.TransferRequest
-	7, // 4: slipway.v1.ClusterPeerService.Restore:input_type -> slipway.v1.RestoreRequest
-	1, // 5: slipway.v1.ClusterPeerService.Hello:output_type -> slipway.v1.HelloResponse
-	4, // 6: slipway.v1.ClusterPeerService.Promise:output_type -> slipway.v1.PromiseResponse
-	6, // 7: slipway.v1.ClusterPeerService.Transfer:output_type -> slipway.v1.TransferResponse
-	8, // 8: slipway.v1.ClusterPeerService.Restore:output_type -> slipway.v1.RestoreResponse
-	5, // [5:9] is the sub-list for method output_type
-	1, // [1:5] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	3, // 0: slipway.v1.HelloResponse.sums:type_name -> slipway.v1.StateSum
+	2, // 1: slipway.v1.HelloResponse.roster:type_name -> slipway.v1.KnownMember
+	0, // 2: slipway.v1.ClusterPeerService.Hello:input_type -> slipway.v1.HelloRequest
+	4, // 3: slipway.v1.ClusterPeerService.Promise:input_type -> slipway.v1.PromiseRequest
+	6, // 4: slipway.v1.ClusterPeerService.Transfer:input_type -> slipway.v1.TransferRequest
+	8, // 5: slipway.v1.ClusterPeerService.Restore:input_type -> slipway.v1.RestoreRequest
+	1, // 6: slipway.v1.ClusterPeerService.Hello:output_type -> slipway.v1.HelloResponse
+	5, // 7: slipway.v1.ClusterPeerService.Promise:output_type -> slipway.v1.PromiseResponse
+	7, // 8: slipway.v1.ClusterPeerService.Transfer:output_type -> slipway.v1.TransferResponse
+	9, // 9: slipway.v1.ClusterPeerService.Restore:output_type -> slipway.v1.RestoreResponse
+	6, // [6:10] is the sub-list for method output_type
+	2, // [2:6] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_clusterpeer_proto_init() }
@@ -718,7 +812,7 @@ func file_slipway_v1_clusterpeer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_clusterpeer_proto_rawDesc), len(file_slipway_v1_clusterpeer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -384,6 +384,7 @@ func (x *ListTokensResponse) GetNextPageToken() string {
 type RevokeTokenRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	Force         bool                   `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"` // revoke it even if no other token or user administers the cluster
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -423,6 +424,13 @@ func (x *RevokeTokenRequest) GetToken() string {
 		return x.Token
 	}
 	return ""
+}
+
+func (x *RevokeTokenRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 type RevokeTokenResponse struct {
@@ -1869,9 +1877,10 @@ const file_slipway_v1_identity_proto_rawDesc = "" +
 	"page_token\x18e \x01(\tR\tpageToken\"g\n" +
 	"\x12ListTokensResponse\x12)\n" +
 	"\x06tokens\x18\x01 \x03(\v2\x11.slipway.v1.TokenR\x06tokens\x12&\n" +
-	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"*\n" +
+	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"@\n" +
 	"\x12RevokeTokenRequest\x12\x14\n" +
-	"\x05token\x18\x01 \x01(\tR\x05token\">\n" +
+	"\x05token\x18\x01 \x01(\tR\x05token\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\">\n" +
 	"\x13RevokeTokenResponse\x12'\n" +
 	"\x05token\x18\x01 \x01(\v2\x11.slipway.v1.TokenR\x05token\"\xc3\x01\n" +
 	"\x06Tenant\x12\x0e\n" +

@@ -107,6 +107,13 @@ func (c *Command) Run(ctx context.Context) error {
 	}
 }
 
+// Probe runs the command once, and returns its failure. Run must not be running.
+func (c *Command) Probe(ctx context.Context) error {
+	c.runOnce(ctx)
+	_, fault := c.Status()
+	return fault
+}
+
 // runOnce records the result of one run. The channel is closed when its process has exited.
 func (c *Command) runOnce(ctx context.Context) <-chan struct{} {
 	limited, cancel := context.WithTimeout(ctx, c.cfg.Timeout)

@@ -18,8 +18,8 @@ const (
 	workers = 64
 	// slowUpload is how long an attempt may upload its results before its host is checked.
 	slowUpload = 30 * time.Second
-	// uploadCheckEvery is the pause between such checks of one host. The upload may simply be large.
-	uploadCheckEvery = time.Minute
+	// symptomCheckEvery is the pause between the checks of a host with a symptom. An upload may simply be large.
+	symptomCheckEvery = time.Minute
 )
 
 // Source is the replicated state as the monitor reads it.
@@ -61,11 +61,12 @@ type upload struct {
 
 // notes belong to the worker that reconciles a host.
 type notes struct {
-	incarnation   uint64        // at its withdrawal or last check; 0 if unknown
-	interval      time.Duration // of its last withdrawal
-	readmitted    ci.ClusterTime
-	uploadChecked ci.ClusterTime
-	capped        bool // the log says that it cannot be withdrawn
+	incarnation uint64        // at its withdrawal or last check; 0 if unknown
+	interval    time.Duration // of its last withdrawal
+	readmitted  ci.ClusterTime
+	checked     ci.ClusterTime // for a symptom
+	comparisons int            // selects the next host to compare it with
+	capped      bool           // the log says that it cannot be withdrawn
 }
 
 // Run monitors hosts until ctx ends.
@@ -148,7 +149,7 @@ func (t *term) sweep() {
 	v := t.Store.View()
 	now := t.Now()
 	for _, a := range v.Agents() {
-		if a.Withdrawal != nil {
+		if a.Withdrawal != nil || lostNetwork(a) {
 			t.queue.Add(a.ID)
 		}
 	}

@@ -28,8 +28,10 @@ func (t *term) judge(ctx context.Context, v *state.View, a *ci.Agent, n *notes) 
 	proof := t.ledger.proof(a.ID, now)
 	slow := t.slowUploaders(now)
 	t.mu.Unlock()
-	uploadDue := slow[a.ID] && (n.uploadChecked == 0 || now.Sub(n.uploadChecked) >= uploadCheckEvery)
-	suspected := suspicion != nil || proof != nil || uploadDue
+	hasSymptom := slow[a.ID] || lostNetwork(a)
+	rested := n.checked == 0 || now.Sub(n.checked) >= symptomCheckEvery
+	checkDue := hasSymptom && rested
+	suspected := suspicion != nil || proof != nil || checkDue
 	if !suspected || a.Status() != ci.AgentReady {
 		return nil
 	}
@@ -53,9 +55,9 @@ func (t *term) judge(ctx context.Context, v *state.View, a *ci.Agent, n *notes) 
 	if proof != nil {
 		return t.withdraw(ctx, a, n, proof.withdrawal(unconfirmedInterval))
 	}
-	if uploadDue {
-		n.uploadChecked = now
-		return t.judgeUploads(ctx, v, a, n, slow)
+	if checkDue {
+		n.checked = now
+		return t.judgeSymptom(ctx, v, a, n, slow)
 	}
 	return nil
 }
@@ -66,7 +68,7 @@ func (t *term) spare(a *ci.Agent, n *notes, blamed bool) {
 		t.Log.Warn("a host keeps failing steps that others can start, and stays because at most half of a pool is withdrawn", "agent", a.Name)
 		n.capped = true
 	}
-	n.uploadChecked = t.Now()
+	n.checked = t.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.ledger.reset(a.ID, t.Now())
@@ -85,20 +87,33 @@ func (t *term) confirm(ctx context.Context, b *blame) (*ci.Withdrawal, error) {
 	return &w, nil
 }
 
-// judgeUploads withdraws a host that cannot reach the bucket. Its steps start, so it gets no blame, but their runs cannot finish.
-func (t *term) judgeUploads(ctx context.Context, v *state.View, a *ci.Agent, n *notes, slow map[ci.AgentID]bool) error {
-	agents := v.Agents()
-	i := slices.IndexFunc(agents, func(other *ci.Agent) bool {
-		return other.Pool == a.Pool && other.TakesWork() && !slow[other.ID] && slices.Contains(other.Capabilities, ci.CapHostCheck)
+func lostNetwork(a *ci.Agent) bool { return a.Tags[ci.TagContainerNetwork] != "" }
+
+// judgeSymptom withdraws a host that cannot write to the bucket, or whose containers have lost their
+// network. Its steps start, so it gets no blame.
+func (t *term) judgeSymptom(ctx context.Context, v *state.View, a *ci.Agent, n *notes, slow map[ci.AgentID]bool) error {
+	reason := ci.ReasonLogUpload
+	if !slow[a.ID] {
+		reason = ci.ReasonExitCode
+	}
+	controls := slices.DeleteFunc(v.Agents(), func(other *ci.Agent) bool {
+		checkable := other.Pool == a.Pool && other.TakesWork() && slices.Contains(other.Capabilities, ci.CapHostCheck)
+		if reason == ci.ReasonLogUpload {
+			return !checkable || slow[other.ID]
+		}
+		return !checkable || lostNetwork(other) || !other.Has(ci.ExecutorDocker)
 	})
-	if i < 0 {
+	if len(controls) == 0 {
 		return nil
 	}
-	problem, err := t.compare(ctx, subject{agent: a.ID}, subject{agent: agents[i].ID}, ci.ReasonLogUpload)
+	// An idle host can have the same fault without a symptom, so the controls take turns.
+	control := controls[n.comparisons%len(controls)]
+	n.comparisons++
+	problem, err := t.compare(ctx, subject{agent: a.ID}, subject{agent: control.ID}, reason)
 	if problem == "" {
 		return err
 	}
-	return t.withdraw(ctx, a, n, ci.Withdrawal{Reason: ci.ReasonLogUpload, Detail: problem, Interval: firstInterval})
+	return t.withdraw(ctx, a, n, ci.Withdrawal{Reason: reason, Detail: problem, Interval: firstInterval})
 }
 
 // subject is a host and the attempt that it repeats in a check.

@@ -193,3 +193,22 @@ func Coordinators(v *state.View, now time.Time) (all []*Status) {
 	}
 	return all
 }
+
+// InUse describes each certificate that the coordinators or the names of services use or wait for.
+func InUse(v *state.View, now time.Time) []*Status {
+	all := Coordinators(v, now)
+	seen := map[state.CertificateID]bool{}
+	add := func(c *Status) {
+		if c != nil && !seen[c.ID] {
+			seen[c.ID] = true
+			all = append(all, c)
+		}
+	}
+	for _, s := range v.Services() {
+		for _, n := range NamesOf(v, s, now) {
+			add(n.Serving)
+			add(n.Ordered)
+		}
+	}
+	return all
+}

@@ -44,7 +44,7 @@ func (s Style) State(t string) string {
 		return s.Paint("32", t)
 	case "failed", "timed_out", "expired", "lost", "gone", "unhealthy", "fail":
 		return s.Paint("31", t)
-	case "soft_failed", "canceled", "canceling", "silent", "draining", "rejected", "away", "warn":
+	case "soft_failed", "canceled", "canceling", "silent", "draining", "refusing", "rejected", "away", "warn":
 		return s.Paint("33", t)
 	case "running", "preparing", "reporting", "assigned", "upgrading":
 		return s.Paint("36", t)

@@ -140,6 +140,9 @@ func membersCommand(env *cli.Env) *cobra.Command {
 					}
 					rows = append(rows, []string{m.GetNode(), st.State(state), votes, cmp.Or(m.GetZone(), "-"), m.GetAddress(), cmp.Or(m.GetApi(), "-"), at, cmp.Or(m.GetVersion(), "-")})
 				}
+				for _, m := range res.GetDropped() {
+					rows = append(rows, []string{m.GetNode(), st.State("dropped"), "no", cmp.Or(m.GetZone(), "-"), m.GetAddress(), "-", "-", "-"})
+				}
 				if err := render.Table(env.Out, []string{"NODE", "STATE", "VOTES", "ZONE", "ADDRESS", "API", "APPLIED", "VERSION"}, rows); err != nil {
 					return err
 				}
@@ -184,9 +187,10 @@ func removeCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Permanently remove a coordinator",
-		Long: `Permanently remove a coordinator and reject its certificate. Its node ID is never
-reused; to add the host again, start it with an empty data directory. The command asks
-for confirmation unless you pass --yes.
+		Long: `Permanently remove a coordinator and reject its certificate. This also works for one
+that the cluster has dropped for its silence. Its node ID is never reused; to add the host
+again, delete its configuration and data, and install it again. The command asks for
+confirmation unless you pass --yes.
 
 Do not remove a coordinator that is temporarily offline: it rejoins automatically.`,
 		Args: cli.Exactly(1, "a node: its id, or a part of it"),
@@ -209,7 +213,7 @@ Do not remove a coordinator that is temporarily offline: it rejoins automaticall
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&req.Force, "force", false, "remove the node even if too few other voters are reachable to keep a quorum")
+	cmd.Flags().BoolVar(&req.Force, "force", false, "remove the node even if too few other voters are reachable to keep a quorum, or if its ID is unknown")
 	cmd.Flags().StringVarP(&req.Reason, "reason", "m", "", "`REASON` for the audit log")
 	return cmd
 }

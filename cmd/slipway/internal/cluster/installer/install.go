@@ -110,6 +110,11 @@ func (in *installation) progress(format string, args ...any) {
 
 // compare refuses a command that asks for other settings than those of the installed coordinator.
 func (in *installation) compare() error {
+	wouldCreate := in.installed.BootstrapExpect == 1 && !exists(in.dataFile("raft/wal"))
+	if in.o.join != "" && wouldCreate {
+		return ci.Errorf(ci.Conflict, "this host has lost its Raft log, and is configured to create the cluster, not to join it: delete %s and everything in %s, and repeat the command",
+			in.host.configFile, in.settings.DataDir)
+	}
 	store := &in.settings.Store
 	accessKey := os.Getenv("AWS_ACCESS_KEY_ID")
 	if in.o.bucket != "" && store.AccessKey != "" && accessKey != "" {

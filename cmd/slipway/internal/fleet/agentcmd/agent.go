@@ -59,12 +59,15 @@ func listCommand(env *cli.Env) *cobra.Command {
 	}
 }
 
-// printProblems prints the cause of each unhealthy agent and all warnings, which are too long for a column.
+// printProblems prints the cause of each unhealthy or refusing agent and all warnings, which are too long for a column.
 func printProblems(env *cli.Env, agents []*pb.Agent) {
 	var lines []string
 	for _, a := range agents {
 		if a.GetHealth() != nil {
 			lines = append(lines, render.OneLine(a.GetName()+" is unhealthy: "+a.GetHealth().GetCause()))
+		}
+		if standing(a) == "refusing" {
+			lines = append(lines, render.OneLine(a.GetName()+" refuses steps: "+a.GetRefuses()))
 		}
 		for _, warning := range a.GetWarnings() {
 			lines = append(lines, render.OneLine("warning: "+a.GetName()+": "+warning))
@@ -83,7 +86,7 @@ func poolOf(a *pb.Agent) string {
 	return a.GetPool()
 }
 
-// standing is an agent's state, and in a word what else keeps steps from it.
+// standing returns an agent's state. Coordinators up to 0.5.0 report a refusing agent as ready.
 func standing(a *pb.Agent) string {
 	if a.GetState() == "ready" && a.GetRefuses() != "" {
 		return "refusing"

@@ -23,9 +23,9 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/coordinatord"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/fleet/agentd"
+	"github.com/slipway-ci/slipway/internal/fleet/bucketprobe"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
-	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/pki"
 )
 
@@ -41,13 +41,14 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check this host and suggest fixes",
-		Long: `Check the kernel, cgroups, git, Docker, the container init and disk space, and suggest a
-fix for each problem. No fleet needs to be running. As root, doctor also starts a private
-Docker engine and runs a container in it, which takes a few seconds.
+		Long: `Check the kernel, cgroups, git, Docker, the MTU, the container init and disk space, and
+suggest a fix for each problem. No fleet needs to be running. As root, doctor also starts
+a private Docker engine and runs a container in it, which takes a few seconds.
 
 On a host that has joined a cluster, doctor also checks the agent's certificate, the
-connection to the coordinators, the clock and S3. With --coordinator, it checks the
-disk, ports and S3 bucket of a coordinator.
+connection to the coordinators and the clock. It runs the agent's own probes of its
+directories, its containers and their network, S3 and health_command. With --coordinator,
+it checks a coordinator's disk, ports, S3 bucket, clock, certificate, peers and leader.
 
 With --aws, doctor checks the cluster instead of this host. The leader tries each AWS
 permission that the configured features need, in each account, and names those that are
@@ -121,9 +122,10 @@ func doctorAgent(ctx context.Context, data string) ([]doctor.Finding, error) {
 		}
 		dir := filepath.Join(localfile.XDG("XDG_STATE_HOME", ".local/state"), "slipway", "dev")
 		docker := doctor.Docker(ctx, "", false)
-		return []doctor.Finding{
+		found := []doctor.Finding{
 			doctor.Git(ctx), docker, doctor.Init(), privateEngines(ctx, agent.Config{Dir: dir}, docker), doctor.Disk("slipway dev", dir),
-		}, nil
+		}
+		return append(found, agentProbes(ctx, agent.Config{Dir: dir}, docker)...), nil
 	}
 	if err != nil {
 		return nil, err
@@ -139,9 +141,17 @@ func doctorAgent(ctx context.Context, data string) ([]doctor.Finding, error) {
 	if err != nil {
 		return nil, err
 	}
+	probed, err := s.Config()
+	if err != nil {
+		return nil, err
+	}
+	probed.Identity = identity
+	probed.Bucket = agent.Bucket(kit.Store)
+	found = append(found, agentProbes(ctx, probed, docker)...)
 	found = append(found, doctor.Certificate(identity.NotBefore(), identity.NotAfter(), time.Now()))
 	nodeTLS := identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP)
 	found = append(found, checkCoordinators(ctx, savedCoordinators(s.DataDir, kit), nodeTLS)...)
+	found = append(found, doctor.BucketClock(ctx, probed.Bucket)...)
 	return append(found, checkBucket(ctx, s.DataDir, kit)), nil
 }
 
@@ -184,7 +194,8 @@ func probeFailure(f doctor.Finding, err error, prerequisites ...doctor.Finding) 
 
 // checkBucket uses the same credentials as the agent.
 func checkBucket(ctx context.Context, dir string, kit *join.Kit) doctor.Finding {
-	bucket, prefix := agent.Bucket(kit.Store), fmt.Sprintf("%s/%s", kit.Store.Prefix, kit.Cluster)
+	bucket := agent.Bucket(kit.Store)
+	prefix := bucketprobe.StepPrefix(kit.Store.Prefix, kit.Cluster, kit.Pool.Tenant)
 	if bucket.CredentialsFile = agent.StoreCredentialsFile(dir, kit.Store); bucket.CredentialsFile == "" {
 		return doctor.Bucket(ctx, bucket, prefix)
 	}
@@ -194,7 +205,7 @@ func checkBucket(ctx context.Context, dir string, kit *join.Kit) doctor.Finding 
 			Do: "start the agent; if it is running, see `slipway cluster status`",
 		}
 	}
-	return doctor.Bucket(ctx, bucket, logpath.ProbeRoot(logpath.Scheme+bucket.Bucket+"/"+prefix, kit.Pool.Tenant))
+	return doctor.Bucket(ctx, bucket, prefix)
 }
 
 // doctorCoordinator looks at a coordinator's host.
@@ -203,9 +214,10 @@ func doctorCoordinator(ctx context.Context, config string) ([]doctor.Finding, er
 	if err != nil {
 		return nil, err
 	}
-	return []doctor.Finding{
+	found := []doctor.Finding{
 		doctor.Disk("the coordinator", f.DataDir),
 		doctor.Port(ctx, "the API", f.Listen), doctor.Port(ctx, "nodes", f.NodeListen), doctor.Port(ctx, "gossip", f.GossipListen),
 		doctor.Bucket(ctx, f.Config().Bucket, f.Store.Prefix),
-	}, nil
+	}
+	return append(found, checkMember(ctx, f)...), nil
 }

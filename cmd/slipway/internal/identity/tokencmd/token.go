@@ -4,6 +4,7 @@ package tokencmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // Command returns `slipway token`.
@@ -122,13 +124,23 @@ func revokeCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "revoke TOKEN",
 		Short: "Revoke an API token by ID, effective immediately",
-		Args:  cli.Exactly(1, "the id of a token"),
+		Long: `Revoke an API token by ID, effective immediately. If no other token or user would
+administer the cluster, the command asks for confirmation unless you pass --yes.`,
+		Args: cli.Exactly(1, "the id of a token"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ids, err := env.Identities()
 			if err != nil {
 				return err
 			}
 			res, err := ids.RevokeToken(cmd.Context(), &pb.RevokeTokenRequest{Token: args[0]})
+			refusal, ok := errors.AsType[*ci.Error](err)
+			if ok && refusal.Field == "force" {
+				err = env.Confirm(cmd.Context(), "revoke the cluster's last admin token, which only root on a coordinator's host can replace")
+				if err != nil {
+					return err
+				}
+				res, err = ids.RevokeToken(cmd.Context(), &pb.RevokeTokenRequest{Token: args[0], Force: true})
+			}
 			if err != nil {
 				return err
 			}

@@ -4,7 +4,7 @@ import { Ago } from "@/components/Time";
 import { actorName, sentence, words } from "@/lib/format";
 import type { Tone } from "@/lib/states";
 
-const tones: Record<string, Tone> = { ready: "success", draining: "warning", unhealthy: "danger", silent: "danger" };
+const tones: Record<string, Tone> = { ready: "success", draining: "warning", refusing: "warning", unhealthy: "danger", silent: "danger" };
 
 export const isOffline = ({ state }: Agent) => ["silent", "stopped", "gone"].includes(state);
 
@@ -17,8 +17,8 @@ export const labels = ({ pool, queues, tags }: Agent) => [
     .sort(),
 ];
 
-export function AgentBadge({ agent: { state, refuses } }: { agent: Agent }) {
-  return <Badge tone={state === "ready" && refuses ? "warning" : tones[state]}>{words(state)}</Badge>;
+export function AgentBadge({ agent: { state } }: { agent: Agent }) {
+  return <Badge tone={tones[state]}>{words(state)}</Badge>;
 }
 
 /** An agent's state, with everything that keeps steps from it and its warnings. */

@@ -18,7 +18,7 @@ const ordinary = ["fair_share", "agents_full", "backoff", "host_starting"];
 export function QueueTab() {
   const queue = useQuery(DashboardService.method.listQueue, {}, live);
   const agents = useQuery(AdminService.method.listAgents, {}, live).data?.agents ?? [];
-  const ready = agents.filter(({ state, refuses }) => state === "ready" && !refuses);
+  const ready = agents.filter(({ state }) => state === "ready");
   const running = agents.reduce((sum, agent) => sum + agent.running, 0);
   return (
     <Loaded query={queue}>

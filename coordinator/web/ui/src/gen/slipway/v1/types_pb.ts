@@ -1338,7 +1338,7 @@ export type Agent = Message<"slipway.v1.Agent"> & {
   name: string;
 
   /**
-   * ready, draining, unhealthy, silent, stopped or gone
+   * ready, draining, refusing, unhealthy, silent, stopped or gone
    *
    * @generated from field: string state = 3;
    */
