@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -32,7 +33,8 @@ type council struct {
 	seeds []string
 	more  string // settings of each
 
-	raftMultiplier int // 0 means 1, the fastest failover
+	deadAfter      time.Duration // 0 means a minute
+	raftMultiplier int           // 0 means 1, the fastest failover
 }
 
 // seat is one coordinator.
@@ -93,10 +95,10 @@ gossip_listen: %s
 seeds: [%s]
 bootstrap_expect: %d
 secret_file: %s
-membership: { stabilise: 1s, dead_after: 1m }
+membership: { stabilise: 1s, dead_after: %s }
 agents: { heartbeat: 1s, suspect_after: 4s }
 store: { endpoint: %q, region: us-east-1, bucket: %s, path_style: true, access_key: %s, secret_key: %s }
-%s`, s.dir, zone, free(c.t), free(c.t), gossip, strings.Join(c.seeds, ", "), expect, secret[0],
+%s`, s.dir, zone, free(c.t), free(c.t), gossip, strings.Join(c.seeds, ", "), expect, secret[0], cmp.Or(c.deadAfter, time.Minute),
 		c.store.Endpoint, c.store.Bucket, c.store.AccessKey, c.store.SecretKey, c.more)
 	if err := os.WriteFile(s.config, []byte(text), 0o600); err != nil {
 		c.t.Fatal(err)

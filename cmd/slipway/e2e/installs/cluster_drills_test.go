@@ -139,6 +139,11 @@ func TestE2EDrills(t *testing.T) {
 		l.until("ci-1", "slipway agent ls; slipway runs show $LONG", "build-1  default  ready", "passed")
 		l.on("ci-1", `echo 'steps: [{ id: s, executor: process, secrets: [KEY], run: "test $KEY = open-sesame" }]' | slipway run -f - --follow`)
 	})
+	timed("Recover admin access", func(b []block) {
+		l.on("ci-1", "slipway token revoke --yes $(slipway token ls -o name); unset SLIPWAY_TOKEN")
+		l.follow(b[0])
+		l.until("ci-1", b[1].script, "admin")
+	})
 	for title := range all {
 		t.Errorf("nobody follows the drill %q of docs/operate/runbooks.md", title)
 	}
