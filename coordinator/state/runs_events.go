@@ -127,6 +127,9 @@ func (r *recorder) agent(old, now *ci.Agent) {
 	if cause := now.HealthCause(); cause != "" {
 		e.Message = cause
 	}
+	if now.Withdrawal != nil && !now.Failing {
+		e.Message = now.Withdrawal.Cause()
+	}
 	if now.Drain != nil {
 		e.Message = now.Drain.Note
 	}

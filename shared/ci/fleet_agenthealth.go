@@ -49,7 +49,8 @@ type Withdrawal struct {
 	NextCheckAt time.Time // wall
 }
 
-// Cause says what the host cannot do, and names nothing that belongs to a tenant.
+// Cause says what the host cannot do, and names nothing that belongs to a tenant. Its texts are stored in
+// events and audit entries, so they must be the same in all versions.
 func (w *Withdrawal) Cause() string {
 	switch w.Reason {
 	case ReasonImagePull:
@@ -60,8 +61,6 @@ func (w *Withdrawal) Cause() string {
 		return "cannot prepare caches that other hosts can"
 	case ReasonArtifactUpload, ReasonLogUpload:
 		return "cannot upload to the bucket, which other hosts can"
-	case ReasonExitCode:
-		return "has lost the network of its containers"
 	default:
 		return "cannot start steps that other hosts can"
 	}
@@ -108,6 +107,8 @@ func (a *Agent) HealthCause() string {
 	switch {
 	case a.Failing:
 		return strings.TrimPrefix(a.Refuses, UnhealthyPrefix)
+	case a.Withdrawal != nil && a.Withdrawal.Reason == ReasonExitCode:
+		return "has lost the network of its containers"
 	case a.Withdrawal != nil:
 		return a.Withdrawal.Cause()
 	default:
