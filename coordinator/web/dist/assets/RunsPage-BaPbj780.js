@@ -1,1 +1,0 @@
-import{ut as e}from"./index-B8GUik6n.js";import{t}from"./RunsTab-CDlWBjyo.js";import{Cn as n}from"./vendor-DzQBkXyl.js";var r=n();function i(){return r.jsx(e,{title:`Runs`,lead:`The runs of all your tenants, newest first.`,children:r.jsx(t,{})})}export{i as default};
