@@ -1,6 +1,9 @@
 package main
 
 import (
+	"bytes"
+	"encoding/pem"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -37,6 +40,7 @@ func TestExampleSettings(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			text = bytes.ReplaceAll(text, []byte("/etc/slipway/network-ca.pem"), []byte(certificateFile(t)))
 			var lines []string
 			for _, m := range commentedSetting.FindAllSubmatch(text, -1) {
 				lines = append(lines, string(m[1]))
@@ -72,4 +76,15 @@ func shownKeys(lines []string) (keys []string) {
 		keys = append(keys, key)
 	}
 	return keys
+}
+
+func certificateFile(t *testing.T) string {
+	server := httptest.NewTLSServer(nil)
+	defer server.Close()
+	file := filepath.Join(t.TempDir(), "ca.pem")
+	err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return file
 }

@@ -18,7 +18,7 @@ import (
 
 const shortForm = 2
 
-var histories = flag.Int("scaler.histories", shortForm, "number of random histories in TestFaults; the oracles' tests grow with it")
+var histories = flag.Int("scaler.histories", shortForm, "number of random histories in TestFaults, at least 6; the oracles' tests grow with it")
 
 // sampled reports whether a case runs. The short form takes one in so many, which the seed selects.
 func sampled(seed uint64, i, oneIn int) bool {
@@ -30,7 +30,7 @@ func sampled(seed uint64, i, oneIn int) bool {
 func TestFaults(t *testing.T) {
 	t.Parallel()
 	first := testkit.Seed(t)
-	for i := range uint64(*histories) {
+	for i := range uint64(max(*histories, 6)) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			// While an older coordinator is a member, the state keeps the rules of level 6.
 			level := []int{state.Level, 6, state.Level, state.Level}[i%4]
