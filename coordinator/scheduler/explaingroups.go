@@ -111,7 +111,19 @@ func (f *Fleet) explainNoGrowth(g *group, n *Need) WhyNot {
 		if g.retiring > 0 {
 			why.Message += fmt.Sprintf(", including %d draining or stopping", g.retiring)
 		}
+		why.Message += f.unavailableHost(g)
 		why.Detail = fmt.Sprintf("an administrator can raise it with `slipway pool scale %s --group %s --max N`", g.Pool, g.Name)
 	}
 	return why
+}
+
+// unavailableHost returns a clause about a host that holds a place in the maximum but takes no steps, or "".
+func (f *Fleet) unavailableHost(g *group) string {
+	for _, h := range f.hosts {
+		inGroup := h.scaled != nil && h.scaled.Group == g.Key() && h.scaled.State == scale.Ready
+		if inGroup && !h.Agent.TakesWork() {
+			return fmt.Sprintf("; its agent %s is %s, see `slipway agent show %[1]s`", h.Agent.Name, h.Agent.Status())
+		}
+	}
+	return ""
 }

@@ -69,7 +69,8 @@ func (t *planner) forecast(v *state.View, now ci.ClusterTime) scale.Forecast {
 func (t *planner) newPacking(v *state.View, now ci.ClusterTime) *packing {
 	p := &packing{
 		Forecast: scale.Forecast{
-			Demand: map[scale.Key]scale.Demand{}, Needed: map[string]bool{}, InTheWay: map[string]bool{}, LastFence: map[ci.AgentID]uint64{},
+			Demand: map[scale.Key]scale.Demand{}, Needed: map[string]bool{}, InTheWay: map[string]bool{},
+			Irreplaceable: map[string]bool{}, LastFence: map[ci.AgentID]uint64{},
 		},
 		opened: map[*scale.Host]bool{},
 		fleet:  NewFleet(v, now),
@@ -220,6 +221,9 @@ func (p *packing) overflow(n *Need, steps int) {
 		if g.allowed <= 0 && f.trialDue(g, o) {
 			p.markInTheWay(g, n)
 		}
+		if o.misses > 0 {
+			p.markIrreplaceable(g, n)
+		}
 		p.demand(g.Key(), func(d *scale.Demand) {
 			d.Steps += steps
 			if o.misses > 0 && g.Max > 0 { // the order of lanes varies, and the text should not
@@ -239,6 +243,14 @@ func (p *packing) markInTheWay(g *group, n *Need) {
 		dispensable := starves || h.Slots == h.Agent.Slots
 		if dispensable && h.inService() && h.scaled.Group == key && !f.expected(h).runs(n) {
 			p.InTheWay[h.scaled.ID] = true
+		}
+	}
+}
+
+func (p *packing) markIrreplaceable(g *group, n *Need) {
+	for _, h := range p.fleet.hosts {
+		if h.inService() && h.scaled.Group == g.Key() && h.runs(n) {
+			p.Irreplaceable[h.scaled.ID] = true
 		}
 	}
 }

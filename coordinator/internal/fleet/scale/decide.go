@@ -26,6 +26,8 @@ type Forecast struct {
 	Needed map[string]bool
 	// InTheWay has the hosts that cannot run a waiting step, and whose place in the maximum a new host needs.
 	InTheWay map[string]bool
+	// Irreplaceable has the hosts that can run a waiting step which their group's latest host cannot.
+	Irreplaceable map[string]bool
 	// LastFence changes whenever an agent has run a step, however short.
 	LastFence map[ci.AgentID]uint64
 }
@@ -171,7 +173,7 @@ func (s Situation) renew(kept []Status) (changes []Change) {
 	draining := count(s.Hosts, func(h Status) bool { return h.State == Draining && s.outdated(h) && !h.Pinned })
 	limit := max(len(s.Hosts)/replacedTogether, 1)
 	for _, h := range byUsefulness(kept) {
-		if h.State != Ready || !s.outdated(h) || h.Pinned {
+		if h.State != Ready || !s.outdated(h) || h.Pinned || h.Irreplaceable {
 			continue
 		}
 		unavailable := missing + len(changes)

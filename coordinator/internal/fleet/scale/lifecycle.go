@@ -39,7 +39,8 @@ type Status struct {
 	Pinned   bool
 	Replaced bool
 	// Redundant means that its instances would move to hosts that run in any case.
-	Redundant bool
+	Redundant     bool
+	Irreplaceable bool // see Forecast.Irreplaceable
 
 	Departed  bool   // its agents have left or were removed
 	Silent    bool   // none of its agents is connected

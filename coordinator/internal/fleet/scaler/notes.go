@@ -278,6 +278,7 @@ func (n *notes) observe(v *state.View, g *scale.Group, forecast scale.Forecast) 
 		status := statusOf(v, g, h)
 		status.Needed = forecast.Needed[h.ID]
 		status.InTheWay = forecast.InTheWay[h.ID]
+		status.Irreplaceable = forecast.Irreplaceable[h.ID]
 		now := idleness{idle: h.State == scale.Ready && status.Steps == 0 && !status.Needed, occupied: status.Occupied}
 		for _, agent := range h.Agents {
 			now.fence += forecast.LastFence[agent]

@@ -303,12 +303,8 @@ var scenarios = map[string]func(c *cluster, spec scale.Spec){
 
 func TestScenarios(t *testing.T) {
 	t.Parallel()
-	seed := testkit.Seed(t)
 	for name, scenario := range scenarios {
-		for i, asg := range []string{"", "asg"} {
-			if !sampled(seed, len(name)+i, 2) {
-				continue
-			}
+		for _, asg := range []string{"", "asg"} {
 			t.Run(name+"/"+cmp.Or(asg, "program"), func(t *testing.T) {
 				simulate(t, 0, func(c *cluster) { scenario(c, scale.Spec{Max: 10, Driver: scale.Driver{ASG: asg}}) })
 			})

@@ -174,6 +174,18 @@ var stories = map[string]func(*cluster){
 		g.expect(6*time.Minute, 3, 5)
 		g.expectProblem("Docker engine is unavailable")
 	},
+	"a refresh keeps the hosts that the backlog needs": func(c *cluster) {
+		g := c.dockerGroup(scale.Spec{Max: 2})
+		c.submit("a", 60, time.Minute, ci.Step{Resources: demanding.Resources})
+		g.expect(2*time.Minute, 2, 2)
+		c.locked(func() { g.prepare = tooSmall })
+		g.refresh()
+		<-time.After(5 * time.Minute) // virtual time
+		v := c.store.View()
+		if v.Load("agent0").Slots+v.Load("agent1").Slots == 0 {
+			c.t.Error("no old host works on the backlog")
+		}
+	},
 	"a refresh moves a service first": func(c *cluster) {
 		g := c.dockerGroup(scale.Spec{Min: 1, Max: 1, Idle: time.Second})
 		c.locked(func() { c.deploy("api") })
