@@ -161,6 +161,14 @@ func schemeOf(repo string) string {
 	return scheme
 }
 
+// rejectedVariable names the prefix of the files that mark rejected logins. Git LFS would retry one without end.
+const rejectedVariable = "SLIPWAY_GIT_REJECTED"
+
+// credentialHelper offers the login in the variable NAME until a server has rejected it.
+const credentialHelper = `!f() { mark=${` + rejectedVariable + `:+$` + rejectedVariable + `.NAME}; ` +
+	`if [ "$1" = erase ] && [ -n "$mark" ]; then : >"$mark"; ` +
+	`elif [ "$1" = get ] && [ ! -e "$mark" ]; then printf '%s\n' "$NAME"; fi; }; f`
+
 // addPasswords configures a credential helper for each password.
 func (r *remote) addPasswords(env []string, config []setting) ([]string, []setting, error) {
 	secrets := hostnet.Current().Secrets()
@@ -175,7 +183,7 @@ func (r *remote) addPasswords(env []string, config []setting) ([]string, []setti
 		secrets = append(secrets, cmp.Or(c.Password, c.Username)) // a token may stand in place of the user
 		variable := fmt.Sprintf("SLIPWAY_GIT_LOGIN_%d", i)
 		env = append(env, fmt.Sprintf("%s=username=%s\npassword=%s", variable, c.Username, c.Password))
-		helper := `!f() { if [ "$1" = get ]; then printf '%s\n' "$` + variable + `"; fi; }; f`
+		helper := strings.ReplaceAll(credentialHelper, "NAME", variable)
 		prefix := ci.CanonicalRepo(c.URL)
 		urls := []string{prefix}
 		if strings.Count(prefix, "/") > 2 { // the prefix may be a repository

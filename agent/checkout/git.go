@@ -55,7 +55,7 @@ func (m *Manager) checkout(ctx context.Context, req Request, target string, tell
 	}
 	if req.Checkout.LFS {
 		if err := largeFiles(ctx, req, origin, target); err != nil {
-			return "", fmt.Errorf("cannot fetch the large files of %s (is git-lfs on this host?): %w", req.Source.Repo, err)
+			return "", fmt.Errorf("cannot fetch the large files of %s: %w", req.Source.Repo, err)
 		}
 	}
 	tree := checkedOut{target, configOf(target)}

@@ -2,6 +2,7 @@ package checkout
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"strings"
 
@@ -36,9 +37,10 @@ func largeFiles(ctx context.Context, req Request, origin *remote, target string)
 // largeFilesIn installs the filter first: without one, git lfs pull leaves the pointers and reports success.
 func largeFilesIn(ctx context.Context, req Request, origin *remote, dir string) error {
 	err := origin.git(ctx, dir, "lfs", "install", "--local", "--skip-repo")
-	if err == nil {
-		err = origin.pullLFS(ctx, req, dir)
+	if err != nil {
+		return fmt.Errorf("%w (is git-lfs on this host?)", err)
 	}
+	err = origin.pullLFS(ctx, req, dir)
 	for _, args := range [][]string{
 		{"config", "--remove-section", "filter.lfs"},
 		{"config", "filter.lfs.clean", lfsClean},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -38,7 +39,7 @@ func (r *remote) pullLFS(ctx context.Context, req Request, dir string) error {
 		missing = slices.DeleteFunc(missing, restore) // another step may have downloaded them meanwhile
 	}
 	defer m.touch(store)
-	err = r.git(ctx, dir, "lfs", "pull")
+	err = r.downloadLFS(ctx, dir, gitDir)
 	if err != nil {
 		return err
 	}
@@ -54,6 +55,17 @@ func (r *remote) pullLFS(ctx context.Context, req Request, dir string) error {
 		}
 	}
 	return nil
+}
+
+func (r *remote) downloadLFS(ctx context.Context, dir, gitDir string) error {
+	const mark = "slipway-rejected"
+	env := append(slices.Clip(r.env), rejectedVariable+"="+filepath.Join(gitDir, mark))
+	_, err := r.m.run(ctx, dir, env, r.masker, nil, "lfs", "pull")
+	rejected, _ := fs.Glob(os.DirFS(gitDir), mark+".*") // the pattern is valid
+	if err != nil && len(rejected) > 0 {
+		return fmt.Errorf("the LFS server has rejected the run's git credential: %w", err)
+	}
+	return err
 }
 
 // lfsStore returns where the host keeps the large files of the repository in dir. A pointer can name any

@@ -4,8 +4,11 @@ import (
 	"crypto/rand"
 	"fmt"
 	mathrand "math/rand/v2"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/slipway-ci/slipway/agent/internal/runs/preparation"
@@ -146,5 +149,26 @@ func TestRestoredGitConfigurationRunsNothing(t *testing.T) {
 	_, err = os.Stat(dir + "/ran")
 	if err == nil {
 		t.Error("the agent ran a filter from a step's inputs")
+	}
+}
+
+//test:suite integration
+func TestRejectedLFSLoginFailsTheCheckout(t *testing.T) {
+	t.Parallel()
+	needs.Program(t, "git-lfs")
+	lfs := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("LFS-Authenticate", "Basic realm=lfs")
+		w.WriteHeader(http.StatusUnauthorized)
+	}))
+	defer lfs.Close()
+	repo, _, _ := repository(t)
+	write(t, repo+"/model.bin", fmt.Sprintf("version https://git-lfs.github.com/spec/v1\noid sha256:%064d\nsize 5\n", 1))
+	write(t, repo+"/.gitattributes", "*.bin filter=lfs -text\n")
+	write(t, repo+"/.lfsconfig", "[lfs]\nurl = "+lfs.URL+"/lfs\n")
+	req := request(serve(t, repo).url, commit(t, repo), Access{Credentials: []ci.GitCredential{{URL: lfs.URL, Username: "u", Password: "expired"}}})
+	req.Checkout = ci.Checkout{LFS: true}
+	_, err := New(Config{Dir: t.TempDir()}).Prepare(t.Context(), req, quiet)
+	if err == nil || !strings.Contains(err.Error(), "has rejected") {
+		t.Errorf("got %v", err)
 	}
 }
