@@ -30,3 +30,20 @@ func TestDependencyLayerHasOnlyManifests(t *testing.T) {
 		}
 	}
 }
+
+func TestStarterChecksOutWhatTheProjectNeeds(t *testing.T) {
+	for name, c := range map[string]struct {
+		file, text string
+		want       []string
+	}{
+		"version from tags": {"pyproject.toml", "[tool.setuptools_scm]", nil},
+		"submodules":        {".gitmodules", "", []string{"depth: 1", "submodules: true"}},
+		"large files":       {".gitattributes", "*.bin filter=lfs", []string{"depth: 1", "lfs: true"}},
+	} {
+		p := Inspect(fstest.MapFS{c.file: {Data: []byte(c.text)}}, []string{c.file}, nil, Options{})
+		got := p.Checkout(&Starter{Dir: "."})
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

@@ -79,6 +79,25 @@ func (p *Project) Starters() []*Starter {
 	return []*Starter{all[max(own, 0)]}
 }
 
+// versionFromGit matches the tools that derive a version from earlier commits and tags.
+var versionFromGit = regexp.MustCompile(`(?i)setuptools.scm|hatch-vcs|versioneer|dynamic-versioning|\bpbr\b|git.describe|git-?version|jgitver|axion-release|ratchetFrom|nx affected`)
+
+// Checkout returns the entries of a starter's key of that name.
+func (p *Project) Checkout(t *Starter) (entries []string) {
+	s := p.source.sub(cmp.Or(t.Dir, "."))
+	manifests := strings.Fields("pyproject.toml setup.py setup.cfg package.json Makefile pom.xml build.gradle build.gradle.kts Cargo.toml build.rs")
+	if !slices.ContainsFunc(manifests, func(name string) bool { return versionFromGit.MatchString(s.read(name)) }) {
+		entries = append(entries, "depth: 1")
+	}
+	if p.source.has(".gitmodules") {
+		entries = append(entries, "submodules: true")
+	}
+	if usesLFS(p.source) {
+		entries = append(entries, "lfs: true")
+	}
+	return entries
+}
+
 // WithoutStarter names the project's languages whose tests Starters cannot find.
 func (p *Project) WithoutStarter() (names []string) {
 	for _, l := range languages {

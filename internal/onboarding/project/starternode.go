@@ -91,6 +91,7 @@ func (t *Starter) installPackages(manager packageManager) {
 		t.cache("BUN_INSTALL_CACHE_DIR", cache)
 	case manager.name == "npm":
 		t.cache("npm_config_cache", cache)
+		t.Env = append(t.Env, "npm_config_logs_dir: /tmp/npm-logs") // a new log would have the cache uploaded again
 	case manager.prune == "": // Yarn 2 or later
 		t.cache("YARN_GLOBAL_FOLDER", cache)
 	default:

@@ -45,7 +45,7 @@ func (f *starterFile) fillWorkflow(found *project.Project, dir, branch string) (
 	var manifests []string
 	for i, id := range stepIDs(starters) {
 		s := starters[i]
-		w.step(id, s, path.Join(dir, s.Dir))
+		w.step(id, s, path.Join(dir, s.Dir), found.Checkout(s))
 		manifests = append(manifests, path.Join(s.Dir, s.Manifest))
 		if !tested {
 			continue
@@ -80,9 +80,11 @@ func stepIDs(starters []*project.Starter) (ids []string) {
 	return ids
 }
 
-func (w *workflowText) step(id string, s *project.Starter, dir string) {
+func (w *workflowText) step(id string, s *project.Starter, dir string, checkout []string) {
 	w.line("  - id: %s\n    image: %s\n    timeout: 30m", id, s.Image)
-	w.line("    checkout: { depth: 1 } # remove this if the tests need earlier commits or tags")
+	if len(checkout) > 0 {
+		w.line("    checkout: { %s } # without a depth, the tests get all commits and tags", strings.Join(checkout, ", "))
+	}
 	if len(s.Env) > 0 {
 		w.line("    env:\n      %s", strings.Join(s.Env, "\n      "))
 	}
