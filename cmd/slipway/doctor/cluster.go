@@ -95,7 +95,8 @@ func Bucket(ctx context.Context, cfg objectstore.Config, prefix string) Finding 
 		err = bucketprobe.Run(ctx, b, prefix)
 	}
 	if err != nil {
-		return bad(check, Fail, "check that the endpoint is reachable from here, that the bucket exists, and that the keys may read, write and delete in it", "bucket %s: %v", where, err)
+		return bad(check, Fail, "check that the endpoint is reachable from here, that the bucket exists, and that the keys may read, write and delete in it; "+
+			"behind a proxy or a private CA, check network.proxy with its password, and network.ca_file", "bucket %s: %v", where, err)
 	}
 	return ok(check, "bucket %s takes an object and gives it back in %s", where, time.Since(began).Round(time.Millisecond))
 }

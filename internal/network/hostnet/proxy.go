@@ -89,6 +89,16 @@ func (n Network) Secrets() []string {
 	return []string{cmp.Or(password, user.Username()), user.Username() + ":" + password, user.String()}
 }
 
+// Redact masks the proxy's password in a text.
+func (n Network) Redact(text string) string {
+	for _, secret := range n.Secrets() {
+		if secret != "" {
+			text = strings.ReplaceAll(text, secret, "***")
+		}
+	}
+	return text
+}
+
 // OnLoopback reports whether the proxy's address is one that containers cannot use.
 func (n Network) OnLoopback() bool {
 	host := n.proxyURL().Hostname()

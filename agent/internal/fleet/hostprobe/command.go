@@ -14,6 +14,7 @@ import (
 
 	"github.com/slipway-ci/slipway/internal/base/detach"
 	"github.com/slipway-ci/slipway/internal/base/retry"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 )
 
 const (
@@ -208,6 +209,6 @@ func (t *tail) Write(p []byte) (int, error) {
 func (t *tail) lastLine() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	text := strings.TrimSpace(string(t.data))
+	text := strings.TrimSpace(hostnet.Current().Redact(string(t.data)))
 	return Line(text[strings.LastIndexAny(text, "\r\n")+1:])
 }
