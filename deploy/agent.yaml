@@ -74,7 +74,7 @@
 ##   Disk usage in percent at which recently used data is deleted too.
 #   hard: 85
 
-##   Disk usage in percent at which new steps are refused.
+##   Disk usage in percent at which new steps are refused, at most a quarter of the disk.
 #   refuse: 90
 
 ##   Free space below which new steps are refused.

@@ -31,6 +31,9 @@ func TestRunsAreRefusedBeforeMemoryIsFull(t *testing.T) {
 		if ci.KindOf(err) != ci.Exhausted || !strings.Contains(err.Error(), c.refusal) {
 			t.Fatalf("tenant %s: got %v, want %q", c.tenant, err, c.refusal)
 		}
+		if !strings.Contains(strings.Join(b.MemoryWarnings(), "\n"), c.refusal) {
+			t.Errorf("the status lacks %q: %q", c.refusal, b.MemoryWarnings())
+		}
 		has := b.store.View().TenantBytes(c.tenant)
 		if has < c.atLeast {
 			t.Errorf("tenant %s was refused at %d bytes, below %d", c.tenant, has, c.atLeast)

@@ -16,13 +16,13 @@ type Budget int64
 // Minimum is the smallest budget that can be configured.
 const Minimum = 512 << 20
 
-// OrHost returns the configured budget. If that is zero, it returns the host's memory or the limit of this
-// process's cgroup, whichever is lower.
+// OrHost returns the lowest of the host's memory, the limit of this process's cgroup, and a configured budget other than zero.
 func OrHost(configured int64) Budget {
+	sources := []memlimit.Provider{memlimit.FromSystem, memlimit.FromCgroup}
 	if configured > 0 {
-		return Budget(configured)
+		sources = append(sources, memlimit.Limit(uint64(configured)))
 	}
-	return lowest(memlimit.FromSystem, memlimit.FromCgroup)
+	return lowest(sources...)
 }
 
 func lowest(sources ...memlimit.Provider) Budget {

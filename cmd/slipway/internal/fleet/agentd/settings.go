@@ -89,7 +89,7 @@ type Settings struct {
 		// Disk usage in percent at which recently used data is deleted too.
 		// Default: `85`
 		Hard float64 `key:"hard"`
-		// Disk usage in percent at which new steps are refused.
+		// Disk usage in percent at which new steps are refused, at most a quarter of the disk.
 		// Default: `90`
 		Refuse float64 `key:"refuse"`
 		// Free space below which new steps are refused.
