@@ -99,7 +99,21 @@ func agentVariables(dataDir string) (variables []string, running bool) {
 			variables = append(variables, pair)
 		}
 	}
-	return variables, err == nil
+	commandLine, _ := os.ReadFile(filepath.Join(process, "cmdline")) // it is readable if the environment is
+	return append(variables, overridesIn(string(commandLine))...), err == nil
+}
+
+// overridesIn returns the --set flags of a NUL-separated command line as variables.
+func overridesIn(commandLine string) (variables []string) {
+	flags := strings.Split(strings.ReplaceAll(commandLine, "\x00--set=", "\x00--set\x00"), "\x00--set\x00")
+	for _, rest := range flags[1:] {
+		pair, _, _ := strings.Cut(rest, "\x00")
+		key, value, _ := strings.Cut(pair, "=")
+		if configuresAgent(settings.Variable(key)) {
+			variables = append(variables, settings.Variable(key)+"="+value)
+		}
+	}
+	return variables
 }
 
 // lockHolder returns the directory in /proc of the process that has locked a file, or "".
