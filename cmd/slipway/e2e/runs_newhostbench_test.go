@@ -94,8 +94,8 @@ func (f *newHostBench) newHost() *host {
 	f.hosts++
 	name := fmt.Sprint("h", f.hosts)
 	kit := f.kit(f.path(name))
-	kit.Store.AccessKey = f.other.AccessKey
-	kit.Store.SecretKey = f.other.SecretKey
+	kit.Store.AccessKey = "" // the coordinator withholds these keys, and a change would restart the agent
+	kit.Store.SecretKey = ""
 	err := kit.Save(filepath.Join(f.path(name), "kit.json"))
 	if err != nil {
 		f.b.Fatal(err)

@@ -41,7 +41,7 @@ const (
 func newHostProjects() []newHostProject {
 	const script = webUI + "/src/main.tsx"
 	return []newHostProject{
-		{"go", packGoRoot, "shared/spec/lint.go", "const Change%d = 1", (*newHostBench).goWorkflow},
+		{"go", packGoRoot, "shared/spec/workflow_steps.go", "const Change%d = 1", (*newHostBench).goWorkflow},
 		{"npm", packNode, script, "console.debug(%d);", (*newHostBench).npmWorkflow},
 		{"dockerfile", packNode, script, "console.debug(%d);", (*newHostBench).buildWorkflow},
 		{"restore-1x", "", "README.md", "%d", restoreWorkflow(30)},

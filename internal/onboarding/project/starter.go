@@ -85,7 +85,10 @@ var versionFromGit = regexp.MustCompile(`(?i)setuptools.scm|hatch-vcs|versioneer
 // Checkout returns the entries of a starter's key of that name.
 func (p *Project) Checkout(t *Starter) (entries []string) {
 	s := p.source.sub(cmp.Or(t.Dir, "."))
-	manifests := strings.Fields("pyproject.toml setup.py setup.cfg package.json Makefile pom.xml build.gradle build.gradle.kts Cargo.toml build.rs")
+	manifests := strings.Fields("pyproject.toml setup.py setup.cfg package.json pom.xml build.gradle build.gradle.kts Cargo.toml build.rs")
+	if t.Language == "" {
+		manifests = append(manifests, t.Manifest) // the Makefile or script that runs the tests
+	}
 	if !slices.ContainsFunc(manifests, func(name string) bool { return versionFromGit.MatchString(s.read(name)) }) {
 		entries = append(entries, "depth: 1")
 	}
