@@ -139,7 +139,8 @@ func pack(ctx context.Context, w io.Writer, dir string, mac hash.Hash, limit int
 	if err != nil {
 		return err
 	}
-	p := packer{out: tar.NewWriter(io.MultiWriter(zip, mac)), budget: budget{limit: limit}, linked: map[uint64]string{}}
+	signed := newSigner(mac)
+	p := packer{out: tar.NewWriter(io.MultiWriter(zip, signed)), budget: budget{limit: limit}, linked: map[uint64]string{}}
 	p.buffer = make([]byte, copyBuffer)
 	defer zip.Reset(io.Discard) // waits for its goroutines
 	if err := walk(ctx, dir, p.add); err != nil {
@@ -148,7 +149,7 @@ func pack(ctx context.Context, w io.Writer, dir string, mac hash.Hash, limit int
 	if err := p.out.WriteHeader(&tar.Header{Name: signatureName, Mode: 0o600, Size: int64(mac.Size())}); err != nil {
 		return err
 	}
-	if _, err := p.out.Write(mac.Sum(nil)); err != nil {
+	if _, err := p.out.Write(signed.sum()); err != nil {
 		return err
 	}
 	return errors.Join(p.out.Close(), zip.Close())

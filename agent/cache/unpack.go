@@ -55,7 +55,8 @@ func unpack(r io.Reader, dir string, mac hash.Hash, limit int64) (int64, error) 
 	}
 	u := &unpacker{root: root, now: time.Now(), buffer: make([]byte, copyBuffer), open: []openDir{{fd: top}}}
 	defer u.close()
-	return u.extract(tar.NewReader(io.TeeReader(zip, mac)), mac, budget{limit: limit})
+	signed := newSigner(mac)
+	return u.extract(tar.NewReader(io.TeeReader(zip, signed)), signed, budget{limit: limit})
 }
 
 func (u *unpacker) close() {
@@ -64,7 +65,7 @@ func (u *unpacker) close() {
 	}
 }
 
-func (u *unpacker) extract(in *tar.Reader, mac hash.Hash, left budget) (int64, error) {
+func (u *unpacker) extract(in *tar.Reader, signed *signer, left budget) (int64, error) {
 	for {
 		h, err := in.Next()
 		switch {
@@ -73,8 +74,8 @@ func (u *unpacker) extract(in *tar.Reader, mac hash.Hash, left budget) (int64, e
 		case err != nil:
 			return 0, err
 		case h.Name == signatureName:
-			want := mac.Sum(nil)
-			got := make([]byte, mac.Size())
+			want := signed.sum()
+			got := make([]byte, len(want))
 			_, err = io.ReadFull(in, got)
 			if err != nil || !hmac.Equal(got, want) {
 				return 0, errors.New("the archive's signature is invalid")
@@ -132,7 +133,7 @@ func (u *unpacker) addDir(h *tar.Header, base string) error {
 }
 
 func (u *unpacker) addFile(h *tar.Header, base string, content io.Reader) error {
-	fd, err := unix.Openat(u.parent().fd, base, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
+	fd, err := unix.Openat(u.parent().fd, base, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY|unix.O_CLOEXEC, modeOf(h))
 	if err != nil {
 		return err
 	}
@@ -158,12 +159,25 @@ func (u *unpacker) closeOutside(name string) error {
 // finish sets the owner, time and mode of an entry of the current directory. A time from a host whose clock
 // is ahead would make stale output look newer than the workspace.
 func (u *unpacker) finish(fd int, h *tar.Header) error {
-	_ = unix.Fchown(fd, h.Uid, h.Gid) // only root may; otherwise the runtime opens the files for the step's user
+	// Most entries are created with the right owner and mode, and a change is journaled.
+	var created unix.Stat_t
+	err := unix.Fstat(fd, &created)
+	if err != nil {
+		return err
+	}
+	if int(created.Uid) != h.Uid || int(created.Gid) != h.Gid {
+		_ = unix.Fchown(fd, h.Uid, h.Gid) // only root may; otherwise the runtime opens the files for the step's user
+	}
 	modified := h.ModTime
 	if modified.After(u.now) {
 		modified = u.now
 	}
 	times := []unix.Timespec{unix.NsecToTimespec(u.now.UnixNano()), unix.NsecToTimespec(modified.UnixNano())}
-	err := unix.UtimesNanoAt(u.parent().fd, path.Base(h.Name), times, unix.AT_SYMLINK_NOFOLLOW)
-	return errors.Join(err, unix.Fchmod(fd, uint32(h.Mode&0o777)))
+	err = unix.UtimesNanoAt(u.parent().fd, path.Base(h.Name), times, unix.AT_SYMLINK_NOFOLLOW)
+	if err != nil || int64(created.Mode&0o7777) == int64(modeOf(h)) {
+		return err
+	}
+	return unix.Fchmod(fd, modeOf(h))
 }
+
+func modeOf(h *tar.Header) uint32 { return uint32(h.Mode & 0o777) }
