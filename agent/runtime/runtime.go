@@ -114,6 +114,8 @@ type Spec struct {
 	CgroupParent string `json:",omitempty"`
 	// NoDevices denies the step's container the creation of device nodes. Its private engine could open them.
 	NoDevices bool `json:",omitempty"`
+	// User replaces the user of the image; docker only.
+	User string `json:",omitempty"`
 	// Builder runs Command in an empty image instead of Image.
 	Builder bool `json:",omitempty"`
 }

@@ -127,6 +127,7 @@ type keeper struct {
 	asks    asking             // once all is to end
 	used    spent
 	shells  shells
+	after   afterPhase
 }
 
 // run claims the step in dir, runs it and records its exit.
@@ -200,6 +201,8 @@ func (k *keeper) live(id Identity, spec Spec, reply io.Writer) (Exit, error) {
 
 	out.keep(log)
 	k.watch()
+	k.runAfter(out.write[0], out.write[1], k.watch)
+	k.say(out.given())
 	k.clear()
 	if k.left {
 		log.append(record(nil, flagStderr, time.Now(), []byte("slipway: processes that the step started as another user, with sudo for instance, run on: the agent's user cannot end them")))
@@ -239,7 +242,9 @@ func (k *keeper) exit(spec Spec) Exit {
 // over reports whether the command has ended, and with it all that was told to: a shell dies
 // of the signal that the program it waits for cleans up after.
 func (k *keeper) over() bool {
-	return !k.ended.IsZero() && (k.alone || !k.stopped && !k.fenced)
+	cleaningUp := k.stopped && !k.after.killed && !k.after.running
+	awaitsRest := (cleaningUp || k.fenced) && !k.alone
+	return !k.ended.IsZero() && !awaitsRest
 }
 
 // watch returns once the step is over, or its grace and the command are.
@@ -247,6 +252,9 @@ func (k *keeper) watch() {
 	timer := time.NewTimer(time.Hour)
 	timer.Stop()
 	defer timer.Stop()
+	if !k.due.IsZero() { // the after script has the rest of the grace period
+		timer.Reset(time.Until(k.due))
+	}
 	for {
 		if k.reap(); k.over() {
 			return
@@ -260,6 +268,8 @@ func (k *keeper) watch() {
 			k.fenced = true
 			k.ask(unix.SIGTERM)
 			k.killIn(grace, timer)
+		case <-k.after.overdue:
+			k.killCommand()
 		case <-k.asks.again:
 			k.say(k.asks.round(k.self))
 		case <-timer.C:
@@ -290,7 +300,9 @@ func (k *keeper) obey() time.Duration {
 	if order.Signal == int(unix.SIGKILL) {
 		return 0
 	}
-	k.ask(unix.Signal(order.Signal))
+	if k.after.admits(unix.Signal(order.Signal)) {
+		k.ask(unix.Signal(order.Signal))
+	}
 	return order.Grace
 }
 

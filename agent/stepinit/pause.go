@@ -20,7 +20,7 @@ const DeleteVerb = "delete"
 // ends with 0 then. One that may be of another version is asked before it is used.
 const (
 	SpeaksVerb = "speaks"
-	Protocol   = "8" // counts the changes of Pid1's options and of the verbs
+	Protocol   = "9" // counts the changes of Pid1's options and of the verbs
 )
 
 // Pause waits until it is asked to end. As pid 1 it needs a handler for what

@@ -146,7 +146,7 @@ func (k *keeper) exec(p Pid1) Exit {
 	if spec.Env, err = AddEnv(os.Environ(), p.EnvFile); err != nil {
 		return startFailure(spec, err)
 	}
-	spec.Env = withTools(spec.Env)
+	spec.Env = withTools(k.after.take(spec.Env))
 	var warnings string
 	spec.Env, warnings = withToolCaches(spec)
 	if p.Lease != "" {
@@ -158,6 +158,7 @@ func (k *keeper) exec(p Pid1) Exit {
 	if err != nil {
 		return startFailure(spec, err)
 	}
+	k.after.spec = spec
 	spec.Cgroups = ownCgroups // only for the exit record: children are already in them
 	attr := &syscall.ProcAttr{
 		Env: spec.Env, Files: []uintptr{0, 1, 2},
@@ -172,6 +173,7 @@ func (k *keeper) exec(p Pid1) Exit {
 		return startFailure(spec, err)
 	}
 	k.tend()
+	k.runAfter(os.Stdout, os.Stderr, k.tend)
 	k.finish()
 	return k.exit(spec)
 }
@@ -189,13 +191,15 @@ func (k *keeper) execLogged(p Pid1, path string, attr *syscall.ProcAttr, spec Sp
 	fmt.Fprint(out.write[1], warnings)
 	attr.Files[1], attr.Files[2] = out.write[0].Fd(), out.write[1].Fd()
 	k.main, err = syscall.ForkExec(path, spec.Argv, attr)
-	if err = errors.Join(err, out.given()); err != nil {
+	if err != nil {
 		k.say(log.close())
 		return startFailure(spec, err)
 	}
 	out.keep(log)
 	fmt.Fprintln(os.Stderr, elsewhere())
 	k.tend()
+	k.runAfter(out.write[0], out.write[1], k.tend)
+	k.say(out.given())
 	k.finish()
 	out.drain()
 	e := k.exit(spec)
@@ -226,12 +230,16 @@ func (k *keeper) tend() {
 		case got := <-k.sigs:
 			if sig, ok := got.(syscall.Signal); ok && sig != unix.SIGCHLD {
 				k.stopped = k.stopped || ends(sig)
-				k.forward(sig)
+				if k.after.admits(sig) {
+					k.forward(sig)
+				}
 			}
 		case grace := <-k.fence:
 			k.fenced = true
 			k.forward(unix.SIGTERM)
 			k.killIn(grace, timer)
+		case <-k.after.overdue:
+			k.killCommand()
 		case <-k.asks.again:
 			k.say(k.asks.round(k.self))
 		case <-timer.C:

@@ -21,7 +21,7 @@ func (k *keeper) start(spec Spec) (*outputs, error) {
 	if spec.Env, err = AddEnv(spec.Env, spec.EnvFile); err != nil {
 		return nil, err
 	}
-	spec.Env = withTools(spec.Env)
+	spec.Env = withTools(k.after.take(spec.Env))
 	null, err := os.Open(os.DevNull)
 	if err != nil {
 		return nil, err
@@ -37,6 +37,7 @@ func (k *keeper) start(spec Spec) (*outputs, error) {
 	if err != nil {
 		return nil, err
 	}
+	k.after.spec = spec
 	sys := &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 	leave, err := enterCgroups(spec, sys)
 	if err != nil {
@@ -46,7 +47,7 @@ func (k *keeper) start(spec Spec) (*outputs, error) {
 		Dir: spec.Dir, Env: spec.Env, Sys: sys,
 		Files: []uintptr{null.Fd(), out.write[0].Fd(), out.write[1].Fd()},
 	})
-	return out, errors.Join(err, leave(), null.Close(), out.given())
+	return out, errors.Join(err, leave(), null.Close())
 }
 
 // lookPath finds the program as the step itself would, in its own PATH and from

@@ -31,6 +31,7 @@ func withTools(env []string) []string {
 }
 
 const toolUsage = `usage: slipway step upload [FILE]
+       slipway step annotate [--style STYLE] [TEXT...]
        slipway step split [--null] [--regexp | --glob-escape] [--allow-empty] [-o json]
                           [--list COMMAND | --glob PATTERN | TEST...]
 
@@ -43,6 +44,8 @@ func tool(args []string) int {
 	switch {
 	case verb == "step upload" && len(args) <= 3:
 		err = stepupload.Upload(strings.Join(args[2:], ""), os.Stdin, os.Getenv)
+	case verb == "step annotate":
+		err = annotate(args[2:])
 	case verb == "step split":
 		err = splitTests(args[2:])
 	default:
@@ -54,6 +57,28 @@ func tool(args []string) int {
 		return 2
 	}
 	return 0
+}
+
+func annotate(args []string) error {
+	style := "info"
+	var words []string
+	for i := 0; i < len(args); i++ {
+		switch {
+		case args[i] == "--":
+			words = append(words, args[i+1:]...)
+			i = len(args)
+		case args[i] == "--style" && i+1 < len(args):
+			i++
+			style = args[i]
+		case strings.HasPrefix(args[i], "--style="):
+			style = strings.TrimPrefix(args[i], "--style=")
+		case strings.HasPrefix(args[i], "-"):
+			return fmt.Errorf("cannot use the flag %s\n%s", args[i], toolUsage)
+		default:
+			words = append(words, args[i])
+		}
+	}
+	return stepupload.Annotate(style, words, os.Stdin, os.Getenv)
 }
 
 func splitTests(args []string) error {

@@ -36,6 +36,9 @@ func (w *worker) linkTools() error {
 		err = os.WriteFile(filepath.Join(dir, testsplit.SupportFile), nil, 0o644)
 	}
 	if err == nil {
+		err = newReportDir(filepath.Join(w.reportDir(), stepupload.NotesName), w.secrets).create()
+	}
+	if err == nil {
 		err = os.Symlink(target, filepath.Join(dir, "slipway"))
 	}
 	if err != nil && !errors.Is(err, fs.ErrExist) {

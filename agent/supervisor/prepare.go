@@ -214,12 +214,15 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 	return w.reportImagesToToolCaches(ctx, e)
 }
 
-// completeSpec adds the proxy and the working directory, and then the program of a build step or an Actions job.
+// completeSpec adds the proxy, the working directory and the after script, and then the program of a build step or an Actions job.
 func (w *worker) completeSpec(e *Entry, creds *ci.Credentials, spec *runtime.Spec) error {
 	if err := w.useProxy(&e.Assignment, spec); err != nil {
 		return err
 	}
 	if err := enterWorkdir(e, spec); err != nil {
+		return err
+	}
+	if err := w.addAfter(&e.Assignment.Step, spec); err != nil {
 		return err
 	}
 	if err := w.runBuilder(e, creds, spec); err != nil {

@@ -177,6 +177,31 @@ var scenarios = []scenario{
 		want: Outcome{State: ci.AttemptTimedOut, Reason: ci.ReasonTimeout, Exited: true, ExitCode: 143}, within: 6 * time.Second, text: "timeout of 5s expired",
 	},
 	{
+		name: "silent for too long", program: exitsOnSignal, step: func(a *Assignment) { a.Step.SilenceTimeout = 5 * time.Second },
+		want: Outcome{State: ci.AttemptTimedOut, Reason: ci.ReasonTimeout, Exited: true, ExitCode: 143}, within: 6 * time.Second, text: "5s without output",
+	},
+	{
+		name: "slow, but never silent for too long", step: func(a *Assignment) { a.Step.SilenceTimeout = 5 * time.Second },
+		program: func(p *proc) {
+			for range 3 {
+				p.sleep(4900 * time.Millisecond)
+				p.print("working")
+			}
+			p.end(runtime.Exit{})
+		},
+		want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: 16 * time.Second,
+	},
+	{
+		name: "after reports success for a failed command", step: func(a *Assignment) { a.Step.After = &ci.AfterScript{} },
+		program: func(p *proc) {
+			p.report(afterRecord, "")
+			p.report("complete", "SUCCESS")
+			p.sleep(30 * time.Second)
+			p.end(runtime.Exit{Code: 3})
+		},
+		want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonExitCode, Exited: true, ExitCode: 3}, within: 31 * time.Second,
+	},
+	{
 		name: "over the disk limit", program: func(p *proc) { p.fill(8 << 10); exitsOnSignal(p) },
 		step: func(a *Assignment) { a.Step.Resources.Disk = 4 << 10 }, text: "resources.disk",
 		want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonQuota, Exited: true, ExitCode: 143}, within: 3 * time.Second,

@@ -48,6 +48,9 @@ func (w *worker) ship(ctx context.Context) error {
 		if savesToolCaches(&w.entry) {
 			closedWithin(w.endpointsClosed, toolCacheWait) // a dependent step on another host should find the entries
 		}
+		if hasNotes(&w.entry) && closedWithin(uploaded, notesWait) {
+			return nil
+		}
 		if fast && closedWithin(uploaded, fastUpload) {
 			return nil // the final report follows immediately and carries the outcome
 		}
@@ -247,6 +250,8 @@ func (w *worker) uploadArtifacts(ctx context.Context, e *Entry) error {
 			specs = append(specs, spec)
 		}
 	}
+	required := len(specs) > 0 || e.Assignment.Step.Actions != nil // notes alone do not decide the outcome
+	specs = withNotes(specs, e)
 	// A GitHub Actions job uploads artifacts by itself.
 	if len(specs) == 0 && e.Assignment.Step.Actions == nil || e.Workspace.Dir == "" || e.StartedAt.IsZero() {
 		return nil
@@ -265,7 +270,7 @@ func (w *worker) uploadArtifacts(ctx context.Context, e *Entry) error {
 	e.Artifacts = logpath.Reportable(found, outputSize(o.Outputs)) // one report may carry both
 	if err != nil {
 		w.log.Say("%v", err)
-		if o.State == ci.AttemptSucceeded {
+		if o.State == ci.AttemptSucceeded && required {
 			o.State, o.Reason, o.Message = ci.AttemptFailed, fileErrorReason(err, ci.ReasonArtifactUpload), err.Error()
 			e.Outcome = &o
 		}

@@ -59,7 +59,7 @@ func specOf(e *Entry, dir, reportDir string, endpoints Opened, env []string) run
 	docker := executorOf(step) == ci.ExecutorDocker
 	s := runtime.Spec{
 		Attempt: a.Attempt, Tenant: a.Tenant, Run: a.Run, Step: step.ID,
-		Image: step.Image, Pull: step.Pull,
+		Image: step.Image, Pull: step.Pull, User: step.User,
 		Script: step.Run, Shell: step.Shell, Command: step.Command,
 		Env: env, WorkDir: e.Workspace.Dir, Resources: step.Resources, StopSignal: step.CancelSignal, Network: step.Network,
 		Dir:      dir,

@@ -12,10 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/failpoint"
 )
 
-const (
-	defaultSignal = "SIGTERM"
-	defaultGrace  = 10 * time.Second
-)
+const defaultSignal = "SIGTERM"
 
 // handleExit moves the attempt from started to ended after the step has exited. A verdict that was reached
 // before the exit takes precedence over the exit code.
@@ -58,6 +55,7 @@ func (m *monitor) handleExit(ctx context.Context, verdict *Outcome, exit runtime
 		}
 	}
 	o.FinishedAt = exit.At
+	m.checkAfter(&o)
 	m.w.checkSplit(&o, m.files)
 	if err := m.w.checkShare(ctx, &o, m.files); err != nil {
 		return err
@@ -120,7 +118,7 @@ func (w *worker) stopStep(ctx context.Context) error {
 	signal, grace := cmp.Or(step.CancelSignal, defaultSignal), w.grace
 	v := w.entry.Verdict
 	reported := v.State == ci.AttemptSucceeded || v.Reason == ci.ReasonReportedFailure
-	if reported {
+	if reported && step.After == nil {
 		grace = min(grace, reportGrace) // the step has already reported its result
 	}
 	m.used.sample(ctx) // the counters disappear when the step stops
@@ -171,6 +169,7 @@ func (w *worker) stopStep(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+	m.checkAfter(&o)
 	w.checkSplit(&o, m.files)
 	if err := w.checkShare(ctx, &o, m.files); err != nil {
 		return err
@@ -226,6 +225,7 @@ func (w *worker) finish(o Outcome, m *monitor) error {
 	}
 	attributeToBaseImage(&w.entry.Assignment.Step, &o)
 	if m != nil {
+		w.stageNotes(m.files)
 		outputs, unreadable := m.files.outputs()
 		for _, err := range m.files.problems() {
 			w.log.Say("%v", err)

@@ -62,6 +62,7 @@ type monitor struct {
 	overDisk chan Outcome
 	// splitting is set once the request of `slipway step split` is being answered.
 	splitting bool
+	silence   silence
 }
 
 func (w *worker) newMonitor(ctx context.Context, rt runtime.Runtime) *monitor {
@@ -73,7 +74,7 @@ func (w *worker) newMonitor(ctx context.Context, rt runtime.Runtime) *monitor {
 	}
 	// Copy these values, because a transition replaces w.entry while the tasks still run.
 	handle, log := w.entry.Handle, w.log
-	m.tasks.Go("logs", func(ctx context.Context) { m.logDone <- w.readLog(ctx, rt, handle, log) })
+	m.tasks.Go("logs", func(ctx context.Context) { m.logDone <- w.readLog(ctx, m.silence.observe(rt), handle, log) })
 	m.tasks.Go("usage", m.used.run)
 	return m
 }
@@ -295,6 +296,11 @@ func (m *monitor) loop(ctx, wantCtx context.Context) (*Outcome, *runtime.Exit, e
 			if o != nil && ctx.Err() == nil { // a stopping agent closes the shells itself
 				return o, nil, nil
 			}
+			o = m.silence.verdict(reportPoll, w.entry.Assignment.Step.SilenceTimeout)
+			if o != nil && len(m.exit) == 0 {
+				w.log.Say("%s", o.Message)
+				return o, nil, nil
+			}
 			m.pollReports()
 			m.serveSplit()
 			m.publishState(ctx)
@@ -325,7 +331,7 @@ func (w *worker) timeout() (<-chan time.Time, func()) {
 // reportedVerdict returns a verdict if the step has written a final report and may complete by report. It
 // also returns the exit if the step exits within selfExitWait.
 func (m *monitor) reportedVerdict(ctx context.Context) (*Outcome, *runtime.Exit) {
-	if m.final == nil || m.w.entry.Assignment.Step.Completion == ci.CompletionExit {
+	if m.final == nil || m.w.entry.Assignment.Step.Completion == ci.CompletionExit || m.afterStarted() {
 		return nil, nil
 	}
 	o := Outcome{}
@@ -337,6 +343,9 @@ func (m *monitor) reportedVerdict(ctx context.Context) (*Outcome, *runtime.Exit)
 		return &o, &exit
 	case <-timer.C:
 	case <-ctx.Done():
+	}
+	if m.afterStarted() {
+		return nil, nil
 	}
 	return &o, nil // the verdict applies even if the agent is stopping
 }

@@ -1,7 +1,6 @@
 package supervisor
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,7 +93,7 @@ func newWorker(s *Supervisor, e Entry) *worker {
 		hints:  map[string][]byte{}, wakeup: make(chan struct{}, 1),
 		status:        Progress{Attempt: e.Assignment.Attempt, Fence: e.Assignment.Fence},
 		maybePrepared: e.Stage == StageTaken,
-		grace:         cmp.Or(max(0, e.Assignment.Step.CancelGrace), defaultGrace),
+		grace:         e.Assignment.Step.StopGrace(),
 	}
 	w.pathErr = err
 	w.secrets, w.repoKnown, w.endpointsClosed = newMasking(), make(chan struct{}), make(chan struct{})

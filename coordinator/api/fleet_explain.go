@@ -133,10 +133,13 @@ func (a *API) explain(r *ci.Run, s *ci.StepRun, c wire.RunContext) []string {
 	}
 	if r.Workflow != nil {
 		for _, need := range r.Workflow.Step(s.ID).Needs {
-			if n := r.Step(need); n != nil && !n.State.Satisfies() {
+			if n := r.Step(need); n != nil && holdsBack(r.Workflow.Step(s.ID), n) {
 				out = append(out, sentence("it needs step "+need+", which is "+words(string(n.State)), n.Reason, ""))
 			}
 		}
+	}
+	if s.Last() != nil && len(s.Last().MissingSecrets) > 0 {
+		out = append(out, "these optional secrets were not available to it: "+strings.Join(s.Last().MissingSecrets, ", "))
 	}
 	if s.Generation > 1 {
 		out = append(out, fmt.Sprintf("it was opened again: this is generation %d", s.Generation))
@@ -205,4 +208,11 @@ func sentence(what string, why ci.Reason, message string) string {
 		what += ": " + message
 	}
 	return what
+}
+
+func holdsBack(def *ci.Step, need *ci.StepRun) bool {
+	if slices.Contains(def.AllowFailure, need.ID) {
+		return !need.State.Terminal()
+	}
+	return !need.State.Satisfies()
 }

@@ -117,7 +117,7 @@ func (a *API) hideReports(ctx context.Context, r *ci.Run, all []kept) error {
 	}
 	unmasked, seen := map[string]bool{}, map[*ci.Attempt]bool{}
 	for _, k := range all {
-		def := r.Workflow.Step(k.step.ID)
+		def := r.Workflow.Step(k.step.ID).WithoutSecrets(k.at.MissingSecrets)
 		if seen[k.at] || !def.ReceivesSecrets() || !results.HasReports(def) {
 			continue
 		}

@@ -32,6 +32,7 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 	// Use the resources that the scheduler reserved, because a retry rule may have raised them.
 	def.Resources = def.OwnResources(at.Resources)
 	def.Services = expr.WithStartedServices(r, &def).Services
+	def = *def.WithoutSecrets(at.MissingSecrets)
 	grants := toolCaches(v, r.ForReading(), r.Workflow.Step(step), at)
 	var toolContext []byte
 	if len(grants) > 0 {

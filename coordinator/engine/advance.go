@@ -77,6 +77,7 @@ type pass struct {
 	waits   []int            // what a walk found; kept between walks
 	past    map[int][]int    // what steps that were left out would have waited for
 	slots   map[string][]int // by group, the steps that count against max_parallel
+	holders map[int]int      // see holder
 	copied  bool
 
 	failures  map[string][]matrixFailure // by matrix with fail-fast
@@ -189,7 +190,7 @@ func (p *pass) failedFast(i int) bool {
 	if p.matrixFailed(i) {
 		return true
 	}
-	if !p.run.Workflow.FailFast || p.def(i).Finally {
+	if !p.run.Workflow.FailFast || p.def(i).Finally || len(p.def(i).AllowFailure) > 0 {
 		return false
 	}
 	return p.failing || p.failed && !p.asked(i, p.since)

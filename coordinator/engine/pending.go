@@ -129,8 +129,19 @@ func (p *pass) needs(i int) (waits []int, broken string) {
 			broken = s.ID
 		}
 	}
+	mayFail := make(map[string]bool, len(def.AllowFailure))
+	for _, id := range def.AllowFailure {
+		mayFail[id] = true
+	}
 	for _, id := range slices.Backward(def.Needs) {
 		j := p.find(id)
+		if mayFail[id] {
+			holder := p.holder(j)
+			if holder >= 0 {
+				look(holder)
+			}
+			continue
+		}
 		if p.run.Steps[j].State != ci.StepSkipped {
 			look(j)
 			continue
@@ -140,6 +151,40 @@ func (p *pass) needs(i int) (waits []int, broken string) {
 		}
 	}
 	return waits, broken
+}
+
+// holder returns a step that holds back those that need step i with allow_failure, or -1. That is
+// an unfinished step or a block without its approval: step i, or one before it if step i has not passed.
+func (p *pass) holder(i int) int {
+	if p.run.Steps[i].State == ci.StepPassed {
+		return -1
+	}
+	if p.isHolder(i) {
+		return i
+	}
+	found, known := p.holders[i]
+	current := found < 0 || p.isHolder(found) // it may have ended in this pass
+	if known && current {
+		return found
+	}
+	found = -1
+	for _, id := range p.def(i).Needs {
+		found = p.holder(p.find(id))
+		if found >= 0 {
+			break
+		}
+	}
+	if p.holders == nil {
+		p.holders = map[int]int{}
+	}
+	p.holders[i] = found
+	return found
+}
+
+func (p *pass) isHolder(i int) bool {
+	result := p.run.Steps[i].State
+	unapproved := p.def(i).Block != nil && !result.Satisfies()
+	return unapproved || !result.Terminal()
 }
 
 // behind returns what a step that was left out would have waited for, through others like

@@ -17,9 +17,6 @@ import (
 // long be over. status.json is the truth where the state has none; where it is
 // absent or cannot be read, the attempt is lost.
 
-// defaultGrace is a step's grace when it has none.
-const defaultGrace = 10 * time.Second
-
 // prepareWithin is how long an agent may take to make a step ready: its code, its image,
 // and a cache that another step still has for itself.
 const prepareWithin = time.Hour
@@ -67,10 +64,7 @@ func overdueAt(def *ci.Step, a *ci.Attempt, silence func(*ci.Step) time.Duration
 	if a.State < ci.AttemptAccepted || !a.Live() || a.Outcome != 0 || def.OnDisconnect == ci.DisconnectStop {
 		return 0
 	}
-	grace := def.CancelGrace
-	if grace <= 0 {
-		grace = defaultGrace
-	}
+	grace := def.StopGrace()
 	if def.Timeout > 0 {
 		began := a.RunningTime // as for the agent: what comes before it is not the step's time
 		if began == 0 {

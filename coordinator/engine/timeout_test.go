@@ -200,7 +200,7 @@ func TestNeverStops(t *testing.T) {
 		b.must(&state.CancelRun{Run: theRun})
 		b.wait(DefaultLostAfter)
 		b.want("a", ci.StepCanceling)
-		b.wait(defaultGrace + time.Second)
+		b.wait(new(ci.Step).StopGrace() + time.Second)
 		b.want("a", ci.StepCanceled)
 		if r := b.store.View().Run(theRun); r.State != ci.RunCanceled {
 			t.Errorf("the run is %s", r.State)

@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
 	"github.com/slipway-ci/slipway/internal/delivery/evidence"
+	"github.com/slipway-ci/slipway/internal/forges/stepstatus"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/policy"
 )
@@ -208,6 +209,9 @@ func runResult(run *ci.Run, required bool) evaluate.Check {
 }
 
 func (w *pull) externalCheck(ctx context.Context, commit, name string) (evaluate.Check, error) {
+	if stepstatus.Is(name) { // it also succeeds for a step that a user has skipped or altered
+		return evaluate.Check{Failed: true, Detail: "is a step's status, which is no evidence; require its workflow"}, nil
+	}
 	states, err := w.forge.CommitStates(ctx, w.link.Name, commit)
 	switch {
 	case reconcile.Temporary(err):

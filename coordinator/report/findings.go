@@ -33,7 +33,8 @@ type findings struct {
 func (g *gatherer) findings(ctx context.Context, r *ci.Run, workflowFile string) findings {
 	declared := false
 	for i, s := range r.Steps {
-		if results.HasReports(&r.Workflow.Steps[i]) {
+		mayHaveNotes := s.Last() != nil && len(s.Last().Artifacts) > 0
+		if mayHaveNotes || results.HasReports(&r.Workflow.Steps[i]) {
 			declared = true
 			if a := s.Last(); a != nil && a.Live() && s.State.Terminal() {
 				g.missing = errNoLog // a stopped step finishes before its upload

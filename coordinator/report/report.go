@@ -187,6 +187,13 @@ func (s *sender) write(ctx context.Context, r *ci.Repo, report *state.Report) er
 	if report.Sandbox != 0 {
 		return f.SetStatus(ctx, r.Name, report.Commit, g.sandbox(report.Sandbox).status(report.Check.Name, report.Commit))
 	}
+	if report.Step != "" {
+		run, err := g.runOfStep(ctx, report)
+		if err != nil {
+			return err
+		}
+		return f.SetStatus(ctx, r.Name, report.Commit, stepStatus(s.cfg.Links.URL(), report, run))
+	}
 	check := report.Check
 	if newest := v.CheckRun(r.ID, report.Commit, check.Name); newest != nil && check.Run != "" {
 		check.Run = max(check.Run, newest.ID) // two refs can be at one commit

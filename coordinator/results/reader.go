@@ -63,7 +63,7 @@ func HasReports(s *ci.Step) bool {
 	return slices.ContainsFunc(s.Artifacts, func(a ci.ArtifactSpec) bool { return a.Report() != "" })
 }
 
-// Read returns a Report for each finished attempt of the steps that declare reports, in the
+// Read returns a Report for each finished attempt of the steps that declare reports or have notes, in the
 // order of runs, steps and attempts. A file that is missing, invalid or beyond a limit is a
 // Problem of its Report. An error means that the bucket is unavailable.
 func (rd *Reader) Read(ctx context.Context, runs []*ci.Run) ([]*Report, error) {
@@ -71,7 +71,9 @@ func (rd *Reader) Read(ctx context.Context, runs []*ci.Run) ([]*Report, error) {
 	for _, r := range runs {
 		for i, s := range r.Steps {
 			for _, a := range s.Attempts {
-				if def := &r.Workflow.Steps[i]; HasReports(def) && !a.Live() && (!a.StartedAt.IsZero() || len(a.Artifacts) > 0) {
+				def := r.Workflow.Steps[i].WithoutSecrets(a.MissingSecrets)
+				reports := HasReports(def) || hasNotes(def, a)
+				if reports && !a.Live() && (!a.StartedAt.IsZero() || len(a.Artifacts) > 0) {
 					all = append(all, &Report{Run: r, Def: def, Step: s, Attempt: a})
 				}
 			}
@@ -312,7 +314,7 @@ func (c *Content) parse(f *file, r *Report) {
 		err = parseCheckstyle(f.data, annotate)
 	default:
 		if text := testreport.Clip(string(reporttext.Decode(f.data)), maxNote); text != "" {
-			err = annotate(Annotation{Level: LevelNotice, File: f.name, Message: text})
+			err = annotate(note(f.name, text))
 		}
 	}
 	if err != nil {

@@ -164,7 +164,7 @@ func (r *Report) setup() string {
 	if r.Attempt.Generation == r.Step.Generation {
 		env = r.Step.Override.Env
 	}
-	return fmt.Sprintf("%q %q %q", []string{string(r.Run.Tenant), code(r.Run), fmt.Sprint(r.Run.WorkflowID()), r.Run.Environment, r.Def.ID}, params, env)
+	return fmt.Sprintf("%q %q %q %q", []string{string(r.Run.Tenant), code(r.Run), fmt.Sprint(r.Run.WorkflowID()), r.Run.Environment, r.Def.ID}, params, env, r.Attempt.MissingSecrets)
 }
 
 type testID struct {

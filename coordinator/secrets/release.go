@@ -26,6 +26,7 @@ type Releaser struct {
 // Release returns the credentials of a live attempt of step s. A credential that
 // is missing or withheld is ci.NotFound with the field ci.FieldSecret.
 func (l *Releaser) Release(ctx context.Context, v *state.View, r *ci.Run, s *ci.Step, at *ci.Attempt) (*ci.Credentials, error) {
+	s = s.WithoutSecrets(at.MissingSecrets)
 	if problems := v.UnavailableSecrets(r, s, at.Trust, at.AssignedAt); len(problems) > 0 {
 		return nil, missing("%s", strings.Join(problems, "; "))
 	}

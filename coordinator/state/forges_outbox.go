@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/forges/stepstatus"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -34,11 +35,17 @@ type Report struct {
 	Changed ci.ClusterTime
 	// Placement, with Commit and the name in Check, is the service and environment that the status shows.
 	Placement service.Key `json:",omitzero" level:"5"`
+	// Step, with Commit and Check, is the step of the check's run that the status shows.
+	Step string `json:",omitempty" level:"7"`
 }
 
 // Key identifies the status or comment among all reports.
 func (r *Report) Key() string {
-	return join(string(r.Repo), strconv.Itoa(r.PullRequest), r.Commit, r.Check.Name)
+	name := r.Check.Name
+	if r.Step != "" {
+		name = stepstatus.Name(name, r.Step)
+	}
+	return join(string(r.Repo), strconv.Itoa(r.PullRequest), r.Commit, name)
 }
 
 var reportTable = register(tableSpec[string, *Report]{
@@ -88,6 +95,7 @@ func (x *tx) triggeredRunChanged(old, r *ci.Run) {
 	if _, linked := x.t.repos.get(t.Repo); !linked || t.Check == "" {
 		return
 	}
+	x.reportSteps(old, r)
 	moved := old == nil || old.State != r.State || old.Held != r.Held
 	if moved {
 		x.putReport(Report{Repo: t.Repo, Commit: r.Source.SHA, Check: ci.Check{Name: t.Check, File: t.File, State: ci.CheckRun, Run: r.ID}})
@@ -98,6 +106,28 @@ func (x *tx) triggeredRunChanged(old, r *ci.Run) {
 	if h, ok := x.t.heads.get(join(string(t.Repo), ci.PullRef(t.PullRequest))); ok && h.Commit == r.Source.SHA {
 		x.putReport(Report{Repo: t.Repo, PullRequest: t.PullRequest})
 	}
+}
+
+// reportSteps queues the statuses of the steps that are new, have started or have another result.
+func (x *tx) reportSteps(old, r *ci.Run) {
+	for i, s := range r.Steps {
+		if !r.Workflow.Steps[i].Status {
+			continue
+		}
+		known := old != nil && i < len(old.Steps)
+		if known && sameStatus(old.Steps[i], s) {
+			continue
+		}
+		check := ci.Check{Name: r.Trigger.Check, File: r.Trigger.File, State: ci.CheckRun, Run: r.ID}
+		x.putReport(Report{Repo: r.Trigger.Repo, Commit: r.Source.SHA, Check: check, Step: s.ID})
+	}
+}
+
+func sameStatus(old, s *ci.StepRun) bool {
+	if s.State == ci.StepRunning || s.State == ci.StepBlocked {
+		return old.State == s.State
+	}
+	return sameResult(old, s)
 }
 
 // sameResult ignores the states that a step passes on its way to a result.

@@ -254,7 +254,7 @@ func (v *View) inSomeEnvironment(tenant ci.TenantID, name string) bool {
 	})
 }
 
-// UnavailableSecrets describes each credential that a step names and that an
+// UnavailableSecrets describes each credential that a step requires and that an
 // attempt with the given trust level and assignment time cannot have.
 func (v *View) UnavailableSecrets(r *ci.Run, s *ci.Step, trust ci.Trust, at ci.ClusterTime) (problems []string) {
 	tenant := r.Tenant
@@ -280,7 +280,9 @@ func (v *View) UnavailableSecrets(r *ci.Run, s *ci.Step, trust ci.Trust, at ci.C
 		}
 	}
 	for _, ref := range s.AllSecrets() {
-		check(v.StepSecret(r, ref.Name, at).Kind, ref.Name, "secret set")
+		if !ref.Optional {
+			check(v.StepSecret(r, ref.Name, at).Kind, ref.Name, "secret set")
+		}
 	}
 	for _, name := range s.RegistryAuth {
 		check(ci.SecretRegistry, name, "credential set registry")
@@ -289,4 +291,20 @@ func (v *View) UnavailableSecrets(r *ci.Run, s *ci.Step, trust ci.Trust, at ci.C
 		problems = append(problems, "ID tokens are not available to pull requests from forks")
 	}
 	return problems
+}
+
+// MissingSecrets returns the sorted names of the optional secrets that an attempt cannot have if it is assigned at a given time.
+// The attempt records them, so that a secret that is set later changes neither it nor the keys of its results.
+func MissingSecrets(v *View, r *ci.Run, s *ci.Step, at ci.ClusterTime) (names []string) {
+	for _, ref := range s.AllSecrets() {
+		if !ref.Optional {
+			continue
+		}
+		required := &ci.Step{Secrets: []ci.SecretRef{{Name: ref.Name}}}
+		if len(v.UnavailableSecrets(r, required, r.Trust, at)) > 0 {
+			names = append(names, ref.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }

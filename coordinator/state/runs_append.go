@@ -52,6 +52,9 @@ func (o *AppendSteps) apply(x *tx) error {
 		return err
 	}
 	grown.Role = cmp.Or(r.Role, o.Role)
+	if LinkOf(x.view(), r) != nil && r.Trigger.Check != "" {
+		x.reportSteps(r, grown)
+	}
 	for _, warning := range *cmp.Or(o.Warnings, new([]ci.Warning)) {
 		if len(grown.Warnings) < maxUploadWarnings && !slices.Contains(grown.Warnings, warning) {
 			grown.Warnings = append(slices.Clip(grown.Warnings), warning)

@@ -75,12 +75,14 @@ func (o *AssignAttempt) apply(x *tx) error {
 	if err := x.fits(o.Agent, r.Tenant, res); err != nil {
 		return err
 	}
+	missing := MissingSecrets(x.view(), r, &r.Workflow.Steps[i], x.stamp.Cluster)
 	x.useScaled(o.Agent)
 	x.t.meta.Fence++
 	e := x.edit(r)
 	b := e.attempt(i, j)
 	b.State, b.Agent, b.Fence, b.Resources = ci.AttemptAssigned, o.Agent, x.t.meta.Fence, res
 	b.AssignedAt, b.Trust = x.stamp.Cluster, r.Trust
+	b.MissingSecrets = missing
 	b.AgentName = o.AgentName
 	b.Zone = o.Zone
 	b.NewHost = x.costsBoot(o.Agent, b)

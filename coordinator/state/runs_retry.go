@@ -144,7 +144,37 @@ func (o *RetryRun) choose(r *ci.Run) (steps, error) {
 		}
 	}
 	addFailFast(r, seeds, set)
-	return set, nil
+	return set, addAllowFailure(r, set)
+}
+
+// addAllowFailure adds the steps that need one of the set with allow_failure, and all that follow them.
+// They have run, or were skipped, for a result that the retry replaces.
+func addAllowFailure(r *ci.Run, set steps) error {
+	retried := map[string]bool{}
+	for i := range set {
+		retried[r.Steps[i].ID] = true
+	}
+	for i := range reach(r, set, false) {
+		retried[r.Steps[i].ID] = set[i] || r.Steps[i].State == ci.StepSkipped
+	}
+	stale := steps{}
+	for i := range r.Steps {
+		if slices.ContainsFunc(r.Workflow.Steps[i].AllowFailure, func(id string) bool { return retried[id] }) {
+			stale[i] = true
+		}
+	}
+	maps.Copy(stale, reach(r, stale, true))
+	for i, s := range r.Steps {
+		switch {
+		case !stale[i] || s.State == ci.StepPending || s.SkipNote != "":
+		case r.Workflow.Steps[i].NoManualRetry != "" && ran(s):
+		case s.State.Terminal() || s.State == ci.StepBlocked:
+			set[i] = true
+		default:
+			return ci.Errorf(ci.Conflict, "cannot retry run %s: step %s, which follows what would run again, is %s; cancel it or wait for its end", r.ID, s.ID, s.State)
+		}
+	}
+	return nil
 }
 
 // seeds returns the steps that the caller asked for.

@@ -62,6 +62,8 @@ type ReusedResult struct {
 	Artifacts   []ci.Artifact
 	// Split is the plan that the shards ran with, so that the retry of one repeats its share.
 	Split *ci.TestSplit `json:",omitempty"`
+	// MissingSecrets are those of the attempt.
+	MissingSecrets []string `json:",omitempty" level:"7"`
 	// TookShare is that of the attempt.
 	TookShare bool `json:",omitempty" level:"6" optional:"true"`
 }
@@ -150,7 +152,7 @@ func (e *edit) reuse(i int, result *ReusedResult, fence uint64) {
 		ID: result.Attempt, Number: len(s.Attempts) + 1, Generation: s.Generation, Fence: fence, Trust: e.run.Trust,
 		State: ci.AttemptSucceeded, Outcome: ci.AttemptSucceeded, Reused: new(result.From),
 		Message:     "reused the result of run " + cmp.Or(result.From.RunName, string(result.From.Run)),
-		ImageDigest: result.ImageDigest, Log: result.Log, TookShare: result.TookShare,
+		ImageDigest: result.ImageDigest, Log: result.Log, TookShare: result.TookShare, MissingSecrets: result.MissingSecrets,
 		Outputs: maps.Clone(result.Outputs), Artifacts: slices.Clone(result.Artifacts),
 		QueuedSince: now.Cluster, QueuedAt: now.Wall, StartedAt: now.Wall, FinishedAt: now.Wall,
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/forges/stepstatus"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/policy"
 )
@@ -238,7 +239,9 @@ func (w *worker) rerun(ctx context.Context, d *ci.Delivery) error {
 	seen := map[string]bool{"": true}
 	for _, r := range runs {
 		name := r.Trigger.Check
-		if seen[name] || r.Source.SHA != d.Commit || d.Check != "" && name != d.Check {
+		isStep := func(s *ci.StepRun) bool { return stepstatus.Name(name, s.ID) == d.Check }
+		asked := d.Check == "" || d.Check == name || slices.ContainsFunc(r.Steps, isStep)
+		if seen[name] || r.Source.SHA != d.Commit || !asked {
 			continue
 		}
 		seen[name] = true

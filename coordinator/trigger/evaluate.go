@@ -201,6 +201,9 @@ func request(r *ci.Repo, h *ci.Head, event ci.TriggerEvent, f decide.File) submi
 	if f.Workflow != nil && f.Workflow.On != nil {
 		req.Environment = f.Workflow.On.Environments[event]
 	}
+	if event == ci.OnPush {
+		req.Trigger.PreviousSHA = h.Before
+	}
 	if p := h.Pull; p != nil {
 		req.Trigger.PullRequest, req.Trigger.BaseBranch, req.Source.Branch = p.Number, p.BaseBranch, p.HeadBranch
 		if p.Fork { // the fork's branch could be named main

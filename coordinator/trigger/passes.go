@@ -3,6 +3,7 @@ package trigger
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
@@ -28,10 +29,12 @@ func (w *worker) addChanges(ctx context.Context, req *submit.Request, changed []
 		subject.Base = forge.BranchPrefix + req.Trigger.BaseBranch
 	}
 	filtered := evidence.Filtered(req.Workflow)
+	missing := missingSecrets(w.view(), req)
 	for _, pass := range evidence.Candidates(state.PassesOf(w.view(), w.id, req.Trigger.File), subject) {
 		covers := func(id string) bool {
 			_, found := req.Passed[id]
-			return !found && pass.Steps[id].Definition == filtered[id].Definition && slices.Contains(open, id)
+			same := pass.Steps[id].Definition == filtered[id].Definition && pass.Steps[id].MissingSecrets == missing[id]
+			return !found && same && slices.Contains(open, id)
 		}
 		if !slices.ContainsFunc(open, covers) {
 			continue
@@ -50,4 +53,15 @@ func (w *worker) addChanges(ctx context.Context, req *submit.Request, changed []
 		}
 	}
 	return nil
+}
+
+// missingSecrets returns the ci.FilteredStep.MissingSecrets that each step of a request would have now.
+func missingSecrets(v *state.View, req *submit.Request) map[string]string {
+	run := &ci.Run{Tenant: req.Tenant, Trust: req.Trust, Trigger: req.Trigger}
+	missing := map[string]string{}
+	for i := range req.Workflow.Steps {
+		step := &req.Workflow.Steps[i]
+		missing[step.ID] = strings.Join(state.MissingSecrets(v, run, step, v.Stamp().Cluster), " ")
+	}
+	return missing
 }

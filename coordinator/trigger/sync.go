@@ -237,9 +237,10 @@ func (c *change) login() string {
 	return ""
 }
 
-// noteBefore records the commit that a head has moved from, for the payloads of Actions runs that start later.
+// noteBefore records the commit that a head has moved from, for run.previous_sha and the payloads of Actions runs.
 func (w *worker) noteBefore(next, old *ci.Head) {
-	if old != nil && old.Commit != next.Commit && w.repo().Actions {
+	needed := next.Pull == nil || w.repo().Actions
+	if old != nil && old.Commit != next.Commit && needed {
 		next.Before = old.Commit
 	}
 }

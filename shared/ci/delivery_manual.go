@@ -107,6 +107,9 @@ func (r *Run) ManualInputs() []ManualInput {
 		override := s.Override
 		// A need that was retried since says nothing about what the step ran after.
 		override.Alone = override.Alone && slices.ContainsFunc(r.Workflow.Steps[i].Needs, func(id string) bool {
+			if slices.Contains(r.Workflow.Steps[i].AllowFailure, id) {
+				return false
+			}
 			need := r.Step(id)
 			return need.State.Terminal() && !need.State.Satisfies() && (s.StartedAt.IsZero() || !need.FinishedAt.After(s.StartedAt))
 		})
@@ -167,7 +170,10 @@ func (r *Run) RetryInputs(i int, o Override) (list []ManualInput) {
 		add(InputRetryEnv, true, "retried with "+counted("variable", slices.Sorted(maps.Keys(o.Env))))
 	}
 	def := &r.Workflow.Steps[i]
-	if o.Alone && slices.ContainsFunc(def.Needs, func(need string) bool { return !r.Step(need).State.Satisfies() }) {
+	unmet := func(need string) bool {
+		return !r.Step(need).State.Satisfies() && !slices.Contains(def.AllowFailure, need)
+	}
+	if o.Alone && slices.ContainsFunc(def.Needs, unmet) {
 		add(InputRetryAlone, false, "retried step "+def.ID+" although a step before it did not pass")
 	}
 	return list

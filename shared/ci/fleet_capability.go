@@ -84,13 +84,15 @@ const (
 	CapHostCheck Capability = "host_check"
 	// CapShell: the agent opens shells in steps, and runs the steps of debug runs.
 	CapShell Capability = "shell"
+	// CapStepOptions: the agent knows a step's after, user and silence_timeout, and `slipway step annotate`.
+	CapStepOptions Capability = "step_options"
 )
 
 // Capabilities lists the capabilities that this version knows.
 func Capabilities() []Capability {
 	return []Capability{
 		CapSecrets, CapRegistryAuth, CapGitCredentials, CapRestricted, CapCacheHome, CapCacheRemote, CapInputs, CapEnvironment,
-		CapSites, CapBuildSources, CapEgress, CapChanges, CapSources, CapToolCache,
+		CapSites, CapBuildSources, CapEgress, CapChanges, CapSources, CapToolCache, CapStepOptions,
 		CapStepServices, CapRunsIn, CapStoreCredentials, CapServiceOptions, CapPrivateEngine, CapRegistry, CapBuild,
 		CapServiceData, CapCacheRemoval, CapActionsSyntax, CapDataInventory, CapBeforeOptions,
 		CapServiceMetrics, CapProcesses, CapActions, CapActionsOnHost, CapTestSplit, CapWorkdir, CapNoCache, CapDataCare,
@@ -159,6 +161,9 @@ func (s *Step) Requires() []Capability {
 	}
 	if s.Debug != nil {
 		need = append(need, CapShell)
+	}
+	if s.After != nil || s.User != "" || s.SilenceTimeout > 0 || s.Annotates {
+		need = append(need, CapStepOptions)
 	}
 	if s.usesClusterImage() {
 		need = append(need, CapRegistry)

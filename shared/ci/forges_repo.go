@@ -129,7 +129,7 @@ type Head struct {
 	Ended  ClusterTime `json:",omitempty"`
 	Checks []Check     `json:",omitempty"`
 	Pull   *PullHead   `json:",omitempty"`
-	// Before is the commit that was processed before Commit. Only links with Actions record it.
+	// Before is the commit that was processed before Commit. Of a pull request, only links with Actions record it.
 	Before string `json:",omitempty" level:"4" optional:"true"`
 	// MergesRead is the Unix time up to which the link had listed merged pull requests when it processed a push.
 	MergesRead int64 `json:",omitempty" level:"5" optional:"true"`

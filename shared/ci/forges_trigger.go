@@ -94,6 +94,8 @@ type Trigger struct {
 	Login string `json:",omitempty" level:"4" optional:"true"`
 	// From is the ref that brought the commit. Unlike Source.Ref, it is also set for a run that was started by hash.
 	From string `json:",omitempty" level:"5" optional:"true"`
+	// PreviousSHA is the commit from which a push has moved its branch.
+	PreviousSHA string `json:",omitempty" level:"7" optional:"true"`
 }
 
 // ParallelTest returns Trigger.ParallelTest.

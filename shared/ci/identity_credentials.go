@@ -1,6 +1,10 @@
 package ci
 
-import "time"
+import (
+	"slices"
+	"strings"
+	"time"
+)
 
 // SecretRef gives a step one of its tenant's secrets.
 type SecretRef struct {
@@ -8,6 +12,37 @@ type SecretRef struct {
 	Env  string // the variable that receives it
 	// File puts the value into a file, and the file's path into Env.
 	File bool
+	// Optional lets the step run without the secret. Agents never see it; see Step.WithoutSecrets.
+	Optional bool `json:",omitempty" level:"7"`
+}
+
+// WithoutSecrets returns the step as an attempt with these MissingSecrets has it: its other optional
+// secrets are required. It returns s itself if no secret is optional.
+func (s *Step) WithoutSecrets(missing []string) *Step {
+	if !slices.ContainsFunc(s.AllSecrets(), func(ref SecretRef) bool { return ref.Optional }) {
+		return s
+	}
+	lacks := func(ref SecretRef) bool { return ref.Optional && slices.Contains(missing, ref.Name) }
+	settle := func(refs []SecretRef) (kept []SecretRef) {
+		for _, ref := range refs {
+			if !lacks(ref) {
+				ref.Optional = false
+				kept = append(kept, ref)
+			}
+		}
+		return kept
+	}
+	out := *s
+	out.Secrets = settle(s.Secrets)
+	out.Services = slices.Clone(s.Services)
+	for i := range out.Services {
+		out.Services[i].Secrets = settle(out.Services[i].Secrets)
+	}
+	// The credentials for LOG_PATH must not pass for the missing ones.
+	if slices.ContainsFunc(s.Secrets, func(ref SecretRef) bool { return lacks(ref) && strings.HasPrefix(ref.Env, "AWS_") }) {
+		out.S3 = false
+	}
+	return &out
 }
 
 // MaxIDTokenTTL is the longest lifetime of an ID token.

@@ -136,6 +136,8 @@ type Attempt struct {
 
 	// Trust is the run's trust level when the attempt was assigned.
 	Trust Trust `json:",omitempty" level:"3"`
+	// MissingSecrets names the optional secrets that were unavailable when the attempt was assigned.
+	MissingSecrets []string `json:",omitempty" level:"7"`
 	// Target is the deployment that a step with RunsIn runs beside, fixed when it is queued.
 	Target *Target `json:",omitempty" level:"3"`
 	// IssuedAt is the Unix time of the attempt's ID tokens; zero without any.

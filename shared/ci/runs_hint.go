@@ -14,7 +14,7 @@ var hints = map[Reason]hint{
 		"raise the step's `resources: {memory: ...}`, or reduce its memory use (fewer parallel compilers or tests, a smaller heap)",
 	},
 	ReasonTimeout: {
-		"the step did not finish within its `timeout`",
+		"the step did not finish within its `timeout`, or printed nothing for its `silence_timeout`",
 		"check the log to see where it hung; raise `timeout` if the work needs longer",
 	},
 	ReasonCanceledUser: {
@@ -72,6 +72,10 @@ var hints = map[Reason]hint{
 	ReasonInfra: {
 		"an infrastructure error occurred; the step is not at fault",
 		"retry the step; if the error recurs, check the message and the agent's log",
+	},
+	ReasonInvalidUser: {
+		"the step's image does not define its `user`",
+		"use names from the image's /etc/passwd and /etc/group, or numbers",
 	},
 	ReasonInvalidPath: {
 		"a path under the step's `workdir`, `sources`, `inputs`, `cache` or `artifacts` cannot be used",

@@ -41,6 +41,7 @@ const (
 	ReasonRejected         Reason = "rejected"     // a block step
 	ReasonNotApproved      Reason = "not_approved" // a block step's timeout
 	ReasonInvalidPath      Reason = "invalid_path"
+	ReasonInvalidUser      Reason = "invalid_user"
 	ReasonStepUpload       Reason = "step_upload"
 	ReasonTestSplit        Reason = "test_split"
 	ReasonMissingTests     Reason = "missing_tests" // a shard with RequireResults lacks a result

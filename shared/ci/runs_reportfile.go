@@ -15,6 +15,10 @@ const (
 
 const reportArtifacts = "_reports/"
 
+// NotesDir is the directory of the workspace from which an agent uploads the notes of `slipway step annotate`.
+// They are Markdown reports that no step declares, with names such as 01-warning.md.
+const NotesDir = ".slipway-notes"
+
 // ArtifactName returns the ArtifactSpec.Name under which files of the format are stored.
 // Reports are artifacts, so agents of every version upload them.
 func (f ReportFormat) ArtifactName() string { return reportArtifacts + string(f) }
@@ -31,6 +35,10 @@ func (a ArtifactSpec) Report() ReportFormat {
 // ReportFile returns the format and the workspace path of an artifact of the step. The
 // format is empty if the artifact is not a report.
 func (s *Step) ReportFile(artifact string) (ReportFormat, string) {
+	note, isNote := strings.CutPrefix(artifact, ReportMarkdown.ArtifactName()+"/"+NotesDir+"/")
+	if isNote {
+		return ReportMarkdown, NotesDir + "/" + note
+	}
 	for _, a := range s.Artifacts {
 		if file, ok := strings.CutPrefix(artifact, a.Name+"/"); ok && a.Report() != "" {
 			return a.Report(), file

@@ -166,6 +166,46 @@ type Step struct {
 
 	// Debug is set for the step of a debug run.
 	Debug *DebugStep `json:",omitempty" level:"6"`
+
+	// After runs when Run, Command or the entry point has ended. The key before has no field: it is the start of Run.
+	After *AfterScript `json:",omitempty" level:"7"`
+	// User replaces the user of Image, as USER or USER:GROUP.
+	User string `json:",omitempty" level:"7"`
+	// SilenceTimeout stops an attempt that prints nothing for so long; 0 is none.
+	SilenceTimeout time.Duration `json:",omitempty" level:"7"`
+	// Annotates is set if the step's own text calls `slipway step annotate`. Other steps may call it too.
+	Annotates bool `json:",omitempty" level:"7"`
+	// Status gives the step a commit status of its own.
+	Status bool `json:",omitempty" level:"7" agent:"-"`
+	// AllowFailure lists those of Needs whose result does not hold the step back.
+	AllowFailure []string `json:",omitempty" level:"7" agent:"-"`
+}
+
+// AfterScript is the key after of a step.
+type AfterScript struct {
+	Run   string // never templated
+	Shell []string
+}
+
+// Commands returns the text of all that the step executes, for searching it.
+func (s *Step) Commands() string {
+	text := s.Run + strings.Join(s.Command, " ")
+	if s.After != nil {
+		text += "\n" + s.After.Run
+	}
+	return text
+}
+
+// StopGrace returns the time from the stop signal until the attempt is killed. After has a grace period of its own.
+func (s *Step) StopGrace() time.Duration {
+	grace := s.CancelGrace
+	if grace <= 0 {
+		grace = 10 * time.Second
+	}
+	if s.After != nil {
+		return 2 * grace
+	}
+	return grace
 }
 
 // DecidesAtFinal reports whether the step's outcome counts only once its

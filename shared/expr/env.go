@@ -65,7 +65,9 @@ type Ref struct {
 
 // Untrusted reports whether someone who may only push a branch or open a pull
 // request can choose the value.
-func (r Ref) Untrusted() bool { return r.Root == "ref" || r.Root == "run" && r.Name == "actor" }
+func (r Ref) Untrusted() bool {
+	return r.Root == "ref" || r.String() == "run.actor" || r.String() == "pr.base"
+}
 
 // String renders the reference as it is written.
 func (r Ref) String() string {
@@ -100,6 +102,10 @@ func (r Ref) Variable() string {
 		return "SLIPWAY_TAG"
 	case "ref.full":
 		return "SLIPWAY_REF"
+	case "pr.number":
+		return "SLIPWAY_PR"
+	case "pr.base":
+		return "SLIPWAY_BASE_BRANCH"
 	case "tenant.id":
 		return "SLIPWAY_TENANT"
 	case "environment.name":
@@ -127,8 +133,9 @@ var fixed = map[string]map[string]types.Type{
 	"run": {
 		"id": types.String, "short_id": types.String, "state": types.String,
 		"sha": types.String, "short_sha": types.String, "event": types.String, "fixed": types.Bool,
-		"actor": types.String, "fork": types.Bool, "repo": types.String,
+		"actor": types.String, "fork": types.Bool, "repo": types.String, "previous_sha": types.String,
 	},
+	"pr":     {"number": types.String, "base": types.String},
 	"ref":    {"name": types.String, "branch": types.String, "tag": types.String, "full": types.String},
 	"shard":  {"index": types.Int, "count": types.Int},
 	"tenant": {"id": types.String},
@@ -137,7 +144,7 @@ var fixed = map[string]map[string]types.Type{
 }
 
 // later are roots that the format has and this version has not.
-var later = map[string]bool{"pr": true, "commit": true, "services": true}
+var later = map[string]bool{"commit": true, "services": true}
 
 func rootNames() []string {
 	names := []string{"params", "steps", RootVars}

@@ -160,6 +160,9 @@ func settleExecutor(s *ci.Step) error {
 		if s.RunsIn != "" {
 			return ci.FieldErrorf(ci.Invalid, "executor", "step %s has runs_in and cannot run as a process", s.ID)
 		}
+		if s.User != "" {
+			return ci.FieldErrorf(ci.Invalid, "user", "step %s cannot have user: it runs as a process of its agent's user", s.ID)
+		}
 		if len(s.Services) > 0 {
 			return ci.FieldErrorf(ci.Invalid, "services", "step %s cannot have services: it runs as a process of its host", s.ID)
 		}

@@ -1,6 +1,7 @@
 package expr
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"strconv"
@@ -188,6 +189,7 @@ func (s Scope) value(r Ref) (any, error) {
 
 func (s Scope) text(r Ref) string {
 	src := s.run.Source
+	trigger := cmp.Or(s.run.Trigger, &ci.Trigger{})
 	switch r.String() {
 	case "workflow.name":
 		return s.run.Workflow.Name
@@ -207,6 +209,15 @@ func (s Scope) text(r Ref) string {
 		return actor(s.run)
 	case "run.repo":
 		return ci.RepoName(src, s.run.Change)
+	case "run.previous_sha":
+		return trigger.PreviousSHA
+	case "pr.number":
+		if trigger.PullRequest != 0 {
+			return strconv.Itoa(trigger.PullRequest)
+		}
+		return ci.PullNumber(src.Ref)
+	case "pr.base":
+		return trigger.BaseBranch
 	case "ref.name":
 		if src.Branch != "" {
 			return src.Branch

@@ -38,7 +38,8 @@ var (
 		"tests": "remove it", "annotations": "remove it", "completion": "remove it", "s3": "remove it",
 		"runs_in": "remove it", "service": "remove it", "sandbox": "remove it", "workdir": "use build.context",
 		"sources": "use .dockerignore, or sources in the service file", "skip_if_passed": "remove it: the layer cache is automatic",
-		"tool_cache": "use RUN --mount=type=cache in the Dockerfile",
+		"tool_cache": "use RUN --mount=type=cache in the Dockerfile", "user": "use USER in the Dockerfile",
+		"before": "move it to a step of its own", "after": "move it to a step of its own",
 	}
 
 	repositoryName  = regexp.MustCompile(`^[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*(/[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*)*$`)
@@ -63,6 +64,7 @@ func readBuildStep(p *parser, m *mapping, s *ci.Step, index int) {
 	}
 	p.common(own, s, index)
 	s.Workdir = ""
+	s.User = ""
 	if v := m.at("soft_fail"); v != nil {
 		s.SoftFail = p.softFail(v)
 	}

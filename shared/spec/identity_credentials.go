@@ -18,7 +18,7 @@ const (
 )
 
 var (
-	secretKeys  = keySet{what: "a secret", known: words(`name file`)}
+	secretKeys  = keySet{what: "a secret", known: words(`name file optional`)}
 	idTokenKeys = keySet{what: "an ID token", known: words(`env audience ttl file subject`)}
 )
 
@@ -64,6 +64,10 @@ func (p *parser) secrets(n *yaml.Node) (refs []ci.SecretRef) {
 		if m == nil {
 			return nil
 		}
+		// Without optional, the keys name and file are variables.
+		if m.has("optional") && m.at("optional").ShortTag() == "!!bool" {
+			return p.namedSecret(m)
+		}
 		for _, env := range m.list {
 			if ref, ok := p.secret(m.keys[env], env, m.vals[env]); ok {
 				refs = append(refs, ref)
@@ -85,6 +89,23 @@ func (p *parser) secrets(n *yaml.Node) (refs []ci.SecretRef) {
 	return refs
 }
 
+// namedSecret reads { name, optional, file }, whose variable derives from the name.
+func (p *parser) namedSecret(m *mapping) []ci.SecretRef {
+	if !m.has("name") {
+		p.errorf(m.node, codeMissing, "as in { name: TOKEN, optional: true }", "the secret has no name")
+		return nil
+	}
+	name, ok := p.secretName(m.at("name"), "the name of a secret")
+	if !ok {
+		return nil
+	}
+	ref, ok := p.secret(m.at("name"), variableFor(name), m.node)
+	if !ok {
+		return nil
+	}
+	return []ci.SecretRef{ref}
+}
+
 // variableFor returns the name itself if it is a valid variable, else DB_URL for db-url.
 func variableFor(name string) string {
 	if envName.MatchString(name) {
@@ -93,13 +114,16 @@ func variableFor(name string) string {
 	return strings.ToUpper(strings.NewReplacer("-", "_", ".", "_", "/", "_").Replace(name))
 }
 
-// secret reads the value of VARIABLE: nothing, a name, or { name, file }.
+// secret reads the value of VARIABLE: nothing, a name, or { name, file, optional }.
 func (p *parser) secret(key *yaml.Node, env string, n *yaml.Node) (ci.SecretRef, bool) {
 	ref, ok := ci.SecretRef{Name: env, Env: env}, p.credentialVariable(key, env)
 	if n.Kind == yaml.MappingNode {
 		m := p.mapping(n, secretKeys)
 		if v := m.at("file"); v != nil {
 			ref.File, _ = p.boolean(v, "file")
+		}
+		if v := m.at("optional"); v != nil {
+			ref.Optional, _ = p.boolean(v, "optional")
 		}
 		n = m.at("name")
 	}

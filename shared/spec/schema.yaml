@@ -96,6 +96,13 @@ definitions:
       registry_auth: *registry_auth
       services: *services
       priority: *priority
+      if_changed: { description: Skip the step unless a changed file matches these globs, <<: *globs }
+      cache: { description: Directories kept between runs, anyOf: [{ $ref: "#/definitions/cache" }, { type: array, items: { $ref: "#/definitions/cache" } }] }
+      before: { description: "Commands ahead of run, in the same shell", type: [string, number, boolean, array] }
+      after: { description: "Commands in a new shell, also after a failure, a timeout or a cancellation", type: [string, number, boolean, array] }
+      user: { description: "The container's user, as USER or USER:GROUP", type: [string, integer] }
+      silence_timeout: { description: Stop the step if it prints nothing for so long, <<: *duration }
+      status: { description: Report a commit status for the step, <<: *boolean }
       manual_retry: { description: Whether users may retry the step, anyOf: [*boolean, { $ref: "#/definitions/manualRetry" }] }
 
   step:
@@ -105,10 +112,9 @@ definitions:
       <<: *inheritable
       id: { description: Identifier for needs and references, <<: *text }
       name: { description: Display name, <<: *text }
-      needs: { description: "Steps and groups to wait for; [] starts immediately", <<: *texts }
+      needs: { description: "Steps and groups to wait for; [] starts immediately", anyOf: [*text, { type: array, items: { anyOf: [*texts, { $ref: "#/definitions/need" }] } }] }
       inputs: { description: Steps and groups whose artifacts appear in the workspace, <<: *texts }
       if: { description: Condition; the step is skipped if it is false, <<: *text }
-      if_changed: { description: Skip the step unless a changed file matches these globs, <<: *globs }
       sources: { description: "The only files of the repository that the workspace has, as globs from its root", <<: *globs }
       skip_if_passed: { description: Reuse the result of an earlier run with the same inputs, <<: *boolean }
       tool_cache: *tool_cache
@@ -124,7 +130,6 @@ definitions:
         anyOf: [*text, { $ref: "#/definitions/artifact" }, { type: array, items: { anyOf: [*text, { $ref: "#/definitions/artifact" }] } }]
       tests: { description: JUnit reports, anyOf: [*texts, { $ref: "#/definitions/tests" }] }
       annotations: { description: Lint findings and notes, allOf: [{ $ref: "#/definitions/annotations" }] }
-      cache: { description: Directories kept between runs, anyOf: [{ $ref: "#/definitions/cache" }, { type: array, items: { $ref: "#/definitions/cache" } }] }
       checkout: *checkout
       runs_in: { description: "Run on the environment's hosts, with the network and configuration of a deployed service", anyOf: [const: environment, *expression] }
       service: { description: The service for runs_in, <<: *text }
@@ -137,6 +142,14 @@ definitions:
       block: { description: Wait for an approval, anyOf: [*text, { $ref: "#/definitions/block" }] }
       deploy: { description: Deploy the service to an environment, anyOf: [*text, { $ref: "#/definitions/deploy" }] }
       trigger: { description: Start a run of another workflow, anyOf: [*text, { $ref: "#/definitions/trigger" }] }
+
+  need:
+    title: a need
+    <<: *object
+    required: [step]
+    properties:
+      step: { description: The step or group to wait for, <<: *text }
+      allow_failure: { description: Start whatever its result is, <<: *boolean }
 
   upload:
     title: an upload
@@ -335,6 +348,7 @@ definitions:
     <<: *object
     properties:
       name: { description: Name of the secret; the default is the variable, <<: *text }
+      optional: { description: Leave the variable unset if the run cannot have the secret, <<: *boolean }
       file: &file { description: Put the value in a file and its path in the variable, <<: *boolean }
 
   idToken:

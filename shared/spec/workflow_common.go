@@ -26,8 +26,12 @@ func (p *parser) stepDefaults(n *yaml.Node) {
 	}
 	p.common(m, &p.defaults, noStep)
 	p.defaultShell = m.at("shell")
+	p.readWrittenDefaults(m)
 	if p.defaults.Executor == ci.ExecutorProcess && m.has("image") {
 		p.errorf(m.keys["image"], codeValue, "remove the image or the executor", "a step with an image never runs as a process")
+	}
+	if p.defaults.Executor == ci.ExecutorProcess && m.has("user") {
+		p.errorf(m.keys["user"], codeValue, "set it in the steps that have an image", processUser)
 	}
 }
 
@@ -66,6 +70,12 @@ func (p *parser) common(m *mapping, s *ci.Step, index int) {
 	if v := m.at("timeout"); v != nil {
 		s.Timeout, _ = p.duration(v, "timeout")
 	}
+	if v := m.at("silence_timeout"); v != nil {
+		s.SilenceTimeout, _ = p.duration(v, "silence_timeout")
+	}
+	if v := m.at("user"); v != nil {
+		s.User = p.stepUser(v)
+	}
 	if v := m.at("queue_timeout"); v != nil {
 		s.QueueTimeout, _ = p.duration(v, "queue_timeout")
 	}
@@ -95,6 +105,7 @@ func (p *parser) common(m *mapping, s *ci.Step, index int) {
 	p.credentials(m, s)
 	p.stepServices(m, s, index)
 	p.ordering(m, s)
+	p.stepStatus(m, s)
 }
 
 // disconnect reads what becomes of a step whose agent is cut off.

@@ -131,7 +131,7 @@ func (p *parser) domain(u use, r expr.Ref) expr.Domain {
 		return vocabulary(finalRunStates, nil, "")
 	case name == "run.state":
 		return vocabulary(notifiedStates(u.events), allRunStates, "add the event that has this state to events")
-	case r.Root == "steps" && !r.Out && inSteps:
+	case r.Root == "steps" && !r.Out && inSteps && !p.allowsFailure:
 		return vocabulary(satisfiedStepStates, finalStepStates,
 			"a step does not run after a failure; move it to finally, or give "+r.Step+" soft_fail and compare with soft_failed")
 	case r.Root == "steps" && !r.Out && u.step != noStep:
@@ -140,7 +140,9 @@ func (p *parser) domain(u use, r expr.Ref) expr.Domain {
 		return vocabulary(allStepStates, nil, "")
 	case name == "ref.full":
 		return fullRef
-	case r.Root == "ref":
+	case name == "pr.number":
+		return pullNumber
+	case r.Root == "ref", name == "pr.base":
 		return shortRef
 	case name == "environment.name" && len(p.w.Environments) > 0:
 		values := []string{""}
@@ -202,6 +204,10 @@ var (
 			}
 			return wildcardHint
 		},
+	}
+	pullNumber = expr.Domain{
+		Allows: func(number string) bool { return number != "0" && strings.Trim(number, "0123456789") == "" },
+		Hint:   func(string) string { return `without a pull request, it is ""` },
 	}
 	fullRef = expr.Domain{
 		Prefix: "refs/", Allows: func(name string) bool { return !strings.ContainsAny(name, notInRef) },
@@ -316,7 +322,7 @@ func (p *parser) adviseMatrix(m *mapping, x *matrix) {
 	}
 	env := expr.NewEnv(&ci.Workflow{})
 	for _, key := range m.list {
-		if slices.Contains(words(`matrix run command`), key) {
+		if slices.Contains(words(`matrix run command before after`), key) {
 			continue
 		}
 		eachScalar(m.vals[key], func(n *yaml.Node) {

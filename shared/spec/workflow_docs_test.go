@@ -66,7 +66,7 @@ func TestReference(t *testing.T) {
 		blockKeys, allowKeys, fieldKeys, childKeys, manualRetryKeys,
 		pushKeys, tagKeys, pullRequestKeys, filterKeys, scheduleKeys, upstreamKeys, concurrencyKeys,
 		matrixKeys, environmentKeys, templateKeys, includeKeys, libraryKeys,
-		stepServiceKeys, stepServiceResKeys, readyKeys, buildKeys,
+		stepServiceKeys, stepServiceResKeys, readyKeys, buildKeys, needKeys,
 	} {
 		for _, key := range set.known {
 			named("the key", key)

@@ -204,7 +204,7 @@ func (p *parser) bindStep(m *mapping, root string, values map[string]expr.Value)
 	}
 	for _, key := range m.list {
 		switch v := m.vals[key]; key {
-		case "id", "matrix", "run", "command":
+		case "id", "matrix", "run", "command", "before", "after":
 		case "if":
 			if out.vals[key] = p.bind(v, expr.Condition, root, values); out.vals[key] != v {
 				p.bound[out.vals[key]] = true

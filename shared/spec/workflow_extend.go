@@ -61,6 +61,9 @@ func ParseUpload(w *ci.Workflow, uploader string, src []byte, opt Options) (Exte
 		if i < len(w.Steps) && slices.Contains(s.Needs, uploader) {
 			s.Needs = slices.Concat(s.Needs, added)
 		}
+		if slices.Contains(s.AllowFailure, uploader) {
+			s.AllowFailure = slices.Concat(s.AllowFailure, added)
+		}
 		if needs += len(s.Needs); needs > maxNeeds {
 			return Extension{}, ci.Errorf(ci.Invalid, "the steps would wait for each other in more than %d ways", maxNeeds)
 		}
@@ -76,6 +79,7 @@ func (p *parser) upload(root *yaml.Node, w *ci.Workflow, from *ci.Step) {
 	d := &p.defaults
 	d.Image, d.Executor, d.Pull, d.Queue, d.Tags = from.Image, from.Executor, from.Pull, from.Queue, from.Tags
 	d.Checkout, d.Timeout, d.Priority = from.Checkout, from.Timeout, from.Priority
+	d.User = from.User
 	list := root
 	if root.Kind != yaml.SequenceNode {
 		m := p.mapping(root, uploadKeys)

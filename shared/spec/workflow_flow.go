@@ -23,7 +23,7 @@ var (
 	manualRetryKeys = keySet{what: "manual_retry", known: words(`allowed reason`)}
 
 	// flowStepKeys are the keys that a step without an agent may have beside block or trigger.
-	flowStepKeys = words(`id name needs if if_changed skip skip_with soft_fail timeout manual_retry matrix shards uses with`)
+	flowStepKeys = words(`id name needs if if_changed skip skip_with soft_fail timeout manual_retry matrix shards uses with status`)
 )
 
 // ordering reads priority and manual_retry over what s has inherited.
@@ -80,6 +80,9 @@ func (p *parser) flowStep(m *mapping, s *ci.Step, index int) bool {
 	s.PrivateEngine = false
 	s.Secrets, s.IDTokens, s.RegistryAuth, s.Retry, s.Shell, s.Timeout = nil, nil, nil, nil, nil, 0
 	s.Services, s.Workdir = nil, ""
+	s.User = ""
+	s.SilenceTimeout = 0
+	p.stepStatus(m, s)
 	p.ordering(m, s)
 	if v := m.at("soft_fail"); v != nil {
 		if s.SoftFail = p.softFail(v); len(s.SoftFail.ExitCodes) > 0 {

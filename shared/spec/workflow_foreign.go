@@ -55,6 +55,7 @@ func (p *parser) foreignSyntax() {
 			continue
 		}
 		p.foreignScript(m.at("run"), s)
+		p.foreignScript(m.at("after"), s)
 		p.localServices(m, s, inherited)
 		for _, c := range s.Caches {
 			for _, key := range append([]string{c.Key}, c.Restore...) {

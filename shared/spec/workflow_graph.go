@@ -53,6 +53,7 @@ func (p *parser) graph() {
 		case total > maxNeeds: // spellOut reports it
 		case p.steps[i].has:
 			s.Needs = p.checkNeeds(i, index)
+			s.AllowFailure = p.allowedFailures(i, index)
 			total += len(s.Needs)
 			for _, id := range s.Needs {
 				g.edges[i] = append(g.edges[i], index[id])
@@ -231,7 +232,7 @@ func (p *parser) spellOut() {
 			p.errorf(p.steps[i].node, codeLimit, "give steps needs of their own", "the steps wait for each other in more than %d ways", maxNeeds)
 			return
 		}
-		if s.Skip == "" { // one that is left out holds nobody up
+		if s.Skip == "" && len(s.AllowFailure) == 0 { // the others do not pass on a failure
 			before := len(covered)
 			for _, id := range s.Needs {
 				covered[id] = true

@@ -34,7 +34,7 @@ var (
 			timeout queue_timeout cancel retry soft_fail outputs inputs artifacts cache docker completion
 			tests annotations checkout s3 network on_disconnect lost_after secrets id_tokens registry_auth
 			block trigger deploy build priority manual_retry
-			runs_in service sandbox
+			runs_in service sandbox before after user silence_timeout status
 			matrix shards uses with if_changed skip_with sources skip_if_passed tool_cache`),
 		later: words(`environment concurrency notify affinity
 			exclusive`),
@@ -42,7 +42,8 @@ var (
 	defaultsKeys = keySet{
 		what: "defaults",
 		known: words(`image pull executor shell workdir queue tags resources timeout queue_timeout cancel retry
-			docker completion s3 network on_disconnect lost_after secrets id_tokens registry_auth priority manual_retry services`),
+			docker completion s3 network on_disconnect lost_after secrets id_tokens registry_auth priority manual_retry services
+			before after cache if_changed user silence_timeout status`),
 		later: stepKeys.later,
 		hints: map[string]string{
 			"skip_if_passed": "write it at the top of the workflow, or in a step",

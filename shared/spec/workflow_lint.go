@@ -37,6 +37,7 @@ type use struct {
 func (p *parser) lint() {
 	p.environmentSkips()
 	p.collisions()
+	p.limitStatuses()
 	p.expressions()
 	p.timeouts()
 	p.undeclared()
@@ -87,7 +88,7 @@ func (p *parser) timeouts() {
 		return
 	}
 	for i := range p.w.Steps {
-		if s := &p.w.Steps[i]; s.Timeout == 0 && s.Skip == "" && s.OnAgent() {
+		if s := &p.w.Steps[i]; s.Timeout == 0 && s.SilenceTimeout == 0 && s.Skip == "" && s.OnAgent() {
 			p.warnf(p.steps[i].node, codeNoTimeout, "give the workflow, defaults or the step a timeout",
 				"nothing stops step %s if it hangs", s.ID)
 			return // one is enough: the cure is the same for all

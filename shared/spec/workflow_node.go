@@ -59,10 +59,10 @@ func (p *parser) unknownKey(n *yaml.Node, key string, set keySet) {
 	case slices.Contains(set.known, foreign[key]):
 		p.errorf(n, codeUnknownKey, "did you mean "+foreign[key]+"?", "unknown key %s in %s", key, set.what)
 	case set.what == defaultsKeys.what && slices.Contains(stepKeys.known, key):
-		p.errorf(n, codeUnknownKey, "say it in each step, or at the top of the file", "%s has no default", key)
+		p.errorf(n, codeUnknownKey, p.placesWithoutDefault(key), "%s has no default", key)
 	case set.what == stepKeys.what && slices.Contains(workflowKeys.known, key):
 		p.errorf(n, codeUnknownKey, "it belongs at the top of the file", "unknown key %s in %s", key, set.what)
-	case set.what == workflowKeys.what && key == "matrix":
+	case set.what == workflowKeys.what && slices.Contains(stepKeys.known, key) && !slices.Contains(defaultsKeys.known, key):
 		p.errorf(n, codeUnknownKey, "it belongs in a step", "unknown key %s in %s", key, set.what)
 	case set.what == libraryKeys.what && slices.Contains(workflowKeys.known, key):
 		p.errorf(n, codeUnknownKey, "it can hold only templates and include", "unknown key %s in %s", key, set.what)

@@ -90,7 +90,7 @@ func (p *parser) scriptWarnings() {
 		if p.steps[i].siblings == 0 { // the copies of a matrix share their script
 			current = nil
 		}
-		text := s.Run + strings.Join(s.Command, " ")
+		text := s.Commands()
 		changed := s.SkipIfPassed || len(s.Sources) > 0 || s.Checkout.Disabled || s.Checkout.Depth > 0
 		laterShard := s.Variant != nil && s.Variant.Shard > 0
 		// The image and the shell of a copy can differ, and decide what hides a failure.
@@ -103,6 +103,7 @@ func (p *parser) scriptWarnings() {
 		}
 		if !repeated {
 			current = scriptOf(p.steps[i].m, s)
+			current.addAfter(p.steps[i].m, s)
 			p.lintSplits(current)
 			p.lintFailures(current, scriptRole{image: s.Image})
 		}

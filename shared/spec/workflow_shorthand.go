@@ -25,27 +25,27 @@ func oneOrMore(n *yaml.Node) []*yaml.Node {
 	return items
 }
 
-// scriptText reads run: a script, or a list of commands that become its lines.
-func (p *parser) scriptText(n *yaml.Node) string {
+// scriptText reads run, before or after: a script, or a list of commands that become its lines.
+func (p *parser) scriptText(n *yaml.Node, key string) string {
 	var lines []string
 	before := p.count()
 	for _, item := range oneOrMore(n) {
 		switch {
 		case item.Kind == yaml.MappingNode:
-			p.errorf(item, codeType, `quote a command that contains ": "`, "run must be a script or a list of commands, not a mapping")
+			p.errorf(item, codeType, `quote a command that contains ": "`, "%s must be a script or a list of commands, not a mapping", key)
 		case item.Kind == yaml.SequenceNode:
-			lines = append(lines, p.scriptText(item)) // an alias of shared commands
+			lines = append(lines, p.scriptText(item, key)) // an alias of shared commands
 		case isNull(item):
-			p.errorf(item, codeValue, "write a command or remove the item", "run has an empty item")
+			p.errorf(item, codeValue, "write a command or remove the item", "%s has an empty item", key)
 		default:
 			restoreNegation(item)
-			p.script(item, "run")
+			p.script(item, key)
 			lines = append(lines, item.Value)
 		}
 	}
 	script := strings.Join(lines, "\n")
 	if strings.TrimSpace(script) == "" && p.count() == before {
-		p.errorf(n, codeValue, "", "run is empty")
+		p.errorf(n, codeValue, "", "%s is empty", key)
 	}
 	return script
 }

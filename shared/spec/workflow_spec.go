@@ -95,6 +95,7 @@ type parser struct {
 	fencing  ci.Fencing
 	idPrefix string // of generated step ids, in place of "step"
 
+	defaultKeys   *mapping   // defaults as written, or nil
 	defaultShell  *yaml.Node // of defaults, if it has one
 	errors        int        // how many were reported, repetitions included
 	warned        map[warning]bool
@@ -104,6 +105,7 @@ type parser struct {
 	serviceIfs    serviceIfs
 	skipIfPassed  bool     // of the workflow
 	toolCache     []string // of the workflow
+	allowsFailure bool     // some step has a need with allow_failure
 	expansion
 	inclusion
 	advice
@@ -140,6 +142,8 @@ type stepNode struct {
 	m     *mapping
 	needs map[string]*yaml.Node // each id of needs
 	has   bool                  // needs was written
+	// allowFailure has the ids of needs that have allow_failure.
+	allowFailure map[string]bool
 	// siblings is how many steps of the same group precede it. It does not wait for them.
 	siblings int
 }

@@ -17,6 +17,7 @@ var stepID = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,63}$`)
 
 // step reads one step, after expansion; number is its place in its list, from 1.
 func (p *parser) step(m *mapping, number int, finally bool) {
+	m = p.withDefaults(m, finally)
 	n := m.node
 	s := p.defaults // its maps and lists are replaced, never written to
 	s.Line, s.Finally = n.Line, finally
@@ -52,6 +53,8 @@ func (p *parser) step(m *mapping, number int, finally bool) {
 	}
 	p.common(m, &s, index)
 	p.payload(m, &s)
+	p.afterScript(m, &s)
+	s.Annotates = strings.Contains(s.Commands(), "slipway step annotate")
 	if v := m.at("env"); v != nil {
 		s.Env = p.env(v, use{step: index})
 	}
@@ -135,7 +138,9 @@ func (p *parser) needs(n *yaml.Node, s *ci.Step, sn *stepNode) {
 	}
 	for _, item := range items {
 		if item.Kind == yaml.MappingNode {
-			p.errorf(item, codeLater, "", "needs on other outcomes than success is not available yet")
+			item = p.need(item, sn)
+		}
+		if item == nil {
 			continue
 		}
 		id, ok := p.text(item, "needs")
@@ -182,11 +187,13 @@ func (p *parser) payload(m *mapping, s *ci.Step) {
 	if run != nil && command != nil {
 		p.errorf(m.keys["command"], codeValue, "keep one of them", "a step has run or command, not both")
 	}
+	before := p.beforeScript(m, s)
 	if run != nil {
-		s.Run = p.scriptText(run)
+		s.Run = p.scriptText(run, "run")
 		p.errexit(cmp.Or(m.at("shell"), p.defaultShell), s)
 		p.lintShell(cmp.Or(m.at("shell"), p.defaultShell), run, s)
-		p.checkChains(run, s)
+		s.Run = before + s.Run
+		p.checkChains(m.at("run"), s)
 	}
 	if command == nil {
 		return
@@ -244,14 +251,19 @@ func (p *parser) settle(m *mapping, s *ci.Step) {
 	}
 	if s.Executor == ci.ExecutorProcess {
 		p.processCaches(m.at("cache"), s)
+		if m.has("user") && s.User != "" {
+			p.errorf(m.keys["user"], codeValue, "remove it, or run the step in an image", processUser)
+		}
+		s.User = ""
 		if s.Network = ""; m.has("network") {
 			p.errorf(m.keys["network"], codeValue, "remove it, or run the step in an image",
 				"step %s has no network of its own: it runs as a process of its host", s.ID)
 		}
 	}
 	if s.Run == "" {
+		runsAfter := s.After != nil && readsScript(s.Shell)
 		s.Shell = nil
-		if m.has("shell") {
+		if m.has("shell") && !runsAfter {
 			p.errorf(m.keys["shell"], codeValue, "", "shell without run has nothing to do")
 		}
 	}

@@ -1,4 +1,4 @@
-// Package stepupload is `slipway step upload`: it leaves a step's dynamic steps
+// Package stepupload is `slipway step upload` and `slipway step annotate`: it leaves a step's dynamic steps and notes
 // where the agent collects them. The CLI and the init of containers share it.
 package stepupload
 

@@ -30,7 +30,7 @@ type account struct {
 }
 
 // accountKey is everything that an account depends on.
-type accountKey struct{ image, home, caches string }
+type accountKey struct{ image, user, home, caches string }
 
 // account resolves the image's user. It reads the image only if the user is a name or the step
 // has a cache that depends on the user, and then only once.
@@ -49,7 +49,7 @@ func (r *Runtime) account(ctx context.Context, s runtime.Spec, img found) (accou
 	if numeric && !inHome && (uid == 0 || len(caches) == 0) {
 		return a, nil
 	}
-	key := accountKey{img.id, a.home, strings.Join(caches, "\x00")}
+	key := accountKey{img.id, img.user, a.home, strings.Join(caches, "\x00")}
 	if known, ok := r.accounts.Load(key); ok {
 		return known.(account), nil
 	}
@@ -158,4 +158,9 @@ func (r *Runtime) giveParents(ctx context.Context, s runtime.Spec, id string, a 
 	if err != nil && s.Say != nil {
 		s.Say(fmt.Sprintf("warning: %s will belong to root: %v", strings.Join(a.parents, ", "), err))
 	}
+}
+
+// unknownAccount reports whether the engine has refused to start a container because its image lacks its user or group.
+func unknownAccount(err error) bool {
+	return strings.Contains(err.Error(), "unable to find user") || strings.Contains(err.Error(), "unable to find group")
 }

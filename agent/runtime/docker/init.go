@@ -75,10 +75,15 @@ func secretEnv(file string, cfg *container.Config) (err error) {
 	return err
 }
 
-// checkWithoutInit refuses a debug run in a container without our init, which alone holds back the command and serves shells.
+// checkWithoutInit refuses a debug run or an after script in a container without our init, which alone can run them.
 func checkWithoutInit(cfg *container.Config, why string) error {
+	hasInit := len(cfg.Entrypoint) > 0 && cfg.Entrypoint[0] == initTarget
+	hasAfter := slices.ContainsFunc(cfg.Env, func(variable string) bool { return strings.HasPrefix(variable, stepinit.AfterEnv+"=") })
+	if hasAfter && !hasInit {
+		return ci.Errorf(ci.Invalid, "after needs slipway-init, which this container cannot have: %s", why)
+	}
 	shells, _ := stepshell.TakeConfig(cfg.Env)
-	if !shells.Debug || (len(cfg.Entrypoint) > 0 && cfg.Entrypoint[0] == initTarget) {
+	if !shells.Debug || hasInit {
 		return nil
 	}
 	return ci.Errorf(ci.Invalid, "a debug run needs slipway-init, which this container cannot have: %s", why)

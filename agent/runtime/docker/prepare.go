@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,6 +45,7 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 		return runtime.Handle{}, err
 	}
 	defer release()
+	img.user = cmp.Or(s.User, img.user)
 	user, err := r.account(ctx, s, img)
 	if err != nil {
 		return runtime.Handle{}, err
@@ -301,7 +303,7 @@ func mounted(mounts []container.MountPoint, target string) *container.MountPoint
 func (r *Runtime) container(s runtime.Spec, img found, gateway, sandbox string) (*container.Config, *container.HostConfig) {
 	cfg := &container.Config{
 		// By id: the name may mean another image a moment later.
-		Image: img.id, Env: s.Env, WorkingDir: s.WorkDir, StopSignal: s.StopSignal,
+		Image: img.id, Env: s.Env, WorkingDir: s.WorkDir, StopSignal: s.StopSignal, User: s.User,
 		Labels: map[string]string{
 			LabelCluster: r.cfg.Cluster, LabelAgent: string(r.cfg.Agent), LabelTenant: string(s.Tenant),
 			LabelRun: string(s.Run), LabelStep: s.Step, LabelAttempt: string(s.Attempt),

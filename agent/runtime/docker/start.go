@@ -64,6 +64,9 @@ func (r *Runtime) Start(ctx context.Context, h runtime.Handle) error {
 		m.started.Store(true)
 		return nil
 	}
+	if unknownAccount(err) {
+		return &runtime.Problem{Reason: ci.ReasonInvalidUser, Err: err}
+	}
 	if inspectErr == nil && initUnusable(c) {
 		if err = r.bare(ctx, h, c); err == nil {
 			m.started.Store(true)

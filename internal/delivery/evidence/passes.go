@@ -3,6 +3,7 @@ package evidence
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -45,6 +46,9 @@ func PassOf(r *ci.Run) (Pass, bool) {
 			continue
 		case s.State == ci.StepPassed && !spoiled[s.ID]:
 			step.NoWork = s.ChildGap.NoWork != ""
+			if s.Last() != nil {
+				step.MissingSecrets = strings.Join(s.Last().MissingSecrets, " ")
+			}
 		case s.State != ci.StepSkipped || !slices.Contains(r.Unchanged, s.ID):
 			continue
 		}

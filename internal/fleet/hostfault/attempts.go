@@ -18,7 +18,7 @@ func Possible(a *ci.Attempt) bool {
 // refused the same secret, grant or path, and its services would fail there too.
 func sameEverywhere(reason ci.Reason) bool {
 	switch reason {
-	case ci.ReasonSecretMissing, ci.ReasonPolicy, ci.ReasonInvalidPath, ci.ReasonServiceUnready:
+	case ci.ReasonSecretMissing, ci.ReasonPolicy, ci.ReasonInvalidPath, ci.ReasonInvalidUser, ci.ReasonServiceUnready:
 		return true
 	default:
 		return false

@@ -29,7 +29,7 @@ func ScopeOf(step *ci.Step, grants []ci.ToolCacheGrant) Scope {
 	if !slices.ContainsFunc(grants, func(g ci.ToolCacheGrant) bool { return g.Tool == "go" }) {
 		return None
 	}
-	if runsOnlyGo(step.Run + strings.Join(step.Command, " ")) {
+	if runsOnlyGo(step.Commands()) {
 		return All
 	}
 	for _, c := range step.Caches {

@@ -63,6 +63,9 @@ func Plan(v *state.View, req Request) (*ci.Run, Decision, error) {
 	withholdCredentials(v, r, run, &step)
 	decision := decide(req, run.Debug.Lacks) // before the caches, which are no credential
 	step.Debug.NoRun = !decision.Runs
+	if !decision.Runs {
+		step.After = nil
+	}
 	run.Manual = []ci.ManualInput{decision.input(req.By)}
 	noteOtherCaches(r, run, &step)
 	run.Workflow = &ci.Workflow{Version: r.Workflow.Version, Name: r.Workflow.Name, Actions: r.Workflow.Actions, Steps: []ci.Step{step}}
@@ -162,6 +165,7 @@ func render(r *ci.Run, at *ci.Attempt, req Request) (ci.Step, error) {
 	if err != nil {
 		return s, err
 	}
+	s = *s.WithoutSecrets(at.MissingSecrets)
 	s.Resources = s.OwnResources(at.Resources)
 	if at.Reused != nil { // it has reserved nothing
 		s.Resources = r.Workflow.Step(s.ID).Resources
@@ -175,13 +179,17 @@ func render(r *ci.Run, at *ci.Attempt, req Request) (ci.Step, error) {
 	out := ci.Step{
 		ID: s.ID, Name: s.Name, Line: s.Line, Variant: s.Variant,
 		Executor: s.Executor, Queue: s.Queue, Tags: s.Tags, Resources: s.Resources, Priority: s.Priority,
-		Pull: s.Pull, Run: s.Run, Shell: s.Shell, Command: s.Command, Workdir: s.Workdir,
+		Pull: s.Pull, Run: s.Run, Shell: s.Shell, Command: s.Command, Workdir: s.Workdir, User: s.User, After: s.After, Annotates: s.Annotates,
 		Env: env, Withheld: reuse.Withheld(r, &s), Secrets: s.Secrets, RegistryAuth: s.RegistryAuth,
 		Checkout: s.Checkout, Sources: s.Sources, SkipIfPassed: s.SkipIfPassed, Inputs: stepinputs.Locate(req.Root, r, s.Inputs),
 		Caches: s.Caches, ToolCache: s.ToolCache, Services: s.Services,
 		Docker: s.Docker, PrivateEngine: s.PrivateEngine, Network: s.Network, RunsIn: s.RunsIn, S3: s.S3, OnDisconnect: s.OnDisconnect,
 		Completion: ci.CompletionExit, Timeout: maxLifetime, QueueTimeout: maxQueued, CancelSignal: "SIGTERM", CancelGrace: stopGrace,
 		Debug: &ci.DebugStep{Timeout: s.Timeout},
+	}
+	// A shell may be silent, so the command gets the time that the original had instead.
+	if s.SilenceTimeout > 0 && at.Reason == ci.ReasonTimeout {
+		out.Debug.Timeout = max(s.SilenceTimeout, at.FinishedAt.Sub(at.StartedAt).Round(time.Second))
 	}
 	if s.Actions == nil {
 		out.Image = pinned(s.Image, at.ImageDigest)

@@ -29,6 +29,7 @@ func (t *term) gather(ctx context.Context, v *state.View, r *ci.Run, def *ci.Ste
 		return nil, errors.New("the step has host access")
 	}
 	step.Services = expr.WithStartedServices(r, &step).Services
+	step = *step.WithoutSecrets(t.missingSecrets(v, r, def, at))
 	in := &inputs{step: &step, variables: variables(r, &step, at)}
 	in.secrets, err = t.secretVersions(v, r, &step, at)
 	if err != nil {
@@ -46,12 +47,22 @@ func (t *term) gather(ctx context.Context, v *state.View, r *ci.Run, def *ci.Ste
 	return in, nil
 }
 
+func (t *term) missingSecrets(v *state.View, r *ci.Run, def *ci.Step, at *ci.Attempt) []string {
+	if at != nil {
+		return at.MissingSecrets
+	}
+	return state.MissingSecrets(v, r, def, t.Now())
+}
+
 // checkAncestors fails if the steps before a step have not ended, or may have changed since its attempt was queued.
 func checkAncestors(r *ci.Run, def *ci.Step, at *ci.Attempt) error {
 	before := ancestors(r.Workflow, def)
 	for _, s := range r.Steps {
 		if !before[s.ID] {
 			continue
+		}
+		if s.State.Terminal() && !s.State.Satisfies() {
+			return fmt.Errorf("step %s before it did not pass", s.ID)
 		}
 		changedLater := at != nil && s.Generation > 1 && s.FinishedAt.After(at.QueuedAt)
 		if !s.State.Satisfies() || changedLater {

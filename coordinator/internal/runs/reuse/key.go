@@ -51,12 +51,13 @@ func (in *inputs) parts() map[string]string {
 var notInDefinition = []string{
 	"Name", "Line", "Needs", "If", "Skip", "IfChanged", "Priority", "NoManualRetry", "Upload", "Provides", "Variant",
 	"QueueTimeout", "Retry", "SoftFail", "OnDisconnect", "LostAfter", "Pull", "Image", "Env", "Withheld", "ToolCache",
+	"Status", "AllowFailure", "Annotates",
 }
 
 // fileKeys has the keys of a workflow file that are not the name of their field in lower case.
 var fileKeys = map[string]string{
 	"Caches": "cache", "CancelSignal": "cancel.signal", "CancelGrace": "cancel.grace", "RegistryAuth": "registry_auth",
-	"Artifacts": "artifacts or tests",
+	"Artifacts": "artifacts or tests", "SilenceTimeout": "silence_timeout",
 }
 
 func definition(rendered *ci.Step) map[string]string {

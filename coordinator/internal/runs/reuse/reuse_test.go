@@ -366,3 +366,17 @@ func TestSelectFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestOptionalSecretSeparatesResults(t *testing.T) {
+	t.Parallel()
+	inWorld(t, header+"steps: [{ id: test, run: test, secrets: [{ name: TOKEN, optional: true }] }]", func(w *world) {
+		main := trusted(ci.TrustProtected, "refs/heads/main")
+		without := w.run(main)
+		w.wantHit(w.run(main), "test", without)
+		w.setSecret("value")
+		with := w.run(main)
+		w.wantMiss(with, "test", "TOKEN")
+		w.wantHit(w.run(main), "test", with)
+		w.wantHit(w.run(trusted(ci.TrustUntrusted, "refs/pull/1/head")), "test", without)
+	})
+}

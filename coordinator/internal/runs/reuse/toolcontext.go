@@ -67,6 +67,9 @@ func settings(r *ci.Run, step *ci.Step) stepenv.Parts {
 	if ok {
 		parts["variable PATH"] = path
 	}
+	if step.User != "" {
+		parts["the user"] = step.User
+	}
 	for _, service := range step.Services {
 		parts[stepenv.ServiceSettings(service.ID)] = fmt.Sprintf("%q %q %q", service.Entrypoint, service.Command, service.Env)
 	}

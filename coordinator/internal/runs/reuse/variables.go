@@ -79,7 +79,7 @@ func variables(r *ci.Run, step *ci.Step, at *ci.Attempt) map[string]string {
 func namingText(r *ci.Run, step *ci.Step) string {
 	written := r.Workflow.Step(step.ID).Env
 	values := slices.Concat(slices.Collect(maps.Values(written)), slices.Collect(maps.Values(r.Workflow.Env)))
-	return strings.Join(slices.Concat([]string{step.Run}, step.Shell, step.Command, values), "\n")
+	return strings.Join(slices.Concat([]string{step.Commands()}, step.Shell, values), "\n")
 }
 
 func hasWord(text, word string) bool {

@@ -1,0 +1,73 @@
+package spec
+
+import (
+	"slices"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// beforeScript returns the lines that precede a step's run. It also puts them into m's run, so that
+// the two keys are checked as the one command list that they become.
+func (p *parser) beforeScript(m *mapping, s *ci.Step) string {
+	before := m.at("before")
+	if before == nil || hasNoItems(before) {
+		return ""
+	}
+	text := p.scriptText(before, "before")
+	run := m.at("run")
+	if run == nil || !readsScript(s.Shell) {
+		p.errorf(firstKey(m, "command", "shell"), codeValue, "use run with sh or bash, or give the step before: []",
+			"before runs in the POSIX shell of run, which step %s does not have", s.ID)
+		return ""
+	}
+	s.Shell = withErrexit(s.Shell)
+	m.vals["run"] = &yaml.Node{
+		Kind: yaml.SequenceNode, Line: run.Line, Column: run.Column, Content: slices.Concat(oneOrMore(before), oneOrMore(run)),
+	}
+	return text + "\n"
+}
+
+// afterScript reads after, which has a shell of its own.
+func (p *parser) afterScript(m *mapping, s *ci.Step) {
+	after := m.at("after")
+	if after == nil || hasNoItems(after) {
+		return
+	}
+	if s.CancelSignal == "SIGKILL" {
+		p.errorf(firstKey(m, "cancel", "after"), codeValue, "use another signal with a short grace, or give the step after: []",
+			"with the signal SIGKILL, after could not run when step %s is stopped", s.ID)
+	}
+	own := baseStep()
+	own.Run = p.scriptText(after, "after")
+	if readsScript(s.Shell) {
+		own.Shell = withErrexit(s.Shell)
+	}
+	p.lintShell(nil, after, &own)
+	p.checkChains(after, &own)
+	s.After = &ci.AfterScript{Run: own.Run, Shell: own.Shell}
+}
+
+// addAfter adds the commands of a step's after.
+func (sc *script) addAfter(m *mapping, s *ci.Step) {
+	if s.After == nil {
+		return
+	}
+	after := scriptOf(&mapping{vals: map[string]*yaml.Node{"run": m.at("after")}}, &ci.Step{Shell: s.After.Shell})
+	sc.calls = append(sc.calls, after.calls...)
+	sc.files = append(sc.files, after.files...)
+}
+
+// readsScript reports whether a command line is a POSIX shell that reads the script. With -c, it executes it as a program.
+func readsScript(shell []string) bool {
+	return posixShellIndex(shell) >= 0 && !hasShortFlag(shell[len(shell)-1], "c")
+}
+
+func withErrexit(shell []string) []string {
+	_, options := shellOf(shell)
+	if options.errexit {
+		return shell
+	}
+	return append(slices.Clip(shell), "-e")
+}
