@@ -15,8 +15,7 @@ const (
 
 	linesBefore = 6
 	linesAfter  = 16
-	endLines    = 4   // of the output, added to an error that may be unrelated
-	endBytes    = 600 // the budget of those lines
+	endLines    = 4 // of the output, added to an error that may be unrelated
 	gapMark     = "…"
 )
 
@@ -33,6 +32,8 @@ type Record struct {
 type Line struct {
 	Number int64
 	Text   string
+	// AfterGap is set if other than empty lines are omitted before it.
+	AfterGap bool
 }
 
 // Excerpt is a part of a log. It is the zero value for a log without text.
@@ -41,15 +42,13 @@ type Excerpt struct {
 	// Line is the number of the line with the error if Matched is set, and otherwise that of the last line.
 	Line    int64
 	Matched bool
-	// Resumes is the number of the line that follows omitted output, or 0.
-	Resumes int64
 }
 
 // Text returns the lines, with a mark where output is omitted.
 func (e Excerpt) Text() string {
 	var lines []string
 	for _, l := range e.Lines {
-		if l.Number == e.Resumes {
+		if l.AfterGap {
 			lines = append(lines, gapMark)
 		}
 		lines = append(lines, l.Text)
@@ -68,86 +67,48 @@ type Ending struct {
 
 // Pick returns the excerpt of the last records of a log.
 func Pick(records []Record, ending Ending) Excerpt {
-	lines := plainLines(records)
+	lines := failedScript(plainLines(records))
 	if !ending.Interrupted {
 		lines = failedSection(lines, ending.Message)
 	}
-	lines = trimBlank(slices.DeleteFunc(lines, isMarker))
+	lines = slices.DeleteFunc(lines, func(l line) bool { return l.content == "" || isMarker(l) })
 	if len(lines) == 0 {
 		return Excerpt{}
 	}
+	s := selection{lines: lines}
 	last := len(lines) - 1
-	at, found := last, ordinary
-	if !ending.Interrupted {
-		at, found = findCause(lines)
+	if ending.Interrupted {
+		s.take(s.last(maxLines, 0, len(lines), anyLine)...)
+		return Excerpt{Lines: s.export(), Line: lines[last].Number}
 	}
+	classifyAll(lines)
+	at, found := findCause(lines)
 	if found == ordinary {
-		from, to := widen(lines, last, maxLines-1, 0, maxBytes)
-		return Excerpt{Lines: export(lines[from:to]), Line: lines[last].Number}
+		at = last
 	}
-	before, after := linesBefore, linesAfter
-	if found == summary { // what it summarizes precedes it
-		before, after = after, before
+	if found > summary {
+		s.takeReport(at)
+	} else {
+		s.takeUnrecognized(at)
 	}
-	from, to := widen(lines, at, before, after, maxBytes-endBytes-len(gapMark))
-	from, to = withoutPasses(lines, from, at, to)
-	e := Excerpt{Lines: export(lines[from:to]), Line: lines[at].Number, Matched: true}
-	if found < diagnostic && to <= last {
-		start, _ := widen(lines, last, endLines-1, 0, endBytes)
-		end := export(lines[max(start, to):])
-		if start > to {
-			e.Resumes = end[0].Number
-		}
-		e.Lines = append(e.Lines, end...)
-	}
-	return e
+	return Excerpt{Lines: s.export(), Line: lines[at].Number, Matched: found != ordinary}
 }
 
-// widen returns the range around a line that fits the limits, preferring near lines.
-func widen(lines []line, at, before, after, budget int) (from, to int) {
-	size := func(i int) int { return len(lines[i].Text) + 1 }
-	from, to = at, at+1
-	budget -= size(at)
-	for range max(before, after) {
-		if to < len(lines) && to-at <= after && size(to) <= budget {
-			budget -= size(to)
-			to++
+// failedScript returns the output of a step's command or that of its after script, whichever has failed the step.
+func failedScript(lines []line) []line {
+	start := slices.IndexFunc(lines, func(l line) bool { return strings.Contains(l.Text, "slipway: running after (exit code ") })
+	switch {
+	case start < 0:
+		return lines
+	case !strings.HasSuffix(lines[start].Text, " 0)"):
+		// The command's last errors are in another stream, and can arrive late. They are shown, but not chosen.
+		end := min(len(lines), start+endLines)
+		for i := start; i < end; i++ {
+			lines[i].system = true
 		}
-		if from > 0 && at-from < before && size(from-1) <= budget {
-			from--
-			budget -= size(from)
-		}
-	}
-	return from, to
-}
-
-// withoutPasses narrows a range so that it ends at the nearest passing test on either side of a line.
-func withoutPasses(lines []line, from, at, to int) (int, int) {
-	for i := from; i < to; i++ {
-		if classify(lines[i].content()) != passed {
-			continue
-		}
-		if i > at {
-			return from, i + 1
-		}
-		from = i
-	}
-	return from, to
-}
-
-func export(lines []line) (out []Line) {
-	for _, l := range trimBlank(lines) {
-		out = append(out, l.Line)
-	}
-	return out
-}
-
-func trimBlank(lines []line) []line {
-	for len(lines) > 0 && lines[0].Text == "" {
-		lines = lines[1:]
-	}
-	for len(lines) > 0 && lines[len(lines)-1].Text == "" {
-		lines = lines[:len(lines)-1]
+		return lines[:end]
+	case slices.ContainsFunc(lines[start:], func(l line) bool { return strings.Contains(l.Text, "slipway: after failed") }):
+		return lines[start:]
 	}
 	return lines
 }

@@ -1,6 +1,7 @@
 package excerpt
 
 import (
+	"cmp"
 	"os"
 	"slices"
 	"strings"
@@ -91,6 +92,41 @@ func TestPick(t *testing.T) {
 		e := Pick(recordsOf(c.log), Ending{Interrupted: c.interrupted, Message: `step "b" failed`})
 		if picked(e) != c.want || e.Matched != c.matched {
 			t.Errorf("%s: picked %q, matched %t", name, picked(e), e.Matched)
+		}
+	}
+}
+
+// In each log, ~ stands for more lines than an excerpt has.
+func TestReportIsFollowedToItsCause(t *testing.T) {
+	for name, c := range map[string]struct{ log, filler, want, without string }{
+		"Jest outside describe":  {log: "FAIL a.js\n  ● Console\n~  ● adds tax\n\n    Received: 41\n~", want: "adds tax|Received: 41"},
+		"a long diff":            {log: "  ● cart\n~    +   price: 77\n~    at f (node_modules/x.js:1:1)\n    at g (a.js:2:3)\n~", want: "77|a.js:2", without: "node_modules"},
+		"output before a result": {log: "ok 1\n# Error: Cannot find module 'x'\n~not ok 2 - b.js\n~", want: "module 'x'|not ok 2"},
+		"npm's peers":            {log: "npm error code ERESOLVE\n~npm error peer react@18 from dom\n~", filler: "npm error   node_modules/x", want: "react@18"},
+		"chained in pytest":      {log: "___ test_a ___\n~E   KeyError\n~E   OSError\n~E   Halt: last\n~", want: "test_a|KeyError|Halt: last"},
+		"any Python exception":   {log: "~app.Halt: schema 7\n" + strings.Repeat("closing\n", 40), filler: "  File \"a.py\", line 1, in f\n    f()", want: "schema 7"},
+		"nested in Java":         {log: "java.lang.RuntimeException: a\n~Caused by: b\n~Caused by: root\n~", filler: "\tat A.f(A.java:1)", want: "Exception: a|root"},
+		"ignored by make":        {log: "p.c:1:1: error: probe\nmake: [all] Error 1 (ignored)\n~m.c:1:1: error: real\n~", want: "real", without: "probe"},
+		"a passed build step":    {log: "#5 0.1 p.c:1:1: error: probe\n#5 DONE 1s\n~#6 0.1 sh: cc: not found\n~", want: "cc: not", without: "probe"},
+		"a linter's file":        {log: "b.js\n~  9:1  error  undefined\n~", filler: "  1:1  warning  unused", want: "b.js|9:1"},
+		"a talkative Go test":    {log: "--- FAIL: TestA (0s)\n~    a.go:2: got 3\n~", filler: "    a.go:1: step", want: "got 3"},
+		"the same with -v":       {log: "=== RUN   TestA\n~    a.go:2: got 3\n~--- FAIL: TestA (0s)", filler: "    a.go:1: step", want: "got 3|FAIL: TestA"},
+		"a column of results":    {log: "~lexer    FAIL\n~", filler: "errors    OK", want: "lexer"},
+		"a shell's own error":    {log: "~script: line 1: X: unbound variable\n~", want: "unbound"},
+		"an unknown tool":        {log: "~the lock could not be taken\n~bye", want: "the lock|bye"},
+		"before a usage text":    {log: "what is -j?\nUsage: tool\n~", want: "what is"},
+		"a noisy after":          {log: "odd\nslipway: running after (exit code 1)\n~ERROR: server log", want: "odd", without: "server"},
+		"a failed after":         {log: "not ok 1\nslipway: running after (exit code 0)\nodd\nslipway: after failed with exit code 1", want: "odd", without: "not ok"},
+	} {
+		filler := strings.Repeat(cmp.Or(c.filler, "    working")+"\n", 40)
+		text := Pick(recordsOf(strings.ReplaceAll(c.log, "~", filler)), Ending{}).Text()
+		for want := range strings.SplitSeq(c.want, "|") {
+			if !strings.Contains(text, want) {
+				t.Errorf("%s: %q is not in\n%s", name, want, text)
+			}
+		}
+		if c.without != "" && strings.Contains(text, c.without) {
+			t.Errorf("%s: %q is in\n%s", name, c.without, text)
 		}
 	}
 }

@@ -19,6 +19,11 @@ const (
 type line struct {
 	Line
 	system bool
+	// content is the line as its tool printed it, without the indentation.
+	content   string
+	indent    int
+	kind      kind
+	traceback bool // it is a frame of Python's
 }
 
 // escapes matches terminal control sequences, also one that is cut off.
@@ -31,16 +36,22 @@ var labels = anyOf(
 	`[\w.-]+-\d+ +\| `,             // Compose
 	`[@a-z][\w/-]*:[a-z][\w:-]*: `, // Turborepo
 	`\[[a-z0-9][\w /:-]*\] `,       // concurrent commands
+	`npm (?:ERR!|error)(?: |$)`,    // also before the output of a package's script
 	`\{"Time":.*?"Output":"`,       // go test -json
 )
 
-// content returns the line as its tool printed it, without the indentation.
-func (l line) content() string {
-	label := labels.FindStringSubmatch(l.Text)
-	if label == nil {
-		return strings.TrimSpace(l.Text)
+// maxLabels is how many wrappers may be nested.
+const maxLabels = 3
+
+func withoutLabels(text string) string {
+	for range maxLabels {
+		label := labels.FindStringSubmatch(text)
+		if label == nil || label[0] == "[error] " || label[0] == "[warn] " {
+			break
+		}
+		text = text[len(label[0]):]
 	}
-	return strings.TrimSpace(l.Text[len(label[0]):])
+	return text
 }
 
 // plainLines joins the parts of lines, and reduces each line to its visible text.
@@ -81,7 +92,9 @@ func plain(r Record) line {
 	if len(text) > maxLine {
 		text = ci.Cut(text, maxLine) + gapMark
 	}
-	return line{Line: Line{Number: r.Number, Text: text}, system: r.System}
+	own := withoutLabels(text)
+	content := strings.TrimSpace(own)
+	return line{Line: Line{Number: r.Number, Text: text}, system: r.System, content: content, indent: len(own) - len(content)}
 }
 
 // visible drops the characters that control a terminal, break a line or reorder text.
