@@ -29,6 +29,6 @@ func Pause() {
 	runtime.GOMAXPROCS(1)
 	takeName()
 	over := make(chan os.Signal, 1)
-	signal.Notify(over, unix.SIGTERM, unix.SIGINT)
+	signal.Notify(over, unix.SIGTERM, unix.SIGINT, unix.SIGQUIT)
 	<-over
 }

@@ -2,8 +2,6 @@ package stepinit
 
 import (
 	"context"
-	"fmt"
-	"io"
 	"runtime"
 	"sync"
 	"syscall"
@@ -14,6 +12,7 @@ import (
 // shells are the init's children besides the step's command.
 type shells struct {
 	stop func() // ends all shells; nil without a server
+	step *stepshell.Step
 
 	mu      sync.Mutex // held during a fork, so that an exit is not reaped before it is awaited
 	waiting map[int]chan syscall.WaitStatus
@@ -39,21 +38,16 @@ func (k *keeper) prepareCommand(spec Spec) (path string, _ Spec, err error) {
 func (s *shells) serve(cfg stepshell.Config, spec Spec) error {
 	local := stepshell.Local{
 		Env: spec.Env, Dir: spec.Dir,
-		Find: func(name string) string {
-			path, _ := lookPath(Spec{Argv: []string{name}, Env: spec.Env, Dir: spec.Dir}) // empty on an error
+		Find: func(name string, l stepshell.Local) string {
+			path, _ := lookPath(Spec{Argv: []string{name}, Env: l.Env, Dir: l.Dir}) // empty on an error
 			return path
 		},
 		Spawn: func(path string, argv []string, attr *syscall.ProcAttr) (int, func() syscall.WaitStatus, error) {
 			return s.spawn(spec, path, argv, attr)
 		},
 	}
-	server := &stepshell.Server{Config: cfg, Run: local.Run, RunStep: func(ctx context.Context, out io.Writer) error {
-		code, err := local.Run(ctx, stepshell.Command{Argv: spec.Argv, Out: out, Err: out})
-		if code != 0 {
-			return fmt.Errorf("exit code %d", code)
-		}
-		return err
-	}}
+	s.step = &stepshell.Step{Local: local, Argv: spec.Argv, Prelude: cfg.Prelude}
+	server := &stepshell.Server{Config: cfg, Run: s.step.Run, RunStep: s.step.RunStep}
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = stop
 	s.waiting = map[int]chan syscall.WaitStatus{}
@@ -102,7 +96,11 @@ func (s *shells) close() {
 	}
 	for pid, exit := range s.waiting {
 		exit <- syscall.WaitStatus(syscall.SIGHUP)
-		_ = syscall.Kill(-pid, syscall.SIGHUP) // an interactive shell ignores SIGTERM
+		signal := syscall.SIGHUP // an interactive shell ignores SIGTERM
+		if pid == s.step.Pid() {
+			signal = syscall.SIGCONT // it has received the step's cancel signal, and may be suspended
+		}
+		_ = syscall.Kill(-pid, signal)
 	}
 	s.waiting = nil
 }

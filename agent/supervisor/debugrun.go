@@ -2,9 +2,11 @@ package supervisor
 
 import (
 	"cmp"
+	"context"
 	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/internal/runs/stepshell"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -18,11 +20,56 @@ const (
 type shellUse struct {
 	server  stepshell.Config
 	started time.Time // or when this agent process adopted the step
+	// The step's monitor receives from exits until it closes unwatched.
+	exits     chan commandExit
+	unwatched chan struct{}
 
 	mu     sync.Mutex
 	open   int
 	active time.Time // of the last input or output; zero before the first shell
 	ended  string    // why the debug run has ended
+}
+
+// commandExit asks for the failure of a debug run's command, which is empty for a pass.
+type commandExit struct {
+	code    int
+	failure chan string
+}
+
+// acceptShells allows shells in the step until stop is called.
+func (w *worker) acceptShells() (stop func()) {
+	use := &shellUse{server: w.shellConfig(&w.entry), started: time.Now(), exits: make(chan commandExit), unwatched: make(chan struct{})}
+	w.shells.Store(use)
+	return func() {
+		w.shells.Store(nil)
+		close(use.unwatched)
+	}
+}
+
+// judge passes the exit of a debug run's command to the monitor, which has the step's reports.
+func (u *shellUse) judge(ctx context.Context, code int) (failure string, _ error) {
+	exit := commandExit{code: code, failure: make(chan string, 1)}
+	select {
+	case u.exits <- exit:
+		return <-exit.failure, nil
+	case <-u.unwatched:
+		return "", context.Canceled
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+}
+
+// commandFailure judges a debug run's command as the original step was judged.
+func (m *monitor) commandFailure(ctx context.Context, code int) string {
+	if m.w.secrets.isKnown() {
+		m.pollReports()
+		m.fetchAllReports(ctx)
+	}
+	o := exitOutcome(runtime.Exit{Code: code}, m.w.entry.Assignment.Step.Debug.Completion, m.final)
+	if o.State == ci.AttemptSucceeded {
+		return ""
+	}
+	return o.Message
 }
 
 func (u *shellUse) enter() (leave func()) {

@@ -29,6 +29,9 @@ func (w *worker) shellConfig(e *Entry) stepshell.Config {
 		cfg.NoRun = debug.NoRun
 		cfg.Timeout = debug.Timeout
 	}
+	if cfg.Debug && e.Assignment.Step.Run != "" {
+		cfg.Prelude = stepshell.PreludeFor(e.Assignment.Step.Shell)
+	}
 	return cfg
 }
 
@@ -116,6 +119,13 @@ func (s *Supervisor) openShell(req *shellorder.Request) error {
 		code, err := stepshell.ReadFrames(conn, func(f stepshell.Frame) error {
 			if f.Busy || len(f.Data) > 0 {
 				use.touch()
+			}
+			if f.StepExit != nil && use.server.Debug {
+				failure, err := use.judge(ctx, *f.StepExit)
+				if err != nil {
+					return err
+				}
+				f.Data = stepshell.Verdict(failure, req.Exec.Terminal != nil)
 			}
 			_, err := session.Output(ctx, f.Stderr).Write(f.Data)
 			return err

@@ -187,8 +187,7 @@ func (w *worker) watch(ctx, wantCtx context.Context) error {
 	}
 	m := w.newMonitor(ctx, rt)
 	defer m.close()
-	w.shells.Store(&shellUse{server: w.shellConfig(&w.entry), started: time.Now()})
-	defer w.shells.Store(nil)
+	defer w.acceptShells()()
 	m.watchExit()
 	m.limitDisk()
 	if endpointsPending {
@@ -304,6 +303,8 @@ func (m *monitor) loop(ctx, wantCtx context.Context) (*Outcome, *runtime.Exit, e
 			m.pollReports()
 			m.serveSplit()
 			m.publishState(ctx)
+		case exit := <-w.shells.Load().exits:
+			exit.failure <- m.commandFailure(ctx, exit.code)
 		case <-wakeup:
 			if missing := m.fetchReports(ctx, w.takeHints()); len(missing) > 0 {
 				w.retryReportsLater(missing)

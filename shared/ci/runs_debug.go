@@ -34,6 +34,8 @@ type DebugStep struct {
 	NoRun bool `json:",omitempty"`
 	// Timeout limits that command; 0 is none.
 	Timeout time.Duration `json:",omitempty"`
+	// Completion judges that command, and is empty for CompletionAuto. No report ends the debug run itself.
+	Completion Completion `json:",omitempty" level:"7" agent:"-"`
 }
 
 // ForReading returns the run whose link decides which secrets and caches r can read: r itself,

@@ -28,8 +28,8 @@ var errNoShell = errors.New("the image has neither bash nor sh; name one of its 
 type Local struct {
 	Env []string
 	Dir string
-	// Find returns the path of a program on the step's PATH, or "".
-	Find func(name string) string
+	// Find returns the path of a program on the PATH of l, or "".
+	Find func(name string, l Local) string
 	// Spawn starts a process. wait returns when that has ended.
 	Spawn func(path string, argv []string, attr *syscall.ProcAttr) (pid int, wait func() syscall.WaitStatus, err error)
 }
@@ -57,7 +57,7 @@ func (c Command) FollowResizes(ctx context.Context, apply func(Size)) {
 
 func (l Local) resolve(argv []string) (path string, _ []string, _ error) {
 	if len(argv) == 0 {
-		for _, shell := range []string{l.Find("bash"), l.Find("sh"), "/bin/sh"} {
+		for _, shell := range []string{l.Find("bash", l), l.Find("sh", l), "/bin/sh"} {
 			_, err := os.Stat(shell)
 			if err == nil {
 				return shell, []string{shell}, nil
@@ -67,7 +67,7 @@ func (l Local) resolve(argv []string) (path string, _ []string, _ error) {
 	}
 	path = argv[0]
 	if !strings.Contains(path, "/") {
-		path = l.Find(path)
+		path = l.Find(path, l)
 	}
 	if path == "" {
 		return "", nil, fmt.Errorf("cannot find %q on the step's PATH: %w", argv[0], fs.ErrNotExist)
@@ -77,13 +77,22 @@ func (l Local) resolve(argv []string) (path string, _ []string, _ error) {
 
 // Run is Server.Run. Processes that the command leaves behind continue until the step ends.
 func (l Local) Run(ctx context.Context, c Command) (int, error) {
-	path, argv, err := l.resolve(c.Argv)
+	_, wait, err := l.start(ctx, c)
 	if err != nil {
 		return 0, err
 	}
+	return wait(), nil
+}
+
+// start starts a command. The caller must call exitCode, which copies its input and output until it exits.
+func (l Local) start(ctx context.Context, c Command) (pid int, exitCode func() int, _ error) {
+	path, argv, err := l.resolve(c.Argv)
+	if err != nil {
+		return 0, nil, err
+	}
 	files, err := openStreams(c)
 	if err != nil {
-		return 0, fmt.Errorf("cannot create the command's input and output: %w", err)
+		return 0, nil, fmt.Errorf("cannot create the command's input and output: %w", err)
 	}
 	attr := &syscall.ProcAttr{Env: c.Environ(l.Env), Dir: l.Dir, Sys: &syscall.SysProcAttr{Setsid: true, Setctty: c.Terminal != nil}}
 	_, err = os.Stat(l.Dir)
@@ -98,18 +107,20 @@ func (l Local) Run(ctx context.Context, c Command) (int, error) {
 	closeAll(files.child[:])
 	if err != nil {
 		closeAll(files.parent[:])
-		return 0, fmt.Errorf("cannot start %q: %w", argv[0], err)
+		return 0, nil, fmt.Errorf("cannot start %q: %w", argv[0], err)
 	}
-	running, exited := context.WithCancel(context.WithoutCancel(ctx))
-	defer context.AfterFunc(ctx, func() { hangUp(running, pid) })()
-	finish := files.connect(running, c)
-	status := wait()
-	exited()
-	finish()
-	if status.Signaled() {
-		return 128 + int(status.Signal()), nil
-	}
-	return status.ExitStatus(), nil
+	return pid, func() int {
+		running, exited := context.WithCancel(context.WithoutCancel(ctx))
+		defer context.AfterFunc(ctx, func() { hangUp(running, pid) })()
+		finish := files.connect(running, c)
+		status := wait()
+		exited()
+		finish()
+		if status.Signaled() {
+			return 128 + int(status.Signal())
+		}
+		return status.ExitStatus()
+	}, nil
 }
 
 func hangUp(running context.Context, group int) {

@@ -145,12 +145,15 @@ func (s *Server) repeatStep(ctx context.Context, client *session) {
 	}
 	client.say("running the step%s", hint)
 	err := s.RunStep(ctx, client.text())
+	exit, exited := errors.AsType[exitError](err)
 	switch {
 	case ctx.Err() != nil:
 		client.say("the step was stopped: %v", context.Cause(ctx))
+	case exited:
+		client.send(Frame{Data: Verdict(err.Error(), client.terminal), Stderr: true, StepExit: new(int(exit))})
 	case err != nil:
 		client.say("the step failed: %v", err)
 	default:
-		client.say("the step passed")
+		client.send(Frame{Data: Verdict("", client.terminal), Stderr: true, StepExit: new(0)})
 	}
 }

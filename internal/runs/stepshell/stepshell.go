@@ -29,6 +29,8 @@ type Config struct {
 	Debug   bool          `json:",omitempty"`
 	NoRun   bool          `json:",omitempty"`
 	Timeout time.Duration `json:",omitempty"`
+	// Prelude is set if that command is a shell with a script. See PreludeFor.
+	Prelude string `json:",omitempty"`
 }
 
 // Variable encodes c as NAME=VALUE.
@@ -69,4 +71,18 @@ type Frame struct {
 	ExitCode *int   `json:",omitempty"`
 	// Busy marks a heartbeat during the step's own command.
 	Busy bool `json:",omitempty"`
+	// StepExit is the exit code of the step's own command. Data then has a Verdict, which the agent corrects by the step's reports.
+	StepExit *int `json:",omitempty"`
+}
+
+// Verdict returns the line that says how the step's own command has ended. failure is empty for a pass.
+func Verdict(failure string, terminal bool) []byte {
+	text := "slipway: the step passed"
+	if failure != "" {
+		text = "slipway: the step failed: " + failure
+	}
+	if terminal {
+		text += "\r"
+	}
+	return []byte(text + "\n")
 }

@@ -193,10 +193,22 @@ func render(r *ci.Run, at *ci.Attempt, req Request) (ci.Step, error) {
 	}
 	if s.Actions == nil {
 		out.Image = pinned(s.Image, at.ImageDigest)
+		endLike(&s, &out)
 		return out, nil
 	}
 	out.Actions, err = renderJob(*r, at, s.ID)
 	return out, err
+}
+
+// endLike has the debug run's command judged and stopped as the original's was.
+func endLike(original, debug *ci.Step) {
+	if original.Completion != ci.CompletionAuto {
+		debug.Debug.Completion = original.Completion
+	}
+	debug.CancelGrace = original.CancelGrace
+	if !strings.HasPrefix(original.CancelSignal, "SIGUSR") { // these would not end the debug run's main process
+		debug.CancelSignal = original.CancelSignal
+	}
 }
 
 // renderJob returns a GitHub Actions job with its task, and with a cache-mode that saves nothing.

@@ -117,7 +117,9 @@ func (p plainLog) Write(data []byte) (int, error) {
 
 func (l *local) shell(ctx context.Context, place *shellPlace, c stepshell.Command) (int, error) {
 	env := exemptEndpoint(merged(l.env, place.env))
-	find := func(name string) string { return cmp.Or(lookPath(name, env["PATH"], place.dir), l.find(name)) }
+	find := func(name string, _ stepshell.Local) string {
+		return cmp.Or(lookPath(name, env["PATH"], place.dir), l.find(name))
+	}
 	return stepshell.Local{Env: environ(env), Dir: place.dir, Find: find, Spawn: stepshell.SpawnChild}.Run(ctx, c)
 }
 
