@@ -56,6 +56,7 @@ func (c *coordinator) wireRepos() {
 		}),
 		reporter: report.New(report.Config{
 			Store: c.store, Proposer: c.node, Links: l, Archived: c.archive.Archive.Run, ReadLog: c.logs.read, Results: c.results,
+			TestLists: c.testLists(),
 		}),
 		webhooks: webhook.New(webhook.Config{
 			Store: c.store, Proposer: c.node, Links: l, Current: c.catchUp, Refused: c.audit("webhook.receive"), Answered: c.metrics.WebhookAnswered,

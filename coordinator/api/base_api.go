@@ -284,6 +284,7 @@ const maxKey = 256 // bytes
 // render turns a run into its message.
 func (a *API) render(ctx context.Context, v *state.View, r *ci.Run) *pb.Run {
 	m := wire.Run(r, a.runContext(ctx, v))
+	m.Altered = alteredPass(r)
 	for _, s := range m.GetSteps() {
 		for _, at := range s.GetAttempts() {
 			if at.GetZone() == "" && at.GetAgentId() != "" {

@@ -73,12 +73,13 @@ func (a *API) testEvents(ctx context.Context, runs []*ci.Run) (events []*pb.Trac
 		if !slices.ContainsFunc(r.Def.Artifacts, func(a ci.ArtifactSpec) bool { return a.Report() == ci.ReportJUnit }) {
 			continue
 		}
-		list := testList{req: &pb.ListTestsRequest{Result: results.Failed}, res: &pb.ListTestsResponse{Totals: &pb.TestTotals{}}, flaky: flaky}
+		list := testList{req: &pb.ListTestsRequest{Result: results.Failed}, res: &pb.ListTestsResponse{}, flaky: flaky}
 		list.add(r, a.cfg.Caller(ctx).hidesReport(r))
 		var failed []string
 		for _, item := range list.failed {
 			failed = append(failed, item.test.Name)
 		}
+		list.count(nil)
 		n := list.res.GetTotals()
 		e := runEvent(r.Run, r.Attempt.FinishedAt, "step.tests",
 			fmt.Sprintf("%d passed, %d failed%s, %d skipped", n.GetPassed(), n.GetFailed(), firstNames(failed), n.GetSkipped()))

@@ -195,7 +195,11 @@ func (a *API) ListArtifacts(ctx context.Context, req *pb.ListArtifactsRequest) (
 		if all, err = unexpired(all); err != nil {
 			return nil, err
 		}
-		return a.downloads(ctx, r, all, int(req.GetOffset()))
+		page, err := a.downloads(ctx, r, all, int(req.GetOffset()))
+		if err == nil && req.GetOffset() == 0 && req.GetPageToken() == "" {
+			page.Links, err = a.artifactLinks(ctx, r, all)
+		}
+		return page, err
 	}
 	res := &pb.ListArtifactsResponse{}
 	for _, k := range all {

@@ -3,11 +3,13 @@ package api
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/critical"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/failurelog"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/delivery/evidence"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/wire"
@@ -27,14 +29,36 @@ const (
 func (a *API) addExcerpts(ctx context.Context, r *ci.Run, m *pb.Run) {
 	ctx, cancel := context.WithTimeout(ctx, excerptsTimeout)
 	defer cancel()
-	failed := failurelog.Steps(r)
-	for _, s := range failed[:min(len(failed), maxExcerpts)] {
-		e, err := a.readExcerpt(ctx, r, s.ID, s.Last())
-		if err != nil {
-			e = &pb.LogExcerpt{Attempt: int32(s.Last().Number), Unavailable: valid(err.Error())}
-		}
-		m.Steps[slices.Index(r.Steps, s)].Excerpt = e
+	readable := func(id ci.RunID) *ci.Run {
+		child, _ := a.find(ctx, a.cfg.Store.View(), string(id)) // nil unless the caller may read it
+		return child
 	}
+	var reading sync.WaitGroup // so that the search of one long log does not use up the time of the next
+	for _, f := range failurelog.Failures(r, readable, maxExcerpts) {
+		reading.Go(func() { m.Steps[slices.Index(r.Steps, f.Step)].Excerpt = a.excerptOf(ctx, f) })
+	}
+	reading.Wait()
+}
+
+func (a *API) excerptOf(ctx context.Context, f failurelog.Failure) *pb.LogExcerpt {
+	e, err := a.readExcerpt(ctx, f.Run, f.Logged.ID, f.Logged.Last())
+	if err != nil {
+		e = &pb.LogExcerpt{Attempt: int32(f.Logged.Last().Number), Unavailable: valid(err.Error())}
+	}
+	if f.Logged != f.Step {
+		e.Run = string(f.Run.ID)
+		e.Step = f.Logged.ID
+		e.Debuggable = wire.Step(f.Run, f.Logged, wire.RunContext{}).GetDebuggable()
+	}
+	return e
+}
+
+// alteredPass says how a user has changed the work of a run that has passed, or returns "".
+func alteredPass(r *ci.Run) string {
+	if r.State != ci.RunPassed || r.Workflow == nil || len(r.Steps) != len(r.Workflow.Steps) {
+		return ""
+	}
+	return evidence.Of(r).Altered
 }
 
 // searchExcerpt answers a SearchLog request for an excerpt.

@@ -36,3 +36,23 @@ func TestDiagnosisOfAnArchivedRun(t *testing.T) {
 		t.Errorf("another tenant gets %v", err)
 	}
 }
+
+func TestChildIsQuotedOnlyToItsReaders(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	child := b.over()
+	parent := &ci.Run{Tenant: "other", Steps: []*ci.StepRun{{ID: "unit", State: ci.StepFailed, Child: ci.RunID(child)}}}
+	excerptFor := func(tenant ci.TenantID) *pb.LogExcerpt {
+		m := &pb.Run{Steps: []*pb.Step{{}}}
+		b.api.addExcerpts(callerContext(t, "ada", tenant), parent, m)
+		return m.GetSteps()[0].GetExcerpt()
+	}
+	e := excerptFor("")
+	if e.GetRun() != child || e.GetStep() != "test" {
+		t.Errorf("a reader of both runs gets %v", e)
+	}
+	e = excerptFor("other")
+	if e != nil {
+		t.Errorf("a reader of only the parent gets %v", e)
+	}
+}

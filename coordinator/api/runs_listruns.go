@@ -129,6 +129,7 @@ func (a *API) ListRuns(ctx context.Context, req *pb.ListRunsRequest) (*pb.ListRu
 	services := servicesByLink(v)
 	for i, r := range runs {
 		row := wire.RunRow(r)
+		row.Altered = alteredPass(r)
 		if r.Trigger != nil && row.GetService() == "" {
 			row.Service = services[r.Trigger.Repo]
 		}

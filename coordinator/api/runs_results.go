@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/testcount"
 	"github.com/slipway-ci/slipway/coordinator/results"
 	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
 	"github.com/slipway-ci/slipway/internal/cluster/paging"
@@ -55,7 +56,7 @@ func (s resultService) ListTests(ctx context.Context, req *pb.ListTestsRequest) 
 	if !slices.Contains([]string{"", results.Passed, results.Failed, results.Skipped, resultFlaky, shardplan.Missing}, req.GetResult()) {
 		return nil, ci.FieldErrorf(ci.Invalid, "result", "there is no test result %q; use passed, failed, skipped, flaky or missing", req.GetResult())
 	}
-	res := &pb.ListTestsResponse{Totals: &pb.TestTotals{}}
+	res := &pb.ListTestsResponse{}
 	var runs []*ci.Run
 	switch {
 	case (req.GetRun() == "") == (req.GetSha() == ""):
@@ -87,10 +88,11 @@ func (s resultService) ListTests(ctx context.Context, req *pb.ListTestsRequest) 
 	if req.GetRun() != "" {
 		runs = runs[:1] // the others only show which tests are flaky
 	}
-	err = s.addPlans(ctx, req, res, runs, reports)
+	shares, err := s.addPlans(ctx, req, res, runs, reports)
 	if err != nil {
 		return nil, err
 	}
+	list.count(shares)
 	return res, nil
 }
 
@@ -162,6 +164,7 @@ type testList struct {
 	flaky func(*results.Report, *results.Test) bool
 	name  string
 
+	reports                  []*results.Report
 	failed, unstable, others []listedTest
 }
 
@@ -170,27 +173,31 @@ type listedTest struct {
 	test   *results.Test
 }
 
-// add counts the tests of a report, and lists them unless they are hidden.
+// count sets the totals of the added reports.
+func (l *testList) count(shares []shardplan.Share) {
+	render := func(t testcount.Totals) *pb.TestTotals {
+		return &pb.TestTotals{Passed: t.Passed, Failed: t.Failed, Skipped: t.Skipped, Flaky: t.Flaky, Missing: t.Missing}
+	}
+	latest, all := testcount.Of(l.reports, l.flaky, shares)
+	l.res.LatestTotals = render(latest)
+	l.res.Totals = render(all)
+}
+
+// add includes a report in the totals, and lists its tests unless they are hidden.
 func (l *testList) add(r *results.Report, hidden bool) {
-	totals, want := l.res.GetTotals(), l.req.GetResult()
+	l.reports = append(l.reports, r)
+	if hidden {
+		return
+	}
+	want := l.req.GetResult()
 	for i := range r.Tests {
 		t, group := &r.Tests[i], &l.others
 		flaky := l.flaky(r, t)
 		if flaky {
-			totals.Flaky++
 			group = &l.unstable
 		}
-		switch t.Result {
-		case results.Failed:
-			totals.Failed++
+		if t.Result == results.Failed {
 			group = &l.failed
-		case results.Skipped:
-			totals.Skipped++
-		default:
-			totals.Passed++
-		}
-		if hidden {
-			continue
 		}
 		if (want == "" || want == t.Result || want == resultFlaky && flaky) && (l.name == "" || strings.Contains(strings.ToLower(t.Suite+" "+t.Name), l.name)) {
 			*group = append(*group, listedTest{r, t})

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
@@ -16,32 +15,20 @@ import (
 // defaultAbsent is how many tests without a result a share names, unless the request asks for all.
 const defaultAbsent = 100
 
-// addPlans adds the shard plans of runs to a response, and counts their missing tests.
-func (s resultService) addPlans(ctx context.Context, req *pb.ListTestsRequest, res *pb.ListTestsResponse, runs []*ci.Run, reports []*results.Report) error {
-	if s.api.cfg.TestLists.Bucket == nil {
-		return nil
-	}
+// addPlans adds the shard plans of runs to a response, and returns their listed shares.
+func (s resultService) addPlans(ctx context.Context, req *pb.ListTestsRequest, res *pb.ListTestsResponse, runs []*ci.Run, reports []*results.Report) ([]shardplan.Share, error) {
 	list := planList{req: req, res: res, budget: testsplit.MaxBytes}
 	wanted := func(def ci.Step) bool { return inStep(&def, req.GetStep()) }
 	for _, r := range runs {
-		if r.Debug != nil { // it has one shard, and no reports
-			continue
+		plans, err := s.api.cfg.TestLists.CompareAll(ctx, r, wanted, reports)
+		if err != nil {
+			return nil, err
 		}
-		for i := range r.Workflow.Steps {
-			v := r.Workflow.Steps[i].Variant
-			if v == nil || v.Shard > 0 || !slices.ContainsFunc(r.Workflow.Steps[i:i+v.Shards], wanted) {
-				continue
-			}
-			c, err := s.api.cfg.TestLists.Compare(ctx, r, i, reports)
-			if err != nil {
-				return err
-			}
-			if c != nil {
-				list.add(r, c, c.MayHoldSecrets && s.api.cfg.Caller(ctx).roleIn(r.Tenant) == ci.RoleViewer)
-			}
+		for _, c := range plans {
+			list.add(r, c, c.MayHoldSecrets && s.api.cfg.Caller(ctx).roleIn(r.Tenant) == ci.RoleViewer)
 		}
 	}
-	return nil
+	return list.shares, nil
 }
 
 // planList renders the plans of a response.
@@ -49,6 +36,7 @@ type planList struct {
 	req    *pb.ListTestsRequest
 	res    *pb.ListTestsResponse
 	budget int // bytes that remain for names
+	shares []shardplan.Share
 }
 
 func (l *planList) add(r *ci.Run, c *shardplan.Comparison, hidden bool) {
@@ -68,7 +56,7 @@ func (l *planList) add(r *ci.Run, c *shardplan.Comparison, hidden bool) {
 		if i < len(c.Split.Millis) {
 			row.ExpectedSeconds = float64(c.Split.Millis[i]) / 1000
 		}
-		l.res.Totals.Missing += row.GetMissingCount()
+		l.shares = append(l.shares, share)
 		plan.Shards = append(plan.Shards, row)
 	}
 	l.res.Plans = append(l.res.Plans, plan)

@@ -55,6 +55,15 @@ func withReason(r *ci.Run, reason ci.Reason) string {
 	return strings.Join(names, ", ")
 }
 
+// failureOf returns a step's exit code if that has failed it, and otherwise its reason.
+func failureOf(s *ci.StepRun) string {
+	last := s.Last()
+	if s.Reason == ci.ReasonExitCode && last != nil && last.Exited {
+		return fmt.Sprintf("exit code %d", last.ExitCode)
+	}
+	return string(s.Reason)
+}
+
 // maxBlamed is how many steps a run's message names.
 const maxBlamed = 5
 
@@ -71,7 +80,7 @@ func blame(r *ci.Run, states []ci.StepState) (reason ci.Reason, message string) 
 			reason = s.Reason
 		}
 		if len(names) < maxBlamed {
-			names = append(names, fmt.Sprintf("%s: %s", s.ID, s.Reason))
+			names = append(names, s.ID+": "+failureOf(s))
 		} else {
 			more++
 		}

@@ -87,7 +87,7 @@ func slackPayload(r *ci.Run, n *ci.Notification, link string, excerpt *excerptPa
 	}
 	// Slack parses no markup in the text elements of rich text.
 	code := object{"type": "rich_text_preformatted", "elements": []object{{"type": "text", "text": excerpt.Text}}}
-	return slackMessage(headline(r, n), n.Message, excerpt.URL, "Run "+string(r.ID), object{"type": "rich_text", "elements": []object{code}})
+	return slackMessage(headline(r, n), n.Message, excerpt.URL, "Run "+string(excerpt.Run), object{"type": "rich_text", "elements": []object{code}})
 }
 
 // slackMessage puts the text that users control into a plain_text block, which has no markup.

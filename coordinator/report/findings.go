@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/testcount"
 	"github.com/slipway-ci/slipway/coordinator/results"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -47,11 +49,19 @@ func (g *gatherer) findings(ctx context.Context, r *ci.Run, workflowFile string)
 	ctx, cancel := context.WithTimeout(ctx, findingsTimeout)
 	defer cancel()
 	reports, err := g.cfg.Results.Read(ctx, results.WithSiblings(g.view, r))
+	var plans []*shardplan.Comparison
+	if err == nil {
+		plans, err = g.cfg.TestLists.CompareAll(ctx, r, func(ci.Step) bool { return true }, reports)
+	}
 	if err != nil {
 		g.missing = errNoLog
 		return findings{markdown: "Test results and annotations are unavailable.\n\n"}
 	}
-	return renderFindings(r, reports, workflowFile)
+	var shares []shardplan.Share
+	for _, plan := range plans {
+		shares = append(shares, plan.Shares...)
+	}
+	return renderFindings(r, reports, shares, workflowFile)
 }
 
 // digest collects the entries of a run's findings.
@@ -59,7 +69,7 @@ type digest struct {
 	workflowFile string
 	flaky        func(*results.Report, *results.Test) bool
 
-	counts                                       map[string]int // by test result
+	counts                                       testcount.Totals
 	failed, unstable, lint, notes, problems, hid list
 	marks                                        []forge.Annotation
 }
@@ -76,11 +86,13 @@ func (l *list) add(render func() string) {
 	}
 }
 
-func renderFindings(run *ci.Run, reports []*results.Report, workflowFile string) findings {
-	d := digest{workflowFile: workflowFile, flaky: results.Flakes(reports), counts: map[string]int{}}
+func renderFindings(run *ci.Run, reports []*results.Report, shares []shardplan.Share, workflowFile string) findings {
+	d := digest{workflowFile: workflowFile, flaky: results.Flakes(reports)}
+	own := slices.DeleteFunc(slices.Clone(reports), func(r *results.Report) bool { return r.Run != run })
+	d.counts, _ = testcount.Of(own, d.flaky, shares)
 	var annotations []*results.Annotation
-	for _, r := range reports {
-		if r.Run != run || !r.Latest() {
+	for _, r := range own {
+		if !r.Latest() {
 			continue
 		}
 		d.tests(r)
@@ -106,10 +118,8 @@ func renderFindings(run *ci.Run, reports []*results.Report, workflowFile string)
 func (d *digest) tests(r *results.Report) {
 	for i := range r.Tests {
 		t := &r.Tests[i]
-		d.counts[t.Result]++
 		flaky, label := d.flaky(r, t), ""
 		if flaky {
-			d.counts["flaky"]++
 			label = " (flaky)"
 		}
 		if r.MayHoldSecrets() || !flaky && t.Result != results.Failed {
@@ -136,15 +146,10 @@ func (d *digest) tests(r *results.Report) {
 }
 
 func (d *digest) hide(r *results.Report) {
-	failed := 0
-	for _, t := range r.Tests {
-		if t.Result == results.Failed {
-			failed++
-		}
-	}
-	if failed > 0 || len(r.Annotations) > 0 {
+	counts, _ := testcount.Of([]*results.Report{r}, d.flaky, nil)
+	if counts.Failed > 0 || len(r.Annotations) > 0 {
 		d.hid.add(func() string {
-			return fmt.Sprintf("- %s: failed tests: %d, annotations: %d\n", code(r.Step.ID), failed, len(r.Annotations))
+			return fmt.Sprintf("- %s: failed tests: %d, annotations: %d\n", code(r.Step.ID), counts.Failed, len(r.Annotations))
 		})
 	}
 }
@@ -191,11 +196,16 @@ func excerpt(text string, limit int) string {
 func (d *digest) markdown(run ci.RunID) string {
 	var b strings.Builder
 	var counts []string
-	for _, result := range []string{results.Failed, results.Passed, results.Skipped, "flaky"} {
-		if n := d.counts[result]; n > 0 {
+	add := func(n int32, result string) {
+		if n > 0 {
 			counts = append(counts, fmt.Sprintf("%d %s", n, result))
 		}
 	}
+	add(d.counts.Failed, "failed")
+	add(d.counts.Passed, "passed")
+	add(d.counts.Skipped, "skipped")
+	add(d.counts.Flaky, "flaky")
+	add(d.counts.Missing, "missing")
 	if len(counts) > 0 {
 		fmt.Fprintf(&b, "**Tests:** %s (%s)\n\n", strings.Join(counts, ", "), code("slipway tests "+string(run)))
 	}

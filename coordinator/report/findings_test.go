@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/results"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -25,7 +26,7 @@ func reported(def ci.Step, contents ...results.Content) forge.Status {
 		step.Attempts = append(step.Attempts, &ci.Attempt{Number: i + 1})
 		reports = append(reports, &results.Report{Run: run, Def: &def, Step: step, Attempt: step.Attempts[i], Content: &contents[i]})
 	}
-	return status(result{Check: ci.Check{State: ci.CheckRun}, run: run, findings: renderFindings(run, reports, "ci.yaml")})
+	return status(result{Check: ci.Check{State: ci.CheckRun}, run: run, findings: renderFindings(run, reports, nil, "ci.yaml")})
 }
 
 var someFindings = results.Content{
@@ -111,5 +112,23 @@ func TestCommentReadsReportsFromTheBucket(t *testing.T) {
 		if err != nil || !strings.Contains(text, want) || (g.missing != nil) != (bucket == "") {
 			t.Errorf("want %q; error %v, missing %v:\n%s", want, err, g.missing, text)
 		}
+	}
+}
+
+func TestMissingTestsAreCounted(t *testing.T) {
+	t.Parallel()
+	shares := []shardplan.Share{{Outcome: shardplan.Missing, Absent: []string{"a", "b"}}, {Outcome: shardplan.Unconfirmed, Absent: []string{"c"}}}
+	text := renderFindings(&ci.Run{}, nil, shares, "ci.yaml").markdown
+	if !strings.Contains(text, "**Tests:** 2 missing") {
+		t.Error(text)
+	}
+}
+
+func TestQuoteOfAChildLinksToTheChild(t *testing.T) {
+	t.Parallel()
+	parent := result{Check: ci.Check{Run: "parent"}, URL: "https://ci.test/runs/parent"}
+	text := quote{text: "wrong", attempt: 1, line: 7, child: "child", childStep: "test"}.markdown(parent, "unit")
+	if !strings.Contains(text, "/runs/child/steps/test?attempt=1#L7") || !strings.Contains(text, "slipway logs child/test") {
+		t.Error(text)
 	}
 }

@@ -204,15 +204,25 @@ type quote struct {
 	matched bool // it shows a recognized error
 	attempt int
 	line    int64 // 0 if it is unknown
+	// child and childStep have the log if the failed step is a trigger.
+	child     ci.RunID
+	childStep string
 }
 
 func (q quote) markdown(res result, step string) string {
 	if q.text == "" {
 		return ""
 	}
-	title := "End of the log of " + code(step)
+	name := code(step)
+	if q.child != "" {
+		name = code(q.childStep) + ", in the child run of " + name
+		step = q.childStep
+		res.URL = strings.Replace(res.URL, string(res.Run), string(q.child), 1)
+		res.Run = q.child
+	}
+	title := "End of the log of " + name
 	if q.matched {
-		title = "Error in the log of " + code(step)
+		title = "Error in the log of " + name
 	}
 	if q.line > 0 && res.URL != "" {
 		title += fmt.Sprintf(", [line %d](<%s/steps/%s?attempt=%d#L%d>)", q.line, res.URL, url.PathEscape(step), q.attempt, q.line)

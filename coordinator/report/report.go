@@ -13,6 +13,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/failurelog"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/results"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -40,6 +41,8 @@ type Config struct {
 	// Archived returns a run that has left the state, or ci.NotFound.
 	Archived func(context.Context, ci.TenantID, ci.RunID) (*ci.Run, error)
 	Results  *results.Reader
+	// TestLists has the tests that shards were given. Without it, no test counts as missing.
+	TestLists shardplan.Lists
 	// Tail returns the last records of an attempt's log. The agent has masked secrets in them.
 	Tail func(ctx context.Context, r *ci.Run, step string, a *ci.Attempt, records int) ([]logpath.Record, error)
 	// ReadLog returns at most limit records of an attempt's log after the first from, and the number of the last one.
@@ -285,17 +288,19 @@ func (g *gatherer) results(ctx context.Context, checks []ci.Check) (results []re
 // excerpts returns the excerpts of the logs of failed steps, by step.
 func (g *gatherer) excerpts(ctx context.Context, r *ci.Run) map[string]quote {
 	quotes := map[string]quote{}
-	for _, s := range failurelog.Steps(r) {
-		if g.logs == 0 {
-			break
-		}
+	children := failurelog.SharedChildren(ctx, g.view, g.cfg.Archived, r)
+	for _, f := range failurelog.Failures(r, children, g.logs) {
 		g.logs--
-		q, err := g.quote(ctx, r, s)
+		q, err := g.quote(ctx, f.Run, f.Logged)
 		if err != nil {
 			q = quote{text: "(the log is unavailable)"}
 			g.missing = errNoLog
 		}
-		quotes[s.ID] = q
+		if f.Run != r {
+			q.child = f.Run.ID
+			q.childStep = f.Logged.ID
+		}
+		quotes[f.Step.ID] = q
 	}
 	return quotes
 }

@@ -123,16 +123,25 @@ func TestFlakes(t *testing.T) {
 		return r
 	}
 	for name, edit := range map[string]func(*Report){
-		"":              func(*Report) {},
-		"commit":        func(r *Report) { r.Run.Source.SHA = "b" },
-		"local changes": func(r *Report) { r.Run.Source.Dirty, r.Run.Source.Archive = true, "x" },
-		"tenant":        func(r *Report) { r.Run.Tenant = "other" },
-		"workflow":      func(r *Report) { r.Run.Workflow.Name = "other" },
-		"step":          func(r *Report) { r.Def.ID = "other" },
-		"parameter":     func(r *Report) { r.Run.Params = map[string]string{"a": "b"} },
-		"variable":      func(r *Report) { r.Step.Override.Env = map[string]string{"a": "b"} },
-		"suite":         func(r *Report) { r.Tests[0].Suite = "other" },
-		"result":        func(r *Report) { r.Tests[0].Result = Skipped },
+		"":                func(*Report) {},
+		"commit":          func(r *Report) { r.Run.Source.SHA = "b" },
+		"local changes":   func(r *Report) { r.Run.Source.Dirty, r.Run.Source.Archive = true, "x" },
+		"tenant":          func(r *Report) { r.Run.Tenant = "other" },
+		"workflow":        func(r *Report) { r.Run.Workflow.Name = "other" },
+		"step":            func(r *Report) { r.Def.ID = "other" },
+		"parameter":       func(r *Report) { r.Run.Params = map[string]string{"a": "b"} },
+		"variable":        func(r *Report) { r.Step.Override.Env = map[string]string{"a": "b"} },
+		"stored variable": func(r *Report) { r.Run.Vars = map[string]string{"a": "b"} },
+		"image":           func(r *Report) { r.Attempt.ImageDigest = "other" },
+		"shell":           func(r *Report) { r.Attempt.Shell = true },
+		"variable of a need": func(r *Report) {
+			r.Def.Needs = []string{"build"}
+			r.Run.Manual = []ci.ManualInput{{Kind: ci.InputRetryEnv}}
+			r.Run.Workflow.Steps = []ci.Step{{ID: "build"}}
+			r.Run.Steps = []*ci.StepRun{{ID: "build", State: ci.StepPassed, Override: ci.Override{Env: map[string]string{"a": "b"}}}}
+		},
+		"suite":  func(r *Report) { r.Tests[0].Suite = "other" },
+		"result": func(r *Report) { r.Tests[0].Result = Skipped },
 	} {
 		all := []*Report{report(Failed, func(*Report) {}), report(Passed, edit)}
 		for _, r := range all {

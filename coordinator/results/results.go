@@ -4,7 +4,6 @@
 package results
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -155,16 +154,6 @@ func code(r *ci.Run) string {
 		return s.Archive
 	}
 	return string(r.ID)
-}
-
-// setup identifies the conditions under which a test should always have the same result.
-func (r *Report) setup() string {
-	params, _ := r.Params()
-	var env map[string]string
-	if r.Attempt.Generation == r.Step.Generation {
-		env = r.Step.Override.Env
-	}
-	return fmt.Sprintf("%q %q %q %q", []string{string(r.Run.Tenant), code(r.Run), fmt.Sprint(r.Run.WorkflowID()), r.Run.Environment, r.Def.ID}, params, env, r.Attempt.MissingSecrets)
 }
 
 type testID struct {

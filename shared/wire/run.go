@@ -136,19 +136,19 @@ func step(r *ci.Run, s *ci.StepRun, def *ci.Step, c RunContext) *pb.Step {
 		m.WaitReason = WaitReason(c.Wait(r, s))
 	}
 	for _, a := range s.Attempts {
-		m.Attempts = append(m.Attempts, attempt(r, s.ID, a, c))
+		m.Attempts = append(m.Attempts, attempt(r, s.ID, def, a, c))
 	}
 	return m
 }
 
-func attempt(r *ci.Run, step string, a *ci.Attempt, c RunContext) *pb.Attempt {
+func attempt(r *ci.Run, step string, def *ci.Step, a *ci.Attempt, c RunContext) *pb.Attempt {
 	m := &pb.Attempt{
 		Id: string(a.ID), Number: int32(a.Number), Generation: int32(a.Generation),
 		State: a.State.String(), Reason: string(a.Reason), Message: ci.RedactLogin(a.Message, r.Source.Repo),
 		AgentId: string(a.Agent), Agent: string(a.Agent),
 		ImageDigest: a.ImageDigest, Fence: float64(a.Fence),
 		QueuedAt: stamp(a.QueuedAt), StartedAt: stamp(a.StartedAt), FinishedAt: stamp(a.FinishedAt),
-		Usage: usage(a), Hint: a.Reason.Explain(), Reused: reusedAttempt(a.Reused),
+		Usage: usage(def, a), Hint: a.Reason.Explain(), Reused: reusedAttempt(a.Reused),
 	}
 	if a.Exited {
 		code := int32(a.ExitCode)
@@ -185,11 +185,14 @@ func reusedAttempt(from *ci.ReusedAttempt) *pb.ReusedAttempt {
 	return &pb.ReusedAttempt{Run: string(from.Run), RunName: from.RunName, Attempt: int32(from.Number), Seconds: from.Duration.Seconds()}
 }
 
-func usage(a *ci.Attempt) *pb.Usage {
+func usage(def *ci.Step, a *ci.Attempt) *pb.Usage {
 	if a.Usage == (ci.Usage{}) {
 		return nil
 	}
 	u, limit := a.Usage, a.Resources.Memory
+	if def != nil { // the usage leaves out service containers too
+		limit = def.OwnResources(a.Resources).Memory
+	}
 	m := &pb.Usage{
 		CpuSeconds: u.CPU.Seconds(), MaxMemory: float64(u.MaxMemory), MemoryLimit: float64(limit),
 		ReadBytes: float64(u.ReadBytes), WriteBytes: float64(u.WriteBytes),

@@ -103,19 +103,31 @@ func (g Group) cpu(u *ci.Usage) error {
 	return err
 }
 
-// memory is what a person would call in use: files that were read and can be
-// dropped would fill any limit.
+// memory leaves out the file cache, which would fill any limit. The kernel can drop its active part too,
+// which has the files that were read twice or await writing. Shared memory and tmpfs are in neither part.
 func (g Group) memory(u *ci.Usage) error {
-	file, droppable := "memory.usage_in_bytes", "total_inactive_file"
+	file, prefix := "memory.usage_in_bytes", "total_"
 	if g.Unified {
-		file, droppable = "memory.current", "inactive_file"
+		file, prefix = "memory.current", ""
 	}
-	held, err := number(filepath.Join(g.Memory, file))
+	before, err := number(filepath.Join(g.Memory, file))
 	if err != nil {
 		return err
 	}
-	free, err := field(filepath.Join(g.Memory, "memory.stat"), droppable)
-	u.MaxMemory = max(held-free, 0)
+	stat, err := os.ReadFile(filepath.Join(g.Memory, "memory.stat"))
+	if err != nil {
+		return err
+	}
+	after, err := number(filepath.Join(g.Memory, file))
+	held := min(before, after) // a file that is deleted meanwhile must not count as a peak
+	for line := range strings.Lines(string(stat)) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if name == prefix+"inactive_file" || name == prefix+"active_file" {
+			cached, _ := strconv.ParseInt(value, 10, 64) // the kernel writes a number
+			held -= cached
+		}
+	}
+	u.MaxMemory = max(held, 0)
 	return err
 }
 

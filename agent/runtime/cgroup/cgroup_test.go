@@ -26,13 +26,13 @@ func TestBothVersionsAreRead(t *testing.T) {
 	one := folder(t, map[string]string{
 		"cpuacct.usage":         "1500000000\n",
 		"memory.usage_in_bytes": "10000\n",
-		"memory.stat":           "cache 5000\ninactive_file 1\ntotal_inactive_file 4000\n",
+		"memory.stat":           "cache 5000\ninactive_file 1\ntotal_inactive_file 3000\ntotal_active_file 1000\n",
 		"blkio.throttle.io_service_bytes_recursive": "8:0 Read 10\n8:0 Write 70\n8:0 Sync 80\n8:16 Read 20\nTotal 100\n",
 	})
 	two := folder(t, map[string]string{
 		"cpu.stat":       "usage_usec 1500000\nuser_usec 1\n",
 		"memory.current": "10000\n",
-		"memory.stat":    "anon 1\ninactive_file 4000\n",
+		"memory.stat":    "anon 1\ninactive_file 3000\nactive_file 1000\n",
 		"io.stat":        "8:0 rbytes=10 wbytes=70 rios=1 wios=1 dbytes=0\n8:16 rbytes=20 wbytes=0\n",
 	})
 	for name, g := range map[string]Group{

@@ -5,6 +5,7 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
 	"strings"
 	"syscall"
@@ -147,6 +148,10 @@ func TestE2EStepShell(t *testing.T) {
 		t.Run(name, func(t *testing.T) { shellInLiveStep(t, f.inSubtest(t), keys) })
 	}
 	t.Run("saves nothing", func(t *testing.T) { debugRunSavesNothing(t, f.inSubtest(t)) })
+	for name, keys := range map[string]string{"process": "executor: process", "container": image} {
+		t.Run("failed script in a "+name, func(t *testing.T) { shellAfterFailedScript(t, f.inSubtest(t), keys) })
+	}
+	t.Run("cancel signal", func(t *testing.T) { debugRunHonorsCancel(t, f.inSubtest(t)) })
 	t.Run("credentials", func(t *testing.T) {
 		f := f.inSubtest(t)
 		r := f.run(`steps: [{ id: s, executor: process, secrets: [PLAIN], id_tokens: { TOKEN: vault }, run: "true" }]`)
@@ -211,7 +216,52 @@ func shellInLiveStep(t *testing.T, f *fleet, keys string) {
 	if !strings.Contains(shown, "opened a shell in step s") || !strings.Contains(audit, "touch go") {
 		t.Errorf("the shell is not on record:\n%s\n%s", shown, audit)
 	}
+	if !strings.Contains(shown, "passed (altered)") {
+		t.Errorf("the run is shown as a plain pass:\n%s", shown)
+	}
 	f.inStep(ref, "ls; echo $PLAIN", "plain-value\n", "--no-run")
+}
+
+func shellAfterFailedScript(t *testing.T, f *fleet, keys string) {
+	r := f.run(`
+defaults: { ` + keys + ` }
+steps:
+  - id: script
+    secrets: [PLAIN]
+    run: |
+      trap 'cd /' EXIT
+      mkdir app; cd app
+      printf '#!/bin/sh\necho ${PWD##*/} $LOGIN $1; exit 1' >check; chmod +x check
+      export PATH=$PWD:$PATH LOGIN=user:$PLAIN
+      suite=unit
+      check $suite
+  - { id: reports, needs: [], run: "echo FAILURE >$SLIPWAY_REPORT_DIR/complete" }
+  - { id: silent, needs: [], completion: report, run: "true" }
+`)
+	f.inStep(r.ID+"/script", "check $suite; grep -rls $LOGIN .. $SLIPWAY_REPORT_DIR $TMPDIR", "app user:plain-value unit\n")
+	f.inStep(r.ID+"/script", "", "app user:plain-value\n", "--", "check")
+	f.inStep(r.ID+"/reports", "echo open", "open\n").ends(t, 0, "the step failed: the step reported a failure")
+	f.inStep(r.ID+"/silent", "echo open", "open\n").ends(t, 0, "the step failed: the step ended without a final report")
+}
+
+// The clean-up takes longer than a shell may after its hang-up.
+func debugRunHonorsCancel(t *testing.T, f *fleet) {
+	record := f.path("cleaned")
+	r := f.submit(`steps: [{ id: s, executor: process, cancel: { signal: SIGINT, grace: 1m },
+  run: "trap 'sleep 3; echo done >>` + record + `; exit' INT; sh -c 'echo hanging; exec sleep 3600'" }]`)
+	f.awaitLog(r.ID+"/s", "hanging")
+	f.must("runs", "cancel", r.ID)
+	f.wait(r.ID)
+	p := f.inTmux("step", "shell", r.ID+"/s")
+	p.await("hanging\n")
+	p.tmux("send-keys", "C-c")
+	p.await("the step was stopped")
+	p.enter("echo cleaned $(wc -l <"+record+"); exit", "cleaned 1")
+	f.debugRunIn(p.screen())
+	data, err := os.ReadFile(record)
+	if string(data) != "done\ndone\n" {
+		t.Errorf("the clean-ups wrote %q: %v", data, err)
+	}
 }
 
 func debugRunSavesNothing(t *testing.T, f *fleet) {

@@ -341,7 +341,7 @@ func (x *SubmitRunResponse) GetExisted() bool {
 type GetRunRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`                                        // id, a unique prefix or suffix of it, or a name: ci#12, TENANT:ci#12
-	Excerpts      bool                   `protobuf:"varint,2,opt,name=excerpts,proto3" json:"excerpts,omitempty"`                             // set Step.excerpt for the first three failed steps that have a log
+	Excerpts      bool                   `protobuf:"varint,2,opt,name=excerpts,proto3" json:"excerpts,omitempty"`                             // set Step.excerpt for the first three failed steps that have a log, or whose child run has one
 	CriticalPath  bool                   `protobuf:"varint,3,opt,name=critical_path,json=criticalPath,proto3" json:"critical_path,omitempty"` // set Run.critical_path
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1659,6 +1659,7 @@ type ListArtifactsResponse struct {
 	Artifacts     []*Artifact            `protobuf:"bytes,1,rep,name=artifacts,proto3" json:"artifacts,omitempty"`
 	Urls          []string               `protobuf:"bytes,2,rep,name=urls,proto3" json:"urls,omitempty"`    // with_urls: one for each artifact, valid for ten minutes
 	Total         int32                  `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"` // with_urls: the number of artifacts on all pages
+	Links         []*ArtifactLink        `protobuf:"bytes,4,rep,name=links,proto3" json:"links,omitempty"`  // with_urls, on the first page: symbolic links to the artifacts of all pages, or to their directories
 	NextPageToken string                 `protobuf:"bytes,100,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1715,9 +1716,69 @@ func (x *ListArtifactsResponse) GetTotal() int32 {
 	return 0
 }
 
+func (x *ListArtifactsResponse) GetLinks() []*ArtifactLink {
+	if x != nil {
+		return x.Links
+	}
+	return nil
+}
+
 func (x *ListArtifactsResponse) GetNextPageToken() string {
 	if x != nil {
 		return x.NextPageToken
+	}
+	return ""
+}
+
+// ArtifactLink is a symbolic link. One to a file is also an artifact, with the contents of its target.
+type ArtifactLink struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Target        string                 `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"` // a path like that of an artifact, not relative to the link
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ArtifactLink) Reset() {
+	*x = ArtifactLink{}
+	mi := &file_slipway_v1_api_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ArtifactLink) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ArtifactLink) ProtoMessage() {}
+
+func (x *ArtifactLink) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_api_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ArtifactLink.ProtoReflect.Descriptor instead.
+func (*ArtifactLink) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ArtifactLink) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *ArtifactLink) GetTarget() string {
+	if x != nil {
+		return x.Target
 	}
 	return ""
 }
@@ -1735,7 +1796,7 @@ type GetArtifactRequest struct {
 
 func (x *GetArtifactRequest) Reset() {
 	*x = GetArtifactRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[23]
+	mi := &file_slipway_v1_api_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1747,7 +1808,7 @@ func (x *GetArtifactRequest) String() string {
 func (*GetArtifactRequest) ProtoMessage() {}
 
 func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[23]
+	mi := &file_slipway_v1_api_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1760,7 +1821,7 @@ func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactRequest.ProtoReflect.Descriptor instead.
 func (*GetArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetArtifactRequest) GetRun() string {
@@ -1809,7 +1870,7 @@ type GetArtifactResponse struct {
 
 func (x *GetArtifactResponse) Reset() {
 	*x = GetArtifactResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[24]
+	mi := &file_slipway_v1_api_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1821,7 +1882,7 @@ func (x *GetArtifactResponse) String() string {
 func (*GetArtifactResponse) ProtoMessage() {}
 
 func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[24]
+	mi := &file_slipway_v1_api_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1834,7 +1895,7 @@ func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactResponse.ProtoReflect.Descriptor instead.
 func (*GetArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetArtifactResponse) GetUrl() string {
@@ -1869,7 +1930,7 @@ type CreateUploadRequest struct {
 
 func (x *CreateUploadRequest) Reset() {
 	*x = CreateUploadRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[25]
+	mi := &file_slipway_v1_api_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1881,7 +1942,7 @@ func (x *CreateUploadRequest) String() string {
 func (*CreateUploadRequest) ProtoMessage() {}
 
 func (x *CreateUploadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[25]
+	mi := &file_slipway_v1_api_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1894,7 +1955,7 @@ func (x *CreateUploadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUploadRequest.ProtoReflect.Descriptor instead.
 func (*CreateUploadRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CreateUploadRequest) GetSha256() string {
@@ -1928,7 +1989,7 @@ type CreateUploadResponse struct {
 
 func (x *CreateUploadResponse) Reset() {
 	*x = CreateUploadResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[26]
+	mi := &file_slipway_v1_api_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1940,7 +2001,7 @@ func (x *CreateUploadResponse) String() string {
 func (*CreateUploadResponse) ProtoMessage() {}
 
 func (x *CreateUploadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[26]
+	mi := &file_slipway_v1_api_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1953,7 +2014,7 @@ func (x *CreateUploadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUploadResponse.ProtoReflect.Descriptor instead.
 func (*CreateUploadResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CreateUploadResponse) GetUrl() string {
@@ -1978,7 +2039,7 @@ type GetInfoRequest struct {
 
 func (x *GetInfoRequest) Reset() {
 	*x = GetInfoRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[27]
+	mi := &file_slipway_v1_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2051,7 @@ func (x *GetInfoRequest) String() string {
 func (*GetInfoRequest) ProtoMessage() {}
 
 func (x *GetInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[27]
+	mi := &file_slipway_v1_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2064,7 @@ func (x *GetInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetInfoRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{28}
 }
 
 type GetInfoResponse struct {
@@ -2026,7 +2087,7 @@ type GetInfoResponse struct {
 
 func (x *GetInfoResponse) Reset() {
 	*x = GetInfoResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[28]
+	mi := &file_slipway_v1_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2038,7 +2099,7 @@ func (x *GetInfoResponse) String() string {
 func (*GetInfoResponse) ProtoMessage() {}
 
 func (x *GetInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[28]
+	mi := &file_slipway_v1_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2051,7 +2112,7 @@ func (x *GetInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetInfoResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{28}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetInfoResponse) GetVersion() string {
@@ -2148,7 +2209,7 @@ type ListAgentsRequest struct {
 
 func (x *ListAgentsRequest) Reset() {
 	*x = ListAgentsRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[29]
+	mi := &file_slipway_v1_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2160,7 +2221,7 @@ func (x *ListAgentsRequest) String() string {
 func (*ListAgentsRequest) ProtoMessage() {}
 
 func (x *ListAgentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[29]
+	mi := &file_slipway_v1_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2173,7 +2234,7 @@ func (x *ListAgentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAgentsRequest.ProtoReflect.Descriptor instead.
 func (*ListAgentsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{29}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListAgentsRequest) GetPageSize() int32 {
@@ -2200,7 +2261,7 @@ type ListAgentsResponse struct {
 
 func (x *ListAgentsResponse) Reset() {
 	*x = ListAgentsResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[30]
+	mi := &file_slipway_v1_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2212,7 +2273,7 @@ func (x *ListAgentsResponse) String() string {
 func (*ListAgentsResponse) ProtoMessage() {}
 
 func (x *ListAgentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[30]
+	mi := &file_slipway_v1_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2225,7 +2286,7 @@ func (x *ListAgentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAgentsResponse.ProtoReflect.Descriptor instead.
 func (*ListAgentsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{30}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListAgentsResponse) GetAgents() []*Agent {
@@ -2251,7 +2312,7 @@ type GetAgentRequest struct {
 
 func (x *GetAgentRequest) Reset() {
 	*x = GetAgentRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[31]
+	mi := &file_slipway_v1_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2324,7 @@ func (x *GetAgentRequest) String() string {
 func (*GetAgentRequest) ProtoMessage() {}
 
 func (x *GetAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[31]
+	mi := &file_slipway_v1_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2276,7 +2337,7 @@ func (x *GetAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAgentRequest.ProtoReflect.Descriptor instead.
 func (*GetAgentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{31}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetAgentRequest) GetAgent() string {
@@ -2295,7 +2356,7 @@ type GetAgentResponse struct {
 
 func (x *GetAgentResponse) Reset() {
 	*x = GetAgentResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[32]
+	mi := &file_slipway_v1_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2307,7 +2368,7 @@ func (x *GetAgentResponse) String() string {
 func (*GetAgentResponse) ProtoMessage() {}
 
 func (x *GetAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[32]
+	mi := &file_slipway_v1_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2320,7 +2381,7 @@ func (x *GetAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAgentResponse.ProtoReflect.Descriptor instead.
 func (*GetAgentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{32}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetAgentResponse) GetAgent() *Agent {
@@ -2349,7 +2410,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[33]
+	mi := &file_slipway_v1_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2361,7 +2422,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[33]
+	mi := &file_slipway_v1_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2374,7 +2435,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{33}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListAuditRequest) GetRun() string {
@@ -2465,7 +2526,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[34]
+	mi := &file_slipway_v1_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2477,7 +2538,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[34]
+	mi := &file_slipway_v1_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2490,7 +2551,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{34}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -2527,7 +2588,7 @@ type DrainAgentRequest struct {
 
 func (x *DrainAgentRequest) Reset() {
 	*x = DrainAgentRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[35]
+	mi := &file_slipway_v1_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2539,7 +2600,7 @@ func (x *DrainAgentRequest) String() string {
 func (*DrainAgentRequest) ProtoMessage() {}
 
 func (x *DrainAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[35]
+	mi := &file_slipway_v1_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2552,7 +2613,7 @@ func (x *DrainAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainAgentRequest.ProtoReflect.Descriptor instead.
 func (*DrainAgentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{35}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DrainAgentRequest) GetAgent() string {
@@ -2599,7 +2660,7 @@ type DrainAgentResponse struct {
 
 func (x *DrainAgentResponse) Reset() {
 	*x = DrainAgentResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[36]
+	mi := &file_slipway_v1_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2611,7 +2672,7 @@ func (x *DrainAgentResponse) String() string {
 func (*DrainAgentResponse) ProtoMessage() {}
 
 func (x *DrainAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[36]
+	mi := &file_slipway_v1_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2624,7 +2685,7 @@ func (x *DrainAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainAgentResponse.ProtoReflect.Descriptor instead.
 func (*DrainAgentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{36}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DrainAgentResponse) GetAgent() *Agent {
@@ -2644,7 +2705,7 @@ type ResumeAgentRequest struct {
 
 func (x *ResumeAgentRequest) Reset() {
 	*x = ResumeAgentRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[37]
+	mi := &file_slipway_v1_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2656,7 +2717,7 @@ func (x *ResumeAgentRequest) String() string {
 func (*ResumeAgentRequest) ProtoMessage() {}
 
 func (x *ResumeAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[37]
+	mi := &file_slipway_v1_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2669,7 +2730,7 @@ func (x *ResumeAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeAgentRequest.ProtoReflect.Descriptor instead.
 func (*ResumeAgentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{37}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ResumeAgentRequest) GetAgent() string {
@@ -2695,7 +2756,7 @@ type ResumeAgentResponse struct {
 
 func (x *ResumeAgentResponse) Reset() {
 	*x = ResumeAgentResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[38]
+	mi := &file_slipway_v1_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2707,7 +2768,7 @@ func (x *ResumeAgentResponse) String() string {
 func (*ResumeAgentResponse) ProtoMessage() {}
 
 func (x *ResumeAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[38]
+	mi := &file_slipway_v1_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2720,7 +2781,7 @@ func (x *ResumeAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeAgentResponse.ProtoReflect.Descriptor instead.
 func (*ResumeAgentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{38}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ResumeAgentResponse) GetAgent() *Agent {
@@ -2742,7 +2803,7 @@ type StopAgentRequest struct {
 
 func (x *StopAgentRequest) Reset() {
 	*x = StopAgentRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[39]
+	mi := &file_slipway_v1_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2754,7 +2815,7 @@ func (x *StopAgentRequest) String() string {
 func (*StopAgentRequest) ProtoMessage() {}
 
 func (x *StopAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[39]
+	mi := &file_slipway_v1_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2767,7 +2828,7 @@ func (x *StopAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAgentRequest.ProtoReflect.Descriptor instead.
 func (*StopAgentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{39}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *StopAgentRequest) GetAgent() string {
@@ -2807,7 +2868,7 @@ type StopAgentResponse struct {
 
 func (x *StopAgentResponse) Reset() {
 	*x = StopAgentResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[40]
+	mi := &file_slipway_v1_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2819,7 +2880,7 @@ func (x *StopAgentResponse) String() string {
 func (*StopAgentResponse) ProtoMessage() {}
 
 func (x *StopAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[40]
+	mi := &file_slipway_v1_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2832,7 +2893,7 @@ func (x *StopAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAgentResponse.ProtoReflect.Descriptor instead.
 func (*StopAgentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{40}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *StopAgentResponse) GetAgent() *Agent {
@@ -2851,7 +2912,7 @@ type GetAgentDiskRequest struct {
 
 func (x *GetAgentDiskRequest) Reset() {
 	*x = GetAgentDiskRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[41]
+	mi := &file_slipway_v1_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2863,7 +2924,7 @@ func (x *GetAgentDiskRequest) String() string {
 func (*GetAgentDiskRequest) ProtoMessage() {}
 
 func (x *GetAgentDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[41]
+	mi := &file_slipway_v1_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2876,7 +2937,7 @@ func (x *GetAgentDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAgentDiskRequest.ProtoReflect.Descriptor instead.
 func (*GetAgentDiskRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{41}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GetAgentDiskRequest) GetAgent() string {
@@ -2896,7 +2957,7 @@ type GetAgentDiskResponse struct {
 
 func (x *GetAgentDiskResponse) Reset() {
 	*x = GetAgentDiskResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[42]
+	mi := &file_slipway_v1_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2908,7 +2969,7 @@ func (x *GetAgentDiskResponse) String() string {
 func (*GetAgentDiskResponse) ProtoMessage() {}
 
 func (x *GetAgentDiskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[42]
+	mi := &file_slipway_v1_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2921,7 +2982,7 @@ func (x *GetAgentDiskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAgentDiskResponse.ProtoReflect.Descriptor instead.
 func (*GetAgentDiskResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{42}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetAgentDiskResponse) GetAgent() string {
@@ -2950,7 +3011,7 @@ type CollectAgentRequest struct {
 
 func (x *CollectAgentRequest) Reset() {
 	*x = CollectAgentRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[43]
+	mi := &file_slipway_v1_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2962,7 +3023,7 @@ func (x *CollectAgentRequest) String() string {
 func (*CollectAgentRequest) ProtoMessage() {}
 
 func (x *CollectAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[43]
+	mi := &file_slipway_v1_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2975,7 +3036,7 @@ func (x *CollectAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectAgentRequest.ProtoReflect.Descriptor instead.
 func (*CollectAgentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{43}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CollectAgentRequest) GetAgent() string {
@@ -3017,7 +3078,7 @@ type CollectAgentResponse struct {
 
 func (x *CollectAgentResponse) Reset() {
 	*x = CollectAgentResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[44]
+	mi := &file_slipway_v1_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3029,7 +3090,7 @@ func (x *CollectAgentResponse) String() string {
 func (*CollectAgentResponse) ProtoMessage() {}
 
 func (x *CollectAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[44]
+	mi := &file_slipway_v1_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3042,7 +3103,7 @@ func (x *CollectAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectAgentResponse.ProtoReflect.Descriptor instead.
 func (*CollectAgentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{44}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CollectAgentResponse) GetAgent() string {
@@ -3080,7 +3141,7 @@ type UpgradeAgentsRequest struct {
 
 func (x *UpgradeAgentsRequest) Reset() {
 	*x = UpgradeAgentsRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[45]
+	mi := &file_slipway_v1_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3092,7 +3153,7 @@ func (x *UpgradeAgentsRequest) String() string {
 func (*UpgradeAgentsRequest) ProtoMessage() {}
 
 func (x *UpgradeAgentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[45]
+	mi := &file_slipway_v1_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3105,7 +3166,7 @@ func (x *UpgradeAgentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAgentsRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeAgentsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{45}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *UpgradeAgentsRequest) GetPool() string {
@@ -3159,7 +3220,7 @@ type UpgradeAgentsResponse struct {
 
 func (x *UpgradeAgentsResponse) Reset() {
 	*x = UpgradeAgentsResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[46]
+	mi := &file_slipway_v1_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3171,7 +3232,7 @@ func (x *UpgradeAgentsResponse) String() string {
 func (*UpgradeAgentsResponse) ProtoMessage() {}
 
 func (x *UpgradeAgentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[46]
+	mi := &file_slipway_v1_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3184,7 +3245,7 @@ func (x *UpgradeAgentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAgentsResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeAgentsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{46}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *UpgradeAgentsResponse) GetUpgrade() *Upgrade {
@@ -3202,7 +3263,7 @@ type GetUpgradeRequest struct {
 
 func (x *GetUpgradeRequest) Reset() {
 	*x = GetUpgradeRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[47]
+	mi := &file_slipway_v1_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3214,7 +3275,7 @@ func (x *GetUpgradeRequest) String() string {
 func (*GetUpgradeRequest) ProtoMessage() {}
 
 func (x *GetUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[47]
+	mi := &file_slipway_v1_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3227,7 +3288,7 @@ func (x *GetUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*GetUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{47}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{48}
 }
 
 type GetUpgradeResponse struct {
@@ -3239,7 +3300,7 @@ type GetUpgradeResponse struct {
 
 func (x *GetUpgradeResponse) Reset() {
 	*x = GetUpgradeResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[48]
+	mi := &file_slipway_v1_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3251,7 +3312,7 @@ func (x *GetUpgradeResponse) String() string {
 func (*GetUpgradeResponse) ProtoMessage() {}
 
 func (x *GetUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[48]
+	mi := &file_slipway_v1_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3264,7 +3325,7 @@ func (x *GetUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*GetUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{48}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GetUpgradeResponse) GetUpgrade() *Upgrade {
@@ -3283,7 +3344,7 @@ type CancelUpgradeRequest struct {
 
 func (x *CancelUpgradeRequest) Reset() {
 	*x = CancelUpgradeRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[49]
+	mi := &file_slipway_v1_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3295,7 +3356,7 @@ func (x *CancelUpgradeRequest) String() string {
 func (*CancelUpgradeRequest) ProtoMessage() {}
 
 func (x *CancelUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[49]
+	mi := &file_slipway_v1_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3308,7 +3369,7 @@ func (x *CancelUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*CancelUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{49}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CancelUpgradeRequest) GetIdempotencyKey() string {
@@ -3327,7 +3388,7 @@ type CancelUpgradeResponse struct {
 
 func (x *CancelUpgradeResponse) Reset() {
 	*x = CancelUpgradeResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[50]
+	mi := &file_slipway_v1_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3339,7 +3400,7 @@ func (x *CancelUpgradeResponse) String() string {
 func (*CancelUpgradeResponse) ProtoMessage() {}
 
 func (x *CancelUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[50]
+	mi := &file_slipway_v1_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3352,7 +3413,7 @@ func (x *CancelUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*CancelUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{50}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CancelUpgradeResponse) GetUpgrade() *Upgrade {
@@ -3511,12 +3572,16 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\blog_path\x18\a \x01(\bR\alogPath\x12\x1b\n" +
 	"\tpage_size\x18d \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18e \x01(\tR\tpageToken\"\x9d\x01\n" +
+	"page_token\x18e \x01(\tR\tpageToken\"\xcd\x01\n" +
 	"\x15ListArtifactsResponse\x122\n" +
 	"\tartifacts\x18\x01 \x03(\v2\x14.slipway.v1.ArtifactR\tartifacts\x12\x12\n" +
 	"\x04urls\x18\x02 \x03(\tR\x04urls\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x05R\x05total\x12&\n" +
-	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\x83\x01\n" +
+	"\x05total\x18\x03 \x01(\x05R\x05total\x12.\n" +
+	"\x05links\x18\x04 \x03(\v2\x18.slipway.v1.ArtifactLinkR\x05links\x12&\n" +
+	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\":\n" +
+	"\fArtifactLink\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
+	"\x06target\x18\x02 \x01(\tR\x06target\"\x83\x01\n" +
 	"\x12GetArtifactRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x12\n" +
@@ -3681,7 +3746,7 @@ func file_slipway_v1_api_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_api_proto_rawDescData
 }
 
-var file_slipway_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_slipway_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
 var file_slipway_v1_api_proto_goTypes = []any{
 	(*SubmitRunRequest)(nil),      // 0: slipway.v1.SubmitRunRequest
 	(*ChangedFiles)(nil),          // 1: slipway.v1.ChangedFiles
@@ -3706,139 +3771,141 @@ var file_slipway_v1_api_proto_goTypes = []any{
 	(*ReadLogResponse)(nil),       // 20: slipway.v1.ReadLogResponse
 	(*ListArtifactsRequest)(nil),  // 21: slipway.v1.ListArtifactsRequest
 	(*ListArtifactsResponse)(nil), // 22: slipway.v1.ListArtifactsResponse
-	(*GetArtifactRequest)(nil),    // 23: slipway.v1.GetArtifactRequest
-	(*GetArtifactResponse)(nil),   // 24: slipway.v1.GetArtifactResponse
-	(*CreateUploadRequest)(nil),   // 25: slipway.v1.CreateUploadRequest
-	(*CreateUploadResponse)(nil),  // 26: slipway.v1.CreateUploadResponse
-	(*GetInfoRequest)(nil),        // 27: slipway.v1.GetInfoRequest
-	(*GetInfoResponse)(nil),       // 28: slipway.v1.GetInfoResponse
-	(*ListAgentsRequest)(nil),     // 29: slipway.v1.ListAgentsRequest
-	(*ListAgentsResponse)(nil),    // 30: slipway.v1.ListAgentsResponse
-	(*GetAgentRequest)(nil),       // 31: slipway.v1.GetAgentRequest
-	(*GetAgentResponse)(nil),      // 32: slipway.v1.GetAgentResponse
-	(*ListAuditRequest)(nil),      // 33: slipway.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),     // 34: slipway.v1.ListAuditResponse
-	(*DrainAgentRequest)(nil),     // 35: slipway.v1.DrainAgentRequest
-	(*DrainAgentResponse)(nil),    // 36: slipway.v1.DrainAgentResponse
-	(*ResumeAgentRequest)(nil),    // 37: slipway.v1.ResumeAgentRequest
-	(*ResumeAgentResponse)(nil),   // 38: slipway.v1.ResumeAgentResponse
-	(*StopAgentRequest)(nil),      // 39: slipway.v1.StopAgentRequest
-	(*StopAgentResponse)(nil),     // 40: slipway.v1.StopAgentResponse
-	(*GetAgentDiskRequest)(nil),   // 41: slipway.v1.GetAgentDiskRequest
-	(*GetAgentDiskResponse)(nil),  // 42: slipway.v1.GetAgentDiskResponse
-	(*CollectAgentRequest)(nil),   // 43: slipway.v1.CollectAgentRequest
-	(*CollectAgentResponse)(nil),  // 44: slipway.v1.CollectAgentResponse
-	(*UpgradeAgentsRequest)(nil),  // 45: slipway.v1.UpgradeAgentsRequest
-	(*UpgradeAgentsResponse)(nil), // 46: slipway.v1.UpgradeAgentsResponse
-	(*GetUpgradeRequest)(nil),     // 47: slipway.v1.GetUpgradeRequest
-	(*GetUpgradeResponse)(nil),    // 48: slipway.v1.GetUpgradeResponse
-	(*CancelUpgradeRequest)(nil),  // 49: slipway.v1.CancelUpgradeRequest
-	(*CancelUpgradeResponse)(nil), // 50: slipway.v1.CancelUpgradeResponse
-	nil,                           // 51: slipway.v1.SubmitRunRequest.ParamsEntry
-	nil,                           // 52: slipway.v1.SubmitRunRequest.IncludesEntry
-	nil,                           // 53: slipway.v1.RetryRunRequest.ParamsEntry
-	nil,                           // 54: slipway.v1.RetryRunRequest.EnvEntry
-	(*Run)(nil),                   // 55: slipway.v1.Run
-	(*Problem)(nil),               // 56: slipway.v1.Problem
-	(*Step)(nil),                  // 57: slipway.v1.Step
-	(*LogRecord)(nil),             // 58: slipway.v1.LogRecord
-	(*Artifact)(nil),              // 59: slipway.v1.Artifact
-	(*timestamppb.Timestamp)(nil), // 60: google.protobuf.Timestamp
-	(*Agent)(nil),                 // 61: slipway.v1.Agent
-	(*AuditEntry)(nil),            // 62: slipway.v1.AuditEntry
-	(*DiskReport)(nil),            // 63: slipway.v1.DiskReport
-	(*DiskEviction)(nil),          // 64: slipway.v1.DiskEviction
-	(*Upgrade)(nil),               // 65: slipway.v1.Upgrade
+	(*ArtifactLink)(nil),          // 23: slipway.v1.ArtifactLink
+	(*GetArtifactRequest)(nil),    // 24: slipway.v1.GetArtifactRequest
+	(*GetArtifactResponse)(nil),   // 25: slipway.v1.GetArtifactResponse
+	(*CreateUploadRequest)(nil),   // 26: slipway.v1.CreateUploadRequest
+	(*CreateUploadResponse)(nil),  // 27: slipway.v1.CreateUploadResponse
+	(*GetInfoRequest)(nil),        // 28: slipway.v1.GetInfoRequest
+	(*GetInfoResponse)(nil),       // 29: slipway.v1.GetInfoResponse
+	(*ListAgentsRequest)(nil),     // 30: slipway.v1.ListAgentsRequest
+	(*ListAgentsResponse)(nil),    // 31: slipway.v1.ListAgentsResponse
+	(*GetAgentRequest)(nil),       // 32: slipway.v1.GetAgentRequest
+	(*GetAgentResponse)(nil),      // 33: slipway.v1.GetAgentResponse
+	(*ListAuditRequest)(nil),      // 34: slipway.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),     // 35: slipway.v1.ListAuditResponse
+	(*DrainAgentRequest)(nil),     // 36: slipway.v1.DrainAgentRequest
+	(*DrainAgentResponse)(nil),    // 37: slipway.v1.DrainAgentResponse
+	(*ResumeAgentRequest)(nil),    // 38: slipway.v1.ResumeAgentRequest
+	(*ResumeAgentResponse)(nil),   // 39: slipway.v1.ResumeAgentResponse
+	(*StopAgentRequest)(nil),      // 40: slipway.v1.StopAgentRequest
+	(*StopAgentResponse)(nil),     // 41: slipway.v1.StopAgentResponse
+	(*GetAgentDiskRequest)(nil),   // 42: slipway.v1.GetAgentDiskRequest
+	(*GetAgentDiskResponse)(nil),  // 43: slipway.v1.GetAgentDiskResponse
+	(*CollectAgentRequest)(nil),   // 44: slipway.v1.CollectAgentRequest
+	(*CollectAgentResponse)(nil),  // 45: slipway.v1.CollectAgentResponse
+	(*UpgradeAgentsRequest)(nil),  // 46: slipway.v1.UpgradeAgentsRequest
+	(*UpgradeAgentsResponse)(nil), // 47: slipway.v1.UpgradeAgentsResponse
+	(*GetUpgradeRequest)(nil),     // 48: slipway.v1.GetUpgradeRequest
+	(*GetUpgradeResponse)(nil),    // 49: slipway.v1.GetUpgradeResponse
+	(*CancelUpgradeRequest)(nil),  // 50: slipway.v1.CancelUpgradeRequest
+	(*CancelUpgradeResponse)(nil), // 51: slipway.v1.CancelUpgradeResponse
+	nil,                           // 52: slipway.v1.SubmitRunRequest.ParamsEntry
+	nil,                           // 53: slipway.v1.SubmitRunRequest.IncludesEntry
+	nil,                           // 54: slipway.v1.RetryRunRequest.ParamsEntry
+	nil,                           // 55: slipway.v1.RetryRunRequest.EnvEntry
+	(*Run)(nil),                   // 56: slipway.v1.Run
+	(*Problem)(nil),               // 57: slipway.v1.Problem
+	(*Step)(nil),                  // 58: slipway.v1.Step
+	(*LogRecord)(nil),             // 59: slipway.v1.LogRecord
+	(*Artifact)(nil),              // 60: slipway.v1.Artifact
+	(*timestamppb.Timestamp)(nil), // 61: google.protobuf.Timestamp
+	(*Agent)(nil),                 // 62: slipway.v1.Agent
+	(*AuditEntry)(nil),            // 63: slipway.v1.AuditEntry
+	(*DiskReport)(nil),            // 64: slipway.v1.DiskReport
+	(*DiskEviction)(nil),          // 65: slipway.v1.DiskEviction
+	(*Upgrade)(nil),               // 66: slipway.v1.Upgrade
 }
 var file_slipway_v1_api_proto_depIdxs = []int32{
-	51, // 0: slipway.v1.SubmitRunRequest.params:type_name -> slipway.v1.SubmitRunRequest.ParamsEntry
-	52, // 1: slipway.v1.SubmitRunRequest.includes:type_name -> slipway.v1.SubmitRunRequest.IncludesEntry
+	52, // 0: slipway.v1.SubmitRunRequest.params:type_name -> slipway.v1.SubmitRunRequest.ParamsEntry
+	53, // 1: slipway.v1.SubmitRunRequest.includes:type_name -> slipway.v1.SubmitRunRequest.IncludesEntry
 	1,  // 2: slipway.v1.SubmitRunRequest.changes:type_name -> slipway.v1.ChangedFiles
-	55, // 3: slipway.v1.SubmitRunResponse.run:type_name -> slipway.v1.Run
-	56, // 4: slipway.v1.SubmitRunResponse.warnings:type_name -> slipway.v1.Problem
-	55, // 5: slipway.v1.GetRunResponse.run:type_name -> slipway.v1.Run
-	55, // 6: slipway.v1.ListRunsResponse.runs:type_name -> slipway.v1.Run
-	55, // 7: slipway.v1.WatchRunResponse.run:type_name -> slipway.v1.Run
-	55, // 8: slipway.v1.CancelRunResponse.run:type_name -> slipway.v1.Run
-	53, // 9: slipway.v1.RetryRunRequest.params:type_name -> slipway.v1.RetryRunRequest.ParamsEntry
-	54, // 10: slipway.v1.RetryRunRequest.env:type_name -> slipway.v1.RetryRunRequest.EnvEntry
-	55, // 11: slipway.v1.RetryRunResponse.run:type_name -> slipway.v1.Run
-	55, // 12: slipway.v1.SkipStepResponse.run:type_name -> slipway.v1.Run
-	55, // 13: slipway.v1.CancelStepResponse.run:type_name -> slipway.v1.Run
-	57, // 14: slipway.v1.ExplainStepResponse.step:type_name -> slipway.v1.Step
-	58, // 15: slipway.v1.ReadLogResponse.records:type_name -> slipway.v1.LogRecord
-	59, // 16: slipway.v1.ListArtifactsResponse.artifacts:type_name -> slipway.v1.Artifact
-	59, // 17: slipway.v1.GetArtifactResponse.artifact:type_name -> slipway.v1.Artifact
-	60, // 18: slipway.v1.GetArtifactResponse.expires_at:type_name -> google.protobuf.Timestamp
-	61, // 19: slipway.v1.ListAgentsResponse.agents:type_name -> slipway.v1.Agent
-	61, // 20: slipway.v1.GetAgentResponse.agent:type_name -> slipway.v1.Agent
-	60, // 21: slipway.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	60, // 22: slipway.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	62, // 23: slipway.v1.ListAuditResponse.entries:type_name -> slipway.v1.AuditEntry
-	61, // 24: slipway.v1.DrainAgentResponse.agent:type_name -> slipway.v1.Agent
-	61, // 25: slipway.v1.ResumeAgentResponse.agent:type_name -> slipway.v1.Agent
-	61, // 26: slipway.v1.StopAgentResponse.agent:type_name -> slipway.v1.Agent
-	63, // 27: slipway.v1.GetAgentDiskResponse.disk:type_name -> slipway.v1.DiskReport
-	64, // 28: slipway.v1.CollectAgentResponse.evicted:type_name -> slipway.v1.DiskEviction
-	63, // 29: slipway.v1.CollectAgentResponse.disk:type_name -> slipway.v1.DiskReport
-	65, // 30: slipway.v1.UpgradeAgentsResponse.upgrade:type_name -> slipway.v1.Upgrade
-	65, // 31: slipway.v1.GetUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
-	65, // 32: slipway.v1.CancelUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
-	0,  // 33: slipway.v1.RunService.SubmitRun:input_type -> slipway.v1.SubmitRunRequest
-	3,  // 34: slipway.v1.RunService.GetRun:input_type -> slipway.v1.GetRunRequest
-	5,  // 35: slipway.v1.RunService.ListRuns:input_type -> slipway.v1.ListRunsRequest
-	7,  // 36: slipway.v1.RunService.WatchRun:input_type -> slipway.v1.WatchRunRequest
-	9,  // 37: slipway.v1.RunService.CancelRun:input_type -> slipway.v1.CancelRunRequest
-	11, // 38: slipway.v1.RunService.RetryRun:input_type -> slipway.v1.RetryRunRequest
-	13, // 39: slipway.v1.RunService.SkipStep:input_type -> slipway.v1.SkipStepRequest
-	15, // 40: slipway.v1.RunService.CancelStep:input_type -> slipway.v1.CancelStepRequest
-	17, // 41: slipway.v1.RunService.ExplainStep:input_type -> slipway.v1.ExplainStepRequest
-	19, // 42: slipway.v1.RunService.ReadLog:input_type -> slipway.v1.ReadLogRequest
-	21, // 43: slipway.v1.RunService.ListArtifacts:input_type -> slipway.v1.ListArtifactsRequest
-	23, // 44: slipway.v1.RunService.GetArtifact:input_type -> slipway.v1.GetArtifactRequest
-	25, // 45: slipway.v1.RunService.CreateUpload:input_type -> slipway.v1.CreateUploadRequest
-	27, // 46: slipway.v1.AdminService.GetInfo:input_type -> slipway.v1.GetInfoRequest
-	29, // 47: slipway.v1.AdminService.ListAgents:input_type -> slipway.v1.ListAgentsRequest
-	31, // 48: slipway.v1.AdminService.GetAgent:input_type -> slipway.v1.GetAgentRequest
-	33, // 49: slipway.v1.AdminService.ListAudit:input_type -> slipway.v1.ListAuditRequest
-	35, // 50: slipway.v1.AdminService.DrainAgent:input_type -> slipway.v1.DrainAgentRequest
-	37, // 51: slipway.v1.AdminService.ResumeAgent:input_type -> slipway.v1.ResumeAgentRequest
-	39, // 52: slipway.v1.AdminService.StopAgent:input_type -> slipway.v1.StopAgentRequest
-	41, // 53: slipway.v1.AdminService.GetAgentDisk:input_type -> slipway.v1.GetAgentDiskRequest
-	43, // 54: slipway.v1.AdminService.CollectAgent:input_type -> slipway.v1.CollectAgentRequest
-	45, // 55: slipway.v1.AdminService.UpgradeAgents:input_type -> slipway.v1.UpgradeAgentsRequest
-	47, // 56: slipway.v1.AdminService.GetUpgrade:input_type -> slipway.v1.GetUpgradeRequest
-	49, // 57: slipway.v1.AdminService.CancelUpgrade:input_type -> slipway.v1.CancelUpgradeRequest
-	2,  // 58: slipway.v1.RunService.SubmitRun:output_type -> slipway.v1.SubmitRunResponse
-	4,  // 59: slipway.v1.RunService.GetRun:output_type -> slipway.v1.GetRunResponse
-	6,  // 60: slipway.v1.RunService.ListRuns:output_type -> slipway.v1.ListRunsResponse
-	8,  // 61: slipway.v1.RunService.WatchRun:output_type -> slipway.v1.WatchRunResponse
-	10, // 62: slipway.v1.RunService.CancelRun:output_type -> slipway.v1.CancelRunResponse
-	12, // 63: slipway.v1.RunService.RetryRun:output_type -> slipway.v1.RetryRunResponse
-	14, // 64: slipway.v1.RunService.SkipStep:output_type -> slipway.v1.SkipStepResponse
-	16, // 65: slipway.v1.RunService.CancelStep:output_type -> slipway.v1.CancelStepResponse
-	18, // 66: slipway.v1.RunService.ExplainStep:output_type -> slipway.v1.ExplainStepResponse
-	20, // 67: slipway.v1.RunService.ReadLog:output_type -> slipway.v1.ReadLogResponse
-	22, // 68: slipway.v1.RunService.ListArtifacts:output_type -> slipway.v1.ListArtifactsResponse
-	24, // 69: slipway.v1.RunService.GetArtifact:output_type -> slipway.v1.GetArtifactResponse
-	26, // 70: slipway.v1.RunService.CreateUpload:output_type -> slipway.v1.CreateUploadResponse
-	28, // 71: slipway.v1.AdminService.GetInfo:output_type -> slipway.v1.GetInfoResponse
-	30, // 72: slipway.v1.AdminService.ListAgents:output_type -> slipway.v1.ListAgentsResponse
-	32, // 73: slipway.v1.AdminService.GetAgent:output_type -> slipway.v1.GetAgentResponse
-	34, // 74: slipway.v1.AdminService.ListAudit:output_type -> slipway.v1.ListAuditResponse
-	36, // 75: slipway.v1.AdminService.DrainAgent:output_type -> slipway.v1.DrainAgentResponse
-	38, // 76: slipway.v1.AdminService.ResumeAgent:output_type -> slipway.v1.ResumeAgentResponse
-	40, // 77: slipway.v1.AdminService.StopAgent:output_type -> slipway.v1.StopAgentResponse
-	42, // 78: slipway.v1.AdminService.GetAgentDisk:output_type -> slipway.v1.GetAgentDiskResponse
-	44, // 79: slipway.v1.AdminService.CollectAgent:output_type -> slipway.v1.CollectAgentResponse
-	46, // 80: slipway.v1.AdminService.UpgradeAgents:output_type -> slipway.v1.UpgradeAgentsResponse
-	48, // 81: slipway.v1.AdminService.GetUpgrade:output_type -> slipway.v1.GetUpgradeResponse
-	50, // 82: slipway.v1.AdminService.CancelUpgrade:output_type -> slipway.v1.CancelUpgradeResponse
-	58, // [58:83] is the sub-list for method output_type
-	33, // [33:58] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	56, // 3: slipway.v1.SubmitRunResponse.run:type_name -> slipway.v1.Run
+	57, // 4: slipway.v1.SubmitRunResponse.warnings:type_name -> slipway.v1.Problem
+	56, // 5: slipway.v1.GetRunResponse.run:type_name -> slipway.v1.Run
+	56, // 6: slipway.v1.ListRunsResponse.runs:type_name -> slipway.v1.Run
+	56, // 7: slipway.v1.WatchRunResponse.run:type_name -> slipway.v1.Run
+	56, // 8: slipway.v1.CancelRunResponse.run:type_name -> slipway.v1.Run
+	54, // 9: slipway.v1.RetryRunRequest.params:type_name -> slipway.v1.RetryRunRequest.ParamsEntry
+	55, // 10: slipway.v1.RetryRunRequest.env:type_name -> slipway.v1.RetryRunRequest.EnvEntry
+	56, // 11: slipway.v1.RetryRunResponse.run:type_name -> slipway.v1.Run
+	56, // 12: slipway.v1.SkipStepResponse.run:type_name -> slipway.v1.Run
+	56, // 13: slipway.v1.CancelStepResponse.run:type_name -> slipway.v1.Run
+	58, // 14: slipway.v1.ExplainStepResponse.step:type_name -> slipway.v1.Step
+	59, // 15: slipway.v1.ReadLogResponse.records:type_name -> slipway.v1.LogRecord
+	60, // 16: slipway.v1.ListArtifactsResponse.artifacts:type_name -> slipway.v1.Artifact
+	23, // 17: slipway.v1.ListArtifactsResponse.links:type_name -> slipway.v1.ArtifactLink
+	60, // 18: slipway.v1.GetArtifactResponse.artifact:type_name -> slipway.v1.Artifact
+	61, // 19: slipway.v1.GetArtifactResponse.expires_at:type_name -> google.protobuf.Timestamp
+	62, // 20: slipway.v1.ListAgentsResponse.agents:type_name -> slipway.v1.Agent
+	62, // 21: slipway.v1.GetAgentResponse.agent:type_name -> slipway.v1.Agent
+	61, // 22: slipway.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	61, // 23: slipway.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	63, // 24: slipway.v1.ListAuditResponse.entries:type_name -> slipway.v1.AuditEntry
+	62, // 25: slipway.v1.DrainAgentResponse.agent:type_name -> slipway.v1.Agent
+	62, // 26: slipway.v1.ResumeAgentResponse.agent:type_name -> slipway.v1.Agent
+	62, // 27: slipway.v1.StopAgentResponse.agent:type_name -> slipway.v1.Agent
+	64, // 28: slipway.v1.GetAgentDiskResponse.disk:type_name -> slipway.v1.DiskReport
+	65, // 29: slipway.v1.CollectAgentResponse.evicted:type_name -> slipway.v1.DiskEviction
+	64, // 30: slipway.v1.CollectAgentResponse.disk:type_name -> slipway.v1.DiskReport
+	66, // 31: slipway.v1.UpgradeAgentsResponse.upgrade:type_name -> slipway.v1.Upgrade
+	66, // 32: slipway.v1.GetUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
+	66, // 33: slipway.v1.CancelUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
+	0,  // 34: slipway.v1.RunService.SubmitRun:input_type -> slipway.v1.SubmitRunRequest
+	3,  // 35: slipway.v1.RunService.GetRun:input_type -> slipway.v1.GetRunRequest
+	5,  // 36: slipway.v1.RunService.ListRuns:input_type -> slipway.v1.ListRunsRequest
+	7,  // 37: slipway.v1.RunService.WatchRun:input_type -> slipway.v1.WatchRunRequest
+	9,  // 38: slipway.v1.RunService.CancelRun:input_type -> slipway.v1.CancelRunRequest
+	11, // 39: slipway.v1.RunService.RetryRun:input_type -> slipway.v1.RetryRunRequest
+	13, // 40: slipway.v1.RunService.SkipStep:input_type -> slipway.v1.SkipStepRequest
+	15, // 41: slipway.v1.RunService.CancelStep:input_type -> slipway.v1.CancelStepRequest
+	17, // 42: slipway.v1.RunService.ExplainStep:input_type -> slipway.v1.ExplainStepRequest
+	19, // 43: slipway.v1.RunService.ReadLog:input_type -> slipway.v1.ReadLogRequest
+	21, // 44: slipway.v1.RunService.ListArtifacts:input_type -> slipway.v1.ListArtifactsRequest
+	24, // 45: slipway.v1.RunService.GetArtifact:input_type -> slipway.v1.GetArtifactRequest
+	26, // 46: slipway.v1.RunService.CreateUpload:input_type -> slipway.v1.CreateUploadRequest
+	28, // 47: slipway.v1.AdminService.GetInfo:input_type -> slipway.v1.GetInfoRequest
+	30, // 48: slipway.v1.AdminService.ListAgents:input_type -> slipway.v1.ListAgentsRequest
+	32, // 49: slipway.v1.AdminService.GetAgent:input_type -> slipway.v1.GetAgentRequest
+	34, // 50: slipway.v1.AdminService.ListAudit:input_type -> slipway.v1.ListAuditRequest
+	36, // 51: slipway.v1.AdminService.DrainAgent:input_type -> slipway.v1.DrainAgentRequest
+	38, // 52: slipway.v1.AdminService.ResumeAgent:input_type -> slipway.v1.ResumeAgentRequest
+	40, // 53: slipway.v1.AdminService.StopAgent:input_type -> slipway.v1.StopAgentRequest
+	42, // 54: slipway.v1.AdminService.GetAgentDisk:input_type -> slipway.v1.GetAgentDiskRequest
+	44, // 55: slipway.v1.AdminService.CollectAgent:input_type -> slipway.v1.CollectAgentRequest
+	46, // 56: slipway.v1.AdminService.UpgradeAgents:input_type -> slipway.v1.UpgradeAgentsRequest
+	48, // 57: slipway.v1.AdminService.GetUpgrade:input_type -> slipway.v1.GetUpgradeRequest
+	50, // 58: slipway.v1.AdminService.CancelUpgrade:input_type -> slipway.v1.CancelUpgradeRequest
+	2,  // 59: slipway.v1.RunService.SubmitRun:output_type -> slipway.v1.SubmitRunResponse
+	4,  // 60: slipway.v1.RunService.GetRun:output_type -> slipway.v1.GetRunResponse
+	6,  // 61: slipway.v1.RunService.ListRuns:output_type -> slipway.v1.ListRunsResponse
+	8,  // 62: slipway.v1.RunService.WatchRun:output_type -> slipway.v1.WatchRunResponse
+	10, // 63: slipway.v1.RunService.CancelRun:output_type -> slipway.v1.CancelRunResponse
+	12, // 64: slipway.v1.RunService.RetryRun:output_type -> slipway.v1.RetryRunResponse
+	14, // 65: slipway.v1.RunService.SkipStep:output_type -> slipway.v1.SkipStepResponse
+	16, // 66: slipway.v1.RunService.CancelStep:output_type -> slipway.v1.CancelStepResponse
+	18, // 67: slipway.v1.RunService.ExplainStep:output_type -> slipway.v1.ExplainStepResponse
+	20, // 68: slipway.v1.RunService.ReadLog:output_type -> slipway.v1.ReadLogResponse
+	22, // 69: slipway.v1.RunService.ListArtifacts:output_type -> slipway.v1.ListArtifactsResponse
+	25, // 70: slipway.v1.RunService.GetArtifact:output_type -> slipway.v1.GetArtifactResponse
+	27, // 71: slipway.v1.RunService.CreateUpload:output_type -> slipway.v1.CreateUploadResponse
+	29, // 72: slipway.v1.AdminService.GetInfo:output_type -> slipway.v1.GetInfoResponse
+	31, // 73: slipway.v1.AdminService.ListAgents:output_type -> slipway.v1.ListAgentsResponse
+	33, // 74: slipway.v1.AdminService.GetAgent:output_type -> slipway.v1.GetAgentResponse
+	35, // 75: slipway.v1.AdminService.ListAudit:output_type -> slipway.v1.ListAuditResponse
+	37, // 76: slipway.v1.AdminService.DrainAgent:output_type -> slipway.v1.DrainAgentResponse
+	39, // 77: slipway.v1.AdminService.ResumeAgent:output_type -> slipway.v1.ResumeAgentResponse
+	41, // 78: slipway.v1.AdminService.StopAgent:output_type -> slipway.v1.StopAgentResponse
+	43, // 79: slipway.v1.AdminService.GetAgentDisk:output_type -> slipway.v1.GetAgentDiskResponse
+	45, // 80: slipway.v1.AdminService.CollectAgent:output_type -> slipway.v1.CollectAgentResponse
+	47, // 81: slipway.v1.AdminService.UpgradeAgents:output_type -> slipway.v1.UpgradeAgentsResponse
+	49, // 82: slipway.v1.AdminService.GetUpgrade:output_type -> slipway.v1.GetUpgradeResponse
+	51, // 83: slipway.v1.AdminService.CancelUpgrade:output_type -> slipway.v1.CancelUpgradeResponse
+	59, // [59:84] is the sub-list for method output_type
+	34, // [34:59] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_api_proto_init() }
@@ -3854,7 +3921,7 @@ func file_slipway_v1_api_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_api_proto_rawDesc), len(file_slipway_v1_api_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   55,
+			NumMessages:   56,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -163,8 +163,9 @@ type ListTestsResponse struct {
 	Totals        *TestTotals            `protobuf:"bytes,3,opt,name=totals,proto3" json:"totals,omitempty"`     // before the filters result and name, and the limit
 	Omitted       int32                  `protobuf:"varint,4,opt,name=omitted,proto3" json:"omitted,omitempty"`  // matching tests beyond the limit
 	Problems      []*ReportProblem       `protobuf:"bytes,5,rep,name=problems,proto3" json:"problems,omitempty"`
-	Next          string                 `protobuf:"bytes,6,opt,name=next,proto3" json:"next,omitempty"`   // set if older runs remain to be searched
-	Plans         []*ShardPlan           `protobuf:"bytes,7,rep,name=plans,proto3" json:"plans,omitempty"` // of the steps that have called `slipway step split`
+	Next          string                 `protobuf:"bytes,6,opt,name=next,proto3" json:"next,omitempty"`                                     // set if older runs remain to be searched
+	Plans         []*ShardPlan           `protobuf:"bytes,7,rep,name=plans,proto3" json:"plans,omitempty"`                                   // of the steps that have called `slipway step split`
+	LatestTotals  *TestTotals            `protobuf:"bytes,8,opt,name=latest_totals,json=latestTotals,proto3" json:"latest_totals,omitempty"` // totals without replaced attempts, as the pages and the comment show them
 	NextPageToken string                 `protobuf:"bytes,100,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -245,6 +246,13 @@ func (x *ListTestsResponse) GetNext() string {
 func (x *ListTestsResponse) GetPlans() []*ShardPlan {
 	if x != nil {
 		return x.Plans
+	}
+	return nil
+}
+
+func (x *ListTestsResponse) GetLatestTotals() *TestTotals {
+	if x != nil {
+		return x.LatestTotals
 	}
 	return nil
 }
@@ -1211,7 +1219,7 @@ const file_slipway_v1_results_proto_rawDesc = "" +
 	" \x01(\bR\x06shares\x12\x1b\n" +
 	"\tpage_size\x18d \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18e \x01(\tR\tpageToken\"\xe0\x02\n" +
+	"page_token\x18e \x01(\tR\tpageToken\"\x9d\x03\n" +
 	"\x11ListTestsResponse\x12,\n" +
 	"\x05tests\x18\x01 \x03(\v2\x16.slipway.v1.TestResultR\x05tests\x123\n" +
 	"\battempts\x18\x02 \x03(\v2\x17.slipway.v1.TestAttemptR\battempts\x12.\n" +
@@ -1219,7 +1227,8 @@ const file_slipway_v1_results_proto_rawDesc = "" +
 	"\aomitted\x18\x04 \x01(\x05R\aomitted\x125\n" +
 	"\bproblems\x18\x05 \x03(\v2\x19.slipway.v1.ReportProblemR\bproblems\x12\x12\n" +
 	"\x04next\x18\x06 \x01(\tR\x04next\x12+\n" +
-	"\x05plans\x18\a \x03(\v2\x15.slipway.v1.ShardPlanR\x05plans\x12&\n" +
+	"\x05plans\x18\a \x03(\v2\x15.slipway.v1.ShardPlanR\x05plans\x12;\n" +
+	"\rlatest_totals\x18\b \x01(\v2\x16.slipway.v1.TestTotalsR\flatestTotals\x12&\n" +
 	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\x9a\x02\n" +
 	"\n" +
 	"TestResult\x12\x14\n" +
@@ -1372,22 +1381,23 @@ var file_slipway_v1_results_proto_depIdxs = []int32{
 	4,  // 2: slipway.v1.ListTestsResponse.totals:type_name -> slipway.v1.TestTotals
 	7,  // 3: slipway.v1.ListTestsResponse.problems:type_name -> slipway.v1.ReportProblem
 	5,  // 4: slipway.v1.ListTestsResponse.plans:type_name -> slipway.v1.ShardPlan
-	11, // 5: slipway.v1.TestAttempt.params:type_name -> slipway.v1.TestAttempt.ParamsEntry
-	12, // 6: slipway.v1.TestAttempt.matrix:type_name -> slipway.v1.TestAttempt.MatrixEntry
-	14, // 7: slipway.v1.TestAttempt.finished_at:type_name -> google.protobuf.Timestamp
-	13, // 8: slipway.v1.ShardPlan.matrix:type_name -> slipway.v1.ShardPlan.MatrixEntry
-	6,  // 9: slipway.v1.ShardPlan.shards:type_name -> slipway.v1.ShardShare
-	10, // 10: slipway.v1.ListAnnotationsResponse.annotations:type_name -> slipway.v1.Annotation
-	7,  // 11: slipway.v1.ListAnnotationsResponse.problems:type_name -> slipway.v1.ReportProblem
-	0,  // 12: slipway.v1.ResultService.ListTests:input_type -> slipway.v1.ListTestsRequest
-	8,  // 13: slipway.v1.ResultService.ListAnnotations:input_type -> slipway.v1.ListAnnotationsRequest
-	1,  // 14: slipway.v1.ResultService.ListTests:output_type -> slipway.v1.ListTestsResponse
-	9,  // 15: slipway.v1.ResultService.ListAnnotations:output_type -> slipway.v1.ListAnnotationsResponse
-	14, // [14:16] is the sub-list for method output_type
-	12, // [12:14] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	4,  // 5: slipway.v1.ListTestsResponse.latest_totals:type_name -> slipway.v1.TestTotals
+	11, // 6: slipway.v1.TestAttempt.params:type_name -> slipway.v1.TestAttempt.ParamsEntry
+	12, // 7: slipway.v1.TestAttempt.matrix:type_name -> slipway.v1.TestAttempt.MatrixEntry
+	14, // 8: slipway.v1.TestAttempt.finished_at:type_name -> google.protobuf.Timestamp
+	13, // 9: slipway.v1.ShardPlan.matrix:type_name -> slipway.v1.ShardPlan.MatrixEntry
+	6,  // 10: slipway.v1.ShardPlan.shards:type_name -> slipway.v1.ShardShare
+	10, // 11: slipway.v1.ListAnnotationsResponse.annotations:type_name -> slipway.v1.Annotation
+	7,  // 12: slipway.v1.ListAnnotationsResponse.problems:type_name -> slipway.v1.ReportProblem
+	0,  // 13: slipway.v1.ResultService.ListTests:input_type -> slipway.v1.ListTestsRequest
+	8,  // 14: slipway.v1.ResultService.ListAnnotations:input_type -> slipway.v1.ListAnnotationsRequest
+	1,  // 15: slipway.v1.ResultService.ListTests:output_type -> slipway.v1.ListTestsResponse
+	9,  // 16: slipway.v1.ResultService.ListAnnotations:output_type -> slipway.v1.ListAnnotationsResponse
+	15, // [15:17] is the sub-list for method output_type
+	13, // [13:15] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_results_proto_init() }

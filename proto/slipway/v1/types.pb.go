@@ -61,6 +61,7 @@ type Run struct {
 	Failure          *RunFailure            `protobuf:"bytes,130,opt,name=failure,proto3" json:"failure,omitempty"`                                                                     // set once a step has failed; also in lists
 	WaitReason       *WaitReason            `protobuf:"bytes,131,opt,name=wait_reason,json=waitReason,proto3" json:"wait_reason,omitempty"`                                             // why a run with no step at work waits for an agent or its group; only in lists, for the first 20 such runs
 	CriticalPath     *CriticalPath          `protobuf:"bytes,132,opt,name=critical_path,json=criticalPath,proto3" json:"critical_path,omitempty"`                                       // only from GetRun, on request
+	Altered          string                 `protobuf:"bytes,139,opt,name=altered,proto3" json:"altered,omitempty"`                                                                     // of a passed run: how a user has changed its work, such as with a shell, so that it meets no gate; also in ListRuns
 	ManualInputs     []*ManualInput         `protobuf:"bytes,45,rep,name=manual_inputs,json=manualInputs,proto3" json:"manual_inputs,omitempty"`                                        // who supplied what, oldest first; not in lists
 	Number           int32                  `protobuf:"varint,90,opt,name=number,proto3" json:"number,omitempty"`                                                                       // among the tenant's runs of this workflow name; 0 for an old run
 	Name             string                 `protobuf:"bytes,91,opt,name=name,proto3" json:"name,omitempty"`                                                                            // such as ci#12, which any call accepts in place of the id; empty without a number
@@ -335,6 +336,13 @@ func (x *Run) GetCriticalPath() *CriticalPath {
 		return x.CriticalPath
 	}
 	return nil
+}
+
+func (x *Run) GetAltered() string {
+	if x != nil {
+		return x.Altered
+	}
+	return ""
 }
 
 func (x *Run) GetManualInputs() []*ManualInput {
@@ -1861,7 +1869,7 @@ type Usage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CpuSeconds    float64                `protobuf:"fixed64,1,opt,name=cpu_seconds,json=cpuSeconds,proto3" json:"cpu_seconds,omitempty"`    // summed over all cores
 	MaxMemory     float64                `protobuf:"fixed64,2,opt,name=max_memory,json=maxMemory,proto3" json:"max_memory,omitempty"`       // peak bytes, excluding memory that the kernel can reclaim
-	MemoryLimit   float64                `protobuf:"fixed64,3,opt,name=memory_limit,json=memoryLimit,proto3" json:"memory_limit,omitempty"` // bytes, 0: none
+	MemoryLimit   float64                `protobuf:"fixed64,3,opt,name=memory_limit,json=memoryLimit,proto3" json:"memory_limit,omitempty"` // bytes, 0: none; like max_memory, without service containers
 	ReadBytes     float64                `protobuf:"fixed64,4,opt,name=read_bytes,json=readBytes,proto3" json:"read_bytes,omitempty"`       // from disks
 	WriteBytes    float64                `protobuf:"fixed64,5,opt,name=write_bytes,json=writeBytes,proto3" json:"write_bytes,omitempty"`    // to disks
 	Warning       string                 `protobuf:"bytes,6,opt,name=warning,proto3" json:"warning,omitempty"`                              // set if memory usage came close to its limit
@@ -3601,8 +3609,12 @@ type LogExcerpt struct {
 	Lines           []*ExcerptLine         `protobuf:"bytes,4,rep,name=lines,proto3" json:"lines,omitempty"`                                              // at most 30, in order; their numbers may have gaps
 	UnsearchedLines float64                `protobuf:"fixed64,5,opt,name=unsearched_lines,json=unsearchedLines,proto3" json:"unsearched_lines,omitempty"` // how many lines at the start of a long log were not searched
 	Unavailable     string                 `protobuf:"bytes,6,opt,name=unavailable,proto3" json:"unavailable,omitempty"`                                  // why the log cannot be read
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// For a trigger step, these name the step of a child run whose log is quoted. The caller may read that run.
+	Run           string `protobuf:"bytes,7,opt,name=run,proto3" json:"run,omitempty"`
+	Step          string `protobuf:"bytes,8,opt,name=step,proto3" json:"step,omitempty"`
+	Debuggable    bool   `protobuf:"varint,9,opt,name=debuggable,proto3" json:"debuggable,omitempty"` // `slipway step shell` can repeat that step
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LogExcerpt) Reset() {
@@ -3675,6 +3687,27 @@ func (x *LogExcerpt) GetUnavailable() string {
 		return x.Unavailable
 	}
 	return ""
+}
+
+func (x *LogExcerpt) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *LogExcerpt) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *LogExcerpt) GetDebuggable() bool {
+	if x != nil {
+		return x.Debuggable
+	}
+	return false
 }
 
 // ExcerptLine is a line of a log as plain text.
@@ -3898,7 +3931,7 @@ var File_slipway_v1_types_proto protoreflect.FileDescriptor
 const file_slipway_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/types.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xec\f\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x87\r\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
@@ -3938,7 +3971,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\afailure\x18\x82\x01 \x01(\v2\x16.slipway.v1.RunFailureR\afailure\x128\n" +
 	"\vwait_reason\x18\x83\x01 \x01(\v2\x16.slipway.v1.WaitReasonR\n" +
 	"waitReason\x12>\n" +
-	"\rcritical_path\x18\x84\x01 \x01(\v2\x18.slipway.v1.CriticalPathR\fcriticalPath\x12<\n" +
+	"\rcritical_path\x18\x84\x01 \x01(\v2\x18.slipway.v1.CriticalPathR\fcriticalPath\x12\x19\n" +
+	"\aaltered\x18\x8b\x01 \x01(\tR\aaltered\x12<\n" +
 	"\rmanual_inputs\x18- \x03(\v2\x17.slipway.v1.ManualInputR\fmanualInputs\x12\x16\n" +
 	"\x06number\x18Z \x01(\x05R\x06number\x12\x12\n" +
 	"\x04name\x18[ \x01(\tR\x04name\x121\n" +
@@ -4290,7 +4324,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12\x1f\n" +
 	"\vother_steps\x18\x04 \x01(\x05R\n" +
-	"otherSteps\"\xd0\x01\n" +
+	"otherSteps\"\x96\x02\n" +
 	"\n" +
 	"LogExcerpt\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\x05R\aattempt\x12\x12\n" +
@@ -4298,7 +4332,12 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\amatched\x18\x03 \x01(\bR\amatched\x12-\n" +
 	"\x05lines\x18\x04 \x03(\v2\x17.slipway.v1.ExcerptLineR\x05lines\x12)\n" +
 	"\x10unsearched_lines\x18\x05 \x01(\x01R\x0funsearchedLines\x12 \n" +
-	"\vunavailable\x18\x06 \x01(\tR\vunavailable\"5\n" +
+	"\vunavailable\x18\x06 \x01(\tR\vunavailable\x12\x10\n" +
+	"\x03run\x18\a \x01(\tR\x03run\x12\x12\n" +
+	"\x04step\x18\b \x01(\tR\x04step\x12\x1e\n" +
+	"\n" +
+	"debuggable\x18\t \x01(\bR\n" +
+	"debuggable\"5\n" +
 	"\vExcerptLine\x12\x12\n" +
 	"\x04line\x18\x01 \x01(\x01R\x04line\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\"\xe7\x01\n" +

@@ -81,15 +81,3 @@ func Pick(records []logpath.Record, start int64, a *ci.Attempt) excerpt.Excerpt 
 	interrupted := a.Decided() != ci.AttemptFailed || a.Reason == ci.ReasonOOM
 	return excerpt.Pick(own, excerpt.Ending{Interrupted: interrupted, Message: a.Message})
 }
-
-// Steps returns the failed steps of a run that have a log, in the order in which they failed.
-func Steps(r *ci.Run) (failed []*ci.StepRun) {
-	for _, s := range r.Steps {
-		a := s.Last()
-		if s.State.Failing() && a != nil && a.Fence != 0 {
-			failed = append(failed, s)
-		}
-	}
-	slices.SortStableFunc(failed, func(a, b *ci.StepRun) int { return a.FinishedAt.Compare(b.FinishedAt) })
-	return failed
-}

@@ -40,6 +40,27 @@ type Share struct {
 	ReportedSeconds float64
 }
 
+// CompareAll returns the plans of a run that have a wanted shard. It returns none without a bucket.
+func (l Lists) CompareAll(ctx context.Context, r *ci.Run, wanted func(ci.Step) bool, reports []*results.Report) (plans []*Comparison, _ error) {
+	if l.Bucket == nil || r.Debug != nil { // a debug run has one shard, and no reports
+		return nil, nil
+	}
+	for i := range r.Workflow.Steps {
+		v := r.Workflow.Steps[i].Variant
+		if v == nil || v.Shard > 0 || !slices.ContainsFunc(r.Workflow.Steps[i:i+v.Shards], wanted) {
+			continue
+		}
+		c, err := l.Compare(ctx, r, i, reports)
+		if err != nil {
+			return nil, err
+		}
+		if c != nil {
+			plans = append(plans, c)
+		}
+	}
+	return plans, nil
+}
+
 // Compare returns the plan of the shards that begin with a run's step at index first, or nil if they have none.
 // reports may include those of other runs and steps. An error means that the bucket is unavailable.
 func (l Lists) Compare(ctx context.Context, r *ci.Run, first int, reports []*results.Report) (*Comparison, error) {

@@ -110,7 +110,7 @@ func (ls ledgers) addAttempts(v *state.View, r *ci.Run) {
 			entry.Key.Agent = hostOf(v, a)
 			if !isDebug(r) {
 				entry.Outcome = outcomeOf(a)
-				entry.Reserved = a.Resources.Memory
+				entry.Reserved = r.Workflow.Steps[i].OwnResources(a.Resources).Memory // the peak leaves out service containers too
 				entry.Peak = a.Usage.MaxMemory
 			}
 			for _, c := range a.ToolCaches {

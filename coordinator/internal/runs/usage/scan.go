@@ -26,26 +26,40 @@ const (
 // Query selects summaries.
 type Query struct {
 	Visible func(ci.TenantID) bool
-	// Since is a number of days such as 30d, or a date.
+	// Since is a length such as 24h, 30d or 2w, or a date.
 	Since    string
 	Workflow string
 }
 
+const dayLength = 24 * time.Hour
+
+// daysSince counts the UTC days that a period touches, including today. It returns less than 1 for an invalid period.
+func daysSince(since string, now time.Time) int {
+	for unit, days := range map[string]int{"d": 1, "w": 7} {
+		number, found := strings.CutSuffix(since, unit)
+		if found {
+			count, _ := strconv.ParseInt(number, 10, 16) // out of range after an error
+			return int(count) * days
+		}
+	}
+	first, err := time.Parse(time.DateOnly, since)
+	if err != nil {
+		length, _ := time.ParseDuration(since) // 0 after an error
+		if length <= 0 {
+			return 0
+		}
+		first = now.Add(-length).Truncate(dayLength)
+	}
+	return 1 + int(now.Truncate(dayLength).Sub(first)/dayLength)
+}
+
 // period returns the UTC days from since to today.
 func period(since string, now time.Time) ([]string, error) {
-	const day = 24 * time.Hour
 	since = cmp.Or(since, "30d")
-	today := now.UTC().Truncate(day)
-	count := 0
-	number, inDays := strings.CutSuffix(since, "d")
-	first, err := time.Parse(time.DateOnly, since)
-	if err == nil {
-		count = 1 + int(today.Sub(first)/day)
-	} else if inDays {
-		count, _ = strconv.Atoi(number) // out of range after an error
-	}
+	today := now.UTC().Truncate(dayLength)
+	count := daysSince(since, now)
 	if count < 1 || count > maxDays {
-		return nil, ci.FieldErrorf(ci.Invalid, "since", "%.40q is not a period of 1 to %d days; give a number of days such as 30d, or the first day as YYYY-MM-DD", since, maxDays)
+		return nil, ci.FieldErrorf(ci.Invalid, "since", "%.40q is not a period of 1 to %d days; give a length such as 24h, 30d or 2w, or the first day as YYYY-MM-DD", since, maxDays)
 	}
 	days := make([]string, count)
 	for i := range days {

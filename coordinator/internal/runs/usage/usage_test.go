@@ -159,7 +159,8 @@ func TestPeriod(t *testing.T) {
 	now := time.Date(2026, 3, 2, 1, 0, 0, 0, time.FixedZone("", 2*3600))
 	for since, want := range map[string]string{
 		"1d": "2026-03-01", "2d": "2026-02-28 2026-03-01", "2026-02-28": "2026-02-28 2026-03-01",
-		"0d": "", "-1d": "", "401d": "", "30": "", "12h": "", "2026-03-02": "", "0001-01-01": "", "99999999999999999999d": "",
+		"12h": "2026-03-01", "24h": "2026-02-28 2026-03-01", "1w": "2026-02-23 2026-02-24 2026-02-25 2026-02-26 2026-02-27 2026-02-28 2026-03-01",
+		"0d": "", "-1d": "", "401d": "", "30": "", "-12h": "", "58w": "", "2026-03-02": "", "0001-01-01": "", "99999999999999999999d": "",
 	} {
 		days, err := period(since, now)
 		if strings.Join(days, " ") != want || (err != nil) != (want == "") {
@@ -185,4 +186,17 @@ func FuzzParsers(f *testing.F) {
 			t.Errorf("%v became %v", first, second)
 		}
 	})
+}
+
+func TestServiceMemoryIsNotUnused(t *testing.T) {
+	t.Parallel()
+	def := ci.Step{ID: "s", Services: []ci.StepService{{Resources: ci.Resources{Memory: 256}}, {}}}
+	a := &ci.Attempt{State: ci.AttemptSucceeded, Resources: def.Reservation(ci.Resources{Memory: 64}), Usage: ci.Usage{MaxMemory: 50}}
+	r := &ci.Run{Workflow: &ci.Workflow{Steps: []ci.Step{def}}, Steps: []*ci.StepRun{{ID: "s", Attempts: []*ci.Attempt{a}}}}
+	days := ledgers{}
+	days.addAttempts(nil, r)
+	entry := days.at(time.Time{}).Attempts[idOf(r.ID, "s", a.ID, a.Fence)]
+	if entry.Reserved != 64 || entry.Peak != 50 {
+		t.Errorf("%d of %d were used", entry.Peak, entry.Reserved)
+	}
 }

@@ -44,7 +44,7 @@ func fetchDirectory(ctx context.Context, env *cli.Env, list lister, req *pb.List
 		return true, err
 	}
 	defer func() { _ = root.Close() }()
-	all, size := &pb.ListArtifactsResponse{Total: page.GetTotal()}, 0.0
+	all, size := &pb.ListArtifactsResponse{Total: page.GetTotal(), Links: page.GetLinks()}, 0.0
 	if req.GetStep() != "" && len(page.GetArtifacts()) > 0 {
 		req.Attempt = page.GetArtifacts()[0].GetAttempt() // a retry must not supply the later pages
 	}
@@ -67,6 +67,12 @@ func fetchDirectory(ctx context.Context, env *cli.Env, list lister, req *pb.List
 		}
 		if page.GetTotal() != all.GetTotal() {
 			return true, ci.Errorf(ci.Conflict, "the artifacts changed during the download; run the command again")
+		}
+	}
+	for _, link := range all.GetLinks() { // last, so that no file is written through one
+		err := restoreLink(root, req.GetDirectory(), link)
+		if err != nil {
+			fmt.Fprintln(env.Err, render.OneLine(fmt.Sprintf("warning: cannot create the symbolic link %s: %v", link.GetPath(), err)))
 		}
 	}
 	return true, cli.PrintList(env, all, all.GetArtifacts(), (*pb.Artifact).GetPath, func() error {

@@ -19,7 +19,7 @@ func addFlaky(cmd *cobra.Command, env *cli.Env, name *string) {
 	var req pb.RankFlakyTestsRequest
 	flags := cmd.Flags()
 	flaky := flags.Bool("flaky", false, "rank the tests of all runs by how often they flake")
-	flags.StringVar(&req.Since, "since", "30d", "with --flaky, cover this `PERIOD`: UTC days including today, or the first day as YYYY-MM-DD")
+	flags.StringVar(&req.Since, "since", "30d", "with --flaky, cover this `PERIOD` in whole UTC days including today: 24h, 30d, 2w, or the first day as YYYY-MM-DD")
 	flags.StringVar(&req.Workflow, "workflow", "", "with --flaky, count only the workflows named `WORKFLOW`")
 	flags.Int32Var(&req.Limit, "limit", 100, "with --flaky, show at most `N` tests; the maximum is 10000")
 	given := func(names ...string) bool { return slices.ContainsFunc(names, flags.Changed) }

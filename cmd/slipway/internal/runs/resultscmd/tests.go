@@ -109,7 +109,7 @@ func listTests(ctx context.Context, env *cli.Env, req *pb.ListTestsRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
-	all := &pb.ListTestsResponse{Totals: &pb.TestTotals{}}
+	all := &pb.ListTestsResponse{Totals: &pb.TestTotals{}, LatestTotals: &pb.TestTotals{}}
 	for {
 		page, err := service.ListTests(ctx, req)
 		if err != nil {
@@ -119,12 +119,9 @@ func listTests(ctx context.Context, env *cli.Env, req *pb.ListTestsRequest) (*pb
 		all.Attempts = append(all.Attempts, page.GetAttempts()...)
 		all.Problems = append(all.Problems, page.GetProblems()...)
 		all.Plans = append(all.Plans, page.GetPlans()...)
-		all.Totals.Missing += page.GetTotals().GetMissing()
 		all.Omitted += page.GetOmitted()
-		all.Totals.Passed += page.GetTotals().GetPassed()
-		all.Totals.Failed += page.GetTotals().GetFailed()
-		all.Totals.Skipped += page.GetTotals().GetSkipped()
-		all.Totals.Flaky += page.GetTotals().GetFlaky()
+		addTotals(all.GetTotals(), page.GetTotals())
+		addTotals(all.GetLatestTotals(), cmp.Or(page.GetLatestTotals(), page.GetTotals())) // an older server has only the latter
 		if req.Before = page.GetNext(); req.GetBefore() == "" {
 			return all, nil
 		}
@@ -132,6 +129,14 @@ func listTests(ctx context.Context, env *cli.Env, req *pb.ListTestsRequest) (*pb
 			fmt.Fprintf(env.Err, "searching runs older than %s\n", req.GetBefore())
 		}
 	}
+}
+
+func addTotals(sum, n *pb.TestTotals) {
+	sum.Passed += n.GetPassed()
+	sum.Failed += n.GetFailed()
+	sum.Skipped += n.GetSkipped()
+	sum.Flaky += n.GetFlaky()
+	sum.Missing += n.GetMissing()
 }
 
 func testName(t *pb.TestResult) string {
@@ -182,13 +187,20 @@ func printTests(w io.Writer, res *pb.ListTestsResponse) error {
 		failures.WriteString("\nListing the tests of reports that may contain unmasked secrets needs the role member.\n")
 	}
 	failures.WriteString(absentTests(res.GetPlans()))
-	n := res.GetTotals()
-	missing := ""
-	if n.GetMissing() > 0 {
-		missing = fmt.Sprintf(", %d missing", n.GetMissing())
+	summary := describeTotals(res.GetLatestTotals())
+	if summary != describeTotals(res.GetTotals()) {
+		summary = "The totals leave out the attempts that a later one has replaced.\n" + summary
 	}
-	_, err := fmt.Fprintf(w, "%s\n%d passed, %d failed, %d skipped, %d flaky%s\n", &failures, n.GetPassed(), n.GetFailed(), n.GetSkipped(), n.GetFlaky(), missing)
+	_, err := fmt.Fprintf(w, "%s\n%s\n", &failures, summary)
 	return err
+}
+
+func describeTotals(n *pb.TestTotals) string {
+	text := fmt.Sprintf("%d passed, %d failed, %d skipped, %d flaky", n.GetPassed(), n.GetFailed(), n.GetSkipped(), n.GetFlaky())
+	if n.GetMissing() > 0 {
+		text += fmt.Sprintf(", %d missing", n.GetMissing())
+	}
+	return text
 }
 
 func failureText(t *pb.TestResult) string {

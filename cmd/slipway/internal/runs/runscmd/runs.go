@@ -109,7 +109,7 @@ func runTable(env *cli.Env, res *pb.ListRunsResponse) error {
 	var rows [][]string
 	for _, r := range res.GetRuns() {
 		row := []string{
-			runview.ShortID(r.GetId()), runview.Name(r), st.State(r.GetState()), runview.Commit(r), render.Ago(r.GetCreatedAt(), now),
+			runview.ShortID(r.GetId()), runview.Name(r), runview.State(st, r), runview.Commit(r), render.Ago(r.GetCreatedAt(), now),
 			runview.Took(r, now), repoOf(r), cmp.Or(render.Author(r.GetChange()), "-"), runview.SubjectCell(env.Out, r),
 		}
 		if withServices {
@@ -165,7 +165,7 @@ logs of failed steps, and a hint for each failure reason. RUN defaults to the ne
 func showRun(env *cli.Env, r *pb.Run) error {
 	st, now := env.Style(env.Out), time.Now()
 	fmt.Fprintf(env.Out, "run       %s\nworkflow  %s\nstate     %s%s\n",
-		st.Bold(r.GetId()), runview.Name(r), st.State(r.GetState()), runview.Because(r.GetReason(), r.GetMessage()))
+		st.Bold(r.GetId()), runview.Name(r), runview.State(st, r), runview.Because(r.GetReason(), r.GetMessage()))
 	showChange(env, r)
 	fmt.Fprintf(env.Out, "created   %s by %s\ntook      %s\n", render.Ago(r.GetCreatedAt(), now), r.GetCreatedBy(), runview.TimeSpent(r, now))
 	if r.GetSavedSeconds() > 0 {
@@ -291,6 +291,7 @@ func watchCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "watch [RUN]",
 		Short:   "Follow a run until it finishes, and exit with its exit code",
+		Long:    `Follow a run until it finishes, and exit with its exit code. For HEAD, wait up to 15 seconds for a run to start.`,
 		Example: `  slipway runs watch 01k3 --logs`,
 		Args:    cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -298,7 +299,7 @@ func watchCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			name, err := runview.Resolve(cmd.Context(), env, cl, runview.RunArg(args), runview.ToRead)
+			name, err := runview.Await(cmd.Context(), env, cl, runview.RunArg(args))
 			if err != nil {
 				return err
 			}

@@ -40,14 +40,22 @@ func withDiagnosis(ctx context.Context, cl *slipway.Client, run *pb.Run) *pb.Run
 	return full
 }
 
-// Cause says in one line which step of a listed run has failed, or why the run waits. It is empty for other runs.
+// State returns the state of a listed run, and marks a pass that meets no gate because a user has changed the work.
+func State(st render.Style, r *pb.Run) string {
+	if r.GetAltered() != "" {
+		return st.State(r.GetState()) + " (altered)"
+	}
+	return st.State(r.GetState())
+}
+
+// Cause says in one line which step of a listed run has failed, why the run waits, or how it was altered. It is empty for other runs.
 func Cause(r *pb.Run) string {
 	f := r.GetFailure()
 	if f == nil {
 		if r.GetState() == "failed" || r.GetState() == "timed_out" || r.GetState() == "expired" {
 			return render.Text(cmp.Or(r.GetMessage(), r.GetReason()))
 		}
-		return render.Text(r.GetWaitReason().GetMessage())
+		return render.Text(cmp.Or(r.GetAltered(), r.GetWaitReason().GetMessage()))
 	}
 	text := f.GetStep() + ": " + cmp.Or(f.GetMessage(), f.GetReason())
 	if f.GetOtherSteps() > 0 {
@@ -67,11 +75,15 @@ func PrintExcerpts(w io.Writer, st render.Style, r *pb.Run) {
 		if len(lines) == 0 {
 			continue
 		}
-		title := "End of the log of " + s.GetId()
-		if e.GetMatched() {
-			title = "Error in the log of " + s.GetId()
+		name := s.GetId()
+		if e.GetRun() != "" {
+			name = e.GetStep() + ", in the child run of " + name
 		}
-		fmt.Fprintf(w, "\n%s (slipway logs %s/%s):\n", st.Bold(title), ShortID(r.GetId()), s.GetId())
+		title := "End of the log of " + name
+		if e.GetMatched() {
+			title = "Error in the log of " + name
+		}
+		fmt.Fprintf(w, "\n%s (slipway logs %s):\n", st.Bold(title), loggedStep(r, s))
 		width := len(fmt.Sprintf("%.0f", lines[len(lines)-1].GetLine()))
 		for _, l := range lines {
 			mark, text := " ", l.GetText()

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/forges/clone"
 	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -56,6 +58,30 @@ var (
 // workflow, and says on standard error which run that is. The server itself knows IDs and names such as ci#12.
 func Resolve(ctx context.Context, env *cli.Env, cl *slipway.Client, name string, purpose Purpose) (string, error) {
 	return ResolveRef(ctx, env, cl, Ref{Run: name}, purpose)
+}
+
+// headWait is how long Await allows for a webhook or a frequent poll, and headInterval how often it asks.
+const (
+	headWait     = 15 * time.Second
+	headInterval = 500 * time.Millisecond
+)
+
+// Await is Resolve for a run to follow. It waits briefly for the run of HEAD, which the server may not have seen yet.
+func Await(ctx context.Context, env *cli.Env, cl *slipway.Client, name string) (string, error) {
+	deadline := time.Now().Add(headWait)
+	for first := true; ; first = false {
+		run, err := Resolve(ctx, env, cl, name, ToRead)
+		absent := err != nil && ci.KindOf(err) == ci.NotFound
+		if !absent || name != "HEAD" || time.Now().After(deadline) {
+			return run, err
+		}
+		if first && !env.Quiet {
+			fmt.Fprintln(env.Err, "waiting for a run of HEAD")
+		}
+		if !retry.Pause(ctx, headInterval) {
+			return "", ctx.Err()
+		}
+	}
 }
 
 // ResolveRef is Resolve for the run of a reference. Of the runs with a commit or number, only those with its step count.
@@ -109,7 +135,7 @@ func (r resolver) candidates(name string) ([]*pb.Run, error) {
 			found = slices.DeleteFunc(found, func(run *pb.Run) bool { return foreign(here, run) })
 		}
 		if err == nil && len(found) == 0 {
-			err = ci.Errorf(ci.NotFound, "%s (%.8s) has no run here; push it, or start one with `slipway run`", name, commit)
+			err = ci.Errorf(ci.NotFound, "%s (%.8s) has no run here; one starts when the server sees the commit in a linked repository, or with `slipway run`", name, commit)
 		}
 		return found, err
 	case numberName.MatchString(name):

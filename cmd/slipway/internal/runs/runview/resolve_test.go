@@ -22,10 +22,16 @@ import (
 type runServer struct {
 	slipwayv1connect.UnimplementedRunServiceHandler
 	runs []*pb.Run
+	// unaware is how many more lists are empty.
+	unaware int
 }
 
 func (s *runServer) ListRuns(_ context.Context, req *pb.ListRunsRequest) (*pb.ListRunsResponse, error) {
 	res := &pb.ListRunsResponse{}
+	if s.unaware > 0 {
+		s.unaware--
+		return res, nil
+	}
 	for _, r := range s.runs {
 		older := req.GetBefore() == "" || r.GetId() < req.GetBefore()
 		if older && strings.HasPrefix(r.GetSha(), req.GetSha()) && len(res.GetRuns()) < int(req.GetLimit()) {
@@ -82,6 +88,13 @@ func TestResolve(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
+
+	server.runs = all[2:]
+	server.unaware = 1
+	awaited, err := Await(t.Context(), &cli.Env{Err: io.Discard}, cl, "HEAD")
+	if awaited != "4-lint" {
+		t.Errorf("a run that starts late: got %q, %v", awaited, err)
+	}
 
 	for _, tt := range []struct {
 		from         int // the newest run that exists

@@ -183,7 +183,7 @@ func (p *page) builds() {
 	var rows [][]string
 	for _, r := range p.Runs {
 		rows = append(rows, []string{
-			runview.ShortID(r.GetId()), runview.Name(r), p.style.State(r.GetState()), runview.Commit(r), render.Ago(r.GetCreatedAt(), p.now),
+			runview.ShortID(r.GetId()), runview.Name(r), runview.State(p.style, r), runview.Commit(r), render.Ago(r.GetCreatedAt(), p.now),
 			runview.Took(r, p.now), cmp.Or(render.Text(r.GetChange().GetRepository()), "-"), cmp.Or(render.Author(r.GetChange()), "-"),
 			runview.SubjectCell(p.env.Out, r),
 		})

@@ -48,7 +48,8 @@ func shellCommand(env *cli.Env) *cobra.Command {
 Standard input is passed on, and slipway exits with the command's exit code. The output is not masked.
 
 For a finished step, this starts a debug run with the same image, commit, inputs and services,
-and first runs the step's command. A debug run has only the secrets and caches that a branch would get.
+and first runs the step's command. The shell then has the directory and variables that the script ended with.
+A debug run has only the secrets and caches that a branch would get.
 It saves nothing, and ends with the shell.
 
 The step's command needs --run, or a yes on a terminal, if the debug run lacks a secret or ID token,

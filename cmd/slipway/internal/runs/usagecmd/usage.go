@@ -50,7 +50,7 @@ reserved memory above the measured peak. A dash means unknown.`,
 		},
 	}
 	cmd.Flags().StringVar(&req.By, "by", "workflow", "show a row for each `KIND`: tenant, workflow, step or agent")
-	cmd.Flags().StringVar(&req.Since, "since", "30d", "cover this `PERIOD`: UTC days including today, or the first day as YYYY-MM-DD")
+	cmd.Flags().StringVar(&req.Since, "since", "30d", "cover this `PERIOD` in whole UTC days including today: 24h, 30d, 2w, or the first day as YYYY-MM-DD")
 	cmd.Flags().StringVar(&req.Workflow, "workflow", "", "count only the workflows named `WORKFLOW`")
 	cmd.Flags().Int32Var(&req.Limit, "limit", 100, "show at most `N` rows; the maximum is 10000")
 	cmd.AddCommand(rebuildCommand(env))
