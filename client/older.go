@@ -22,6 +22,9 @@ func tooOld(server, procedure string, err error) error {
 	if connect.CodeOf(err) == connect.CodeInvalidArgument && strings.Contains(err.Error(), `unknown field "agent"`) {
 		return ci.Errorf(ci.Unsupported, "the server at %s cannot list runs by agent: upgrade all coordinators", server)
 	}
+	if connect.CodeOf(err) == connect.CodeInvalidArgument && strings.Contains(err.Error(), `unknown field "leaveOut`) {
+		return ci.Errorf(ci.Unsupported, "the server at %s cannot leave out these jobs: upgrade all coordinators", server)
+	}
 	method := strings.TrimPrefix(procedure, "/slipway.v1.")
 	service, _, _ := strings.Cut(method, "/")
 	if connect.CodeOf(err) != connect.CodeUnimplemented || connect.IsWireError(err) || slices.Contains(firstServices, service) {

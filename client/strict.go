@@ -9,14 +9,14 @@ import (
 )
 
 // sender returns the function that sends a request. An older coordinator ignores an unknown field in
-// the binary encoding and refuses it in JSON, so a request with no_cache, log_path or an agent filter is sent as JSON.
+// the binary encoding and refuses it in JSON, so a request with no_cache, log_path, an agent filter or jobs to leave out is sent as JSON.
 // Unlike a check before the call, this also holds when the leader changes in between.
 func (c *Client) sender(msg any, binary connect.UnaryFunc) connect.UnaryFunc {
 	run, isRun := msg.(interface{ GetNoCache() bool })
 	files, isFiles := msg.(interface{ GetLogPath() bool })
 	list, isList := msg.(*pb.ListRunsRequest)
 	strict := (isRun && run.GetNoCache()) || (isFiles && files.GetLogPath()) || (isList && list.GetAgent() != "")
-	if !strict {
+	if !strict && !leavesOutJobs(msg) {
 		return binary
 	}
 	switch msg := msg.(type) {
@@ -30,10 +30,24 @@ func (c *Client) sender(msg any, binary connect.UnaryFunc) connect.UnaryFunc {
 		return sendJSON[pb.ListRunsResponse](c, msg)
 	case *pb.RunRepoRequest:
 		return sendJSON[pb.SubmitRunResponse](c, msg)
+	case *pb.LinkRepoRequest:
+		return sendJSON[pb.LinkRepoResponse](c, msg)
 	case *pb.RepeatRunRequest:
 		return sendJSON[pb.RepeatRunResponse](c, msg)
 	}
 	return binary
+}
+
+func leavesOutJobs(msg any) bool {
+	switch msg := msg.(type) {
+	case *pb.LinkRepoRequest:
+		return len(msg.GetLeaveOut().GetJobs()) > 0
+	case *pb.SubmitRunRequest:
+		return msg.GetLeaveOutUnsupported()
+	case *pb.RunRepoRequest:
+		return msg.GetLeaveOutUnsupported()
+	}
+	return false
 }
 
 // sendJSON returns a function that sends msg as JSON.

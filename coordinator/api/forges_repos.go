@@ -38,6 +38,9 @@ func (s repoService) LinkRepo(ctx context.Context, req *pb.LinkRepoRequest) (*pb
 		Poll: time.Duration(req.GetPollSeconds() * float64(time.Second)), NoWebhook: req.GetNoWebhook(), Actions: req.Actions,
 		LeaveOutUnsupported: req.LeaveOutUnsupported, ToolCache: toolsOf(req.GetToolCache()),
 	}
+	if req.GetLeaveOut() != nil {
+		link.LeaveOut = new(req.GetLeaveOut().GetJobs())
+	}
 	for _, name := range req.GetUpstreams() {
 		upstream, err := s.a.tenant(ctx, name) // the link reveals when that tenant's runs finish
 		if err != nil {
@@ -186,6 +189,7 @@ func (s repoService) RunRepo(ctx context.Context, req *pb.RunRepoRequest) (*pb.S
 	run.Actor, run.Key, run.Params, run.Only, run.Skip = who.Actor, req.GetIdempotencyKey(), req.GetParams(), req.GetOnly(), req.GetSkip()
 	run.Environment = req.GetEnvironment()
 	run.NoCache = req.GetNoCache()
+	run.ExcludeUnsupported = req.GetLeaveOutUnsupported()
 	return s.a.submit(ctx, found.File, warnings, run)
 }
 
@@ -198,7 +202,7 @@ func repoMessage(v *state.View, r *ci.Repo) *pb.Repo {
 		DefaultBranch: valid(r.DefaultBranch), Protected: r.Protected, PollSeconds: r.Poll.Seconds(), WebhookUrl: r.Webhook,
 		Ready: r.Ready, ReadError: valid(r.ReadError), ReportError: valid(r.ReportError), UnsentReports: int32(len(v.Reports(r.ID))),
 		CreatedBy: r.CreatedBy.String(), CreatedAt: timestamppb.New(r.CreatedAt), Actions: r.Actions, LeaveOutUnsupported: r.LeaveOutUnsupported,
-		ToolCache: r.ToolCache,
+		ToolCache: r.ToolCache, LeaveOut: r.LeaveOut,
 	}
 	for _, t := range r.Upstreams {
 		m.Upstreams = append(m.Upstreams, string(t))

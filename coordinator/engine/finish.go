@@ -26,13 +26,15 @@ func verdict(r *ci.Run) (ci.RunState, ci.Reason, string) {
 		message = r.Steps[0].Message
 	}
 	unsupported := withReason(r, ci.ReasonUnsupported)
-	leftOut := withReason(r, ci.ReasonLeftOut)
+	leftOut := withReason(r, ci.ReasonLeftOut, ci.ReasonExcluded)
 	switch {
 	case st == ci.RunFailed && slices.Contains(blamed, ci.StepNotRun):
 		return st, ci.ReasonHeldBack, withReason(r, ci.ReasonHeldBack) + " did not run, because Slipway cannot run " + unsupported +
-			"; a tenant admin can link with --leave-out-unsupported"
+			"; run or link with --leave-out-unsupported"
 	case st == ci.RunCanceled && slices.Contains(blamed, ci.StepSkipped):
 		return st, ci.ReasonUnsupported, "left out: " + leftOut
+	case st == ci.RunPassed && leftOut != "" && unsupported != "":
+		message = "left out: " + leftOut + "; not run: " + unsupported
 	case st == ci.RunPassed && leftOut != "":
 		message = "left out: " + leftOut
 	case st == ci.RunPassed && unsupported != "":
@@ -41,11 +43,11 @@ func verdict(r *ci.Run) (ci.RunState, ci.Reason, string) {
 	return st, reason, message
 }
 
-// withReason names the steps that have ended for a reason.
-func withReason(r *ci.Run, reason ci.Reason) string {
+// withReason names the steps that have ended for one of the reasons.
+func withReason(r *ci.Run, reasons ...ci.Reason) string {
 	var names []string
 	for _, s := range r.Steps {
-		if s.Reason == reason {
+		if slices.Contains(reasons, s.Reason) {
 			names = append(names, s.ID)
 		}
 	}

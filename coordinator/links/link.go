@@ -55,6 +55,8 @@ type LinkRequest struct {
 	LeaveOutUnsupported *bool
 	// ToolCache is the same for that setting.
 	ToolCache *[]string
+	// LeaveOut is the same for that setting.
+	LeaveOut *[]string
 }
 
 // Link checks that the caller may link a repository, installs its webhook and stores the
@@ -102,6 +104,10 @@ func (s *Service) Link(ctx context.Context, req LinkRequest) (*ci.Repo, error) {
 		r.LeaveOutUnsupported = *req.LeaveOutUnsupported
 	}
 	r.ToolCache, err = toolCacheOf(req, r, old)
+	if err != nil {
+		return nil, err
+	}
+	r.LeaveOut, err = leaveOutOf(req, r, old)
 	if err != nil {
 		return nil, err
 	}

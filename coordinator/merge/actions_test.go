@@ -1,6 +1,7 @@
 package merge_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -27,6 +28,29 @@ func TestWorkflowForAnotherSystemBlocksOnlyIfRequired(t *testing.T) {
 				if b.want(1, want, ""); rules != "" {
 					b.want(1, want, "did not pass")
 				}
+			})
+		})
+	}
+}
+
+func TestExcludedJobMeetsNoCheck(t *testing.T) {
+	const workflow = "on: pull_request\njobs: { scan: { runs-on: ubuntu-latest, steps: [run: make] } }"
+	for name, check := range map[string]string{"workflow": "scan", "status": "status:slipway/TENANT/.github/scan (pull_request)"} {
+		t.Run(name, func(t *testing.T) {
+			run(t, files{".github/workflows/scan.yml": workflow}, func(b *bed) {
+				b.start("")
+				b.policy("checks: ['" + strings.Replace(check, "TENANT", string(b.link.Tenant), 1) + "']")
+				link := *b.link
+				link.Actions = true
+				link.LeaveOut = []string{"scan"}
+				b.must(&state.LinkRepo{Repo: link})
+				b.open("topic")
+				id := b.runs(1)[0].ID
+				b.must(&state.EndStep{Run: id, Step: "scan", Generation: 1, State: ci.StepSkipped, Reason: ci.ReasonExcluded})
+				b.must(&state.SetRun{Run: id, State: ci.RunCanceled, Reason: ci.ReasonUnsupported})
+				b.pass(3 * time.Second)
+				b.say(1, "/merge")
+				b.want(1, policy.PullWaiting, "did not pass")
 			})
 		})
 	}

@@ -87,6 +87,10 @@ func (w *pull) check(ctx context.Context, pr forge.PullRequest, baseVersion int,
 				return notNeeded(h.Pull.Unaffected), nil
 			}
 		}
+		run, err := w.runWithExcludedJob(ctx, pr, status)
+		if run != nil || err != nil {
+			return runResult(run, true), err
+		}
 		return w.externalCheck(ctx, pr.HeadCommit, status)
 	}
 	var result evaluate.Check

@@ -35,3 +35,21 @@ func TestJobsThatWereNotRun(t *testing.T) {
 		t.Errorf("without any job that ran, the status is %s: %s", s.State, s.Description)
 	}
 }
+
+func TestJobsThatTheLinkNames(t *testing.T) {
+	t.Parallel()
+	r := &ci.Run{
+		State: ci.RunCanceled, Reason: ci.ReasonUnsupported, Message: "left out: scan", Actions: &ci.ActionsRun{LeaveOut: []string{"scan"}},
+		Steps: []*ci.StepRun{{ID: "scan", State: ci.StepSkipped, Reason: ci.ReasonExcluded}},
+	}
+	state, text := summarize(result{run: r})
+	if state != forge.StateSkipped || !strings.Contains(text, "left out: scan") {
+		t.Errorf("without another job, the status is %s: %s", state, text)
+	}
+	r.State = ci.RunPassed
+	r.Steps = append(r.Steps, &ci.StepRun{ID: "test", State: ci.StepPassed})
+	state, text = summarize(result{run: r})
+	if state != forge.StateSuccess || text != "Passed; left out: scan" {
+		t.Errorf("beside a job that passed, the status is %s: %s", state, text)
+	}
+}

@@ -66,6 +66,8 @@ func summarize(res result) (forge.State, string) {
 		return forge.StateSkipped, "Skipped: no job ran, because their conditions are false"
 	case r.State == ci.RunPassed:
 		return forge.StateSuccess, passed(r)
+	case r.State == ci.RunCanceled && r.Reason == ci.ReasonUnsupported && onlyExcluded(r):
+		return forge.StateSkipped, "Skipped: no job ran; " + r.Message
 	case r.State == ci.RunCanceled && r.Reason == ci.ReasonUnsupported:
 		return forge.StateCanceled, "Not run: every job needs another operating system or CPU architecture"
 	case r.State == ci.RunCanceled:
@@ -76,13 +78,21 @@ func summarize(res result) (forge.State, string) {
 	}
 }
 
+// onlyExcluded reports whether the link names every job that the run would have started.
+func onlyExcluded(r *ci.Run) bool {
+	other := func(s *ci.StepRun) bool { return s.Reason != ci.ReasonExcluded && s.Reason != ci.ReasonIfFalse }
+	return r.Actions != nil && len(r.Actions.LeaveOut) > 0 && !r.Actions.ExcludeUnsupported && !slices.ContainsFunc(r.Steps, other)
+}
+
 // passed says when a run is green only because a user skipped a step, or although some jobs were not run.
 func passed(r *ci.Run) string {
 	text := "Passed"
 	if i := slices.IndexFunc(r.Steps, func(s *ci.StepRun) bool { return s.State == ci.StepSkipped && s.SkipNote != "" }); i >= 0 {
 		text += fmt.Sprintf("; %s skipped %s", r.Steps[i].SkippedBy.Name, r.Steps[i].ID)
 	}
-	omitted := func(s *ci.StepRun) bool { return s.Reason == ci.ReasonUnsupported || s.Reason == ci.ReasonLeftOut }
+	omitted := func(s *ci.StepRun) bool {
+		return s.Reason == ci.ReasonUnsupported || s.Reason == ci.ReasonLeftOut || s.Reason == ci.ReasonExcluded
+	}
 	if r.Message != "" && slices.ContainsFunc(r.Steps, omitted) {
 		text += "; " + r.Message
 	}

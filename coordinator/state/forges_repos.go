@@ -73,6 +73,7 @@ func (o *LinkRepo) apply(x *tx) error {
 		r.Protected, r.Upstreams, r.Poll, r.Webhook = o.Repo.Protected, o.Repo.Upstreams, o.Repo.Poll, o.Repo.Webhook
 		r.Actions = o.Repo.Actions
 		r.LeaveOutUnsupported = o.Repo.LeaveOutUnsupported
+		r.LeaveOut = o.Repo.LeaveOut
 		r.ToolCache = o.Repo.ToolCache
 	case v.Repo(r.ID) != nil:
 		return ci.Errorf(ci.Conflict, "there is another link %s already", r.ID)
@@ -100,6 +101,9 @@ func describeRepo(r *ci.Repo) string {
 	}
 	if r.LeaveOutUnsupported {
 		text += ", leaving out jobs for other systems"
+	}
+	if len(r.LeaveOut) > 0 {
+		text += ", leaving out " + strings.Join(r.LeaveOut, " ")
 	}
 	return text
 }

@@ -24,7 +24,9 @@ func bindActions(v *state.View, req *Request, run *ci.Run) (err error) {
 	}
 	if link := state.LinkOf(v, run); link != nil {
 		draft.Actions.LeaveOutUnsupported = link.LeaveOutUnsupported
+		draft.Actions.LeaveOut = link.LeaveOut
 	}
+	draft.Actions.ExcludeUnsupported = req.ExcludeUnsupported
 	if req.UnlessSkipped && actions.SkipsAllJobs(draft) {
 		return ErrSkipped
 	}

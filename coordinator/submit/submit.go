@@ -87,6 +87,8 @@ type Request struct {
 	Actions *ci.ActionsRun
 	// UnlessSkipped refuses such a workflow with ErrSkipped if none of its jobs would run.
 	UnlessSkipped bool
+	// ExcludeUnsupported is ci.ActionsRun.ExcludeUnsupported.
+	ExcludeUnsupported bool
 	// NoCache makes the run's build steps skip the layer cache, and its steps reuse no results.
 	NoCache bool
 	// Dir is ci.Run.Dir.

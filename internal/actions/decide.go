@@ -134,7 +134,8 @@ func (e *Evaluator) Decide(i int) (d Decision) {
 	}
 	var locks []Lock
 	err := e.descend(i, new(int), func(l level) bool {
-		if d = e.condition(i, l); d.State != "" {
+		d = e.leaveOut(l, e.condition(i, l))
+		if d.State != "" {
 			return false
 		}
 		last := len(l.path) == len(path)
@@ -244,7 +245,7 @@ func (e *Evaluator) unsupportedNeed(l level, id string) Decision {
 	if own := e.place(l); own.Reason == ci.ReasonUnsupported {
 		return own
 	}
-	return Decision{State: ci.StepNotRun, Reason: ci.ReasonHeldBack, Message: "it needs " + id + ", which was not run"}
+	return Decision{State: ci.StepNotRun, Reason: ci.ReasonHeldBack, Message: "it needs " + id + ", which was not run; run or link with --leave-out-unsupported"}
 }
 
 func readsNeeds(condition string) bool {

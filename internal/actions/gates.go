@@ -15,10 +15,11 @@ type gateOutcome struct {
 	closed   string // it has an environment, and did not pass
 	bypassed string // it has an environment, and a user or the link left it out
 	omitted  string // a user left it out
+	excluded string // it ended with ci.ReasonExcluded
 }
 
 func (g gateOutcome) and(h gateOutcome) gateOutcome {
-	return gateOutcome{cmp.Or(g.closed, h.closed), cmp.Or(g.bypassed, h.bypassed), cmp.Or(g.omitted, h.omitted)}
+	return gateOutcome{cmp.Or(g.closed, h.closed), cmp.Or(g.bypassed, h.bypassed), cmp.Or(g.omitted, h.omitted), cmp.Or(g.excluded, h.excluded)}
 }
 
 // jobOf returns the innermost job of a step.
@@ -53,11 +54,15 @@ func (e *Evaluator) gatesOf(key string) (g gateOutcome) {
 		if byUser {
 			g.omitted = s.ID
 		}
+		if s.Reason == ci.ReasonExcluded {
+			g.excluded = s.ID
+		}
 		if s.State == ci.StepPassed || !e.hasEnvironment(e.jobOf(i), map[int]bool{}) {
 			continue
 		}
 		g.closed = s.ID
-		if byUser || (s.Reason == ci.ReasonLeftOut && !admitted[e.jobOf(i).Environment]) {
+		unadmitted := s.Reason == ci.ReasonLeftOut && !admitted[e.jobOf(i).Environment]
+		if byUser || unadmitted || s.Reason == ci.ReasonExcluded {
 			g.bypassed = s.ID
 		}
 	}
@@ -69,6 +74,8 @@ func (e *Evaluator) bypass(i int, needs gateOutcome) string {
 	switch {
 	case needs.bypassed != "":
 		return "it needs " + needs.bypassed + ", which has an environment and cannot be skipped"
+	case needs.excluded != "" && e.jobOf(i).Environment != "":
+		return "it has an environment and needs " + needs.excluded + ", which was left out"
 	case needs.omitted != "" && e.computesEnvironment(i):
 		return "its environment may depend on " + needs.omitted + ", which a user skipped"
 	}

@@ -34,6 +34,9 @@ func (e *Evaluator) place(l level) Decision {
 	if unsupported != "" && e.run.Actions.LeaveOutUnsupported {
 		return Decision{State: ci.StepSkipped, Reason: ci.ReasonLeftOut, Message: unsupported}
 	}
+	if unsupported != "" && e.run.Actions.ExcludeUnsupported {
+		return Decision{State: ci.StepSkipped, Reason: ci.ReasonExcluded, Message: unsupported}
+	}
 	if unsupported != "" {
 		return Decision{State: ci.StepNotRun, Reason: ci.ReasonUnsupported, Message: unsupported}
 	} else if runner == nil {

@@ -164,6 +164,10 @@ type ActionsRun struct {
 	Pins []ActionPin `json:",omitempty"`
 	// LeaveOutUnsupported is the setting of the run's link at the time the run was created.
 	LeaveOutUnsupported bool `json:",omitempty" level:"5"`
+	// LeaveOut is the same for Repo.LeaveOut.
+	LeaveOut []string `json:",omitempty" level:"7"`
+	// ExcludeUnsupported means that the user who started the run has left out the jobs for other systems.
+	ExcludeUnsupported bool `json:",omitempty" level:"7"`
 }
 
 // ActionPin is the commit that a run resolved OWNER/REPO@REF to.
@@ -189,6 +193,10 @@ const ReasonUnsupported Reason = "unsupported"
 
 // ReasonLeftOut is the reason of such a job if its link leaves it out. The job is then skipped.
 const ReasonLeftOut Reason = "left_out"
+
+// ReasonExcluded is the reason of a job that is skipped for ActionsRun.LeaveOut or ActionsRun.ExcludeUnsupported.
+// Unlike with ReasonLeftOut, no gate accepts the run.
+const ReasonExcluded Reason = "excluded"
 
 // ReasonHeldBack is the reason of a job that could run, but needs one with ReasonUnsupported. It fails the run.
 const ReasonHeldBack Reason = "held_back"

@@ -63,6 +63,8 @@ type Repo struct {
 	Actions bool `json:",omitempty" level:"4"`
 	// LeaveOutUnsupported skips their jobs for other systems, so that the jobs that need those still run.
 	LeaveOutUnsupported bool `json:",omitempty" level:"5"`
+	// LeaveOut names the jobs to skip, each as JOB, FILE or FILE:JOB.
+	LeaveOut []string `json:",omitempty" level:"7"`
 	// ToolCache is the Step.ToolCache of their jobs.
 	ToolCache []string `json:",omitempty" level:"6"`
 	// ReadError and ReportError are the current failures to read from and write to the forge.

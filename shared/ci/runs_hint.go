@@ -125,6 +125,18 @@ var hints = map[Reason]hint{
 		"a user skipped the step, so it counts as passed",
 		"no action is needed; `slipway audit ls` shows who skipped it and why",
 	},
+	ReasonUnsupported: {
+		"the job cannot run on this fleet",
+		"keep it on another CI system; for Arm, an administrator can add a runner",
+	},
+	ReasonHeldBack: {
+		"the job needs a job for Windows, macOS or Arm, which did not run",
+		"add `--leave-out-unsupported` to `slipway run`, or to `slipway repo link` for all runs",
+	},
+	ReasonExcluded: {
+		"the job was left out, so the run meets no required check and gives no release",
+		"if a gate needs this workflow, move the job to a workflow file of its own",
+	},
 	ReasonSkipKey: {
 		"the workflow file sets `skip` on the step, or for the run's environment",
 		"remove `skip` to run it",

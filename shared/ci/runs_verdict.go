@@ -39,7 +39,8 @@ func Verdict(c *CancelRequest, steps []*StepRun) (run RunState, blamed []StepSta
 			return v.run, v.steps
 		}
 	}
-	if !ran && has(ReasonLeftOut) {
+	leftOut := has(ReasonLeftOut) || has(ReasonExcluded)
+	if !ran && leftOut {
 		return RunCanceled, []StepState{StepSkipped}
 	}
 	return RunPassed, nil

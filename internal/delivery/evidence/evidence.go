@@ -79,7 +79,8 @@ func stale(r *ci.Run) string {
 // missing finds work that the workflow asks for, and that was not done on this commit.
 func missing(r *ci.Run) string {
 	for _, s := range r.Steps {
-		if s.State == ci.StepNotRun && s.Reason == ci.ReasonUnsupported {
+		unsupported := s.State == ci.StepNotRun && s.Reason == ci.ReasonUnsupported
+		if unsupported || s.Reason == ci.ReasonExcluded {
 			return s.ID + " did not run: " + s.Message
 		}
 		if s.ChildGap.Missing != "" && s.State != ci.StepSkipped {

@@ -51,9 +51,11 @@ type SubmitRunRequest struct {
 	RepositoryName string `protobuf:"bytes,72,opt,name=repository_name,json=repositoryName,proto3" json:"repository_name,omitempty"` // such as acme/shop; only for a run without repo
 	// Every build step skips the layer cache, and no step reuses a result. Send such a request as JSON: an older
 	// coordinator then refuses the field, which it would ignore in the binary encoding.
-	NoCache       bool `protobuf:"varint,73,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NoCache bool `protobuf:"varint,73,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`
+	// Skip the GitHub Actions jobs for other systems, and run those that need them. No gate accepts a run that skips one.
+	LeaveOutUnsupported bool `protobuf:"varint,80,opt,name=leave_out_unsupported,json=leaveOutUnsupported,proto3" json:"leave_out_unsupported,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *SubmitRunRequest) Reset() {
@@ -229,6 +231,13 @@ func (x *SubmitRunRequest) GetRepositoryName() string {
 func (x *SubmitRunRequest) GetNoCache() bool {
 	if x != nil {
 		return x.NoCache
+	}
+	return false
+}
+
+func (x *SubmitRunRequest) GetLeaveOutUnsupported() bool {
+	if x != nil {
+		return x.LeaveOutUnsupported
 	}
 	return false
 }
@@ -3428,7 +3437,7 @@ var File_slipway_v1_api_proto protoreflect.FileDescriptor
 const file_slipway_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"\x14slipway/v1/api.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xae\x06\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xe2\x06\n" +
 	"\x10SubmitRunRequest\x12#\n" +
 	"\rworkflow_yaml\x18\x01 \x01(\tR\fworkflowYaml\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12\x12\n" +
@@ -3451,7 +3460,8 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x0ecommit_subject\x18F \x01(\tR\rcommitSubject\x12#\n" +
 	"\rcommit_author\x18G \x01(\tR\fcommitAuthor\x12'\n" +
 	"\x0frepository_name\x18H \x01(\tR\x0erepositoryName\x12\x19\n" +
-	"\bno_cache\x18I \x01(\bR\anoCache\x1a9\n" +
+	"\bno_cache\x18I \x01(\bR\anoCache\x122\n" +
+	"\x15leave_out_unsupported\x18P \x01(\bR\x13leaveOutUnsupported\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +

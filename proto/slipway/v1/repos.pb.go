@@ -461,6 +461,7 @@ type Repo struct {
 	Actions             bool                   `protobuf:"varint,19,opt,name=actions,proto3" json:"actions,omitempty"`                                                      // it also runs the workflows in .github/workflows and .gitea/workflows
 	LeaveOutUnsupported bool                   `protobuf:"varint,60,opt,name=leave_out_unsupported,json=leaveOutUnsupported,proto3" json:"leave_out_unsupported,omitempty"` // their jobs for other systems are skipped, and hold back no other job
 	ToolCache           []string               `protobuf:"bytes,61,rep,name=tool_cache,json=toolCache,proto3" json:"tool_cache,omitempty"`                                  // the tools whose caches their jobs get
+	LeaveOut            []string               `protobuf:"bytes,62,rep,name=leave_out,json=leaveOut,proto3" json:"leave_out,omitempty"`                                     // as in LeaveOutSetting
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -642,6 +643,13 @@ func (x *Repo) GetToolCache() []string {
 	return nil
 }
 
+func (x *Repo) GetLeaveOut() []string {
+	if x != nil {
+		return x.LeaveOut
+	}
+	return nil
+}
+
 // RepoSchedule is a schedule of a workflow on the default branch.
 type RepoSchedule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -735,6 +743,7 @@ type LinkRepoRequest struct {
 	Actions             *bool             `protobuf:"varint,10,opt,name=actions,proto3,oneof" json:"actions,omitempty"`                                                      // also run GitHub Actions workflows; unset keeps the setting of an existing link
 	LeaveOutUnsupported *bool             `protobuf:"varint,60,opt,name=leave_out_unsupported,json=leaveOutUnsupported,proto3,oneof" json:"leave_out_unsupported,omitempty"` // skip their jobs for other systems, and run the rest; unset keeps the setting
 	ToolCache           *ToolCacheSetting `protobuf:"bytes,61,opt,name=tool_cache,json=toolCache,proto3" json:"tool_cache,omitempty"`                                        // for their jobs; unset keeps the setting
+	LeaveOut            *LeaveOutSetting  `protobuf:"bytes,62,opt,name=leave_out,json=leaveOut,proto3" json:"leave_out,omitempty"`                                           // unset keeps the setting
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -853,6 +862,58 @@ func (x *LinkRepoRequest) GetToolCache() *ToolCacheSetting {
 	return nil
 }
 
+func (x *LinkRepoRequest) GetLeaveOut() *LeaveOutSetting {
+	if x != nil {
+		return x.LeaveOut
+	}
+	return nil
+}
+
+// LeaveOutSetting names GitHub Actions jobs to skip. A run that skips one meets no required check and gives no release.
+type LeaveOutSetting struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Jobs          []string               `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // JOB, FILE or FILE:JOB, as in ci.yml:scan
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaveOutSetting) Reset() {
+	*x = LeaveOutSetting{}
+	mi := &file_slipway_v1_repos_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaveOutSetting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaveOutSetting) ProtoMessage() {}
+
+func (x *LeaveOutSetting) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_repos_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaveOutSetting.ProtoReflect.Descriptor instead.
+func (*LeaveOutSetting) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *LeaveOutSetting) GetJobs() []string {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
 // ToolCacheSetting selects tool caches.
 type ToolCacheSetting struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -863,7 +924,7 @@ type ToolCacheSetting struct {
 
 func (x *ToolCacheSetting) Reset() {
 	*x = ToolCacheSetting{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[10]
+	mi := &file_slipway_v1_repos_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -875,7 +936,7 @@ func (x *ToolCacheSetting) String() string {
 func (*ToolCacheSetting) ProtoMessage() {}
 
 func (x *ToolCacheSetting) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[10]
+	mi := &file_slipway_v1_repos_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -888,7 +949,7 @@ func (x *ToolCacheSetting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToolCacheSetting.ProtoReflect.Descriptor instead.
 func (*ToolCacheSetting) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{10}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ToolCacheSetting) GetTools() []string {
@@ -908,7 +969,7 @@ type LinkRepoResponse struct {
 
 func (x *LinkRepoResponse) Reset() {
 	*x = LinkRepoResponse{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[11]
+	mi := &file_slipway_v1_repos_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -920,7 +981,7 @@ func (x *LinkRepoResponse) String() string {
 func (*LinkRepoResponse) ProtoMessage() {}
 
 func (x *LinkRepoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[11]
+	mi := &file_slipway_v1_repos_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -933,7 +994,7 @@ func (x *LinkRepoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRepoResponse.ProtoReflect.Descriptor instead.
 func (*LinkRepoResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{11}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LinkRepoResponse) GetRepo() *Repo {
@@ -961,7 +1022,7 @@ type ListReposRequest struct {
 
 func (x *ListReposRequest) Reset() {
 	*x = ListReposRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[12]
+	mi := &file_slipway_v1_repos_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -973,7 +1034,7 @@ func (x *ListReposRequest) String() string {
 func (*ListReposRequest) ProtoMessage() {}
 
 func (x *ListReposRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[12]
+	mi := &file_slipway_v1_repos_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -986,7 +1047,7 @@ func (x *ListReposRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReposRequest.ProtoReflect.Descriptor instead.
 func (*ListReposRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListReposRequest) GetTenant() string {
@@ -1020,7 +1081,7 @@ type ListReposResponse struct {
 
 func (x *ListReposResponse) Reset() {
 	*x = ListReposResponse{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[13]
+	mi := &file_slipway_v1_repos_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1032,7 +1093,7 @@ func (x *ListReposResponse) String() string {
 func (*ListReposResponse) ProtoMessage() {}
 
 func (x *ListReposResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[13]
+	mi := &file_slipway_v1_repos_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1045,7 +1106,7 @@ func (x *ListReposResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReposResponse.ProtoReflect.Descriptor instead.
 func (*ListReposResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListReposResponse) GetRepos() []*Repo {
@@ -1073,7 +1134,7 @@ type UnlinkRepoRequest struct {
 
 func (x *UnlinkRepoRequest) Reset() {
 	*x = UnlinkRepoRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[14]
+	mi := &file_slipway_v1_repos_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1085,7 +1146,7 @@ func (x *UnlinkRepoRequest) String() string {
 func (*UnlinkRepoRequest) ProtoMessage() {}
 
 func (x *UnlinkRepoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[14]
+	mi := &file_slipway_v1_repos_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1098,7 +1159,7 @@ func (x *UnlinkRepoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlinkRepoRequest.ProtoReflect.Descriptor instead.
 func (*UnlinkRepoRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *UnlinkRepoRequest) GetTenant() string {
@@ -1132,7 +1193,7 @@ type UnlinkRepoResponse struct {
 
 func (x *UnlinkRepoResponse) Reset() {
 	*x = UnlinkRepoResponse{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[15]
+	mi := &file_slipway_v1_repos_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1205,7 @@ func (x *UnlinkRepoResponse) String() string {
 func (*UnlinkRepoResponse) ProtoMessage() {}
 
 func (x *UnlinkRepoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[15]
+	mi := &file_slipway_v1_repos_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1218,7 @@ func (x *UnlinkRepoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlinkRepoResponse.ProtoReflect.Descriptor instead.
 func (*UnlinkRepoResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UnlinkRepoResponse) GetRepo() *Repo {
@@ -1195,7 +1256,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[16]
+	mi := &file_slipway_v1_repos_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1268,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[16]
+	mi := &file_slipway_v1_repos_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1281,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Delivery) GetId() string {
@@ -1321,7 +1382,7 @@ type ListDeliveriesRequest struct {
 
 func (x *ListDeliveriesRequest) Reset() {
 	*x = ListDeliveriesRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[17]
+	mi := &file_slipway_v1_repos_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1333,7 +1394,7 @@ func (x *ListDeliveriesRequest) String() string {
 func (*ListDeliveriesRequest) ProtoMessage() {}
 
 func (x *ListDeliveriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[17]
+	mi := &file_slipway_v1_repos_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1346,7 +1407,7 @@ func (x *ListDeliveriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeliveriesRequest.ProtoReflect.Descriptor instead.
 func (*ListDeliveriesRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListDeliveriesRequest) GetTenant() string {
@@ -1401,7 +1462,7 @@ type ListDeliveriesResponse struct {
 
 func (x *ListDeliveriesResponse) Reset() {
 	*x = ListDeliveriesResponse{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[18]
+	mi := &file_slipway_v1_repos_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1413,7 +1474,7 @@ func (x *ListDeliveriesResponse) String() string {
 func (*ListDeliveriesResponse) ProtoMessage() {}
 
 func (x *ListDeliveriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[18]
+	mi := &file_slipway_v1_repos_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1426,7 +1487,7 @@ func (x *ListDeliveriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeliveriesResponse.ProtoReflect.Descriptor instead.
 func (*ListDeliveriesResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListDeliveriesResponse) GetDeliveries() []*Delivery {
@@ -1444,26 +1505,27 @@ func (x *ListDeliveriesResponse) GetNextPageToken() string {
 }
 
 type RunRepoRequest struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Tenant         string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Repo           string                 `protobuf:"bytes,2,opt,name=repo,proto3" json:"repo,omitempty"` // a URL; for a linked repository also owner/name
-	Path           string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
-	Ref            string                 `protobuf:"bytes,4,opt,name=ref,proto3" json:"ref,omitempty"`           // a branch, tag or full commit id; default: the default branch
-	Workflow       string                 `protobuf:"bytes,5,opt,name=workflow,proto3" json:"workflow,omitempty"` // a file of .slipway; default: the only one, or workflow.yaml
-	Params         map[string]string      `protobuf:"bytes,6,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Only           []string               `protobuf:"bytes,7,rep,name=only,proto3" json:"only,omitempty"`
-	Skip           []string               `protobuf:"bytes,8,rep,name=skip,proto3" json:"skip,omitempty"`
-	IdempotencyKey string                 `protobuf:"bytes,9,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	LinkedOnly     bool                   `protobuf:"varint,10,opt,name=linked_only,json=linkedOnly,proto3" json:"linked_only,omitempty"` // answer not_found for a repository that is not linked
-	Environment    string                 `protobuf:"bytes,11,opt,name=environment,proto3" json:"environment,omitempty"`                  // selects parameters and skipped steps; it grants nothing
-	NoCache        bool                   `protobuf:"varint,12,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`          // as in SubmitRunRequest
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	Tenant              string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Repo                string                 `protobuf:"bytes,2,opt,name=repo,proto3" json:"repo,omitempty"` // a URL; for a linked repository also owner/name
+	Path                string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	Ref                 string                 `protobuf:"bytes,4,opt,name=ref,proto3" json:"ref,omitempty"`           // a branch, tag or full commit id; default: the default branch
+	Workflow            string                 `protobuf:"bytes,5,opt,name=workflow,proto3" json:"workflow,omitempty"` // a file of .slipway; default: the only one, or workflow.yaml
+	Params              map[string]string      `protobuf:"bytes,6,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Only                []string               `protobuf:"bytes,7,rep,name=only,proto3" json:"only,omitempty"`
+	Skip                []string               `protobuf:"bytes,8,rep,name=skip,proto3" json:"skip,omitempty"`
+	IdempotencyKey      string                 `protobuf:"bytes,9,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	LinkedOnly          bool                   `protobuf:"varint,10,opt,name=linked_only,json=linkedOnly,proto3" json:"linked_only,omitempty"`                              // answer not_found for a repository that is not linked
+	Environment         string                 `protobuf:"bytes,11,opt,name=environment,proto3" json:"environment,omitempty"`                                               // selects parameters and skipped steps; it grants nothing
+	NoCache             bool                   `protobuf:"varint,12,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`                                       // as in SubmitRunRequest
+	LeaveOutUnsupported bool                   `protobuf:"varint,60,opt,name=leave_out_unsupported,json=leaveOutUnsupported,proto3" json:"leave_out_unsupported,omitempty"` // as in SubmitRunRequest
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *RunRepoRequest) Reset() {
 	*x = RunRepoRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[19]
+	mi := &file_slipway_v1_repos_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1475,7 +1537,7 @@ func (x *RunRepoRequest) String() string {
 func (*RunRepoRequest) ProtoMessage() {}
 
 func (x *RunRepoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[19]
+	mi := &file_slipway_v1_repos_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1488,7 +1550,7 @@ func (x *RunRepoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRepoRequest.ProtoReflect.Descriptor instead.
 func (*RunRepoRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RunRepoRequest) GetTenant() string {
@@ -1575,6 +1637,13 @@ func (x *RunRepoRequest) GetNoCache() bool {
 	return false
 }
 
+func (x *RunRepoRequest) GetLeaveOutUnsupported() bool {
+	if x != nil {
+		return x.LeaveOutUnsupported
+	}
+	return false
+}
+
 var File_slipway_v1_repos_proto protoreflect.FileDescriptor
 
 const file_slipway_v1_repos_proto_rawDesc = "" +
@@ -1609,7 +1678,7 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"(\n" +
 	"\x12RemoveForgeRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x15\n" +
-	"\x13RemoveForgeResponse\"\xa3\x05\n" +
+	"\x13RemoveForgeResponse\"\xc0\x05\n" +
 	"\x04Repo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x14\n" +
@@ -1637,13 +1706,14 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\aactions\x18\x13 \x01(\bR\aactions\x122\n" +
 	"\x15leave_out_unsupported\x18< \x01(\bR\x13leaveOutUnsupported\x12\x1d\n" +
 	"\n" +
-	"tool_cache\x18= \x03(\tR\ttoolCache\"\x9b\x01\n" +
+	"tool_cache\x18= \x03(\tR\ttoolCache\x12\x1b\n" +
+	"\tleave_out\x18> \x03(\tR\bleaveOut\"\x9b\x01\n" +
 	"\fRepoSchedule\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04cron\x18\x03 \x01(\tR\x04cron\x12\x1a\n" +
 	"\btimezone\x18\x04 \x01(\tR\btimezone\x123\n" +
-	"\anext_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x06nextAt\"\xbf\x03\n" +
+	"\anext_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x06nextAt\"\xf9\x03\n" +
 	"\x0fLinkRepoRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url\x12\x14\n" +
@@ -1660,10 +1730,13 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	" \x01(\bH\x00R\aactions\x88\x01\x01\x127\n" +
 	"\x15leave_out_unsupported\x18< \x01(\bH\x01R\x13leaveOutUnsupported\x88\x01\x01\x12;\n" +
 	"\n" +
-	"tool_cache\x18= \x01(\v2\x1c.slipway.v1.ToolCacheSettingR\ttoolCacheB\n" +
+	"tool_cache\x18= \x01(\v2\x1c.slipway.v1.ToolCacheSettingR\ttoolCache\x128\n" +
+	"\tleave_out\x18> \x01(\v2\x1b.slipway.v1.LeaveOutSettingR\bleaveOutB\n" +
 	"\n" +
 	"\b_actionsB\x18\n" +
-	"\x16_leave_out_unsupported\"(\n" +
+	"\x16_leave_out_unsupported\"%\n" +
+	"\x0fLeaveOutSetting\x12\x12\n" +
+	"\x04jobs\x18\x01 \x03(\tR\x04jobs\"(\n" +
 	"\x10ToolCacheSetting\x12\x14\n" +
 	"\x05tools\x18\x01 \x03(\tR\x05tools\"T\n" +
 	"\x10LinkRepoResponse\x12$\n" +
@@ -1711,7 +1784,7 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\n" +
 	"deliveries\x18\x01 \x03(\v2\x14.slipway.v1.DeliveryR\n" +
 	"deliveries\x12&\n" +
-	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\xa8\x03\n" +
+	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\xdc\x03\n" +
 	"\x0eRunRepoRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04repo\x18\x02 \x01(\tR\x04repo\x12\x12\n" +
@@ -1726,7 +1799,8 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	" \x01(\bR\n" +
 	"linkedOnly\x12 \n" +
 	"\venvironment\x18\v \x01(\tR\venvironment\x12\x19\n" +
-	"\bno_cache\x18\f \x01(\bR\anoCache\x1a9\n" +
+	"\bno_cache\x18\f \x01(\bR\anoCache\x122\n" +
+	"\x15leave_out_unsupported\x18< \x01(\bR\x13leaveOutUnsupported\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x99\x02\n" +
@@ -1763,7 +1837,7 @@ func file_slipway_v1_repos_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_repos_proto_rawDescData
 }
 
-var file_slipway_v1_repos_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_slipway_v1_repos_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_slipway_v1_repos_proto_goTypes = []any{
 	(*Forge)(nil),                  // 0: slipway.v1.Forge
 	(*AddForgeRequest)(nil),        // 1: slipway.v1.AddForgeRequest
@@ -1775,54 +1849,56 @@ var file_slipway_v1_repos_proto_goTypes = []any{
 	(*Repo)(nil),                   // 7: slipway.v1.Repo
 	(*RepoSchedule)(nil),           // 8: slipway.v1.RepoSchedule
 	(*LinkRepoRequest)(nil),        // 9: slipway.v1.LinkRepoRequest
-	(*ToolCacheSetting)(nil),       // 10: slipway.v1.ToolCacheSetting
-	(*LinkRepoResponse)(nil),       // 11: slipway.v1.LinkRepoResponse
-	(*ListReposRequest)(nil),       // 12: slipway.v1.ListReposRequest
-	(*ListReposResponse)(nil),      // 13: slipway.v1.ListReposResponse
-	(*UnlinkRepoRequest)(nil),      // 14: slipway.v1.UnlinkRepoRequest
-	(*UnlinkRepoResponse)(nil),     // 15: slipway.v1.UnlinkRepoResponse
-	(*Delivery)(nil),               // 16: slipway.v1.Delivery
-	(*ListDeliveriesRequest)(nil),  // 17: slipway.v1.ListDeliveriesRequest
-	(*ListDeliveriesResponse)(nil), // 18: slipway.v1.ListDeliveriesResponse
-	(*RunRepoRequest)(nil),         // 19: slipway.v1.RunRepoRequest
-	nil,                            // 20: slipway.v1.RunRepoRequest.ParamsEntry
-	(*timestamppb.Timestamp)(nil),  // 21: google.protobuf.Timestamp
-	(*SubmitRunResponse)(nil),      // 22: slipway.v1.SubmitRunResponse
+	(*LeaveOutSetting)(nil),        // 10: slipway.v1.LeaveOutSetting
+	(*ToolCacheSetting)(nil),       // 11: slipway.v1.ToolCacheSetting
+	(*LinkRepoResponse)(nil),       // 12: slipway.v1.LinkRepoResponse
+	(*ListReposRequest)(nil),       // 13: slipway.v1.ListReposRequest
+	(*ListReposResponse)(nil),      // 14: slipway.v1.ListReposResponse
+	(*UnlinkRepoRequest)(nil),      // 15: slipway.v1.UnlinkRepoRequest
+	(*UnlinkRepoResponse)(nil),     // 16: slipway.v1.UnlinkRepoResponse
+	(*Delivery)(nil),               // 17: slipway.v1.Delivery
+	(*ListDeliveriesRequest)(nil),  // 18: slipway.v1.ListDeliveriesRequest
+	(*ListDeliveriesResponse)(nil), // 19: slipway.v1.ListDeliveriesResponse
+	(*RunRepoRequest)(nil),         // 20: slipway.v1.RunRepoRequest
+	nil,                            // 21: slipway.v1.RunRepoRequest.ParamsEntry
+	(*timestamppb.Timestamp)(nil),  // 22: google.protobuf.Timestamp
+	(*SubmitRunResponse)(nil),      // 23: slipway.v1.SubmitRunResponse
 }
 var file_slipway_v1_repos_proto_depIdxs = []int32{
 	0,  // 0: slipway.v1.AddForgeResponse.forge:type_name -> slipway.v1.Forge
 	0,  // 1: slipway.v1.ListForgesResponse.forges:type_name -> slipway.v1.Forge
 	8,  // 2: slipway.v1.Repo.schedules:type_name -> slipway.v1.RepoSchedule
-	21, // 3: slipway.v1.Repo.created_at:type_name -> google.protobuf.Timestamp
-	21, // 4: slipway.v1.RepoSchedule.next_at:type_name -> google.protobuf.Timestamp
-	10, // 5: slipway.v1.LinkRepoRequest.tool_cache:type_name -> slipway.v1.ToolCacheSetting
-	7,  // 6: slipway.v1.LinkRepoResponse.repo:type_name -> slipway.v1.Repo
-	7,  // 7: slipway.v1.ListReposResponse.repos:type_name -> slipway.v1.Repo
-	7,  // 8: slipway.v1.UnlinkRepoResponse.repo:type_name -> slipway.v1.Repo
-	21, // 9: slipway.v1.Delivery.received_at:type_name -> google.protobuf.Timestamp
-	16, // 10: slipway.v1.ListDeliveriesResponse.deliveries:type_name -> slipway.v1.Delivery
-	20, // 11: slipway.v1.RunRepoRequest.params:type_name -> slipway.v1.RunRepoRequest.ParamsEntry
-	1,  // 12: slipway.v1.ForgeService.AddForge:input_type -> slipway.v1.AddForgeRequest
-	3,  // 13: slipway.v1.ForgeService.ListForges:input_type -> slipway.v1.ListForgesRequest
-	5,  // 14: slipway.v1.ForgeService.RemoveForge:input_type -> slipway.v1.RemoveForgeRequest
-	9,  // 15: slipway.v1.RepoService.LinkRepo:input_type -> slipway.v1.LinkRepoRequest
-	12, // 16: slipway.v1.RepoService.ListRepos:input_type -> slipway.v1.ListReposRequest
-	14, // 17: slipway.v1.RepoService.UnlinkRepo:input_type -> slipway.v1.UnlinkRepoRequest
-	17, // 18: slipway.v1.RepoService.ListDeliveries:input_type -> slipway.v1.ListDeliveriesRequest
-	19, // 19: slipway.v1.RepoService.RunRepo:input_type -> slipway.v1.RunRepoRequest
-	2,  // 20: slipway.v1.ForgeService.AddForge:output_type -> slipway.v1.AddForgeResponse
-	4,  // 21: slipway.v1.ForgeService.ListForges:output_type -> slipway.v1.ListForgesResponse
-	6,  // 22: slipway.v1.ForgeService.RemoveForge:output_type -> slipway.v1.RemoveForgeResponse
-	11, // 23: slipway.v1.RepoService.LinkRepo:output_type -> slipway.v1.LinkRepoResponse
-	13, // 24: slipway.v1.RepoService.ListRepos:output_type -> slipway.v1.ListReposResponse
-	15, // 25: slipway.v1.RepoService.UnlinkRepo:output_type -> slipway.v1.UnlinkRepoResponse
-	18, // 26: slipway.v1.RepoService.ListDeliveries:output_type -> slipway.v1.ListDeliveriesResponse
-	22, // 27: slipway.v1.RepoService.RunRepo:output_type -> slipway.v1.SubmitRunResponse
-	20, // [20:28] is the sub-list for method output_type
-	12, // [12:20] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	22, // 3: slipway.v1.Repo.created_at:type_name -> google.protobuf.Timestamp
+	22, // 4: slipway.v1.RepoSchedule.next_at:type_name -> google.protobuf.Timestamp
+	11, // 5: slipway.v1.LinkRepoRequest.tool_cache:type_name -> slipway.v1.ToolCacheSetting
+	10, // 6: slipway.v1.LinkRepoRequest.leave_out:type_name -> slipway.v1.LeaveOutSetting
+	7,  // 7: slipway.v1.LinkRepoResponse.repo:type_name -> slipway.v1.Repo
+	7,  // 8: slipway.v1.ListReposResponse.repos:type_name -> slipway.v1.Repo
+	7,  // 9: slipway.v1.UnlinkRepoResponse.repo:type_name -> slipway.v1.Repo
+	22, // 10: slipway.v1.Delivery.received_at:type_name -> google.protobuf.Timestamp
+	17, // 11: slipway.v1.ListDeliveriesResponse.deliveries:type_name -> slipway.v1.Delivery
+	21, // 12: slipway.v1.RunRepoRequest.params:type_name -> slipway.v1.RunRepoRequest.ParamsEntry
+	1,  // 13: slipway.v1.ForgeService.AddForge:input_type -> slipway.v1.AddForgeRequest
+	3,  // 14: slipway.v1.ForgeService.ListForges:input_type -> slipway.v1.ListForgesRequest
+	5,  // 15: slipway.v1.ForgeService.RemoveForge:input_type -> slipway.v1.RemoveForgeRequest
+	9,  // 16: slipway.v1.RepoService.LinkRepo:input_type -> slipway.v1.LinkRepoRequest
+	13, // 17: slipway.v1.RepoService.ListRepos:input_type -> slipway.v1.ListReposRequest
+	15, // 18: slipway.v1.RepoService.UnlinkRepo:input_type -> slipway.v1.UnlinkRepoRequest
+	18, // 19: slipway.v1.RepoService.ListDeliveries:input_type -> slipway.v1.ListDeliveriesRequest
+	20, // 20: slipway.v1.RepoService.RunRepo:input_type -> slipway.v1.RunRepoRequest
+	2,  // 21: slipway.v1.ForgeService.AddForge:output_type -> slipway.v1.AddForgeResponse
+	4,  // 22: slipway.v1.ForgeService.ListForges:output_type -> slipway.v1.ListForgesResponse
+	6,  // 23: slipway.v1.ForgeService.RemoveForge:output_type -> slipway.v1.RemoveForgeResponse
+	12, // 24: slipway.v1.RepoService.LinkRepo:output_type -> slipway.v1.LinkRepoResponse
+	14, // 25: slipway.v1.RepoService.ListRepos:output_type -> slipway.v1.ListReposResponse
+	16, // 26: slipway.v1.RepoService.UnlinkRepo:output_type -> slipway.v1.UnlinkRepoResponse
+	19, // 27: slipway.v1.RepoService.ListDeliveries:output_type -> slipway.v1.ListDeliveriesResponse
+	23, // 28: slipway.v1.RepoService.RunRepo:output_type -> slipway.v1.SubmitRunResponse
+	21, // [21:29] is the sub-list for method output_type
+	13, // [13:21] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_repos_proto_init() }
@@ -1839,7 +1915,7 @@ func file_slipway_v1_repos_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_repos_proto_rawDesc), len(file_slipway_v1_repos_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

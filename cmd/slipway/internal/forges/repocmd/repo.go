@@ -88,7 +88,7 @@ func linkCommand(env *cli.Env) *cobra.Command {
 	var poll time.Duration
 	var tokenFile string
 	var actions, leaveOut bool
-	var tools []string
+	var tools, jobs []string
 	cmd := &cobra.Command{
 		Use:   "link URL",
 		Short: "Link a repository to a tenant and install its webhook",
@@ -120,6 +120,9 @@ Any other URL is polled with plain git and the tenant's "slipway credential".
 			if cmd.Flags().Changed("tool-cache") {
 				req.ToolCache = &pb.ToolCacheSetting{Tools: tools}
 			}
+			if cmd.Flags().Changed("leave-out") {
+				req.LeaveOut = &pb.LeaveOutSetting{Jobs: jobs}
+			}
 			if cmd.Flags().Changed("leave-out-unsupported") {
 				req.LeaveOutUnsupported = &leaveOut
 			}
@@ -148,6 +151,8 @@ Any other URL is polled with plain git and the tenant's "slipway credential".
 	fl.BoolVar(&actions, "actions", false, "also run GitHub Actions workflows; linking again keeps this until --actions=false")
 	fl.BoolVar(&leaveOut, "leave-out-unsupported", false,
 		"skip Actions jobs for Windows, macOS and Arm, and run the jobs that need them; linking again keeps this")
+	fl.StringSliceVar(&jobs, "leave-out", nil,
+		"skip these Actions `JOBS`, each as JOB, FILE or FILE:JOB; no gate accepts a run that skips one; linking again keeps this until --leave-out=")
 	fl.StringSliceVar(&tools, "tool-cache", nil,
 		"give Actions jobs the caches of these `TOOLS`: bazel, go, gradle, nx, sccache, turbo; linking again keeps this until --tool-cache=")
 	fl.DurationVar(&poll, "poll", 0, "interval between polls (default: 5m with a webhook, else 30s)")
@@ -163,11 +168,15 @@ func workflows(r *pb.Repo) string {
 	if len(r.GetToolCache()) > 0 {
 		caches = " (tool caches: " + strings.Join(r.GetToolCache(), ", ") + ")"
 	}
+	var leftOut string
+	if len(r.GetLeaveOut()) > 0 {
+		leftOut = " (left out: " + strings.Join(r.GetLeaveOut(), ", ") + ")"
+	}
 	if r.GetLeaveOutUnsupported() {
-		return ".slipway, GitHub Actions without jobs for other systems" + caches
+		return ".slipway, GitHub Actions without jobs for other systems" + leftOut + caches
 	}
 	if r.GetActions() {
-		return ".slipway, GitHub Actions" + caches
+		return ".slipway, GitHub Actions" + leftOut + caches
 	}
 	return ".slipway"
 }

@@ -35,6 +35,7 @@ type options struct {
 	environment  string
 	changedSince string
 	noCache      bool
+	leaveOut     bool
 }
 
 // Command returns `slipway run`.
@@ -75,6 +76,7 @@ With --repo and --ref the server reads the workflow, so no clone is needed.`,
 	fl.StringArrayVar(&f.params, "param", nil, "set a workflow parameter as `NAME=VALUE` (repeatable)")
 	fl.StringSliceVar(&f.only, "only", nil, "run only these comma-separated `STEPS`")
 	fl.StringSliceVar(&f.skip, "skip", nil, "skip these comma-separated `STEPS`")
+	fl.BoolVar(&f.leaveOut, "leave-out-unsupported", false, "skip Actions jobs for Windows, macOS and Arm, and run the jobs that need them")
 	fl.StringVar(&f.environment, "environment", "", "use the parameters and skipped steps of this `ENVIRONMENT`")
 	fl.StringVar(&f.changedSince, "changed-since", "", "decide if_changed against this `COMMIT` (default: the default branch)")
 	fl.BoolVar(&f.noCache, "no-cache", false, "reuse no results of earlier runs, read no tool cache, and run every build step without the layer cache")
@@ -162,6 +164,7 @@ func submitRequest(ctx context.Context, env *cli.Env, f options, args []string) 
 	}
 	req := &pb.SubmitRunRequest{
 		Params: params, Only: f.only, Skip: f.skip, IdempotencyKey: f.key, Environment: f.environment, NoCache: f.noCache,
+		LeaveOutUnsupported: f.leaveOut,
 	}
 	if req.IdempotencyKey == "" {
 		req.IdempotencyKey = id.New() // so that a repeat on a lost answer starts nothing twice

@@ -64,7 +64,8 @@ test("a new team goes from its first sign-in through Gitea to a green run", asyn
       await checkAppearance(page, "team-repositories");
       await button(page, "Edit acme/shop").click();
       await page.getByLabel("Run GitHub Actions workflows").check();
-      await submitDialog(page, "Save", { "Your forge token": token });
+      await submitDialog(page, "Save", { "Your forge token": token, "Other Actions jobs to leave out": "codeql.yml, ci.yml:scan" });
+      await expect(page.getByRole("row", { name: "acme/shop" })).toContainText("Leaves out ci.yml:scan, codeql.yml");
       await expect(page.getByRole("row", { name: "acme/shop" })).toContainText("GitHub Actions");
       await page.getByRole("link", { name: "Secrets" }).click();
       await button(page, "Add secret").click();

@@ -57,6 +57,7 @@ export function Repositories({ tenant }: { tenant: string }) {
                       <small>
                         {[repo.forge, repo.defaultBranch, repo.path, repo.actions && "GitHub Actions"].filter(Boolean).join(" · ")}
                       </small>
+                      {repo.leaveOut.length > 0 && <small>Leaves out {repo.leaveOut.join(", ")}</small>}
                     </div>
                   ),
                 },
@@ -138,6 +139,12 @@ export function LinkDialog({ tenant, repo, onClose, onLinked }: LinkProps) {
       pollSeconds: repo && polled === (values("poll") !== "") ? repo.pollSeconds : 0,
       actions: values("actions") !== "",
       leaveOutUnsupported: values("leaveOut") !== "",
+      leaveOut: {
+        jobs: values("leaveOutJobs")
+          .split(",")
+          .map((name) => name.trim())
+          .filter(Boolean),
+      },
       toolCache: { tools: values("toolCache").match(/[^\s,]+/g) ?? [] },
       forgeToken: values("token").trim(),
       protected: values("protected")
@@ -181,6 +188,13 @@ export function LinkDialog({ tenant, repo, onClose, onLinked }: LinkProps) {
         label="Leave out jobs for Windows, macOS and Arm"
         defaultChecked={repo?.leaveOutUnsupported}
         hint="The jobs that need them then run, and the commit status names what was left out."
+      />
+      <Input
+        name="leaveOutJobs"
+        label="Other Actions jobs to leave out"
+        placeholder="codeql.yml, ci.yml:scan"
+        defaultValue={repo?.leaveOut.join(", ")}
+        hint="Files or jobs that cannot work here. A run that skips one meets no required check and gives no release."
       />
       <Input
         name="toolCache"

@@ -17,7 +17,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/repos.proto.
  */
 export const file_slipway_v1_repos: GenFile = /*@__PURE__*/
-  fileDesc("ChZzbGlwd2F5L3YxL3JlcG9zLnByb3RvEgpzbGlwd2F5LnYxImYKBUZvcmdlEgwKBG5hbWUYASABKAkSDAoEa2luZBgCIAEoCRILCgN1cmwYAyABKAkSDwoHYWNjb3VudBgEIAEoCRIOCgZhcHBfaWQYBSABKAkSEwoLd2ViaG9va191cmwYBiABKAkiowEKD0FkZEZvcmdlUmVxdWVzdBIMCgRuYW1lGAEgASgJEgwKBGtpbmQYAiABKAkSCwoDdXJsGAMgASgJEg0KBXRva2VuGAQgASgJEg4KBmFwcF9pZBgFIAEoCRIXCg9hcHBfcHJpdmF0ZV9rZXkYBiABKAkSFwoPY2FfY2VydGlmaWNhdGVzGAcgASgJEhYKDndlYmhvb2tfc2VjcmV0GAggASgJIjQKEEFkZEZvcmdlUmVzcG9uc2USIAoFZm9yZ2UYASABKAsyES5zbGlwd2F5LnYxLkZvcmdlIjoKEUxpc3RGb3JnZXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIlAKEkxpc3RGb3JnZXNSZXNwb25zZRIhCgZmb3JnZXMYASADKAsyES5zbGlwd2F5LnYxLkZvcmdlEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSIiChJSZW1vdmVGb3JnZVJlcXVlc3QSDAoEbmFtZRgBIAEoCSIVChNSZW1vdmVGb3JnZVJlc3BvbnNlIskDCgRSZXBvEgoKAmlkGAEgASgJEg4KBnRlbmFudBgCIAEoCRINCgVmb3JnZRgDIAEoCRIMCgRuYW1lGAQgASgJEgsKA3VybBgFIAEoCRIMCgRwYXRoGAYgASgJEhYKDmRlZmF1bHRfYnJhbmNoGAcgASgJEhEKCXByb3RlY3RlZBgIIAMoCRIRCgl1cHN0cmVhbXMYCSADKAkSFAoMcG9sbF9zZWNvbmRzGAogASgBEhMKC3dlYmhvb2tfdXJsGAsgASgJEg0KBXJlYWR5GAwgASgIEhIKCnJlYWRfZXJyb3IYDSABKAkSFAoMcmVwb3J0X2Vycm9yGA4gASgJEhYKDnVuc2VudF9yZXBvcnRzGA8gASgFEisKCXNjaGVkdWxlcxgQIAMoCzIYLnNsaXB3YXkudjEuUmVwb1NjaGVkdWxlEhIKCmNyZWF0ZWRfYnkYESABKAkSLgoKY3JlYXRlZF9hdBgSIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHYWN0aW9ucxgTIAEoCBIdChVsZWF2ZV9vdXRfdW5zdXBwb3J0ZWQYPCABKAgSEgoKdG9vbF9jYWNoZRg9IAMoCSJ3CgxSZXBvU2NoZWR1bGUSDAoEZmlsZRgBIAEoCRIMCgRuYW1lGAIgASgJEgwKBGNyb24YAyABKAkSEAoIdGltZXpvbmUYBCABKAkSKwoHbmV4dF9hdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiwgIKD0xpbmtSZXBvUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSCwoDdXJsGAIgASgJEg0KBWZvcmdlGAMgASgJEgwKBHBhdGgYBCABKAkSFAoMcG9sbF9zZWNvbmRzGAUgASgBEhIKCm5vX3dlYmhvb2sYBiABKAgSEQoJcHJvdGVjdGVkGAcgAygJEhEKCXVwc3RyZWFtcxgIIAMoCRITCgtmb3JnZV90b2tlbhgJIAEoCRIUCgdhY3Rpb25zGAogASgISACIAQESIgoVbGVhdmVfb3V0X3Vuc3VwcG9ydGVkGDwgASgISAGIAQESMAoKdG9vbF9jYWNoZRg9IAEoCzIcLnNsaXB3YXkudjEuVG9vbENhY2hlU2V0dGluZ0IKCghfYWN0aW9uc0IYChZfbGVhdmVfb3V0X3Vuc3VwcG9ydGVkIiEKEFRvb2xDYWNoZVNldHRpbmcSDQoFdG9vbHMYASADKAkiRAoQTGlua1JlcG9SZXNwb25zZRIeCgRyZXBvGAEgASgLMhAuc2xpcHdheS52MS5SZXBvEhAKCHdhcm5pbmdzGAIgAygJIkkKEExpc3RSZXBvc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIk0KEUxpc3RSZXBvc1Jlc3BvbnNlEh8KBXJlcG9zGAEgAygLMhAuc2xpcHdheS52MS5SZXBvEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSI/ChFVbmxpbmtSZXBvUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDAoEcmVwbxgCIAEoCRIMCgRwYXRoGAMgASgJIkYKElVubGlua1JlcG9SZXNwb25zZRIeCgRyZXBvGAEgASgLMhAuc2xpcHdheS52MS5SZXBvEhAKCHdhcm5pbmdzGAIgAygJIuQBCghEZWxpdmVyeRIKCgJpZBgBIAEoCRIMCgRyZXBvGAIgASgJEhEKCXJlcG9fbmFtZRgDIAEoCRINCgVldmVudBgEIAEoCRIOCgZzZW5kZXIYBSABKAkSCwoDcmVmGAYgASgJEgsKA3NoYRgHIAEoCRIUCgxwdWxsX3JlcXVlc3QYCCABKAUSLwoLcmVjZWl2ZWRfYXQYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBGRvbmUYCiABKAgSDwoHb3V0Y29tZRgLIAMoCRIMCgRydW5zGAwgAygJInkKFUxpc3REZWxpdmVyaWVzUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDAoEcmVwbxgCIAEoCRIMCgRwYXRoGAMgASgJEg0KBWxpbWl0GAQgASgFEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIlsKFkxpc3REZWxpdmVyaWVzUmVzcG9uc2USKAoKZGVsaXZlcmllcxgBIAMoCzIULnNsaXB3YXkudjEuRGVsaXZlcnkSFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIrMCCg5SdW5SZXBvUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDAoEcmVwbxgCIAEoCRIMCgRwYXRoGAMgASgJEgsKA3JlZhgEIAEoCRIQCgh3b3JrZmxvdxgFIAEoCRI2CgZwYXJhbXMYBiADKAsyJi5zbGlwd2F5LnYxLlJ1blJlcG9SZXF1ZXN0LlBhcmFtc0VudHJ5EgwKBG9ubHkYByADKAkSDAoEc2tpcBgIIAMoCRIXCg9pZGVtcG90ZW5jeV9rZXkYCSABKAkSEwoLbGlua2VkX29ubHkYCiABKAgSEwoLZW52aXJvbm1lbnQYCyABKAkSEAoIbm9fY2FjaGUYDCABKAgaLQoLUGFyYW1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ATKZAgoMRm9yZ2VTZXJ2aWNlEksKCEFkZEZvcmdlEhsuc2xpcHdheS52MS5BZGRGb3JnZVJlcXVlc3QaHC5zbGlwd2F5LnYxLkFkZEZvcmdlUmVzcG9uc2UiBKj0IwYSZgoKTGlzdEZvcmdlcxIdLnNsaXB3YXkudjEuTGlzdEZvcmdlc1JlcXVlc3QaHi5zbGlwd2F5LnYxLkxpc3RGb3JnZXNSZXNwb25zZSIZkAIBqPQjA9L0Iw4KBmZvcmdlcxIEbmFtZRJUCgtSZW1vdmVGb3JnZRIeLnNsaXB3YXkudjEuUmVtb3ZlRm9yZ2VSZXF1ZXN0Gh8uc2xpcHdheS52MS5SZW1vdmVGb3JnZVJlc3BvbnNlIgSo9CMGMuQDCgtSZXBvU2VydmljZRJLCghMaW5rUmVwbxIbLnNsaXB3YXkudjEuTGlua1JlcG9SZXF1ZXN0Ghwuc2xpcHdheS52MS5MaW5rUmVwb1Jlc3BvbnNlIgSo9CMFEmAKCUxpc3RSZXBvcxIcLnNsaXB3YXkudjEuTGlzdFJlcG9zUmVxdWVzdBodLnNsaXB3YXkudjEuTGlzdFJlcG9zUmVzcG9uc2UiFpACAaj0IwPS9CMLCgVyZXBvcxICaWQSUQoKVW5saW5rUmVwbxIdLnNsaXB3YXkudjEuVW5saW5rUmVwb1JlcXVlc3QaHi5zbGlwd2F5LnYxLlVubGlua1JlcG9SZXNwb25zZSIEqPQjBRKGAQoOTGlzdERlbGl2ZXJpZXMSIS5zbGlwd2F5LnYxLkxpc3REZWxpdmVyaWVzUmVxdWVzdBoiLnNsaXB3YXkudjEuTGlzdERlbGl2ZXJpZXNSZXNwb25zZSItkAIBqPQjA9L0IyIKCmRlbGl2ZXJpZXMSFC1yZWNlaXZlZF9hdCByZXBvIGlkEkoKB1J1blJlcG8SGi5zbGlwd2F5LnYxLlJ1blJlcG9SZXF1ZXN0Gh0uc2xpcHdheS52MS5TdWJtaXRSdW5SZXNwb25zZSIEqPQjBEI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_slipway_v1_api, file_slipway_v1_options]);
+  fileDesc("ChZzbGlwd2F5L3YxL3JlcG9zLnByb3RvEgpzbGlwd2F5LnYxImYKBUZvcmdlEgwKBG5hbWUYASABKAkSDAoEa2luZBgCIAEoCRILCgN1cmwYAyABKAkSDwoHYWNjb3VudBgEIAEoCRIOCgZhcHBfaWQYBSABKAkSEwoLd2ViaG9va191cmwYBiABKAkiowEKD0FkZEZvcmdlUmVxdWVzdBIMCgRuYW1lGAEgASgJEgwKBGtpbmQYAiABKAkSCwoDdXJsGAMgASgJEg0KBXRva2VuGAQgASgJEg4KBmFwcF9pZBgFIAEoCRIXCg9hcHBfcHJpdmF0ZV9rZXkYBiABKAkSFwoPY2FfY2VydGlmaWNhdGVzGAcgASgJEhYKDndlYmhvb2tfc2VjcmV0GAggASgJIjQKEEFkZEZvcmdlUmVzcG9uc2USIAoFZm9yZ2UYASABKAsyES5zbGlwd2F5LnYxLkZvcmdlIjoKEUxpc3RGb3JnZXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIlAKEkxpc3RGb3JnZXNSZXNwb25zZRIhCgZmb3JnZXMYASADKAsyES5zbGlwd2F5LnYxLkZvcmdlEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSIiChJSZW1vdmVGb3JnZVJlcXVlc3QSDAoEbmFtZRgBIAEoCSIVChNSZW1vdmVGb3JnZVJlc3BvbnNlItwDCgRSZXBvEgoKAmlkGAEgASgJEg4KBnRlbmFudBgCIAEoCRINCgVmb3JnZRgDIAEoCRIMCgRuYW1lGAQgASgJEgsKA3VybBgFIAEoCRIMCgRwYXRoGAYgASgJEhYKDmRlZmF1bHRfYnJhbmNoGAcgASgJEhEKCXByb3RlY3RlZBgIIAMoCRIRCgl1cHN0cmVhbXMYCSADKAkSFAoMcG9sbF9zZWNvbmRzGAogASgBEhMKC3dlYmhvb2tfdXJsGAsgASgJEg0KBXJlYWR5GAwgASgIEhIKCnJlYWRfZXJyb3IYDSABKAkSFAoMcmVwb3J0X2Vycm9yGA4gASgJEhYKDnVuc2VudF9yZXBvcnRzGA8gASgFEisKCXNjaGVkdWxlcxgQIAMoCzIYLnNsaXB3YXkudjEuUmVwb1NjaGVkdWxlEhIKCmNyZWF0ZWRfYnkYESABKAkSLgoKY3JlYXRlZF9hdBgSIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHYWN0aW9ucxgTIAEoCBIdChVsZWF2ZV9vdXRfdW5zdXBwb3J0ZWQYPCABKAgSEgoKdG9vbF9jYWNoZRg9IAMoCRIRCglsZWF2ZV9vdXQYPiADKAkidwoMUmVwb1NjaGVkdWxlEgwKBGZpbGUYASABKAkSDAoEbmFtZRgCIAEoCRIMCgRjcm9uGAMgASgJEhAKCHRpbWV6b25lGAQgASgJEisKB25leHRfYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIvICCg9MaW5rUmVwb1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEgsKA3VybBgCIAEoCRINCgVmb3JnZRgDIAEoCRIMCgRwYXRoGAQgASgJEhQKDHBvbGxfc2Vjb25kcxgFIAEoARISCgpub193ZWJob29rGAYgASgIEhEKCXByb3RlY3RlZBgHIAMoCRIRCgl1cHN0cmVhbXMYCCADKAkSEwoLZm9yZ2VfdG9rZW4YCSABKAkSFAoHYWN0aW9ucxgKIAEoCEgAiAEBEiIKFWxlYXZlX291dF91bnN1cHBvcnRlZBg8IAEoCEgBiAEBEjAKCnRvb2xfY2FjaGUYPSABKAsyHC5zbGlwd2F5LnYxLlRvb2xDYWNoZVNldHRpbmcSLgoJbGVhdmVfb3V0GD4gASgLMhsuc2xpcHdheS52MS5MZWF2ZU91dFNldHRpbmdCCgoIX2FjdGlvbnNCGAoWX2xlYXZlX291dF91bnN1cHBvcnRlZCIfCg9MZWF2ZU91dFNldHRpbmcSDAoEam9icxgBIAMoCSIhChBUb29sQ2FjaGVTZXR0aW5nEg0KBXRvb2xzGAEgAygJIkQKEExpbmtSZXBvUmVzcG9uc2USHgoEcmVwbxgBIAEoCzIQLnNsaXB3YXkudjEuUmVwbxIQCgh3YXJuaW5ncxgCIAMoCSJJChBMaXN0UmVwb3NSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJNChFMaXN0UmVwb3NSZXNwb25zZRIfCgVyZXBvcxgBIAMoCzIQLnNsaXB3YXkudjEuUmVwbxIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiPwoRVW5saW5rUmVwb1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEgwKBHJlcG8YAiABKAkSDAoEcGF0aBgDIAEoCSJGChJVbmxpbmtSZXBvUmVzcG9uc2USHgoEcmVwbxgBIAEoCzIQLnNsaXB3YXkudjEuUmVwbxIQCgh3YXJuaW5ncxgCIAMoCSLkAQoIRGVsaXZlcnkSCgoCaWQYASABKAkSDAoEcmVwbxgCIAEoCRIRCglyZXBvX25hbWUYAyABKAkSDQoFZXZlbnQYBCABKAkSDgoGc2VuZGVyGAUgASgJEgsKA3JlZhgGIAEoCRILCgNzaGEYByABKAkSFAoMcHVsbF9yZXF1ZXN0GAggASgFEi8KC3JlY2VpdmVkX2F0GAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgRkb25lGAogASgIEg8KB291dGNvbWUYCyADKAkSDAoEcnVucxgMIAMoCSJ5ChVMaXN0RGVsaXZlcmllc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEgwKBHJlcG8YAiABKAkSDAoEcGF0aBgDIAEoCRINCgVsaW1pdBgEIAEoBRIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJbChZMaXN0RGVsaXZlcmllc1Jlc3BvbnNlEigKCmRlbGl2ZXJpZXMYASADKAsyFC5zbGlwd2F5LnYxLkRlbGl2ZXJ5EhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSLSAgoOUnVuUmVwb1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEgwKBHJlcG8YAiABKAkSDAoEcGF0aBgDIAEoCRILCgNyZWYYBCABKAkSEAoId29ya2Zsb3cYBSABKAkSNgoGcGFyYW1zGAYgAygLMiYuc2xpcHdheS52MS5SdW5SZXBvUmVxdWVzdC5QYXJhbXNFbnRyeRIMCgRvbmx5GAcgAygJEgwKBHNraXAYCCADKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAkgASgJEhMKC2xpbmtlZF9vbmx5GAogASgIEhMKC2Vudmlyb25tZW50GAsgASgJEhAKCG5vX2NhY2hlGAwgASgIEh0KFWxlYXZlX291dF91bnN1cHBvcnRlZBg8IAEoCBotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBMpkCCgxGb3JnZVNlcnZpY2USSwoIQWRkRm9yZ2USGy5zbGlwd2F5LnYxLkFkZEZvcmdlUmVxdWVzdBocLnNsaXB3YXkudjEuQWRkRm9yZ2VSZXNwb25zZSIEqPQjBhJmCgpMaXN0Rm9yZ2VzEh0uc2xpcHdheS52MS5MaXN0Rm9yZ2VzUmVxdWVzdBoeLnNsaXB3YXkudjEuTGlzdEZvcmdlc1Jlc3BvbnNlIhmQAgGo9CMD0vQjDgoGZm9yZ2VzEgRuYW1lElQKC1JlbW92ZUZvcmdlEh4uc2xpcHdheS52MS5SZW1vdmVGb3JnZVJlcXVlc3QaHy5zbGlwd2F5LnYxLlJlbW92ZUZvcmdlUmVzcG9uc2UiBKj0IwYy5AMKC1JlcG9TZXJ2aWNlEksKCExpbmtSZXBvEhsuc2xpcHdheS52MS5MaW5rUmVwb1JlcXVlc3QaHC5zbGlwd2F5LnYxLkxpbmtSZXBvUmVzcG9uc2UiBKj0IwUSYAoJTGlzdFJlcG9zEhwuc2xpcHdheS52MS5MaXN0UmVwb3NSZXF1ZXN0Gh0uc2xpcHdheS52MS5MaXN0UmVwb3NSZXNwb25zZSIWkAIBqPQjA9L0IwsKBXJlcG9zEgJpZBJRCgpVbmxpbmtSZXBvEh0uc2xpcHdheS52MS5VbmxpbmtSZXBvUmVxdWVzdBoeLnNsaXB3YXkudjEuVW5saW5rUmVwb1Jlc3BvbnNlIgSo9CMFEoYBCg5MaXN0RGVsaXZlcmllcxIhLnNsaXB3YXkudjEuTGlzdERlbGl2ZXJpZXNSZXF1ZXN0GiIuc2xpcHdheS52MS5MaXN0RGVsaXZlcmllc1Jlc3BvbnNlIi2QAgGo9CMD0vQjIgoKZGVsaXZlcmllcxIULXJlY2VpdmVkX2F0IHJlcG8gaWQSSgoHUnVuUmVwbxIaLnNsaXB3YXkudjEuUnVuUmVwb1JlcXVlc3QaHS5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlc3BvbnNlIgSo9CMEQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_slipway_v1_api, file_slipway_v1_options]);
 
 /**
  * Forge is a GitHub or Gitea server.
@@ -356,6 +356,13 @@ export type Repo = Message<"slipway.v1.Repo"> & {
    * @generated from field: repeated string tool_cache = 61;
    */
   toolCache: string[];
+
+  /**
+   * as in LeaveOutSetting
+   *
+   * @generated from field: repeated string leave_out = 62;
+   */
+  leaveOut: string[];
 };
 
 /**
@@ -484,6 +491,13 @@ export type LinkRepoRequest = Message<"slipway.v1.LinkRepoRequest"> & {
    * @generated from field: slipway.v1.ToolCacheSetting tool_cache = 61;
    */
   toolCache?: ToolCacheSetting | undefined;
+
+  /**
+   * unset keeps the setting
+   *
+   * @generated from field: slipway.v1.LeaveOutSetting leave_out = 62;
+   */
+  leaveOut?: LeaveOutSetting | undefined;
 };
 
 /**
@@ -492,6 +506,27 @@ export type LinkRepoRequest = Message<"slipway.v1.LinkRepoRequest"> & {
  */
 export const LinkRepoRequestSchema: GenMessage<LinkRepoRequest> = /*@__PURE__*/
   messageDesc(file_slipway_v1_repos, 9);
+
+/**
+ * LeaveOutSetting names GitHub Actions jobs to skip. A run that skips one meets no required check and gives no release.
+ *
+ * @generated from message slipway.v1.LeaveOutSetting
+ */
+export type LeaveOutSetting = Message<"slipway.v1.LeaveOutSetting"> & {
+  /**
+   * JOB, FILE or FILE:JOB, as in ci.yml:scan
+   *
+   * @generated from field: repeated string jobs = 1;
+   */
+  jobs: string[];
+};
+
+/**
+ * Describes the message slipway.v1.LeaveOutSetting.
+ * Use `create(LeaveOutSettingSchema)` to create a new message.
+ */
+export const LeaveOutSettingSchema: GenMessage<LeaveOutSetting> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_repos, 10);
 
 /**
  * ToolCacheSetting selects tool caches.
@@ -512,7 +547,7 @@ export type ToolCacheSetting = Message<"slipway.v1.ToolCacheSetting"> & {
  * Use `create(ToolCacheSettingSchema)` to create a new message.
  */
 export const ToolCacheSettingSchema: GenMessage<ToolCacheSetting> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 10);
+  messageDesc(file_slipway_v1_repos, 11);
 
 /**
  * @generated from message slipway.v1.LinkRepoResponse
@@ -534,7 +569,7 @@ export type LinkRepoResponse = Message<"slipway.v1.LinkRepoResponse"> & {
  * Use `create(LinkRepoResponseSchema)` to create a new message.
  */
 export const LinkRepoResponseSchema: GenMessage<LinkRepoResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 11);
+  messageDesc(file_slipway_v1_repos, 12);
 
 /**
  * @generated from message slipway.v1.ListReposRequest
@@ -563,7 +598,7 @@ export type ListReposRequest = Message<"slipway.v1.ListReposRequest"> & {
  * Use `create(ListReposRequestSchema)` to create a new message.
  */
 export const ListReposRequestSchema: GenMessage<ListReposRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 12);
+  messageDesc(file_slipway_v1_repos, 13);
 
 /**
  * @generated from message slipway.v1.ListReposResponse
@@ -585,7 +620,7 @@ export type ListReposResponse = Message<"slipway.v1.ListReposResponse"> & {
  * Use `create(ListReposResponseSchema)` to create a new message.
  */
 export const ListReposResponseSchema: GenMessage<ListReposResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 13);
+  messageDesc(file_slipway_v1_repos, 14);
 
 /**
  * @generated from message slipway.v1.UnlinkRepoRequest
@@ -616,7 +651,7 @@ export type UnlinkRepoRequest = Message<"slipway.v1.UnlinkRepoRequest"> & {
  * Use `create(UnlinkRepoRequestSchema)` to create a new message.
  */
 export const UnlinkRepoRequestSchema: GenMessage<UnlinkRepoRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 14);
+  messageDesc(file_slipway_v1_repos, 15);
 
 /**
  * @generated from message slipway.v1.UnlinkRepoResponse
@@ -638,7 +673,7 @@ export type UnlinkRepoResponse = Message<"slipway.v1.UnlinkRepoResponse"> & {
  * Use `create(UnlinkRepoResponseSchema)` to create a new message.
  */
 export const UnlinkRepoResponseSchema: GenMessage<UnlinkRepoResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 15);
+  messageDesc(file_slipway_v1_repos, 16);
 
 /**
  * Delivery is an event of a linked repository.
@@ -720,7 +755,7 @@ export type Delivery = Message<"slipway.v1.Delivery"> & {
  * Use `create(DeliverySchema)` to create a new message.
  */
 export const DeliverySchema: GenMessage<Delivery> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 16);
+  messageDesc(file_slipway_v1_repos, 17);
 
 /**
  * @generated from message slipway.v1.ListDeliveriesRequest
@@ -768,7 +803,7 @@ export type ListDeliveriesRequest = Message<"slipway.v1.ListDeliveriesRequest"> 
  * Use `create(ListDeliveriesRequestSchema)` to create a new message.
  */
 export const ListDeliveriesRequestSchema: GenMessage<ListDeliveriesRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 17);
+  messageDesc(file_slipway_v1_repos, 18);
 
 /**
  * @generated from message slipway.v1.ListDeliveriesResponse
@@ -790,7 +825,7 @@ export type ListDeliveriesResponse = Message<"slipway.v1.ListDeliveriesResponse"
  * Use `create(ListDeliveriesResponseSchema)` to create a new message.
  */
 export const ListDeliveriesResponseSchema: GenMessage<ListDeliveriesResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 18);
+  messageDesc(file_slipway_v1_repos, 19);
 
 /**
  * @generated from message slipway.v1.RunRepoRequest
@@ -867,6 +902,13 @@ export type RunRepoRequest = Message<"slipway.v1.RunRepoRequest"> & {
    * @generated from field: bool no_cache = 12;
    */
   noCache: boolean;
+
+  /**
+   * as in SubmitRunRequest
+   *
+   * @generated from field: bool leave_out_unsupported = 60;
+   */
+  leaveOutUnsupported: boolean;
 };
 
 /**
@@ -874,7 +916,7 @@ export type RunRepoRequest = Message<"slipway.v1.RunRepoRequest"> & {
  * Use `create(RunRepoRequestSchema)` to create a new message.
  */
 export const RunRepoRequestSchema: GenMessage<RunRepoRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 19);
+  messageDesc(file_slipway_v1_repos, 20);
 
 /**
  * ForgeService manages the GitHub and Gitea servers of a cluster. No call returns a credential.
