@@ -57,7 +57,12 @@ func jobVariables(in envInput, native map[string]string) map[string]string {
 			env[name] = value
 		}
 	}
-	maps.Copy(env, in.SecretPaths)
+	for name, path := range in.SecretPaths {
+		if name == "DOCKER_CONFIG" { // it would hide the image's own, and ~/.docker
+			name = actionsjob.LoginsVariable
+		}
+		env[name] = path
+	}
 	env["SLIPWAY_WORKSPACE"] = filepath.Join(in.Workspace.Dir, actionsWork)
 	return env
 }

@@ -98,6 +98,8 @@ func TestE2EActions(t *testing.T) {
 		{"fork", actionsFork},
 		{"environment", actionsEnvironment},
 		{"release", actionsRelease},
+		{"leave-out", actionsLeaveOut},
+		{"docker-config", actionsDockerConfig},
 	} {
 		t.Run(part.name, func(t *testing.T) { part.test(t, f.inSubtest(t)) })
 	}

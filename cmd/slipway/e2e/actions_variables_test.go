@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/internal/actions"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // runnerVariables has the variables of a script, of a script in a job's container, and of a Docker action.
@@ -121,4 +122,32 @@ runs:
 			}
 		}
 	}
+}
+
+// actionsDockerConfig checks that Docker's settings stay where a job or its image has them, and gain the job's logins.
+func actionsDockerConfig(_ *testing.T, f *actionsFleet) {
+	f.passes(actionsWorkflow(`
+  plain:
+    runs-on: ubuntu-latest
+    steps:
+      - run: |
+          test "$CI" = true
+          sed -i 's/^{/{"imagesFormat":"from-home",/' ~/.docker/config.json
+          echo '{"detachKeys":"ctrl-y"}' >config.json
+          printf 'FROM `+shopBase+`\nENV DOCKER_CONFIG=/own\nCOPY config.json /own/\n' >Dockerfile
+          docker build -t $SLIPWAY_REGISTRY/configured:1 .
+          docker push $SLIPWAY_REGISTRY/configured:1
+          docker images | grep from-home
+  boxed:
+    needs: plain
+    runs-on: ubuntu-latest
+    container: { image: `+ci.RegistryHost+`/shop/configured:1, env: { CI: own } }
+    steps:
+      - run: test "$CI $DOCKER_CONFIG" = "own /own" && grep ctrl-y /own/config.json | grep -q '"auth"'
+  home:
+    runs-on: ubuntu-latest
+    container: `+shopBase+`
+    steps:
+      - run: test "$CI $DOCKER_CONFIG" = "true $HOME/.docker" && grep -q '"auth"' ~/.docker/config.json
+`), "--tenant", "shop")
 }

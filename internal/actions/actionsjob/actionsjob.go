@@ -37,3 +37,6 @@ type Job struct {
 	// ToolConditions is the file through which the runner adds to the conditions of the job's tool caches, if it has any.
 	ToolConditions string
 }
+
+// LoginsVariable names the directory with the job's registry logins in the runner's environment.
+const LoginsVariable = "SLIPWAY_REGISTRY_CONFIG"

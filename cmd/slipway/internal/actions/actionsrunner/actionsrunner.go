@@ -76,6 +76,7 @@ func runFile(ctx context.Context, path string) error {
 func newJob(input *actionsjob.Job, engine *jobdocker.Client, variables []string, out io.Writer) *job {
 	host := newLocal(variables)
 	host.env["HOME"] = input.Home
+	host.env["CI"] = "true"
 	shells, _ := stepshell.TakeConfig([]string{input.Shells})
 	tools := newToolConditions(input.ToolConditions, input.Token)
 	log := newJobLog(out)

@@ -265,7 +265,7 @@ func (j *job) proxyVariables() []string {
 
 // containerVariables returns the variables that containers inherit from the step.
 func (j *job) containerVariables() map[string]string {
-	env := map[string]string{"HOME": containerHome}
+	env := map[string]string{"HOME": containerHome, "CI": "true"}
 	for name, value := range j.local.env {
 		switch upper := strings.ToUpper(name); {
 		case slices.Contains([]string{"SLIPWAY_URL", "SLIPWAY_TOKEN", "SLIPWAY_REPORT_DIR", "SLIPWAY_TOOLS"}, name):

@@ -175,7 +175,7 @@ func (j *job) setUp(connect connector) error {
 	j.log.workspace = j.workspace
 	j.log.paths = slices.Concat(j.actionPaths(), j.containerPaths())
 	maps.Copy(j.github, object{"token": from.secrets["GITHUB_TOKEN"], "workspace": j.workspace, "event_path": j.eventPath()})
-	j.defaults = merged(from.variables, map[string]string{"CI": "true"})
+	j.defaults = merged(from.variables)
 	j.fixed = map[string]string{"GITHUB_ACTIONS": "true"}
 	if j.cacheMode != "" {
 		j.log.say("Cache mode: %s", j.cacheMode)
@@ -191,6 +191,7 @@ func (j *job) setUp(connect connector) error {
 	if err := j.setUpMachine(); err != nil {
 		return fmt.Errorf("cannot create the job's directories: %w", err)
 	}
+	j.provideLogins()
 	return errors.Join(j.provideTemp(), writeShared(j.path(preloadFile), slices.Concat(tokenGuard, renameFallback)))
 }
 

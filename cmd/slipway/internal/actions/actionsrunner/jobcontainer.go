@@ -42,16 +42,12 @@ type jobContainer struct {
 	node string // the program, once an action has needed it
 }
 
-// handOverScript gives the user $1 the workspace, the tool cache, and the job's registry logins in a directory where `docker login` works.
-const handOverScript = `mkdir -p "$2" && printf %s "$LOGINS" >"$2/config.json"; chown -R "$1" "$2" . ` + containerTools
-
 func (j *job) startJobContainer(ctx context.Context, s containerSpec) error {
 	j.log.say("Starting the job's container from %s", s.Image)
-	const dockerConfig = "/github/docker"
 	paths := j.containerPaths()
 	delete(s.Env, "HOME") // as on GitHub
 	j.shareToolCache()
-	args := []string{"--workdir", paths.toContainer(j.workspace), "--env", "DOCKER_CONFIG=" + dockerConfig}
+	args := []string{"--workdir", paths.toContainer(j.workspace)}
 	args = slices.Concat(args, flags("--env", environ(j.containerVariables())), flags("--volume", j.binds(paths)))
 	id, err := j.startContainer(ctx, s, &jobdocker.Container{Name: j.containerName(""), Entrypoint: []string{"tail", "-f", "/dev/null"}}, args)
 	if err != nil {
@@ -66,13 +62,10 @@ func (j *job) startJobContainer(ctx context.Context, s containerSpec) error {
 	}
 	c := &jobContainer{engine: j.engine, id: id, env: parseEnviron(described.Config.Env), imageNode: j.local.node, nodeDir: j.path(nodeDir)}
 	c.paths = paths
-	logins, _ := os.ReadFile(filepath.Join(j.dockerConfig(), "config.json")) // the job may have none
 	user, err := c.capture(ctx, jobdocker.Command{Cmd: []string{"sh", "-c", "echo $(id -u):$(id -g)"}})
 	if err == nil {
-		_, err = c.capture(ctx, jobdocker.Command{
-			Cmd: []string{"sh", "-c", handOverScript, "sh", user, dockerConfig}, Env: []string{"LOGINS=" + cmp.Or(string(logins), "{}")},
-			User: "0", WorkingDir: j.workspace,
-		})
+		_, err = c.capture(ctx, jobdocker.Command{Cmd: []string{"chown", "-R", user, ".", containerTools}, User: "0", WorkingDir: j.workspace})
+		err = errors.Join(err, j.shareLogins(ctx, c, s, user))
 	}
 	if err != nil {
 		j.log.say("Warning: cannot give the container's user the workspace and the registry logins: %v", err)
