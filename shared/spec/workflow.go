@@ -99,6 +99,8 @@ func (p *parser) allSteps(m *mapping) {
 			p.errorf(n, codeValue, "", "the workflow has no steps")
 		}
 		p.stepList(items, false)
+	} else {
+		p.foreignJobs(n)
 	}
 	if n := m.at("finally"); n != nil {
 		if items, ok := p.items(n, "finally"); ok {

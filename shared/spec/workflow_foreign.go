@@ -21,29 +21,8 @@ const codeForeign = "foreign_syntax"
 const outputHint = "append NAME=VALUE to $SLIPWAY_REPORT_DIR/outputs, and list NAME under outputs"
 
 var (
-	foreignVariable = regexp.MustCompile(`\$\{?((?:GITHUB|GITLAB|BUILDKITE|CIRCLE|CI)[A-Z0-9_]*)(:?[-+=?])?`)
-	// foreignVariables has a remedy for each variable that only another system sets.
-	foreignVariables = map[string]string{
-		"BUILDKITE": "use $CI", "CIRCLECI": "use $CI", "GITLAB_CI": "use $CI", "GITHUB_ACTIONS": "use $CI",
-		"GITHUB_OUTPUT": outputHint, "GITHUB_ENV": "export the variable; later steps get values through outputs",
-		"GITHUB_PATH": "export PATH in the script", "GITHUB_STEP_SUMMARY": "write a file and name it under annotations.markdown",
-		"GITHUB_SHA": "use $SLIPWAY_SHA", "BUILDKITE_COMMIT": "use $SLIPWAY_SHA", "CIRCLE_SHA1": "use $SLIPWAY_SHA",
-		"GITHUB_REF": "use $SLIPWAY_REF", "GITHUB_REF_NAME": "use $SLIPWAY_BRANCH or $SLIPWAY_TAG",
-		"GITHUB_HEAD_REF": "use $SLIPWAY_BRANCH", "BUILDKITE_BRANCH": "use $SLIPWAY_BRANCH", "CIRCLE_BRANCH": "use $SLIPWAY_BRANCH",
-		"GITHUB_EVENT_NAME": "use $SLIPWAY_EVENT",
-		"GITHUB_BASE_REF":   "use $SLIPWAY_BASE_BRANCH", "BUILDKITE_TAG": "use $SLIPWAY_TAG", "CIRCLE_TAG": "use $SLIPWAY_TAG",
-		"GITHUB_RUN_ID": "use $SLIPWAY_RUN_ID", "BUILDKITE_BUILD_ID": "use $SLIPWAY_RUN_ID", "CIRCLE_WORKFLOW_ID": "use $SLIPWAY_RUN_ID",
-		"GITHUB_WORKSPACE": "use $SLIPWAY_WORKSPACE", "BUILDKITE_BUILD_CHECKOUT_PATH": "use $SLIPWAY_WORKSPACE",
-		"CIRCLE_WORKING_DIRECTORY": "use $SLIPWAY_WORKSPACE", "BUILDKITE_PULL_REQUEST": "use $SLIPWAY_PR",
-		"BUILDKITE_PARALLEL_JOB": "use $SHARD_INDEX", "CIRCLE_NODE_INDEX": "use $SHARD_INDEX",
-		"BUILDKITE_PARALLEL_JOB_COUNT": "use $SHARD_COUNT", "CIRCLE_NODE_TOTAL": "use $SHARD_COUNT",
-		"CI_COMMIT_SHA": "use $SLIPWAY_SHA", "CI_COMMIT_BRANCH": "use $SLIPWAY_BRANCH", "CI_COMMIT_TAG": "use $SLIPWAY_TAG",
-		"CI_COMMIT_REF_NAME": "use $SLIPWAY_BRANCH or $SLIPWAY_TAG", "CI_PIPELINE_SOURCE": "use $SLIPWAY_EVENT",
-		"CI_PROJECT_DIR": "use $SLIPWAY_WORKSPACE", "CI_PIPELINE_ID": "use $SLIPWAY_RUN_ID", "CI_MERGE_REQUEST_IID": "use $SLIPWAY_PR",
-		"CI_MERGE_REQUEST_TARGET_BRANCH_NAME": "use $SLIPWAY_BASE_BRANCH",
-		"CI_NODE_INDEX":                       "use $((SHARD_INDEX + 1))", "CI_NODE_TOTAL": "use $SHARD_COUNT",
-	}
-	unexpanded = regexp.MustCompile(`\{\{.*?\}\}|\$\{?[A-Z][A-Z0-9_]+\}?|\$\(.*?\)`)
+	foreignVariable = regexp.MustCompile(`\$\{?((?:GITHUB|GITLAB|BUILDKITE|CIRCLE|CI|BASH_ENV)[A-Z0-9_]*)(:?[-+=?])?`)
+	unexpanded      = regexp.MustCompile(`\{\{.*?\}\}|\$\{?[A-Z][A-Z0-9_]+\}?|\$\(.*?\)`)
 )
 
 // foreignSyntax checks each step once: the copies of a matrix share their scripts.
@@ -51,6 +30,7 @@ func (p *parser) foreignSyntax() {
 	inherited := loopbackEnv(p.w.Env)
 	for i := range p.w.Steps {
 		s, m := &p.w.Steps[i], p.steps[i].m
+		p.lintSystem(m, s)
 		if p.steps[i].siblings > 0 {
 			continue
 		}
@@ -91,23 +71,39 @@ func (p *parser) foreignScript(run *yaml.Node, s *ci.Step) {
 		if !p.firstSight(n, "run") {
 			return
 		}
+		p.lintPlaceholders(n)
 		if at := strings.Index(n.Value, "::set-output "); at >= 0 {
 			line, col := p.source.place(n, at)
 			p.add(Warning, line, col, codeForeign, outputHint, "::set-output is a command of GitHub Actions and sets nothing")
 		}
 		for _, at := range foreignVariable.FindAllStringSubmatchIndex(n.Value, -1) {
 			name, hasDefault := n.Value[at[2]:at[3]], at[4] >= 0 && n.Value[at[0]+1] == '{'
-			if foreignVariables[name] == "" || hasDefault || seen[name] {
+			if foreignVariables()[name] == "" || hasDefault || seen[name] {
 				continue
 			}
 			seen[name] = true
 			inComment := strings.HasPrefix(strings.TrimSpace(n.Value[strings.LastIndexByte(n.Value[:at[0]], '\n')+1:at[0]]), "#")
-			if !inComment && s.Env[name] == "" && p.w.Env[name] == "" && !strings.Contains(s.Run, name+"=") {
+			if !inComment && !hasCredential(s, name) && s.Env[name] == "" && p.w.Env[name] == "" && !strings.Contains(s.Run, name+"=") {
 				line, col := p.source.place(n, at[0])
-				p.add(Warning, line, col, codeForeign, foreignVariables[name], "nothing sets $%s, a variable of another CI system", name)
+				p.add(Warning, line, col, codeForeign, foreignVariables()[name], "nothing sets $%s, a variable of another CI system", name)
 			}
 		}
 	})
+}
+
+// hasCredential reports whether a secret or an ID token sets a variable.
+func hasCredential(s *ci.Step, name string) bool {
+	for _, secret := range s.Secrets {
+		if secret.Env == name {
+			return true
+		}
+	}
+	for _, token := range s.IDTokens {
+		if token.Env == name {
+			return true
+		}
+	}
+	return false
 }
 
 // wellKnownServices has, by the name of an image, its port and the prefixes of its clients' variables and URLs.

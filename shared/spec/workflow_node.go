@@ -42,7 +42,7 @@ func (p *parser) mapping(n *yaml.Node, set keySet) *mapping {
 			return false
 		}
 		if !set.extensions || !strings.HasPrefix(k, "x-") {
-			p.unknownKey(m.keys[k], k, set)
+			p.refuseKey(m.keys[k], m.vals[k], k, set)
 		}
 		delete(m.vals, k)
 		return true
@@ -79,7 +79,7 @@ func (p *parser) unknownKey(n *yaml.Node, key string, set keySet) {
 func (p *parser) pairs(n *yaml.Node, what string) *mapping {
 	n = deref(n)
 	if n.Kind != yaml.MappingNode {
-		p.errorf(n, codeType, "", "%s must be a mapping, not %s", what, kindName(n))
+		p.errorf(n, codeType, foreignShape(n, what), "%s must be a mapping, not %s", what, kindName(n))
 		return nil
 	}
 	m := &mapping{node: n, keys: map[string]*yaml.Node{}, vals: map[string]*yaml.Node{}}
@@ -145,7 +145,7 @@ func (p *parser) merge(m *mapping, v *yaml.Node, depth int) {
 func (p *parser) items(n *yaml.Node, what string) ([]*yaml.Node, bool) {
 	n = deref(n)
 	if n.Kind != yaml.SequenceNode {
-		p.errorf(n, codeType, "", "%s must be a list, not %s", what, kindName(n))
+		p.errorf(n, codeType, foreignShape(n, what), "%s must be a list, not %s", what, kindName(n))
 		return nil, false
 	}
 	out := make([]*yaml.Node, len(n.Content))

@@ -106,6 +106,7 @@ func (p *parser) scriptWarnings() {
 			current.addAfter(p.steps[i].m, s)
 			p.lintSplits(current)
 			p.lintFailures(current, scriptRole{image: s.Image})
+			p.lintForeignCommands(current)
 		}
 		if !changed {
 			continue
