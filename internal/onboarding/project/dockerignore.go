@@ -16,7 +16,7 @@ var (
 	envAtBuild    = []string{".env", ".env.local", ".env.production", ".env.production.local"}
 )
 
-// envSample matches the .env files that no deployed program reads.
+// envSample matches the .env files that a deployed program rarely reads.
 var envSample = regexp.MustCompile(`^\.envrc$|[.-](example|sample|template|dist|test|development)$`)
 
 // admitEnvFiles lets the tracked .env files that a framework's build reads past the .dockerignore.
@@ -35,11 +35,28 @@ func (r *Recipe) admitEnvFiles(s source, pkg packageJSON) {
 func (r *Recipe) noteEnvFiles(s source) {
 	for _, name := range s.files {
 		switch base := path.Base(name); {
-		case !strings.HasPrefix(base, ".env") || envSample.MatchString(base):
+		case !strings.HasPrefix(base, ".env"):
+		case envSample.MatchString(base):
+			r.noteEnvSample(s, name)
 		case strings.Contains(r.Dockerignore, "\n!"+name+"\n"):
 			r.IgnoreNotes = append(r.IgnoreNotes, name+" is in the image, because git tracks it and the framework's build reads it")
 		default:
 			r.IgnoreNotes = append(r.IgnoreNotes, name+" is kept out of the image; put its values into deploy.env and deploy.secrets")
+		}
+	}
+}
+
+// noteEnvSample names the file that may load a sample, if there is one.
+func (r *Recipe) noteEnvSample(s source, sample string) {
+	const maxFiles = 500
+	base := path.Base(sample)
+	files := append([]string{"package.json", "Procfile"}, s.sources(strings.Fields(".js .mjs .cjs .ts .py .rb .php .go .rs .java .kt .sh")...)...)
+	for _, name := range files[:min(len(files), maxFiles)] {
+		text := s.read(name)
+		byDefault := base == ".env.example" && strings.Contains(text, "dotenv-safe")
+		if byDefault || strings.Contains(text, base) {
+			r.IgnoreNotes = append(r.IgnoreNotes, sample+" is kept out of the image, but "+name+" refers to it; if the service loads it, add the line !"+sample)
+			return
 		}
 	}
 }

@@ -362,10 +362,9 @@ func pythonVersion(s source, manifest string) (version, origin string) {
 		return pinned, "from the version manager's file"
 	}
 	required := submatch(pythonRange, manifest)
-	django := submatch(djangoPin, s.read(s.first("uv.lock", "poetry.lock", "pdm.lock"))+"\n"+manifest)
-	newest := djangoPython[django]
+	newest, pin := newestPython(s, manifest)
 	if newest != "" && pickVersion(cmp.Or(required, "*"), []string{newest}) == newest {
-		return newest, "the newest that Django " + django + " supports"
+		return newest, "the newest that " + pin + " supports"
 	}
 	if required != "" {
 		if version = pickVersion(required, pythonLines); version != "" {

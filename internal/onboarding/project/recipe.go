@@ -113,7 +113,7 @@ func (r *Recipe) render(s source) error {
 	name := sqliteUser(s)
 	warned := slices.ContainsFunc(r.warnings, func(w string) bool { return strings.Contains(w, "SQLite") })
 	if name != "" && !r.auxiliary && !warned {
-		r.warn("%s names SQLite; each deployment loses such a database, unless its directory is in deploy.volumes", name)
+		r.warn(SQLiteWarning, name)
 	}
 	data := submatch(ignoredData, s.read(".gitignore"))
 	if data != "" && !r.auxiliary {
@@ -121,6 +121,15 @@ func (r *Recipe) render(s source) error {
 	}
 	return nil
 }
+
+// SQLiteWarning is the format of the warning about a file or variable that names SQLite.
+const SQLiteWarning = "%s names SQLite; each deployment loses such a database, unless its directory is in deploy.volumes"
+
+// SQLiteUser returns a file which shows that the project uses SQLite, or "".
+func (p *Project) SQLiteUser() string { return sqliteUser(p.source) }
+
+// OpensSQLite reports whether source code or a setting opens an SQLite database.
+func OpensSQLite(text string) bool { return opensSQLite.MatchString(text) }
 
 // sqliteUser returns a manifest that names SQLite, or else a file that opens such a database, or "".
 func sqliteUser(s source) string {

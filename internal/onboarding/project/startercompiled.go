@@ -38,6 +38,7 @@ func goStarter(s source) *Starter {
 		t.note("the code embeds %s, which is not in the repository; the step must build it before the tests", generated)
 	}
 	t.run("go vet ./...")
+	t.note("`go vet ./...` runs first, and its findings also fail the step")
 	t.noteServers(s.read("go.mod"))
 	return t
 }

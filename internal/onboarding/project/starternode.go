@@ -71,7 +71,9 @@ func nodeStarter(s source) *Starter {
 	// The packages of a workspace import each other's output.
 	needsOutput := pkg.hasWorkspaces(s) || strings.Contains(commands, "dist/")
 	if needsOutput {
-		t.run(buildCommand(s, pkg, manager))
+		build := buildCommand(s, pkg, manager)
+		t.run(build)
+		t.note("`%s` runs first", build)
 	}
 	if mentions(commands, "playwright") {
 		t.run("npx playwright install --with-deps")

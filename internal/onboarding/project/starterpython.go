@@ -17,8 +17,9 @@ var (
 
 func pythonStarter(s source) *Starter {
 	manifest := pythonManifest(s)
-	version, _ := pythonVersion(s, manifest)
+	version, origin := pythonVersion(s, manifest)
 	t := &Starter{Image: "python:" + version}
+	t.note("Python %s, %s", version, origin)
 	t.cache("XDG_CACHE_HOME", StarterCache{Name: "python"})
 	if s.hasDir("src") {
 		t.Env = append(t.Env, "PYTHONPATH: src")

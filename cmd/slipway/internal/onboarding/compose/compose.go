@@ -59,6 +59,9 @@ type Omission struct {
 
 func (o Omission) String() string { return o.Position + ": " + o.Key + ": " + o.Reason }
 
+// General reports whether the omission is a difference between Compose and Slipway, and not a key of the file.
+func (o Omission) General() bool { return strings.HasPrefix(o.Key, "services.*.") }
+
 // ErrOnlyDependencies means that the Compose file runs what the project beside it needs during development, but not that project.
 var ErrOnlyDependencies = errors.New("it builds no service")
 
@@ -76,6 +79,8 @@ type converter struct {
 
 	result   Result
 	refusals []string
+	// shared has the volumes and directories whose sharing was reported.
+	shared []string
 }
 
 // unit is one service of the Compose file.
@@ -125,6 +130,7 @@ func Convert(ctx context.Context, source Source, deployable bool) (*Result, erro
 	c.sortUnits()
 	c.each(c.absorbTask, c.absorbDatabase, c.findPasswords)
 	c.each(c.place, c.convertPort, c.convertPeers, c.convertEnvironment, c.convertProcess, c.convertMounts, c.convertTask, c.convertBuild)
+	c.each(c.warnOfSQLite)
 	c.listDefaults()
 	usesSource := slices.ContainsFunc(c.units, func(u *unit) bool { return u.Build != nil })
 	if deployable && !usesSource {

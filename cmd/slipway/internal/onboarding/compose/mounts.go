@@ -95,16 +95,7 @@ func (c *converter) keepData(u *unit) {
 }
 
 func (c *converter) addVolume(u *unit, label string, v types.ServiceVolumeConfig) {
-	for _, other := range c.others(u) {
-		shared := slices.ContainsFunc(other.Volumes, func(w types.ServiceVolumeConfig) bool { return w.Source == v.Source })
-		if shared && v.Source != "" && u.task {
-			c.refuse(u, "volumes", "%s: a task shares a volume only as the `before` command of %s, which must be the first to depend on it, "+
-				"have no other task, and have the same image, variables, working_dir and mounts", v.Target, other.Name)
-		} else if shared && v.Source != "" {
-			c.refuse(u, "volumes", "%s: %s mounts it too, and services cannot share a volume; copy the files into the image, or use a bucket",
-				v.Target, other.Name)
-		}
-	}
+	c.checkSharing(u, v)
 	twice := slices.ContainsFunc(u.Volumes, func(w types.ServiceVolumeConfig) bool {
 		return w.Source == v.Source && path.Clean(w.Target) != v.Target
 	})

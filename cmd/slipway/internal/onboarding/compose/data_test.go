@@ -1,0 +1,41 @@
+package compose
+
+import "testing"
+
+func TestSharedFiles(t *testing.T) {
+	check(t, map[string]conversion{
+		"one refusal for a volume": {
+			services: "\n  a: &a { image: a, volumes: ['./data:/data'] }\n  b: *a\n  c: *a",
+			want:     []string{"/data: b, c mount it too", "!services.b", "!services.c"},
+		},
+		"two keys of one volume": {
+			services: "\n  a: { image: a, volumes: ['in:/x'] }\n  b: { image: b, volumes: ['out:/y'] }\nvolumes: { in: { name: same }, out: { name: same } }",
+			want:     []string{"b mounts it too"},
+		},
+		"nested directories": {
+			services: "\n  a: { image: a, volumes: ['./media:/m'] }\n  b: { image: b, volumes: ['./media/new:/out'] }",
+			want:     []string{"a: /m no longer shares files with /out of b", "!b: /out no longer"},
+		},
+		"a directory in mounted source": {
+			services: "\n  api: { build: api, volumes: ['./api:/app'] }\n  b: { image: b, volumes: ['./api/out:/out'] }",
+			want:     []string{"b: /out no longer shares files with /app of api"},
+		},
+		"neighbors and a service's own subdirectory": {
+			services: "\n  a: { image: a, volumes: ['./m:/m', './m/sub:/m/sub'] }\n  b: { image: b, volumes: ['./m2:/m'] }",
+			want:     []string{"shop-b", "!shares"},
+		},
+	})
+}
+
+func TestSQLite(t *testing.T) {
+	source := []string{"api/main.py", "sqlite3.connect(name)"}
+	check(t, map[string]conversion{
+		"in the source": {services: "\n  api: { build: api, volumes: ['./api:/app'] }", files: source, want: []string{"main.py names SQLite"}},
+		"in a mount":    {services: "\n  api: { image: a, volumes: ['./api:/app'] }", files: source, want: []string{"names SQLite"}},
+		"in a variable": {services: "\n  a: { image: a, environment: { DB: /srv/a.sqlite3 } }", want: []string{"DB names SQLite"}},
+		"on a volume": {
+			services: "\n  api: { build: api, environment: { DB: /data/a.db }, volumes: ['./data:/data'] }",
+			files:    source, want: []string{"data:/data", "!SQLite"},
+		},
+	})
+}
