@@ -71,7 +71,7 @@ var libs = []lib{
 	{"github.com/hashicorp/raft", []string{"coordinator/consensus", "cmd/slipway/bench/fleet"}, "state must be testable without a cluster"},
 	{"github.com/hashicorp/raft-wal", []string{"coordinator/consensus", "cmd/slipway/bench/fleet"}, "the log store is a detail of consensus"},
 	{"github.com/johannesboyne/gofakes3", nil, "accepts wrong secrets: a second opinion in tests, never a server"},
-	{"github.com/kballard/go-shellquote", []string{"cmd/slipway/internal/actions/actionsrunner"}, "the options of a container are one quoted string"},
+	{"github.com/kballard/go-shellquote", []string{"cmd/slipway/internal/actions/actionsrunner", "cmd/slipway/internal/workflow/workflowcmd"}, "the options of a container are one quoted string, and init prints commands"},
 	{"github.com/klauspost/compress", []string{"*", "coordinator/state"}, "zstd; the state keeps workflows packed (whole buffers: no stream, no goroutine)"},
 	{"github.com/oklog/ulid", []string{"shared/id"}, "one kind of id, made in one place"},
 	{"github.com/rogpeppe/go-internal", nil, "scripts drive the real binary from tests"},
@@ -101,7 +101,7 @@ var libs = []lib{
 	{"go.opentelemetry.io/otel", []string{"agent/internal/hosting/logexport", "coordinator/internal/runs/traces"}, "the official SDK, for the two exporters"},
 	{"go.opentelemetry.io/proto/otlp", []string{"internal/runs/otlp", "agent/internal/hosting/logexport"}, "the messages that the exporters post"},
 	{"google.golang.org/protobuf", []string{"client", "internal/runs/otlp", "internal/cluster/paging", "internal/actions/actionspb", "internal/builds/buildkitpb", "internal/cluster/rpc", "proto/*", "shared/wire", "shared/join", "coordinator/dispatch", "coordinator/join", "coordinator/api", "coordinator/consensus", "coordinator/internal/actions/jobstorage", "agent/session", "agent/gateway/dockerproxy", "cmd/*"}, "the domain is Go; proto is only the wire (dockerproxy reads that of BuildKit, and jobstorage that of GitHub's cache)"},
-	{"mvdan.cc/sh", []string{"shared/spec"}, "finds the failures that a script hides; agents run scripts with a real shell"},
+	{"mvdan.cc/sh", []string{"internal/actions", "shared/spec"}, "finds the failures that a script hides, and the programs that it needs; agents run scripts with a real shell"},
 	{"pgregory.net/rapid", nil, "property tests"},
 }
 

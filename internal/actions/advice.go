@@ -8,11 +8,12 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/slipway-ci/slipway/internal/actions/actionsexpr"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
-// This file warns of steps that rely on GitHub's runner image or on its token.
+// This file warns of steps that rely on GitHub's runner image or on its token, and records them for the forecast.
 
 const (
 	// codeImage is the code of the warnings that apply only to the default images.
@@ -44,14 +45,57 @@ func ClusterProblems(problems spec.Problems, runners []ci.ActionsRunner) spec.Pr
 // machine is what is known of the place where a job's scripts run.
 type machine struct {
 	defaultImage, container, unknownVersion bool
-	// settled has the programs that an earlier step has installed, or was warned of.
-	settled []string
+	olderImage                              bool
+
+	job *ci.ActionsJob
+	// combinations has those that may run on Linux.
+	combinations    []facts
+	fileEnv, jobEnv map[string]string
+	shell           string
+	// storedKey means that the job has read a secret so far, other than a token for the forge.
+	storedKey bool
+	setUp     setUp
+}
+
+func (c *compiler) newMachine(job *ci.ActionsJob, m fields, common jobDefaults) machine {
+	env := c.settings(m.at("env"))
+	return machine{
+		job: job, container: m.at("container") != nil, fileEnv: common.env, jobEnv: env,
+		shell:     cmp.Or(c.defaultShell(m.at("defaults")), common.shell),
+		storedKey: len(common.secrets) > 0 || hasStoredKey(env),
+		setUp:     setUp{named: map[string]bool{}, warned: map[string]bool{}},
+	}
+}
+
+// entries is Pairs for a node whose mistakes are reported elsewhere.
+func (c *compiler) entries(n *yaml.Node) fields {
+	all := fields{}
+	if n != nil && n.Kind == yaml.MappingNode {
+		for _, pair := range c.Pairs(n, "") {
+			all[pair.Key.Value] = pair
+		}
+	}
+	return all
+}
+
+// settings returns the texts of a mapping by their keys in lower case.
+func (c *compiler) settings(n *yaml.Node) map[string]string {
+	values := map[string]string{}
+	for key, pair := range c.entries(n) {
+		values[strings.ToLower(key)] = pair.Value.Value
+	}
+	return values
+}
+
+func (c *compiler) defaultShell(defaults *yaml.Node) string {
+	return c.settings(c.entries(defaults).at("run"))["shell"]
 }
 
 func (c *compiler) noteDefaultImage(n *yaml.Node, labels []string) {
 	c.machine.defaultImage = true
 	for _, label := range labels {
 		version := ubuntuVersion.FindString(label)
+		c.machine.olderImage = c.machine.olderImage || olderImages[version] != ""
 		if version != "" && version != "ubuntu-24.04" && olderImages[version] == "" && !c.machine.unknownVersion {
 			c.machine.unknownVersion = true
 			c.Warnf(n, codeImage, "an administrator can add a runner for it", "%s has no default image, and gets Ubuntu 24.04", version)
@@ -59,96 +103,92 @@ func (c *compiler) noteDefaultImage(n *yaml.Node, labels []string) {
 	}
 }
 
-// invocation matches one of the programs at the start of a shell command.
-func invocation(programs string) *regexp.Regexp {
-	return regexp.MustCompile(`(?m)(?:^|[;&|(!]|\b(?:sudo|until|while|if|then|do) )[ \t]*(` + programs + `)[ \t]`)
+// obstacle is a reason why a step that works on GitHub fails here.
+type obstacle struct {
+	message, hint string
+	// uncertain means that the step may not reach it, or may ignore the failure.
+	uncertain bool
+	// needsGitHub means that no change to the job removes it.
+	needsGitHub bool
+
+	// These are the step's.
+	line                       int
+	condition, continueOnError string
 }
 
-// missingTools lists what GitHub's image has and the default images lack, with the text of a step that installs it.
-var missingTools = []struct {
-	use      *regexp.Regexp
-	provider *regexp.Regexp
-}{
-	{invocation("go|gofmt"), regexp.MustCompile(`setup-go|golang`)},
-	{invocation(`java|javac|\./gradlew|\./mvnw`), regexp.MustCompile(`setup-java|setup-graalvm|jdk`)},
-	{invocation("mvn"), regexp.MustCompile(`(setup-|install.*)maven`)},
-	{invocation("gh"), regexp.MustCompile(`install.*\bgh\b|setup-gh|cli/cli`)},
-	{invocation("nc"), regexp.MustCompile(`netcat`)},
-	{invocation("pg_ctl|pg_ctlcluster|mysqld"), regexp.MustCompile(`(setup-|install.*)(postgres|mysql|mariadb)`)},
+// advisedStep is a step as the warnings read it.
+type advisedStep struct {
+	*machine
+	at *yaml.Node
+	// uses is in lower case. action lacks its ref, and repository also its directory.
+	uses, action, repository string
+	script, shell            string
+	commands                 []command
+	keys, with, env          map[string]string
 }
 
-var (
-	// anyInstaller matches an action that may install any tool.
-	anyInstaller = regexp.MustCompile(`^[.$]/|mise-action|asdf|nix|devbox`)
-	systemctl    = invocation("systemctl")
-	githubCLI    = invocation("gh|goreleaser release")
-	jobToken     = regexp.MustCompile(`(?i)\bgithub\.token\b|\bsecrets\.github_token\b`)
-	firstParent  = regexp.MustCompile(`git diff.*\bHEAD(\^1?|~1?)(\s|\.|$)`)
-)
-
-// beyondToken lists actions whose work no permission of the job's token allows.
-var beyondToken = map[string]string{
-	"actions/stale": "close issues", "peter-evans/close-issue": "close issues", "dessant/lock-threads": "lock issues",
-	"peter-evans/create-pull-request": "open pull requests", "googleapis/release-please-action": "open pull requests",
-	"changesets/action": "open pull requests", "hmarr/auto-approve-action": "review pull requests",
-	"pascalgn/automerge-action": "merge pull requests", "release-drafter/release-drafter": "use GraphQL",
-	"goreleaser/goreleaser-action": "publish through api.github.com",
+// variable returns the template of a variable, whose name is in lower case.
+func (s *advisedStep) variable(name string) string {
+	return cmp.Or(s.env[name], s.jobEnv[name], s.fileEnv[name])
 }
+
+var firstParent = regexp.MustCompile(`git diff.*\bHEAD(\^1?|~1?)(\s|\.|$)`)
 
 // advise checks one step.
 func (c *compiler) advise(m fields) {
-	uses := strings.ToLower(c.text(m.at("uses"), "uses"))
-	script := c.text(m.at("run"), "run")
-	given := map[string]string{}
-	ownToken := false
-	for _, key := range []string{"env", "with"} {
-		if n := m.at(key); n != nil && n.Kind == yaml.MappingNode {
-			for _, pair := range c.Pairs(n, key) {
-				name := strings.ToLower(pair.Key.Value)
-				given[name] = pair.Value.Value
-				ownToken = ownToken || (strings.HasSuffix(name, "token") && !jobToken.MatchString(pair.Value.Value))
-			}
+	s := &advisedStep{
+		machine: &c.machine, at: cmp.Or(m.at("run"), m.at("uses")), script: c.text(m.at("run"), "run"),
+		uses: strings.ToLower(strings.TrimSpace(c.text(m.at("uses"), "uses"))),
+		keys: map[string]string{}, with: c.settings(m.at("with")), env: c.settings(m.at("env")),
+	}
+	for key, pair := range m {
+		s.keys[key] = strings.TrimSpace(pair.Value.Value)
+	}
+	if s.at == nil || !c.mayRunOnLinux(s) {
+		return
+	}
+	parts := remoteAction.FindStringSubmatch(s.uses)
+	if parts != nil {
+		s.repository = parts[1]
+		s.action = parts[1] + parts[2]
+	}
+	if s.script != "" {
+		s.shell, _, _ = strings.Cut(cmp.Or(s.keys["shell"], c.machine.shell, "bash"), " ")
+		s.commands = commandsOf(s.script, s.shell)
+	}
+	s.storedKey = s.storedKey || hasStoredKey(s.env) || hasStoredKey(s.with) || readsSecret(s.script)
+	for _, rule := range []func(*advisedStep) obstacle{githubService, foreignIssuer, refusedToken, exportedToken, systemService, hostKernel} {
+		o := rule(s)
+		if o.message != "" {
+			c.record(s, o)
+			c.Warnf(s.at, CodeUnsupported, o.hint, "%s", o.message)
 		}
 	}
-	at := cmp.Or(m.at("run"), m.at("uses"))
-	c.adviseOnImage(at, uses, script)
-	action, _, _ := strings.Cut(uses, "@")
-	onlyBuilds := strings.Contains(given["args"]+script, "--snapshot") || given["install-only"] == "true"
-	switch {
-	case beyondToken[action] != "" && !ownToken && !onlyBuilds:
-		c.Warnf(at, CodeUnsupported, ownTokenHint, "%s cannot %s with the job's token", action, beyondToken[action])
-	case githubCLI.MatchString(script) && !ownToken && !onlyBuilds:
-		c.Warnf(at, CodeUnsupported, ownTokenHint, "%s cannot use the job's token", githubCLI.FindStringSubmatch(script)[1])
-	case action == "docker/login-action" && jobToken.MatchString(given["password"]),
-		strings.Contains(script, "login ghcr.io") && jobToken.MatchString(script+given["github_token"]):
-		c.Warnf(at, CodeUnsupported, ownTokenHint+", or push to $SLIPWAY_REGISTRY", "a registry such as ghcr.io refuses the job's token")
-	case action == "docker/build-push-action" && !ownToken && (given["context"] == "" || strings.Contains(given["context"], "defaultContext")):
-		c.Warnf(at, CodeUnsupported, "use actions/checkout, and set context: .", "%s fetches from the forge, which refuses the job's token", action)
+	if !s.container {
+		c.adviseOnImage(s)
 	}
-	if c.w.On != nil && c.w.On.PullRequest != nil && firstParent.MatchString(script) {
-		c.Warnf(at, CodeUnsupported, "compare with github.event.pull_request.base.sha",
+	if c.w.On != nil && c.w.On.PullRequest != nil && firstParent.MatchString(s.script) {
+		c.Warnf(s.at, CodeUnsupported, "compare with github.event.pull_request.base.sha",
 			"the parent of HEAD is not the base of a pull request, because its run checks out the head and not a merge")
 	}
 }
 
-func (c *compiler) adviseOnImage(at *yaml.Node, uses, script string) {
-	if systemctl.MatchString(script) {
-		c.Warnf(at, CodeUnsupported, "use services", "systemctl fails, because no systemd runs in a job")
-	}
-	if !c.machine.defaultImage || c.machine.container {
-		return
-	}
-	for _, tool := range missingTools {
-		use := tool.use.FindStringSubmatch(script)
-		installs := tool.provider.MatchString(uses+script) || anyInstaller.MatchString(uses)
-		if slices.Contains(c.machine.settled, tool.use.String()) || (use == nil && !installs) {
-			continue
-		}
-		c.machine.settled = append(c.machine.settled, tool.use.String())
-		if !installs {
-			c.Warnf(at, codeImage, "install it in an earlier step", "the default runner image lacks the program for %s", use[1])
-		}
-	}
+func (c *compiler) mayRunOnLinux(s *advisedStep) bool {
+	condition := actionsexpr.Unwrap(s.keys["if"])
+	return slices.ContainsFunc(s.combinations, func(known facts) bool {
+		known.work = &c.adviceWork
+		return condition == "" || known.predict(condition, nil) != actionsexpr.Never
+	})
+}
+
+// notAFork matches the comparisons that hold in every run of the repository's own branches.
+var notAFork = regexp.MustCompile(`github\.event\.pull_request\.head\.repo\.full_name == github\.repository\b|github\.repository(_owner)? == '[^']*'`)
+
+func (c *compiler) record(s *advisedStep, o obstacle) {
+	o.line = c.Line(s.at)
+	o.condition = notAFork.ReplaceAllString(actionsexpr.Unwrap(s.keys["if"]), "true")
+	o.continueOnError = s.keys["continue-on-error"]
+	c.obstacles[s.job] = append(c.obstacles[s.job], o)
 }
 
 var missingEventMember = regexp.MustCompile(`(?i)\bevent\.pull_request\.(commits|changed_files|additions|deletions|merge_commit_sha)\b`)

@@ -112,15 +112,6 @@ func (c *compiler) shell(n *yaml.Node) {
 
 var remoteAction = regexp.MustCompile(`^(?:https?://[^/\s]+/)?([\w.-]+/[\w.-]+)(/[^@\s]*)?@(\S+)$`)
 
-// githubOnly lists the actions that need a service of GitHub itself.
-var githubOnly = map[string]string{
-	"github/codeql-action": "code scanning", "actions/dependency-review-action": "dependency graph", "ossf/scorecard-action": "API",
-	"actions/deploy-pages": "Pages", "actions/configure-pages": "Pages", "dependabot/fetch-metadata": "Dependabot",
-	"actions/attest": "attestations", "actions/attest-build-provenance": "attestations", "actions/attest-sbom": "attestations",
-}
-
-var oldArtifacts = regexp.MustCompile(`^actions/(up|down)load-artifact@v[123]($|\.)`)
-
 // action checks the uses of a step.
 func (c *compiler) action(m fields) {
 	n := m.at("uses")
@@ -148,11 +139,5 @@ func (c *compiler) action(m fields) {
 		}
 	case parts == nil:
 		c.Errorf(n, codeValue, "write OWNER/REPO@REF, ./PATH, $/PATH or docker://IMAGE", "%q is not an action", brief(uses))
-	case githubOnly[strings.ToLower(parts[1])] != "":
-		c.Warnf(n, CodeUnsupported, "", "%s needs GitHub's %s, which a job's token cannot reach", parts[1], githubOnly[strings.ToLower(parts[1])])
-	case strings.EqualFold(parts[1], "actions/download-artifact") && c.hasKey(m.at("with"), "github-token"):
-		c.Warnf(n, CodeUnsupported, "remove github-token", "a job can download only the artifacts of its own run")
-	case oldArtifacts.MatchString(uses):
-		c.Warnf(n, CodeUnsupported, "use v4 or later", "%s uses an artifact protocol that GitHub has retired and Slipway does not serve", uses)
 	}
 }

@@ -31,6 +31,11 @@ type compiler struct {
 	textBytes    int
 	machine      machine // of the job that is being read
 	constants    scope   // evaluates the matrices without expressions, within one limit
+
+	obstacles  map[*ci.ActionsJob][]obstacle
+	adviceWork int
+	// skipUnread accepts the call of a workflow that the Reader has no access to. The result serves only a forecast.
+	skipUnread bool
 }
 
 // sourceFile is what the compiler knows of a file beyond its stored form.
@@ -46,7 +51,7 @@ type sourceFile struct {
 func newCompiler(d *spec.Document, read Reader) *compiler {
 	return &compiler{
 		reader: reader{Document: d}, read: read, index: map[Ref]int{}, commits: map[Ref]string{}, jobs: map[*ci.ActionsJob]*yaml.Node{},
-		constants: newScope(nil), w: &ci.Workflow{Version: 1, Actions: &ci.ActionsWorkflow{}},
+		constants: newScope(nil), w: &ci.Workflow{Version: 1, Actions: &ci.ActionsWorkflow{}}, obstacles: map[*ci.ActionsJob][]obstacle{},
 	}
 }
 
@@ -114,6 +119,8 @@ func (c *compiler) file(f *sourceFile, root *yaml.Node, level int) {
 	}
 	f.Shared = encode(shared)
 	common := jobDefaults{secrets: namesRead("secrets", c.refs[before:]), permissions: c.permissions(m.at("permissions"))}
+	common.env = c.settings(m.at("env"))
+	common.shell = c.defaultShell(m.at("defaults"))
 	common.cacheMode = c.cacheMode(m.at("cache-mode"))
 	c.jobList(f, cmp.Or(m.at("jobs"), &yaml.Node{Kind: yaml.MappingNode, Line: root.Line, Column: root.Column}), common, level)
 }
@@ -173,6 +180,9 @@ func (c *compiler) load(ref Ref, at *yaml.Node, level int) int {
 	revision, pinned := Ref{Repo: ref.Repo, Ref: ref.Ref}, ref
 	pinned.Ref = cmp.Or(c.commits[revision], ref.Ref)
 	text, commit, err := c.read(pinned)
+	if errors.Is(err, ErrUnavailable) && c.skipUnread {
+		return -1
+	}
 	if errors.Is(err, ErrUnavailable) {
 		c.Errorf(at, CodeUnread, "the server reads it when the workflow runs", "cannot check %s: %v", ref, err)
 		return -1

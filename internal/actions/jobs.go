@@ -27,6 +27,9 @@ type jobDefaults struct {
 	secrets     []string // that its env reads
 	permissions map[string]string
 	cacheMode   string
+	// env and shell serve only the warnings.
+	env   map[string]string
+	shell string
 }
 
 func (c *compiler) jobList(f *sourceFile, n *yaml.Node, common jobDefaults, level int) {
@@ -66,7 +69,7 @@ func (c *compiler) jobList(f *sourceFile, n *yaml.Node, common jobDefaults, leve
 		if m.at("uses") != nil {
 			c.caller(f, job, m, level)
 		} else {
-			c.runnerJob(f, job, m, combinations, common.secrets)
+			c.runnerJob(f, job, m, combinations, common)
 		}
 	}
 	c.checkCycles(&f.ActionsFile)
@@ -178,6 +181,9 @@ func (c *compiler) permissions(n *yaml.Node) map[string]string {
 		if !slices.Contains(permissionScopes, name) {
 			c.Warnf(pair.Key, CodeUnsupported, "", "the permission %s has no effect: a job's token cannot reach that service", name)
 		}
+		if name == "security-events" && pair.Value.Value == "write" {
+			c.Warnf(pair.Key, CodeUnsupported, "keep a SARIF file as an artifact", "security-events: write has no effect: a job's token cannot reach code scanning")
+		}
 		if level := c.text(pair.Value, name); level == "read" || level == "write" {
 			granted[name] = level
 		} else if level != "none" {
@@ -234,9 +240,9 @@ func (c *compiler) caller(f *sourceFile, job *ci.ActionsJob, m fields, level int
 	}
 }
 
-// runnerJob reads a job that has steps. inherited has the secrets that the file's env reads.
-func (c *compiler) runnerJob(f *sourceFile, job *ci.ActionsJob, m fields, combinations frames, inherited []string) {
-	c.machine = machine{container: m.at("container") != nil}
+// runnerJob reads a job that has steps.
+func (c *compiler) runnerJob(f *sourceFile, job *ci.ActionsJob, m fields, combinations frames, common jobDefaults) {
+	c.machine = c.newMachine(job, m, common)
 	if m.at("runs-on") == nil {
 		c.Errorf(c.jobs[job], codeMissing, "as in runs-on: ubuntu-latest", "job %s has no runs-on", brief(job.ID))
 	} else {
@@ -258,7 +264,7 @@ func (c *compiler) runnerJob(f *sourceFile, job *ci.ActionsJob, m fields, combin
 	if slices.ContainsFunc(c.refs[before:], readsIdentity) {
 		addFeature(job, featureIdentity)
 	}
-	job.Secrets = nameList(slices.Concat(inherited, namesRead("secrets", c.refs[before:])))
+	job.Secrets = nameList(slices.Concat(common.secrets, namesRead("secrets", c.refs[before:])))
 }
 
 // runsOn reads the labels, and warns of those that are known not to run.
@@ -278,9 +284,15 @@ func (c *compiler) runsOn(job *ci.ActionsJob, n *yaml.Node, combinations frames)
 		}
 		labels, err := runsOn(job, cheapScope(contexts))
 		if err != nil {
+			c.machine.combinations = append(c.machine.combinations, linuxFacts())
 			continue // it needs contexts of the run
 		}
 		runner, why := MatchRunner(nil, labels)
+		if why == "" {
+			known := linuxFacts().inCombination(f)
+			known.wholeMatrix = !computed(job)
+			c.machine.combinations = append(c.machine.combinations, known)
+		}
 		if runner != nil {
 			c.noteDefaultImage(n, labels)
 		}

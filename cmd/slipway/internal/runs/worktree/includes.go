@@ -151,3 +151,9 @@ func (in *Includes) fetch(ctx context.Context, f spec.Include) (string, error) {
 	in.fetched[key] = dir
 	return dir, nil
 }
+
+// Predict returns the forecast for a GitHub Actions workflow, with the local workflows that it calls.
+func (in *Includes) Predict(ctx context.Context, file string, text []byte) *actions.Forecast {
+	include := spec.IncludeFunc(func(f spec.Include) ([]byte, error) { return in.read(ctx, f) })
+	return actions.Predict(text, spec.Options{File: file, Include: include})
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/localfile"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/worktree"
+	"github.com/slipway-ci/slipway/internal/actions"
 	"github.com/slipway-ci/slipway/internal/onboarding/project"
 	"github.com/slipway-ci/slipway/shared/service"
 	"github.com/slipway-ci/slipway/shared/spec"
@@ -36,6 +37,10 @@ func InitCommand(env *cli.Env) *cobra.Command {
 pushes and pull requests and caches for its dependencies. It recognizes Go, Node (npm, Yarn,
 pnpm, Bun), Python (pip, uv, Poetry), Ruby, PHP, Rust, Java (Maven, Gradle) and make.
 
+If the project has GitHub Actions workflows, say which of their jobs run, are held back or fail,
+and print the command that links them. If one of them runs tests, only --workflow-only creates
+another workflow.
+
 For a project that can be deployed, also create .slipway/service.yaml from its Dockerfile
 and Procfile. A static site or a Go, Node, Bun, Python, Ruby, PHP, Java or Rust service without
 a Dockerfile gets one, with a .dockerignore.
@@ -52,7 +57,7 @@ The command keeps the files that exist, and prints what it chose.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return initProject(cmd.Context(), env, o) },
 	}
 	cmd.Flags().BoolVar(&o.force, "force", false, "replace the files in .slipway directories; the project's Dockerfile is never replaced")
-	cmd.Flags().BoolVar(&o.workflowOnly, "workflow-only", false, "create no service file and no Dockerfile")
+	cmd.Flags().BoolVar(&o.workflowOnly, "workflow-only", false, "create only the workflow, also beside GitHub Actions workflows")
 	cmd.Flags().BoolVar(&o.noCompose, "no-compose", false, "ignore the Compose file")
 	return cmd
 }
@@ -65,8 +70,11 @@ type initResult struct {
 	// Refusal says why there is no service file.
 	Refusal string         `json:"refusal,omitempty"`
 	Compose *composeResult `json:"compose,omitempty"`
+	existingCI
 
 	force bool
+	// adopted is the GitHub Actions workflow that takes the place of a generated one, or nil.
+	adopted *actions.Forecast
 }
 
 type starterFile struct {
@@ -98,19 +106,30 @@ func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 	prefix, err := worktree.Git(ctx, ".", "rev-parse", "--show-prefix")
 	if err != nil {
 		next = "git init && " + next
-	} else if prefix != "" {
-		next += " -f " + filepath.FromSlash(workflow.Path)
 	}
 	found, err := inspect(ctx, o.force)
 	if err != nil {
 		return err
 	}
-	result := &initResult{Kept: []string{}, force: o.force}
+	result := &initResult{Written: []starterFile{}, Kept: []string{}, force: o.force}
 	dir := strings.TrimSuffix(prefix, "/")
 	tested := workflow.fillWorkflow(found.tests, path.Join(dir, found.testsDir), defaultBranch(ctx))
-	gated := result.add(workflow) && tested
+	result.existingCI = findCI(ctx, dir)
+	if !o.workflowOnly && !exists(workflow.Path) {
+		result.adopted = result.tests()
+	}
+	gated := false
+	if result.adopted != nil {
+		next += runArguments(result.adopted)
+	} else {
+		gated = result.add(workflow) && tested
+		if dir != "" {
+			next += " -f " + filepath.FromSlash(workflow.Path)
+		}
+	}
 	if !o.workflowOnly {
 		if err := result.addServices(ctx, o, found, gated); err != nil {
+			result.printExisting(env)
 			return err
 		}
 	}
@@ -124,13 +143,14 @@ func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 	if !o.workflowOnly && project.HasMisnamedService(os.DirFS(".")) && !env.Quiet {
 		fmt.Fprintf(env.Err, "note: `slipway up` and pushes read only %s; rename %s to use it\n", spec.ServicePath, project.MisnamedService)
 	}
-	if len(result.Written) == 0 {
+	if len(result.Written) == 0 && result.adopted == nil {
+		result.printExisting(env)
 		return cli.Usagef("%s already exists; edit it, and check it with `slipway lint`", filepath.FromSlash(workflow.Path))
 	}
 	if err := result.write(); err != nil {
 		return err
 	}
-	if dir != "" && !env.Quiet {
+	if dir != "" && result.Link == "" && !env.Quiet {
 		fmt.Fprintf(env.Err, "note: for triggers, link this directory with `slipway repo link URL --path %s`\n", dir)
 	}
 	var paths []string
@@ -139,11 +159,25 @@ func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 	}
 	return env.PrintValue(result, strings.Join(paths, "\n"), func() error {
 		text := result.String() + "check it with: slipway lint\nrun it with:   " + next
+		if result.Link != "" {
+			text += "\nlink it with:  " + result.Link
+		}
 		if !o.workflowOnly && result.Refusal == "" {
 			text += "\ndeploy it:     slipway up"
 		}
 		return env.Line("%s", text)()
 	})
+}
+
+// printExisting describes the project's CI when the command fails, because that does not depend on the failure.
+func (r *initResult) printExisting(env *cli.Env) {
+	if env.Quiet {
+		return
+	}
+	fmt.Fprint(env.Err, r.summary())
+	if r.Link != "" {
+		fmt.Fprintln(env.Err, "link it with: "+r.Link)
+	}
 }
 
 // warnOfIgnored names the planned files that git ignores. A pattern for a binary can match the directory of its service.
@@ -290,18 +324,32 @@ func (r *initResult) addService(p *inspection, gated bool) error {
 		s.Notes = append(s.Notes, "no port was found, so the service is a worker without a URL; set deploy.port if it serves requests")
 	}
 	planned := starterFile{Path: file, text: s.Text, summary: "service " + opt.Name, Notes: slices.Concat(s.Notes, s.SetUp)}
-	r.add(withGate(planned, gated))
+	written := r.add(r.withGate(planned, gated))
+	if written && p.Recipe == nil { // a recipe has this warning itself
+		r.warnOfSQLite(p.Project)
+	}
 	return nil
+}
+
+func (r *initResult) warnOfSQLite(p *project.Project) {
+	user := p.SQLiteUser()
+	if user != "" {
+		r.Warnings = append(r.Warnings, fmt.Sprintf(project.SQLiteWarning, user))
+	}
 }
 
 const releaseLine = "\nrelease: workflow # only a commit that passes this workflow becomes a release"
 
 // withGate makes a service's releases wait for the workflow beside its file, or notes that they do not.
 // Every service file that builds the project's source passes through it.
-func withGate(f starterFile, tested bool) starterFile {
-	if tested {
+func (r *initResult) withGate(f starterFile, tested bool) starterFile {
+	switch {
+	case tested:
 		f.text = strings.Replace(f.text, "\ndeploy:", releaseLine+"\ndeploy:", 1)
-	} else {
+	case r.adopted != nil:
+		f.Notes = append(f.Notes, "releases do not wait for tests; require "+filepath.ToSlash(r.adopted.File)+
+			" for merges, or build the image in it and set `release` in place of `build`")
+	default:
 		f.Notes = append(f.Notes, "releases do not wait for tests; `release: WORKFLOW` makes them")
 	}
 	return f
@@ -321,6 +369,10 @@ func (r *initResult) write() error {
 
 func (r *initResult) String() string {
 	var b strings.Builder
+	b.WriteString(r.summary())
+	if r.adopted != nil {
+		fmt.Fprintf(&b, "wrote no workflow, because %s runs tests; `slipway init --workflow-only` writes one\n", r.adopted.File)
+	}
 	for _, f := range r.Written {
 		fmt.Fprintln(&b, strings.TrimSuffix("wrote "+filepath.FromSlash(f.Path)+" ("+f.summary+")", " ()"))
 		for _, note := range f.Notes {

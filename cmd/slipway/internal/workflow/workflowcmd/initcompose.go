@@ -43,7 +43,7 @@ func (r *initResult) addCompose(ctx context.Context, found *inspection, gated bo
 		return false, nil
 	}
 	if err != nil {
-		return false, cli.Usagef("%v\n`slipway init --no-compose` ignores the Compose file", err)
+		return false, cli.Usagef("%v\n`slipway init --workflow-only` writes only the test workflow, and `slipway init --no-compose` ignores the Compose file", err)
 	}
 	for _, f := range converted.Files {
 		file := starterFile{Path: f.Path, Notes: f.Notes, text: f.Text}
@@ -52,9 +52,9 @@ func (r *initResult) addCompose(ctx context.Context, found *inspection, gated bo
 		}
 		switch {
 		case f.Path == spec.ServicePath:
-			file = withGate(file, gated)
+			file = r.withGate(file, gated)
 		case f.Project != nil:
-			file = withGate(file, r.addTests(ctx, f, dir.Path))
+			file = r.withGate(file, r.addTests(ctx, f, dir.Path))
 		}
 		old, _ := os.ReadFile(f.Path) // it need not exist
 		if !r.add(file) && strings.Replace(string(old), releaseLine, "", 1) != f.Text {
@@ -85,6 +85,9 @@ func (r *initResult) addTests(ctx context.Context, f compose.File, prefix string
 		return false
 	}
 	workflow := starterFile{Path: workflowIn(path.Dir(path.Dir(f.Path)))}
+	if r.adopted != nil && !exists(workflow.Path) {
+		return false
+	}
 	tested := workflow.fillWorkflow(f.Project, path.Join(prefix, f.Context), defaultBranch(ctx))
 	return tested && r.add(workflow)
 }
@@ -103,11 +106,12 @@ type composeSecret struct {
 
 func (r *composeResult) String() string {
 	var b strings.Builder
-	fmt.Fprintln(&b, "converted "+strings.Join(r.Files, " and "))
-	if len(r.Omitted) > 0 {
+	fmt.Fprintln(&b, "converted "+strings.Join(r.Files, " and ")+"; docs/delivery/up.md lists what differs from Compose in every project")
+	omitted := slices.DeleteFunc(slices.Clone(r.Omitted), compose.Omission.General)
+	if len(omitted) > 0 {
 		fmt.Fprintln(&b, "not carried over:")
 	}
-	for _, omission := range r.Omitted {
+	for _, omission := range omitted {
 		fmt.Fprintln(&b, "  - "+omission.String())
 	}
 	if len(r.Secrets) > 0 {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kballard/go-shellquote"
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
@@ -37,10 +38,14 @@ func LintCommand(env *cli.Env) *cobra.Command {
 		Use:   "lint [FILE...]",
 		Short: "Check workflow, service and policy files for errors",
 		Long: `Check workflow, service and policy files without a server, and report all problems in one pass.
-The default is every file in the nearest .slipway/ and in those below the current directory or,
-without any, in .github/workflows and .gitea/workflows;
-a FILE of - reads standard input. For a GitHub Actions workflow, it also lists what Slipway cannot run.
-The exit code is 7 if there are errors, and 0 if there are only warnings.`,
+The default is every file in the nearest .slipway/, in those below the current directory, and in
+.github/workflows and .gitea/workflows; a FILE of - reads standard input.
+
+For each job of a GitHub Actions workflow, it says whether the job runs, is held back or fails
+on the default runners. The last line starts with "ok" only if every workflow can pass.
+
+The exit code is 7 if there are errors, and otherwise 0. Beside files in .slipway/, the errors
+of an Actions workflow count only if you name it.`,
 		Example: `  slipway lint
   slipway lint --format github .slipway/release.yaml`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -57,54 +62,102 @@ The exit code is 7 if there are errors, and 0 if there are only warnings.`,
 	return cmd
 }
 
+// nativeFiles lists the files in the .slipway directories of a project and below the working directory.
+func nativeFiles(ctx context.Context, project string) (files []string) {
+	for _, pattern := range []string{".slipway/*.yaml", ".slipway/*.yml"} {
+		hits, _ := filepath.Glob(filepath.Join(project, pattern)) // the pattern is valid
+		files = append(files, hits...)
+	}
+	for _, file := range worktree.ProjectFiles(ctx, ".") {
+		if !slices.Contains(files, filepath.FromSlash(file)) {
+			files = append(files, filepath.FromSlash(file))
+		}
+	}
+	return slices.DeleteFunc(files, ignored)
+}
+
+// lintReport is the result for all files.
+type lintReport struct {
+	problems  spec.Problems
+	workflows forecasts
+}
+
 func lint(ctx context.Context, env *cli.Env, files []string, format string) error {
+	// A project with files of its own may keep its Actions workflows for GitHub, so their errors are warnings.
+	var optional []string
 	if len(files) == 0 {
 		top := worktree.ProjectDir(ctx)
-		for _, pattern := range []string{".slipway/*.yaml", ".slipway/*.yml"} {
-			hits, err := filepath.Glob(filepath.Join(top, pattern))
-			if err != nil {
-				return err
-			}
-			files = append(files, hits...)
+		files = nativeFiles(ctx, top)
+		existing := actionsFiles(top)
+		if len(files) > 0 {
+			optional = existing
 		}
-		for _, file := range worktree.ProjectFiles(ctx, ".") {
-			if !slices.Contains(files, filepath.FromSlash(file)) {
-				files = append(files, filepath.FromSlash(file))
-			}
-		}
-		files = slices.DeleteFunc(files, ignored)
-		if len(files) == 0 {
-			for _, dir := range actions.Directories {
-				hits, _ := filepath.Glob(filepath.Join(top, dir, "*.y*ml")) // the pattern is valid
-				files = append(files, hits...)
-			}
-		}
-		if len(files) == 0 {
-			return cli.Usagef("no workflow to check: there is no .slipway/*.yaml here; name a file, or `slipway init` writes one")
-		}
+		files = append(files, existing...)
 	}
-	var all spec.Problems
+	if len(files) == 0 {
+		return cli.Usagef("no workflow to check: there is no .slipway/*.yaml here; name a file, or `slipway init` writes one%s", portingNotes(otherCI()))
+	}
+	var report lintReport
 	for _, file := range files {
-		found, err := lintFile(ctx, env, file)
-		if err != nil {
+		found, err := report.check(ctx, env, file)
+		switch {
+		case slices.Contains(optional, file) && err != nil:
+			report.workflows = append(report.workflows, unreadable(file, err))
+		case slices.Contains(optional, file):
+			for i := range found {
+				found[i].Severity = spec.Warning
+			}
+		case err != nil:
 			return err
 		}
-		all = append(all, found...)
+		report.problems = append(report.problems, found...)
 	}
-	if err := printProblems(env, all, format); err != nil {
+	report.workflows = report.workflows.withoutCalled()
+	if err := report.printProblems(env, format); err != nil {
 		return err
 	}
-	failed := slices.ContainsFunc(all, func(p spec.Problem) bool { return p.Severity == spec.Error })
-	if failed {
-		return &cli.ExitError{Code: cli.ExitLint}
-	}
 	if format == "text" && !env.Quiet {
-		fmt.Fprintf(env.Out, "%s: %s, %s\n", env.Style(env.Out).Green("ok"), render.Count(len(files), "file"), render.Count(len(all), "warning"))
+		report.printSummary(env, len(files))
+	}
+	if len(report.problems.Errors()) > 0 {
+		return &cli.ExitError{Code: cli.ExitLint}
 	}
 	return nil
 }
 
-func lintFile(ctx context.Context, env *cli.Env, file string) (spec.Problems, error) {
+// blockingCodes are those of the warnings about a native step that cannot pass.
+var blockingCodes = []string{"unsupported_system", "foreign_command"}
+
+func (r *lintReport) printSummary(env *cli.Env, files int) {
+	fmt.Fprint(env.Out, r.workflows)
+	flags := r.workflows.linkFlags()
+	if len(flags) > 0 {
+		fmt.Fprintln(env.Out, "to leave out the jobs that cannot work here, link with: "+shellquote.Join(flags...))
+	}
+	if len(r.problems.Errors()) > 0 {
+		return
+	}
+	var blocked []string
+	for _, p := range r.problems {
+		if slices.Contains(blockingCodes, p.Code) {
+			blocked = append(blocked, filepath.Base(p.File))
+		}
+	}
+	for _, w := range r.workflows {
+		if !w.CanPass {
+			blocked = append(blocked, filepath.Base(w.File))
+		}
+	}
+	counts := render.Count(files, "file") + ", " + render.Count(len(r.problems), "warning")
+	if len(blocked) > 0 {
+		fmt.Fprintf(env.Out, "%s: %s; see %s\n", env.Style(env.Out).Paint("33", "not ready"), counts, strings.Join(slices.Compact(blocked), ", "))
+		return
+	}
+	fmt.Fprintf(env.Out, "%s: %s\n", env.Style(env.Out).Green("ok"), counts)
+}
+
+// check returns the problems of a file, and records its forecast if it is a GitHub Actions workflow.
+func (r *lintReport) check(ctx context.Context, env *cli.Env, file string) (spec.Problems, error) {
 	info, err := os.Stat(file)
 	if err == nil && info.IsDir() {
 		return nil, cli.Usagef("%s is a directory; name the workflow files in it", file)
@@ -133,17 +186,21 @@ func lintFile(ctx context.Context, env *cli.Env, file string) (spec.Problems, er
 		in.Fetching = func(repo, ref string) { fmt.Fprintf(env.Err, "fetching %s at %s\n", repo, ref) }
 	}
 	problems := in.Parse(ctx, file, text)
+	if isActions {
+		r.workflows = append(r.workflows, in.Predict(ctx, file, text))
+	}
 	return append(problems, lintFilters(ctx, file, in.Workflow)...), nil
 }
 
-func printProblems(env *cli.Env, all spec.Problems, format string) error {
+func (r *lintReport) printProblems(env *cli.Env, format string) error {
+	all := r.problems
 	switch format {
 	case "json":
 		rows := []lintRow{}
 		for _, p := range all {
 			rows = append(rows, lintRow{p.File, p.Line, p.Col, string(p.Severity), p.Code, p.Msg, p.Hint})
 		}
-		raw, err := json.Marshal(map[string]any{"problems": rows})
+		raw, err := json.Marshal(map[string]any{"problems": rows, "workflows": append(forecasts{}, r.workflows...)})
 		if err != nil {
 			return err
 		}
