@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/delivery/contributors"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/usage"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/cluster/paging"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -31,6 +32,7 @@ const (
 
 	defaultQueued = 100
 	maxQueued     = 1000
+	maxWaitHours  = 24
 )
 
 // dashboardService serves DashboardService.
@@ -251,6 +253,10 @@ func (s dashboardService) ListQueue(ctx context.Context, req *pb.ListQueueReques
 	}
 	res, why := &pb.ListQueueResponse{Reasons: map[string]int32{}}, s.a.whys(ctx)
 	v := s.a.cfg.Store.View()
+	res.Waits, err = queueWaits(v, visible, req.GetWaitHours())
+	if err != nil {
+		return nil, err
+	}
 	v.ActiveRuns(func(r *ci.Run) bool {
 		if !visible(r.Tenant) {
 			return true
@@ -275,6 +281,27 @@ func (s dashboardService) ListQueue(ctx context.Context, req *pb.ListQueueReques
 		describeRequest(v.Run(ci.RunID(step.GetRun())), step)
 	}
 	return res, nil
+}
+
+func queueWaits(v *state.View, visible func(ci.TenantID) bool, hours int32) ([]*pb.QueueWaits, error) {
+	if hours == 0 {
+		return nil, nil
+	}
+	if hours < 0 || hours > maxWaitHours {
+		return nil, ci.FieldErrorf(ci.Invalid, "wait_hours", "wait_hours is %d; it must be between 0 and %d", hours, maxWaitHours)
+	}
+	waits := usage.NewWaits(time.Now(), time.Duration(hours)*time.Hour)
+	v.MatchingRuns(visible, state.RunFilter{}, "", func(r *ci.Run) bool {
+		waits.Add(r)
+		return true // an old run may have been retried
+	})
+	var periods []*pb.QueueWaits
+	for _, p := range waits.Periods() {
+		periods = append(periods, &pb.QueueWaits{
+			Start: timestamppb.New(p.Start), Attempts: int32(p.Attempts), MedianSeconds: p.Median.Seconds(), LongestSeconds: p.Longest.Seconds(),
+		})
+	}
+	return periods, nil
 }
 
 // describeRequest adds what a queued step asks of its host.

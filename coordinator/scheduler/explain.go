@@ -66,21 +66,21 @@ func (s survey) explainBusy() WhyNot {
 		}
 	}
 	var slots int
-	var cpu, memory int64
+	var free ci.Resources
 	reserved := ""
 	for _, h := range slices.Concat(s.hosts[noObstacle], s.hosts[noCapacity]) {
 		if h.Kept != "" {
 			reserved = fmt.Sprintf("; agent %s accepts no other steps until it has capacity for this one", h.Agent.Name)
 		}
 		slots = max(slots, h.Slots)
-		cpu = max(cpu, h.Free.MilliCPU)
-		memory = max(memory, h.Free.Memory)
+		free.MilliCPU = max(free.MilliCPU, h.Free.MilliCPU)
+		free.Memory = max(free.Memory, h.Free.Memory)
+		free.Disk = max(free.Disk, h.Free.Disk)
 	}
 	why := WhyNot{
 		Code:    ci.WaitAgentsFull,
 		Message: describeFull(s.count(noObstacle, noCapacity, reservedForOther)),
-		Detail: fmt.Sprintf("needs %.1f cores and %d MiB; free at best: %d slots, %.1f cores, %d MiB",
-			float64(n.Resources.MilliCPU)/1000, n.Resources.Memory>>20, slots, float64(cpu)/1000, memory>>20) + reserved,
+		Detail:  describeShortage(n.Resources, slots, free) + reserved,
 	}
 	if a := s.example(unhealthyHost); a != nil {
 		why.Detail += fmt.Sprintf("; agent %s is unhealthy: %s", a.Name, a.HealthCause())
@@ -90,6 +90,29 @@ func (s survey) explainBusy() WhyNot {
 		why.Message = s.failure() + ", so it waits for a slot on another host"
 	}
 	return why
+}
+
+// describeShortage compares what a step reserves with the most that any host has free.
+func describeShortage(want ci.Resources, slots int, free ci.Resources) string {
+	needs := "needs a slot"
+	has := fmt.Sprintf("; free at best: %d slots", slots)
+	add := func(want, free int64, format func(int64) string, suffix string) {
+		if want > 0 {
+			needs += ", " + format(want) + suffix
+			has += ", " + format(free) + suffix
+		}
+	}
+	add(want.MilliCPU, free.MilliCPU, cores, "")
+	add(want.Memory, free.Memory, ci.Size, " of memory")
+	add(want.Disk, free.Disk, ci.Size, " of disk")
+	return needs + has
+}
+
+func cores(milliCPU int64) string {
+	if milliCPU == 1000 {
+		return "1 core"
+	}
+	return fmt.Sprintf("%g cores", float64(milliCPU)/1000)
 }
 
 // failure describes where the step has failed.

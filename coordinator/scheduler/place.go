@@ -201,9 +201,9 @@ func (h *Host) mismatch(n *Need, sprintf func(format string, args ...any) string
 	case r.MilliCPU > c.MilliCPU:
 		return sprintf("it has %.1f cores, the step wants %.1f", float64(c.MilliCPU)/1000, float64(r.MilliCPU)/1000)
 	case r.Memory > c.Memory:
-		return sprintf("it has %d MiB of memory, the step wants %d", c.Memory>>20, r.Memory>>20)
+		return sprintf("it has %d MiB of memory, the step wants %d MiB", c.Memory>>20, r.Memory>>20)
 	case r.Disk > c.Disk && c.Disk > 0:
-		return sprintf("it has %d MiB of disk, the step wants %d", c.Disk>>20, r.Disk>>20)
+		return sprintf("it has %d MiB of disk, the step wants %d MiB", c.Disk>>20, r.Disk>>20)
 	}
 	return ""
 }

@@ -92,7 +92,7 @@ steps:
 		w = f.show(late.ID).step(t, "a").WaitReason
 		return w != nil && w.Code == "agents_full"
 	})
-	if !strings.Contains(w.Detail, "needs 0.2 cores") || !strings.Contains(w.Detail, "0 slots") {
+	if !strings.Contains(w.Detail, "needs a slot, 0.25 cores;") || !strings.Contains(w.Detail, "0 slots") {
 		t.Errorf("with eight steps on eight slots the ninth waits for %+v", w)
 	}
 	if out := f.must("step", "why", late.ID+"/a").stdout; !strings.Contains(out, "the only matching agent is full (needs") {

@@ -142,14 +142,11 @@ func timesOf(a *ci.Attempt) (entry attempt, end time.Time) {
 	if a.Reused != nil {
 		return attempt{Duration: a.Reused.Duration}, a.QueuedAt
 	}
-	backoff := max(0, a.NotBefore.Sub(a.QueuedSince))
+	wait, assigned := waitOf(a, a.FinishedAt)
+	entry.Wait = wait
 	if a.Agent == "" {
-		queued := max(0, a.FinishedAt.Sub(a.QueuedAt))
-		return attempt{Wait: max(0, queued-backoff)}, a.QueuedAt.Add(queued)
+		return entry, assigned
 	}
-	queued := a.AssignedAt.Sub(a.QueuedSince)
-	assigned := a.QueuedAt.Add(queued)
-	entry.Wait = max(0, queued-backoff)
 	entry.Started = !a.StartedAt.IsZero()
 	preparing := a.FinishedAt.Sub(assigned)
 	if entry.Started {

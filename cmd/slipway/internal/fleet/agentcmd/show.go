@@ -195,12 +195,17 @@ func (h *host) printUsage(env *cli.Env) error {
 		return format(part) + " of " + format(total)
 	}
 	cores := func(n float64) string { return fmt.Sprintf("%.1f", n) }
+	// A second total would contradict the capacity, which includes the blocks that are reserved for root.
+	disk := "-"
+	if usage.GetDisk() > 0 {
+		disk = fmt.Sprintf("%s, %s free", render.Size(usage.GetDiskUsed()), render.Size(usage.GetDisk()-usage.GetDiskUsed()))
+	}
 	reserved := h.agent.GetUsed()
 	capacity := h.agent.GetCapacity()
 	err := section(env, []string{"RESOURCE", "IN USE", "RESERVED"}, [][]string{
 		{"CPU", share(cores, usage.GetCpusUsed(), usage.GetCpus()), share(cores, reserved.GetCpu(), capacity.GetCpu())},
 		{"memory", share(render.Size, usage.GetMemoryUsed(), usage.GetMemory()), share(render.Size, reserved.GetMemory(), capacity.GetMemory())},
-		{"disk", share(render.Size, usage.GetDiskUsed(), usage.GetDisk()), share(render.Size, reserved.GetDisk(), capacity.GetDisk())},
+		{"disk", disk, share(render.Size, reserved.GetDisk(), capacity.GetDisk())},
 	})
 	if usage == nil {
 		fmt.Fprintf(env.Out, "the real use is unknown: %s\n", render.OneLine(h.usage.GetProblem()))

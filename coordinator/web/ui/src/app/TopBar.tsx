@@ -110,6 +110,7 @@ const shortcuts: [string, string][] = [
   ["Search the log", "/"],
   ["Show timestamps", "t"],
   ["Wrap lines", "w"],
+  ["Fill the window with the log", "e"],
   ["Show this list", "?"],
 ];
 

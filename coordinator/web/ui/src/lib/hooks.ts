@@ -40,7 +40,7 @@ export function useDebounced<T>(value: T, ms: number): T {
 }
 
 /** Binds a single key, unless the user is typing or a dialog or menu is open. */
-export function useShortcut(key: string, action: () => void): void {
+export function useShortcut(key: string | undefined, action: () => void): void {
   const onKey = useEffectEvent((event: KeyboardEvent) => {
     const busy = event.target instanceof Element && event.target.closest("input, textarea, select, [role=dialog], [role=menu]");
     if (event.key !== key || busy || event.ctrlKey || event.metaKey || event.altKey) return;

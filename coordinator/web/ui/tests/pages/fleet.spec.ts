@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { AdminService, RunService } from "@proto/api_pb";
 import { IdentityService } from "@proto/identity_pb";
 import { MemberService } from "@proto/signin_pb";
-import { checkAppearance } from "../support/appearance";
+import { checkAppearance, checkBothWidths } from "../support/appearance";
 import { button, expect, submitDialog, test } from "../support/test";
 
 const phone = { width: 390, height: 800 };
@@ -20,6 +20,9 @@ test("an agent's page shows its load and work, and only counts that of other ten
   const [agent] = (await fleet.api(AdminService).listAgents({})).agents;
   await signIn("member");
   await page.goto("/fleet/agents");
+  await expect(page.getByRole("meter", { name: "Memory in use" })).toHaveAttribute("aria-valuetext", /^[1-9].*iB in use$/);
+  await expect(page.getByRole("row", { name: agent?.name })).toContainText(/0\.5 of \d+ reserved/);
+  await checkBothWidths(page, "agents-load");
   await page.getByRole("link", { name: agent?.name, exact: true }).click();
 
   const running = page.getByRole("region", { name: "Running steps" });
@@ -51,7 +54,9 @@ test("the queue shows what a step asks for", async ({ page, fleet, tenant, signI
   const row = page.getByRole("row", { name: "render" });
   await expect(row).toContainText("gpu=large");
   await expect(row).toContainText("2 CPU");
-  await checkAppearance(page, "queue-request");
+  await page.getByLabel("Period").selectOption("6");
+  await expect(page.getByRole("img", { name: /: 1 step, median .*, longest / })).toHaveCount(1);
+  await checkBothWidths(page, "queue-request");
   await fleet.api(RunService).cancelRun({ run });
 });
 

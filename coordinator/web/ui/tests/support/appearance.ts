@@ -20,3 +20,12 @@ export async function checkAppearance(page: Page, name: string) {
     .soft(await page.evaluate(() => document.documentElement.scrollWidth - innerWidth), `horizontal overflow of ${name}`)
     .toBeLessThanOrEqual(0);
 }
+
+/** Checks a page at its current size and at a phone's. */
+export async function checkBothWidths(page: Page, name: string) {
+  const size = page.viewportSize();
+  await checkAppearance(page, name);
+  await page.setViewportSize({ width: 390, height: 800 });
+  await checkAppearance(page, `${name}-phone`);
+  if (size) await page.setViewportSize(size);
+}

@@ -11,6 +11,7 @@ import { Table } from "@/components/Table";
 import { Ago, Elapsed, ExactTime } from "@/components/Time";
 import { actorName, bytes, count, sentence, shortId, words } from "@/lib/format";
 import { paths, withQuery } from "@/lib/paths";
+import { cores } from "./AgentLoad";
 import { AgentBadge, labels } from "./AgentState";
 import { DrainButtons, DrainEffects } from "./Drain";
 
@@ -95,7 +96,6 @@ function Host({ agent, host }: { agent: Agent; host: InspectAgentResponse }) {
 }
 
 const others = (n: number, noun: string) => n > 0 && `Not listed: ${count(n, noun)} of other tenants.`;
-const cores = (n: number) => String(Math.round(n * 100) / 100);
 const reservation = (r: Resources | undefined) =>
   [r?.cpu && `${cores(r.cpu)} CPU`, r?.memory && bytes(r.memory)].filter(Boolean).join(", ") || "–";
 
@@ -137,8 +137,8 @@ function Usage({ agent: { id, used, capacity } }: { agent: Agent }) {
     { name: "Memory", format: bytes, real: [usage?.memoryUsed, usage?.memory], reserved: [used?.memory, capacity?.memory] },
     { name: "Disk", format: bytes, real: [usage?.diskUsed, usage?.disk], reserved: [used?.disk, capacity?.disk] },
   ];
-  const meter = (label: string, format: (n: number) => string, [part = 0, total = 0]: (number | undefined)[]) =>
-    total > 0 ? <Meter label={label} used={part} limit={total} text={`${format(part)} of ${format(total)}`} /> : "–";
+  const meter = (label: string, [part = 0, total = 0]: (number | undefined)[], text: (part: number, total: number) => string) =>
+    total > 0 ? <Meter label={label} used={part} limit={total} text={text(part, total)} /> : "–";
   return (
     <Card
       title="Resources"
@@ -151,8 +151,8 @@ function Usage({ agent: { id, used, capacity } }: { agent: Agent }) {
         rowKey={({ name }) => name}
         columns={[
           { title: "Resource", cell: ({ name }) => <strong>{name}</strong> },
-          { title: "In use", cell: ({ name, format, real }) => (isPending ? "Measuring…" : meter(`${name} in use`, format, real)) },
-          { title: "Reserved", cell: ({ name, format, reserved }) => meter(`${name} reserved`, format, reserved) },
+          { title: "In use", cell: ({ name, format, real }) => (isPending ? "Measuring…" : meter(`${name} in use`, real, (part, total) => `${format(part)}, ${format(Math.max(total - part, 0))} free`)) },
+          { title: "Reserved", cell: ({ name, format, reserved }) => meter(`${name} reserved`, reserved, (part, total) => `${format(part)} of ${format(total)}`) },
         ]}
       />
     </Card>

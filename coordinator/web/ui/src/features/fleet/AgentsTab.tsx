@@ -10,9 +10,9 @@ import { Card } from "@/components/Layout";
 import { Empty, Loaded } from "@/components/States";
 import { Meter } from "@/components/Status";
 import { Table } from "@/components/Table";
-import { bytes } from "@/lib/format";
 import { useFilters } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
+import { AgentLoad } from "./AgentLoad";
 import { AgentState, labels } from "./AgentState";
 import { DrainButtons, GroupButtons } from "./Drain";
 
@@ -61,28 +61,8 @@ export function AgentsTab() {
                 },
                 { title: "State", cell: (agent) => <AgentState agent={agent} /> },
                 { title: "Steps", cell: (agent) => <Steps agent={agent} /> },
-                {
-                  title: "CPUs",
-                  cell: ({ used, capacity }) => (
-                    <Meter
-                      label="Reserved CPUs"
-                      used={used?.cpu ?? 0}
-                      limit={capacity?.cpu ?? 0}
-                      text={`${used?.cpu ?? 0} of ${capacity?.cpu ?? 0}`}
-                    />
-                  ),
-                },
-                {
-                  title: "Memory",
-                  cell: ({ used, capacity }) => (
-                    <Meter
-                      label="Reserved memory"
-                      used={used?.memory ?? 0}
-                      limit={capacity?.memory ?? 0}
-                      text={`${bytes(used?.memory ?? 0)} of ${bytes(capacity?.memory ?? 0)}`}
-                    />
-                  ),
-                },
+{ title: "CPUs", cell: (agent) => <AgentLoad agent={agent} resource="cpu" /> },
+{ title: "Memory", cell: (agent) => <AgentLoad agent={agent} resource="memory" /> },
                 { cell: (agent) => <DrainButtons agent={agent} /> },
               ]}
             />

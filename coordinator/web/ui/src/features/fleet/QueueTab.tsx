@@ -11,6 +11,7 @@ import { Table } from "@/components/Table";
 import { Elapsed } from "@/components/Time";
 import { bytes, count, sentence, shortId, words } from "@/lib/format";
 import { paths } from "@/lib/paths";
+import { QueueWaits } from "./QueueWaits";
 
 /** These reasons pass without an operator's help. */
 const ordinary = ["fair_share", "agents_full", "backoff", "host_starting"];
@@ -30,6 +31,7 @@ export function QueueTab() {
             <Stat label="Running steps" value={running.toLocaleString("en")} />
             <Stat label="Ready agents" value={`${ready.length} of ${agents.length}`} />
           </div>
+          <QueueWaits />
           <Card
             title="Queue"
             lead={total > steps.length ? `The ${steps.length} oldest of ${count(total, "step")}.` : "Oldest first."}

@@ -1,5 +1,5 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { ArrowDownToLine, ArrowUpToLine, Clock, Download, ScrollText, WrapText } from "lucide-react";
+import { ArrowDownToLine, ArrowUpToLine, Clock, Download, Maximize2, Minimize2, ScrollText, WrapText } from "lucide-react";
 import { useCallback, useEffect, useRef, useState, useSyncExternalStore } from "react";
 import { LogService } from "@proto/views_pb";
 import { report } from "@/api/action";
@@ -42,6 +42,9 @@ export function LogViewer({ log, lines, failed }: Props) {
   const [wrap, toggleWrap] = usePreference("wrap", true);
   useShortcut("t", toggleTimestamps);
   useShortcut("w", toggleWrap);
+  const [expanded, setExpanded] = useState(false);
+  useShortcut("e", () => setExpanded(!expanded));
+  useShortcut(expanded ? "Escape" : undefined, () => setExpanded(false));
 
   const [selected, setSelected] = useState(linkedRange);
   const [found, setFound] = useState<Found>({ line: undefined, highlight: "" });
@@ -148,7 +151,7 @@ export function LogViewer({ log, lines, failed }: Props) {
   return (
     <>
       {excerpt?.matched && <Excerpt excerpt={excerpt} onGoTo={goTo} />}
-      <div className="log">
+      <div className={expanded ? "log expanded" : "log"}>
         <div className="log-toolbar">
           <SearchBox
             log={source.ref}
@@ -169,6 +172,7 @@ export function LogViewer({ log, lines, failed }: Props) {
             <Button variant="quiet" icon={Clock} label="Timestamps" aria-pressed={timestamps} onClick={toggleTimestamps} />
             <Button variant="quiet" icon={WrapText} label="Wrap lines" aria-pressed={wrap} onClick={toggleWrap} />
             <Button variant="quiet" icon={Download} label="Download the log" onClick={() => report(download())} />
+<Button variant="quiet" icon={expanded ? Minimize2 : Maximize2} label="Fill the window" aria-pressed={expanded} onClick={() => setExpanded(!expanded)} />
           </div>
         </div>
         {error !== undefined && isTransient(error) && (

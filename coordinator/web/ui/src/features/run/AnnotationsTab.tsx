@@ -8,16 +8,13 @@ import { Badge } from "@/components/Status";
 import { Table } from "@/components/Table";
 import { count } from "@/lib/format";
 import { paths } from "@/lib/paths";
-import type { Tone } from "@/lib/states";
-import { ReportProblems, resultClient, useReports } from "./reports";
+import { annotationTone, ReportProblems, useAnnotations } from "./reports";
 import type { RunTabProps } from "./RunPage";
 
 const Markdown = lazy(() => import("./Markdown"));
 
-const tones: Record<string, Tone> = { error: "danger", warning: "warning" };
-
 export function AnnotationsTab({ run }: RunTabProps) {
-  const query = useReports(run, ["annotations"], (signal) => resultClient.listAnnotations({ run: run.id }, { signal }));
+  const query = useAnnotations(run);
   return (
     <div className="run-scroll reports">
       <Loaded query={query}>{(data) => <Annotations run={run.id} data={data} />}</Loaded>
@@ -35,13 +32,13 @@ function Annotations({ run, data: { annotations, omitted, problems } }: { run: s
         <Card>
           <Empty icon={MessageSquareText} title="No annotations">
             <p>
-              To show lint findings or notes here, name their files under <code>annotations</code> in a step.
+              To show lint findings or notes here, name their files under <code>annotations</code> in a step, or run <code>slipway step annotate</code>.
             </p>
           </Empty>
         </Card>
       )}
-      {notes.map(({ step, file, format, message }) => (
-        <Card key={`${step}/${format}/${file}`} title={`${step}: ${file}`} padded>
+      {notes.map(({ step, file, format, level, message }, index) => (
+        <Card key={index} title={[step, file].filter(Boolean).join(": ")} actions={annotationTone(level) !== "neutral" && <Badge tone={annotationTone(level)}>{level}</Badge>} padded>
           <div className="report-text">
             <Suspense fallback={<Loading />}>{format === "markdown" ? <Markdown text={message} /> : <pre>{message}</pre>}</Suspense>
           </div>
@@ -53,7 +50,7 @@ function Annotations({ run, data: { annotations, omitted, problems } }: { run: s
             rows={findings}
             rowKey={(_, index) => String(index)}
             columns={[
-              { title: "Level", cell: ({ level }) => <Badge tone={tones[level] ?? "neutral"}>{level}</Badge> },
+              { title: "Level", cell: ({ level }) => <Badge tone={annotationTone(level)}>{level}</Badge> },
               {
                 title: "Location",
                 cell: ({ file, line, column }) => <code>{[file, line, line && column].filter(Boolean).join(":")}</code>,

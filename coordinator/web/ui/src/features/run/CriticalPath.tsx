@@ -30,6 +30,7 @@ export function Segments({ segments, total }: { segments: PathSegment[]; total: 
 export function PathSummary({ path }: { path: CriticalPath }) {
   const phases = { waiting: path.waitingSeconds, preparing: path.preparingSeconds, running: path.runningSeconds };
   const [longest] = path.segments.filter(({ phase, seconds }) => phase === "waiting" && seconds >= 1).sort((a, b) => b.seconds - a.seconds);
+  const waitedForAgent = path.segments.some(({ cause, seconds }) => cause === "agent" && seconds >= 1);
   return (
     <section className="path-summary" aria-label="Critical path">
       <strong>Critical path: {duration(path.totalSeconds)}</strong>
@@ -40,7 +41,7 @@ export function PathSummary({ path }: { path: CriticalPath }) {
       ))}
       <small>
         {longest && `Longest wait: ${howLong(longest)}${longest.step && `, in ${longest.step}`}. `}
-        Faint steps did not delay the run.
+        Faint steps are not on this path{waitedForAgent && ", but may have held the slots that it waited for"}.
       </small>
     </section>
   );

@@ -10,11 +10,13 @@ import { useTitle } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { type Tone, toneOf } from "@/lib/states";
 import { AnnotationsTab } from "./AnnotationsTab";
+import { AnnotationSummary } from "./AnnotationSummary";
 import { ArtifactsTab, runArtifacts } from "./ArtifactsTab";
 import { CompareTab } from "./CompareTab";
 import { DebugNotice } from "./Debug";
 import { GraphTab } from "./GraphTab";
 import { ManualInputs } from "./ManualInputs";
+import { useAnnotations } from "./reports";
 import { RunHeader } from "./RunHeader";
 import { RunWarnings } from "./RunWarnings";
 import { MissingTests } from "./ShardPlans";
@@ -64,6 +66,7 @@ export function RunPage() {
         <RunHeader run={run} />
         <RunWarnings warnings={run.warnings} />
         {run.debug ? <DebugNotice run={run} /> : <ManualInputs inputs={run.manualInputs} />}
+        {current === tabs[0] && <AnnotationSummary run={run} />}
         {error ? <Stale /> : null}
         <RunTabs run={run} current={current?.id} />
       </div>
@@ -74,6 +77,7 @@ export function RunPage() {
 
 function RunTabs({ run, current }: { run: Run; current: string | undefined }) {
   const tests = useTestProblems(run);
+  const { annotations = [], omitted = 0 } = useAnnotations(run).data ?? {};
   return (
     <>
       <MissingTests run={run} missing={tests?.missing} />
@@ -83,7 +87,7 @@ function RunTabs({ run, current }: { run: Run; current: string | undefined }) {
           title: tab.title,
           href: paths.run(run.id, i > 0 ? tab.id : undefined),
           current: tab.id === current,
-          count: tab.count?.(run),
+          count: tab.id === "annotations" ? annotations.length + omitted : tab.count?.(run),
           failures: tab.id === "tests" ? tests?.failed : undefined,
         }))}
       />

@@ -20,6 +20,7 @@ import { useFilters } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { runStates } from "@/lib/states";
 import { Charts } from "./Charts";
+import { LastRuns } from "./LastRuns";
 
 const states: Option[] = [["", "Any state"], ...runStates.map((state): Option => [state, words(state)])];
 const noFilters = { repository: "", workflow: "", branch: "", state: "", author: "", commit: "", agent: "", archive: "" };
@@ -81,6 +82,7 @@ export function FilteredRuns({ tenant, suggestions, charts }: Props) {
   return (
     <>
       {charts}
+      {scope.workflow && <LastRuns scope={scope} />}
       <Card>
         <div className="filters" role="search" aria-label="Filter runs">
           <select aria-label="Repository" value={repository} onChange={(event) => setFilters({ repository: event.target.value })}>
