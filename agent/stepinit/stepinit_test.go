@@ -375,7 +375,7 @@ func TestStopByStrangersSIGTERM(t *testing.T) {
 func build(t *testing.T) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "slipway-init")
-	cmd := exec.Command("go", "build", "-ldflags", "-s -w", "-o", program, "github.com/slipway-ci/slipway/cmd/slipway-init")
+	cmd := exec.Command("go", "build", "-ldflags", "-s -w -funcalign=8", "-o", program, "github.com/slipway-ci/slipway/cmd/slipway-init")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("cannot build slipway-init: %v\n%s", err, out)

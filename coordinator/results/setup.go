@@ -25,7 +25,8 @@ func (r *Report) setup() string {
 	}
 	return fmt.Sprintf("%q", []any{
 		r.Run.Tenant, code(r.Run), fmt.Sprint(r.Run.WorkflowID()), r.Run.Environment, r.Def.ID, params, env,
-		r.Run.Vars, r.Def.Env, r.Attempt.ImageDigest, r.Attempt.ServiceDigests, r.upstreamInput(r.Def, map[string]bool{}),
+		r.Run.Vars, r.Def.Env, r.Attempt.ImageDigest, r.Attempt.ServiceDigests, r.Attempt.MissingSecrets,
+		r.upstreamInput(r.Def, map[string]bool{}),
 	})
 }
 

@@ -1535,8 +1535,9 @@ func (x *RunStats) GetP95Seconds() float64 {
 
 type ListQueueRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"` // default: all that the caller can see
-	Limit         int32                  `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`  // default 100, at most 1000
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`                         // default: all that the caller can see
+	Limit         int32                  `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`                          // default 100, at most 1000
+	WaitHours     int32                  `protobuf:"varint,3,opt,name=wait_hours,json=waitHours,proto3" json:"wait_hours,omitempty"` // also return the waits of so many hours, at most 24
 	PageSize      int32                  `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string                 `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1587,6 +1588,13 @@ func (x *ListQueueRequest) GetLimit() int32 {
 	return 0
 }
 
+func (x *ListQueueRequest) GetWaitHours() int32 {
+	if x != nil {
+		return x.WaitHours
+	}
+	return 0
+}
+
 func (x *ListQueueRequest) GetPageSize() int32 {
 	if x != nil {
 		return x.PageSize
@@ -1606,6 +1614,7 @@ type ListQueueResponse struct {
 	Steps         []*QueuedStep          `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
 	Total         int32                  `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
 	Reasons       map[string]int32       `protobuf:"bytes,3,rep,name=reasons,proto3" json:"reasons,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // number of steps by WaitReason.code
+	Waits         []*QueueWaits          `protobuf:"bytes,4,rep,name=waits,proto3" json:"waits,omitempty"`                                                                                // 60 equal periods, oldest first, without archived runs
 	NextPageToken string                 `protobuf:"bytes,100,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1662,11 +1671,87 @@ func (x *ListQueueResponse) GetReasons() map[string]int32 {
 	return nil
 }
 
+func (x *ListQueueResponse) GetWaits() []*QueueWaits {
+	if x != nil {
+		return x.Waits
+	}
+	return nil
+}
+
 func (x *ListQueueResponse) GetNextPageToken() string {
 	if x != nil {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+// QueueWaits describes the attempts that left the queue in one period. The last period includes those that still wait.
+type QueueWaits struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Start          *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=start,proto3" json:"start,omitempty"`
+	Attempts       int32                  `protobuf:"varint,2,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	MedianSeconds  float64                `protobuf:"fixed64,3,opt,name=median_seconds,json=medianSeconds,proto3" json:"median_seconds,omitempty"` // without the backoff before a retry
+	LongestSeconds float64                `protobuf:"fixed64,4,opt,name=longest_seconds,json=longestSeconds,proto3" json:"longest_seconds,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *QueueWaits) Reset() {
+	*x = QueueWaits{}
+	mi := &file_slipway_v1_views_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueWaits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueWaits) ProtoMessage() {}
+
+func (x *QueueWaits) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_views_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueWaits.ProtoReflect.Descriptor instead.
+func (*QueueWaits) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *QueueWaits) GetStart() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+func (x *QueueWaits) GetAttempts() int32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *QueueWaits) GetMedianSeconds() float64 {
+	if x != nil {
+		return x.MedianSeconds
+	}
+	return 0
+}
+
+func (x *QueueWaits) GetLongestSeconds() float64 {
+	if x != nil {
+		return x.LongestSeconds
+	}
+	return 0
 }
 
 type QueuedStep struct {
@@ -1688,7 +1773,7 @@ type QueuedStep struct {
 
 func (x *QueuedStep) Reset() {
 	*x = QueuedStep{}
-	mi := &file_slipway_v1_views_proto_msgTypes[24]
+	mi := &file_slipway_v1_views_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1700,7 +1785,7 @@ func (x *QueuedStep) String() string {
 func (*QueuedStep) ProtoMessage() {}
 
 func (x *QueuedStep) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[24]
+	mi := &file_slipway_v1_views_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1713,7 +1798,7 @@ func (x *QueuedStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuedStep.ProtoReflect.Descriptor instead.
 func (*QueuedStep) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *QueuedStep) GetTenant() string {
@@ -1931,21 +2016,30 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\x05other\x18\x04 \x01(\x05R\x05other\x12%\n" +
 	"\x0emedian_seconds\x18\x05 \x01(\x01R\rmedianSeconds\x12\x1f\n" +
 	"\vp95_seconds\x18\x06 \x01(\x01R\n" +
-	"p95Seconds\"|\n" +
+	"p95Seconds\"\x9b\x01\n" +
 	"\x10ListQueueRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
-	"\x05limit\x18\x02 \x01(\x05R\x05limit\x12\x1b\n" +
+	"\x05limit\x18\x02 \x01(\x05R\x05limit\x12\x1d\n" +
+	"\n" +
+	"wait_hours\x18\x03 \x01(\x05R\twaitHours\x12\x1b\n" +
 	"\tpage_size\x18d \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18e \x01(\tR\tpageToken\"\x81\x02\n" +
+	"page_token\x18e \x01(\tR\tpageToken\"\xaf\x02\n" +
 	"\x11ListQueueResponse\x12,\n" +
 	"\x05steps\x18\x01 \x03(\v2\x16.slipway.v1.QueuedStepR\x05steps\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x05R\x05total\x12D\n" +
-	"\areasons\x18\x03 \x03(\v2*.slipway.v1.ListQueueResponse.ReasonsEntryR\areasons\x12&\n" +
+	"\areasons\x18\x03 \x03(\v2*.slipway.v1.ListQueueResponse.ReasonsEntryR\areasons\x12,\n" +
+	"\x05waits\x18\x04 \x03(\v2\x16.slipway.v1.QueueWaitsR\x05waits\x12&\n" +
 	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\x1a:\n" +
 	"\fReasonsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xc0\x03\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xaa\x01\n" +
+	"\n" +
+	"QueueWaits\x120\n" +
+	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12\x1a\n" +
+	"\battempts\x18\x02 \x01(\x05R\battempts\x12%\n" +
+	"\x0emedian_seconds\x18\x03 \x01(\x01R\rmedianSeconds\x12'\n" +
+	"\x0flongest_seconds\x18\x04 \x01(\x01R\x0elongestSeconds\"\xc0\x03\n" +
 	"\n" +
 	"QueuedStep\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x10\n" +
@@ -1995,7 +2089,7 @@ func file_slipway_v1_views_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_views_proto_rawDescData
 }
 
-var file_slipway_v1_views_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_slipway_v1_views_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_slipway_v1_views_proto_goTypes = []any{
 	(*SearchLogRequest)(nil),          // 0: slipway.v1.SearchLogRequest
 	(*SearchLogResponse)(nil),         // 1: slipway.v1.SearchLogResponse
@@ -2021,70 +2115,73 @@ var file_slipway_v1_views_proto_goTypes = []any{
 	(*RunStats)(nil),                  // 21: slipway.v1.RunStats
 	(*ListQueueRequest)(nil),          // 22: slipway.v1.ListQueueRequest
 	(*ListQueueResponse)(nil),         // 23: slipway.v1.ListQueueResponse
-	(*QueuedStep)(nil),                // 24: slipway.v1.QueuedStep
-	nil,                               // 25: slipway.v1.StepOverride.ParamsEntry
-	nil,                               // 26: slipway.v1.WorkflowEnvironment.ParamsEntry
-	nil,                               // 27: slipway.v1.RepeatRunRequest.ParamsEntry
-	nil,                               // 28: slipway.v1.ListQueueResponse.ReasonsEntry
-	nil,                               // 29: slipway.v1.QueuedStep.TagsEntry
-	(*LogExcerpt)(nil),                // 30: slipway.v1.LogExcerpt
-	(*timestamppb.Timestamp)(nil),     // 31: google.protobuf.Timestamp
-	(*Problem)(nil),                   // 32: slipway.v1.Problem
-	(*Run)(nil),                       // 33: slipway.v1.Run
-	(*WaitReason)(nil),                // 34: slipway.v1.WaitReason
-	(*Resources)(nil),                 // 35: slipway.v1.Resources
+	(*QueueWaits)(nil),                // 24: slipway.v1.QueueWaits
+	(*QueuedStep)(nil),                // 25: slipway.v1.QueuedStep
+	nil,                               // 26: slipway.v1.StepOverride.ParamsEntry
+	nil,                               // 27: slipway.v1.WorkflowEnvironment.ParamsEntry
+	nil,                               // 28: slipway.v1.RepeatRunRequest.ParamsEntry
+	nil,                               // 29: slipway.v1.ListQueueResponse.ReasonsEntry
+	nil,                               // 30: slipway.v1.QueuedStep.TagsEntry
+	(*LogExcerpt)(nil),                // 31: slipway.v1.LogExcerpt
+	(*timestamppb.Timestamp)(nil),     // 32: google.protobuf.Timestamp
+	(*Problem)(nil),                   // 33: slipway.v1.Problem
+	(*Run)(nil),                       // 34: slipway.v1.Run
+	(*WaitReason)(nil),                // 35: slipway.v1.WaitReason
+	(*Resources)(nil),                 // 36: slipway.v1.Resources
 }
 var file_slipway_v1_views_proto_depIdxs = []int32{
 	2,  // 0: slipway.v1.SearchLogResponse.matches:type_name -> slipway.v1.LogMatch
-	30, // 1: slipway.v1.SearchLogResponse.excerpt:type_name -> slipway.v1.LogExcerpt
-	31, // 2: slipway.v1.GetLogDownloadResponse.expires_at:type_name -> google.protobuf.Timestamp
+	31, // 1: slipway.v1.SearchLogResponse.excerpt:type_name -> slipway.v1.LogExcerpt
+	32, // 2: slipway.v1.GetLogDownloadResponse.expires_at:type_name -> google.protobuf.Timestamp
 	5,  // 3: slipway.v1.GetRunWorkflowResponse.params:type_name -> slipway.v1.ParamSpec
 	8,  // 4: slipway.v1.GetRunWorkflowResponse.overrides:type_name -> slipway.v1.StepOverride
-	25, // 5: slipway.v1.StepOverride.params:type_name -> slipway.v1.StepOverride.ParamsEntry
+	26, // 5: slipway.v1.StepOverride.params:type_name -> slipway.v1.StepOverride.ParamsEntry
 	5,  // 6: slipway.v1.InspectWorkflowResponse.params:type_name -> slipway.v1.ParamSpec
-	32, // 7: slipway.v1.InspectWorkflowResponse.problems:type_name -> slipway.v1.Problem
+	33, // 7: slipway.v1.InspectWorkflowResponse.problems:type_name -> slipway.v1.Problem
 	11, // 8: slipway.v1.InspectWorkflowResponse.environments:type_name -> slipway.v1.WorkflowEnvironment
-	26, // 9: slipway.v1.WorkflowEnvironment.params:type_name -> slipway.v1.WorkflowEnvironment.ParamsEntry
+	27, // 9: slipway.v1.WorkflowEnvironment.params:type_name -> slipway.v1.WorkflowEnvironment.ParamsEntry
 	10, // 10: slipway.v1.ListRepoWorkflowsResponse.workflows:type_name -> slipway.v1.InspectWorkflowResponse
-	27, // 11: slipway.v1.RepeatRunRequest.params:type_name -> slipway.v1.RepeatRunRequest.ParamsEntry
-	33, // 12: slipway.v1.RepeatRunResponse.run:type_name -> slipway.v1.Run
-	33, // 13: slipway.v1.GetHomeResponse.mine:type_name -> slipway.v1.Run
+	28, // 11: slipway.v1.RepeatRunRequest.params:type_name -> slipway.v1.RepeatRunRequest.ParamsEntry
+	34, // 12: slipway.v1.RepeatRunResponse.run:type_name -> slipway.v1.Run
+	34, // 13: slipway.v1.GetHomeResponse.mine:type_name -> slipway.v1.Run
 	18, // 14: slipway.v1.GetHomeResponse.broken:type_name -> slipway.v1.BrokenBranch
-	33, // 15: slipway.v1.GetHomeResponse.blocked:type_name -> slipway.v1.Run
-	33, // 16: slipway.v1.BrokenBranch.run:type_name -> slipway.v1.Run
-	31, // 17: slipway.v1.BrokenBranch.since:type_name -> google.protobuf.Timestamp
+	34, // 15: slipway.v1.GetHomeResponse.blocked:type_name -> slipway.v1.Run
+	34, // 16: slipway.v1.BrokenBranch.run:type_name -> slipway.v1.Run
+	32, // 17: slipway.v1.BrokenBranch.since:type_name -> google.protobuf.Timestamp
 	21, // 18: slipway.v1.GetRunStatsResponse.total:type_name -> slipway.v1.RunStats
 	21, // 19: slipway.v1.GetRunStatsResponse.days:type_name -> slipway.v1.RunStats
-	31, // 20: slipway.v1.RunStats.start:type_name -> google.protobuf.Timestamp
-	24, // 21: slipway.v1.ListQueueResponse.steps:type_name -> slipway.v1.QueuedStep
-	28, // 22: slipway.v1.ListQueueResponse.reasons:type_name -> slipway.v1.ListQueueResponse.ReasonsEntry
-	31, // 23: slipway.v1.QueuedStep.queued_at:type_name -> google.protobuf.Timestamp
-	34, // 24: slipway.v1.QueuedStep.reason:type_name -> slipway.v1.WaitReason
-	29, // 25: slipway.v1.QueuedStep.tags:type_name -> slipway.v1.QueuedStep.TagsEntry
-	35, // 26: slipway.v1.QueuedStep.resources:type_name -> slipway.v1.Resources
-	0,  // 27: slipway.v1.LogService.SearchLog:input_type -> slipway.v1.SearchLogRequest
-	3,  // 28: slipway.v1.LogService.GetLogDownload:input_type -> slipway.v1.GetLogDownloadRequest
-	6,  // 29: slipway.v1.WorkflowService.GetRunWorkflow:input_type -> slipway.v1.GetRunWorkflowRequest
-	9,  // 30: slipway.v1.WorkflowService.InspectWorkflow:input_type -> slipway.v1.InspectWorkflowRequest
-	12, // 31: slipway.v1.WorkflowService.ListRepoWorkflows:input_type -> slipway.v1.ListRepoWorkflowsRequest
-	14, // 32: slipway.v1.WorkflowService.RepeatRun:input_type -> slipway.v1.RepeatRunRequest
-	16, // 33: slipway.v1.DashboardService.GetHome:input_type -> slipway.v1.GetHomeRequest
-	19, // 34: slipway.v1.DashboardService.GetRunStats:input_type -> slipway.v1.GetRunStatsRequest
-	22, // 35: slipway.v1.DashboardService.ListQueue:input_type -> slipway.v1.ListQueueRequest
-	1,  // 36: slipway.v1.LogService.SearchLog:output_type -> slipway.v1.SearchLogResponse
-	4,  // 37: slipway.v1.LogService.GetLogDownload:output_type -> slipway.v1.GetLogDownloadResponse
-	7,  // 38: slipway.v1.WorkflowService.GetRunWorkflow:output_type -> slipway.v1.GetRunWorkflowResponse
-	10, // 39: slipway.v1.WorkflowService.InspectWorkflow:output_type -> slipway.v1.InspectWorkflowResponse
-	13, // 40: slipway.v1.WorkflowService.ListRepoWorkflows:output_type -> slipway.v1.ListRepoWorkflowsResponse
-	15, // 41: slipway.v1.WorkflowService.RepeatRun:output_type -> slipway.v1.RepeatRunResponse
-	17, // 42: slipway.v1.DashboardService.GetHome:output_type -> slipway.v1.GetHomeResponse
-	20, // 43: slipway.v1.DashboardService.GetRunStats:output_type -> slipway.v1.GetRunStatsResponse
-	23, // 44: slipway.v1.DashboardService.ListQueue:output_type -> slipway.v1.ListQueueResponse
-	36, // [36:45] is the sub-list for method output_type
-	27, // [27:36] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	32, // 20: slipway.v1.RunStats.start:type_name -> google.protobuf.Timestamp
+	25, // 21: slipway.v1.ListQueueResponse.steps:type_name -> slipway.v1.QueuedStep
+	29, // 22: slipway.v1.ListQueueResponse.reasons:type_name -> slipway.v1.ListQueueResponse.ReasonsEntry
+	24, // 23: slipway.v1.ListQueueResponse.waits:type_name -> slipway.v1.QueueWaits
+	32, // 24: slipway.v1.QueueWaits.start:type_name -> google.protobuf.Timestamp
+	32, // 25: slipway.v1.QueuedStep.queued_at:type_name -> google.protobuf.Timestamp
+	35, // 26: slipway.v1.QueuedStep.reason:type_name -> slipway.v1.WaitReason
+	30, // 27: slipway.v1.QueuedStep.tags:type_name -> slipway.v1.QueuedStep.TagsEntry
+	36, // 28: slipway.v1.QueuedStep.resources:type_name -> slipway.v1.Resources
+	0,  // 29: slipway.v1.LogService.SearchLog:input_type -> slipway.v1.SearchLogRequest
+	3,  // 30: slipway.v1.LogService.GetLogDownload:input_type -> slipway.v1.GetLogDownloadRequest
+	6,  // 31: slipway.v1.WorkflowService.GetRunWorkflow:input_type -> slipway.v1.GetRunWorkflowRequest
+	9,  // 32: slipway.v1.WorkflowService.InspectWorkflow:input_type -> slipway.v1.InspectWorkflowRequest
+	12, // 33: slipway.v1.WorkflowService.ListRepoWorkflows:input_type -> slipway.v1.ListRepoWorkflowsRequest
+	14, // 34: slipway.v1.WorkflowService.RepeatRun:input_type -> slipway.v1.RepeatRunRequest
+	16, // 35: slipway.v1.DashboardService.GetHome:input_type -> slipway.v1.GetHomeRequest
+	19, // 36: slipway.v1.DashboardService.GetRunStats:input_type -> slipway.v1.GetRunStatsRequest
+	22, // 37: slipway.v1.DashboardService.ListQueue:input_type -> slipway.v1.ListQueueRequest
+	1,  // 38: slipway.v1.LogService.SearchLog:output_type -> slipway.v1.SearchLogResponse
+	4,  // 39: slipway.v1.LogService.GetLogDownload:output_type -> slipway.v1.GetLogDownloadResponse
+	7,  // 40: slipway.v1.WorkflowService.GetRunWorkflow:output_type -> slipway.v1.GetRunWorkflowResponse
+	10, // 41: slipway.v1.WorkflowService.InspectWorkflow:output_type -> slipway.v1.InspectWorkflowResponse
+	13, // 42: slipway.v1.WorkflowService.ListRepoWorkflows:output_type -> slipway.v1.ListRepoWorkflowsResponse
+	15, // 43: slipway.v1.WorkflowService.RepeatRun:output_type -> slipway.v1.RepeatRunResponse
+	17, // 44: slipway.v1.DashboardService.GetHome:output_type -> slipway.v1.GetHomeResponse
+	20, // 45: slipway.v1.DashboardService.GetRunStats:output_type -> slipway.v1.GetRunStatsResponse
+	23, // 46: slipway.v1.DashboardService.ListQueue:output_type -> slipway.v1.ListQueueResponse
+	38, // [38:47] is the sub-list for method output_type
+	29, // [29:38] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_views_proto_init() }
@@ -2102,7 +2199,7 @@ func file_slipway_v1_views_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_views_proto_rawDesc), len(file_slipway_v1_views_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -151,8 +151,18 @@ function Usage({ agent: { id, used, capacity } }: { agent: Agent }) {
         rowKey={({ name }) => name}
         columns={[
           { title: "Resource", cell: ({ name }) => <strong>{name}</strong> },
-          { title: "In use", cell: ({ name, format, real }) => (isPending ? "Measuring…" : meter(`${name} in use`, real, (part, total) => `${format(part)}, ${format(Math.max(total - part, 0))} free`)) },
-          { title: "Reserved", cell: ({ name, format, reserved }) => meter(`${name} reserved`, reserved, (part, total) => `${format(part)} of ${format(total)}`) },
+          {
+            title: "In use",
+            cell: ({ name, format, real }) =>
+              isPending
+                ? "Measuring…"
+                : meter(`${name} in use`, real, (part, total) => `${format(part)}, ${format(Math.max(total - part, 0))} free`),
+          },
+          {
+            title: "Reserved",
+            cell: ({ name, format, reserved }) =>
+              meter(`${name} reserved`, reserved, (part, total) => `${format(part)} of ${format(total)}`),
+          },
         ]}
       />
     </Card>

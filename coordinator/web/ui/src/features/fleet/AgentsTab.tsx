@@ -61,8 +61,8 @@ export function AgentsTab() {
                 },
                 { title: "State", cell: (agent) => <AgentState agent={agent} /> },
                 { title: "Steps", cell: (agent) => <Steps agent={agent} /> },
-{ title: "CPUs", cell: (agent) => <AgentLoad agent={agent} resource="cpu" /> },
-{ title: "Memory", cell: (agent) => <AgentLoad agent={agent} resource="memory" /> },
+                { title: "CPUs", cell: (agent) => <AgentLoad agent={agent} resource="cpu" /> },
+                { title: "Memory", cell: (agent) => <AgentLoad agent={agent} resource="memory" /> },
                 { cell: (agent) => <DrainButtons agent={agent} /> },
               ]}
             />

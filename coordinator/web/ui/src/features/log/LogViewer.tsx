@@ -172,7 +172,13 @@ export function LogViewer({ log, lines, failed }: Props) {
             <Button variant="quiet" icon={Clock} label="Timestamps" aria-pressed={timestamps} onClick={toggleTimestamps} />
             <Button variant="quiet" icon={WrapText} label="Wrap lines" aria-pressed={wrap} onClick={toggleWrap} />
             <Button variant="quiet" icon={Download} label="Download the log" onClick={() => report(download())} />
-<Button variant="quiet" icon={expanded ? Minimize2 : Maximize2} label="Fill the window" aria-pressed={expanded} onClick={() => setExpanded(!expanded)} />
+            <Button
+              variant="quiet"
+              icon={expanded ? Minimize2 : Maximize2}
+              label="Fill the window"
+              aria-pressed={expanded}
+              onClick={() => setExpanded(!expanded)}
+            />
           </div>
         </div>
         {error !== undefined && isTransient(error) && (

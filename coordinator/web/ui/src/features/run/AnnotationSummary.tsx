@@ -26,7 +26,9 @@ export function AnnotationSummary({ run }: { run: Run }) {
             <summary>
               <strong>{annotation.step}</strong> {headline(annotation)}
             </summary>
-            <Suspense>{annotation.format === "markdown" ? <Markdown text={annotation.message} /> : <pre>{annotation.message}</pre>}</Suspense>
+            <Suspense>
+              {annotation.format === "markdown" ? <Markdown text={annotation.message} /> : <pre>{annotation.message}</pre>}
+            </Suspense>
           </details>
         ))}
         {more > 0 && <Link href={paths.run(run.id, "annotations")}>{count(more, "more annotation")}</Link>}

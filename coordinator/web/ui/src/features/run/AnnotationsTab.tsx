@@ -32,13 +32,19 @@ function Annotations({ run, data: { annotations, omitted, problems } }: { run: s
         <Card>
           <Empty icon={MessageSquareText} title="No annotations">
             <p>
-              To show lint findings or notes here, name their files under <code>annotations</code> in a step, or run <code>slipway step annotate</code>.
+              To show lint findings or notes here, name their files under <code>annotations</code> in a step, or run{" "}
+              <code>slipway step annotate</code>.
             </p>
           </Empty>
         </Card>
       )}
       {notes.map(({ step, file, format, level, message }, index) => (
-        <Card key={index} title={[step, file].filter(Boolean).join(": ")} actions={annotationTone(level) !== "neutral" && <Badge tone={annotationTone(level)}>{level}</Badge>} padded>
+        <Card
+          key={index}
+          title={[step, file].filter(Boolean).join(": ")}
+          actions={annotationTone(level) !== "neutral" && <Badge tone={annotationTone(level)}>{level}</Badge>}
+          padded
+        >
           <div className="report-text">
             <Suspense fallback={<Loading />}>{format === "markdown" ? <Markdown text={message} /> : <pre>{message}</pre>}</Suspense>
           </div>

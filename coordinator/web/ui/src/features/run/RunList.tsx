@@ -88,6 +88,11 @@ export function RunLabel({ run, showTenant }: { run: Run; showTenant?: boolean }
       </span>
       {run.number ? <span>#{run.number}</span> : <code className="muted">{shortId(run.id)}</code>}
       {run.debug && <Badge>Debug</Badge>}
+      {run.altered && (
+        <Badge tone="warning" title={run.altered}>
+          Altered
+        </Badge>
+      )}
     </span>
   );
 }

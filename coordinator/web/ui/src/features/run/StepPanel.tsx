@@ -30,6 +30,7 @@ import { actorName, count, sentence, shortId, words } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import { isFailed, isFinished, isWaiting, toneOf } from "@/lib/states";
 import { Approval } from "./Approval";
+import { ChildExcerpt } from "./ChildExcerpt";
 import { ShellCommand } from "./Debug";
 import { CancelStepDialog, RetryDialog, SkipDialog } from "./dialogs";
 import { StepCommand } from "./StepCommand";
@@ -135,11 +136,14 @@ function StepLog({ run, step, attempt }: { run: Run; step: Step; attempt: Attemp
   }
   if (step.childRun) {
     return (
-      <Empty icon={Workflow} title="This step started another run">
-        <Link className="button" href={paths.run(step.childRun)}>
-          Open run {shortId(step.childRun)}
-        </Link>
-      </Empty>
+      <>
+        {isFailed(step.state) && <ChildExcerpt run={run} step={step} />}
+        <Empty icon={Workflow} title="This step started another run">
+          <Link className="button" href={paths.run(step.childRun)}>
+            Open run {shortId(step.childRun)}
+          </Link>
+        </Empty>
+      </>
     );
   }
   if (step.expands) {

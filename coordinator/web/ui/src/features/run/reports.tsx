@@ -10,20 +10,17 @@ import "./reports.css";
 export const resultClient = createClient(ResultService, transport);
 
 /** Loads the reports of a run, and again whenever one of its steps or attempts finishes. */
-export function useReports<T>(run: Run, key: unknown[], load: (signal: AbortSignal) => Promise<T>, refetchInterval?: number) {
+export function useReports<T>(run: Run, key: unknown[], load: (signal: AbortSignal) => Promise<T>) {
   const finished = run.steps.flatMap((step) => [step, ...step.attempts]).filter(({ state }) => isFinished(state)).length;
   return useQuery<T>({
     queryKey: [run.id, ...key, finished, run.state],
     queryFn: ({ signal }) => load(signal),
-    refetchInterval,
     placeholderData: (previous, query) => (query?.queryKey[0] === run.id ? previous : undefined),
   });
 }
 
-/** Loads a run's annotations, and polls for those that running steps add. */
 export function useAnnotations(run: Run) {
-  const running = run.steps.some(({ state }) => state === "running");
-  return useReports(run, ["annotations"], (signal) => resultClient.listAnnotations({ run: run.id }, { signal }), running ? 5000 : undefined);
+  return useReports(run, ["annotations"], (signal) => resultClient.listAnnotations({ run: run.id }, { signal }));
 }
 
 const tones: Record<string, Tone> = { error: "danger", warning: "warning", success: "success" };

@@ -18,7 +18,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/api.proto.
  */
 export const file_slipway_v1_api: GenFile = /*@__PURE__*/
-  fileDesc("ChRzbGlwd2F5L3YxL2FwaS5wcm90bxIKc2xpcHdheS52MSLyBAoQU3VibWl0UnVuUmVxdWVzdBIVCg13b3JrZmxvd195YW1sGAEgASgJEgwKBGZpbGUYAiABKAkSDAoEcmVwbxgDIAEoCRILCgNzaGEYBCABKAkSCwoDcmVmGAUgASgJEg4KBmJyYW5jaBgGIAEoCRILCgN0YWcYByABKAkSDwoHYXJjaGl2ZRgIIAEoCRINCgVkaXJ0eRgJIAEoCBI4CgZwYXJhbXMYCiADKAsyKC5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuUGFyYW1zRW50cnkSDAoEb25seRgLIAMoCRIMCgRza2lwGAwgAygJEhcKD2lkZW1wb3RlbmN5X2tleRgNIAEoCRIOCgZ0ZW5hbnQYDiABKAkSEwoLZW52aXJvbm1lbnQYFCABKAkSPAoIaW5jbHVkZXMYFSADKAsyKi5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuSW5jbHVkZXNFbnRyeRIpCgdjaGFuZ2VzGBYgASgLMhguc2xpcHdheS52MS5DaGFuZ2VkRmlsZXMSFgoOY29tbWl0X3N1YmplY3QYRiABKAkSFQoNY29tbWl0X2F1dGhvchhHIAEoCRIXCg9yZXBvc2l0b3J5X25hbWUYSCABKAkSEAoIbm9fY2FjaGUYSSABKAgSHQoVbGVhdmVfb3V0X3Vuc3VwcG9ydGVkGFAgASgIGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLwoNSW5jbHVkZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIh0KDENoYW5nZWRGaWxlcxINCgVwYXRocxgBIAMoCSJpChFTdWJtaXRSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1bhIlCgh3YXJuaW5ncxgCIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIPCgdleGlzdGVkGAMgASgIIkUKDUdldFJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEhAKCGV4Y2VycHRzGAIgASgIEhUKDWNyaXRpY2FsX3BhdGgYAyABKAgiPQoOR2V0UnVuUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SDQoFaW5kZXgYAiABKAkiiQIKD0xpc3RSdW5zUmVxdWVzdBINCgVsaW1pdBgBIAEoBRIOCgZiZWZvcmUYAiABKAkSDQoFc3RhdGUYAyABKAkSEAoId29ya2Zsb3cYBCABKAkSDgoGYnJhbmNoGAUgASgJEgsKA3NoYRgGIAEoCRIOCgZ0ZW5hbnQYByABKAkSEgoKY3JlYXRlZF9ieRgIIAEoCRIUCgxza2lwX2FyY2hpdmUYCSABKAgSFQoMZm9yZ2VfbG9naW5zGIIBIAEoCBISCgpyZXBvc2l0b3J5GEYgASgJEg0KBWFnZW50GEcgASgJEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJInEKEExpc3RSdW5zUmVzcG9uc2USHQoEcnVucxgBIAMoCzIPLnNsaXB3YXkudjEuUnVuEgwKBG5leHQYAiABKAkSFwoPYXJjaGl2ZV9za2lwcGVkGAMgASgIEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSJSCg9XYXRjaFJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEg0KBWluZGV4GAIgASgJEhQKDHdhaXRfc2Vjb25kcxgDIAEoARINCgVmaW5hbBgEIAEoCCJQChBXYXRjaFJ1blJlc3BvbnNlEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuEg0KBWluZGV4GAIgASgJEg8KB2NoYW5nZWQYAyABKAgiVgoQQ2FuY2VsUnVuUmVxdWVzdBILCgNydW4YASABKAkSDgoGcmVhc29uGAIgASgJEgwKBGhhcmQYAyABKAgSFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJIjEKEUNhbmNlbFJ1blJlc3BvbnNlEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuIqsCCg9SZXRyeVJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEg4KBmZhaWxlZBgCIAEoCBIMCgRmcm9tGAMgASgJEg0KBXN0ZXBzGAQgAygJEjcKBnBhcmFtcxgFIAMoCzInLnNsaXB3YXkudjEuUmV0cnlSdW5SZXF1ZXN0LlBhcmFtc0VudHJ5EjEKA2VudhgGIAMoCzIkLnNsaXB3YXkudjEuUmV0cnlSdW5SZXF1ZXN0LkVudkVudHJ5EhcKD2lkZW1wb3RlbmN5X2tleRgHIAEoCRotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGioKCEVudkVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiPwoQUmV0cnlSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1bhINCgVzdGVwcxgCIAMoCSJVCg9Ta2lwU3RlcFJlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSDgoGcmVhc29uGAMgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgEIAEoCSIwChBTa2lwU3RlcFJlc3BvbnNlEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuIlcKEUNhbmNlbFN0ZXBSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg4KBnJlYXNvbhgDIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYBCABKAkiMgoSQ2FuY2VsU3RlcFJlc3BvbnNlEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuIi8KEkV4cGxhaW5TdGVwUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCSJKChNFeHBsYWluU3RlcFJlc3BvbnNlEh4KBHN0ZXAYASABKAsyEC5zbGlwd2F5LnYxLlN0ZXASEwoLZXhwbGFuYXRpb24YAiADKAkifwoOUmVhZExvZ1JlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSDwoHYXR0ZW1wdBgDIAEoBRIOCgZjdXJzb3IYBCABKAkSDQoFbGltaXQYBSABKAUSFAoMd2FpdF9zZWNvbmRzGAYgASgBEgwKBHRhaWwYByABKAUieAoPUmVhZExvZ1Jlc3BvbnNlEiYKB3JlY29yZHMYASADKAsyFS5zbGlwd2F5LnYxLkxvZ1JlY29yZBIOCgZjdXJzb3IYAiABKAkSCwoDZW5kGAMgASgIEg8KB2F0dGVtcHQYBCABKAUSDwoHbWlzc2luZxgFIAEoASKxAQoUTGlzdEFydGlmYWN0c1JlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSDwoHYXR0ZW1wdBgDIAEoBRIRCglkaXJlY3RvcnkYBCABKAkSEQoJd2l0aF91cmxzGAUgASgIEg4KBm9mZnNldBgGIAEoBRIQCghsb2dfcGF0aBgHIAEoCBIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJ2ChVMaXN0QXJ0aWZhY3RzUmVzcG9uc2USJwoJYXJ0aWZhY3RzGAEgAygLMhQuc2xpcHdheS52MS5BcnRpZmFjdBIMCgR1cmxzGAIgAygJEg0KBXRvdGFsGAMgASgFEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSJgChJHZXRBcnRpZmFjdFJlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSDAoEcGF0aBgDIAEoCRIPCgdhdHRlbXB0GAQgASgFEhAKCGxvZ19wYXRoGAUgASgIInoKE0dldEFydGlmYWN0UmVzcG9uc2USCwoDdXJsGAEgASgJEiYKCGFydGlmYWN0GAIgASgLMhQuc2xpcHdheS52MS5BcnRpZmFjdBIuCgpleHBpcmVzX2F0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJDChNDcmVhdGVVcGxvYWRSZXF1ZXN0Eg4KBnNoYTI1NhgBIAEoCRIMCgRzaXplGAIgASgBEg4KBnRlbmFudBgDIAEoCSIzChRDcmVhdGVVcGxvYWRSZXNwb25zZRILCgN1cmwYASABKAkSDgoGZXhpc3RzGAIgASgIIhAKDkdldEluZm9SZXF1ZXN0ItQBCg9HZXRJbmZvUmVzcG9uc2USDwoHdmVyc2lvbhgBIAEoCRIPCgdjbHVzdGVyGAIgASgJEgwKBHVzZXIYAyABKAkSDAoEcm9sZRgEIAEoCRIOCgZ0ZW5hbnQYBSABKAkSDgoGbGVhZGVyGAYgASgJEg0KBWluZGV4GAcgASgJEg4KBmJ1Y2tldBgIIAEoCRITCgtzM19lbmRwb2ludBgJIAEoCRIQCghyZWdpc3RyeRgKIAEoCRIMCgRub2RlGAsgASgJEg8KB21lbWJlcnMYDCADKAkiOgoRTGlzdEFnZW50c1JlcXVlc3QSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkiUAoSTGlzdEFnZW50c1Jlc3BvbnNlEiEKBmFnZW50cxgBIAMoCzIRLnNsaXB3YXkudjEuQWdlbnQSFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIiAKD0dldEFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCSI0ChBHZXRBZ2VudFJlc3BvbnNlEiAKBWFnZW50GAEgASgLMhEuc2xpcHdheS52MS5BZ2VudCL3AQoQTGlzdEF1ZGl0UmVxdWVzdBILCgNydW4YASABKAkSCwoDc2hhGAIgASgJEg0KBWxpbWl0GAMgASgFEg4KBmJlZm9yZRgEIAEoCRIOCgZ0ZW5hbnQYBSABKAkSDQoFYWN0b3IYBiABKAkSDgoGYWN0aW9uGAcgASgJEikKBXNpbmNlGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkiYwoRTGlzdEF1ZGl0UmVzcG9uc2USJwoHZW50cmllcxgBIAMoCzIWLnNsaXB3YXkudjEuQXVkaXRFbnRyeRIMCgRuZXh0GAIgASgJEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSJ4ChFEcmFpbkFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRIOCgZyZWFzb24YAiABKAkSGAoQZGVhZGxpbmVfc2Vjb25kcxgDIAEoARIXCg9pZGVtcG90ZW5jeV9rZXkYBCABKAkSEQoJbW92ZV9kYXRhGAUgASgIIjYKEkRyYWluQWdlbnRSZXNwb25zZRIgCgVhZ2VudBgBIAEoCzIRLnNsaXB3YXkudjEuQWdlbnQiPAoSUmVzdW1lQWdlbnRSZXF1ZXN0Eg0KBWFnZW50GAEgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgCIAEoCSI3ChNSZXN1bWVBZ2VudFJlc3BvbnNlEiAKBWFnZW50GAEgASgLMhEuc2xpcHdheS52MS5BZ2VudCJZChBTdG9wQWdlbnRSZXF1ZXN0Eg0KBWFnZW50GAEgASgJEg0KBWZvcmNlGAIgASgIEg4KBnJlYXNvbhgDIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYBCABKAkiNQoRU3RvcEFnZW50UmVzcG9uc2USIAoFYWdlbnQYASABKAsyES5zbGlwd2F5LnYxLkFnZW50IiQKE0dldEFnZW50RGlza1JlcXVlc3QSDQoFYWdlbnQYASABKAkiSwoUR2V0QWdlbnREaXNrUmVzcG9uc2USDQoFYWdlbnQYASABKAkSJAoEZGlzaxgCIAEoCzIWLnNsaXB3YXkudjEuRGlza1JlcG9ydCJRChNDb2xsZWN0QWdlbnRSZXF1ZXN0Eg0KBWFnZW50GAEgASgJEg8KB2RyeV9ydW4YAiABKAgSCwoDYWxsGAMgASgIEg0KBWtpbmRzGAQgAygJInYKFENvbGxlY3RBZ2VudFJlc3BvbnNlEg0KBWFnZW50GAEgASgJEikKB2V2aWN0ZWQYAiADKAsyGC5zbGlwd2F5LnYxLkRpc2tFdmljdGlvbhIkCgRkaXNrGAMgASgLMhYuc2xpcHdheS52MS5EaXNrUmVwb3J0IooBChRVcGdyYWRlQWdlbnRzUmVxdWVzdBIMCgRwb29sGAEgASgJEg4KBmFnZW50cxgCIAMoCRIUCgxtYXhfcGFyYWxsZWwYAyABKAkSFAoMbWF4X2ZhaWx1cmVzGAQgASgFEg8KB3ZlcnNpb24YBSABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAYgASgJIj0KFVVwZ3JhZGVBZ2VudHNSZXNwb25zZRIkCgd1cGdyYWRlGAEgASgLMhMuc2xpcHdheS52MS5VcGdyYWRlIhMKEUdldFVwZ3JhZGVSZXF1ZXN0IjoKEkdldFVwZ3JhZGVSZXNwb25zZRIkCgd1cGdyYWRlGAEgASgLMhMuc2xpcHdheS52MS5VcGdyYWRlIi8KFENhbmNlbFVwZ3JhZGVSZXF1ZXN0EhcKD2lkZW1wb3RlbmN5X2tleRgBIAEoCSI9ChVDYW5jZWxVcGdyYWRlUmVzcG9uc2USJAoHdXBncmFkZRgBIAEoCzITLnNsaXB3YXkudjEuVXBncmFkZTL4CAoKUnVuU2VydmljZRJOCglTdWJtaXRSdW4SHC5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QaHS5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlc3BvbnNlIgSo9CMEEkgKBkdldFJ1bhIZLnNsaXB3YXkudjEuR2V0UnVuUmVxdWVzdBoaLnNsaXB3YXkudjEuR2V0UnVuUmVzcG9uc2UiB5ACAaj0IwMSZgoITGlzdFJ1bnMSGy5zbGlwd2F5LnYxLkxpc3RSdW5zUmVxdWVzdBocLnNsaXB3YXkudjEuTGlzdFJ1bnNSZXNwb25zZSIfkAIBqPQjA9L0IxQKBHJ1bnMaDG5ld2VzdCBmaXJzdBJOCghXYXRjaFJ1bhIbLnNsaXB3YXkudjEuV2F0Y2hSdW5SZXF1ZXN0Ghwuc2xpcHdheS52MS5XYXRjaFJ1blJlc3BvbnNlIgeQAgGo9CMDEk4KCUNhbmNlbFJ1bhIcLnNsaXB3YXkudjEuQ2FuY2VsUnVuUmVxdWVzdBodLnNsaXB3YXkudjEuQ2FuY2VsUnVuUmVzcG9uc2UiBKj0IwQSSwoIUmV0cnlSdW4SGy5zbGlwd2F5LnYxLlJldHJ5UnVuUmVxdWVzdBocLnNsaXB3YXkudjEuUmV0cnlSdW5SZXNwb25zZSIEqPQjBBJLCghTa2lwU3RlcBIbLnNsaXB3YXkudjEuU2tpcFN0ZXBSZXF1ZXN0Ghwuc2xpcHdheS52MS5Ta2lwU3RlcFJlc3BvbnNlIgSo9CMEElEKCkNhbmNlbFN0ZXASHS5zbGlwd2F5LnYxLkNhbmNlbFN0ZXBSZXF1ZXN0Gh4uc2xpcHdheS52MS5DYW5jZWxTdGVwUmVzcG9uc2UiBKj0IwQSVwoLRXhwbGFpblN0ZXASHi5zbGlwd2F5LnYxLkV4cGxhaW5TdGVwUmVxdWVzdBofLnNsaXB3YXkudjEuRXhwbGFpblN0ZXBSZXNwb25zZSIHkAIBqPQjAxJLCgdSZWFkTG9nEhouc2xpcHdheS52MS5SZWFkTG9nUmVxdWVzdBobLnNsaXB3YXkudjEuUmVhZExvZ1Jlc3BvbnNlIgeQAgGo9CMDEn8KDUxpc3RBcnRpZmFjdHMSIC5zbGlwd2F5LnYxLkxpc3RBcnRpZmFjdHNSZXF1ZXN0GiEuc2xpcHdheS52MS5MaXN0QXJ0aWZhY3RzUmVzcG9uc2UiKZACAaj0IwPS9CMeCglhcnRpZmFjdHMSEXN0ZXAgYXR0ZW1wdCBwYXRoElcKC0dldEFydGlmYWN0Eh4uc2xpcHdheS52MS5HZXRBcnRpZmFjdFJlcXVlc3QaHy5zbGlwd2F5LnYxLkdldEFydGlmYWN0UmVzcG9uc2UiB5ACAaj0IwMSWwoMQ3JlYXRlVXBsb2FkEh8uc2xpcHdheS52MS5DcmVhdGVVcGxvYWRSZXF1ZXN0GiAuc2xpcHdheS52MS5DcmVhdGVVcGxvYWRSZXNwb25zZSIIqPQjBLD0IwIyxwgKDEFkbWluU2VydmljZRJLCgdHZXRJbmZvEhouc2xpcHdheS52MS5HZXRJbmZvUmVxdWVzdBobLnNsaXB3YXkudjEuR2V0SW5mb1Jlc3BvbnNlIgeQAgGo9CMDEmQKCkxpc3RBZ2VudHMSHS5zbGlwd2F5LnYxLkxpc3RBZ2VudHNSZXF1ZXN0Gh4uc2xpcHdheS52MS5MaXN0QWdlbnRzUmVzcG9uc2UiF5ACAaj0IwPS9CMMCgZhZ2VudHMSAmlkEk4KCEdldEFnZW50Ehsuc2xpcHdheS52MS5HZXRBZ2VudFJlcXVlc3QaHC5zbGlwd2F5LnYxLkdldEFnZW50UmVzcG9uc2UiB5ACAaj0IwMSbAoJTGlzdEF1ZGl0Ehwuc2xpcHdheS52MS5MaXN0QXVkaXRSZXF1ZXN0Gh0uc2xpcHdheS52MS5MaXN0QXVkaXRSZXNwb25zZSIikAIBqPQjA9L0IxcKB2VudHJpZXMaDG5ld2VzdCBmaXJzdBJRCgpEcmFpbkFnZW50Eh0uc2xpcHdheS52MS5EcmFpbkFnZW50UmVxdWVzdBoeLnNsaXB3YXkudjEuRHJhaW5BZ2VudFJlc3BvbnNlIgSo9CMFElQKC1Jlc3VtZUFnZW50Eh4uc2xpcHdheS52MS5SZXN1bWVBZ2VudFJlcXVlc3QaHy5zbGlwd2F5LnYxLlJlc3VtZUFnZW50UmVzcG9uc2UiBKj0IwUSTgoJU3RvcEFnZW50Ehwuc2xpcHdheS52MS5TdG9wQWdlbnRSZXF1ZXN0Gh0uc2xpcHdheS52MS5TdG9wQWdlbnRSZXNwb25zZSIEqPQjBRJiCgxHZXRBZ2VudERpc2sSHy5zbGlwd2F5LnYxLkdldEFnZW50RGlza1JlcXVlc3QaIC5zbGlwd2F5LnYxLkdldEFnZW50RGlza1Jlc3BvbnNlIg+QAgGo9CMFsPQjAbj0IwESWwoMQ29sbGVjdEFnZW50Eh8uc2xpcHdheS52MS5Db2xsZWN0QWdlbnRSZXF1ZXN0GiAuc2xpcHdheS52MS5Db2xsZWN0QWdlbnRSZXNwb25zZSIIqPQjBbj0IwESWgoNVXBncmFkZUFnZW50cxIgLnNsaXB3YXkudjEuVXBncmFkZUFnZW50c1JlcXVlc3QaIS5zbGlwd2F5LnYxLlVwZ3JhZGVBZ2VudHNSZXNwb25zZSIEqPQjBhJUCgpHZXRVcGdyYWRlEh0uc2xpcHdheS52MS5HZXRVcGdyYWRlUmVxdWVzdBoeLnNsaXB3YXkudjEuR2V0VXBncmFkZVJlc3BvbnNlIgeQAgGo9CMGEloKDUNhbmNlbFVwZ3JhZGUSIC5zbGlwd2F5LnYxLkNhbmNlbFVwZ3JhZGVSZXF1ZXN0GiEuc2xpcHdheS52MS5DYW5jZWxVcGdyYWRlUmVzcG9uc2UiBKj0IwZCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp, file_slipway_v1_options, file_slipway_v1_types]);
+  fileDesc("ChRzbGlwd2F5L3YxL2FwaS5wcm90bxIKc2xpcHdheS52MSLyBAoQU3VibWl0UnVuUmVxdWVzdBIVCg13b3JrZmxvd195YW1sGAEgASgJEgwKBGZpbGUYAiABKAkSDAoEcmVwbxgDIAEoCRILCgNzaGEYBCABKAkSCwoDcmVmGAUgASgJEg4KBmJyYW5jaBgGIAEoCRILCgN0YWcYByABKAkSDwoHYXJjaGl2ZRgIIAEoCRINCgVkaXJ0eRgJIAEoCBI4CgZwYXJhbXMYCiADKAsyKC5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuUGFyYW1zRW50cnkSDAoEb25seRgLIAMoCRIMCgRza2lwGAwgAygJEhcKD2lkZW1wb3RlbmN5X2tleRgNIAEoCRIOCgZ0ZW5hbnQYDiABKAkSEwoLZW52aXJvbm1lbnQYFCABKAkSPAoIaW5jbHVkZXMYFSADKAsyKi5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuSW5jbHVkZXNFbnRyeRIpCgdjaGFuZ2VzGBYgASgLMhguc2xpcHdheS52MS5DaGFuZ2VkRmlsZXMSFgoOY29tbWl0X3N1YmplY3QYRiABKAkSFQoNY29tbWl0X2F1dGhvchhHIAEoCRIXCg9yZXBvc2l0b3J5X25hbWUYSCABKAkSEAoIbm9fY2FjaGUYSSABKAgSHQoVbGVhdmVfb3V0X3Vuc3VwcG9ydGVkGFAgASgIGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLwoNSW5jbHVkZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIh0KDENoYW5nZWRGaWxlcxINCgVwYXRocxgBIAMoCSJpChFTdWJtaXRSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1bhIlCgh3YXJuaW5ncxgCIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIPCgdleGlzdGVkGAMgASgIIkUKDUdldFJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEhAKCGV4Y2VycHRzGAIgASgIEhUKDWNyaXRpY2FsX3BhdGgYAyABKAgiPQoOR2V0UnVuUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SDQoFaW5kZXgYAiABKAkiiQIKD0xpc3RSdW5zUmVxdWVzdBINCgVsaW1pdBgBIAEoBRIOCgZiZWZvcmUYAiABKAkSDQoFc3RhdGUYAyABKAkSEAoId29ya2Zsb3cYBCABKAkSDgoGYnJhbmNoGAUgASgJEgsKA3NoYRgGIAEoCRIOCgZ0ZW5hbnQYByABKAkSEgoKY3JlYXRlZF9ieRgIIAEoCRIUCgxza2lwX2FyY2hpdmUYCSABKAgSFQoMZm9yZ2VfbG9naW5zGIIBIAEoCBISCgpyZXBvc2l0b3J5GEYgASgJEg0KBWFnZW50GEcgASgJEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJInEKEExpc3RSdW5zUmVzcG9uc2USHQoEcnVucxgBIAMoCzIPLnNsaXB3YXkudjEuUnVuEgwKBG5leHQYAiABKAkSFwoPYXJjaGl2ZV9za2lwcGVkGAMgASgIEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSJSCg9XYXRjaFJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEg0KBWluZGV4GAIgASgJEhQKDHdhaXRfc2Vjb25kcxgDIAEoARINCgVmaW5hbBgEIAEoCCJQChBXYXRjaFJ1blJlc3BvbnNlEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuEg0KBWluZGV4GAIgASgJEg8KB2NoYW5nZWQYAyABKAgiVgoQQ2FuY2VsUnVuUmVxdWVzdBILCgNydW4YASABKAkSDgoGcmVhc29uGAIgASgJEgwKBGhhcmQYAyABKAgSFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJIjEKEUNhbmNlbFJ1blJlc3BvbnNlEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuIqsCCg9SZXRyeVJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEg4KBmZhaWxlZBgCIAEoCBIMCgRmcm9tGAMgASgJEg0KBXN0ZXBzGAQgAygJEjcKBnBhcmFtcxgFIAMoCzInLnNsaXB3YXkudjEuUmV0cnlSdW5SZXF1ZXN0LlBhcmFtc0VudHJ5EjEKA2VudhgGIAMoCzIkLnNsaXB3YXkudjEuUmV0cnlSdW5SZXF1ZXN0LkVudkVudHJ5EhcKD2lkZW1wb3RlbmN5X2tleRgHIAEoCRotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGioKCEVudkVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiPwoQUmV0cnlSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1bhINCgVzdGVwcxgCIAMoCSJVCg9Ta2lwU3RlcFJlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSDgoGcmVhc29uGAMgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgEIAEoCSIwChBTa2lwU3RlcFJlc3BvbnNlEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuIlcKEUNhbmNlbFN0ZXBSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg4KBnJlYXNvbhgDIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYBCABKAkiMgoSQ2FuY2VsU3RlcFJlc3BvbnNlEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuIi8KEkV4cGxhaW5TdGVwUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCSJKChNFeHBsYWluU3RlcFJlc3BvbnNlEh4KBHN0ZXAYASABKAsyEC5zbGlwd2F5LnYxLlN0ZXASEwoLZXhwbGFuYXRpb24YAiADKAkifwoOUmVhZExvZ1JlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSDwoHYXR0ZW1wdBgDIAEoBRIOCgZjdXJzb3IYBCABKAkSDQoFbGltaXQYBSABKAUSFAoMd2FpdF9zZWNvbmRzGAYgASgBEgwKBHRhaWwYByABKAUieAoPUmVhZExvZ1Jlc3BvbnNlEiYKB3JlY29yZHMYASADKAsyFS5zbGlwd2F5LnYxLkxvZ1JlY29yZBIOCgZjdXJzb3IYAiABKAkSCwoDZW5kGAMgASgIEg8KB2F0dGVtcHQYBCABKAUSDwoHbWlzc2luZxgFIAEoASKxAQoUTGlzdEFydGlmYWN0c1JlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSDwoHYXR0ZW1wdBgDIAEoBRIRCglkaXJlY3RvcnkYBCABKAkSEQoJd2l0aF91cmxzGAUgASgIEg4KBm9mZnNldBgGIAEoBRIQCghsb2dfcGF0aBgHIAEoCBIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSKfAQoVTGlzdEFydGlmYWN0c1Jlc3BvbnNlEicKCWFydGlmYWN0cxgBIAMoCzIULnNsaXB3YXkudjEuQXJ0aWZhY3QSDAoEdXJscxgCIAMoCRINCgV0b3RhbBgDIAEoBRInCgVsaW5rcxgEIAMoCzIYLnNsaXB3YXkudjEuQXJ0aWZhY3RMaW5rEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSIsCgxBcnRpZmFjdExpbmsSDAoEcGF0aBgBIAEoCRIOCgZ0YXJnZXQYAiABKAkiYAoSR2V0QXJ0aWZhY3RSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEgwKBHBhdGgYAyABKAkSDwoHYXR0ZW1wdBgEIAEoBRIQCghsb2dfcGF0aBgFIAEoCCJ6ChNHZXRBcnRpZmFjdFJlc3BvbnNlEgsKA3VybBgBIAEoCRImCghhcnRpZmFjdBgCIAEoCzIULnNsaXB3YXkudjEuQXJ0aWZhY3QSLgoKZXhwaXJlc19hdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiQwoTQ3JlYXRlVXBsb2FkUmVxdWVzdBIOCgZzaGEyNTYYASABKAkSDAoEc2l6ZRgCIAEoARIOCgZ0ZW5hbnQYAyABKAkiMwoUQ3JlYXRlVXBsb2FkUmVzcG9uc2USCwoDdXJsGAEgASgJEg4KBmV4aXN0cxgCIAEoCCIQCg5HZXRJbmZvUmVxdWVzdCLUAQoPR2V0SW5mb1Jlc3BvbnNlEg8KB3ZlcnNpb24YASABKAkSDwoHY2x1c3RlchgCIAEoCRIMCgR1c2VyGAMgASgJEgwKBHJvbGUYBCABKAkSDgoGdGVuYW50GAUgASgJEg4KBmxlYWRlchgGIAEoCRINCgVpbmRleBgHIAEoCRIOCgZidWNrZXQYCCABKAkSEwoLczNfZW5kcG9pbnQYCSABKAkSEAoIcmVnaXN0cnkYCiABKAkSDAoEbm9kZRgLIAEoCRIPCgdtZW1iZXJzGAwgAygJIjoKEUxpc3RBZ2VudHNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIlAKEkxpc3RBZ2VudHNSZXNwb25zZRIhCgZhZ2VudHMYASADKAsyES5zbGlwd2F5LnYxLkFnZW50EhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSIgCg9HZXRBZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkiNAoQR2V0QWdlbnRSZXNwb25zZRIgCgVhZ2VudBgBIAEoCzIRLnNsaXB3YXkudjEuQWdlbnQi9wEKEExpc3RBdWRpdFJlcXVlc3QSCwoDcnVuGAEgASgJEgsKA3NoYRgCIAEoCRINCgVsaW1pdBgDIAEoBRIOCgZiZWZvcmUYBCABKAkSDgoGdGVuYW50GAUgASgJEg0KBWFjdG9yGAYgASgJEg4KBmFjdGlvbhgHIAEoCRIpCgVzaW5jZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJImMKEUxpc3RBdWRpdFJlc3BvbnNlEicKB2VudHJpZXMYASADKAsyFi5zbGlwd2F5LnYxLkF1ZGl0RW50cnkSDAoEbmV4dBgCIAEoCRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkieAoRRHJhaW5BZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkSDgoGcmVhc29uGAIgASgJEhgKEGRlYWRsaW5lX3NlY29uZHMYAyABKAESFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJEhEKCW1vdmVfZGF0YRgFIAEoCCI2ChJEcmFpbkFnZW50UmVzcG9uc2USIAoFYWdlbnQYASABKAsyES5zbGlwd2F5LnYxLkFnZW50IjwKElJlc3VtZUFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYAiABKAkiNwoTUmVzdW1lQWdlbnRSZXNwb25zZRIgCgVhZ2VudBgBIAEoCzIRLnNsaXB3YXkudjEuQWdlbnQiWQoQU3RvcEFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRINCgVmb3JjZRgCIAEoCBIOCgZyZWFzb24YAyABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJIjUKEVN0b3BBZ2VudFJlc3BvbnNlEiAKBWFnZW50GAEgASgLMhEuc2xpcHdheS52MS5BZ2VudCIkChNHZXRBZ2VudERpc2tSZXF1ZXN0Eg0KBWFnZW50GAEgASgJIksKFEdldEFnZW50RGlza1Jlc3BvbnNlEg0KBWFnZW50GAEgASgJEiQKBGRpc2sYAiABKAsyFi5zbGlwd2F5LnYxLkRpc2tSZXBvcnQiUQoTQ29sbGVjdEFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCRIPCgdkcnlfcnVuGAIgASgIEgsKA2FsbBgDIAEoCBINCgVraW5kcxgEIAMoCSJ2ChRDb2xsZWN0QWdlbnRSZXNwb25zZRINCgVhZ2VudBgBIAEoCRIpCgdldmljdGVkGAIgAygLMhguc2xpcHdheS52MS5EaXNrRXZpY3Rpb24SJAoEZGlzaxgDIAEoCzIWLnNsaXB3YXkudjEuRGlza1JlcG9ydCKKAQoUVXBncmFkZUFnZW50c1JlcXVlc3QSDAoEcG9vbBgBIAEoCRIOCgZhZ2VudHMYAiADKAkSFAoMbWF4X3BhcmFsbGVsGAMgASgJEhQKDG1heF9mYWlsdXJlcxgEIAEoBRIPCgd2ZXJzaW9uGAUgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgGIAEoCSI9ChVVcGdyYWRlQWdlbnRzUmVzcG9uc2USJAoHdXBncmFkZRgBIAEoCzITLnNsaXB3YXkudjEuVXBncmFkZSITChFHZXRVcGdyYWRlUmVxdWVzdCI6ChJHZXRVcGdyYWRlUmVzcG9uc2USJAoHdXBncmFkZRgBIAEoCzITLnNsaXB3YXkudjEuVXBncmFkZSIvChRDYW5jZWxVcGdyYWRlUmVxdWVzdBIXCg9pZGVtcG90ZW5jeV9rZXkYASABKAkiPQoVQ2FuY2VsVXBncmFkZVJlc3BvbnNlEiQKB3VwZ3JhZGUYASABKAsyEy5zbGlwd2F5LnYxLlVwZ3JhZGUy+AgKClJ1blNlcnZpY2USTgoJU3VibWl0UnVuEhwuc2xpcHdheS52MS5TdWJtaXRSdW5SZXF1ZXN0Gh0uc2xpcHdheS52MS5TdWJtaXRSdW5SZXNwb25zZSIEqPQjBBJICgZHZXRSdW4SGS5zbGlwd2F5LnYxLkdldFJ1blJlcXVlc3QaGi5zbGlwd2F5LnYxLkdldFJ1blJlc3BvbnNlIgeQAgGo9CMDEmYKCExpc3RSdW5zEhsuc2xpcHdheS52MS5MaXN0UnVuc1JlcXVlc3QaHC5zbGlwd2F5LnYxLkxpc3RSdW5zUmVzcG9uc2UiH5ACAaj0IwPS9CMUCgRydW5zGgxuZXdlc3QgZmlyc3QSTgoIV2F0Y2hSdW4SGy5zbGlwd2F5LnYxLldhdGNoUnVuUmVxdWVzdBocLnNsaXB3YXkudjEuV2F0Y2hSdW5SZXNwb25zZSIHkAIBqPQjAxJOCglDYW5jZWxSdW4SHC5zbGlwd2F5LnYxLkNhbmNlbFJ1blJlcXVlc3QaHS5zbGlwd2F5LnYxLkNhbmNlbFJ1blJlc3BvbnNlIgSo9CMEEksKCFJldHJ5UnVuEhsuc2xpcHdheS52MS5SZXRyeVJ1blJlcXVlc3QaHC5zbGlwd2F5LnYxLlJldHJ5UnVuUmVzcG9uc2UiBKj0IwQSSwoIU2tpcFN0ZXASGy5zbGlwd2F5LnYxLlNraXBTdGVwUmVxdWVzdBocLnNsaXB3YXkudjEuU2tpcFN0ZXBSZXNwb25zZSIEqPQjBBJRCgpDYW5jZWxTdGVwEh0uc2xpcHdheS52MS5DYW5jZWxTdGVwUmVxdWVzdBoeLnNsaXB3YXkudjEuQ2FuY2VsU3RlcFJlc3BvbnNlIgSo9CMEElcKC0V4cGxhaW5TdGVwEh4uc2xpcHdheS52MS5FeHBsYWluU3RlcFJlcXVlc3QaHy5zbGlwd2F5LnYxLkV4cGxhaW5TdGVwUmVzcG9uc2UiB5ACAaj0IwMSSwoHUmVhZExvZxIaLnNsaXB3YXkudjEuUmVhZExvZ1JlcXVlc3QaGy5zbGlwd2F5LnYxLlJlYWRMb2dSZXNwb25zZSIHkAIBqPQjAxJ/Cg1MaXN0QXJ0aWZhY3RzEiAuc2xpcHdheS52MS5MaXN0QXJ0aWZhY3RzUmVxdWVzdBohLnNsaXB3YXkudjEuTGlzdEFydGlmYWN0c1Jlc3BvbnNlIimQAgGo9CMD0vQjHgoJYXJ0aWZhY3RzEhFzdGVwIGF0dGVtcHQgcGF0aBJXCgtHZXRBcnRpZmFjdBIeLnNsaXB3YXkudjEuR2V0QXJ0aWZhY3RSZXF1ZXN0Gh8uc2xpcHdheS52MS5HZXRBcnRpZmFjdFJlc3BvbnNlIgeQAgGo9CMDElsKDENyZWF0ZVVwbG9hZBIfLnNsaXB3YXkudjEuQ3JlYXRlVXBsb2FkUmVxdWVzdBogLnNsaXB3YXkudjEuQ3JlYXRlVXBsb2FkUmVzcG9uc2UiCKj0IwSw9CMCMscICgxBZG1pblNlcnZpY2USSwoHR2V0SW5mbxIaLnNsaXB3YXkudjEuR2V0SW5mb1JlcXVlc3QaGy5zbGlwd2F5LnYxLkdldEluZm9SZXNwb25zZSIHkAIBqPQjAxJkCgpMaXN0QWdlbnRzEh0uc2xpcHdheS52MS5MaXN0QWdlbnRzUmVxdWVzdBoeLnNsaXB3YXkudjEuTGlzdEFnZW50c1Jlc3BvbnNlIheQAgGo9CMD0vQjDAoGYWdlbnRzEgJpZBJOCghHZXRBZ2VudBIbLnNsaXB3YXkudjEuR2V0QWdlbnRSZXF1ZXN0Ghwuc2xpcHdheS52MS5HZXRBZ2VudFJlc3BvbnNlIgeQAgGo9CMDEmwKCUxpc3RBdWRpdBIcLnNsaXB3YXkudjEuTGlzdEF1ZGl0UmVxdWVzdBodLnNsaXB3YXkudjEuTGlzdEF1ZGl0UmVzcG9uc2UiIpACAaj0IwPS9CMXCgdlbnRyaWVzGgxuZXdlc3QgZmlyc3QSUQoKRHJhaW5BZ2VudBIdLnNsaXB3YXkudjEuRHJhaW5BZ2VudFJlcXVlc3QaHi5zbGlwd2F5LnYxLkRyYWluQWdlbnRSZXNwb25zZSIEqPQjBRJUCgtSZXN1bWVBZ2VudBIeLnNsaXB3YXkudjEuUmVzdW1lQWdlbnRSZXF1ZXN0Gh8uc2xpcHdheS52MS5SZXN1bWVBZ2VudFJlc3BvbnNlIgSo9CMFEk4KCVN0b3BBZ2VudBIcLnNsaXB3YXkudjEuU3RvcEFnZW50UmVxdWVzdBodLnNsaXB3YXkudjEuU3RvcEFnZW50UmVzcG9uc2UiBKj0IwUSYgoMR2V0QWdlbnREaXNrEh8uc2xpcHdheS52MS5HZXRBZ2VudERpc2tSZXF1ZXN0GiAuc2xpcHdheS52MS5HZXRBZ2VudERpc2tSZXNwb25zZSIPkAIBqPQjBbD0IwG49CMBElsKDENvbGxlY3RBZ2VudBIfLnNsaXB3YXkudjEuQ29sbGVjdEFnZW50UmVxdWVzdBogLnNsaXB3YXkudjEuQ29sbGVjdEFnZW50UmVzcG9uc2UiCKj0IwW49CMBEloKDVVwZ3JhZGVBZ2VudHMSIC5zbGlwd2F5LnYxLlVwZ3JhZGVBZ2VudHNSZXF1ZXN0GiEuc2xpcHdheS52MS5VcGdyYWRlQWdlbnRzUmVzcG9uc2UiBKj0IwYSVAoKR2V0VXBncmFkZRIdLnNsaXB3YXkudjEuR2V0VXBncmFkZVJlcXVlc3QaHi5zbGlwd2F5LnYxLkdldFVwZ3JhZGVSZXNwb25zZSIHkAIBqPQjBhJaCg1DYW5jZWxVcGdyYWRlEiAuc2xpcHdheS52MS5DYW5jZWxVcGdyYWRlUmVxdWVzdBohLnNsaXB3YXkudjEuQ2FuY2VsVXBncmFkZVJlc3BvbnNlIgSo9CMGQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_slipway_v1_options, file_slipway_v1_types]);
 
 /**
  * @generated from message slipway.v1.SubmitRunRequest
@@ -225,7 +225,7 @@ export type GetRunRequest = Message<"slipway.v1.GetRunRequest"> & {
   run: string;
 
   /**
-   * set Step.excerpt for the first three failed steps that have a log
+   * set Step.excerpt for the first three failed steps that have a log, or whose child run has one
    *
    * @generated from field: bool excerpts = 2;
    */
@@ -924,6 +924,13 @@ export type ListArtifactsResponse = Message<"slipway.v1.ListArtifactsResponse"> 
   total: number;
 
   /**
+   * with_urls, on the first page: symbolic links to the artifacts of all pages, or to their directories
+   *
+   * @generated from field: repeated slipway.v1.ArtifactLink links = 4;
+   */
+  links: ArtifactLink[];
+
+  /**
    * @generated from field: string next_page_token = 100;
    */
   nextPageToken: string;
@@ -935,6 +942,32 @@ export type ListArtifactsResponse = Message<"slipway.v1.ListArtifactsResponse"> 
  */
 export const ListArtifactsResponseSchema: GenMessage<ListArtifactsResponse> = /*@__PURE__*/
   messageDesc(file_slipway_v1_api, 22);
+
+/**
+ * ArtifactLink is a symbolic link. One to a file is also an artifact, with the contents of its target.
+ *
+ * @generated from message slipway.v1.ArtifactLink
+ */
+export type ArtifactLink = Message<"slipway.v1.ArtifactLink"> & {
+  /**
+   * @generated from field: string path = 1;
+   */
+  path: string;
+
+  /**
+   * a path like that of an artifact, not relative to the link
+   *
+   * @generated from field: string target = 2;
+   */
+  target: string;
+};
+
+/**
+ * Describes the message slipway.v1.ArtifactLink.
+ * Use `create(ArtifactLinkSchema)` to create a new message.
+ */
+export const ArtifactLinkSchema: GenMessage<ArtifactLink> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_api, 23);
 
 /**
  * @generated from message slipway.v1.GetArtifactRequest
@@ -975,7 +1008,7 @@ export type GetArtifactRequest = Message<"slipway.v1.GetArtifactRequest"> & {
  * Use `create(GetArtifactRequestSchema)` to create a new message.
  */
 export const GetArtifactRequestSchema: GenMessage<GetArtifactRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 23);
+  messageDesc(file_slipway_v1_api, 24);
 
 /**
  * @generated from message slipway.v1.GetArtifactResponse
@@ -1002,7 +1035,7 @@ export type GetArtifactResponse = Message<"slipway.v1.GetArtifactResponse"> & {
  * Use `create(GetArtifactResponseSchema)` to create a new message.
  */
 export const GetArtifactResponseSchema: GenMessage<GetArtifactResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 24);
+  messageDesc(file_slipway_v1_api, 25);
 
 /**
  * @generated from message slipway.v1.CreateUploadRequest
@@ -1029,7 +1062,7 @@ export type CreateUploadRequest = Message<"slipway.v1.CreateUploadRequest"> & {
  * Use `create(CreateUploadRequestSchema)` to create a new message.
  */
 export const CreateUploadRequestSchema: GenMessage<CreateUploadRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 25);
+  messageDesc(file_slipway_v1_api, 26);
 
 /**
  * @generated from message slipway.v1.CreateUploadResponse
@@ -1051,7 +1084,7 @@ export type CreateUploadResponse = Message<"slipway.v1.CreateUploadResponse"> & 
  * Use `create(CreateUploadResponseSchema)` to create a new message.
  */
 export const CreateUploadResponseSchema: GenMessage<CreateUploadResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 26);
+  messageDesc(file_slipway_v1_api, 27);
 
 /**
  * @generated from message slipway.v1.GetInfoRequest
@@ -1064,7 +1097,7 @@ export type GetInfoRequest = Message<"slipway.v1.GetInfoRequest"> & {
  * Use `create(GetInfoRequestSchema)` to create a new message.
  */
 export const GetInfoRequestSchema: GenMessage<GetInfoRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 27);
+  messageDesc(file_slipway_v1_api, 28);
 
 /**
  * @generated from message slipway.v1.GetInfoResponse
@@ -1140,7 +1173,7 @@ export type GetInfoResponse = Message<"slipway.v1.GetInfoResponse"> & {
  * Use `create(GetInfoResponseSchema)` to create a new message.
  */
 export const GetInfoResponseSchema: GenMessage<GetInfoResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 28);
+  messageDesc(file_slipway_v1_api, 29);
 
 /**
  * @generated from message slipway.v1.ListAgentsRequest
@@ -1162,7 +1195,7 @@ export type ListAgentsRequest = Message<"slipway.v1.ListAgentsRequest"> & {
  * Use `create(ListAgentsRequestSchema)` to create a new message.
  */
 export const ListAgentsRequestSchema: GenMessage<ListAgentsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 29);
+  messageDesc(file_slipway_v1_api, 30);
 
 /**
  * @generated from message slipway.v1.ListAgentsResponse
@@ -1184,7 +1217,7 @@ export type ListAgentsResponse = Message<"slipway.v1.ListAgentsResponse"> & {
  * Use `create(ListAgentsResponseSchema)` to create a new message.
  */
 export const ListAgentsResponseSchema: GenMessage<ListAgentsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 30);
+  messageDesc(file_slipway_v1_api, 31);
 
 /**
  * @generated from message slipway.v1.GetAgentRequest
@@ -1201,7 +1234,7 @@ export type GetAgentRequest = Message<"slipway.v1.GetAgentRequest"> & {
  * Use `create(GetAgentRequestSchema)` to create a new message.
  */
 export const GetAgentRequestSchema: GenMessage<GetAgentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 31);
+  messageDesc(file_slipway_v1_api, 32);
 
 /**
  * @generated from message slipway.v1.GetAgentResponse
@@ -1218,7 +1251,7 @@ export type GetAgentResponse = Message<"slipway.v1.GetAgentResponse"> & {
  * Use `create(GetAgentResponseSchema)` to create a new message.
  */
 export const GetAgentResponseSchema: GenMessage<GetAgentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 32);
+  messageDesc(file_slipway_v1_api, 33);
 
 /**
  * @generated from message slipway.v1.ListAuditRequest
@@ -1293,7 +1326,7 @@ export type ListAuditRequest = Message<"slipway.v1.ListAuditRequest"> & {
  * Use `create(ListAuditRequestSchema)` to create a new message.
  */
 export const ListAuditRequestSchema: GenMessage<ListAuditRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 33);
+  messageDesc(file_slipway_v1_api, 34);
 
 /**
  * @generated from message slipway.v1.ListAuditResponse
@@ -1320,7 +1353,7 @@ export type ListAuditResponse = Message<"slipway.v1.ListAuditResponse"> & {
  * Use `create(ListAuditResponseSchema)` to create a new message.
  */
 export const ListAuditResponseSchema: GenMessage<ListAuditResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 34);
+  messageDesc(file_slipway_v1_api, 35);
 
 /**
  * @generated from message slipway.v1.DrainAgentRequest
@@ -1363,7 +1396,7 @@ export type DrainAgentRequest = Message<"slipway.v1.DrainAgentRequest"> & {
  * Use `create(DrainAgentRequestSchema)` to create a new message.
  */
 export const DrainAgentRequestSchema: GenMessage<DrainAgentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 35);
+  messageDesc(file_slipway_v1_api, 36);
 
 /**
  * @generated from message slipway.v1.DrainAgentResponse
@@ -1380,7 +1413,7 @@ export type DrainAgentResponse = Message<"slipway.v1.DrainAgentResponse"> & {
  * Use `create(DrainAgentResponseSchema)` to create a new message.
  */
 export const DrainAgentResponseSchema: GenMessage<DrainAgentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 36);
+  messageDesc(file_slipway_v1_api, 37);
 
 /**
  * @generated from message slipway.v1.ResumeAgentRequest
@@ -1402,7 +1435,7 @@ export type ResumeAgentRequest = Message<"slipway.v1.ResumeAgentRequest"> & {
  * Use `create(ResumeAgentRequestSchema)` to create a new message.
  */
 export const ResumeAgentRequestSchema: GenMessage<ResumeAgentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 37);
+  messageDesc(file_slipway_v1_api, 38);
 
 /**
  * @generated from message slipway.v1.ResumeAgentResponse
@@ -1419,7 +1452,7 @@ export type ResumeAgentResponse = Message<"slipway.v1.ResumeAgentResponse"> & {
  * Use `create(ResumeAgentResponseSchema)` to create a new message.
  */
 export const ResumeAgentResponseSchema: GenMessage<ResumeAgentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 38);
+  messageDesc(file_slipway_v1_api, 39);
 
 /**
  * @generated from message slipway.v1.StopAgentRequest
@@ -1451,7 +1484,7 @@ export type StopAgentRequest = Message<"slipway.v1.StopAgentRequest"> & {
  * Use `create(StopAgentRequestSchema)` to create a new message.
  */
 export const StopAgentRequestSchema: GenMessage<StopAgentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 39);
+  messageDesc(file_slipway_v1_api, 40);
 
 /**
  * @generated from message slipway.v1.StopAgentResponse
@@ -1468,7 +1501,7 @@ export type StopAgentResponse = Message<"slipway.v1.StopAgentResponse"> & {
  * Use `create(StopAgentResponseSchema)` to create a new message.
  */
 export const StopAgentResponseSchema: GenMessage<StopAgentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 40);
+  messageDesc(file_slipway_v1_api, 41);
 
 /**
  * @generated from message slipway.v1.GetAgentDiskRequest
@@ -1485,7 +1518,7 @@ export type GetAgentDiskRequest = Message<"slipway.v1.GetAgentDiskRequest"> & {
  * Use `create(GetAgentDiskRequestSchema)` to create a new message.
  */
 export const GetAgentDiskRequestSchema: GenMessage<GetAgentDiskRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 41);
+  messageDesc(file_slipway_v1_api, 42);
 
 /**
  * @generated from message slipway.v1.GetAgentDiskResponse
@@ -1507,7 +1540,7 @@ export type GetAgentDiskResponse = Message<"slipway.v1.GetAgentDiskResponse"> & 
  * Use `create(GetAgentDiskResponseSchema)` to create a new message.
  */
 export const GetAgentDiskResponseSchema: GenMessage<GetAgentDiskResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 42);
+  messageDesc(file_slipway_v1_api, 43);
 
 /**
  * @generated from message slipway.v1.CollectAgentRequest
@@ -1543,7 +1576,7 @@ export type CollectAgentRequest = Message<"slipway.v1.CollectAgentRequest"> & {
  * Use `create(CollectAgentRequestSchema)` to create a new message.
  */
 export const CollectAgentRequestSchema: GenMessage<CollectAgentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 43);
+  messageDesc(file_slipway_v1_api, 44);
 
 /**
  * @generated from message slipway.v1.CollectAgentResponse
@@ -1570,7 +1603,7 @@ export type CollectAgentResponse = Message<"slipway.v1.CollectAgentResponse"> & 
  * Use `create(CollectAgentResponseSchema)` to create a new message.
  */
 export const CollectAgentResponseSchema: GenMessage<CollectAgentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 44);
+  messageDesc(file_slipway_v1_api, 45);
 
 /**
  * @generated from message slipway.v1.UpgradeAgentsRequest
@@ -1622,7 +1655,7 @@ export type UpgradeAgentsRequest = Message<"slipway.v1.UpgradeAgentsRequest"> & 
  * Use `create(UpgradeAgentsRequestSchema)` to create a new message.
  */
 export const UpgradeAgentsRequestSchema: GenMessage<UpgradeAgentsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 45);
+  messageDesc(file_slipway_v1_api, 46);
 
 /**
  * @generated from message slipway.v1.UpgradeAgentsResponse
@@ -1639,7 +1672,7 @@ export type UpgradeAgentsResponse = Message<"slipway.v1.UpgradeAgentsResponse"> 
  * Use `create(UpgradeAgentsResponseSchema)` to create a new message.
  */
 export const UpgradeAgentsResponseSchema: GenMessage<UpgradeAgentsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 46);
+  messageDesc(file_slipway_v1_api, 47);
 
 /**
  * @generated from message slipway.v1.GetUpgradeRequest
@@ -1652,7 +1685,7 @@ export type GetUpgradeRequest = Message<"slipway.v1.GetUpgradeRequest"> & {
  * Use `create(GetUpgradeRequestSchema)` to create a new message.
  */
 export const GetUpgradeRequestSchema: GenMessage<GetUpgradeRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 47);
+  messageDesc(file_slipway_v1_api, 48);
 
 /**
  * @generated from message slipway.v1.GetUpgradeResponse
@@ -1669,7 +1702,7 @@ export type GetUpgradeResponse = Message<"slipway.v1.GetUpgradeResponse"> & {
  * Use `create(GetUpgradeResponseSchema)` to create a new message.
  */
 export const GetUpgradeResponseSchema: GenMessage<GetUpgradeResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 48);
+  messageDesc(file_slipway_v1_api, 49);
 
 /**
  * @generated from message slipway.v1.CancelUpgradeRequest
@@ -1686,7 +1719,7 @@ export type CancelUpgradeRequest = Message<"slipway.v1.CancelUpgradeRequest"> & 
  * Use `create(CancelUpgradeRequestSchema)` to create a new message.
  */
 export const CancelUpgradeRequestSchema: GenMessage<CancelUpgradeRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 49);
+  messageDesc(file_slipway_v1_api, 50);
 
 /**
  * @generated from message slipway.v1.CancelUpgradeResponse
@@ -1703,7 +1736,7 @@ export type CancelUpgradeResponse = Message<"slipway.v1.CancelUpgradeResponse"> 
  * Use `create(CancelUpgradeResponseSchema)` to create a new message.
  */
 export const CancelUpgradeResponseSchema: GenMessage<CancelUpgradeResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 50);
+  messageDesc(file_slipway_v1_api, 51);
 
 /**
  * RunService submits runs and controls them.

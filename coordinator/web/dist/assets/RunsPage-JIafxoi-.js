@@ -1,1 +1,0 @@
-import{ut as e}from"./index-CMqA3J3J.js";import{t}from"./RunsTab-TtniTtG4.js";import{Cn as n}from"./vendor-BSQOlZ_m.js";var r=n();function i(){return r.jsx(e,{title:`Runs`,lead:`The runs of all your tenants, newest first.`,children:r.jsx(t,{})})}export{i as default};
