@@ -1,7 +1,9 @@
 package scheduler
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -42,8 +44,18 @@ func agentBackoffs(s *ci.StepRun, session func(ci.AgentID) uint64) (all []Pass) 
 	return all
 }
 
-// inBackoff reports whether the step must skip the host. If so, it requests a pass for when the backoff ends.
-func (f *Fleet) inBackoff(n *Need, h *Host) bool {
+// backoffRule refuses an agent that is in one of the step's backoffs, and requests a pass for when that ends.
+type backoffRule struct{}
+
+func (backoffRule) key(n *Need) string {
+	var key strings.Builder
+	for _, p := range n.Passes {
+		fmt.Fprintf(&key, "%s until %d,", p.Agent, p.Until)
+	}
+	return key.String()
+}
+
+func (backoffRule) refuses(f *Fleet, n *Need, h *Host) bool {
 	for _, p := range n.Passes {
 		if p.Agent == h.Agent.ID && p.Session == h.Agent.Incarnation && p.Until > f.now {
 			f.wakeAt(p.Until)
@@ -52,3 +64,14 @@ func (f *Fleet) inBackoff(n *Need, h *Host) bool {
 	}
 	return false
 }
+
+func (backoffRule) explain(s *survey, h *Host) WhyNot {
+	return WhyNot{
+		Code:    ci.WaitUnanswered,
+		Message: fmt.Sprintf("agent %s is connected, but does not respond to the assignment: check its log, and restart it", h.Agent.Name),
+		Detail:  s.share(backoffRule{}) + " do not answer",
+	}
+}
+
+// A backoff expires without any change to the host.
+func (backoffRule) unchanged(_, next *request) bool { return len(next.Passes) == 0 }

@@ -1,7 +1,9 @@
 package scheduler
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -51,7 +53,7 @@ func (f *Fleet) setExclusion(n *Need) {
 	for _, h := range f.hosts {
 		// Hosted services can leave too little capacity even on a host without steps.
 		neverFits := h.Slots >= h.Agent.Slots && !h.fits(n)
-		if neverFits || f.hasFailed(n, h) || f.availability(n, h) != noObstacle {
+		if neverFits || f.hasFailed(n, h) || !f.available(n, h) {
 			continue
 		}
 		n.exclusion = excludeFailed
@@ -68,7 +70,17 @@ func (f *Fleet) setExclusion(n *Need) {
 	}
 }
 
-func (f *Fleet) excludes(n *Need, h *Host) bool {
+// failureRule refuses the hosts that the need's exclusion selects.
+type failureRule struct{}
+
+func (failureRule) key(n *Need) string {
+	if len(n.failed.agents) == 0 && len(n.failed.platforms) == 0 {
+		return ""
+	}
+	return fmt.Sprint(n.failed)
+}
+
+func (failureRule) refuses(f *Fleet, n *Need, h *Host) bool {
 	switch n.exclusion {
 	case excludeFailed:
 		return f.hasFailed(n, h)
@@ -77,6 +89,28 @@ func (f *Fleet) excludes(n *Need, h *Host) bool {
 	default:
 		return false
 	}
+}
+
+func (failureRule) explain(s *survey, _ *Host) WhyNot {
+	return WhyNot{Code: ci.WaitOtherHost, Message: s.failure() + ", so it waits for a slot on another host"}
+}
+
+func (failureRule) unchanged(last, next *request) bool {
+	return last.exclusion == next.exclusion && last.failed.expired(last.now) == next.failed.expired(next.now)
+}
+
+// failure describes where the step has failed.
+func (s *survey) failure() string {
+	failed := s.need.failed
+	if len(failed.platforms) > 0 {
+		return "its image does not run on " + strings.Join(failed.platforms, " or ")
+	}
+	for _, h := range s.hosts[failureRule{}] {
+		if slices.Contains(failed.agents, h.Agent.ID) {
+			return fmt.Sprintf("agent %s could not run it", h.Agent.Name)
+		}
+	}
+	return "other agents could not run it"
 }
 
 func (f *Fleet) hasFailed(n *Need, h *Host) bool {

@@ -112,7 +112,7 @@ func (p *packing) add(expected *Host, row *scale.Host) int {
 func (p *packing) pack(step stepKey, n *Need) *Host {
 	f := p.fleet
 	f.setExclusion(n)
-	i := slices.IndexFunc(p.open, func(h *Host) bool { return h.fits(n) && f.obstacle(n, h) == noObstacle })
+	i := slices.IndexFunc(p.open, func(h *Host) bool { return h.fits(n) && f.obstacle(n, h) == nil })
 	if i < 0 {
 		i = p.grow(n)
 	}
@@ -206,7 +206,7 @@ func (f *Fleet) reliesOn(o outlook, n *Need) bool {
 }
 
 func (f *Fleet) hasHostFor(n *Need) bool {
-	return slices.ContainsFunc(f.hosts, func(h *Host) bool { return h.runs(n) && f.availability(n, h) == noObstacle })
+	return slices.ContainsFunc(f.hosts, func(h *Host) bool { return h.runs(n) && f.available(n, h) })
 }
 
 // overflow accounts for the steps of a lane for which no host is expected.

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -9,6 +10,28 @@ import (
 
 // An agent gives an exclusive cache to one step at a time. The scheduler mirrors that lock, so that
 // a step does not occupy a slot on the holder's host while it could run on another.
+
+// cacheLockRule refuses a host on which the step would wait for an exclusive cache.
+type cacheLockRule struct{}
+
+func (cacheLockRule) key(n *Need) string {
+	if len(n.exclusive) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%#v", n.exclusive)
+}
+
+func (cacheLockRule) refuses(f *Fleet, n *Need, h *Host) bool { return f.locks.blocks(n, h.Agent.ID) }
+
+func (cacheLockRule) explain(_ *survey, h *Host) WhyNot {
+	return WhyNot{
+		Code:    ci.WaitCache,
+		Message: fmt.Sprintf("another step uses its exclusive cache on agent %s, and no other matching agent has capacity", h.Agent.Name),
+		Detail:  "it starts on the first agent on which both are free",
+	}
+}
+
+func (cacheLockRule) unchanged(last, next *request) bool { return last.commit == next.commit }
 
 // lockIndex has the steps that hold or await exclusive caches on each agent.
 type lockIndex struct {

@@ -184,6 +184,6 @@ func (f *Fleet) whyUnfit(g *group, n *Need) string {
 }
 
 func (h *Host) whyNot(n *Need) string {
-	denial, _ := h.explainNotAllowed(n)
-	return cmp.Or(h.mismatch(n, fmt.Sprintf), denial.Message, "the step's image does not run on it")
+	s := survey{need: n}
+	return cmp.Or(s.explainHost(h).Message, "the step's image does not run on it")
 }

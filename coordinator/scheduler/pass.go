@@ -19,18 +19,15 @@ type lane struct {
 	need Need
 	size int
 
-	// blocked means that no host took a step with these resources in pass number refusedPass. The next pass
+	// blocked means that no host took the refused request in pass number refusedPass. The next pass
 	// therefore tries only the hosts that have improved since.
-	blocked         bool
-	resources       ci.Resources
-	refusedPass     uint64
-	exclusion       exclusion
-	failuresExpired bool            // the result of failures.expired at the refusal
-	commit          string          // of the step that was refused
-	unsatisfiable   bool            // no host could run the step even if it were empty
-	why             WhyNot          // computed when a caller asks
-	explainedPass   uint64          // the pass that why describes
-	withGroups      map[bool]WhyNot // caches Fleet.explainGroups for why, by its argument overflow
+	blocked       bool
+	refused       request
+	refusedPass   uint64
+	unsatisfiable bool            // no host could run the step even if it were empty
+	why           WhyNot          // computed when a caller asks
+	explainedPass uint64          // the pass that why describes
+	withGroups    map[bool]WhyNot // caches Fleet.explainGroups for why, by its argument overflow
 }
 
 // pass places as many waiting steps as possible and records why the others wait. It returns the assignments
@@ -50,15 +47,18 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 	t.applyReservations(f)
 	t.passes, t.settled = t.passes+1, true
 	quota := &quotas{view: v}
+	current := &request{now: now}
+	n := &current.Need
 	search := now >= t.nextSearch
 	free := f.freeSlots()
 	more := func() bool { return search || len(placed) < free }
 	t.skippedLanes = !t.fair.PassWhile(more, func(item queue.Item) bool {
 		w := t.waiting[item.Attempt]
-		l, n := w.lane, w.request(quota)
-		f.setExclusion(&n)
-		known := l.blocked && l.refusedPass == t.passes-1 && l.refusedSame(&n, now)
-		if why, exceeded := quota.exceeded(n); exceeded {
+		l := w.lane
+		*n = w.request(quota)
+		f.setExclusion(n)
+		known := l.blocked && l.refusedPass == t.passes-1 && refusedSame(&l.refused, current)
+		if why, exceeded := quota.exceeded(*n); exceeded {
 			l.blocked, l.refusedPass, t.settled = false, t.passes, false
 			l.why = why
 			l.explainedPass = t.passes
@@ -71,22 +71,21 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 		}
 		n.Warm, n.Cached = t.warm[stepName{l.tenant, w.identity, w.step}], t.caches.scores(w.caches)
 		n.Avoid = t.avoided.hostsFor(w)
-		agent, ok := f.place(&n, candidates)
+		agent, ok := f.place(n, candidates)
 		if !ok {
 			if !known || l.unsatisfiable {
-				l.unsatisfiable = !slices.ContainsFunc(candidates, func(h *Host) bool { return h.matches(&n) })
+				l.unsatisfiable = !slices.ContainsFunc(candidates, func(h *Host) bool { return h.matches(n) })
 			}
-			l.blocked, l.resources, l.refusedPass = true, n.Resources, t.passes
-			l.exclusion = n.exclusion
-			l.failuresExpired = n.failed.expired(now)
-			l.commit = n.commit
+			l.blocked = true
+			l.refused = *current
+			l.refusedPass = t.passes
 			if !l.unsatisfiable {
-				t.maybeReserve(w, n, f)
+				t.maybeReserve(w, *n, f)
 			}
 			return false
 		}
 		l.unsatisfiable = false
-		quota.charge(n)
+		quota.charge(*n)
 		placed = append(placed, assignment(w, f.host(agent).Agent, n.Resources))
 		t.locks.hold(w.stepKey, &holder{agent: agent, caches: n.exclusive, commit: n.commit})
 		t.unindex(w)
@@ -100,15 +99,6 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 	}
 	t.settled = t.settled && len(t.reservations) == 0
 	return placed, f.next
-}
-
-// refusedSame reports whether every host that refused the lane's last step refuses this one too, unless it has improved.
-func (l *lane) refusedSame(n *Need, now ci.ClusterTime) bool {
-	// An agent's backoff expires without any change to the host.
-	if len(n.Passes) > 0 {
-		return false
-	}
-	return l.resources == n.Resources && l.exclusion == n.exclusion && l.failuresExpired == n.failed.expired(now) && l.commit == n.commit
 }
 
 // maxZone bounds the zone in an attempt, in bytes.

@@ -268,18 +268,8 @@ func (t *planner) addWaiting(v *state.View, r *ci.Run, i int) {
 		return // the engine renders before it queues; it ends the step
 	}
 	rendered = expr.RenderImages(r, rendered) // an image of the cluster's registry needs a capability
-	n := Need{
-		Tenant: r.Tenant, Executor: rendered.Executor, Queue: rendered.Queue, Tags: rendered.Tags,
-		Docker: def.Docker.Reaches() || def.Docker == ci.DockerPrivate, Build: def.Build != nil, Resources: a.Resources,
-		Requires: v.Requires(r, &rendered), Host: rendered.NeedsHost(), Untrusted: r.Trust == ci.TrustUntrusted,
-		Passes: agentBackoffs(s, t.session), Fallback: def.EngineFallback(),
-	}
-	if a.Target != nil {
-		n.Environment = a.Target.Environment
-		if state.EgressOf(v, state.TargetKey(a.Target)) != nil {
-			n.Requires = append(n.Requires, ci.CapEgress)
-		}
-	}
+	n := needOf(v, r, def, &rendered, a)
+	n.Passes = agentBackoffs(s, t.session)
 	for _, p := range n.Passes {
 		t.log.Warn("an agent is connected and does not answer when it is given a step; it is passed over for a while", "agent", p.Agent, "run", r.ID, "step", s.ID)
 	}
