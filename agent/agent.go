@@ -446,7 +446,7 @@ func (a *agent) awaitStepsStopped(ctx context.Context, grace time.Duration) {
 		case <-ctx.Done():
 			return
 		case <-timeout:
-			a.cfg.Log.Warn("steps are left behind", "steps", running)
+			a.cfg.Log.Warn("some steps are still running after the agent stopped", "steps", running)
 			return
 		}
 	}

@@ -168,7 +168,7 @@ func (c Config) withDefaults() (Config, error) {
 	case c.Identity.Identity().Role != pki.RoleAgent:
 		return c, ci.FieldErrorf(ci.Invalid, "identity", "cannot run an agent as %s", c.Identity.Identity())
 	case c.Log == nil:
-		return c, ci.FieldErrorf(ci.Invalid, "log", "cannot run an agent without a log")
+		return c, ci.FieldErrorf(ci.Invalid, "log", "cannot run an agent without a logger")
 	}
 	dir, err := filepath.Abs(c.Dir)
 	if err != nil {
@@ -186,7 +186,7 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	for _, e := range c.Executors {
 		if e != ci.ExecutorDocker && e != ci.ExecutorProcess {
-			return c, ci.FieldErrorf(ci.Invalid, "executors", "cannot run an agent with the executor %q: there are docker and process", e)
+			return c, ci.FieldErrorf(ci.Invalid, "executors", "cannot run an agent with the executor %q: use docker or process", e)
 		}
 	}
 	if c.LogLimit < 0 || c.LogSpool < 0 {

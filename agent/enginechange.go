@@ -62,11 +62,11 @@ func (a *agent) reportExecutors(ctx context.Context) error {
 			return
 		}
 		if err := a.session.Describe(ctx, a.describe); err != nil {
-			a.cfg.Log.Warn("the coordinators may not know yet what this agent offers", "executors", current, "error", err)
+			a.cfg.Log.Warn("the coordinators may not have received this agent's new executors yet", "executors", current, "error", err)
 			reported = nil
 			return
 		}
-		a.cfg.Log.Warn("this agent offers other executors", "executors", current)
+		a.cfg.Log.Warn("this agent's executors have changed", "executors", current)
 		reported = current
 	})
 }

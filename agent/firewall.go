@@ -66,7 +66,7 @@ func (f *firewall) probe(ctx context.Context) bool {
 		f.log.Debug("cannot check whether a firewall blocks containers", "error", err)
 	case reached && f.blocked.Swap(false):
 		_ = os.Remove(f.markerFile)
-		f.log.Info("containers reach this host now: their steps get S3 endpoints again")
+		f.log.Info("containers can reach this host again; their steps get S3 endpoints")
 	case !reached && !f.blocked.Swap(true):
 		_ = os.WriteFile(f.markerFile, nil, 0o600) // a failure affects only the first steps after a restart
 		f.log.Warn("a firewall on this host blocks connections from containers: their steps get no S3 endpoint for LOG_PATH until it allows them; see docs/operate/install.md", "endpoint", address)

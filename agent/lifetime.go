@@ -80,7 +80,7 @@ func (a *agent) enforceLifetime(ctx context.Context, quit func()) error {
 		}
 		a.sup.CloseDoor()
 		if a.awaitIdle(ctx); ctx.Err() == nil {
-			a.cfg.Log.Info("the agent ends", "reason", reason)
+			a.cfg.Log.Info("the agent is exiting", "reason", reason)
 			a.session.Leave()
 			quit()
 		}
@@ -146,12 +146,12 @@ func (a *agent) awaitIdle(ctx context.Context) {
 	if a.sup.Idle(wait) == nil || ctx.Err() != nil {
 		return
 	}
-	a.cfg.Log.Warn("what still runs is canceled")
+	a.cfg.Log.Warn("canceling the steps that are still running")
 	a.sup.CancelAll(ci.ReasonAgentShutdown)
 	last, done := context.WithTimeout(ctx, stopTimeout)
 	defer done()
 	if err := a.sup.Idle(last); err != nil {
-		a.cfg.Log.Warn("steps are left behind", "error", err)
+		a.cfg.Log.Warn("some steps are still running after the agent stopped", "error", err)
 	}
 }
 

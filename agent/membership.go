@@ -68,7 +68,7 @@ func (m *membership) checkTenant(t ci.TenantID) error {
 	if m.pool.Tenant == "" {
 		return ci.Errorf(ci.Forbidden, "this agent is in pool %s, which serves no tenant yet", m.pool.Name)
 	}
-	return ci.Errorf(ci.Forbidden, "this agent is of the pool %s, which serves the tenant %s alone: it runs no step of %s", m.pool.Name, m.pool.Tenant, t)
+	return ci.Errorf(ci.Forbidden, "this agent's pool %s serves only the tenant %s, so it cannot run a step of %s", m.pool.Name, m.pool.Tenant, t)
 }
 
 // seeds returns the gossip addresses to join through, given the current members.

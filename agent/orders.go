@@ -62,7 +62,7 @@ func (o orders) Do(ctx context.Context, order session.Order) (session.Answer, er
 		runs, err := o.upgrade.Ask(order.Upgrade, order.Program)
 		return session.Answer{Program: runs}, err
 	default:
-		return session.Answer{}, ci.Errorf(ci.Unsupported, "this agent does not know the order %q: it is older than the coordinator", order.Kind)
+		return session.Answer{}, ci.Errorf(ci.Unsupported, "this agent does not support the request %q: it is older than the coordinator", order.Kind)
 	}
 }
 
@@ -90,7 +90,7 @@ func (o orders) cacheOrder(ctx context.Context, order session.Order) (session.An
 // otherwise the caller would only see the agent disconnect.
 func (o orders) stop(order session.Order) (session.Answer, error) {
 	if o.cfg.NoStop != "" {
-		return session.Answer{}, ci.Errorf(ci.Conflict, "it does not stop alone: %s", o.cfg.NoStop)
+		return session.Answer{}, ci.Errorf(ci.Conflict, "this agent cannot be stopped separately: %s", o.cfg.NoStop)
 	}
 	o.cfg.Log.Warn("received an order to stop this agent", "reason", order.Reason, "force", order.Force)
 	if order.Force {

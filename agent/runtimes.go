@@ -59,7 +59,7 @@ func openRuntimes(ctx context.Context, cfg Config, live func(context.Context) ([
 		}
 		r.byExecutor[ci.ExecutorProcess] = p
 		if i := p.Info(); i.Reason != "" {
-			cfg.Log.Info("not all limits of steps that run as processes are kept", "kept", i.Limits, "why", i.Reason)
+			cfg.Log.Info("some resource limits of process steps cannot be enforced on this host", "kept", i.Limits, "why", i.Reason)
 		}
 	}
 	if !cfg.hasExecutor(ci.ExecutorDocker) {
@@ -187,11 +187,11 @@ func pingAtStartup(ctx context.Context, ping func(ctx context.Context) (docker.I
 func localRoot(cfg Config, root string) string {
 	host := cmp.Or(cfg.DockerHost, os.Getenv("DOCKER_HOST"))
 	if host != "" && !strings.HasPrefix(host, "unix://") {
-		cfg.Log.Warn("the Docker engine is on another host: its disk is not watched", "host", host)
+		cfg.Log.Warn("the Docker engine is on another host: its disk is not monitored", "host", host)
 		return ""
 	}
 	if _, err := os.Stat(root); err != nil {
-		cfg.Log.Warn("the Docker engine's data cannot be seen from here: its disk is not watched", "error", err)
+		cfg.Log.Warn("the Docker engine's data directory is not visible to the agent: its disk is not monitored", "error", err)
 		return ""
 	}
 	return root
@@ -221,7 +221,7 @@ func (r *runtimes) close(ctx context.Context, cfg Config) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	if err := engine.Close(ctx); err != nil && r.missing == nil {
-		cfg.Log.Warn("cannot clean up at the Docker engine", "error", err)
+		cfg.Log.Warn("cannot clean up the Docker engine's unused resources", "error", err)
 	}
 }
 

@@ -115,9 +115,9 @@ func (d stepEndpoints) Open(ctx context.Context, a *supervisor.Assignment, e sup
 func (d stepEndpoints) s3Endpoint(executor, url string) (usable, reason string) {
 	switch {
 	case url == "":
-		return "", "the network of containers is not this host's"
+		return "", "the containers' network is not on this host"
 	case executor == ci.ExecutorDocker && d.firewall.isBlocked():
-		return "", "a firewall of this host keeps out what comes from containers"
+		return "", "a firewall of this host blocks traffic from containers"
 	}
 	return url, ""
 }

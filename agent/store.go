@@ -60,7 +60,7 @@ func (a *agent) followStore(ctx context.Context) error {
 			if err == nil {
 				break
 			}
-			a.cfg.Log.Warn("the cluster has another bucket or other keys for it, and does not give them; trying again", "error", err)
+			a.cfg.Log.Warn("cannot fetch the cluster's new bucket settings or keys; retrying", "error", err)
 			if !sleepUntil(ctx, wallNow().Add(storeRetryInterval)) {
 				return nil
 			}

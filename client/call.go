@@ -260,7 +260,7 @@ func fromServer(origin, server string, err error) error {
 	}
 	if kind := ci.KindOf(out); kind != ci.Canceled && !connect.IsWireError(err) {
 		// Another service, or another of the coordinator's ports, or it broke off.
-		return ci.Errorf(kind, "what answers at %s is no API of slipway's, or broke off: %w", server, out)
+		return ci.Errorf(kind, "the server at %s is not a Slipway API, or closed the connection: %w", server, out)
 	}
 	return out
 }

@@ -156,7 +156,7 @@ func roots(file string) (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
-		return nil, ci.FieldErrorf(ci.Invalid, "ca_file", "cannot use %s: no certificate in PEM is in it", file)
+		return nil, ci.FieldErrorf(ci.Invalid, "ca_file", "cannot use %s: it contains no PEM certificate", file)
 	}
 	return pool, nil
 }

@@ -331,7 +331,7 @@ func TestConfigIsChecked(t *testing.T) {
 		"without the URL":           {},
 		"must look like":            {Servers: []string{"ftp://x"}},
 		"cannot read":               {Servers: []string{"https://x"}, CAFile: "/nowhere"},
-		"no certificate in PEM":     {Servers: []string{"https://x"}, CAFile: empty},
+		"no PEM certificate":        {Servers: []string{"https://x"}, CAFile: empty},
 		`cannot use the server "b"`: {Servers: []string{"http://a", "b"}},
 	} {
 		if _, err := New(cfg); ci.KindOf(err) != ci.Invalid || !strings.Contains(err.Error(), text) {
@@ -346,7 +346,7 @@ func TestAnotherService(t *testing.T) {
 	t.Parallel()
 	other := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(other.Close)
-	if _, err := newClient(t, other.URL).Get(t.Context(), "r1"); err == nil || !strings.Contains(err.Error(), "what answers at "+other.URL+" is no API of slipway's") {
+	if _, err := newClient(t, other.URL).Get(t.Context(), "r1"); err == nil || !strings.Contains(err.Error(), "the server at "+other.URL+" is not a Slipway API") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -164,7 +164,7 @@ func (c Config) withDefaults() (Config, error) {
 	case len(c.GossipKey) == 0:
 		return c, ci.FieldErrorf(ci.Invalid, "gossip_key", "cannot run a coordinator without a gossip key")
 	case c.Log == nil:
-		return c, ci.FieldErrorf(ci.Invalid, "log", "cannot run a coordinator without a log")
+		return c, ci.FieldErrorf(ci.Invalid, "log", "cannot run a coordinator without a logger")
 	}
 	if err := CheckPublicURL(c.PublicURL); err != nil {
 		return c, err

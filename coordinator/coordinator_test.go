@@ -296,7 +296,7 @@ func TestConfigRefusals(t *testing.T) {
 		"rare records":   {func(c *Config) { c.Checkpoint = time.Minute }, "as lost too early"},
 		"no log":         {func(c *Config) { c.Log = nil }, "without a log"},
 		"no bucket":      {func(c *Config) { c.Bucket.Bucket = "" }, "bucket"},
-		"half a pair":    {func(c *Config) { c.TLSCertFile = "x" }, "go together"},
+		"half a pair":    {func(c *Config) { c.TLSCertFile = "x" }, "must be set together"},
 		"no such files":  {func(c *Config) { c.TLSCertFile, c.TLSKeyFile = "x", "y" }, "no such file"},
 		"odd address":    {func(c *Config) { c.Listen = "nowhere" }, "cannot listen on nowhere"},
 		"odd node port":  {func(c *Config) { c.NodeListen = "nowhere" }, "for nodes"},

@@ -182,7 +182,7 @@ func TestJoinRefusals(t *testing.T) {
 		"used up":       {once, ci.Forbidden, "used up"},
 		"revoked":       {revoked, ci.Forbidden, "not known here"},
 		"guessed":       {pki.NewJoinToken(pki.RoleAgent, f.cfg.Authority.Pin()), ci.Forbidden, "not known here"},
-		"another role":  {posing, ci.Forbidden, "lets agents in, not coordinators"},
+		"another role":  {posing, ci.Forbidden, "is for agents, not coordinators"},
 		"another CA":    {elsewhere, ci.Unauthenticated, "of another cluster than the token"},
 		"other cluster": {pki.NewJoinToken(pki.RoleAgent, other.Pin()), ci.Unauthenticated, "of another cluster"},
 	} {

@@ -44,7 +44,7 @@ download() (
 	elif has wget; then
 		wget -q --no-check-certificate -O "$2" "$1"
 	else
-		die "there is neither curl nor wget to download the program with"
+		die "cannot download the binary: install curl or wget"
 	fi
 )
 
@@ -71,8 +71,8 @@ get_program() {
 	new=$program.$$
 	trap 'rm -f "$new"' EXIT
 	trap 'exit 1' HUP INT TERM # not every shell comes by EXIT then
-	fetch "$1/program/$sha256" "$new" || die "cannot download the program from $1"
-	[ "$(sum "$new")" = "$sha256" ] || die "what came from $1 is not the program that this script names: nothing was installed"
+	fetch "$1/program/$sha256" "$new" || die "cannot download the binary from $1"
+	[ "$(sum "$new")" = "$sha256" ] || die "the download from $1 has the wrong checksum: nothing was installed"
 	chmod 755 "$new"
 }
 
@@ -146,7 +146,7 @@ engine_network() {
 
 start() {
 	if ! systemd; then
-		say "there is no systemd here: let what starts services on this host run: $program agent run --data $data"
+		say "this host has no systemd: configure its service manager to run: $program agent run --data $data"
 		return
 	fi
 	if ! has_unit; then
@@ -190,7 +190,7 @@ uninstall() {
 		systemctl disable --now slipway-agent.service
 	fi
 	[ -e /etc/slipway/coordinator.yaml ] || rm -f "$program" "$program.old" # a coordinator needs it
-	say "the agent is uninstalled; $data stays, with the certificate of this host: delete it, and close the door with: slipway agent remove NAME"
+	say "the agent is uninstalled; $data stays, with the certificate of this host: delete it, and revoke the agent's access with: slipway agent remove NAME"
 }
 
 main() {
@@ -207,7 +207,7 @@ main() {
 		;;
 	*) join="agent join" ;;
 	esac
-	[ "$(here)" = "$platform" ] || die "this host is $(here), and the coordinator has a program for $platform alone: copy one for $(here) to $program, then: slipway $join $2 --token TOKEN"
+	[ "$(here)" = "$platform" ] || die "this host is $(here), and the coordinator has a binary only for $platform: copy one for $(here) to $program, then: slipway $join $2 --token TOKEN"
 	get_program "$1"
 	shift
 	if [ "$join" != "agent join" ]; then

@@ -290,7 +290,7 @@ func (m *Manager) restore(ctx context.Context, req Request, v *volume, data stri
 		return false, ctx.Err()
 	case err != nil:
 		why, _, _ := strings.Cut(string(out), "\n") // a line for each file
-		tell(fmt.Sprintf("cache %q begins empty: it cannot be restored from %q: %s (%v)", v.spec.Key, from.Key, why, err))
+		tell(fmt.Sprintf("cache %q starts empty: it cannot be restored from %q: %s (%v)", v.spec.Key, from.Key, why, err))
 		return false, m.cfg.RemoveAll(data)
 	}
 	tell(fmt.Sprintf("cache %q restored from %q in %.1f s", v.spec.Key, from.Key, m.cfg.Now().Sub(begun).Seconds()))
@@ -361,7 +361,7 @@ func (m *Manager) release(v *volume, passed bool) {
 		err = m.settle(v)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // else it was never made, or is gone
-		m.cfg.Log.Warn("cannot settle a cache", "key", v.spec.Key, "error", err)
+		m.cfg.Log.Warn("cannot finalize a cache after its step", "key", v.spec.Key, "error", err)
 	}
 	if v.exclusive {
 		m.leave(v.dir)
@@ -382,7 +382,7 @@ func (m *Manager) settle(v *volume) error {
 			return err
 		}
 		if drop = size > limit; drop {
-			m.cfg.Log.Info("a cache outgrew its max_size and is dropped", "key", rec.Key, "bytes", size, "max_size", limit)
+			m.cfg.Log.Info("deleting a cache that exceeds its max_size", "key", rec.Key, "bytes", size, "max_size", limit)
 		}
 	}
 	if !drop {

@@ -26,7 +26,7 @@ func (m *Manager) Reclaim(live func(ci.AttemptID) bool) int {
 	left, _ := filepath.Glob(filepath.Join(m.cfg.Dir, "*"+evicted)) // the pattern is a good one
 	for _, dir := range left {
 		if err := m.cfg.RemoveAll(dir); err != nil {
-			m.cfg.Log.Debug("cannot delete the rest of a cache; it is tried again", "folder", dir, "error", err)
+			m.cfg.Log.Debug("cannot finish deleting a cache; will retry", "folder", dir, "error", err)
 		}
 	}
 	return n

@@ -127,7 +127,7 @@ func (m *Manager) Sweep() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("cannot sweep the caches: %w", err)
+		return fmt.Errorf("cannot clean up incomplete caches: %w", err)
 	}
 	var errs []error
 	for _, e := range entries {

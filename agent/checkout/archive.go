@@ -75,7 +75,7 @@ func (m *Manager) keep(ctx context.Context, req Request, tell func(string)) (str
 			return kept, err
 		}
 		if n == 1 {
-			tell(fmt.Sprintf("the work tree cannot be fetched yet; trying until the store answers: %v", err))
+			tell(fmt.Sprintf("cannot fetch the work tree yet; retrying until the object store responds: %v", err))
 		}
 		if !retry.Pause(ctx, pause.Next()) {
 			return "", ctx.Err()
@@ -132,7 +132,7 @@ func save(name string, in io.Reader, want string) error {
 		return err
 	}
 	if n > maxArchiveBytes {
-		return ci.Errorf(ci.Invalid, "the source archive has more than %d bytes: send less", int64(maxArchiveBytes))
+		return ci.Errorf(ci.Invalid, "the source archive has more than %d bytes: add large files to .gitignore", int64(maxArchiveBytes))
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != want {
 		return ci.Errorf(ci.Invalid, "the source archive has sha256 %s, not %s: send it again", got, want)
@@ -174,7 +174,7 @@ func extract(ctx context.Context, root *os.Root, r io.Reader, wanted func(*tar.H
 func extractOne(root *os.Root, in io.Reader, h *tar.Header) error {
 	name := path.Clean(h.Name)
 	if !fs.ValidPath(name) {
-		return errors.New("its name leads out of the workspace")
+		return errors.New("its path is outside the workspace")
 	}
 	if dir := path.Dir(name); dir != "." {
 		if err := root.MkdirAll(dir, 0o755); err != nil {

@@ -126,6 +126,6 @@ func (m *Manager) touch(mirror string) {
 		err = os.WriteFile(name, nil, 0o644)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // else it was never made
-		m.cfg.Log.Warn("cannot note the use of a mirror; it may be deleted too early", "mirror", mirror, "error", err)
+		m.cfg.Log.Warn("cannot record the use of a git mirror; it may be evicted too early", "mirror", mirror, "error", err)
 	}
 }

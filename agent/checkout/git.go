@@ -259,7 +259,7 @@ func (m *Manager) gitInput(ctx context.Context, dir string, in io.Reader, args .
 }
 
 func (m *Manager) run(ctx context.Context, dir string, env []string, secrets *mask.Masker, in io.Reader, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, m.patience, fmt.Errorf("git %s has not ended within %s", args[0], m.patience))
+	ctx, cancel := context.WithTimeoutCause(ctx, m.patience, fmt.Errorf("git %s did not finish within %s", args[0], m.patience))
 	defer cancel()
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)

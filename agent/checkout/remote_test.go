@@ -129,7 +129,7 @@ func TestSilentServer(t *testing.T) {
 	m := New(Config{Dir: t.TempDir()})
 	m.patience = 100 * time.Millisecond
 	req := Request{Attempt: "a", Tenant: "t", Workflow: "w", Step: "s", Source: ci.Source{Repo: origin.url, SHA: sha}}
-	if _, err := m.Prepare(t.Context(), req, quiet); err == nil || !strings.Contains(err.Error(), "not ended within") {
+	if _, err := m.Prepare(t.Context(), req, quiet); err == nil || !strings.Contains(err.Error(), "did not finish within") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -30,7 +30,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		m.mu.Unlock()
 		for mirror := range grown {
 			if err := m.tidy(ctx, mirror); err != nil && ctx.Err() == nil {
-				m.cfg.Log.Warn("cannot tidy up a mirror; fetches into it get slower", "mirror", mirror, "error", err)
+				m.cfg.Log.Warn("cannot repack a git mirror; its fetches will get slower", "mirror", mirror, "error", err)
 			}
 		}
 	})
@@ -77,7 +77,7 @@ func dropTorn(mirror string) error {
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("cannot delete half a pack: %w", err)
+		return fmt.Errorf("cannot delete an incomplete pack file: %w", err)
 	}
 	return nil
 }

@@ -93,7 +93,7 @@ func (k *Keeper) Collect(ctx context.Context, r Request) ([]ci.DiskEviction, *ci
 			for i, known := range Kinds {
 				all[i] = string(known)
 			}
-			return nil, nil, ci.FieldErrorf(ci.Invalid, "kinds", "cannot collect the kind %q: there are %s", name, strings.Join(all, ", "))
+			return nil, nil, ci.FieldErrorf(ci.Invalid, "kinds", "cannot collect the kind %q: choose from %s", name, strings.Join(all, ", "))
 		}
 		kinds = append(kinds, Kind(name))
 	}

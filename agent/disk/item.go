@@ -63,7 +63,7 @@ type Item struct {
 }
 
 // ErrInUse is an owner's word that an item came into use meanwhile.
-var ErrInUse = errors.New("it came into use")
+var ErrInUse = errors.New("it is now in use")
 
 // Owner owns things on disk. Evict takes its own lock: an item that came into
 // use since Items is left alone, with ErrInUse.

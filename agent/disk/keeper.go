@@ -169,7 +169,7 @@ func (k *Keeper) keepReserve(u Usage) {
 		k.Relieve()
 	case !held && u.Free > 3*k.reserve.size:
 		if err := k.reserve.hold(); err != nil {
-			k.cfg.Log.Warn("the agent has no reserve on its disk", "error", err)
+			k.cfg.Log.Warn("the agent cannot reserve disk space for its journal", "error", err)
 		}
 	}
 }
@@ -181,7 +181,7 @@ func (k *Keeper) Relieve() bool {
 	if !k.reserve.release() {
 		return false
 	}
-	k.cfg.Log.Error("the agent's disk is full: its reserve is given up for the journal", "reserve", size(k.reserve.size))
+	k.cfg.Log.Error("the agent's disk is full: releasing the space reserved for the journal", "reserve", size(k.reserve.size))
 	k.poke()
 	return true
 }

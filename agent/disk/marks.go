@@ -42,11 +42,11 @@ func (m Marks) withDefaults() (Marks, error) {
 	m.Start, m.Hard, m.Refuse = cmp.Or(m.Start, 75), cmp.Or(m.Hard, 85), cmp.Or(m.Refuse, 90)
 	m.MinFree, m.Roomy, m.Fresh = cmp.Or(m.MinFree, 2<<30), cmp.Or(m.Roomy, 50<<30), cmp.Or(m.Fresh, time.Hour)
 	if !(slack < m.Start && m.Start <= m.Hard && m.Hard <= m.Refuse && m.Refuse <= 100) || m.MinFree < 0 || m.Roomy < 0 || m.Fresh < 0 {
-		return m, ci.FieldErrorf(ci.Invalid, "disk", "cannot use the disk marks %v, %v and %v: they must rise, from more than %d to at most 100", m.Start, m.Hard, m.Refuse, slack)
+		return m, ci.FieldErrorf(ci.Invalid, "disk", "invalid disk thresholds %v, %v and %v: they must increase, from more than %d to at most 100", m.Start, m.Hard, m.Refuse, slack)
 	}
 	for k, limit := range m.Caps {
 		if limit <= 0 {
-			return m, ci.FieldErrorf(ci.Invalid, "disk", "cannot bound the kind %s by %d bytes", k, limit)
+			return m, ci.FieldErrorf(ci.Invalid, "disk", "cannot limit the kind %s to %d bytes", k, limit)
 		}
 	}
 	return m, nil

@@ -191,7 +191,7 @@ func (f *finder) examine(name, source string) entry {
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		e.problem = "it is a link to nothing"
+		e.problem = "it is a broken symbolic link"
 	case err != nil:
 		e.problem = err.Error()
 	case info.IsDir():

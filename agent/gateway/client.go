@@ -139,7 +139,7 @@ func post[Out any](ctx context.Context, c *Client, name string, in any) (out Out
 	}
 	var failed callError
 	if err := answer.Decode(&failed); err != nil || failed.Error == "" {
-		return out, ci.Errorf(ci.Internal, "cannot understand the gateway's answer to %s: %s", name, res.Status)
+		return out, ci.Errorf(ci.Internal, "invalid response from the gateway to %s: %s", name, res.Status)
 	}
 	return out, ci.Errorf(failed.Kind, "%s", failed.Error)
 }

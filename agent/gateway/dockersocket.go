@@ -99,7 +99,7 @@ func (s *Server) openDocker(attempt ci.AttemptID, path string, d Docker) (*docke
 		defer close(ep.done)
 		defer context.AfterFunc(taskCtx, stop)()
 		if ep.err = p.Serve(ctx, connquota.Listener(l, limit)); ep.err != nil {
-			s.cfg.Log.Warn("the Docker socket of a step ended", "socket", path, "error", ep.err)
+			s.cfg.Log.Warn("a step's Docker socket stopped serving", "socket", path, "error", ep.err)
 		}
 	})
 	if !ok {

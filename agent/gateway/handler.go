@@ -62,7 +62,7 @@ func route[In, Out any](mux *http.ServeMux, name string, call func(ctx context.C
 	mux.HandleFunc("POST /v1/"+name, func(w http.ResponseWriter, r *http.Request) {
 		var in In
 		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(&in); err != nil {
-			reply(w, http.StatusBadRequest, callError{ci.Invalid, "cannot read the call: " + err.Error()})
+			reply(w, http.StatusBadRequest, callError{ci.Invalid, "cannot read the request: " + err.Error()})
 			return
 		}
 		out, err := call(r.Context(), in)

@@ -51,7 +51,7 @@ func (c *Client) Lend(ctx context.Context, attempt ci.AttemptID, fd int) error {
 		_, err = conn.Read(make([]byte, 1))
 	}
 	if err != nil {
-		return fmt.Errorf("%w: cannot lend a socket: %w", errNoResponse, err)
+		return fmt.Errorf("%w: cannot pass a socket: %w", errNoResponse, err)
 	}
 	return nil
 }
@@ -95,11 +95,11 @@ func receiveFD(conn *net.UnixConn) (int, error) {
 	}
 	messages, err := unix.ParseSocketControlMessage(rights[:n])
 	if err != nil || len(messages) != 1 {
-		return -1, errors.Join(errors.New("cannot receive a socket: there is none in the message"), err)
+		return -1, errors.Join(errors.New("cannot receive a socket: the message has no file descriptor"), err)
 	}
 	fds, err := unix.ParseUnixRights(&messages[0])
 	if err != nil || len(fds) != 1 {
-		return -1, errors.Join(errors.New("cannot receive a socket: there is not one in the message"), err)
+		return -1, errors.Join(errors.New("cannot receive a socket: the message must have exactly one file descriptor"), err)
 	}
 	return fds[0], nil
 }

@@ -36,7 +36,7 @@ type endpoint struct {
 func (s *Server) listen(ctx context.Context, setup Setup) (map[string]string, error) {
 	previous, err := s.layout.loadEndpoints()
 	if err != nil {
-		s.cfg.Log.Warn("the old addresses of the S3 endpoint for steps are lost", "error", err)
+		s.cfg.Log.Warn("cannot recover the previous addresses of the steps' S3 endpoint", "error", err)
 	}
 	for executor, host := range setup.Hosts {
 		old := s.endpoints[executor]
@@ -81,7 +81,7 @@ func (s *Server) bind(ctx context.Context, executor, host, previous string) (*en
 	ok := s.tasks.Go("S3 endpoint "+e.addr, func(taskCtx context.Context) {
 		defer context.AfterFunc(taskCtx, stop)()
 		if err := s3.Serve(ctx, limited); err != nil {
-			s.cfg.Log.Error("the S3 endpoint for steps ended", "error", err)
+			s.cfg.Log.Error("the S3 endpoint for steps stopped", "error", err)
 			s.forgetEndpoint(executor, e)
 		}
 	})

@@ -107,7 +107,7 @@ func awaitExitCondition(ctx context.Context, cfg Config, socket string, life Lif
 			return
 		}
 		if h.idleTime() >= life.Alone && h.server.Stop(ctx) == nil {
-			cfg.Log.Info("the gateway ends: there is no agent and no attempt")
+			cfg.Log.Info("the gateway is exiting, because no agent or attempt uses it")
 			return
 		}
 	}
@@ -153,7 +153,7 @@ func Detach() error {
 	_ = os.WriteFile("/proc/self/comm", []byte(processName), 0) // the name would otherwise be "exe"
 	open, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
-		return fmt.Errorf("cannot look for inherited files: %w", err)
+		return fmt.Errorf("cannot list inherited file descriptors: %w", err)
 	}
 	for _, entry := range open {
 		var fd int

@@ -42,7 +42,7 @@ func setAWSEnv(want map[string]string) error {
 			continue
 		}
 		if err := os.Setenv(name, value); err != nil {
-			return fmt.Errorf("cannot take over the variable %s: %w", name, err)
+			return fmt.Errorf("cannot inherit the variable %s: %w", name, err)
 		}
 	}
 	return nil

@@ -38,7 +38,7 @@ func EndStrays(ctx context.Context, agent ci.AgentID) error {
 			_ = syscall.Kill(pid, signal) // it may have ended meanwhile
 		}
 		if !retry.Pause(ctx, pace) {
-			return fmt.Errorf("processes %v do not end: %w", left, context.Cause(ctx))
+			return fmt.Errorf("processes %v did not exit: %w", left, context.Cause(ctx))
 		}
 	}
 }

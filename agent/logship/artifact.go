@@ -232,7 +232,7 @@ func open(root *os.Root, name string) (*os.File, int64, error) {
 	}
 	info, err := f.Stat()
 	if err == nil && !info.Mode().IsRegular() {
-		err = fmt.Errorf("%s is no regular file any more", name)
+		err = fmt.Errorf("%s is no longer a regular file", name)
 	}
 	if err != nil {
 		return nil, 0, errors.Join(err, f.Close())

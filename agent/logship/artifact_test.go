@@ -111,7 +111,7 @@ func TestArtifactsRefuse(t *testing.T) {
 	}
 	for _, say := range []string{
 		"out/abs is left out: it is a link that leaves", "out/up is left out: it is a link that leaves",
-		"out/gone is left out: it is a link to nothing", "out/pipe is left out: it is not a regular file",
+		"out/gone is left out: it is a broken symbolic link", "out/pipe is left out: it is not a regular file",
 		`"out/caf\xe9" is left out: its name is not UTF-8`,
 	} {
 		if !strings.Contains(warned.String(), say) {

@@ -44,13 +44,13 @@ func (l *Log) Room(ctx context.Context) error {
 		}
 		if !told {
 			told = true
-			l.ship.log.Debug("a log waits: the disk is full, or the store slower than it", "attempt", l.attempt)
+			l.ship.log.Debug("a step's log is blocked: the disk is full, or uploads cannot keep up", "attempt", l.attempt)
 		}
 		timer := time.NewTimer(holdPoll) // another log may make the room
 		select {
 		case <-ctx.Done():
 			timer.Stop()
-			return fmt.Errorf("cannot add to the log of attempt %s: %w", l.attempt, context.Cause(ctx))
+			return fmt.Errorf("cannot append to the log of attempt %s: %w", l.attempt, context.Cause(ctx))
 		case <-changed:
 		case <-timer.C:
 		}

@@ -91,7 +91,7 @@ func (l *Log) recover() error {
 	l.last, l.size = l.shipped.last, l.shipped.offset
 	if l.size < l.file.begin() || l.size > l.file.end {
 		// Somebody else was at the folder: what is shipped, and all that comes.
-		l.ship.log.Error("a log's spool does not fit to what is shipped of it", "path", l.path.String())
+		l.ship.log.Error("a log's spool does not match its uploaded chunks", "path", l.path.String())
 		l.last.Cut = true
 		if err := l.file.clear(); err != nil {
 			return err
@@ -113,7 +113,7 @@ func (l *Log) recover() error {
 	}
 	l.lines = l.last.Lines
 	if l.resumed = l.size > 0; l.resumed {
-		l.ship.log.Debug("log taken up again", "path", l.path.String(), "records", l.lines)
+		l.ship.log.Debug("resumed a step's log", "path", l.path.String(), "records", l.lines)
 	}
 	return l.recoverOverflow()
 }
@@ -177,7 +177,7 @@ func (l *Log) Say(format string, args ...any) {
 		err = l.end(at)
 	}
 	if err != nil {
-		l.ship.log.Warn("cannot add to log", "attempt", l.attempt, "line", string(r.Data), "error", err)
+		l.ship.log.Warn("cannot append to a step's log", "attempt", l.attempt, "line", string(r.Data), "error", err)
 	}
 }
 

@@ -103,7 +103,7 @@ func (s *Shipper) Open(attempt ci.AttemptID, dir string, path logpath.Path) (*Lo
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.logs[attempt] != nil {
-		return nil, ci.Errorf(ci.Conflict, "cannot open the log of attempt %s: it is open", attempt)
+		return nil, ci.Errorf(ci.Conflict, "cannot open the log of attempt %s: it is already open", attempt)
 	}
 	l, err := openLog(s, dir, path)
 	if err != nil {

@@ -98,7 +98,7 @@ func (l *Log) guard(text int64) error {
 	switch {
 	case l.sum.Bytes+text > l.ship.head():
 		l.last.Full = true
-		word = l.system("the log has grown to %d bytes: what follows is shown when the step ends, and of more than %d bytes only the end", l.sum.Bytes, l.ship.maxLog-l.sum.Bytes)
+		word = l.system("the log has grown to %d bytes: further output is shown when the step finishes, limited to its last %d bytes", l.sum.Bytes, l.ship.maxLog-l.sum.Bytes)
 	case len(l.batch) > 0 || l.granted || !l.crowded():
 		l.granted = false
 		return nil // asked once a batch
@@ -229,7 +229,7 @@ func (l *Log) replay(ctx context.Context) (more bool, err error) {
 		}
 		var t ringTrailer
 		if err := json.Unmarshal(line, &t); err != nil {
-			return false, fmt.Errorf("cannot read what a log has overflowed by at byte %d: %w", behind, err)
+			return false, fmt.Errorf("cannot read the log's overflow file at byte %d: %w", behind, err)
 		}
 		l.replayBatch(batch, ringPlace{behind, t.Lines - t.Own[0], t.Bytes - t.Own[1]})
 		return false, nil

@@ -84,7 +84,7 @@ func TestHeadAndTailAreKept(t *testing.T) {
 	if c.head < half/2 || c.tail < half/2 {
 		t.Errorf("head and tail are not halves: %+v", c)
 	}
-	if !says(got, "the end") || !says(got, "what follows is shown when the step ends") {
+	if !says(got, "the end") || !says(got, "further output is shown when the step finishes") {
 		t.Error("the words of the agent are missing")
 	}
 }
@@ -307,7 +307,7 @@ func TestFollowingAcrossTheCut(t *testing.T) {
 	defer stop()
 	write(t, l, 0, 4000)
 	var seen []logpath.Record
-	for !says(seen, "shown when the step ends") {
+	for !says(seen, "shown when the step finishes") {
 		r, next, end, err := s.Tail(t.Context(), "a1", int64(len(seen)), 1000, 10*time.Second)
 		if err != nil || len(r) == 0 || end {
 			t.Fatalf("%d records, end %v, %v", len(r), end, err)

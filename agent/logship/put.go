@@ -81,7 +81,7 @@ func (s *Shipper) PutStatus(ctx context.Context, path logpath.Path, status logpa
 	var there logpath.Status
 	old, err := s.get(ctx, path.Status(), maxStatus)
 	if err != nil || json.Unmarshal(old, &there) != nil || there.Attempt != status.Attempt || there.Fence != status.Fence {
-		s.log.Error("a status that this agent did not write stands at an attempt's place", "path", path.String(), "error", err)
+		s.log.Error("the bucket already has a status for this attempt that this agent did not write", "path", path.String(), "error", err)
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ func openSegments(dir, name string, each, from int64, q *quota) (*segments, erro
 	s := &segments{prefix: filepath.Join(dir, name) + ".", each: each, quota: q, end: from}
 	entries, err := os.ReadDir(dir) // sorted by name, and so by offset
 	if err != nil {
-		return nil, fmt.Errorf("cannot look for a log on disk: %w", err)
+		return nil, fmt.Errorf("cannot find a log on disk: %w", err)
 	}
 	for _, e := range entries {
 		hex, ok := strings.CutPrefix(e.Name(), name+".")
@@ -241,7 +241,7 @@ func (s *segments) clear() error {
 // remove deletes the i-th part's file; the caller holds mu and drops the part.
 func (s *segments) remove(i int) error {
 	if err := os.Remove(s.path(s.parts[i].start)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("cannot give back log space: %w", err)
+		return fmt.Errorf("cannot free a log's disk space: %w", err)
 	}
 	s.quota.add(-s.parts[i].size)
 	return nil

@@ -138,7 +138,7 @@ func (l *Log) putChunk(ctx context.Context, list *chunkList, limit int64) error 
 	noted := c.N > 1 || c.Offset > keepShipped
 	if noted {
 		if err := list.settle(); err != nil {
-			l.ship.log.Warn("cannot note a log chunk", "attempt", l.attempt, "chunk", c.N, "error", err)
+			l.ship.log.Warn("cannot record an uploaded log chunk", "attempt", l.attempt, "chunk", c.N, "error", err)
 			noted = false
 		}
 	}

@@ -16,7 +16,7 @@ const maxTail = 512 << 10
 
 func (l *Log) tail(ctx context.Context, from int64, limit int, wait time.Duration) ([]logpath.Record, int64, bool, error) {
 	if limit < 1 {
-		return nil, from, false, ci.Errorf(ci.Invalid, "cannot read a log from record %d, %d records: ask for one at least", from, limit)
+		return nil, from, false, ci.Errorf(ci.Invalid, "cannot read a log from record %d, %d records: request at least one record", from, limit)
 	}
 	timer := time.NewTimer(wait)
 	defer timer.Stop()

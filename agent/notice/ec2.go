@@ -50,7 +50,7 @@ func (e *ec2) look(ctx context.Context) (*Notice, error) {
 		return nil, err
 	}
 	if there && strings.TrimSpace(state) == "Terminated" {
-		return &Notice{Why: "its auto-scaling group ends this instance"}, nil
+		return &Notice{Why: "its Auto Scaling group is terminating this instance"}, nil
 	}
 	if e.ignoresRebalance != nil && e.ignoresRebalance() {
 		return nil, nil
@@ -58,7 +58,7 @@ func (e *ec2) look(ctx context.Context) (*Notice, error) {
 	if _, there, err = e.call(ctx, http.MethodGet, "/latest/meta-data/events/recommendations/rebalance"); err != nil || !there {
 		return nil, err
 	}
-	return &Notice{Why: "EC2 recommends to leave this spot instance"}, nil
+	return &Notice{Why: "EC2 recommends rebalancing this spot instance"}, nil
 }
 
 func (e *ec2) read(ctx context.Context, path string, into any) (there bool, err error) {
@@ -76,7 +76,7 @@ func (e *ec2) read(ctx context.Context, path string, into any) (there bool, err 
 func (e *ec2) call(ctx context.Context, method, path string) (text string, there bool, err error) {
 	req, err := http.NewRequestWithContext(ctx, method, e.base+path, nil)
 	if err != nil {
-		return "", false, fmt.Errorf("cannot ask EC2's metadata: %w", err)
+		return "", false, fmt.Errorf("cannot query EC2's metadata: %w", err)
 	}
 	if method == http.MethodPut {
 		req.Header.Set("X-Aws-Ec2-Metadata-Token-Ttl-Seconds", "21600")
@@ -85,20 +85,20 @@ func (e *ec2) call(ctx context.Context, method, path string) (text string, there
 	}
 	res, err := metadata.Do(req)
 	if err != nil {
-		return "", false, fmt.Errorf("cannot ask EC2's metadata: %w", err)
+		return "", false, fmt.Errorf("cannot query EC2's metadata: %w", err)
 	}
 	defer res.Body.Close()
 	raw, err := io.ReadAll(io.LimitReader(res.Body, 4<<10))
 	switch {
 	case err != nil:
-		return "", false, fmt.Errorf("cannot ask EC2's metadata: %w", err)
+		return "", false, fmt.Errorf("cannot query EC2's metadata: %w", err)
 	case res.StatusCode == http.StatusNotFound:
 		return "", false, nil
 	case res.StatusCode == http.StatusUnauthorized:
 		e.got = time.Time{} // another token next time
 	}
 	if res.StatusCode != http.StatusOK {
-		return "", false, fmt.Errorf("cannot ask EC2's metadata: %s answers %s", path, res.Status)
+		return "", false, fmt.Errorf("cannot query EC2's metadata: %s answers %s", path, res.Status)
 	}
 	return string(raw), true, nil
 }

@@ -118,7 +118,7 @@ func (c Config) command(ctx context.Context) (*Notice, error) {
 	case errors.As(err, &exit) && exit.Exited():
 		return nil, nil // it stays
 	case err != nil:
-		return nil, fmt.Errorf("cannot ask %s: %w", c.Command[0], err)
+		return nil, fmt.Errorf("cannot query %s: %w", c.Command[0], err)
 	}
 	return parse(string(out), c.Command[0]+" says so")
 }

@@ -45,12 +45,12 @@ func TestAwait(t *testing.T) {
 		when time.Time
 	}{
 		"spot":      {Config{EC2: service(t, "spot/instance-action", `{"action": "terminate", "time": "2026-09-18T08:22:00Z"}`)}, "EC2 will terminate", at},
-		"rebalance": {Config{EC2: service(t, "events/recommendations/rebalance", `{"noticeTime": "2026-09-18T08:22:00Z"}`)}, "recommends to leave", time.Time{}},
+		"rebalance": {Config{EC2: service(t, "events/recommendations/rebalance", `{"noticeTime": "2026-09-18T08:22:00Z"}`)}, "recommends rebalancing", time.Time{}},
 
 		"scaled host, rebalance": {Config{EC2: service(t, "events/recommendations/rebalance", "{}"), IgnoresRebalance: scaled}, "", time.Time{}},
 		"scaled host, spot":      {Config{EC2: service(t, "spot/instance-action", `{"action": "stop"}`), IgnoresRebalance: scaled}, "EC2 will stop", time.Time{}},
 
-		"scaled in": {Config{EC2: service(t, "autoscaling/target-lifecycle-state", "Terminated")}, "auto-scaling group", time.Time{}},
+		"scaled in": {Config{EC2: service(t, "autoscaling/target-lifecycle-state", "Terminated")}, "Auto Scaling group", time.Time{}},
 		"stays":     {Config{EC2: service(t, "autoscaling/target-lifecycle-state", "InService")}, "", time.Time{}},
 		"file":      {Config{File: file}, "new kernel", time.Time{}},
 		"no file":   {Config{File: file + ".not"}, "", time.Time{}},

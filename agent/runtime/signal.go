@@ -22,5 +22,5 @@ func Signal(name string) (syscall.Signal, error) {
 	if num := unix.SignalNum(full); num != 0 {
 		return num, nil
 	}
-	return 0, ci.Errorf(ci.Invalid, "cannot send signal %q: there is none of that name; SIGTERM is one", name)
+	return 0, ci.Errorf(ci.Invalid, "cannot send signal %q: unknown signal; use a name such as SIGTERM", name)
 }

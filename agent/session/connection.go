@@ -121,7 +121,7 @@ func (conn *connection) checkError(err error) error {
 	case conn.broken <- err:
 	default: // already signaled
 	}
-	return ci.Errorf(ci.Unavailable, "the session does not stand: %w", err)
+	return ci.Errorf(ci.Unavailable, "the session is not established: %w", err)
 }
 
 // receiveAssignments handles the assignment stream until it ends.
@@ -189,7 +189,7 @@ func (s *Session) tail(ctx context.Context, conn *connection, o *pb.TailOrder) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if _, err := conn.client.Tail(ctx, answer); err != nil {
-		s.cfg.Log.Debug("nobody took live log records", "attempt", o.GetAttempt(), "error", err)
+		s.cfg.Log.Debug("cannot deliver live log records", "attempt", o.GetAttempt(), "error", err)
 	}
 }
 
@@ -214,7 +214,7 @@ func (s *Session) runHeartbeats(ctx context.Context, conn *connection) error {
 			return err
 		case err != nil:
 			if misses++; misses == maxMisses {
-				return fmt.Errorf("coordinator %s acknowledges no heartbeat: %w", conn.addr, err)
+				return fmt.Errorf("coordinator %s does not acknowledge heartbeats: %w", conn.addr, err)
 			}
 		default:
 			if !connected { // a resumed session sends nothing before its first heartbeat
@@ -290,7 +290,7 @@ func (s *Session) Accept(ctx context.Context, attempt ci.AttemptID, fence uint64
 	resp := res.GetAccept()
 	want, ok := ci.ParseWant(resp.GetWant())
 	if !ok && resp.GetRun() {
-		return false, 0, ci.Errorf(ci.Internal, "coordinator %s wants %q of attempt %s, which this agent does not know", conn.addr, resp.GetWant(), attempt)
+		return false, 0, ci.Errorf(ci.Internal, "coordinator %s requested the state %q for attempt %s, which this agent does not support", conn.addr, resp.GetWant(), attempt)
 	}
 	return resp.GetRun(), want, nil
 }

@@ -53,7 +53,7 @@ func (s *Session) fatalError(err error) *End {
 	case fieldIdentity, fieldName:
 		return &End{err: err}
 	case fieldRemoved:
-		return &End{Gone: true, err: ci.Errorf(ci.Forbidden, "%w; to let this host in again: slipway agent join --force, with a new token", err)}
+		return &End{Gone: true, err: ci.Errorf(ci.Forbidden, "%w; to rejoin this host: slipway agent join --force, with a new token", err)}
 	default:
 		return nil
 	}
@@ -110,7 +110,7 @@ func (s *certRejections) observe(err error, now time.Time) *End {
 		return nil
 	}
 	return &End{Gone: true, err: ci.Errorf(ci.Forbidden,
-		"the coordinators refuse the certificate of this agent, though it is still good: it was removed from the cluster (an admin sees it with: slipway audit ls); to let this host in again: slipway agent join --force, with a new token")}
+		"the coordinators refuse this agent's certificate although it has not expired: the agent was removed from the cluster (an admin can check with: slipway audit ls); to rejoin this host: slipway agent join --force, with a new token")}
 }
 
 // closedByPeer reports whether an error's text says that the server closed a new connection. With TLS 1.3, a refusal

@@ -27,7 +27,7 @@ func (s *Session) handleOrder(ctx context.Context, conn *connection, o *pb.Agent
 	defer cancel()
 	longPoll := o.GetKind() == "console" || o.GetKind() == shellorder.Kind // these are retried
 	if _, err := conn.client.Answer(ctx, answer); err != nil && !longPoll {
-		s.cfg.Log.Warn("cannot answer an order", "order", o.GetKind(), "error", err)
+		s.cfg.Log.Warn("cannot respond to a coordinator's request", "order", o.GetKind(), "error", err)
 	}
 }
 
@@ -36,7 +36,7 @@ func (s *Session) executeOrder(ctx context.Context, o *pb.AgentOrder) (Answer, e
 		return Answer{}, nil // a probe only needs a response
 	}
 	if s.cfg.Orders == nil {
-		return Answer{}, ci.Errorf(ci.Unsupported, "this agent takes no orders")
+		return Answer{}, ci.Errorf(ci.Unsupported, "this agent does not accept requests from coordinators")
 	}
 	var assignment *wire.Assignment
 	if o.GetAssignment() != nil {

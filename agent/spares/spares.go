@@ -49,7 +49,7 @@ func Blank(path string) error {
 		return err
 	}
 	if !info.Mode().IsRegular() || info.Size() > maxBlank {
-		return fmt.Errorf("%s is not worth keeping", path)
+		return fmt.Errorf("%s cannot be reused", path)
 	}
 	_, err = f.WriteAt(bytes.Repeat([]byte("\n"), int(info.Size())), 0)
 	return err

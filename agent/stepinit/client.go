@@ -44,11 +44,11 @@ func Launch(argv []string, said string) (*Init, error) {
 	defer log.Close()
 	read, folders, err := os.Pipe()
 	if err != nil {
-		return nil, fmt.Errorf("cannot reach an init: %w", err)
+		return nil, fmt.Errorf("cannot reach slipway-init: %w", err)
 	}
 	replies, write, err := os.Pipe()
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("cannot reach an init: %w", err), read.Close(), folders.Close())
+		return nil, errors.Join(fmt.Errorf("cannot reach slipway-init: %w", err), read.Close(), folders.Close())
 	}
 	cmd := exec.Command(argv[0], append(argv[1:len(argv):len(argv)], Verb)...)
 	cmd.Env = []string{Env + "=1", "GOMAXPROCS=1", "GOTRACEBACK=single", "GORACE=atexit_sleep_ms=0"}
@@ -86,7 +86,7 @@ func (i *Init) Run(ctx context.Context, dir string) (mine bool, err error) {
 	case ctx.Err() != nil:
 		return false, fmt.Errorf("gave up waiting for the init of %s: %w", dir, context.Cause(ctx))
 	case n > 0:
-		return false, fmt.Errorf("cannot start the step in %s: the init says %s", dir, answer)
+		return false, fmt.Errorf("cannot start the step in %s: slipway-init reported: %s", dir, answer)
 	default:
 		return false, fmt.Errorf("cannot start the step in %s: %w: %w", dir, ErrNoInit, err)
 	}

@@ -40,7 +40,7 @@ func (r *Reader) damaged() (Entry, error) {
 			return Entry{}, err
 		}
 	}
-	text := fmt.Sprintf("slipway: %d bytes of the step's log are no log: something has written there; output may be missing here", r.At()-from)
+	text := fmt.Sprintf("slipway: %d bytes of the step's log file are corrupt, because another process wrote to it; output may be missing here", r.At()-from)
 	return Entry{Time: time.Now(), Stderr: true, Note: true, Data: []byte(text), End: r.At()}, nil
 }
 

@@ -205,7 +205,7 @@ func (k *keeper) live(id Identity, spec Spec, reply io.Writer) (Exit, error) {
 	k.say(out.given())
 	k.clear()
 	if k.left {
-		log.append(record(nil, flagStderr, time.Now(), []byte("slipway: processes that the step started as another user, with sudo for instance, run on: the agent's user cannot end them")))
+		log.append(record(nil, flagStderr, time.Now(), []byte("slipway: processes that the step started as another user, for example with sudo, are still running: the agent's user cannot stop them")))
 	}
 	out.drain()
 	exit := k.exit(spec)
@@ -222,7 +222,7 @@ func whoAmI() (Identity, error) {
 	}
 	p, err := stat(os.Getpid())
 	if err != nil {
-		return Identity{}, fmt.Errorf("cannot read our own start time: %w", err)
+		return Identity{}, fmt.Errorf("cannot read the start time of slipway-init: %w", err)
 	}
 	return Identity{Pid: os.Getpid(), Start: p.start, Boot: boot}, nil
 }

@@ -114,7 +114,7 @@ var errOver = errors.New("its lease expired")
 func (k *keeper) guard(dir string) error {
 	l, ok, err := ReadLease(dir)
 	if err != nil || !ok {
-		return fmt.Errorf("cannot run a step without the lease that it needs (there is one: %t): %w", ok, err)
+		return fmt.Errorf("cannot run a step without a valid lease (lease present: %t): %w", ok, err)
 	}
 	if l.Deadline <= Boottime() {
 		return errOver
@@ -128,7 +128,7 @@ func (k *keeper) guard(dir string) error {
 	task.Go(func() {
 		for left := l.Deadline - Boottime(); left > 0; left = l.Deadline - Boottime() {
 			if err := bell.until(l.Deadline); err != nil {
-				k.say(fmt.Errorf("cannot wait for the end of the lease, so it ends now: %w", err))
+				k.say(fmt.Errorf("cannot set a timer for the lease, so it expires now: %w", err))
 				break
 			}
 			if next, ok, err := ReadLease(dir); err == nil && ok {

@@ -46,7 +46,7 @@ const (
 )
 
 // errQuiet says that the rest of a line does not come yet.
-var errQuiet = errors.New("the line stands without its end")
+var errQuiet = errors.New("the log record was only partly written")
 
 // output reads a pipe to its end, or until its time is up, and then what lies in it at
 // that moment: a disk may have held up the reader for longer than that.

@@ -93,7 +93,7 @@ func parsePid1(args []string) (p Pid1, err error) {
 			return p, fmt.Errorf("cannot use the argument %q: there are --record=DIR, --log=DIR, --lease=DIR and --env=FILE", arg)
 		}
 	}
-	return p, errors.New("cannot find the command: it follows `--`")
+	return p, errors.New("cannot find the command: it must follow `--`")
 }
 
 // Exec runs the command of args, which are those of Pid1 behind the verb, as the

@@ -85,7 +85,7 @@ func (r *Reader) More() bool {
 
 // missing is the note that stands for what was cut off.
 func (r *Reader) missing(n int64) Entry {
-	text := fmt.Sprintf("slipway: about %d bytes of output are missing here: the step wrote more than is kept", n)
+	text := fmt.Sprintf("slipway: about %d bytes of output are missing here: the step exceeded the log size limit", n)
 	return Entry{Time: time.Now(), Stderr: true, Note: true, Data: []byte(text), End: r.off}
 }
 

@@ -89,7 +89,7 @@ func (s *spool) write(b []byte) error {
 	}
 	if len(s.marks) > 1 && s.off-s.marks[0] > s.keep {
 		if err := s.cut(s.marks[0]); err != nil {
-			fmt.Fprintln(os.Stderr, "slipway-init: cannot cut the log:", err)
+			fmt.Fprintln(os.Stderr, "slipway-init: cannot truncate the log:", err)
 		}
 	}
 	return nil

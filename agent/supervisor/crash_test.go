@@ -190,7 +190,7 @@ func TestHostRestarted(t *testing.T) {
 		if r := w.final(PhaseExited); r.Outcome != ci.AttemptLost || r.Reason != ci.ReasonAgentLost {
 			t.Errorf("%+v", r)
 		}
-		if log := w.log(t); !w.status(t).Log.Truncated || !strings.Contains(log, "what the step printed last may be missing") {
+		if log := w.log(t); !w.status(t).Log.Truncated || !strings.Contains(log, "the step's last output may be missing") {
 			t.Errorf("the log does not say that its end may be missing:\n%s", log)
 		}
 	})

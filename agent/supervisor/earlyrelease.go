@@ -37,7 +37,7 @@ func (w *worker) releaseWorkspaceEarly(uploading context.Context, artifactsDone 
 	}
 	w.tasks.Go("vacate", func(context.Context) { // no report waits for it
 		if err := w.sup.deps.Workspaces.Release(w.id); err != nil {
-			w.logger.Warn("cannot delete a workspace now; it is swept", "error", err)
+			w.logger.Warn("cannot delete a workspace now; the periodic cleanup will retry", "error", err)
 		}
 	})
 	return &entry

@@ -138,9 +138,9 @@ func (j *Journal) Load() ([]Entry, error) {
 			continue
 		}
 		if err != nil {
-			j.log.Error("an entry of the journal is broken; it is set aside", "file", name, "error", err)
+			j.log.Error("a journal entry is corrupt; moving it aside", "file", name, "error", err)
 			if err := os.Rename(name, name+brokenExt); err != nil {
-				return nil, fmt.Errorf("cannot set a broken entry of the journal aside: %w", err)
+				return nil, fmt.Errorf("cannot move a corrupt journal entry aside: %w", err)
 			}
 			continue
 		}
@@ -150,7 +150,7 @@ func (j *Journal) Load() ([]Entry, error) {
 }
 
 // errOtherAttempt means that a reused file only has lines of an earlier attempt.
-var errOtherAttempt = errors.New("it is of another attempt")
+var errOtherAttempt = errors.New("it belongs to another attempt")
 
 // lastEntry returns the attempt's newest complete line. Skipping a torn line is safe, because transitions can
 // be repeated. Older versions reused files, so data may also have lines of another attempt.
@@ -165,7 +165,7 @@ func lastEntry(data []byte, id ci.AttemptID) (Entry, error) {
 		case id:
 			return e, nil
 		case "":
-			missing = errors.New("a line of it names no attempt")
+			missing = errors.New("one of its lines has no attempt ID")
 		default:
 			missing = errOtherAttempt
 		}
@@ -247,11 +247,11 @@ func (j *Journal) LoadIndex() (Index, error) {
 		return Index{}, nil
 	}
 	if err != nil {
-		return Index{}, fmt.Errorf("cannot read the agent's set index: %w", err)
+		return Index{}, fmt.Errorf("cannot read the index of the agent's last assignment set: %w", err)
 	}
 	var at Index
 	if err := json.Unmarshal(data, &at); err != nil {
-		j.log.Error("the index of the last set is broken; it is forgotten", "error", err)
+		j.log.Error("the index of the last assignment set is corrupt; ignoring it", "error", err)
 		return Index{}, nil
 	}
 	j.index = at

@@ -26,7 +26,7 @@ func (w *worker) continueWithoutJournal(to Stage, cause error) bool {
 		w.journalFailedAt = time.Now()
 		w.updateProgress(func(p *Progress) {
 			if p.State != 0 {
-				p.Note = fmt.Sprintf("the agent's disk does not take its journal: %v", cause)
+				p.Note = fmt.Sprintf("cannot write the agent's journal to disk: %v", cause)
 			}
 		})
 	}

@@ -45,7 +45,7 @@ func TestVerdictWithoutAJournal(t *testing.T) {
 			sup := w.sup
 			w.mu.Unlock()
 			for _, p := range sup.Progress() {
-				noted = noted || strings.Contains(p.Note, "does not take its journal")
+				noted = noted || strings.Contains(p.Note, "cannot write the agent's journal")
 			}
 		})
 		defer watch.Stop()

@@ -159,7 +159,7 @@ func (w *worker) releaseLease() {
 func (w *worker) maintainLease() (left time.Duration, ok bool) {
 	if err := w.renewLease(); err != nil {
 		// The previous deadline still applies, for both the init and the agent.
-		w.logger.Warn("a lease is not renewed", "error", err)
+		w.logger.Warn("cannot renew a step's lease", "error", err)
 	}
 	w.lease.mu.Lock()
 	defer w.lease.mu.Unlock()
@@ -213,7 +213,7 @@ func (w *worker) watchLease() <-chan struct{} {
 func (m *monitor) awaitFenced(ctx context.Context) (*Outcome, *runtime.Exit) {
 	w := m.w
 	_, grace := w.sup.leases.expiry()
-	w.logger.Warn("a step is stopped: no coordinator has acknowledged a heartbeat for too long")
+	w.logger.Warn("stopping a step: no coordinator has acknowledged a heartbeat for too long")
 	if w.executor() == ci.ExecutorProcess || w.entry.Handle.Record != "" {
 		timer := time.NewTimer(grace + initStopMargin)
 		defer timer.Stop()

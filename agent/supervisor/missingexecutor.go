@@ -22,7 +22,7 @@ func (w *worker) awaitExecutor(ctx, wantCtx context.Context, cause error) error 
 	})
 	if w.leased() && w.entry.Stage == StageStarted {
 		if err := w.acquireLease(); err != nil {
-			w.logger.Warn("a lease is not renewed", "error", err)
+			w.logger.Warn("cannot renew a step's lease", "error", err)
 		}
 	}
 	<-wantCtx.Done() // also ends with ctx

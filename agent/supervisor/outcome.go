@@ -57,7 +57,7 @@ func canceledOutcome(w ci.Want, reason ci.Reason) Outcome {
 		if reason == ci.ReasonNone {
 			reason = ci.ReasonTimeout
 		}
-		return Outcome{State: ci.AttemptTimedOut, Reason: reason, Message: "stopped: its time was up"}
+		return Outcome{State: ci.AttemptTimedOut, Reason: reason, Message: "stopped: the step timed out"}
 	}
 	if reason == ci.ReasonNone {
 		reason = ci.ReasonCanceledUser
@@ -105,7 +105,7 @@ func (o *Outcome) mergeOutputs(masker *mask.Masker, files map[string]string, unr
 	o.Outputs, notes = maskOutputs(masker, o.Outputs)
 	if size := outputSize(o.Outputs); size > logpath.MaxOutputs {
 		o.Outputs, notes = map[string]string{}, nil
-		unreadable = fmt.Errorf("cannot use outputs: those of the file and of the report have %d bytes together, at most %d are kept", size, logpath.MaxOutputs)
+		unreadable = fmt.Errorf("cannot use outputs: the file and the report have %d bytes of outputs together, and the limit is %d", size, logpath.MaxOutputs)
 	}
 	if unreadable != nil && o.State == ci.AttemptSucceeded {
 		o.State, o.Reason, o.Message = ci.AttemptFailed, ci.ReasonReportedFailure, unreadable.Error()

@@ -18,7 +18,7 @@ import (
 )
 
 // errNotAssigned means that the coordinator refused to let this agent run the attempt.
-var errNotAssigned = errors.New("the attempt is not this agent's")
+var errNotAssigned = errors.New("the attempt is not assigned to this agent")
 
 // prepare moves the attempt from taken to started, or to ended if it cannot run. It creates the step's
 // resources while the coordinator commits the accept. User code starts only after both have succeeded.
@@ -69,7 +69,7 @@ func (w *worker) prepare(ctx, wantCtx context.Context) (finished bool, err error
 		e.StartedAt, e.StartedFor = time.Now(), w.sup.deps.Boottime()
 	})
 	if err != nil && w.journalTimedOut() {
-		o := rejectedOutcome(fmt.Errorf("cannot start without a note in the agent's journal: %w", err))
+		o := rejectedOutcome(fmt.Errorf("cannot start the step without recording it in the agent's journal: %w", err))
 		w.attributeToFullDisk(&o)
 		return false, w.endUnstarted(o, next)
 	}
@@ -86,7 +86,7 @@ func (w *worker) accept(ctx context.Context) error {
 		failpoint.Hit("after accept")
 		switch {
 		case isRefusal(err):
-			w.logger.Info("the attempt was taken back", "error", err)
+			w.logger.Info("the attempt's assignment was revoked", "error", err)
 			return nil
 		case err != nil:
 			return err
@@ -155,7 +155,7 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 		return err
 	}
 	if name := awsIdentityVar(&a.Step); a.Step.S3 && name != "" {
-		w.log.Say("env: %s is set, so that all AWS_* are the step's own: it gets no credentials for LOG_PATH", name)
+		w.log.Say("env: %s is set, so the step keeps its own AWS_* variables and gets no credentials for LOG_PATH", name)
 	} else if reachesS3(&a.Step) && endpoints.S3.Endpoint == "" {
 		w.log.Say("%s: the step gets no S3 endpoint, and no credentials for LOG_PATH", endpoints.NoS3)
 	}
@@ -264,7 +264,7 @@ func (w *worker) endUnstarted(o Outcome, next Entry) error {
 	o.FinishedAt = time.Now()
 	manifest, err := w.log.Manifest()
 	if err != nil {
-		w.logger.Warn("cannot write out a log", "error", err)
+		w.logger.Warn("cannot flush a step's log", "error", err)
 	}
 	return w.transition(StageEnded, func(e *Entry) {
 		*e = next
@@ -278,7 +278,7 @@ const startWait = 5 * time.Second
 
 // errStartAbandoned means that the worker stopped waiting for a start. The step may still start, so it must
 // be stopped.
-var errStartAbandoned = errors.New("the start was given up")
+var errStartAbandoned = errors.New("the start was canceled")
 
 // start starts the step. Runtime.Start has no effect on a step that is running or has exited, so start is
 // also safe for an adopted step. A non-nil outcome means that the start failed and the attempt must end.

@@ -171,7 +171,7 @@ func (w *worker) remove(ctx context.Context, entry *Entry, o Outcome) error {
 	case ctx.Err() != nil:
 		return err
 	case err != nil:
-		w.logger.Error("what an attempt left cannot be removed now; it is swept once it can", "error", err)
+		w.logger.Error("cannot remove an attempt's resources now; the periodic cleanup will retry", "error", err)
 	}
 	if hasSecrets(&entry.Assignment.Step) { // the files are unmasked, and the upload does not need them
 		if err := d.RemoveAll(w.reportDir()); err != nil {
@@ -342,7 +342,7 @@ func (w *worker) finalize(ctx context.Context) error {
 		}
 		if n == 3 {
 			// The sweeps delete the directory later, so the attempt can finish.
-			w.logger.Warn("cannot delete what an attempt left", "error", err)
+			w.logger.Warn("cannot delete an attempt's files", "error", err)
 			break
 		}
 		if !retry.Pause(ctx, b.Next()) {

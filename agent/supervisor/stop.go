@@ -98,7 +98,7 @@ func (m *monitor) awaitLogEnd(ctx context.Context) error {
 		}
 		now := m.w.log.Cursor()
 		if now == before {
-			return fmt.Errorf("nothing of it came for %s", logStallTimeout)
+			return fmt.Errorf("no data arrived for %s", logStallTimeout)
 		}
 		before = now
 	}
@@ -130,7 +130,7 @@ func (w *worker) stopStep(ctx context.Context) error {
 	}
 	if w.leased() { // the grace period may outlast the lease
 		if err := w.acquireLease(); err != nil {
-			w.logger.Warn("a lease is not renewed", "error", err)
+			w.logger.Warn("cannot renew a step's lease", "error", err)
 		}
 	}
 	w.markActionsJobCanceled()
@@ -195,7 +195,7 @@ func (m *monitor) readFinalReports(ctx context.Context) error {
 			return ctx.Err()
 		}
 		if err != nil {
-			w.log.Say("the agent may not read all that the step has left: %v", err)
+			w.log.Say("the agent may be unable to read some of the step's files: %v", err)
 		}
 	}
 	m.pollReports()

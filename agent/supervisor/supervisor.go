@@ -117,7 +117,7 @@ func New(d Deps) (*Supervisor, error) {
 	}
 	s.taken = len(entries)
 	if len(entries) > 0 {
-		d.Log.Info("attempts of an earlier agent are taken up again", "attempts", len(entries))
+		d.Log.Info("resuming the attempts of the previous agent process", "attempts", len(entries))
 	}
 	return s, nil
 }
@@ -164,7 +164,7 @@ func (s *Supervisor) Set(at Index, full bool, assigned []Assignment, removed []c
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if at.Before(s.seen) {
-		s.deps.Log.Info("a coordinator that is behind sent its set; it is ignored", "index", at, "seen", s.seen)
+		s.deps.Log.Info("ignoring an outdated assignment set from a lagging coordinator", "index", at, "seen", s.seen)
 		return false
 	}
 	if at.Epoch > s.seen.Epoch {
@@ -198,7 +198,7 @@ func (s *Supervisor) assign(a Assignment) {
 	case w != nil:
 		w.setRepoURL(a.Source.Repo)
 	case a.Attempt == "" || filepath.Base(string(a.Attempt)) != string(a.Attempt):
-		s.deps.Log.Error("an assignment is ignored: its id cannot be a file's name", "attempt", a.Attempt)
+		s.deps.Log.Error("ignoring an assignment whose ID is not a valid file name", "attempt", a.Attempt)
 		return
 	case s.finished.has(a.Attempt):
 		return // the set predates the attempt's final report

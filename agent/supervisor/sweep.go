@@ -61,7 +61,7 @@ func (s *Supervisor) sweepLoop(ctx context.Context, name string, sweep func(ctx 
 			continue
 		case err.Error() != lastLogged:
 			lastLogged = err.Error()
-			s.deps.Log.Warn("cannot sweep "+name+"; retrying", "error", err)
+			s.deps.Log.Warn("cannot clean up "+name+"; retrying", "error", err)
 		}
 		if !retry.Pause(ctx, delays.Next()) {
 			return
@@ -89,7 +89,7 @@ func (s *Supervisor) sweepRuntime(ctx context.Context, name string, rt runtime.R
 		if s.live(id) || slices.Contains(before, id) {
 			continue
 		}
-		s.deps.Log.Warn("removing what an unknown attempt left", "attempt", id, "runtime", name)
+		s.deps.Log.Warn("removing the resources of an unknown attempt", "attempt", id, "runtime", name)
 		removeCtx, cancel := context.WithTimeout(ctx, removeWait) // one hung removal must not block the others
 		err = errors.Join(err, rt.Remove(removeCtx, h))
 		cancel()

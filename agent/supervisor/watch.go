@@ -212,7 +212,7 @@ func (w *worker) watch(ctx, wantCtx context.Context) error {
 func (w *worker) reattach(ctx, wantCtx context.Context, rt runtime.Runtime) (endpointsPending bool, err error) {
 	if w.leased() {
 		if err := w.acquireLease(); err != nil {
-			w.logger.Warn("a lease is not renewed", "error", err)
+			w.logger.Warn("cannot renew a step's lease", "error", err)
 		}
 	}
 	callCtx, cancel := context.WithTimeout(wantCtx, gatewayTimeout)
@@ -411,7 +411,7 @@ func (m *monitor) fetchAllReports(ctx context.Context) {
 		}
 		if time.Now().After(end) {
 			names := strings.Join(slices.Sorted(maps.Keys(missing)), " and ")
-			m.w.log.Say("$LOG_PATH/%s is not used: the store did not give it for %s", names, reportWait)
+			m.w.log.Say("$LOG_PATH/%s is not used: the object store did not return it within %s", names, reportWait)
 			return
 		}
 		if !retry.Pause(ctx, b.Next()) {
@@ -431,7 +431,7 @@ func (w *worker) mergeGatewayReports(ctx context.Context, hints map[string][]byt
 	defer cancel()
 	puts, err := w.sup.deps.Doors.Puts(callCtx, w.id)
 	if err != nil && ctx.Err() == nil {
-		w.logger.Warn("cannot ask what reports a step has put; the store is asked for them", "error", err)
+		w.logger.Warn("cannot get a step's uploaded reports from the gateway; checking the object store instead", "error", err)
 		for _, name := range logpath.ReportNames {
 			if _, known := hints[name]; !known {
 				hints[name] = nil
@@ -484,7 +484,7 @@ func (m *monitor) publishState(ctx context.Context) {
 	}
 	m.tasks.Go("state", func(ctx context.Context) {
 		if err := w.sup.deps.Store.PutState(ctx, w.path, state); err != nil {
-			w.logger.Debug("cannot put the live state", "error", err)
+			w.logger.Debug("cannot upload an attempt's live state", "error", err)
 		}
 	})
 }

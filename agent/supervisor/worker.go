@@ -83,7 +83,7 @@ type worker struct {
 }
 
 // errUnwanted is the cause of wantCtx when the attempt is canceled or timed out.
-var errUnwanted = errors.New("the attempt is not wanted any more")
+var errUnwanted = errors.New("the attempt is no longer assigned to this agent")
 
 func newWorker(s *Supervisor, e Entry) *worker {
 	path, err := logpath.Parse(e.Assignment.LogPath)
@@ -312,7 +312,7 @@ func (w *worker) begin(ctx context.Context) (finished bool, err error) {
 	if ctx.Err() != nil {
 		return false, err
 	}
-	o := rejectedOutcome(fmt.Errorf("cannot take the attempt: %w", err))
+	o := rejectedOutcome(fmt.Errorf("cannot accept the attempt: %w", err))
 	if err := w.report(ctx, PhaseRejected, o); err != nil {
 		return false, err
 	}
@@ -338,9 +338,9 @@ func (w *worker) abandonUnjournaled(ctx context.Context) (finished bool, err err
 	}
 	o := Outcome{
 		State: ci.AttemptLost, Reason: ci.ReasonAgentLost, FinishedAt: time.Now(),
-		Message: "the agent has lost its record of this attempt: what has become of it is not known",
+		Message: "the agent has lost its record of this attempt, so its outcome is unknown",
 	}
-	w.logger.Error("an attempt that is not in the journal was accepted before; it is given up")
+	w.logger.Error("an accepted attempt is missing from the journal; abandoning it")
 	if err := w.remove(ctx, &w.entry, o); err != nil {
 		return false, err
 	}
@@ -382,11 +382,11 @@ func (w *worker) ensureLog() error {
 		w.restoreMasking()
 	}
 	if rebooted && ran {
-		log.Lacks("the host was restarted: what the step printed last may be missing")
+		log.Lacks("the host was restarted: the step's last output may be missing")
 	}
 	w.tasks.Go("log", func(ctx context.Context) {
 		if err := log.Run(ctx); err != nil && ctx.Err() == nil {
-			w.logger.Error("a log cannot be shipped", "error", err)
+			w.logger.Error("cannot upload a step's log", "error", err)
 		}
 	})
 	return nil
@@ -425,14 +425,14 @@ func (w *worker) send(ctx context.Context, r Report) error {
 			// Resending cannot succeed, and the attempt never finishes without a report, so report a loss.
 			r = Report{
 				Attempt: r.Attempt, Fence: r.Fence, Phase: PhaseFinal, Outcome: ci.AttemptLost, Reason: ci.ReasonInfra,
-				Message: truncateText("the coordinators do not take the agent's report: "+err.Error(), maxMessage),
+				Message: truncateText("the coordinators do not accept the agent's report: "+err.Error(), maxMessage),
 			}
 			return err
 		case isRefusal(err):
 			w.logger.Warn("a report was refused", "phase", phase, "error", err)
 			return nil
 		case err == nil && !accepted:
-			w.logger.Info("a report came late: another result stands", "phase", phase)
+			w.logger.Info("an attempt's report came too late; it already has another result", "phase", phase)
 		}
 		return err
 	})

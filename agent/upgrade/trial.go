@@ -53,10 +53,10 @@ func load(dir string) (r record, err error) {
 func (r record) save(dir string) error {
 	raw, err := json.Marshal(r)
 	if err != nil {
-		return fmt.Errorf("cannot write down how far the upgrade is: %w", err)
+		return fmt.Errorf("cannot save the upgrade's progress: %w", err)
 	}
 	if err := atomicfile.Write(recordPath(dir), raw, 0o600); err != nil {
-		return fmt.Errorf("cannot write down how far the upgrade is: %w", err)
+		return fmt.Errorf("cannot save the upgrade's progress: %w", err)
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func Begin(dir string) (*Trial, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot read how far the upgrade is: %w", err)
+		return nil, fmt.Errorf("cannot read the upgrade's progress: %w", err)
 	}
 	sum, err := program.Sum()
 	if err != nil || sum != r.Program || r.Stage == stageBack {
@@ -97,7 +97,7 @@ func Begin(dir string) (*Trial, error) {
 	}
 	t := &Trial{dir, r}
 	if r.Stage == stageTrial {
-		return nil, t.Back(errors.New("it ended before a coordinator took it"))
+		return nil, t.Back(errors.New("it exited before registering with a coordinator"))
 	}
 	t.r.Stage = stageTrial
 	if err := t.r.save(dir); err != nil {
@@ -109,7 +109,7 @@ func Begin(dir string) (*Trial, error) {
 // Passed ends the trial: the new program stays.
 func (t *Trial) Passed() error {
 	if err := os.Remove(recordPath(t.dir)); err != nil {
-		return fmt.Errorf("cannot write down that the upgrade is through: %w", err)
+		return fmt.Errorf("cannot record that the upgrade is complete: %w", err)
 	}
 	return nil
 }

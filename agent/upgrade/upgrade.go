@@ -225,7 +225,7 @@ func download(ctx context.Context, client *http.Client, url string, to *os.File,
 		return fmt.Errorf("%s: %w", url, err)
 	}
 	if got := hex.EncodeToString(h.Sum(nil)); got != sum {
-		return ci.Errorf(ci.Invalid, "%s: what came has the sha256 %s", url, got)
+		return ci.Errorf(ci.Invalid, "%s: the download has the sha256 %s", url, got)
 	}
 	return nil
 }

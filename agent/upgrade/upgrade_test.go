@@ -32,7 +32,7 @@ func TestInstall(t *testing.T) {
 		want  string // in the error; empty for none
 	}{
 		"right":           {sum, nil, ""},
-		"another program": {strings.Repeat("0", 64), nil, "what came has the sha256 " + sum},
+		"another program": {strings.Repeat("0", 64), nil, "the download has the sha256 " + sum},
 		"does not run":    {sum, errors.New("exec format error"), "exec format error"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -30,7 +30,7 @@ func (c jsonCodec) Name() string { return c.name }
 func (jsonCodec) Marshal(v any) ([]byte, error) {
 	m, ok := v.(proto.Message)
 	if !ok {
-		return nil, fmt.Errorf("%T is no message", v)
+		return nil, fmt.Errorf("%T is not a protobuf message", v)
 	}
 	text, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(m)
 	if err != nil {
@@ -47,10 +47,10 @@ func (jsonCodec) Marshal(v any) ([]byte, error) {
 func (jsonCodec) Unmarshal(data []byte, v any) error {
 	m, ok := v.(proto.Message)
 	if !ok {
-		return fmt.Errorf("%T is no message", v)
+		return fmt.Errorf("%T is not a protobuf message", v)
 	}
 	if len(data) == 0 {
-		return fmt.Errorf("the body is empty: send {} at least")
+		return fmt.Errorf("the body is empty: send at least {}")
 	}
 	return protojson.Unmarshal(data, m)
 }

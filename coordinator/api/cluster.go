@@ -73,7 +73,7 @@ type peerExplain struct{ a *API }
 // Waiting implements PeerExplainService.
 func (p peerExplain) Waiting(_ context.Context, req *pb.PeerWaitingRequest) (*pb.PeerWaitingResponse, error) {
 	if !p.a.cfg.Cluster.Leads() {
-		return nil, ci.Errorf(ci.Unavailable, "this coordinator does not lead")
+		return nil, ci.Errorf(ci.Unavailable, "this coordinator is not the leader")
 	}
 	r := p.a.cfg.Store.View().Run(ci.RunID(req.GetRun()))
 	res := &pb.PeerWaitingResponse{Steps: map[string]*pb.WaitReason{}}

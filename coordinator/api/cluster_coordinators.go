@@ -46,7 +46,7 @@ type clusterService struct{ a *API }
 // operator refuses whose token is of one tenant: the cluster is all tenants'.
 func (s clusterService) operator(ctx context.Context) error {
 	if who := s.a.cfg.Caller(ctx); who.Tenant != "" {
-		return ci.Errorf(ci.Forbidden, "the token of %s is for tenant %s alone, and the cluster belongs to all", who.Actor.Name, who.Tenant)
+		return ci.Errorf(ci.Forbidden, "the token of %s is limited to tenant %s, and this call affects the entire cluster", who.Actor.Name, who.Tenant)
 	}
 	return nil
 }

@@ -88,7 +88,7 @@ type handed struct {
 
 type handedKey struct{}
 
-var errUntaken = ci.Errorf(ci.Unavailable, "this coordinator does not lead; nothing was changed, try again")
+var errUntaken = ci.Errorf(ci.Unavailable, "this coordinator is not the leader; nothing was changed, try again")
 
 // forwarded answers calls that other members have handed on. A member that does not
 // lead refuses them: two that each take the other for the leader would hand them
@@ -144,7 +144,7 @@ func (a *API) show(res *http.Response) {
 	ctx, cancel := context.WithTimeout(res.Request.Context(), showWithin)
 	defer cancel()
 	if err := a.catchUp(ctx, seen); err != nil {
-		a.cfg.Log.InfoContext(ctx, "an answer of the leader is ahead of this coordinator", "error", err)
+		a.cfg.Log.InfoContext(ctx, "this coordinator has not applied the index of the leader's response yet", "error", err)
 	}
 }
 
@@ -162,7 +162,7 @@ func (a *API) proxyFailed(r *http.Request, err error) error {
 	if cause := context.Cause(r.Context()); cause != nil {
 		err = cause
 	}
-	return ci.Errorf(ci.Unavailable, "the leader's answer was lost; outcome unknown: repeat with the same idempotency key: %w", err)
+	return ci.Errorf(ci.Unavailable, "the leader's response was lost; outcome unknown: repeat with the same idempotency key: %w", err)
 }
 
 // refuse answers with an error in whatever protocol the caller speaks.
@@ -173,6 +173,6 @@ func (a *API) refuse(w http.ResponseWriter, r *http.Request, err error) {
 		return
 	}
 	if werr := say.Write(w, r, wire.ToConnect(err)); werr != nil {
-		a.cfg.Log.DebugContext(r.Context(), "a caller is gone", "error", werr)
+		a.cfg.Log.DebugContext(r.Context(), "the caller disconnected", "error", werr)
 	}
 }

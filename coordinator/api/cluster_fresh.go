@@ -48,7 +48,7 @@ func parseSeen(text string) (s seenIndex, err error) {
 		s.index, err = strconv.ParseUint(index, 10, 64)
 	}
 	if err != nil || !ok {
-		return s, ci.Errorf(ci.Invalid, "%s %q is not the %s of an earlier answer", headerSeen, text, headerIndex)
+		return s, ci.Errorf(ci.Invalid, "%s %q is not the %s of an earlier response", headerSeen, text, headerIndex)
 	}
 	return s, nil
 }
@@ -84,7 +84,7 @@ func (a *API) catchUp(ctx context.Context, seen seenIndex) error {
 }
 
 func behind(have, seen seenIndex) error {
-	return ci.Errorf(ci.Unavailable, "this coordinator is at %s of the log, behind %s, which the caller has seen; ask another one, or again", have, seen)
+	return ci.Errorf(ci.Unavailable, "this coordinator's log is at %s, behind %s, which the caller has seen; retry, or use another coordinator", have, seen)
 }
 
 // fresh holds calls until the state here is as far as the caller has seen, or asks. It

@@ -162,7 +162,7 @@ func auditKey(text string) (state.AuditKey, error) {
 	i, err := strconv.ParseUint(index, 10, 64)
 	count, nerr := strconv.Atoi(n)
 	if !ok || err != nil || nerr != nil || count < 0 {
-		return state.AuditKey{}, ci.FieldErrorf(ci.Invalid, "before", "before %q is not what an earlier answer gave as next", text)
+		return state.AuditKey{}, ci.FieldErrorf(ci.Invalid, "before", "before %q is not the value of next in an earlier response", text)
 	}
 	return state.AuditKey{Index: i, N: count}, nil
 }

@@ -170,7 +170,7 @@ func (a *API) CollectAgent(ctx context.Context, req *pb.CollectAgentRequest) (*p
 func (a *API) order(ctx context.Context, ag *ci.Agent, o *pb.AgentOrder, wait time.Duration) (*pb.AnswerRequest, error) {
 	got, err := a.cfg.Orders.Order(ctx, ag.ID, o, wait)
 	if err != nil {
-		return nil, ci.Errorf(ci.KindOf(err), "cannot ask agent %s: %w", ag.Name, err)
+		return nil, ci.Errorf(ci.KindOf(err), "cannot query agent %s: %w", ag.Name, err)
 	}
 	return got, nil
 }

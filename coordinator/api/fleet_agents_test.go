@@ -47,7 +47,7 @@ func TestDrainResumeStop(t *testing.T) {
 
 	orders.err = ci.Errorf(ci.Conflict, "stop it with Ctrl-C")
 	_, err = b.admin.StopAgent(t.Context(), &pb.StopAgentRequest{Agent: "a1"})
-	wantErr(t, "refused stop", err, ci.Conflict, "cannot ask agent builder: stop it with Ctrl-C")
+	wantErr(t, "refused stop", err, ci.Conflict, "cannot query agent builder: stop it with Ctrl-C")
 	if b.store.View().Agent("a1").Drain != nil {
 		t.Error("an agent that refused to stop is drained")
 	}

@@ -59,9 +59,9 @@ func (a *API) wait(r *ci.Run, s *ci.StepRun, pending func(step string) []string,
 		since = at.QueuedAt
 	}
 	if _, ok := a.cfg.Leader(); !ok {
-		return &ci.WaitReason{Code: ci.WaitNoQuorum, Message: "no coordinator leads the cluster, so nothing is decided", Since: since}
+		return &ci.WaitReason{Code: ci.WaitNoQuorum, Message: "the cluster has no leader, so no step is scheduled", Since: since}
 	}
-	return &ci.WaitReason{Code: ci.WaitFairShare, Message: "is about to get its turn", Since: since}
+	return &ci.WaitReason{Code: ci.WaitFairShare, Message: "is about to be scheduled", Since: since}
 }
 
 // maxDetail is how many steps a detail names: a run may have thousands, each
@@ -119,7 +119,7 @@ func (a *API) bucketWarnings(ctx context.Context) []string {
 func (a *API) explain(r *ci.Run, s *ci.StepRun, c wire.RunContext) []string {
 	out := []string{sentence("step "+s.ID+" is "+words(string(s.State)), s.Reason, s.Message)}
 	if w := c.Wait(r, s); w != nil {
-		line := "it has not begun: " + w.Message
+		line := "it has not started: " + w.Message
 		if s.State != ci.StepPending && w.Detail != "" {
 			line += " (" + w.Detail + ")"
 		}
@@ -142,7 +142,7 @@ func (a *API) explain(r *ci.Run, s *ci.StepRun, c wire.RunContext) []string {
 		out = append(out, "these optional secrets were not available to it: "+strings.Join(s.Last().MissingSecrets, ", "))
 	}
 	if s.Generation > 1 {
-		out = append(out, fmt.Sprintf("it was opened again: this is generation %d", s.Generation))
+		out = append(out, fmt.Sprintf("it was reopened by a retry: this is generation %d", s.Generation))
 	}
 	if r.Filtered[s.ID].Unproven {
 		out = append(out, "if_changed did not skip it: no changed file matches, but it has not passed with these files and this definition")

@@ -90,7 +90,7 @@ func checkTags(tags map[string]string) error {
 	}
 	for k, v := range tags {
 		if k == "" || len(k) > maxLabel || len(v) > maxLabel {
-			return ci.FieldErrorf(ci.Invalid, "tags", "cannot use the tag %.40q: key and value have at most %d bytes, and the key one at least", k, maxLabel)
+			return ci.FieldErrorf(ci.Invalid, "tags", "cannot use the tag %.40q: the key must not be empty, and key and value are limited to %d bytes", k, maxLabel)
 		}
 	}
 	return nil

@@ -16,7 +16,7 @@ var nameForm = lazyregexp.New(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 func checkName(field, name string) error {
 	if !nameForm.MatchString(name) {
-		return ci.FieldErrorf(ci.Invalid, field, "cannot use %q as a name: it has 1 to 63 lower-case letters, digits and hyphens, and no hyphen at its ends", name)
+		return ci.FieldErrorf(ci.Invalid, field, "cannot use %q as a name: it must have 1 to 63 lower-case letters, digits and hyphens, and no hyphen at its ends", name)
 	}
 	return nil
 }

@@ -109,7 +109,7 @@ func number(text, field string) (uint64, error) {
 	}
 	n, err := strconv.ParseUint(text, 10, 63)
 	if err != nil {
-		return 0, ci.FieldErrorf(ci.Invalid, field, "%s %q is not one that an earlier answer gave", field, text)
+		return 0, ci.FieldErrorf(ci.Invalid, field, "%s %q did not come from an earlier response", field, text)
 	}
 	return n, nil
 }

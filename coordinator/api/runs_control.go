@@ -118,10 +118,10 @@ func retryOp(r *ci.Run, req *pb.RetryRunRequest) (*state.RetryRun, error) {
 	}
 	for name, value := range op.Env {
 		if !envForm.MatchString(name) {
-			return nil, ci.FieldErrorf(ci.Invalid, "env", "cannot retry run %s: %q is no name of a variable", r.ID, name)
+			return nil, ci.FieldErrorf(ci.Invalid, "env", "cannot retry run %s: %q is not a valid variable name", r.ID, name)
 		}
 		if strings.ContainsRune(value, 0) {
-			return nil, ci.FieldErrorf(ci.Invalid, "env", "cannot retry run %s: the variable %s holds a zero byte, which no process can have", r.ID, name)
+			return nil, ci.FieldErrorf(ci.Invalid, "env", "cannot retry run %s: the variable %s contains a zero byte, which environment variables cannot hold", r.ID, name)
 		}
 	}
 	var err error
@@ -158,7 +158,7 @@ func (a *API) SkipStep(ctx context.Context, req *pb.SkipStepRequest) (*pb.SkipSt
 		return nil, err
 	}
 	if note == "" {
-		return nil, ci.FieldErrorf(ci.Invalid, "reason", "cannot skip step %s of run %s without a reason: it is kept beside the run", req.GetStep(), r.ID)
+		return nil, ci.FieldErrorf(ci.Invalid, "reason", "cannot skip step %s of run %s without a reason: the reason is recorded with the run", req.GetStep(), r.ID)
 	}
 	if err := checkSkip(r); err != nil {
 		return nil, err

@@ -82,7 +82,7 @@ func TestRetry(t *testing.T) {
 	}{
 		"two ways":      {&pb.RetryRunRequest{Failed: true, From: "build"}, "only one of"},
 		"two ways too":  {&pb.RetryRunRequest{Steps: []string{"build"}, From: "build"}, "only one of"},
-		"odd variable":  {&pb.RetryRunRequest{Env: map[string]string{"A-B": "1"}}, "no name of a variable"},
+		"odd variable":  {&pb.RetryRunRequest{Env: map[string]string{"A-B": "1"}}, "not a valid variable name"},
 		"bad parameter": {&pb.RetryRunRequest{Params: map[string]string{"suite": "slow"}}, "suite"},
 	} {
 		c.req.Run = run
@@ -112,7 +112,7 @@ func TestRetry(t *testing.T) {
 		t.Errorf("again: %v, %v", res, err)
 	}
 	_, err = b.runs.RetryRun(t.Context(), &pb.RetryRunRequest{Run: run, Steps: []string{"build"}, IdempotencyKey: "r1"})
-	wantErr(t, "other steps", err, ci.Conflict, "take a new key")
+	wantErr(t, "other steps", err, ci.Conflict, "use a new key")
 }
 
 func TestWaitReasons(t *testing.T) {
@@ -140,7 +140,7 @@ func TestWaitReasons(t *testing.T) {
 		t.Errorf("scheduler's: %v", w)
 	}
 	ex, err := b.runs.ExplainStep(t.Context(), &pb.ExplainStepRequest{Run: run, Step: "build"})
-	if err != nil || !strings.Contains(strings.Join(ex.GetExplanation(), "\n"), "it has not begun: all 3 agents are full, since 1970") {
+	if err != nil || !strings.Contains(strings.Join(ex.GetExplanation(), "\n"), "it has not started: all 3 agents are full, since 1970") {
 		t.Errorf("explain: %v, %v", ex, err)
 	}
 	b.do(&state.WantAttempt{Run: ci.RunID(run), Step: "build", Attempt: "at1", Want: ci.WantCancel})

@@ -57,7 +57,7 @@ func (a *API) eventQuery(ctx context.Context, req eventAsk) (*eventQuery, error)
 	}
 	for _, k := range q.kinds {
 		if !slices.Contains(ci.EventNouns, k) && !slices.Contains(state.EventKinds(), ci.EventKind(k)) {
-			return nil, ci.FieldErrorf(ci.Invalid, "kinds", "there is no kind of event %q: take one of %s for all of its kinds, or one of %s",
+			return nil, ci.FieldErrorf(ci.Invalid, "kinds", "unknown event kind %q: use a group (%s), or one of %s",
 				k, strings.Join(ci.EventNouns, ", "), kindNames())
 		}
 	}

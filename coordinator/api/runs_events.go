@@ -200,7 +200,7 @@ func patiently(ctx context.Context, d time.Duration) error {
 func deadlines(ctx context.Context, read, write time.Time) error {
 	w, ok := ctx.Value(writerKey{}).(*http.ResponseController)
 	if !ok {
-		return ci.Errorf(ci.Internal, "the call has no writer")
+		return ci.Errorf(ci.Internal, "the request has no response writer")
 	}
 	if err := errors.Join(w.SetReadDeadline(read), w.SetWriteDeadline(write)); err != nil {
 		return ci.Errorf(ci.Internal, "cannot set the deadlines of a call: %w", err)

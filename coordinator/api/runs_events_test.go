@@ -107,12 +107,12 @@ func TestListEvents(t *testing.T) {
 		t.Errorf("paged: %s", kindsOf(paged))
 	}
 	for text, req := range map[string]*pb.ListEventsRequest{
-		`there is no kind of event "runs"`: {Kinds: []string{"runs"}},
-		`"7" is not a cursor`:              {From: "7"},
-		"no tenant":                        {Tenant: "nobody"},
-		"not between 1 and":                {Limit: 5001},
-		"101 kinds are too many":           {Kinds: slices.Repeat([]string{"run"}, 101)},
-		"this member is at entry":          {From: "1000000.0"},
+		`unknown event kind "runs"`: {Kinds: []string{"runs"}},
+		`"7" is not a cursor`:       {From: "7"},
+		"no tenant":                 {Tenant: "nobody"},
+		"not between 1 and":         {Limit: 5001},
+		"101 kinds are too many":    {Kinds: slices.Repeat([]string{"run"}, 101)},
+		"this member is at entry":   {From: "1000000.0"},
 	} {
 		_, err := ev.ListEvents(t.Context(), req)
 		kind := ci.Invalid

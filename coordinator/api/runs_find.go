@@ -17,7 +17,7 @@ func (a *API) find(ctx context.Context, v *state.View, name string) (*ci.Run, er
 		return nil, err
 	}
 	if name = strings.ToLower(name); name == "" {
-		return nil, ci.FieldErrorf(ci.Invalid, "run", "the call names no run")
+		return nil, ci.FieldErrorf(ci.Invalid, "run", "the request names no run")
 	}
 	who := a.cfg.Caller(ctx)
 	found := v.FindRun(name, func(r *ci.Run) bool { return who.knows(r.Tenant) })
@@ -42,7 +42,7 @@ func (a *API) find(ctx context.Context, v *state.View, name string) (*ci.Run, er
 	for i, r := range found {
 		ids[i] = string(r.ID)
 	}
-	return nil, ci.FieldErrorf(ci.Invalid, "run", "%q may be any of %s: give more of the id", name, strings.Join(ids, ", "))
+	return nil, ci.FieldErrorf(ci.Invalid, "run", "%q is ambiguous; it matches %s: give more of the id", name, strings.Join(ids, ", "))
 }
 
 // findOriginal is find, but returns the original in place of a debug run.
@@ -70,7 +70,7 @@ func findStep(r *ci.Run, id string) (*ci.StepRun, error) {
 		ids = append(ids, s.ID)
 	}
 	if id == "" {
-		return nil, ci.FieldErrorf(ci.Invalid, "step", "the call names no step; run %s has %s", r.ID, names(ids))
+		return nil, ci.FieldErrorf(ci.Invalid, "step", "the request names no step; run %s has %s", r.ID, names(ids))
 	}
 	return nil, ci.FieldErrorf(ci.NotFound, "step", "run %s has no step %q; it has %s", r.ID, id, names(ids))
 }

@@ -69,7 +69,7 @@ func (a *API) submit(ctx context.Context, file string, problems spec.Problems, r
 		}
 	}
 	if r == nil {
-		return nil, ci.Errorf(ci.NotFound, "the idempotency key %q belongs to run %s, which is not here any more", req.Key, made)
+		return nil, ci.Errorf(ci.NotFound, "the idempotency key %q belongs to run %s, which no longer exists", req.Key, made)
 	}
 	if r.Actions != nil {
 		problems = actions.ClusterProblems(problems, r.Actions.Runners)
@@ -147,7 +147,7 @@ func (a *API) parse(req *pb.SubmitRunRequest, include spec.IncludeFunc, read act
 	}
 	if !w.Dispatch && w.Actions == nil { // few GitHub Actions files list workflow_dispatch, and all can be tried
 		return nil, nil, ci.FieldErrorf(ci.Conflict, "workflow_yaml",
-			"cannot submit a run of %s: it says on.dispatch: false, so that only events start it", w.Name)
+			"cannot submit a run of %s: it has on.dispatch: false, so only events start it", w.Name)
 	}
 	return w, problems, nil
 }

@@ -103,7 +103,7 @@ func TestSubmitRefusals(t *testing.T) {
 		"option as repo":   {func(r *pb.SubmitRunRequest) { r.Repo, r.Sha = "--upload-pack=x", someSHA }, ci.Invalid, "is not a valid repo"},
 		"program as repo":  {func(r *pb.SubmitRunRequest) { r.Repo, r.Sha = "ext::sh -c x", someSHA }, ci.Invalid, "names a program"},
 		"newline in ref":   {func(r *pb.SubmitRunRequest) { r.Ref = "refs/heads/a\nb" }, ci.Invalid, "is not a valid ref"},
-		"short ref":        {func(r *pb.SubmitRunRequest) { r.Ref = "main" }, ci.Invalid, "not a full one"},
+		"short ref":        {func(r *pb.SubmitRunRequest) { r.Ref = "main" }, ci.Invalid, "not a full ref"},
 		"long branch":      {func(r *pb.SubmitRunRequest) { r.Branch = strings.Repeat("b", 2000) }, ci.Invalid, "2000 bytes"},
 		"odd archive":      {func(r *pb.SubmitRunRequest) { r.Archive = "xyz" }, ci.Invalid, "not the sha256"},
 		"unknown archive":  {func(r *pb.SubmitRunRequest) { r.Archive = someSum }, ci.NotFound, "was not uploaded"},

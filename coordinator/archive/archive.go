@@ -127,7 +127,7 @@ func (a *Archive) store(ctx context.Context, key string, text []byte) error {
 		return err
 	}
 	if o.ETag != etag || o.Size != int64(len(data)) {
-		return ci.Errorf(ci.Unavailable, "%s is not what was written: it has %d bytes and the tag %s, not %d and %s", key, o.Size, o.ETag, len(data), etag)
+		return ci.Errorf(ci.Unavailable, "%s does not match what was uploaded: it has %d bytes and the ETag %s, not %d and %s", key, o.Size, o.ETag, len(data), etag)
 	}
 	return nil
 }

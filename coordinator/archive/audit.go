@@ -46,7 +46,7 @@ func (a *Archive) putAudit(ctx context.Context, v *state.View, piece []state.Aud
 			}
 		}
 		if err := w.Encode(line); err != nil {
-			return ci.Errorf(ci.Internal, "cannot write the audit: %w", err)
+			return ci.Errorf(ci.Internal, "cannot write the audit log: %w", err)
 		}
 	}
 	return a.store(ctx, a.auditPiece(v.Cluster().Epoch, piece[0].Key), text.Bytes())

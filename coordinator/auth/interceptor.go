@@ -147,7 +147,7 @@ func (i *Interceptor) watched(ctx context.Context, h http.Header) (_ context.Con
 // slowed by others behind the same address.
 func (i *Interceptor) slowed(from string, why error) error {
 	if wait := i.strangers.take(hostOf(from)); wait > 0 {
-		return wire.Later(ci.Errorf(ci.Exhausted, "too many calls from %s without a good token, this one too: %w", hostOf(from), why), wait)
+		return wire.Later(ci.Errorf(ci.Exhausted, "too many calls from %s without a valid token, including this one: %w", hostOf(from), why), wait)
 	}
 	return why
 }

@@ -126,7 +126,7 @@ func (n *Node) Secure(ln net.Listener) (_ net.Listener, scheme string, _ error) 
 	get := func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return n.api.Load(), nil }
 	switch {
 	case files && (n.cfg.CertFile == "" || n.cfg.KeyFile == ""):
-		return nil, "", ci.FieldErrorf(ci.Invalid, "tls", "cannot serve the API: tls.cert_file and tls.key_file go together")
+		return nil, "", ci.FieldErrorf(ci.Invalid, "tls", "cannot serve the API: tls.cert_file and tls.key_file must be set together")
 	case files:
 		f := &fileCert{cert: n.cfg.CertFile, key: n.cfg.KeyFile}
 		if _, err := f.get(nil); err != nil {

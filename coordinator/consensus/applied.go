@@ -49,7 +49,7 @@ func (n *Node) WaitApplied(ctx context.Context, index uint64) error {
 		case <-n.ctx.Done():
 			return ci.Errorf(ci.Unavailable, "this coordinator is stopping, and has not applied entry %d of the log", index)
 		case <-ctx.Done():
-			return contextError(ctx, "the change was made, but this coordinator is behind: repeat with the same key")
+			return contextError(ctx, "the change was made, but this coordinator is behind: repeat with the same idempotency key")
 		}
 	}
 }

@@ -123,7 +123,7 @@ func (n *Node) bootstrapCluster(ctx context.Context, set []membership.Peer) erro
 	if err := n.raft.BootstrapCluster(raft.Configuration{Servers: servers}).Error(); err != nil {
 		return ci.Errorf(ci.Unavailable, "cannot bootstrap the cluster: %w", err)
 	}
-	n.cfg.Log.Info("made the cluster", "cluster", n.cfg.ClusterID, "voters", ids)
+	n.cfg.Log.Info("bootstrapped the cluster", "cluster", n.cfg.ClusterID, "voters", ids)
 	return nil
 }
 
@@ -145,7 +145,7 @@ func (n *Node) requestPromise(ctx context.Context, node string) error {
 		cancel()
 		switch {
 		case err != nil:
-			return ci.Errorf(ci.Unavailable, "cannot ask %s for its promise: %w", target, err)
+			return ci.Errorf(ci.Unavailable, "cannot ask %s for its bootstrap promise: %w", target, err)
 		case target == node && res.GetGranted():
 			return nil
 		}

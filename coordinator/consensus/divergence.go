@@ -25,7 +25,7 @@ const (
 	divergenceThreshold = 3
 	removeSelfTimeout   = 5 * time.Second
 	// divergedNote is the prefix of a diverged member's removal note.
-	divergedNote = "its state was not that of the majority"
+	divergedNote = "its state was not that of the majority" // released nodes match this text
 )
 
 // checksums holds the recent state hashes that members compare to detect divergence.
@@ -131,7 +131,7 @@ func (n *Node) watchDivergence(ctx context.Context) {
 		}
 		diverged, at := n.compareChecksums(ctx, own)
 		for _, id := range n.checksums.markDiverged(diverged) {
-			n.cfg.Log.Error("a member's state is not that of the majority", "node", id, "entry", at)
+			n.cfg.Log.Error("a member's state has diverged from the majority's", "node", id, "entry", at)
 		}
 		if n.checksums.recordResult(own, at, slices.Contains(diverged, n.cfg.ID)) {
 			n.removeSelf(ctx)
@@ -210,7 +210,7 @@ func findDiverged(all map[string][]*pb.StateSum, voters []string) (diverged []st
 func (n *Node) removeSelf(ctx context.Context) {
 	err := ci.Errorf(ci.Internal,
 		"this coordinator's state diverged from the majority's, though it had the same log: it leaves the cluster. Report it, with the directory %s; %s", n.cfg.Dir, reuseAdvice)
-	n.cfg.Log.Error("this coordinator leaves", "err", err)
+	n.cfg.Log.Error("this coordinator is leaving the cluster", "err", err)
 	n.HandOver()
 	ctx, cancel := context.WithTimeout(ctx, removeSelfTimeout)
 	defer cancel()
@@ -219,7 +219,7 @@ func (n *Node) removeSelf(ctx context.Context) {
 		ID: n.cfg.ID, Role: ci.NodeCoordinator, Note: fmt.Sprintf("%s at index %d", divergedNote, n.Index()),
 	}})
 	if perr != nil {
-		n.cfg.Log.Info("the others may not know yet that this node has left", "err", perr)
+		n.cfg.Log.Info("the other members may not know yet that this node has left", "err", perr)
 	}
 	n.fail(err)
 }

@@ -27,7 +27,7 @@ const (
 	oldLeaderGrace = 500 * time.Millisecond
 )
 
-var errLeaderGone = errors.New("that member does not lead any more")
+var errLeaderGone = errors.New("that member is no longer the leader")
 
 // leaderTracker holds the known leader, and a context that ends when that member stops being the leader.
 // Without it, a call to a partitioned leader would block indefinitely.
@@ -226,7 +226,7 @@ func forwardError(ctx context.Context, leader string, err error) error {
 	case ctx.Err() != nil:
 		return contextError(ctx, unknownOutcome)
 	}
-	return ci.Errorf(ci.Unavailable, "the answer of the leader %s was lost; %s: %w", leader, unknownOutcome, err)
+	return ci.Errorf(ci.Unavailable, "the response of the leader %s was lost; %s: %w", leader, unknownOutcome, err)
 }
 
 // PeerHandler serves PeerLogService to the other members.

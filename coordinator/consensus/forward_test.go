@@ -146,7 +146,7 @@ func TestForwardNeedsTheMember(t *testing.T) {
 	}
 	// A forwarded call is never forwarded again.
 	third := follower.node.peerLog(stray.cfg.ID)
-	if _, err := third.Verify(soon(t), &pb.PeerVerifyRequest{}); err == nil || !strings.Contains(err.Error(), "does not lead") {
+	if _, err := third.Verify(soon(t), &pb.PeerVerifyRequest{}); err == nil || !strings.Contains(err.Error(), "is not the leader") {
 		t.Errorf("a follower verified for another: %v", err)
 	}
 }

@@ -51,7 +51,7 @@ func openPromise(dir string) (*promise, error) {
 	to := strings.TrimSpace(string(data))
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("cannot read the promise: %w", err)
+		return nil, fmt.Errorf("cannot read the bootstrap promise: %w", err)
 	case err == nil && !id.Valid(to):
 		return nil, ci.Errorf(ci.Internal, "%s does not hold a node id: restore it, or give the node an empty directory", p.path)
 	}
@@ -127,7 +127,7 @@ func (n *Node) hello() *pb.HelloResponse {
 // Promise implements ClusterPeerService. Candidates call it on their own behalf.
 func (h clusterPeer) Promise(ctx context.Context, req *pb.PromiseRequest) (*pb.PromiseResponse, error) {
 	if !id.Valid(req.GetCandidate()) {
-		return nil, ci.FieldErrorf(ci.Invalid, "candidate", "%q is no node id", req.GetCandidate())
+		return nil, ci.FieldErrorf(ci.Invalid, "candidate", "%q is not a valid node ID", req.GetCandidate())
 	}
 	granted, why, err := h.n.promiseTo(ctx, req.GetCandidate())
 	if err != nil {
@@ -160,7 +160,7 @@ func (n *Node) Hello(ctx context.Context, node string) (*pb.HelloResponse, error
 	case err != nil:
 		return nil, wire.FromConnect(err)
 	case res.GetNode() != node || res.GetCluster() != n.cfg.ClusterID:
-		return nil, ci.Errorf(ci.Internal, "asked %s of cluster %s, and %s of cluster %s answered", node, n.cfg.ClusterID, res.GetNode(), res.GetCluster())
+		return nil, ci.Errorf(ci.Internal, "expected node %s of cluster %s, but node %s of cluster %s responded", node, n.cfg.ClusterID, res.GetNode(), res.GetCluster())
 	}
 	return res, nil
 }

@@ -112,10 +112,10 @@ func runInTerm(ctx context.Context, t *term, log *slog.Logger, fn func(ctx conte
 		return nil
 	case ctx.Err() == nil && own.Err() != nil:
 		// The end of the term probably caused the error. The next term runs fn again.
-		log.Warn("the leader's work ended badly with its term", "term", t.number, "err", err)
+		log.Warn("a leader task returned an error at the end of the term", "term", t.number, "err", err)
 		return nil
 	default:
-		return fmt.Errorf("the leader's work failed: %w", err)
+		return fmt.Errorf("a leader task failed: %w", err)
 	}
 }
 

@@ -106,7 +106,7 @@ func (n *Node) membersSupport(ctx context.Context, level int) error {
 	var old []error
 	for id, h := range answers {
 		if int(h.GetLevel()) < level {
-			old = append(old, ci.Errorf(ci.Unavailable, "coordinator %s runs slipway %s, which does not know this yet: upgrade it first", id, h.GetVersion()))
+			old = append(old, ci.Errorf(ci.Unavailable, "coordinator %s runs slipway %s, which does not support this change: upgrade it first", id, h.GetVersion()))
 		}
 	}
 	for id, err := range errs {

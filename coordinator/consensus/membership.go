@@ -152,7 +152,7 @@ func (n *Node) isAt(ctx context.Context, id, addr string) bool {
 	}
 	conn, err := n.peers.dialer.dialAddr(ctx, id, pki.ProtoHTTP, addr)
 	if err != nil {
-		n.cfg.Log.Debug("a member is not where gossip says", "node", id, "addr", addr, "err", err)
+		n.cfg.Log.Debug("a member's address differs from the one in gossip", "node", id, "addr", addr, "err", err)
 		return false
 	}
 	_ = conn.Close() // only the handshake was needed
@@ -194,7 +194,7 @@ func (k *memberTracker) warn(nodes []membership.Node) {
 		return
 	}
 	k.warned = true
-	k.n.cfg.Log.Warn("this coordinator has the timings of a single one, in which others cannot vote; they follow it", "node", k.n.cfg.ID)
+	k.n.cfg.Log.Warn("this coordinator uses single-node Raft timeouts, so other members join as non-voters", "node", k.n.cfg.ID)
 }
 
 // changeMembers applies one membership change. Raft refuses it if index is not zero and the configuration has
@@ -212,7 +212,7 @@ func (n *Node) changeMembers(c membership.Change, index uint64) error {
 	case c.Action == membership.Remove:
 		f = n.raft.RemoveServer(id, index, changeTimeout)
 	default:
-		return ci.Errorf(ci.Internal, "no such change of members: %q", c.Action)
+		return ci.Errorf(ci.Internal, "unknown membership change %q", c.Action)
 	}
 	if err := f.Error(); err != nil {
 		return ci.Errorf(ci.Unavailable, "cannot %s member %s: %w", c.Action, c.Node.ID, err)

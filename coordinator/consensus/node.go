@@ -337,7 +337,7 @@ func (n *Node) HandOver() {
 		return
 	}
 	if err := n.raft.LeadershipTransfer().Error(); err != nil {
-		n.cfg.Log.Info("cannot hand leadership over: the others elect", "err", err)
+		n.cfg.Log.Info("cannot transfer leadership; the other members will hold an election", "err", err)
 	}
 }
 

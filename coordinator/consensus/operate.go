@@ -36,7 +36,7 @@ func (n *Node) Transfer(ctx context.Context, ref string) (leader string, err err
 		case err != nil:
 			return "", err
 		case s.Suffrage != raft.Voter:
-			return "", ci.FieldErrorf(ci.Conflict, "node", "member %s cannot lead: it is no voter", s.ID)
+			return "", ci.FieldErrorf(ci.Conflict, "node", "member %s cannot lead: it is not a voter", s.ID)
 		}
 		if to = string(s.ID); to == before {
 			return to, nil
@@ -64,7 +64,7 @@ func (n *Node) transferLocal(ctx context.Context, to string) error {
 		return n.notLeaderError()
 	}
 	if n.Voters() < 2 {
-		return ci.Errorf(ci.Conflict, "cannot let another node lead: there is no other voter")
+		return ci.Errorf(ci.Conflict, "cannot transfer leadership: there is no other voter")
 	}
 	next, err := n.transferTarget(ctx, to)
 	if err != nil {
@@ -96,7 +96,7 @@ func (n *Node) transferTarget(ctx context.Context, id string) (next raft.Server,
 	case id != "":
 		return next, ci.FieldErrorf(ci.Conflict, "node", "member %s cannot lead: it does not answer: %w", id, errs[id])
 	}
-	return next, ci.Errorf(ci.Conflict, "cannot let another node lead: no other voter answers")
+	return next, ci.Errorf(ci.Conflict, "cannot transfer leadership: no other voter answers")
 }
 
 // waitNewLeader waits until a member other than before is the leader, and returns its ID.

@@ -185,9 +185,9 @@ func TestWarningsOfOddMembers(t *testing.T) {
 		want   string
 	}{
 		{"A", ""},
-		{"AB", "2 voters stand no more failures than 1"},
+		{"AB", "2 voters tolerate no more failures than 1"},
 		{"ABC", ""},
-		{"ABCD", "4 voters stand no more failures than 3"},
+		{"ABCD", "4 voters tolerate no more failures than 3"},
 		{"AAB", "the loss of zone a would stop"},
 		{"AABBC", ""},
 		{"ABc", "no other voter may fail"},

@@ -111,7 +111,7 @@ func (n *Node) Members(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := n.admit(r.TLS); err != nil {
 			if werr := errorWriter.Write(w, r, wire.ToConnect(err)); werr != nil {
-				n.cfg.Log.Debug("a refused call is gone", "err", werr)
+				n.cfg.Log.Debug("the caller of a refused request disconnected", "err", werr)
 			}
 			return
 		}
@@ -125,9 +125,9 @@ func (n *Node) admit(cs *tls.ConnectionState) error {
 	case err != nil:
 		return err
 	case identity.Role != pki.RoleCoordinator:
-		return ci.Errorf(ci.Forbidden, "%s is no coordinator", identity)
+		return ci.Errorf(ci.Forbidden, "%s is not a coordinator", identity)
 	case identity.Cluster != n.cfg.ClusterID:
-		return ci.Errorf(ci.Forbidden, "%s is of another cluster than %s", identity, n.cfg.ClusterID)
+		return ci.Errorf(ci.Forbidden, "%s belongs to a different cluster than %s", identity, n.cfg.ClusterID)
 	}
 	return n.cfg.TLS.Admit(identity)
 }

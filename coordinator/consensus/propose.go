@@ -178,7 +178,7 @@ func (n *Node) await(ctx context.Context, w *request) outcome {
 	}
 }
 
-const unknownOutcome = "outcome unknown: repeat with the same key"
+const unknownOutcome = "outcome unknown: repeat with the same idempotency key"
 
 func contextError(ctx context.Context, outcome string) error {
 	kind := ci.Unavailable
@@ -190,7 +190,7 @@ func contextError(ctx context.Context, outcome string) error {
 
 func (n *Node) notLeaderError() error {
 	if addr, ok := n.Leader(); ok {
-		return unsent{ci.Errorf(ci.Unavailable, "this coordinator does not lead (the leader is at %s); nothing was changed, try again", addr)}
+		return unsent{ci.Errorf(ci.Unavailable, "this coordinator is not the leader (the leader is at %s); nothing was changed, try again", addr)}
 	}
 	return unsent{ci.Errorf(ci.Unavailable, "the cluster has no leader at the moment; nothing was changed, try again")}
 }
@@ -248,7 +248,7 @@ func (n *Node) raftError(err error) error {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return n.notLeaderError()
 	default:
-		return ci.Errorf(ci.Unavailable, "the change was on its way when this coordinator stopped leading; %s: %w", unknownOutcome, err)
+		return ci.Errorf(ci.Unavailable, "the change was in flight when this coordinator lost leadership; %s: %w", unknownOutcome, err)
 	}
 }
 

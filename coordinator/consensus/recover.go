@@ -31,7 +31,7 @@ type Survivor struct {
 // Every entry in the log becomes committed, including entries that never reached a majority.
 func Recover(dir string, log *slog.Logger, confirm func(Survivor) error) (err error) {
 	if _, err := os.Stat(filepath.Join(dir, nodeIDFile)); errors.Is(err, fs.ErrNotExist) {
-		return ci.FieldErrorf(ci.NotFound, "data_dir", "cannot recover a cluster from %s: no coordinator lives there", filepath.Dir(dir))
+		return ci.FieldErrorf(ci.NotFound, "data_dir", "cannot recover a cluster from %s: it is not a coordinator's data directory", filepath.Dir(dir))
 	}
 	node, err := NodeID(dir)
 	if err != nil {
@@ -102,7 +102,7 @@ func (r *recovery) read(d *disk) (self raft.Server, err error) {
 		}
 	}
 	if self.ID == "" {
-		return self, ci.Errorf(ci.Conflict, "cannot recover the cluster from coordinator %s: it was not, or is no longer, a member of one; take another survivor", r.survivor.Node)
+		return self, ci.Errorf(ci.Conflict, "cannot recover the cluster from coordinator %s: it was not, or is no longer, a member of one; use another surviving coordinator", r.survivor.Node)
 	}
 	self.Suffrage = raft.Voter
 	return self, nil

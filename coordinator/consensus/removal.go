@@ -67,7 +67,7 @@ func (n *Node) removalTarget(ref string, force bool) (string, error) {
 	case len(ids) == 1:
 		return ids[0], nil
 	case len(ids) > 1:
-		return "", ci.FieldErrorf(ci.Invalid, "node", "%q is a part of %d members' ids: write more of it", ref, len(ids))
+		return "", ci.FieldErrorf(ci.Invalid, "node", "%q matches the IDs of %d members: give more of the ID", ref, len(ids))
 	case !id.Valid(ref) || v.Agent(ci.AgentID(ref)) != nil:
 		return "", ci.FieldErrorf(ci.NotFound, "node", "there is no member %q; `slipway cluster members` lists them", ref)
 	case !force:

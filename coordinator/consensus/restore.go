@@ -74,7 +74,7 @@ func (h clusterPeer) Restore(ctx context.Context, s *connect.ClientStream[pb.Res
 	}
 	r := &chunkReader{stream: s}
 	if !r.next() {
-		return nil, ci.Errorf(ci.Invalid, "cannot restore: no snapshot came: %w", errors.Join(io.ErrUnexpectedEOF, s.Err()))
+		return nil, ci.Errorf(ci.Invalid, "cannot restore: no snapshot was received: %w", errors.Join(io.ErrUnexpectedEOF, s.Err()))
 	}
 	by := ci.Actor{Kind: ci.ActorKind(s.Msg().GetActorKind()), Name: s.Msg().GetActorName()}
 	info, err := h.n.restoreLocal(ctx, r, by)
@@ -149,7 +149,7 @@ func (n *Node) restoreLocal(ctx context.Context, r io.Reader, by ci.Actor) (stat
 	ctx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
 	defer cancel()
 	if err := n.WaitLeader(ctx); err != nil {
-		return job.info, ci.Errorf(ci.Unavailable, "the state was restored, and this is epoch %d; but the cluster does not take changes yet: %w", job.info.Epoch, err)
+		return job.info, ci.Errorf(ci.Unavailable, "the state was restored, and this is epoch %d; but the cluster does not accept changes yet: %w", job.info.Epoch, err)
 	}
 	return job.info, nil
 }

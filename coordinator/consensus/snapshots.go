@@ -38,7 +38,7 @@ func sweep(dir string) error {
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("cannot remove what is left of a snapshot: %w", err)
+		return fmt.Errorf("cannot remove an incomplete snapshot: %w", err)
 	}
 	return nil
 }

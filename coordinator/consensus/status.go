@@ -98,7 +98,7 @@ func assessCluster(res *pb.GetClusterResponse) {
 	case res.GetLeader() == "":
 		warnf("there is no leader: nothing can be changed")
 	case voters == 2 || voters == 4:
-		warnf("%d voters stand no more failures than %d: add one, or remove one", voters, voters-1)
+		warnf("%d voters tolerate no more failures than %d: add one, or remove one", voters, voters-1)
 	}
 	if voters > 1 && res.GetTolerates() == 0 {
 		warnf("no other voter may fail: %d of %d answer, and %d are needed", reachable, voters, quorum)
@@ -126,5 +126,5 @@ func (n *Node) member(ref string) (raft.Server, error) {
 	case 0:
 		return raft.Server{}, ci.FieldErrorf(ci.NotFound, "node", "there is no member %q; `slipway cluster members` lists them", ref)
 	}
-	return raft.Server{}, ci.FieldErrorf(ci.Invalid, "node", "%q is a part of %d members' ids: write more of it", ref, len(found))
+	return raft.Server{}, ci.FieldErrorf(ci.Invalid, "node", "%q matches the IDs of %d members: give more of the ID", ref, len(found))
 }

@@ -245,7 +245,7 @@ type diskAwareTransport struct {
 	notices *notices
 }
 
-var errDiskHangs = errors.New("the disk of this coordinator does not answer, so it leads no more")
+var errDiskHangs = errors.New("this coordinator's disk is not responding, so it gives up leadership")
 
 // AppendEntries implements raft.Transport.
 func (c *diskAwareTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {

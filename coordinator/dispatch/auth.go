@@ -29,7 +29,7 @@ func (s *Service) caller(ctx context.Context) (ci.AgentID, error) {
 	case p.err != nil:
 		return "", p.err
 	case p.identity.Role != pki.RoleAgent:
-		return "", ci.Errorf(ci.Forbidden, "%s is no agent", p.identity)
+		return "", ci.Errorf(ci.Forbidden, "%s is not an agent", p.identity)
 	}
 	if s.cfg.Ready != nil {
 		if err := s.cfg.Ready(); err != nil {
@@ -37,7 +37,7 @@ func (s *Service) caller(ctx context.Context) (ci.AgentID, error) {
 		}
 	}
 	if id := s.cfg.Store.View().Cluster().ID; p.identity.Cluster != id {
-		return "", ci.Errorf(ci.Forbidden, "%s is of another cluster than %s", p.identity, id)
+		return "", ci.Errorf(ci.Forbidden, "%s belongs to a different cluster than %s", p.identity, id)
 	}
 	// A removal takes effect immediately, even on an existing connection.
 	if err := s.cfg.Store.View().Removed(p.identity.NodeID); err != nil {
@@ -62,11 +62,11 @@ func checkSession(v *state.View, id ci.AgentID, incarnation uint64) (*ci.Agent, 
 		return nil, ci.FieldErrorf(ci.Conflict, FieldSession, "agent %s is not registered here", id)
 	}
 	if a.Incarnation < incarnation {
-		return nil, ci.FieldErrorf(ci.Conflict, FieldSession, "session %d of agent %s (%s) is not known here, where the last one is %d", incarnation, id, a.Name, a.Incarnation)
+		return nil, ci.FieldErrorf(ci.Conflict, FieldSession, "session %d of agent %s (%s) is unknown to this coordinator, whose latest session is %d", incarnation, id, a.Name, a.Incarnation)
 	}
 	if a.Incarnation > incarnation {
 		return nil, ci.FieldErrorf(ci.Conflict, FieldIncarnation,
-			"session %d of agent %s (%s) is over: session %d was opened after it, on host %s", incarnation, id, a.Name, a.Incarnation, state.HostOf(a))
+			"session %d of agent %s (%s) has been replaced: session %d was opened after it, on host %s", incarnation, id, a.Name, a.Incarnation, state.HostOf(a))
 	}
 	return a, nil
 }

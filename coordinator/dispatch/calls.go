@@ -41,16 +41,16 @@ func (s *Service) Register(ctx context.Context, req *pb.RegisterRequest) (*pb.Re
 	}
 	if err := s.propose(ctx, agentActor(&a), &state.RegisterAgent{Agent: a, Started: req.GetStarted()}); err != nil {
 		s.recordNameConflict(ctx, &a, err)
-		s.cfg.Log.WarnContext(ctx, "an agent was not registered", "agent", id, "name", a.Name, "error", err)
+		s.cfg.Log.WarnContext(ctx, "cannot register an agent", "agent", id, "name", a.Name, "error", err)
 		return nil, err
 	}
 	s.liveness.mark(id)
 	got := s.cfg.Store.View().Agent(id)
 	if got == nil {
-		return nil, ci.Errorf(ci.Unavailable, "agent %s was registered but is not here yet: try again", id)
+		return nil, ci.Errorf(ci.Unavailable, "agent %s is registered, but this coordinator has not applied that yet: try again", id)
 	}
 	if got.Instance != a.Instance {
-		return nil, ci.FieldErrorf(ci.Conflict, FieldIncarnation, "agent %s was registered, and at once once more, on host %s", id, state.HostOf(got))
+		return nil, ci.FieldErrorf(ci.Conflict, FieldIncarnation, "agent %s registered, but another process immediately replaced its session, on host %s", id, state.HostOf(got))
 	}
 	s.cfg.Log.InfoContext(ctx, "agent registered", "agent", id, "name", got.Name, "session", got.Incarnation)
 	return &pb.RegisterResponse{

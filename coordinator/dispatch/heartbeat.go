@@ -92,7 +92,7 @@ func (s *Service) newProgress(v *state.View, a *ci.Agent, sent []*pb.AttemptProg
 	for _, m := range sent {
 		p, err := wire.ProgressFrom(m)
 		if err != nil {
-			s.cfg.Log.Warn("dropped odd progress", "agent", a.ID, "error", err)
+			s.cfg.Log.Warn("dropped an invalid progress report", "agent", a.ID, "error", err)
 			continue
 		}
 		p.Note, p.ImageDigest = ci.Cut(p.Note, maxNote), ci.Cut(p.ImageDigest, maxName)

@@ -61,7 +61,7 @@ type peerService struct{ s *Service }
 func (p peerService) Beats(ctx context.Context, req *pb.PeerBeatsRequest) (*pb.PeerBeatsResponse, error) {
 	term, isLeader := p.s.cfg.Members.InTerm(ctx)
 	if !isLeader {
-		return nil, ci.Errorf(ci.Unavailable, "this coordinator does not lead")
+		return nil, ci.Errorf(ci.Unavailable, "this coordinator is not the leader")
 	}
 	batch := make([]*heartbeat, len(req.GetBeats()))
 	for i, b := range req.GetBeats() {
@@ -75,7 +75,7 @@ func (p peerService) Beats(ctx context.Context, req *pb.PeerBeatsRequest) (*pb.P
 func (s *Service) forwardHeartbeats(ctx context.Context, batch []*heartbeat) (known []bool, err error) {
 	leader, ok := s.cfg.Members.Leader()
 	if !ok {
-		return nil, ci.Errorf(ci.Unavailable, "the cluster has no leader at the moment, so that no heartbeat is acknowledged")
+		return nil, ci.Errorf(ci.Unavailable, "the cluster has no leader at the moment, so heartbeats cannot be acknowledged")
 	}
 	req := &pb.PeerBeatsRequest{}
 	for _, b := range batch {
@@ -118,7 +118,7 @@ func (s *Service) routeTail(ctx context.Context, o *pb.TailOrder) (*pb.TailReque
 		return res.GetAnswer(), res.GetHere(), err
 	})
 	if m == nil && err == nil {
-		err = ci.Errorf(ci.Unavailable, "no agent that is connected runs attempt %s", o.GetAttempt())
+		err = ci.Errorf(ci.Unavailable, "no connected agent is running attempt %s", o.GetAttempt())
 	}
 	return m, err
 }
@@ -146,7 +146,7 @@ func (s *Service) routeOrder(ctx context.Context, agent ci.AgentID, o *pb.AgentO
 		return res.GetAnswer(), res.GetHere(), err
 	})
 	if m == nil && err == nil {
-		err = ci.Errorf(ci.Unavailable, "agent %s is not connected to any coordinator: it is down, or on its way to one", agent)
+		err = ci.Errorf(ci.Unavailable, "agent %s is not connected to any coordinator: it is down, or reconnecting", agent)
 	}
 	return m, err
 }

@@ -16,7 +16,7 @@ func (s *Service) Renew(ctx context.Context, req *pb.RenewRequest) (*pb.RenewRes
 		return nil, err
 	}
 	if s.cfg.Renew == nil {
-		return nil, ci.Errorf(ci.Unsupported, "this coordinator renews no certificates")
+		return nil, ci.Errorf(ci.Unsupported, "this coordinator cannot renew certificates")
 	}
 	credentials, err := s.cfg.Renew(ctx, id, req.GetCsr())
 	if err != nil {

@@ -66,7 +66,7 @@ func (s *Service) Assignments(ctx context.Context, req *pb.AssignmentsRequest, o
 		case <-ctx.Done():
 			return nil
 		case <-st.done:
-			return ci.Errorf(ci.Unavailable, "the stream ended: the coordinator stops, or the agent opened another")
+			return ci.Errorf(ci.Unavailable, "the stream ended: the coordinator is stopping, or the agent opened another")
 		case <-st.woken:
 		}
 	}
@@ -118,7 +118,7 @@ func (s *Service) nextMessage(ctx context.Context, v *state.View, st *stream, fu
 		if err != nil && at.State >= ci.AttemptAccepted && at.Want == ci.WantRun {
 			// The attempt may have started before an upgrade. Send a delta, because the agent stops attempts
 			// that a full set omits.
-			s.cfg.Log.ErrorContext(ctx, "a running attempt cannot be described to its agent; it runs on", "attempt", ref.Attempt, "error", err)
+			s.cfg.Log.ErrorContext(ctx, "cannot build the assignment of a running attempt; the attempt keeps running", "attempt", ref.Attempt, "error", err)
 			msg.Full, now[ref.Attempt] = false, h
 			continue
 		}

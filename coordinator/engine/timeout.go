@@ -200,7 +200,7 @@ func (e *Engine) judgeSilent(ctx context.Context, ids []ci.AgentID, agents *dead
 			case lostEarly(v, a, def):
 				lost.message = fmt.Sprintf("the machine of agent %s is gone", a.Name)
 			case e.heard(a).Add(silence) <= now:
-				lost.message = fmt.Sprintf("agent %s was not heard for %s", a.Name, silence)
+				lost.message = fmt.Sprintf("agent %s sent no heartbeat for %s", a.Name, silence)
 			default:
 				return
 			}
@@ -231,7 +231,7 @@ func (e *Engine) judgeOverdue(ctx context.Context, ids []ci.RunID, runs *deadlin
 				if s.Attempt(a.ID) == a {
 					late := suspect{
 						run: r, step: s.ID, attempt: a, reason: ci.ReasonTimeout,
-						message: "the agent did not end it when its timeout had passed",
+						message: "the agent did not stop the step after its timeout",
 					}
 					if a.Want != ci.WantRun {
 						late.reason, late.message = a.WantReason, "the agent did not stop it when asked"
@@ -286,13 +286,13 @@ func (e *Engine) verdict(ctx context.Context, s suspect) (op state.Op, answered 
 	p := logpath.New(e.d.Root, s.run.Tenant, s.run.ID, s.step, a.Number, a.Fence)
 	st, found, err := e.d.Status.Status(ctx, p)
 	if err != nil {
-		e.d.Log.Warn("cannot read status, the attempt is lost", "path", p.String(), "error", err)
+		e.d.Log.Warn("cannot read an attempt's status from the bucket; marking the attempt as lost", "path", p.String(), "error", err)
 	}
 	if err == nil && found && st.Attempt == a.ID && st.Fence == a.Fence {
 		if op := report(s, st); op != nil && fits(op) {
 			return op, true
 		}
-		e.d.Log.Warn("status says nothing of use, the attempt is lost", "path", p.String(), "state", st.State)
+		e.d.Log.Warn("an attempt's status in the bucket has no usable result; marking the attempt as lost", "path", p.String(), "state", st.State)
 	}
 	return &state.LoseAttempt{Run: s.run.ID, Step: s.step, Attempt: a.ID, Fence: a.Fence, Reason: s.reason, Message: s.message}, err == nil
 }

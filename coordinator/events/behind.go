@@ -33,7 +33,7 @@ func (a *Archive) Behind(ctx context.Context, epoch uint64, c state.EventCursor)
 			}
 		}
 	}
-	return nil, ci.Errorf(ci.NotFound, "there are no events behind %s in the bucket", c)
+	return nil, ci.Errorf(ci.NotFound, "there are no events after %s in the bucket", c)
 }
 
 func (p piece) behind(c state.EventCursor) []state.PastEvent {

@@ -74,7 +74,7 @@ func serveProgram(w http.ResponseWriter, r *http.Request, log *slog.Logger) {
 		return
 	}
 	if asked := strings.TrimPrefix(r.URL.Path, ProgramPath); asked != sum {
-		http.Error(w, "this coordinator has no binary "+asked+": its own alone, "+version.Version+" for "+program.Platform+", which is "+sum, http.StatusNotFound)
+		http.Error(w, "this coordinator has no binary "+asked+": only its own, "+version.Version+" for "+program.Platform+", which is "+sum, http.StatusNotFound)
 		return
 	}
 	f, err := program.Open()
@@ -84,7 +84,7 @@ func serveProgram(w http.ResponseWriter, r *http.Request, log *slog.Logger) {
 	}
 	defer f.Close()
 	if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(slowest)); err != nil {
-		log.Warn("a slow download will be cut", "error", err)
+		log.Warn("cannot extend the write deadline, so a slow download may be interrupted", "error", err)
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	http.ServeContent(w, r, "", time.Time{}, f)

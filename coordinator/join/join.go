@@ -96,7 +96,7 @@ func (s *Service) join(ctx context.Context, req *pb.JoinRequest) (*pb.Kit, error
 		return nil, errOtherCluster()
 	}
 	if want := pki.Role(req.GetRole()); want != token.Role {
-		return nil, ci.FieldErrorf(ci.Forbidden, "role", "this join token lets %ss in, and the call asks for %q", token.Role, want)
+		return nil, ci.FieldErrorf(ci.Forbidden, "role", "this join token is for %ss, but the request is for %q", token.Role, want)
 	}
 	key, err := pki.KeyHash(req.GetCsr())
 	if err != nil {
@@ -124,7 +124,7 @@ func (s *Service) join(ctx context.Context, req *pb.JoinRequest) (*pb.Kit, error
 	}
 	node := v.NodeByKey(used.ID, key)
 	if node == nil {
-		return nil, ci.Errorf(ci.Unavailable, "the node was let in but is not here yet: try again")
+		return nil, ci.Errorf(ci.Unavailable, "the node has joined, but this coordinator has not applied that yet: try again")
 	}
 	s.cfg.Log.InfoContext(ctx, "a node has joined", "role", node.Role, "node", node.ID, "name", node.Name, "token", node.Token, "pool", node.Pool)
 	return s.kit(token.Role, node.ID, req.GetCsr())
@@ -153,7 +153,7 @@ func idFor(role ci.NodeRole, asked string) (string, error) {
 	case role != ci.NodeCoordinator:
 		return "", ci.FieldErrorf(ci.Invalid, "node_id", "an agent cannot choose its id: the cluster gives it one")
 	case !id.Valid(asked):
-		return "", ci.FieldErrorf(ci.Invalid, "node_id", "%q is no id of a node", asked)
+		return "", ci.FieldErrorf(ci.Invalid, "node_id", "%q is not a valid node ID", asked)
 	}
 	return asked, nil
 }
@@ -208,7 +208,7 @@ func (s *Service) kit(role pki.Role, nodeID string, csr []byte) (*pb.Kit, error)
 		if n := v.Node(nodeID); n != nil {
 			p := v.Pool(n.Pool)
 			if p == nil {
-				return nil, ci.Errorf(ci.Conflict, "agent %s is in pool %s, which is not there any more", nodeID, n.Pool)
+				return nil, ci.Errorf(ci.Conflict, "agent %s is in pool %s, which no longer exists", nodeID, n.Pool)
 			}
 			k.Pool, k.Tags = *p, maps.Clone(n.Tags)
 		}

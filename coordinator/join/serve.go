@@ -48,7 +48,7 @@ func (s *Service) Handler() http.Handler {
 		if !s.callers.allow(host, time.Now()) {
 			err := ci.Errorf(ci.Exhausted, "too many hosts of %s are joining concurrently: try again in a few seconds", host)
 			if werr := say.Write(w, r, wire.ToConnect(err)); werr != nil {
-				s.cfg.Log.Debug("a refused caller is gone", "error", werr)
+				s.cfg.Log.Debug("the caller of a refused request disconnected", "error", werr)
 			}
 			return
 		}
@@ -73,7 +73,7 @@ func (s *Service) Serve(ctx context.Context, ln net.Listener) error {
 	var g lifecycle.Group
 	g.Add("serve", func(context.Context) error {
 		if err := srv.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
-			return ci.Errorf(ci.Unavailable, "cannot let nodes join on %s: %w", ln.Addr(), err)
+			return ci.Errorf(ci.Unavailable, "cannot serve join requests on %s: %w", ln.Addr(), err)
 		}
 		return nil
 	})

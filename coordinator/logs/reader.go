@@ -125,7 +125,7 @@ func (r *Reader) once(ctx context.Context, l Log, q Query, wait time.Duration) (
 		if ctx.Err() != nil {
 			return Page{}, ci.Errorf(ci.Canceled, "stopped reading the log of attempt %s: %w", l.Attempt, ctx.Err())
 		}
-		r.cfg.Log.DebugContext(ctx, "agent gave no log, reading the bucket", "attempt", l.Attempt, "error", err)
+		r.cfg.Log.DebugContext(ctx, "cannot get the log from the agent; reading it from the bucket", "attempt", l.Attempt, "error", err)
 		// It may have ended meanwhile, which is why the agent has nothing left.
 		whole, over = l.Over()
 		if !over && next > q.From {
@@ -239,4 +239,4 @@ func (r *Reader) ArtifactURL(ctx context.Context, p logpath.Path, name string, t
 }
 
 // errCut is a chunk that ends before its zstd stream or line does.
-var errCut = errors.New("it is cut off")
+var errCut = errors.New("it is truncated")

@@ -30,7 +30,7 @@ func (r *Reader) enter(ctx context.Context) (leave func(), err error) {
 	case r.reads <- struct{}{}:
 		return func() { <-r.reads }, nil
 	case <-ctx.Done():
-		return nil, ci.Errorf(ci.Canceled, "stopped waiting for others that read logs: %w", ctx.Err())
+		return nil, ci.Errorf(ci.Canceled, "stopped waiting for other log readers: %w", ctx.Err())
 	}
 }
 

@@ -93,7 +93,7 @@ func Promise(own, promised, candidate string, hasState bool, renounced func(id s
 	case renounced(promised):
 		return true, ""
 	}
-	return false, own + " has promised " + promised + ", which has not renounced"
+	return false, own + " has promised " + promised + ", which has not withdrawn"
 }
 
 func names(set []Peer) string {

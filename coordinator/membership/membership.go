@@ -193,7 +193,7 @@ func (s *scene) grow() (Change, bool) {
 		if len(s.live)+1 > s.p.Voters || worse(s.live, with(s.live, best)) {
 			return Change{}, false
 		}
-		return Change{Promote, best, "with it the number of voters is odd"}, true
+		return Change{Promote, best, "adding it makes the number of voters odd"}, true
 	}
 	if len(s.ready) < 2 || len(s.live)+2 > s.p.Voters {
 		return Change{}, false
@@ -202,7 +202,7 @@ func (s *scene) grow() (Change, bool) {
 	if worse(s.live, with(s.live, best, second)) {
 		return Change{}, false
 	}
-	return Change{Promote, best, "with it and another one there are more voters"}, true
+	return Change{Promote, best, "adding it and one more increases the number of voters"}, true
 }
 
 func (s *scene) deadVoter() (Change, bool) {
@@ -229,7 +229,7 @@ func (s *scene) spread() (Change, bool) {
 	if crowd(with(rest, in)) >= crowd(s.live) {
 		return Change{}, false
 	}
-	return Change{Promote, in, "in its zone a voter is worth more than in that of " + out.ID}, true
+	return Change{Promote, in, "its zone needs a voter more than the zone of " + out.ID}, true
 }
 
 // even demotes one of an even number of voters when nobody is there, or on the
@@ -244,7 +244,7 @@ func (s *scene) even() (Change, bool) {
 	if out.ID == s.self || !s.quorumWithout(out.ID) {
 		return Change{}, false
 	}
-	return Change{Demote, out, "without it the number of voters is odd"}, true
+	return Change{Demote, out, "removing it makes the number of voters odd"}, true
 }
 
 // best returns the candidate from the zone with the fewest voters, by id where

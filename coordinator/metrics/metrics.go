@@ -70,7 +70,7 @@ func New(cfg Config) *Metrics {
 		steps:    s.Counter("slipway_steps_total", "Steps that ended, by their state and reason.", "tenant", "state", "reason"),
 		attempts: s.Counter("slipway_attempts_total", "Attempts that ended, by their state and reason: a lost or rejected one is tried again.", "state", "reason"),
 		wait:     s.Seconds("slipway_step_wait_seconds", "Time from when an attempt could start until an agent got it.", "queue", "tenant"),
-		took:     s.Seconds("slipway_step_duration_seconds", "Time that the code of an attempt ran.", "queue", "tenant"),
+		took:     s.Seconds("slipway_step_duration_seconds", "Duration of an attempt's command.", "queue", "tenant"),
 	}
 	m.outcomes, m.member = newOutcomes(s, m.began), newMember(s)
 	// The alert on them must not miss the first time that the fleet fails.

@@ -89,7 +89,7 @@ func Turns(v *state.View) []state.Op {
 		case now == nil || now.Away():
 			op.State, op.Reason = ci.AgentAway, "it does not answer"
 		case now.Drain != nil && now.Drain.Stop: // a new program would take it for started again
-			op.State, op.Reason = ci.AgentAway, "it ends once its steps have"
+			op.State, op.Reason = ci.AgentAway, "it exits when its steps have finished"
 		default:
 			free--
 		}
@@ -114,7 +114,7 @@ func (l *Leader) ask(ctx context.Context, u *ci.Upgrade) []state.Op {
 		}
 	}
 	if err := asking.Wait(); err != nil {
-		l.deps.Log.Error("asking agents failed", "error", err)
+		l.deps.Log.Error("cannot send upgrade requests to agents", "error", err)
 	}
 	_ = asking.Stop() // nothing runs
 	var ops []state.Op

@@ -271,7 +271,7 @@ func (t *planner) addWaiting(v *state.View, r *ci.Run, i int) {
 	n := needOf(v, r, def, &rendered, a)
 	n.Passes = agentBackoffs(s, t.session)
 	for _, p := range n.Passes {
-		t.log.Warn("an agent is connected and does not answer when it is given a step; it is passed over for a while", "agent", p.Agent, "run", r.ID, "step", s.ID)
+		t.log.Warn("a connected agent does not respond to a step's assignment; skipping it temporarily", "agent", p.Agent, "run", r.ID, "step", s.ID)
 	}
 	w := &waiting{stepKey: key, attempt: a, workflow: r.Workflow, def: def, priority: rendered.Priority, caches: cachesOf(r, def, a)}
 	n.failed, w.since = t.syncFailures(v, s, imageOf(r, &rendered))

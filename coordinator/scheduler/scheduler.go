@@ -162,7 +162,7 @@ func (s *Scheduler) assign(ctx context.Context, placed []*state.AssignAttempt) b
 			if err == nil {
 				return nil
 			}
-			s.deps.Log.Debug("an assignment did not go through", "run", op.Run, "step", op.Step, "error", err)
+			s.deps.Log.Debug("cannot commit an assignment", "run", op.Run, "step", op.Step, "error", err)
 			s.mu.Lock()
 			s.planner.resync(s.deps.Store.View(), op.Run)
 			s.mu.Unlock()

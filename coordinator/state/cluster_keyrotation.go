@@ -66,7 +66,7 @@ func (o *RotateKeys) apply(x *tx) error {
 		return ci.Errorf(ci.Invalid, "cannot replace a %q: there is no such key", o.What)
 	}
 	if k.Phase != KeyRest {
-		return ci.Errorf(ci.Conflict, "the %s is being replaced already; `slipway cluster status` shows how far that is", k.What)
+		return ci.Errorf(ci.Conflict, "the %s is already being replaced; `slipway cluster status` shows the progress", k.What)
 	}
 	for _, sealed := range [][]byte{o.Old, o.New, o.Final} {
 		if len(sealed) == 0 || len(sealed) > maxSealed {

@@ -160,7 +160,7 @@ func TestRebaseRefuses(t *testing.T) {
 		data []byte
 		want string
 	}{
-		"garbage":         {[]byte("garbage, not a snapshot at all"), "does not begin like one"},
+		"garbage":         {[]byte("garbage, not a snapshot at all"), "its header is invalid"},
 		"another cluster": {saved(t, other).Bytes(), "of cluster c2"},
 		"cut":             {saved(t, w.s).Bytes()[:30], "cannot read"},
 	} {

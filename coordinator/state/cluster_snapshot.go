@@ -109,7 +109,7 @@ func (s *Store) Restore(r io.Reader) error {
 		return fmt.Errorf("cannot read snapshot: %w", err)
 	}
 	if string(head[:len(snapshotMagic)]) != snapshotMagic {
-		return errors.New("cannot read snapshot: it does not begin like one")
+		return errors.New("cannot read snapshot: its header is invalid")
 	}
 	if v := head[len(snapshotMagic)]; v != snapshotVersion {
 		return ci.Errorf(ci.Unsupported, "cannot read snapshot: it has version %d, and this binary supports %d: start the slipway that wrote it, or a later one", v, snapshotVersion)
@@ -213,7 +213,7 @@ func (t *tables) readRun(raw []byte) error {
 	}
 	w, ok := t.workflows.get(r.WorkflowHash)
 	if !ok || w.Workflow == nil || len(w.Workflow.Steps) != len(r.Steps) {
-		return fmt.Errorf("run %s: its workflow %s is not there or another", r.ID, r.WorkflowHash)
+		return fmt.Errorf("run %s: its workflow %s is missing or does not match", r.ID, r.WorkflowHash)
 	}
 	// Equal strings, but shared by all runs.
 	r.Workflow, r.WorkflowHash = w.Workflow, w.Hash

@@ -64,7 +64,7 @@ func (s *Store) ApplyEntry(index uint64, data []byte) []error {
 // is then quarantined; see View.Quarantined.
 func (s *Store) Apply(index uint64, e Entry) []error {
 	if index <= s.t.meta.Index {
-		panic(fmt.Sprintf("entry %d after entry %d: the log went back", index, s.t.meta.Index))
+		panic(fmt.Sprintf("entry %d after entry %d: the log index decreased", index, s.t.meta.Index))
 	}
 	x := &tx{t: &s.t, index: index, stamp: e.Stamp, changes: newChangeSet()}
 	x.stamp.Cluster = max(x.stamp.Cluster, s.t.meta.Stamp.Cluster)
@@ -83,7 +83,7 @@ func (s *Store) Apply(index uint64, e Entry) []error {
 		x.changes = newChangeSet()
 		errs = make([]error, len(e.Commands))
 		for i := range errs {
-			errs[i] = ci.Errorf(ci.Internal, "cannot apply the log's entry %d, which is left out: %w", index, cause)
+			errs[i] = ci.Errorf(ci.Internal, "cannot apply the log's entry %d, which is skipped: %w", index, cause)
 		}
 	}
 	ends := index/SumEvery != s.t.meta.Index/SumEvery
@@ -145,7 +145,7 @@ func (x *tx) do(c Command) error {
 				"cannot use the idempotency key %q for %s: it was used for %s", c.Key, x.op, prev.Op)
 		case prev.Said != "" && prev.Said != words:
 			return ci.FieldErrorf(ci.Conflict, "idempotency_key",
-				"cannot use the idempotency key %q for this %s: it was used for another one, of %s; take a new key", c.Key, x.op, prev.Object)
+				"cannot use the idempotency key %q for this %s: it was used for a different request, of %s; use a new key", c.Key, x.op, prev.Object)
 		}
 		return nil
 	}

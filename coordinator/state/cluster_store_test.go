@@ -114,7 +114,7 @@ func TestKeys(t *testing.T) {
 	if err := errors.Join(cancel("r6", "a"), cancel("r6", "a")); err != nil {
 		t.Errorf("a repeat: %v", err)
 	}
-	if err := cancel("r6", "b"); ci.KindOf(err) != ci.Conflict || !strings.Contains(err.Error(), "take a new key") {
+	if err := cancel("r6", "b"); ci.KindOf(err) != ci.Conflict || !strings.Contains(err.Error(), "use a new key") {
 		t.Errorf("the key of another step: %v", err)
 	}
 	if err := cancel("r1", "s"); ci.KindOf(err) != ci.Conflict {

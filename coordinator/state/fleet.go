@@ -71,7 +71,7 @@ func (o *CreateToken) apply(x *tx) error {
 		if old.Hash == t.Hash && old.User == t.User && old.Role == t.Role && old.Tenant == t.Tenant {
 			return nil
 		}
-		return ci.Errorf(ci.Conflict, "there is another token %s already", t.ID)
+		return ci.Errorf(ci.Conflict, "token %s already exists", t.ID)
 	}
 	if err := cmp.Or(x.t.checkOwner(t.Owner), x.view().checkNotDeleted(t.Tenant)); err != nil {
 		return err

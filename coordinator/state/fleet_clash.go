@@ -23,7 +23,7 @@ func (x *tx) nameFree(a *ci.Agent) error {
 		return nil
 	}
 	return ci.FieldErrorf(ci.Conflict, FieldName,
-		"cannot register agent %s as %q: that is the name of agent %s on host %s, which was heard at %s; give this one another name (key name of its configuration), or stop the other",
+		"cannot register agent %s as %q: that is the name of agent %s on host %s, which was last seen at %s; set another `name` in this agent's configuration, or stop the other agent",
 		a.ID, a.Name, taken.ID, HostOf(taken), taken.SeenAt.UTC().Format("15:04:05 MST"))
 }
 

@@ -34,7 +34,7 @@ func (o *CreateJoinToken) apply(x *tx) error {
 		if old.Hash == t.Hash {
 			return nil
 		}
-		return ci.Errorf(ci.Conflict, "there is another join token %s already", t.ID)
+		return ci.Errorf(ci.Conflict, "join token %s already exists", t.ID)
 	}
 	switch {
 	case t.Role != ci.NodeAgent && t.Role != ci.NodeCoordinator:
@@ -109,7 +109,7 @@ func (o *AdmitNode) apply(x *tx) error {
 		return ci.FieldErrorf(ci.Forbidden, "token", "this join token is used up: it was for %d; create another", t.Uses)
 	}
 	if x.t.known(n.ID) {
-		return ci.FieldErrorf(ci.Conflict, "node_id", "there is a node %s already: every node has an id of its own, also on a copied disk", n.ID)
+		return ci.FieldErrorf(ci.Conflict, "node_id", "node %s already exists: every node needs its own ID, even on a copied disk", n.ID)
 	}
 	n.Token, n.Pool, n.Tags, n.JoinedAt, n.Removed = t.ID, t.Pool, maps.Clone(t.Tags), x.stamp.Wall, nil
 	x.t.nodes.put(n.ID, &n)
@@ -136,11 +136,11 @@ func (t *tables) joinToken(hash string, role ci.NodeRole, now ci.ClusterTime) (*
 	}
 	switch {
 	case found == nil:
-		return nil, ci.FieldErrorf(ci.Forbidden, "token", "this join token is not known here: it is mistyped, revoked, or ended long ago")
+		return nil, ci.FieldErrorf(ci.Forbidden, "token", "this join token is not known here: it is mistyped, revoked, or expired long ago")
 	case now >= found.Expires:
 		return nil, ci.FieldErrorf(ci.Forbidden, "token", "this join token has expired; create another")
 	case found.Role != role:
-		return nil, ci.FieldErrorf(ci.Forbidden, "token", "this join token lets %ss in, not %ss", found.Role, role)
+		return nil, ci.FieldErrorf(ci.Forbidden, "token", "this join token is for %ss, not %ss", found.Role, role)
 	case !t.ownerAdministers(found):
 		return nil, ci.FieldErrorf(ci.Forbidden, "token", "the user who created this join token is no longer an admin; create another")
 	}

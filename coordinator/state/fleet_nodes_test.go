@@ -36,8 +36,8 @@ func TestAdmit(t *testing.T) {
 
 	w.refused(admit("n1", "k1", "guess"), ci.Forbidden, "not known here")
 	w.refused(admit("n1", "k1", ""), ci.Forbidden, "not known here")
-	w.refused(&AdmitNode{Node: ci.Node{ID: "n1", Role: ci.NodeCoordinator, Key: "k1"}, Hash: "h1"}, ci.Forbidden, "lets agents in, not coordinators")
-	w.refused(admit("a1", "k1", "h1"), ci.Conflict, "there is a node a1 already")
+	w.refused(&AdmitNode{Node: ci.Node{ID: "n1", Role: ci.NodeCoordinator, Key: "k1"}, Hash: "h1"}, ci.Forbidden, "is for agents, not coordinators")
+	w.refused(admit("a1", "k1", "h1"), ci.Conflict, "node a1 already exists")
 	w.must(admit("n1", "k1", "h1"))
 	// An answer that was lost is asked for again, under whatever id: the node is the first one.
 	w.must(admit("n2", "k1", "h1"))
@@ -63,7 +63,7 @@ func TestAdmit(t *testing.T) {
 	}
 	w.create("r1", def("s"))
 	id := w.queue("r1", "s")
-	w.refused(&AssignAttempt{Run: "r1", Step: "s", Attempt: id, Agent: "n1"}, ci.Conflict, "kept for tenant shop")
+	w.refused(&AssignAttempt{Run: "r1", Step: "s", Attempt: id, Agent: "n1"}, ci.Conflict, "reserved for tenant shop")
 }
 
 func TestJoinTokenEnds(t *testing.T) {
@@ -171,7 +171,7 @@ func TestPools(t *testing.T) {
 	w.must(&RemoveNode{ID: "n1", Role: ci.NodeAgent})
 	w.must(&RemovePool{Pool: "p"})
 	w.refused(&RemovePool{Pool: "p"}, ci.NotFound, "no pool")
-	w.refused(&RemovePool{Pool: "default"}, ci.Invalid, "without another")
+	w.refused(&RemovePool{Pool: "default"}, ci.Invalid, "default pool")
 }
 
 func TestTenantsAndTokens(t *testing.T) {

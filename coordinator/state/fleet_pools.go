@@ -160,7 +160,7 @@ func poolText(p *ci.Pool) string {
 func (o *RemovePool) apply(x *tx) error {
 	p, ok := x.t.pools.get(o.Pool)
 	if o.Pool == ci.DefaultPool {
-		return ci.FieldErrorf(ci.Invalid, "name", "cannot remove pool %s: agents without another belong there", o.Pool)
+		return ci.FieldErrorf(ci.Invalid, "name", "cannot remove pool %s: it is the default pool of agents", o.Pool)
 	}
 	if !ok {
 		return ci.FieldErrorf(ci.NotFound, "name", "there is no pool %q", o.Pool)

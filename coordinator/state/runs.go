@@ -22,7 +22,7 @@ func (o *CreateRun) apply(x *tx) error {
 		if old.Tenant == o.Run.Tenant && old.WorkflowHash == o.Run.WorkflowHash && old.CreatedBy == x.actor {
 			return nil
 		}
-		return ci.Errorf(ci.Conflict, "there is another run %s already", o.Run.ID)
+		return ci.Errorf(ci.Conflict, "run %s already exists", o.Run.ID)
 	}
 	tenant, ok := x.t.tenants.get(o.Run.Tenant)
 	if !ok {

@@ -80,7 +80,7 @@ func ReturnRun(r *ci.Run) ([]Op, error) {
 		return nil, fmt.Errorf("cannot pack run %s: %w", r.ID, err)
 	}
 	if len(plain) > maxRun || len(parts) > maxRunParts {
-		return nil, ci.Errorf(ci.Invalid, "cannot bring back run %s: it is too large (%d bytes)", r.ID, len(plain))
+		return nil, ci.Errorf(ci.Invalid, "cannot restore archived run %s: it is too large (%d bytes)", r.ID, len(plain))
 	}
 	var ops []Op
 	for i := range workflow {
@@ -98,7 +98,7 @@ func (o *RestoreRun) apply(x *tx) error {
 		return err
 	}
 	if o.Parts < 1 || o.Parts > maxRunParts || o.Part < 0 || o.Part >= o.Parts || len(o.Data) == 0 || len(o.Data) > maxPart {
-		return ci.Errorf(ci.Invalid, "cannot take part %d of %d with %d bytes of run %s", o.Part, o.Parts, len(o.Data), o.Run)
+		return ci.Errorf(ci.Invalid, "cannot accept part %d of %d with %d bytes of run %s", o.Part, o.Parts, len(o.Data), o.Run)
 	}
 	if _, here := x.t.runs.get(o.Run); here {
 		return nil
@@ -106,7 +106,7 @@ func (o *RestoreRun) apply(x *tx) error {
 	row := awayRow{Run: o.Run, Index: o.Index, Parts: make([][]byte, o.Parts), At: x.stamp.Cluster}
 	if old, ok := x.t.away.get(o.Run); ok {
 		if o.Index < old.Index {
-			return ci.Errorf(ci.Conflict, "cannot bring back run %s: it has changed since its record was read; try again", o.Run)
+			return ci.Errorf(ci.Conflict, "cannot restore archived run %s: it has changed since its record was read; try again", o.Run)
 		}
 		if o.Index == old.Index && len(old.Parts) == o.Parts {
 			row.Parts = slices.Clone(old.Parts)
@@ -141,15 +141,15 @@ func (x *tx) returned(row *awayRow) (*ci.Run, error) {
 		return nil, ci.Errorf(ci.Invalid, "cannot decode run %s: %w", row.Run, err)
 	}
 	if _, ok := x.t.tenants.get(r.Tenant); !ok || r.ID != row.Run || r.Index != row.Index {
-		return nil, ci.Errorf(ci.Invalid, "cannot bring back run %s of tenant %q: its record is of run %s", row.Run, r.Tenant, r.ID)
+		return nil, ci.Errorf(ci.Invalid, "cannot restore archived run %s of tenant %q: its record is of run %s", row.Run, r.Tenant, r.ID)
 	}
 	w, ok := x.t.workflows.get(r.WorkflowHash)
 	if !ok || w.Workflow == nil {
-		return nil, ci.Errorf(ci.NotFound, "cannot bring back run %s: its workflow %s is not stored; send the workflow again", r.ID, r.WorkflowHash)
+		return nil, ci.Errorf(ci.NotFound, "cannot restore archived run %s: its workflow %s is not stored; send the workflow again", r.ID, r.WorkflowHash)
 	}
 	r.Workflow = w.Workflow
 	if !finished(r) {
-		return nil, ci.Errorf(ci.Invalid, "cannot bring back run %s: its record is not that of a finished run of its workflow", r.ID)
+		return nil, ci.Errorf(ci.Invalid, "cannot restore archived run %s: its record is not that of a finished run of its workflow", r.ID)
 	}
 	return r, nil
 }
@@ -203,7 +203,7 @@ func (o *ArchiveAudit) apply(x *tx) error {
 		x.t.meta.AuditGone += uint64(len(piece))
 		return nil
 	case len(piece) > 0 && !o.To.Before(piece[0].Key):
-		return ci.Errorf(ci.Conflict, "cannot drop the audit up to %d.%d: its oldest piece ends with another entry", o.To.Index, o.To.N)
+		return ci.Errorf(ci.Conflict, "cannot prune the audit log up to %d.%d: its oldest segment ends with another entry", o.To.Index, o.To.N)
 	}
 	return nil // it has left already
 }

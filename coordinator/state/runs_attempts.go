@@ -109,7 +109,7 @@ func (x *tx) fits(id ci.AgentID, tenant ci.TenantID, res ci.Resources) error {
 		return ci.Errorf(ci.Conflict, "cannot assign to agent %s: %s", id, barred)
 	}
 	if ag.Tenant != "" && ag.Tenant != tenant {
-		return ci.Errorf(ci.Conflict, "cannot assign to agent %s: it is kept for tenant %s", id, ag.Tenant)
+		return ci.Errorf(ci.Conflict, "cannot assign to agent %s: it is reserved for tenant %s", id, ag.Tenant)
 	}
 	if res.MilliCPU < 0 || res.Memory < 0 || res.Disk < 0 || res.Pids < 0 {
 		return ci.Errorf(ci.Invalid, "cannot assign to agent %s: the resources asked for are negative", id)
@@ -169,7 +169,7 @@ func (o *WantAttempt) apply(x *tx) error {
 	}
 	a := r.Steps[i].Attempts[j]
 	if o.Want != ci.WantCancel && o.Want != ci.WantTimeout {
-		return ci.Errorf(ci.Invalid, "cannot want %d of attempt %s", o.Want, a.ID)
+		return ci.Errorf(ci.Invalid, "invalid desired state %d for attempt %s", o.Want, a.ID)
 	}
 	if !a.Live() || a.Want >= o.Want {
 		return nil
@@ -195,7 +195,7 @@ func (o *LoseAttempt) apply(x *tx) error {
 	case a.State == ci.AttemptLost:
 		return nil
 	case !held(a) || a.Fence != o.Fence:
-		return ci.Errorf(ci.Conflict, "cannot give attempt %s up: it is %s with fence %d", a.ID, a.State, a.Fence)
+		return ci.Errorf(ci.Conflict, "cannot mark attempt %s as lost: it is %s with fence %d", a.ID, a.State, a.Fence)
 	}
 	e := x.edit(r)
 	e.lose(i, j, o.Reason, o.Message)
@@ -227,7 +227,7 @@ func (o *UnacceptAttempt) apply(x *tx) error {
 	case a.State == ci.AttemptUnaccepted:
 		return nil
 	case a.State != ci.AttemptAssigned || a.Fence != o.Fence:
-		return ci.Errorf(ci.Conflict, "cannot take attempt %s back: it is %s with fence %d", a.ID, a.State, a.Fence)
+		return ci.Errorf(ci.Conflict, "cannot revoke the assignment of attempt %s: it is %s with fence %d", a.ID, a.State, a.Fence)
 	}
 	e := x.edit(r)
 	b := e.attempt(i, j)

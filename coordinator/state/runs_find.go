@@ -53,14 +53,14 @@ const maxID = 128
 // checkID refuses ids that could not stand in an index key or a path.
 func checkID(what, id string) error {
 	if id == "" || len(id) > maxID {
-		return ci.FieldErrorf(ci.Invalid, what, "cannot take %q for the id of a %s: it must have 1 to %d characters", id, what, maxID)
+		return ci.FieldErrorf(ci.Invalid, what, "cannot use %q as the id of a %s: it must have 1 to %d characters", id, what, maxID)
 	}
 	for i := range len(id) {
 		c := id[i]
 		switch {
 		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '-', c == '_', c == '.':
 		default:
-			return ci.FieldErrorf(ci.Invalid, what, "cannot take %q for the id of a %s: only letters, digits and . _ - may stand in it", id, what)
+			return ci.FieldErrorf(ci.Invalid, what, "cannot use %q as the id of a %s: it may contain only letters, digits and . _ -", id, what)
 		}
 	}
 	return nil

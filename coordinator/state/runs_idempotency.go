@@ -48,7 +48,7 @@ const maxKey = 256
 // checkKey refuses keys that could not stand in an index.
 func checkKey(key string) error {
 	if len(key) > maxKey || strings.Contains(key, sep) {
-		return ci.FieldErrorf(ci.Invalid, "idempotency_key", "cannot take this idempotency key: it must have at most %d bytes and no zero byte", maxKey)
+		return ci.FieldErrorf(ci.Invalid, "idempotency_key", "cannot use this idempotency key: it must have at most %d bytes and no zero byte", maxKey)
 	}
 	return nil
 }

@@ -37,11 +37,11 @@ func (o *ReportAttempt) bounded(r *ci.Run, a *ci.Attempt) *ReportAttempt {
 	c := *o
 	if size > maxOutputs && len(o.Outputs) > 0 {
 		c.Outputs = map[string]string{}
-		c.lacks(ci.ReasonReportedFailure, fmt.Sprintf("cannot keep the outputs: the steps of this run would have %d KiB of them, the most is %d; hand large things on as artifacts", size>>10, maxOutputs>>10))
+		c.lacks(ci.ReasonReportedFailure, fmt.Sprintf("cannot store the outputs: this run's steps would have %d KiB, and the limit is %d KiB; pass large values as artifacts", size>>10, maxOutputs>>10))
 	}
 	if count > maxArtifacts && len(o.Artifacts) > 0 {
 		c.Artifacts = []ci.Artifact{}
-		c.lacks(ci.ReasonArtifactUpload, fmt.Sprintf("cannot list the artifacts: the steps of this run would have %d, the most is %d; pack them into archives", count, maxArtifacts))
+		c.lacks(ci.ReasonArtifactUpload, fmt.Sprintf("cannot list the artifacts: the steps of this run would have %d, and the limit is %d; pack them into archives", count, maxArtifacts))
 	}
 	return &c
 }

@@ -84,7 +84,7 @@ func (o *ReportAttempt) apply(x *tx) error {
 		if a.Outcome == o.Outcome && a.ExitCode == o.ExitCode {
 			return nil
 		}
-		return ci.Errorf(ci.Conflict, "cannot take the report of attempt %s: it has exited already (%s)", a.ID, a.Outcome)
+		return ci.Errorf(ci.Conflict, "cannot accept the report of attempt %s: it has exited already (%s)", a.ID, a.Outcome)
 	}
 	final := r.Workflow.Steps[i].DecidesAtFinal()
 	to := o.target(a, final)
@@ -139,7 +139,7 @@ func (o *ReportAttempt) check() error {
 		}
 	}
 	if !ok {
-		return ci.Errorf(ci.Invalid, "cannot take the report of attempt %s: outcome %s does not go with phase %q", o.Attempt, o.Outcome, o.Phase)
+		return ci.Errorf(ci.Invalid, "cannot accept the report of attempt %s: outcome %s is invalid in phase %q", o.Attempt, o.Outcome, o.Phase)
 	}
 	return nil
 }

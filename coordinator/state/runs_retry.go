@@ -20,7 +20,7 @@ func (o *RetryRun) apply(x *tx) error {
 		return err
 	}
 	if r.Cancel != nil && !r.State.Terminal() {
-		return ci.Errorf(ci.Conflict, "cannot retry run %s: it is being canceled; wait for its end", r.ID)
+		return ci.Errorf(ci.Conflict, "cannot retry run %s: it is being canceled; wait until it has finished", r.ID)
 	}
 	for name := range o.Params {
 		if !hasParam(r.Workflow, name) {
@@ -138,7 +138,7 @@ func (o *RetryRun) choose(r *ci.Run) (steps, error) {
 		case s.State == ci.StepBlocked:
 			set[i] = true // its approvals were for the earlier results
 		case !s.State.Terminal():
-			return nil, ci.Errorf(ci.Conflict, "cannot retry run %s: step %s, which follows what would run again, is %s; cancel it or wait for its end", r.ID, s.ID, s.State)
+			return nil, ci.Errorf(ci.Conflict, "cannot retry run %s: step %s, which depends on a retried step, is %s; cancel it or wait until it has finished", r.ID, s.ID, s.State)
 		case o.Mode == RetryFrom, all && s.SkipNote == "", s.State == ci.StepNotRun, s.State == ci.StepCanceled:
 			set[i] = true
 		}
@@ -171,7 +171,7 @@ func addAllowFailure(r *ci.Run, set steps) error {
 		case s.State.Terminal() || s.State == ci.StepBlocked:
 			set[i] = true
 		default:
-			return ci.Errorf(ci.Conflict, "cannot retry run %s: step %s, which follows what would run again, is %s; cancel it or wait for its end", r.ID, s.ID, s.State)
+			return ci.Errorf(ci.Conflict, "cannot retry run %s: step %s, which depends on a retried step, is %s; cancel it or wait until it has finished", r.ID, s.ID, s.State)
 		}
 	}
 	return nil
@@ -197,7 +197,7 @@ func (o *RetryRun) seeds(r *ci.Run) (steps, error) {
 	case RetrySteps:
 		named = withGroups(r, o.Steps)
 	default:
-		return nil, ci.FieldErrorf(ci.Invalid, "mode", "cannot retry run %s in the mode %q: there are failed, from and steps", r.ID, o.Mode)
+		return nil, ci.FieldErrorf(ci.Invalid, "mode", "cannot retry run %s in the mode %q: use failed, from or steps", r.ID, o.Mode)
 	}
 	if len(named) == 0 {
 		return nil, ci.FieldErrorf(ci.Invalid, "steps", "cannot retry run %s: no step is named", r.ID)

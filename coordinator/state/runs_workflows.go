@@ -174,7 +174,7 @@ func checkWorkflow(w *ci.Workflow) error {
 		for _, n := range w.Steps[i].Needs {
 			j, ok := place[n]
 			if !ok {
-				return fmt.Errorf("step %s needs %s, which is not there", w.Steps[i].ID, n)
+				return fmt.Errorf("step %s needs %s, which does not exist", w.Steps[i].ID, n)
 			}
 			if w.Steps[j].Finally && !w.Steps[i].Finally {
 				return fmt.Errorf("step %s needs %s, which only runs at the end", w.Steps[i].ID, n)

@@ -49,11 +49,11 @@ func (s *Submitter) source(ctx context.Context, req Request) (ci.Source, error) 
 		return src, ci.FieldErrorf(ci.Forbidden, "repo",
 			"repository %q is a directory on the build hosts, which also hold the sources of other tenants, and the caller is limited to tenant %s: name the repository by its URL", src.Repo, req.Tenant)
 	case src.Ref != "" && !strings.HasPrefix(src.Ref, "refs/"):
-		return src, ci.FieldErrorf(ci.Invalid, "ref", "the ref %q is not a full one like refs/heads/main", src.Ref)
+		return src, ci.FieldErrorf(ci.Invalid, "ref", "the ref %q is not a full ref such as refs/heads/main", src.Ref)
 	case src.SHA != "" && !shaForm.MatchString(src.SHA):
 		return src, ci.FieldErrorf(ci.Invalid, "sha", "the sha %q is not a full commit id of 40 or 64 hex digits", src.SHA)
 	case src.Repo != "" && src.SHA == "" && src.Archive == "":
-		return src, ci.FieldErrorf(ci.Invalid, "sha", "a run of repository %s needs the full commit id in sha: a branch moves, a run does not", src.Repo)
+		return src, ci.FieldErrorf(ci.Invalid, "sha", "a run of repository %s needs the full commit id in sha, because a branch can move", src.Repo)
 	case src.Repo == "" && src.SHA != "" && src.Archive == "":
 		return src, ci.FieldErrorf(ci.Invalid, "repo", "a run of commit %s needs the repository that has it in repo", src.SHA)
 	case src.Archive == "":
@@ -63,7 +63,7 @@ func (s *Submitter) source(ctx context.Context, req Request) (ci.Source, error) 
 	}
 	_, err := s.cfg.Uploads.Stat(ctx, logpath.Source(s.cfg.Root, req.Tenant, src.Archive))
 	if ci.KindOf(err) == ci.NotFound && err != nil {
-		return src, ci.FieldErrorf(ci.NotFound, "archive", "archive %s was not uploaded: ask CreateUpload where to put it", src.Archive)
+		return src, ci.FieldErrorf(ci.NotFound, "archive", "archive %s was not uploaded: call CreateUpload for an upload URL", src.Archive)
 	}
 	return src, err
 }

@@ -79,7 +79,7 @@ groups:
         expr: max(slipway_state_astray_members) > 0
         labels: { severity: critical }
         annotations:
-          summary: A coordinator had another state than the majority
+          summary: A coordinator's state diverged from the majority's
           description: It has left the cluster; if not, remove it (the log names it). Keep its data folder for a report, then start it with an empty one. Look at the host's memory and disk.
 
       - alert: SlipwayQueueStands
@@ -134,7 +134,7 @@ groups:
         expr: max(sum by (instance) (increase(slipway_attempts_total{state="unaccepted"}[30m]))) > 3
         labels: { severity: warning }
         annotations:
-          summary: An agent is connected and does not answer when it is given steps
+          summary: A connected agent does not respond to assignments
           description: They go to other agents, or wait. The leader's log names the agent; look into its own, and restart it.
 
       - alert: SlipwayPoolFull
@@ -151,7 +151,7 @@ groups:
         expr: max(sum by (instance) (increase(slipway_attempts_total{reason=~"infra|agent_lost|disk_full|docker_restarted|image_pull"}[10m]))) > 20
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value | humanize }} attempts failed within ten minutes for which no code is to blame"
+          summary: "{{ $value | humanize }} attempts failed within ten minutes because of the infrastructure"
           description: Slipway repeats them elsewhere. slipway events tells where they ran.
 
   - name: slipway-storage

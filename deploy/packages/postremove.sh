@@ -5,7 +5,7 @@ set -e
 if [ "$1" = purge ]; then
 	rm -rf --one-file-system /etc/slipway
 	if [ -d /var/lib/slipway ]; then
-		echo "slipway: /var/lib/slipway stays, with the state of this host: delete it when nobody needs it any more"
+		echo "slipway: /var/lib/slipway stays, with the state of this host: delete it when you no longer need it"
 	fi
 fi
 if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi

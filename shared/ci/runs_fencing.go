@@ -52,7 +52,7 @@ func (f Fencing) Least() time.Duration {
 func (f Fencing) Check(lostAfter time.Duration) error {
 	if least := f.Least(); lostAfter <= least {
 		return FieldErrorf(Invalid, "lost_after",
-			"cannot call steps with on_disconnect: stop lost after %s: their agent stops them by itself only after %s, and %s of grace; give more than %s",
+			"cannot declare steps with on_disconnect: stop lost after %s: their agent stops them only after %s, plus %s of grace; use more than %s",
 			lostAfter, f.SelfFence, f.Grace, least)
 	}
 	return nil

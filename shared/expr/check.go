@@ -118,7 +118,7 @@ func (a *analysis) checkResult() {
 			Hint: `compare it: == "..."`,
 		})
 	case a.kind != Condition && (k == reflect.Map || k == reflect.Slice || k == reflect.Array || k == reflect.Struct):
-		a.errs = append(a.errs, &Error{Msg: typeName(n.Type) + " cannot stand in text"})
+		a.errs = append(a.errs, &Error{Msg: typeName(n.Type) + " cannot be used in text"})
 	}
 }
 

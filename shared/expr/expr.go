@@ -45,7 +45,7 @@ type budget struct{ limit, spent, instructions int }
 func (b *budget) spend(bytes, instructions int) error {
 	b.spent += bytes + instructions*instructionCost
 	if b.instructions += instructions; b.spent > b.limit || b.instructions > maxInstructions {
-		return fmt.Errorf("that is work on more than %d KiB of text, which is not done", b.limit>>10)
+		return fmt.Errorf("the expression would process more than the limit of %d KiB of text", b.limit>>10)
 	}
 	return nil
 }
@@ -174,7 +174,7 @@ func toText(v any) (string, error) {
 	case float64:
 		return FormatNumber(v), nil
 	default:
-		return "", fmt.Errorf("%s cannot stand in text", typeName(reflect.TypeOf(v)))
+		return "", fmt.Errorf("%s cannot be used in text", typeName(reflect.TypeOf(v)))
 	}
 }
 

@@ -105,7 +105,7 @@ func weigh(pattern string) (instructions int, err error) {
 		return 0, fmt.Errorf("bad pattern: %w", err)
 	}
 	if instructions = size(re); instructions > maxProgram {
-		return 0, fmt.Errorf("the pattern is too complex: fewer or smaller repetitions, please")
+		return 0, fmt.Errorf("the pattern is too complex: use fewer or smaller repetitions")
 	}
 	return instructions, nil
 }

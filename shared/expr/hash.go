@@ -44,7 +44,7 @@ func ResolveHashes(s string, hash func(globs []string) (string, error)) (string,
 		rest := s[i+len(hashOpen):]
 		n := strings.Index(rest, closing)
 		if n < 0 {
-			return "", ci.Errorf(ci.Invalid, "cannot resolve cache key: %s%s has no end", hashOpen, rest)
+			return "", ci.Errorf(ci.Invalid, "cannot resolve cache key: %s%s is not closed", hashOpen, rest)
 		}
 		globs := strings.Split(rest[:n], ",")
 		for j, g := range globs {

@@ -258,7 +258,7 @@ func (s Scope) param(name string) (any, error) {
 	default:
 	}
 	if err != nil {
-		return nil, fmt.Errorf("parameter %s is no %s: %q", name, s.env.params[name], text)
+		return nil, fmt.Errorf("parameter %s is not a valid %s: %q", name, s.env.params[name], text)
 	}
 	return v, nil
 }

@@ -113,12 +113,12 @@ func (a *analysis) binary(n *ast.Node, x *ast.BinaryNode) {
 func (a *analysis) call(x *ast.CallNode) {
 	callee, ok := x.Callee.(*ast.IdentifierNode)
 	if !ok {
-		a.fail(x, "", "values have no functions of their own")
+		a.fail(x, "", "values have no methods")
 		return
 	}
 	switch {
 	case callee.Value == "hash" && a.kind != CacheKey:
-		a.fail(callee, "only the agent has the files", "hash() can only stand in the key of a cache")
+		a.fail(callee, "only the agent has the files", "hash() can only be used in the key of a cache")
 	case callee.Value == "hash":
 		for _, arg := range x.Arguments {
 			pattern, ok := arg.(*ast.StringNode)
@@ -177,7 +177,7 @@ func (a *analysis) checkRoot(x *ast.IdentifierNode) bool {
 		if _, ok := a.env.params[x.Value]; ok {
 			hint = "did you mean params." + x.Value + "?"
 		}
-		a.fail(x, hint, "nothing is called %s", x.Value)
+		a.fail(x, hint, "unknown name %s", x.Value)
 	}
 	return false
 }
@@ -227,7 +227,7 @@ func (a *analysis) member(x *ast.MemberNode) {
 		s, ok := m.Property.(*ast.StringNode)
 		if !ok {
 			if i < leafDepth(root.Value, keys) {
-				a.fail(m.Property, `as in `+root.Value+`["name"]`, "what to take from %s must be written out", root.Value)
+				a.fail(m.Property, `as in `+root.Value+`["name"]`, "a member of %s must be selected by a literal name", root.Value)
 				return
 			}
 			a.walk(&chain[i].Property)

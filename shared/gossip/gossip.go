@@ -130,7 +130,7 @@ func Start(cfg Config) (*Gossip, error) {
 	if cfg.Advertise != "" {
 		mc.AdvertiseAddr, mc.AdvertisePort, err = splitBind(cfg.Advertise)
 		if err == nil && (port == 0) != (mc.AdvertisePort == 0) {
-			err = errors.New("its port must be 0 where that listened on is, and only there")
+			err = errors.New("its port must be 0 exactly when the listening port is 0")
 		}
 		if err != nil {
 			return nil, ci.Errorf(ci.Invalid, "cannot start gossip that advertises %q: %w", cfg.Advertise, err)
@@ -243,7 +243,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 		}
 		timer.Stop()
 		if err := g.list.Leave(leaveWithin); err != nil {
-			g.cfg.Log.Debug("gossip: others will only notice that this node is gone", "err", err)
+			g.cfg.Log.Debug("gossip: cannot announce that this node is leaving; the others will detect it by timeout", "err", err)
 		}
 		return g.Close()
 	}
@@ -286,5 +286,5 @@ func (g *Gossip) join() {
 	if g.alone++; g.alone%aloneTold == 0 {
 		tell = g.cfg.Log.Warn
 	}
-	tell("gossip: no seed answers: are they up, can they be reached over TCP and UDP, and do they have the key that is here?", "seeds", missing, "err", err)
+	tell("gossip: no seed answers: check that the seeds are running, are reachable over TCP and UDP, and have the same gossip key", "seeds", missing, "err", err)
 }

@@ -43,7 +43,7 @@ func ParseOutputs(data []byte) (map[string]string, error) {
 			end := line[doc+len("<<"):]
 			last, ok := find(lines, i+1, end)
 			if end == "" || !ok {
-				return out, ci.Errorf(ci.Invalid, "cannot use outputs: line %d opens %q with <<%s, which nothing closes", number, key, end)
+				return out, ci.Errorf(ci.Invalid, "cannot use outputs: line %d opens %q with <<%s, but the closing delimiter is missing", number, key, end)
 			}
 			value = strings.Join(lines[i+1:last], "\n")
 			i = last
@@ -78,7 +78,7 @@ func checkKey(key string) error {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' || r == '-')
 	}
 	if key == "" || strings.ContainsFunc(key, bad) {
-		return fmt.Errorf("output name %.60q is not of letters, digits, '.', '_' and '-'", key)
+		return fmt.Errorf("output name %.60q may contain only letters, digits, '.', '_' and '-'", key)
 	}
 	return nil
 }

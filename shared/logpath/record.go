@@ -176,7 +176,7 @@ func ParseRecord(line []byte) (Record, error) {
 		return Record{}, ci.Errorf(ci.Invalid, "cannot read log record: %w", err)
 	}
 	if w.T == nil || len(w.S) != 1 || (w.M == nil) == (w.B == nil) {
-		return Record{}, ci.Errorf(ci.Invalid, "cannot read log record: t, s, and one of m and b must be there")
+		return Record{}, ci.Errorf(ci.Invalid, "cannot read log record: t, s, and one of m and b are required")
 	}
 	r := Record{Time: time.Unix(0, *w.T), Stream: Stream(w.S[0]), Data: w.B, Partial: w.P}
 	switch r.Stream {

@@ -66,11 +66,11 @@ func ParseReport(data []byte) (Report, error) {
 		return Report{}, ci.Errorf(ci.Invalid, "cannot use report: %w", err)
 	}
 	if d.More() {
-		return Report{}, ci.Errorf(ci.Invalid, "cannot use report: there is something behind the JSON object")
+		return Report{}, ci.Errorf(ci.Invalid, "cannot use report: there is extra data after the JSON object")
 	}
 	state, ok := reportState(w.State)
 	if !ok {
-		return Report{}, ci.Errorf(ci.Invalid, "cannot use report: state %q is none of running, succeeded, failed", w.State)
+		return Report{}, ci.Errorf(ci.Invalid, "cannot use report: state %q must be running, succeeded or failed", w.State)
 	}
 	outputs, err := scalars(w.Outputs)
 	if err != nil {

@@ -56,7 +56,7 @@ func (c Config) check() error {
 		return ci.FieldErrorf(ci.Invalid, "bucket", "cannot open an object store: the bucket has no name")
 	}
 	if (c.AccessKey == "") != (c.SecretKey == "") {
-		return ci.FieldErrorf(ci.Invalid, "access_key", "cannot open bucket %s: access key and secret key go together", c.Bucket)
+		return ci.FieldErrorf(ci.Invalid, "access_key", "cannot open bucket %s: access key and secret key must be set together", c.Bucket)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-var errSize = errors.New("the data is not as long as announced")
+var errSize = errors.New("the data does not have the declared length")
 
 // Put implements Bucket. Up to 8 MiB go in one request, more in parts of 8 MiB,
 // three at a time.

@@ -157,14 +157,14 @@ func (s *Source) ServerConfig(rules ...Rule) *tls.Config {
 func (s *Source) verifyClient(m *material, rules []Rule, cs *tls.ConnectionState) error {
 	i := slices.IndexFunc(rules, func(r Rule) bool { return !r.Open && r.Proto == cs.NegotiatedProtocol })
 	if i < 0 {
-		return ci.Errorf(ci.Forbidden, "the client speaks none of this port's protocols")
+		return ci.Errorf(ci.Forbidden, "the client supports none of this port's protocols")
 	}
 	peer, err := m.peer(cs)
 	if err != nil {
 		return err
 	}
 	if !slices.Contains(rules[i].Roles, peer.Role) {
-		return ci.Errorf(ci.Forbidden, "%s may not speak %s", peer, cs.NegotiatedProtocol)
+		return ci.Errorf(ci.Forbidden, "%s is not allowed to use the protocol %s", peer, cs.NegotiatedProtocol)
 	}
 	return s.Admit(peer)
 }
@@ -216,7 +216,7 @@ func (s *Source) ClientConfig(role Role, nodeID string, proto string) *tls.Confi
 			case nodeID != "" && peer.NodeID != nodeID:
 				return ci.Errorf(ci.Unauthenticated, "dialled node %s but found %s", nodeID, peer)
 			case cs.NegotiatedProtocol != proto:
-				return ci.Errorf(ci.Unavailable, "%s does not speak %s", peer, proto)
+				return ci.Errorf(ci.Unavailable, "%s does not support the protocol %s", peer, proto)
 			}
 			return s.Admit(peer)
 		},
@@ -230,7 +230,7 @@ func (m *material) peer(cs *tls.ConnectionState) (Identity, error) {
 		return Identity{}, err
 	}
 	if peer.Cluster != m.who.Cluster {
-		return Identity{}, ci.Errorf(ci.Unauthenticated, "%s is of another cluster than %s", peer, m.who)
+		return Identity{}, ci.Errorf(ci.Unauthenticated, "%s belongs to a different cluster than %s", peer, m.who)
 	}
 	return peer, nil
 }

@@ -124,7 +124,7 @@ func decode(data []byte) (certs []*x509.Certificate, key *ecdsa.PrivateKey, err 
 		return nil, nil, errors.New("certificate or private key is missing")
 	}
 	if !key.PublicKey.Equal(certs[0].PublicKey) {
-		return nil, nil, errors.New("certificate and private key do not belong together")
+		return nil, nil, errors.New("certificate and private key do not match")
 	}
 	return certs, key, nil
 }

@@ -75,7 +75,7 @@ func (i Identity) check() error {
 // must have verified the chain, as the configurations of this package do.
 func PeerIdentity(cs *tls.ConnectionState) (Identity, error) {
 	if cs == nil || len(cs.VerifiedChains) == 0 {
-		return Identity{}, ci.Errorf(ci.Unauthenticated, "the peer showed no certificate of this cluster")
+		return Identity{}, ci.Errorf(ci.Unauthenticated, "the peer presented no certificate of this cluster")
 	}
 	return certIdentity(cs.VerifiedChains[0][0])
 }

@@ -143,7 +143,7 @@ func TestPin(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The handshake itself goes well; what comes of it is nobody.
-	const noCert = "showed no certificate"
+	const noCert = "presented no certificate"
 	for _, c := range []struct {
 		name                   string
 		server, client         *tls.Config

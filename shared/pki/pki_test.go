@@ -106,8 +106,8 @@ func TestHandshake(t *testing.T) {
 	}{
 		{"coordinator speaks raft", server, c2.ClientConfig(RoleCoordinator, "c1", ProtoRaft), "", ""},
 		{"agent speaks h2", server, agent.ClientConfig(RoleCoordinator, "", ProtoHTTP), "", ""},
-		{"agent may not speak raft", server, agent.ClientConfig(RoleCoordinator, "", ProtoRaft), "may not speak slipway-raft/1", "*"},
-		{"no protocol", server, alter(c2.ClientConfig(RoleCoordinator, "", ProtoHTTP), func(c *tls.Config) { c.NextProtos = nil; c.VerifyConnection = nil }), "speaks none of", "*"},
+		{"agent may not speak raft", server, agent.ClientConfig(RoleCoordinator, "", ProtoRaft), "is not allowed to use the protocol slipway-raft/1", "*"},
+		{"no protocol", server, alter(c2.ClientConfig(RoleCoordinator, "", ProtoHTTP), func(c *tls.Config) { c.NextProtos = nil; c.VerifyConnection = nil }), "supports none of", "*"},
 		{"no certificate", server, strip(agent.ClientConfig(RoleCoordinator, "", ProtoHTTP)), "client didn't provide a certificate", "*"},
 		{"client of another cluster", server, alter(stranger.ClientConfig(RoleCoordinator, "", ProtoHTTP), func(c *tls.Config) { c.InsecureSkipVerify = true; c.VerifyConnection = nil }), "unknown authority", "*"},
 		{"server of another cluster", stranger.ServerConfig(NodeRules()...), c2.ClientConfig(RoleCoordinator, "", ProtoRaft), "bad certificate", "*"},

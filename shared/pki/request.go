@@ -36,7 +36,7 @@ func requestFor(key *ecdsa.PrivateKey) (*Request, error) {
 	tmpl := &x509.CertificateRequest{Subject: pkix.Name{Organization: []string{"slipway"}}}
 	csr, err := x509.CreateCertificateRequest(rand.Reader, tmpl, key)
 	if err != nil {
-		return nil, fmt.Errorf("cannot ask for a certificate: %w", err)
+		return nil, fmt.Errorf("cannot create a certificate request: %w", err)
 	}
 	return &Request{key: key, csr: csr}, nil
 }
@@ -73,7 +73,7 @@ func LoadRequest(path string) (*Request, error) {
 	}
 	key, ok := parsed.(*ecdsa.PrivateKey)
 	if !ok {
-		return nil, ci.Errorf(ci.Internal, "%s holds a private key of another kind than ECDSA", path)
+		return nil, ci.Errorf(ci.Internal, "%s holds a private key that is not ECDSA", path)
 	}
 	return requestFor(key)
 }
@@ -87,14 +87,14 @@ func (r *Request) Bundle(certPEM, roots []byte) (Bundle, error) {
 	}
 	certs, _, err := decode(pair)
 	if err != nil {
-		return Bundle{}, ci.Errorf(ci.Invalid, "cannot use the certificate that came back: %w", err)
+		return Bundle{}, ci.Errorf(ci.Invalid, "cannot use the issued certificate: %w", err)
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(roots) {
 		return Bundle{}, ci.Errorf(ci.Invalid, "cannot use the received certificate: it has no CA certificate")
 	}
 	if _, err := certs[0].Verify(x509.VerifyOptions{Roots: pool, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
-		return Bundle{}, ci.Errorf(ci.Invalid, "cannot use the certificate that came back: %w", err)
+		return Bundle{}, ci.Errorf(ci.Invalid, "cannot use the issued certificate: %w", err)
 	}
 	return Bundle{Pair: pair, Roots: roots}, nil
 }
@@ -121,7 +121,7 @@ func checkRequest(csr []byte) (*x509.CertificateRequest, error) {
 		return nil, ci.FieldErrorf(ci.Invalid, "csr", "the request for a certificate is not signed by its own key: %w", err)
 	}
 	if key, ok := req.PublicKey.(*ecdsa.PublicKey); !ok || key.Curve != elliptic.P256() {
-		return nil, ci.FieldErrorf(ci.Invalid, "csr", "the request for a certificate has a key of another kind than ECDSA P-256")
+		return nil, ci.FieldErrorf(ci.Invalid, "csr", "the certificate request has a key that is not ECDSA P-256")
 	}
 	return req, nil
 }

@@ -28,7 +28,7 @@ func (a *Authority) Unseal(label string, sealed []byte) ([]byte, error) {
 		return nil, err
 	}
 	if len(sealed) < box.NonceSize() {
-		return nil, ci.Errorf(ci.Invalid, "cannot open the sealed %s: some of it is missing", label)
+		return nil, ci.Errorf(ci.Invalid, "cannot decrypt the %s: the data is truncated", label)
 	}
 	secret, err := box.Open(nil, sealed[:box.NonceSize()], sealed[box.NonceSize():], []byte(label))
 	if err != nil {
@@ -44,7 +44,7 @@ func (a *Authority) box(label string) (cipher.AEAD, error) {
 	}
 	block, err := aes.NewCipher(key)
 	if err != nil {
-		return nil, fmt.Errorf("cannot seal a %s: %w", label, err)
+		return nil, fmt.Errorf("cannot encrypt a %s: %w", label, err)
 	}
 	return cipher.NewGCM(block)
 }

@@ -57,7 +57,7 @@ func ParseJoinToken(text string) (JoinToken, error) {
 		return bad("it does not begin with " + tokenMark)
 	}
 	if len(part) != 4 {
-		return bad("it has not four parts, so some of it was not copied")
+		return bad("it does not have four parts; check that all of it was copied")
 	}
 	t := JoinToken{Role: Role(part[1]), Pin: part[2], Secret: part[3]}
 	switch {
@@ -66,7 +66,7 @@ func ParseJoinToken(text string) (JoinToken, error) {
 	case len(t.Pin) != pinLength || strings.Trim(t.Pin, "0123456789abcdef") != "":
 		return bad("its CA hash is not 32 hexadecimal digits")
 	case len(t.Secret) < 32 || strings.Trim(t.Secret, secretForm) != "":
-		return bad("its secret is too short or has strange letters, so some of it was not copied")
+		return bad("its secret is too short or has invalid characters; check that all of it was copied")
 	}
 	return t, nil
 }

@@ -37,19 +37,19 @@ func detach(path string) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("cannot see what is mounted below %s: %w", path, err)
+		return fmt.Errorf("cannot list the mounts below %s: %w", path, err)
 	}
 	for refused := error(nil); ; {
 		table, err := os.ReadFile("/proc/self/mountinfo")
 		if err != nil {
-			return fmt.Errorf("cannot see what is mounted below %s: %w", path, err)
+			return fmt.Errorf("cannot list the mounts below %s: %w", path, err)
 		}
 		at := mounts(table, filepath.Join(parent, filepath.Base(path)))
 		if len(at) == 0 {
 			return nil
 		}
 		if refused != nil {
-			return fmt.Errorf("cannot delete %s: something is mounted at %s, and cannot be taken off: %w", path, at[0], refused)
+			return fmt.Errorf("cannot delete %s: something is mounted at %s, and cannot be unmounted: %w", path, at[0], refused)
 		}
 		for i := len(at) - 1; i >= 0; i-- {
 			// One may go with another: the next look tells.

@@ -62,7 +62,7 @@ func TestBuildStepErrors(t *testing.T) {
 		`build: `:                            "build has no value",
 		`build: true`:                        "must be a directory",
 		`build: [a]`:                         "must be a mapping",
-		`build: ../x`:                        "cannot hold ..",
+		`build: ../x`:                        "cannot contain ..",
 		`build: /src`:                        "must be relative",
 		`build: "https://example.com/a.git"`: "cannot be a URL",
 		`build: "${{ ref.name }}"`:           "chosen by the user who pushes",

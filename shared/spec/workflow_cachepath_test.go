@@ -44,7 +44,7 @@ func TestPathsOfOneKeyStaySeparate(t *testing.T) {
 
 func TestInvalidCachePathLists(t *testing.T) {
 	t.Parallel()
-	for paths, want := range map[string]string{`[]`: "needs a path", `[a, ./a]`: "two caches are at", `[a, ../b]`: "cannot hold .."} {
+	for paths, want := range map[string]string{`[]`: "needs a path", `[a, ./a]`: "two caches are at", `[a, ../b]`: "cannot contain .."} {
 		refused(t, oneStep("cache: {key: k, path: "+paths+"}"), Options{}, want)
 	}
 }

@@ -141,7 +141,7 @@ func (p *parser) image(n *yaml.Node, u use) string {
 	}
 	if expr.HasTemplate(s) {
 		if strings.HasSuffix(s, ":latest") {
-			p.warnf(n, codeLatest, "name a version", "%s may be another image tomorrow", s)
+			p.warnf(n, codeLatest, "name a version", "%s is not pinned, so its contents can change between runs", s)
 		}
 		return s
 	}
@@ -152,7 +152,7 @@ func (p *parser) image(n *yaml.Node, u use) string {
 	}
 	tagged, ok := named.(reference.Tagged)
 	if _, digest := named.(reference.Digested); !digest && (!ok || tagged.Tag() == "latest") {
-		p.warnf(n, codeLatest, "name a version", "%s may be another image tomorrow", s)
+		p.warnf(n, codeLatest, "name a version", "%s is not pinned, so its contents can change between runs", s)
 	}
 	return s
 }
@@ -233,7 +233,7 @@ func (p *parser) cancel(n *yaml.Node, s *ci.Step) {
 			if name := signalName(w); slices.Contains(signals, name) {
 				s.CancelSignal = name
 			} else {
-				p.errorf(v, codeValue, p.suggestion(name, signals), "no signal %s", short(w))
+				p.errorf(v, codeValue, p.suggestion(name, signals), "unknown signal %s", short(w))
 			}
 		}
 	}

@@ -60,7 +60,7 @@ func hasNoItems(n *yaml.Node) bool {
 // placesWithoutDefault returns the hint for a step key that defaults does not accept.
 func (p *parser) placesWithoutDefault(key string) string {
 	if p.extended == nil && slices.Contains(workflowKeys.known, key) {
-		return "say it in each step, or at the top of the file"
+		return "set it in each step, or at the top of the file"
 	}
 	return "say it in each step"
 }

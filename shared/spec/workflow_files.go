@@ -118,11 +118,11 @@ func outside(s string, abs bool) string {
 	case path.IsAbs(s) && !abs:
 		return "must be relative"
 	case strings.ContainsAny(s, "\\\n\r\x00"):
-		return "holds a character that no path may hold"
+		return "contains a character that is not allowed in a path"
 	case strings.HasPrefix(s, "~"):
 		return "cannot start with ~"
 	case slices.Contains(strings.Split(s, "/"), ".."):
-		return "cannot hold .."
+		return "cannot contain .."
 	default:
 		return ""
 	}

@@ -153,7 +153,7 @@ func TestMistakesWithVariablesWorkdirAndServiceConditions(t *testing.T) {
 		`workdir: "${{ ref.name }}"`:                   "chosen by the user who pushes",
 		`workdir: a, checkout: false`:                  "the workspace of step a is empty",
 		`working-directory: a`:                         "did you mean workdir?",
-		`services: [{ image: "b:1", if: nope }]`:       "nothing is called nope",
+		`services: [{ image: "b:1", if: nope }]`:       "unknown name nope",
 		`services: [{ image: "b:1", if: "" }]`:         "if is empty",
 		`services: [{ image: "b:1", if: [a] }]`:        "if must be an expression",
 		`matrix: { a: [x], fail-fast: [true, false] }`: "fail_fast must be true or false",

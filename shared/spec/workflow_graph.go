@@ -106,7 +106,7 @@ func (p *parser) checkNeeds(i int, index map[string]int) []string {
 		case j == i || id == s.Group():
 			p.errorf(at, codeCycle, "", "step %s needs itself", id)
 		case s.Finally && !p.w.Steps[j].Finally:
-			p.errorf(at, codeValue, "remove it", "a step of finally waits for all steps anyway, so for %s", id)
+			p.errorf(at, codeValue, "remove it", "a finally step already waits for all steps, including %s", id)
 		case !s.Finally && p.w.Steps[j].Finally:
 			p.errorf(at, codeValue, "", "step %s of finally runs after all others: nothing can need it", id)
 		default:

@@ -58,8 +58,8 @@ func (p *parser) cachedArtifacts() {
 			for _, file := range a.Paths {
 				for _, c := range s.Caches {
 					if !path.IsAbs(c.Path) && strings.HasPrefix(path.Clean(file)+"/", path.Clean(c.Path)+"/") {
-						p.warnf(firstKey(p.steps[i].m, "artifacts", "tests", "annotations"), codeCached, "copy it out of there at the end of the step",
-							"the artifact %s of step %s lies in the cache %s, of which nothing is kept", file, s.ID, c.Path)
+						p.warnf(firstKey(p.steps[i].m, "artifacts", "tests", "annotations"), codeCached, "copy it out of the cache at the end of the step",
+							"the artifact %s of step %s is inside the cache %s, from which no artifacts are collected", file, s.ID, c.Path)
 					}
 				}
 			}
@@ -182,7 +182,7 @@ func (p *parser) scriptUse(u use, refs []expr.Ref) {
 			if r.Off > at && r.Off < end && r.Variable() != "" {
 				hint = "use $" + r.Variable()
 				if u.what == "command" {
-					hint = "only a shell knows variables: use run, with $" + r.Variable()
+					hint = "only a shell expands variables: use run, with $" + r.Variable()
 				}
 				break
 			}
@@ -204,7 +204,7 @@ func (p *parser) reference(u use, r expr.Ref, index map[string]int) {
 		return
 	}
 	if u.step == noStep {
-		p.useError(u, r.Off, codeExpr, "say it in the step that needs it", "%s: %s is not known to every step", u.what, r)
+		p.useError(u, r.Off, codeExpr, "set it in the step that needs it", "%s: %s is not known to every step", u.what, r)
 		return
 	}
 	target := index[r.Step]

@@ -95,7 +95,7 @@ func (p *parser) pairs(n *yaml.Node, what string) *mapping {
 			continue
 		}
 		if first, ok := m.keys[k.Value]; ok {
-			p.errorf(n.Content[i], codeDuplicate, "", "the key %s is already there in line %d", short(k.Value), first.Line%fileLines)
+			p.errorf(n.Content[i], codeDuplicate, "", "the key %s is already set in line %d", short(k.Value), first.Line%fileLines)
 			continue
 		}
 		m.put(n.Content[i], k.Value, v)

@@ -32,8 +32,8 @@ func poison() map[string]struct{ src, want string } {
 		"alias bomb":       {bomb, "with its aliases the file has more than 50000 values"},
 		"bomb of steps":    {"x: &x {run: a, image: b}\ny: &y [" + repeat("*x,", 900) + "]\nsteps: [" + repeat("*y,", 900) + "]\n", "with its aliases"},
 		"merge bomb":       {"a: &a {x: 1, y: 2}\nb: &b {<<: [" + repeat("*a,", 200) + "]}\nc: &c {<<: [" + repeat("*b,", 200) + "]}\nd: {<<: [" + repeat("*c,", 200) + "]}\n", "with its aliases"},
-		"alias loop":       {"steps: &s [*s]\n", "is part of what it stands for"},
-		"merge loop":       {"a: &a\n  <<: *a\n", "is part of what it stands for"},
+		"alias loop":       {"steps: &s [*s]\n", "refers to a value that contains it"},
+		"merge loop":       {"a: &a\n  <<: *a\n", "refers to a value that contains it"},
 		"chain of anchors": {"a0: &a0 [x]\n" + lines(5000, "b%[1]d: &b%[1]d [1]\n"), "unknown key"},
 		"deep aliases": {"x: &x0 [1]\n" + func() string {
 			s := ""
@@ -67,7 +67,7 @@ func poison() map[string]struct{ src, want string } {
 		"wrong needs":           {head + lines(2_000, "- {run: x, id: step-number-%[1]d, needs: [step-numbr-%[1]d, sp-%[1]d, steep-%[1]d]}\n"), "no step has the id"},
 		"wide series":           {head + repeat("- {run: x, needs: []}\n", 1_000) + repeat("- {run: x, skip: y}\n", 1_000), "wait for each other in more than 100000 ways"},
 		"unknown keys":          {lines(24_000, "stpes%d: 1\n"), "and 23901 more problems"},
-		"duplicate keys":        {repeat("steps: 1\n", 24_000), "is already there in line 1"},
+		"duplicate keys":        {repeat("steps: 1\n", 24_000), "is already set in line 1"},
 		"50000 expressions":     {head + lines(1900, "- {run: x, if: \"run.id == '%[1]d'\", env: {A: \"${{ run.id + '%[1]d' }}\"}}\n"), "more than 2000 different expressions"},
 		"templates in one text": {head + "- {run: x, env: {A: \"" + repeat("${{ run.id }}", 8_000) + "\"}}\n", "different expressions"},
 		"templates in a script": {head + "- run: |\n" + repeat("    ${{ x\n", 20_000), "expressions"},

@@ -33,14 +33,14 @@ func TestReportsBecomeArtifacts(t *testing.T) {
 		`tests: {}`:                           "tests needs junit",
 		`tests: []`:                           "at least one path",
 		`tests: true`:                         "must name JUnit files",
-		`tests: ../a.xml`:                     "cannot hold ..",
+		`tests: ../a.xml`:                     "cannot contain ..",
 		`annotations: lint.xml`:               "must be a mapping",
 		`if: run.fixed`:                       "only in the conditions of notify",
 	} {
 		refused(t, oneStep(keys), Options{}, want)
 	}
 	_, problems := Parse([]byte("steps: [{run: x, image: a, tests: out/a.xml, cache: {path: out, key: k}}]"), Options{})
-	if !strings.Contains(problems.Error(), "lies in the cache") {
+	if !strings.Contains(problems.Error(), "is inside the cache") {
 		t.Errorf("a report in a cache: %v", problems)
 	}
 }

@@ -59,7 +59,7 @@ func (p *parser) text(n *yaml.Node, what string) (string, bool) {
 func (p *parser) brief(n *yaml.Node, what string, most int) (string, bool) {
 	s, ok := p.text(n, what)
 	if len(s) > most {
-		p.errorf(n, codeLimit, "say it in fewer words", "%s has %d bytes: at most %d", what, len(s), most)
+		p.errorf(n, codeLimit, "shorten it", "%s has %d bytes: at most %d", what, len(s), most)
 		return "", false
 	}
 	return s, ok

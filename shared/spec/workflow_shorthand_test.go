@@ -60,7 +60,7 @@ func TestAmbiguousShorthandIsRefused(t *testing.T) {
 		`retry: true`:                    "as in retry: 2",
 		`retry: 21`:                      "from 0 to 20",
 		`env: [HOME]`:                    "must be NAME=VALUE",
-		`env: [A=1, A=2]`:                "already there",
+		`env: [A=1, A=2]`:                "already set",
 		`env: ["A=${{ params.no }}"]`:    "no parameters",
 		`run: [echo a: b]`:               "quote a command",
 		`run: []`:                        "run is empty",
@@ -69,7 +69,7 @@ func TestAmbiguousShorthandIsRefused(t *testing.T) {
 		`cache: [node_modules]`:          "key: NAME",
 		`cache: {path: "~", key: k}`:     "a dedicated directory",
 		`cache: {path: ~root/x, key: k}`: "cannot start with ~",
-		`cache: {path: ~/../x, key: k}`:  "cannot hold ..",
+		`cache: {path: ~/../x, key: k}`:  "cannot contain ..",
 		`x-note: 1`:                      "unknown key",
 		`executor: process, run: x, cache: {path: ~/x, key: k}`: "cannot be mounted",
 	} {

@@ -247,7 +247,7 @@ func (p *parser) settle(m *mapping, s *ci.Step) {
 	case s.Executor == ci.ExecutorDocker && s.Image == "":
 		p.errorf(m.node, codeMissing, "", "step %s has no image: the docker executor needs one", s.ID)
 	case s.Executor != ci.ExecutorDocker && !m.has("run") && !m.has("command"):
-		p.errorf(m.node, codeMissing, "only an image can run without", "step %s has neither run nor command", s.ID)
+		p.errorf(m.node, codeMissing, "only a step with an image can omit both", "step %s has neither run nor command", s.ID)
 	}
 	if s.Executor == ci.ExecutorProcess {
 		p.processCaches(m.at("cache"), s)
@@ -264,7 +264,7 @@ func (p *parser) settle(m *mapping, s *ci.Step) {
 		runsAfter := s.After != nil && readsScript(s.Shell)
 		s.Shell = nil
 		if m.has("shell") && !runsAfter {
-			p.errorf(m.keys["shell"], codeValue, "", "shell without run has nothing to do")
+			p.errorf(m.keys["shell"], codeValue, "", "shell has no effect without run")
 		}
 	}
 }

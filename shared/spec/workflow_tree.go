@@ -42,7 +42,7 @@ func (w *weigher) measure(n *yaml.Node) weight {
 	if n.Kind == yaml.AliasNode {
 		if w.open[n.Alias] {
 			if !w.loop {
-				w.p.errorf(n, codeAlias, "", "the alias *%s is part of what it stands for", n.Value)
+				w.p.errorf(n, codeAlias, "", "the alias *%s refers to a value that contains it", n.Value)
 			}
 			w.loop = true
 			return weight{nodes: 1}

@@ -156,9 +156,9 @@ func textFits(p *ci.Param, text string) error {
 	n := utf8.RuneCountInString(text)
 	switch {
 	case n < p.MinLength:
-		return fmt.Errorf("%d characters are less than %d", n, p.MinLength)
+		return fmt.Errorf("the value has %d characters, and the minimum is %d", n, p.MinLength)
 	case p.MaxLength > 0 && n > p.MaxLength:
-		return fmt.Errorf("%d characters are more than %d", n, p.MaxLength)
+		return fmt.Errorf("the value has %d characters, and the maximum is %d", n, p.MaxLength)
 	case p.Pattern == "":
 		return nil
 	}

@@ -55,7 +55,7 @@ func TestParams(t *testing.T) {
 		"number":   {map[string]string{"replicas": "1", "ratio": "NaN"}, "ratio", `"NaN" is not a number`},
 		"infinite": {map[string]string{"replicas": "1", "ratio": "inf"}, "ratio", `"inf" is not a number`},
 		"boolean":  {map[string]string{"replicas": "1", "dry_run": "maybe"}, "dry_run", `"maybe" is not true or false`},
-		"length":   {map[string]string{"replicas": "1", "notes": "123456"}, "notes", "6 characters are more than 5"},
+		"length":   {map[string]string{"replicas": "1", "notes": "123456"}, "notes", "6 characters, and the maximum is 5"},
 		"pattern":  {map[string]string{"replicas": "1", "ticket": "xA-1"}, "ticket", `does not match [A-Z]+-[0-9]+`},
 		"NUL":      {map[string]string{"replicas": "1", "notes": "\x00"}, "notes", "not valid text"},
 		"huge":     {map[string]string{"replicas": "1", "notes": strings.Repeat("x", MaxParamLength+1)}, "notes", "longer than 64 KiB"},

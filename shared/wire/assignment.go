@@ -133,7 +133,7 @@ func AssignmentFrom(m *pb.Assignment) (*Assignment, error) {
 	}
 	want, ok := ci.ParseWant(m.GetWant())
 	if !ok {
-		return nil, fmt.Errorf("cannot take attempt %s: unknown want %q (is the coordinator newer?)", a.Attempt, m.GetWant())
+		return nil, fmt.Errorf("cannot accept attempt %s: unknown desired state %q (is the coordinator newer?)", a.Attempt, m.GetWant())
 	}
 	a.Want = want
 	a.State, _ = ci.ParseAttemptState(m.GetState()) // one that is unknown tells nothing

@@ -117,7 +117,7 @@ type resetError struct {
 	Cause    error
 }
 
-func (e resetError) Error() string { return "the server gave up the call" }
+func (e resetError) Error() string { return "the server canceled the request" }
 
 // broken reports whether the connection to the server broke, before its answer or
 // within it. The trap: the library takes a reset for a caller who went away, and

@@ -89,7 +89,7 @@ func ReportFrom(m *pb.ReportRequest) (*Report, error) {
 		return r, nil
 	case PhaseExited, PhaseFinal:
 	default:
-		return nil, ci.FieldErrorf(ci.Invalid, "phase", "cannot take a report of attempt %s: unknown phase %q", r.Attempt, r.Phase)
+		return nil, ci.FieldErrorf(ci.Invalid, "phase", "cannot accept a report of attempt %s: unknown phase %q", r.Attempt, r.Phase)
 	}
 	outcome, ok := ci.ParseAttemptState(m.GetOutcome())
 	if !ok || !outcome.Terminal() {

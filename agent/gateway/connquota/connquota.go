@@ -80,7 +80,7 @@ func (l *listener) enter(peer string) bool {
 	}
 	if !l.told[peer] {
 		l.told[peer] = true
-		l.cfg.Log.Warn("a step has as many connections as it may; more are refused", "at", l.Addr(), "peer", peer, "connections", l.cfg.Most)
+		l.cfg.Log.Warn("a step has reached its connection limit; further connections are refused", "at", l.Addr(), "peer", peer, "connections", l.cfg.Most)
 	}
 	return false
 }

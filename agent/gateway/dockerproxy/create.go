@@ -78,7 +78,7 @@ func (p *Proxy) patch(ctx context.Context, body []byte, version, noun string) ([
 		return nil, err
 	}
 	if err != nil {
-		return nil, ci.Errorf(ci.Invalid, "slipway: cannot read what to create or update: %w", err)
+		return nil, ci.Errorf(ci.Invalid, "slipway: cannot read the create or update request: %w", err)
 	}
 	return append(o.encode(), rest...), nil
 }

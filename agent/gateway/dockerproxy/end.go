@@ -21,7 +21,7 @@ const (
 )
 
 // errEnded is what the step is told from then on.
-var errEnded = ci.Errorf(ci.Unavailable, "slipway: the step is being ended: nothing goes to the Docker engine any more")
+var errEnded = ci.Errorf(ci.Unavailable, "slipway: the step is stopping, so its Docker requests are refused")
 
 // End lets no more requests through, and ends all containers that were made by them:
 // SIGTERM, after the grace SIGKILL, and they are removed, or a restart policy might
@@ -45,7 +45,7 @@ func (p *Proxy) End(ctx context.Context, grace time.Duration) error {
 		case <-timer.C:
 		case <-ctx.Done():
 			timer.Stop()
-			return fmt.Errorf("cannot end the containers that a step has started: %w", errors.Join(context.Cause(ctx), err))
+			return fmt.Errorf("cannot stop the containers that a step has started: %w", errors.Join(context.Cause(ctx), err))
 		}
 	}
 }

@@ -27,7 +27,7 @@ func TestEnd(t *testing.T) {
 	if out, err := exec.Command("docker", "ps", "-aq", "--filter", "label=io.slipway.attempt="+b.Attempt).CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("left: %s, %v", out, err)
 	}
-	if out, err := b.command("docker", "create", testImage).CombinedOutput(); err == nil || !strings.Contains(string(out), "the step is being ended") {
+	if out, err := b.command("docker", "create", testImage).CombinedOutput(); err == nil || !strings.Contains(string(out), "the step is stopping") {
 		t.Errorf("a request afterwards: %v, %s", err, out)
 	}
 	if got := other.docker("inspect", "-f", "{{.State.Running}}", stays); got != "true" {

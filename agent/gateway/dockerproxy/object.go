@@ -34,7 +34,7 @@ func parseObject(raw []byte) (o object, rest []byte, err error) {
 		return nil, raw[d.InputOffset():], nil
 	}
 	if t != json.Delim('{') {
-		return nil, nil, fmt.Errorf("it is no JSON object but begins with %v", t)
+		return nil, nil, fmt.Errorf("expected a JSON object, but found %v", t)
 	}
 	for d.More() {
 		var m member

@@ -49,11 +49,11 @@ func (p *Proxy) ask(ctx context.Context, method, path string, in, out any) error
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	if err != nil {
-		return ci.Errorf(ci.Unavailable, "slipway: cannot read the answer of the Docker engine at %s: %w", p.address, err)
+		return ci.Errorf(ci.Unavailable, "slipway: cannot read the response of the Docker engine at %s: %w", p.address, err)
 	}
 	if resp.StatusCode/100 == 2 {
 		if err := json.Unmarshal(answer, out); err != nil {
-			return ci.Errorf(ci.Unavailable, "slipway: cannot read the answer of the Docker engine at %s: %w", p.address, err)
+			return ci.Errorf(ci.Unavailable, "slipway: cannot read the response of the Docker engine at %s: %w", p.address, err)
 		}
 		return nil
 	}

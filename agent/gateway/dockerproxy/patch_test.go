@@ -263,11 +263,11 @@ func TestRefused(t *testing.T) {
 	for body, want := range map[string]string{
 		big:                             "has more than 4 MiB",
 		`{"Labels":`:                    "at byte 10: EOF",
-		`[]`:                            "no JSON object",
-		`{"Labels":[]}`:                 "Labels: it is no JSON object",
-		`{"HostConfig":7}`:              "HostConfig: it is no JSON object",
+		`[]`:                            "expected a JSON object",
+		`{"Labels":[]}`:                 "Labels: expected a JSON object",
+		`{"HostConfig":7}`:              "HostConfig: expected a JSON object",
 		`{"HostConfig":{"Binds":7}}`:    "Binds: json: cannot unmarshal",
-		`{"HostConfig":{"Mounts":[7]}}`: "no JSON object",
+		`{"HostConfig":{"Mounts":[7]}}`: "expected a JSON object",
 		`{"HostConfig":{"Mounts":[{"Source":{}}]}}`: "Source: json: cannot unmarshal",
 	} {
 		status, answer := b.send(http.MethodPost, "/v1.41/containers/create", body)

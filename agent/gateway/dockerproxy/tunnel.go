@@ -63,7 +63,7 @@ func (p *Proxy) tunnel(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err := p.join(w, r, resp, up, from); err != nil {
-		p.cfg.Log.Debug("a stream to the engine was cut", "path", r.URL.Path, "err", err)
+		p.cfg.Log.Debug("a stream to the Docker engine was interrupted", "path", r.URL.Path, "err", err)
 	}
 }
 

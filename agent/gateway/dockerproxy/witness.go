@@ -150,7 +150,7 @@ func (w *witnessed) lives() error {
 			return err
 		}
 		if resp.Close {
-			return errors.New("the engine is about to end")
+			return errors.New("the Docker engine is shutting down")
 		}
 	}
 	return nil

@@ -74,7 +74,7 @@ func (g *Gate) authenticate(r *http.Request, query url.Values) (*caller, error) 
 }
 
 func unknownKey() error {
-	return refuse(http.StatusForbidden, "InvalidAccessKeyId", "The access key is unknown here; it is good for one attempt of a step, until that ends.")
+	return refuse(http.StatusForbidden, "InvalidAccessKeyId", "The access key is unknown. A key is valid for one attempt of a step, until that attempt finishes.")
 }
 
 func wrongSignature() error {

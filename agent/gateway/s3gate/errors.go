@@ -36,7 +36,7 @@ func asRefusal(err error) *refusal {
 	if errors.As(err, &r) {
 		return r
 	}
-	return refuse(http.StatusServiceUnavailable, "ServiceUnavailable", "The store does not answer now. Please try again.")
+	return refuse(http.StatusServiceUnavailable, "ServiceUnavailable", "The object store is unavailable. Please try again.")
 }
 
 type errorBody struct {

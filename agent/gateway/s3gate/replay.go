@@ -70,7 +70,7 @@ func again(req *http.Request) error {
 
 var (
 	errStale   = errors.New("the request was sent again")
-	errNotKept = errors.New("the beginning of the body was not kept")
+	errNotKept = errors.New("the request body cannot be replayed, because its start was not buffered")
 )
 
 // replay hands out a body any number of times while it still arrives: what was

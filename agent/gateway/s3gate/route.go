@@ -152,7 +152,7 @@ func (g *grant) name(key string) string { return strings.TrimPrefix(key, g.Prefi
 
 func (g *grant) checkFleetObject(key string) error {
 	if name := fleetObject.FindString(g.name(key)); name != "" {
-		return denied("%s is written by the agent alone; a step reports through report.json or complete.", strings.TrimSuffix(name, "/"))
+		return denied("%s can be written only by the agent; a step reports through report.json or complete.", strings.TrimSuffix(name, "/"))
 	}
 	return nil
 }
@@ -165,13 +165,13 @@ func checkKey(key string) error {
 	// One slash at the end is a folder's marker, as some clients make them.
 	for part := range strings.SplitSeq(strings.TrimSuffix(key, "/"), "/") {
 		if part == "" || part == "." || part == ".." {
-			return invalid("The key has an empty part, or one of . and .. in it.")
+			return invalid("The key has an empty, . or .. path segment.")
 		}
 	}
 	lower := strings.ToLower(key)
 	for _, trick := range []string{"%2e", "%2f", "%5c", "%00", "%25", `\`} {
 		if strings.Contains(lower, trick) {
-			return invalid("The key has %q in it, which may be read in two ways.", trick)
+			return invalid("The key contains %q, which is ambiguous.", trick)
 		}
 	}
 	if strings.ContainsFunc(key, func(c rune) bool { return c < ' ' || c == 0x7f }) {

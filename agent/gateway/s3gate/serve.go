@@ -123,7 +123,7 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, by *caller, c *ca
 	}
 	if err != nil {
 		if !errors.Is(r.Context().Err(), context.Canceled) {
-			g.cfg.Log.Warn("cannot pass on a step's S3 request", "attempt", by.AttemptID, "operation", c.name, "key", c.key, "error", err)
+			g.cfg.Log.Warn("cannot forward a step's S3 request", "attempt", by.AttemptID, "operation", c.name, "key", c.key, "error", err)
 		}
 		return err
 	}

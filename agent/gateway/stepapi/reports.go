@@ -36,7 +36,7 @@ func saveOutputs(dir string, r *http.Request) error {
 	for _, key := range slices.Sorted(maps.Keys(outputs)) {
 		value := outputs[key]
 		if key == "" || strings.ContainsAny(key, "=\r\n") || strings.Contains(key, "<<") {
-			return ci.Errorf(ci.Invalid, "cannot set the output %q: a key has no =, << or line break", key)
+			return ci.Errorf(ci.Invalid, "cannot set the output %q: a key must not contain =, << or line break", key)
 		}
 		end := "EOF"
 		for strings.Contains(value, end) {

@@ -133,14 +133,14 @@ func (s *Server) Add(g Grant) (string, error) {
 		return "", fmt.Errorf("cannot open the step API: %w", err)
 	}
 	l = connquota.Listener(l, connquota.Config{
-		Most: maxConns, Type: "application/json", Text: `{"error":"cannot answer: the step has too many calls open"}`, Log: s.log,
+		Most: maxConns, Type: "application/json", Text: `{"error":"the step has too many concurrent requests"}`, Log: s.log,
 	})
 	d := &door{}
 	d.grant.Store(&g)
 	d.server = &http.Server{Handler: s.handler(d), ReadTimeout: callTime, IdleTimeout: callTime, MaxHeaderBytes: 16 << 10}
 	ok := s.tasks.Go("step API "+string(g.Step.Attempt), func(context.Context) {
 		if err := d.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			s.log.Warn("the step API ended", "attempt", g.Step.Attempt, "error", err)
+			s.log.Warn("the step API stopped", "attempt", g.Step.Attempt, "error", err)
 		}
 	})
 	if !ok {

@@ -49,7 +49,7 @@ func OpenBudgets(ctx context.Context, driver, owner string) (*Budgets, error) {
 		bus.Close()
 		b.slices = true
 	default:
-		return nil, fmt.Errorf("there are no control groups for an engine with the driver %q", driver)
+		return nil, fmt.Errorf("cannot manage control groups for an engine with the driver %q", driver)
 	}
 	return b, nil
 }
@@ -63,7 +63,7 @@ func openBudgets(mountsFile string) (*Budgets, error) {
 	// Beside version 1 it has no controllers, though engines make groups there too.
 	b.unified = points[""] != "" && points[memory] == ""
 	if !b.unified && (points[memory] == "" || points["pids"] == "") {
-		return nil, errors.New("there are no control groups for memory and pids")
+		return nil, errors.New("the host lacks the cgroup controllers memory and pids")
 	}
 	for _, root := range points {
 		if err := unix.Access(root, unix.W_OK); err != nil {
@@ -155,7 +155,7 @@ func (b *Budgets) handDown() error {
 	}
 	for _, dir := range []string{root, filepath.Join(root, budgetRoot)} {
 		if err := os.WriteFile(filepath.Join(dir, "cgroup.subtree_control"), []byte("+memory +pids +cpu"), 0); err != nil {
-			return fmt.Errorf("cannot hand controllers down from the control group %s: %w", dir, err)
+			return fmt.Errorf("cannot delegate controllers from the control group %s: %w", dir, err)
 		}
 	}
 	return nil

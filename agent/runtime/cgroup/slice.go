@@ -22,7 +22,7 @@ func (b *Budgets) slice(id ci.AttemptID) string {
 func manager(ctx context.Context) (*systemd.Conn, error) {
 	bus, err := systemd.NewWithContext(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("cannot reach systemd, which has the engine's control groups: %w", err)
+		return nil, fmt.Errorf("cannot reach systemd, which manages the engine's control groups: %w", err)
 	}
 	return bus, nil
 }

@@ -61,7 +61,7 @@ func openBook(path string, log *slog.Logger) *book {
 		err = json.Unmarshal(data, &b.images)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		log.Warn("the record of the use of images is lost: they count as used from now on", "file", path, "error", err)
+		log.Warn("cannot read the image usage record; all images count as recently used", "file", path, "error", err)
 		b.images = map[string]*imageRecord{}
 	}
 	return b

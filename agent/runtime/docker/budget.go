@@ -13,12 +13,12 @@ import (
 // with what it starts there. An engine elsewhere, or of a user, has other groups than this host.
 func (r *Runtime) openBudgets(ctx context.Context, info Info) {
 	if info.Rootless || !strings.HasPrefix(r.api().DaemonHost(), "unix://") {
-		r.cfg.Log.Debug("what steps start through their Docker sockets has its own limits alone", "driver", info.Driver)
+		r.cfg.Log.Debug("containers started through a step's Docker socket do not count towards the step's resource limits", "driver", info.Driver)
 		return
 	}
 	b, err := cgroup.OpenBudgets(ctx, info.Driver, r.cfg.Cluster+"/"+string(r.cfg.Agent))
 	if err != nil {
-		r.cfg.Log.Debug("what steps start through their Docker sockets has its own limits alone", "error", err)
+		r.cfg.Log.Debug("containers started through a step's Docker socket do not count towards the step's resource limits", "error", err)
 		return
 	}
 	r.budget.Store(b)

@@ -87,7 +87,7 @@ func buildUses(records []*build.CacheRecord) map[string]time.Time {
 func (r *Runtime) pruneBuilds(ctx context.Context, part string) error {
 	since, err := time.Parse(time.RFC3339, part)
 	if err != nil {
-		return fmt.Errorf("cannot tell which build cache is meant: %w", err)
+		return fmt.Errorf("invalid build cache ID: %w", err)
 	}
 	unused := filters.Arg("until", r.book.now().Sub(since).String())
 	if _, err := r.api().BuildCachePrune(ctx, build.CachePruneOptions{All: true, Filters: filters.NewArgs(unused)}); err != nil {

@@ -131,7 +131,7 @@ func parseCursor(c runtime.Cursor) (place, error) {
 		ok = err == nil && n[i] >= 0
 	}
 	if !ok || n[1] > n[2] {
-		return place{}, ci.Errorf(ci.Invalid, "%q is no cursor of it", c)
+		return place{}, ci.Errorf(ci.Invalid, "%q is not a valid log cursor", c)
 	}
 	return place{base: n[0], seen: n[1], total: n[2]}, nil
 }

@@ -25,7 +25,7 @@ func (r *Runtime) lostSandbox(ctx context.Context, h runtime.Handle) bool {
 // detach replaces a container that cannot join its sandbox by one that makes its
 // own way to the bridge, and starts that. No code of the step has run yet.
 func (r *Runtime) detach(ctx context.Context, h runtime.Handle, id string) error {
-	r.cfg.Log.Info("the network sandbox of a step does not run; the step goes without", "attempt", h.Attempt, "sandbox", h.Sandbox)
+	r.cfg.Log.Info("a step's network sandbox is not running; starting the step without it", "attempt", h.Attempt, "sandbox", h.Sandbox)
 	gateway, err := r.Gateway(ctx)
 	if err != nil {
 		return err

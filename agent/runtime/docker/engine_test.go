@@ -467,7 +467,7 @@ func TestOwnObjectsOnly(t *testing.T) {
 	foreign := cli(t, "create", "--name", "slipway-"+string(id), runtimetest.Image)
 	t.Cleanup(func() { cli(t, "rm", "-f", foreign) })
 	_, err = r.Prepare(t.Context(), runtime.Spec{Attempt: id, Image: runtimetest.Image, Pull: ci.PullNever, Command: []string{"true"}, Dir: t.TempDir()})
-	problem(t, err, ci.ReasonInfra, "not ours")
+	problem(t, err, ci.ReasonInfra, "does not own")
 	if _, err := docker.New(docker.Config{}); ci.KindOf(err) != ci.Invalid {
 		t.Errorf("New without ids: %v", err)
 	}

@@ -56,7 +56,7 @@ func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (found, error) {
 		}
 		if policy == ci.PullNever {
 			return f, pullProblem(ci.Errorf(ci.NotFound,
-				"cannot find image %s on this host, and `pull: never` forbids to fetch it; build it there first, or allow the pull", name))
+				"cannot find image %s on this host, and `pull: never` forbids pulling it; build it there first, or allow the pull", name))
 		}
 	}
 	before, _ := r.find(ctx, s) // what people pulled themselves stays theirs

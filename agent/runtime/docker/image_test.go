@@ -134,7 +134,7 @@ func TestPull(t *testing.T) {
 	t.Cleanup(locked.Close)
 	_, err = prepare(strings.TrimPrefix(locked.URL, "http://")+"/secret:1", "")
 	host = strings.TrimPrefix(locked.URL, "http://")
-	problem(t, err, ci.ReasonImagePull, host+" was asked without a login", "docker login "+host)
+	problem(t, err, ci.ReasonImagePull, host+" refused a pull without a login", "docker login "+host)
 }
 
 func TestImageOfItsOwn(t *testing.T) {

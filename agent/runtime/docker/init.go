@@ -139,9 +139,9 @@ func (r *Runtime) without(s runtime.Spec, why string) {
 	if s.Say == nil {
 		return
 	}
-	text := "this container runs without slipway-init (" + why + "): signals reach its first process alone, and there is no exit record"
+	text := "this container runs without slipway-init (" + why + "): signals reach only its first process, and there is no exit record"
 	if s.Lease != "" {
-		text += "; on_disconnect: stop is kept only by the agent itself, so if the agent hangs the step runs on"
+		text += "; only the agent enforces on_disconnect: stop, so the step keeps running if the agent hangs"
 	}
 	if s.EnvFile != "" {
 		text += "; the Docker engine stores its secret variables until the container is removed"
@@ -253,7 +253,7 @@ func (r *Runtime) removed(h runtime.Handle) runtime.Exit {
 	case rec != nil && rec.Fenced:
 		return runtime.Exit{Code: rec.Code, Reason: ci.ReasonSelfFenced, At: rec.At, Message: runtime.FencedText}
 	case natural(rec):
-		return runtime.Exit{Code: rec.Code, At: rec.At, Message: "the step's container was removed after the step had ended; what it said last may be missing from its log"}
+		return runtime.Exit{Code: rec.Code, At: rec.At, Message: "the step's container was removed after the step had ended; its last output may be missing from its log"}
 	}
 	return runtime.Exit{Code: -1, Reason: ci.ReasonInfra, At: time.Now(), Message: "the step's container was removed while it ran"}
 }

@@ -197,7 +197,7 @@ func readFrame(in io.Reader, buf []byte) (runtime.Record, []byte, error) {
 	}
 	at, err := time.Parse(time.RFC3339Nano, string(stamp))
 	if err != nil {
-		return runtime.Record{}, buf, fmt.Errorf("the engine sent a log record with a wrong time: %w", err)
+		return runtime.Record{}, buf, fmt.Errorf("the engine sent a log record with an invalid timestamp: %w", err)
 	}
 	line, whole := bytes.CutSuffix(data, []byte("\n"))
 	return runtime.Record{Time: at, Stderr: head[0] == 2, Partial: !whole, Data: line}, buf, nil

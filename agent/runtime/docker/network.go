@@ -109,7 +109,7 @@ func (r *Runtime) findNetwork(ctx context.Context) (network.Summary, error) {
 		}
 		if i > 0 {
 			if err := r.api().NetworkRemove(ctx, n.ID); err != nil && !errdefs.IsNotFound(err) {
-				return network.Summary{}, fmt.Errorf("a second one of that name cannot be deleted: %w", err)
+				return network.Summary{}, fmt.Errorf("cannot delete a duplicate network of that name: %w", err)
 			}
 		}
 	}

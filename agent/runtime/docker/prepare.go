@@ -107,7 +107,7 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 	r.memo(s.Attempt).fresh.Store(true)
 	r.memo(s.Attempt).foreign.Store(cfg.Labels[labelForeign] != "")
 	for _, w := range made.Warnings {
-		r.cfg.Log.Debug("the engine warns", "attempt", s.Attempt, "warning", w)
+		r.cfg.Log.Debug("warning from the Docker engine", "attempt", s.Attempt, "warning", w)
 	}
 	h := runtime.Handle{
 		Attempt: s.Attempt, Runtime: Name, ID: made.ID, ImageDigest: img.digest, Image: img.id, Record: recordDir(s),
@@ -254,7 +254,7 @@ func (r *Runtime) adopt(ctx context.Context, s runtime.Spec, env []string, confl
 		return runtime.Handle{}, infra(err, "inspect the container of attempt %s", id)
 	}
 	if c.Config == nil || !r.ours(c.Config.Labels) || c.Config.Labels[LabelAttempt] != string(id) {
-		return runtime.Handle{}, infra(conflict, "use a container that is not ours")
+		return runtime.Handle{}, infra(conflict, "use a container that this agent does not own")
 	}
 	stale := func(kv string) bool { return !slices.Contains(c.Config.Env, kv) }
 	otherNetwork := s.NetworkOf != "" && c.HostConfig.NetworkMode.ConnectedContainer() != s.NetworkOf

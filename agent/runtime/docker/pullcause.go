@@ -64,7 +64,7 @@ var pullCauses = []pullCause{
 	{
 		ci.Unavailable,
 		[]string{"http status: 5", "internal server error", "bad gateway", "service unavailable", "gateway time-out", "gateway timeout"},
-		"%s fails to answer; try again, or look at its status page",
+		"%s returned a server error; try again, or check its status page",
 	},
 	{
 		ci.Unavailable,
@@ -116,12 +116,12 @@ func refusal(registry string, with login) string {
 	case with.tenant:
 		return fmt.Sprintf("%s was asked without a login, since this run may not use the host's, and refused: the repository is private, or there is none of this name; check the name, then name a registry credential under registry_auth", registry)
 	case with.encoded != "" && with.user != "":
-		return fmt.Sprintf("%[1]s refused the login of %[2]q that this host has for it, or that user may not read the repository, or there is none of this name; check the name, then run `docker login %[1]s` on the host as the agent's user", registry, with.user)
+		return fmt.Sprintf("%[1]s refused the login of %[2]q that this host has for it, or that user may not read the repository, or the repository does not exist; check the name, then run `docker login %[1]s` on the host as the agent's user", registry, with.user)
 	case with.encoded != "":
-		return fmt.Sprintf("%[1]s refused the token that this host has for it, or it may not read the repository, or there is none of this name; check the name, then run `docker login %[1]s` on the host as the agent's user", registry)
+		return fmt.Sprintf("%[1]s refused the token that this host has for it, or it may not read the repository, or the repository does not exist; check the name, then run `docker login %[1]s` on the host as the agent's user", registry)
 	case with.problem != "":
 		return fmt.Sprintf("%s wants a login, and this host's cannot be read (%s); repair the Docker configuration of the agent's user, or name a registry credential under registry_auth", registry, with.problem)
 	default:
-		return fmt.Sprintf("%[1]s was asked without a login, since this host has none for it, and refused: the repository is private, or there is none of this name; check the name, then run `docker login %[1]s` on the host as the agent's user", registry)
+		return fmt.Sprintf("%[1]s refused a pull without a login, and this host has none for it: the repository is private or does not exist; check the name, then run `docker login %[1]s` on the host as the agent's user", registry)
 	}
 }

@@ -49,7 +49,7 @@ func TestExplainPull(t *testing.T) {
 		{"r.example/app", anonymous, `Get "https://r.example/v2/": net/http: request canceled while waiting for connection (Client.Timeout exceeded while awaiting headers)`, ci.Unavailable, "r.example cannot be reached"},
 		{"nginx", anonymous, `Get "https://registry-1.docker.io/v2/": EOF`, ci.Unavailable, "docker.io cannot be reached"},
 		{"nginx", anonymous, `Get "https://registry-1.docker.io/v2/": proxyconnect tcp: dial tcp 10.0.0.2:3128: connect: connection refused`, ci.Unavailable, "the proxy that the engine is set to use for docker.io"},
-		{"nginx", anonymous, "received unexpected HTTP status: 503 Service Unavailable", ci.Unavailable, "docker.io fails to answer"},
+		{"nginx", anonymous, "received unexpected HTTP status: 503 Service Unavailable", ci.Unavailable, "docker.io returned a server error"},
 		{"nginx", anonymous, "failed to register layer: write /usr/lib/x: no space left on device", ci.Exhausted, "the host's disk is full"},
 		{"nginx", anonymous, "something that nobody has seen", ci.Internal, "the registry is docker.io"},
 	} {

@@ -125,7 +125,7 @@ func (r *Runtime) Reclaim(ctx context.Context, k runtime.Kept) error {
 func (r *Runtime) removeImage(ctx context.Context, id string) error {
 	used, err := r.api().ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("ancestor", id))})
 	if err != nil {
-		return fmt.Errorf("cannot tell whether a container uses the image: %w", err)
+		return fmt.Errorf("cannot check whether a container uses the image: %w", err)
 	}
 	// Ancestor means children of the image, too.
 	if slices.ContainsFunc(used, func(c container.Summary) bool { return c.ImageID == id }) {
@@ -202,7 +202,7 @@ func (r *Runtime) Used(ctx context.Context, before map[string]string) {
 func parseReclaim(c Reclaim) (Reclaim, error) {
 	c = cmp.Or(c, ReclaimUsed)
 	if !slices.Contains(Reclaims, c) {
-		return c, ci.FieldErrorf(ci.Invalid, "reclaim", "cannot reclaim %q: there are pulled, used and all", c)
+		return c, ci.FieldErrorf(ci.Invalid, "reclaim", "cannot reclaim %q: use pulled, used or all", c)
 	}
 	return c, nil
 }

@@ -120,7 +120,7 @@ func (r *Runtime) open(ctx context.Context, name string) (*sandbox, error) {
 		return s, err
 	}
 	if c.State == nil || c.State.Pid == 0 {
-		return s, ci.Errorf(ci.Unavailable, "it does not run")
+		return s, ci.Errorf(ci.Unavailable, "it is not running")
 	}
 	if s.proc, err = os.OpenRoot(fmt.Sprintf("/proc/%d", c.State.Pid)); err != nil {
 		return s, err
@@ -128,7 +128,7 @@ func (r *Runtime) open(ctx context.Context, name string) (*sandbox, error) {
 	// An engine elsewhere counts its processes by itself.
 	groups, err := s.proc.ReadFile("cgroup")
 	if err != nil || !strings.Contains(string(groups), c.ID) {
-		return s, ci.Errorf(ci.Unavailable, "its process %d is not one of this host's: %w", c.State.Pid, err)
+		return s, ci.Errorf(ci.Unavailable, "its process %d is not visible on this host: %w", c.State.Pid, err)
 	}
 	for target, path := range map[string]string{"/etc/hosts": c.HostsPath, "/etc/hostname": c.HostnamePath, "/etc/resolv.conf": c.ResolvConfPath} {
 		f, err := readNames(target, path)

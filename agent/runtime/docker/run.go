@@ -130,7 +130,7 @@ func spent(rec *stepinit.Exit) ci.Usage {
 func (r *Runtime) exit(ctx context.Context, h runtime.Handle, c container.InspectResponse, wasAway bool) (runtime.Exit, error) {
 	st := c.State
 	if st == nil {
-		return runtime.Exit{}, ci.Errorf(ci.Internal, "cannot read the state of attempt %s: the engine gives none", h.Attempt)
+		return runtime.Exit{}, ci.Errorf(ci.Internal, "cannot read the state of attempt %s: the engine returned none", h.Attempt)
 	}
 	if unstartable(c) {
 		return runtime.Exit{Code: st.ExitCode, At: time.Now(), Message: unstartableText(c, c.Path, st.Error)}, nil
@@ -186,7 +186,7 @@ func (r *Runtime) judge(ctx context.Context, h runtime.Handle, c container.Inspe
 		return e, nil
 	}
 	if wasAway {
-		e.Reason, e.Message = ci.ReasonDockerRestarted, "the Docker engine was restarted and took the step along"
+		e.Reason, e.Message = ci.ReasonDockerRestarted, "the Docker engine was restarted, which killed the step"
 		return byRecord(e, rec), nil
 	}
 	e, saw, err := r.killed(ctx, e, c)

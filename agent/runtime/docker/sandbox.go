@@ -140,7 +140,7 @@ func (r *Runtime) tend() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	chores := len(p.used) + max(0, p.lacking())
-	for p.tenders < min(tenders, chores) && !p.closed && r.tasks.Go("tend the network sandboxes", r.doChores) {
+	for p.tenders < min(tenders, chores) && !p.closed && r.tasks.Go("maintain the network sandboxes", r.doChores) {
 		p.tenders++
 	}
 }
@@ -159,7 +159,7 @@ func (r *Runtime) doChores(ctx context.Context) {
 		switch {
 		case c.remove != "":
 			if err := r.removeContainer(ctx, c.remove); err != nil {
-				r.cfg.Log.Warn("cannot remove a used network sandbox; it is tried again later", "error", err)
+				r.cfg.Log.Warn("cannot remove a used network sandbox; will retry", "error", err)
 			}
 			r.disown(c.remove) // what is still there is for Sweep
 		case c.make != "":

@@ -142,7 +142,7 @@ func (r *Runtime) removeOldImages(ctx context.Context, current string) {
 		for _, name := range i.RepoTags {
 			if name != current && strings.HasPrefix(name, sandboxImageName+":") {
 				_, err := r.api().ImageRemove(ctx, name, image.RemoveOptions{})
-				r.cfg.Log.Debug("an old image of network sandboxes goes", "image", name, "error", err)
+				r.cfg.Log.Debug("removing an old network sandbox image", "image", name, "error", err)
 			}
 		}
 	}

@@ -110,18 +110,18 @@ func (r *Runtime) spooled(ctx context.Context, h runtime.Handle, id string, sinc
 	}
 	if err != nil {
 		r.cfg.Log.Warn("the log of a step cannot be opened", "attempt", h.Attempt, "err", err)
-		return sink.Write(spool.Gap(off, "the log of this step is gone, and what it prints from here on: something in its container has deleted or replaced it"))
+		return sink.Write(spool.Gap(off, "the log of this step is gone, and further output is lost: a process in its container deleted or replaced the log file"))
 	}
 	defer f.Close()
 	end := &ending{r: r, dir: h.Record, id: id, memo: m, over: over, asked: time.Now()}
 	if end.changes, err = r.watches.Changes(nil, h.Record); err != nil {
-		r.cfg.Log.Debug("a log is looked at now and then", "attempt", h.Attempt, "err", err)
+		r.cfg.Log.Debug("cannot watch a step's log; polling it instead", "attempt", h.Attempt, "err", err)
 	} else {
 		defer end.changes.Close()
 	}
 	torn, err := spool.Follow(ctx, h.Record, log, sink, end.wait)
 	if torn {
-		r.cfg.Log.Info("the last record of a log is torn: its container was killed", "attempt", h.Attempt)
+		r.cfg.Log.Info("the last record of a log is incomplete: its container was killed", "attempt", h.Attempt)
 	}
 	return err
 }

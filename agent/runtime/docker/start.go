@@ -21,7 +21,7 @@ func (r *Runtime) Start(ctx context.Context, h runtime.Handle) error {
 	m.start.Lock()
 	defer m.start.Unlock()
 	if m.stopping.Load() {
-		return ci.Errorf(ci.Conflict, "cannot start attempt %s: it was stopped before", h.Attempt)
+		return ci.Errorf(ci.Conflict, "cannot start attempt %s: it was already stopped", h.Attempt)
 	}
 	// The engine starts a container that has ended once more, without a word. So
 	// unless we made it and never started it, look first.

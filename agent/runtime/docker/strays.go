@@ -47,9 +47,9 @@ func (r *Runtime) findStrays(ctx context.Context) (strays, error) {
 		case err == nil && found.HostConfig != nil:
 			now[c.ID] = budget.Attempt(found.HostConfig.CgroupParent)
 		case ctx.Err() != nil:
-			return nil, fmt.Errorf("cannot find out whose container %s is: %w", c.ID, err)
+			return nil, fmt.Errorf("cannot determine the owner of container %s: %w", c.ID, err)
 		case err != nil && !errdefs.IsNotFound(err): // a broken one must not keep the others
-			r.cfg.Log.Warn("cannot find out whose container it is; it stays", "container", c.ID, "error", err)
+			r.cfg.Log.Warn("cannot determine a container's owner; keeping the container", "container", c.ID, "error", err)
 			now[c.ID] = ""
 		}
 	}

@@ -71,7 +71,7 @@ func (r *Runtime) Sweep(ctx context.Context) error {
 func (r *Runtime) sweepBeside() {
 	r.tasks.Go("sweep", func(ctx context.Context) {
 		if err := r.Sweep(ctx); err != nil {
-			r.cfg.Log.Warn("cannot sweep the network sandboxes", "error", err)
+			r.cfg.Log.Warn("cannot clean up the network sandboxes", "error", err)
 		}
 	})
 }

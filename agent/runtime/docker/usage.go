@@ -29,7 +29,7 @@ func (r *Runtime) Sample(ctx context.Context, h runtime.Handle) (ci.Usage, error
 		return ci.Usage{}, fmt.Errorf("cannot find the control groups of attempt %s: %w", h.Attempt, err)
 	}
 	if c.State == nil || !c.State.Running || c.State.Pid == 0 {
-		return ci.Usage{}, ci.Errorf(ci.NotFound, "attempt %s does not run", h.Attempt)
+		return ci.Usage{}, ci.Errorf(ci.NotFound, "attempt %s is not running", h.Attempt)
 	}
 	g, err := cgroup.Of(c.State.Pid, c.ID)
 	if err != nil {

@@ -121,7 +121,7 @@ func (g *groups) takeUnified(dir string) {
 		g.parents[c] = steps
 	}
 	if len(given) < len(controllers) {
-		g.reason = fmt.Sprintf("of the controllers %v, %s hands down only %v", controllers, dir, given)
+		g.reason = fmt.Sprintf("of the controllers %v, %s delegates only %v", controllers, dir, given)
 	}
 }
 
@@ -140,7 +140,7 @@ func handDown(dir string) (given []string, err error) {
 		return nil, nil
 	}
 	if err := os.WriteFile(filepath.Join(dir, "cgroup.subtree_control"), []byte("+"+strings.Join(given, " +")), 0); err != nil {
-		return nil, fmt.Errorf("cannot hand controllers down from a control group: %w", err)
+		return nil, fmt.Errorf("cannot delegate controllers from a control group: %w", err)
 	}
 	return given, nil
 }

@@ -26,8 +26,8 @@ func TestUnifiedGroupsAreBesideTheAgents(t *testing.T) {
 			root: true, has: "cpu memory pids\n", of: "+cpu +memory +pids", limits: []string{"cpu", "memory", "pids"},
 			slice: "+cpu +memory +pids",
 		},
-		"without cpu": {has: "memory pids\n", of: "+memory +pids", limits: []string{"memory", "pids"}, reason: "hands down only [memory pids]"},
-		"with none":   {has: "\n", reason: "hands down only []"},
+		"without cpu": {has: "memory pids\n", of: "+memory +pids", limits: []string{"memory", "pids"}, reason: "delegates only [memory pids]"},
+		"with none":   {has: "\n", reason: "delegates only []"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

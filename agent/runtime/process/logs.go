@@ -45,14 +45,14 @@ func (r *Runtime) Logs(ctx context.Context, h runtime.Handle, since runtime.Curs
 	defer f.Close()
 	wait := w.Gone
 	if changes, err := r.watches.Changes(w, dir); err != nil {
-		r.cfg.Log.Debug("a log is looked at now and then", "attempt", h.Attempt, "error", err)
+		r.cfg.Log.Debug("cannot watch a step's log; polling it instead", "attempt", h.Attempt, "error", err)
 	} else {
 		defer changes.Close()
 		wait = func(ctx context.Context, _ time.Duration) (bool, error) { return changes.Wait(ctx, idle) }
 	}
 	torn, err := spool.Follow(ctx, dir, log, sink, wait)
 	if torn {
-		r.cfg.Log.Warn("the last record of a log is torn: its init was killed", "attempt", h.Attempt)
+		r.cfg.Log.Warn("the last record of a log is incomplete: its init was killed", "attempt", h.Attempt)
 	}
 	return err
 }

@@ -88,7 +88,7 @@ func linkOne(s runtime.Spec, m runtime.Mount) (err error) {
 	}
 	// Only an empty folder gives way, as a mount would cover it.
 	if err := root.Remove(rest); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("there is something in the workspace: %w", err)
+		return fmt.Errorf("the path already exists in the workspace: %w", err)
 	}
 	return root.Symlink(m.Source, rest)
 }

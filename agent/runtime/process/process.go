@@ -139,7 +139,7 @@ func (r *Runtime) Prepare(_ context.Context, s runtime.Spec) (runtime.Handle, er
 		return h, problem(ci.ReasonInfra, "cannot run image %s as a process: it needs an agent with Docker", s.Image)
 	}
 	if s.Network == ci.NetworkNone {
-		return h, problem(ci.ReasonInfra, "cannot run a process without a network: it has that of its host; give the step an image")
+		return h, problem(ci.ReasonInfra, "cannot run a process without a network: it uses its host's network; give the step an image")
 	}
 	if s.Script == "" && len(s.Command) == 0 {
 		return h, problem(ci.ReasonInfra, "cannot run a process without `run` or `command`: only an image has an entry point")

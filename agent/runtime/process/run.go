@@ -44,7 +44,7 @@ func (r *Runtime) Start(ctx context.Context, h runtime.Handle) error {
 	}
 	if claimed, claimErr := stepinit.Claimed(dir); claimErr == nil && claimed && errors.Is(err, stepinit.ErrNoInit) {
 		// It was killed, and may have started the command before: Wait finds out.
-		r.cfg.Log.Warn("an init ended while it started a step", "attempt", h.Attempt, "error", err)
+		r.cfg.Log.Warn("slipway-init exited while starting a step", "attempt", h.Attempt, "error", err)
 		return nil
 	}
 	return diskProblem(err)
@@ -248,7 +248,7 @@ func readFile(dir, name string, v any) error {
 		err = json.Unmarshal(b, v)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot read what was prepared in %s: %w", dir, err)
+		return fmt.Errorf("cannot read the prepared step in %s: %w", dir, err)
 	}
 	return nil
 }

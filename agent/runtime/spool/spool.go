@@ -34,7 +34,7 @@ func Offset(since runtime.Cursor) (int64, error) {
 	}
 	off, err := strconv.ParseInt(string(since), 10, 64)
 	if err != nil || off < 0 {
-		return 0, ci.Errorf(ci.Invalid, "%q is no cursor of it", since)
+		return 0, ci.Errorf(ci.Invalid, "%q is not a valid log cursor", since)
 	}
 	return off, nil
 }
@@ -119,7 +119,7 @@ func (f *follower) end(dir string) error {
 	case err != nil:
 		return nil //nolint:nilerr // whoever asks how the step ended says so
 	case e.Log > f.log.At():
-		return f.write(Gap(e.Log, fmt.Sprintf("the last %d bytes of the step's log are gone: something has cut it", e.Log-f.log.At())))
+		return f.write(Gap(e.Log, fmt.Sprintf("the last %d bytes of the step's log are gone: the file was truncated", e.Log-f.log.At())))
 	case e.Untold > 0:
 		return f.write(Gap(f.log.At(), fmt.Sprintf("about %d bytes of output are missing here: %s", e.Untold, runtime.OutputLostText)))
 	}

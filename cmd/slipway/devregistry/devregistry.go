@@ -84,7 +84,7 @@ func local(req *http.Request) bool {
 // ServeHTTP implements http.Handler.
 func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if !local(req) {
-		http.Error(w, "this registry answers to localhost and 127.0.0.1 alone, not to "+req.Host, http.StatusForbidden)
+		http.Error(w, "this registry serves only localhost and 127.0.0.1, not "+req.Host, http.StatusForbidden)
 		return
 	}
 	repo, ref, ok := manifestPath(req.URL.Path)

@@ -26,13 +26,13 @@ func Certificate(begin, end, now time.Time) Finding {
 	const check = "certificate"
 	switch {
 	case now.Before(begin):
-		return bad(check, Fail, "set the clock of this host", "it is not good before %s, and here it is %s", begin.UTC().Format(time.DateTime), now.UTC().Format(time.DateTime))
+		return bad(check, Fail, "set the clock of this host", "it is not valid before %s, and this host's time is %s", begin.UTC().Format(time.DateTime), now.UTC().Format(time.DateTime))
 	case now.After(end):
-		return bad(check, Fail, "start the agent, which then rejoins; if it is running, its log says why it cannot", "it ended at %s UTC", end.UTC().Format(time.DateTime))
+		return bad(check, Fail, "start the agent, which then rejoins; if it is running, its log says why it cannot", "it expired at %s UTC", end.UTC().Format(time.DateTime))
 	case end.Sub(now) < end.Sub(begin)/4:
-		return bad(check, Warn, "check the agent's log: the certificate should have been renewed", "it ends in %s", end.Sub(now).Round(time.Minute))
+		return bad(check, Warn, "check the agent's log: the certificate should have been renewed", "it expires in %s", end.Sub(now).Round(time.Minute))
 	default:
-		return ok(check, "good for %s more, and renewed before", end.Sub(now).Round(time.Minute))
+		return ok(check, "valid for another %s, and renewed automatically", end.Sub(now).Round(time.Minute))
 	}
 }
 
@@ -50,7 +50,7 @@ func Coordinator(ctx context.Context, addr string, cfg *tls.Config) []Finding {
 	began := time.Now()
 	res, err := (&http.Client{Transport: transport}).Do(req)
 	if err != nil {
-		do := "see that it runs, and that firewalls let this host through to it by TCP"
+		do := "check that it is running, and that firewalls allow TCP connections from this host"
 		if strings.Contains(err.Error(), "certificate") {
 			do = "compare the clocks; if they agree, join again with a new token"
 		}
@@ -67,7 +67,7 @@ func Coordinator(ctx context.Context, addr string, cfg *tls.Config) []Finding {
 
 func judgeClock(addr string, ahead time.Duration) Finding {
 	const check = "clock"
-	do := "let both hosts keep the time by NTP: timedatectl set-ntp true"
+	do := "enable NTP on both hosts: timedatectl set-ntp true"
 	off := ahead.Abs().Round(time.Second)
 	switch {
 	case off >= skewFail:
@@ -98,7 +98,7 @@ func Bucket(ctx context.Context, cfg objectstore.Config, prefix string) Finding 
 		return bad(check, Fail, "check that the endpoint is reachable from here, that the bucket exists, and that the keys may read, write and delete in it; "+
 			"behind a proxy or a private CA, check network.proxy with its password, and network.ca_file", "bucket %s: %v", where, err)
 	}
-	return ok(check, "bucket %s takes an object and gives it back in %s", where, time.Since(began).Round(time.Millisecond))
+	return ok(check, "bucket %s: wrote and read an object in %s", where, time.Since(began).Round(time.Millisecond))
 }
 
 // BucketClock compares this host's clock with the object store's, which refuses the signatures of a
@@ -138,7 +138,7 @@ func Port(ctx context.Context, name, addr string) Finding {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return bad(check, Warn, "nothing if a coordinator runs here; otherwise find the process that uses it: ss -ltnp", "%s is in use", addr)
 	case err != nil:
-		return bad(check, Fail, "name another address", "cannot listen on %s: %v", addr, err)
+		return bad(check, Fail, "choose another address", "cannot listen on %s: %v", addr, err)
 	}
 	_ = ln.Close() // it was only tried
 	return ok(check, "%s is free", addr)

@@ -49,12 +49,12 @@ func Kernel() Finding {
 // Cgroups checks whether steps can be limited.
 func Cgroups() Finding {
 	const check = "cgroups"
-	do := "run the agent as root, with Delegate=yes in its unit: else nothing limits steps that run as processes"
+	do := "run the agent as root, with Delegate=yes in its unit: otherwise process steps have no resource limits"
 	unified, v2 := os.ReadFile("/sys/fs/cgroup/cgroup.controllers")
 	_, v1 := os.Stat("/sys/fs/cgroup/memory")
 	switch {
 	case v2 != nil && v1 != nil:
-		return bad(check, Warn, "mount the control groups at /sys/fs/cgroup", "there are none")
+		return bad(check, Warn, "mount the control groups at /sys/fs/cgroup", "not mounted")
 	case os.Getuid() != 0:
 		return bad(check, Warn, do, "only root may create them")
 	case unix.Access("/sys/fs/cgroup", unix.W_OK) != nil:
@@ -64,7 +64,7 @@ func Cgroups() Finding {
 	}
 	for _, need := range []string{"cpu", "memory", "pids"} {
 		if !slices.Contains(strings.Fields(string(unified)), need) {
-			return bad(check, Warn, "let the kernel have the controllers cpu, memory and pids", "version 2, without %s", need)
+			return bad(check, Warn, "enable the kernel's cgroup controllers cpu, memory and pids", "version 2, without %s", need)
 		}
 	}
 	return ok(check, "version 2")
@@ -107,7 +107,7 @@ func Git(ctx context.Context) Finding {
 	const check = "git"
 	out, err := exec.CommandContext(ctx, "git", "--version").Output()
 	if err != nil {
-		return bad(check, Warn, "install git: steps of repositories need it", "cannot run it: %v", err)
+		return bad(check, Warn, "install git: checkouts need it", "cannot run it: %v", err)
 	}
 	return ok(check, "%s", strings.TrimSpace(strings.TrimPrefix(string(out), "git version ")))
 }
@@ -152,9 +152,9 @@ func Docker(ctx context.Context, host string, needed bool) Finding {
 	version, err := engine(ctx, host)
 	switch {
 	case errors.Is(err, syscall.EACCES):
-		return bad(check, state, "run the agent as root, or make its user a member of the group docker", "may not talk to %s", host)
+		return bad(check, state, "run the agent as root, or make its user a member of the group docker", "permission denied for %s", host)
 	case err != nil:
-		return bad(check, state, "install and start a Docker engine, or let the agent run processes alone: executors: [process]", "no engine answers at %s: %v", host, err)
+		return bad(check, state, "install and start a Docker engine, or let the agent run only process steps: executors: [process]", "no engine answers at %s: %v", host, err)
 	}
 	return judgeDocker(version, state)
 }

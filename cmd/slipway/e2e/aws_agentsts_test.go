@@ -166,7 +166,7 @@ func checkAgentSTS(t *testing.T, store objectstore.Config, expiry bool) {
 	checkStoreUse(t, f)
 	checkRefusals(t, f, store, h.temporary())
 	checkToolCacheInBucket(f, h, "shop")
-	if out := f.do("doctor", "--data", h.dir).stdout; !strings.Contains(out, "takes an object") {
+	if out := f.do("doctor", "--data", h.dir).stdout; !strings.Contains(out, "wrote and read an object") {
 		t.Errorf("doctor:\n%s", out)
 	}
 	if h.holds(store.SecretKey) {

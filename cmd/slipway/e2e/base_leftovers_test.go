@@ -201,7 +201,7 @@ func (f *fleet) nothingLeft() {
 		left = f.leftovers(folders)
 		return len(left) == 0
 	})
-	if log, err := os.ReadFile(f.path("dev.log")); err != nil || f.starts == 1 && bytes.Contains(log, []byte("removing what an unknown attempt left")) {
+	if log, err := os.ReadFile(f.path("dev.log")); err != nil || f.starts == 1 && bytes.Contains(log, []byte("removing the resources of an unknown attempt")) {
 		f.t.Errorf("something went only by a sweep (%v):\n%s", err, log)
 	}
 }

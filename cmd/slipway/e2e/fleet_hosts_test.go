@@ -274,7 +274,7 @@ func TestE2EAgentRefusals(t *testing.T) {
 	}
 	for token, want := range map[string]string{
 		"": "this is not a join token",
-		"SWJ1.agent.00000000000000000000000000000000.":                                 "was not copied",
+		"SWJ1.agent.00000000000000000000000000000000.":                                 "all of it was copied",
 		"SWJ1.coordinator.00000000000000000000000000000000." + strings.Repeat("a", 43): "token for a coordinator",
 		"SWJ1.agent.00000000000000000000000000000000." + strings.Repeat("a", 43):       "of another cluster than the token",
 	} {

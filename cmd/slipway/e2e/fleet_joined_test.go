@@ -81,7 +81,7 @@ func TestE2EAgentJoinAndRemove(t *testing.T) {
 	if code := h2.over(); code != 6 {
 		t.Errorf("a removed agent that is started again ends with %d", code)
 	}
-	h2.says("the coordinators refuse the certificate of this agent")
+	h2.says("the coordinators refuse this agent's certificate")
 	f.identity("CreateJoinToken", `{}`, &made)
 	f.must("agent", "join", f.Node, "--token", made.Secret, "--data", dirs[1], "--force")
 	if old, err := filepath.Glob(filepath.Join(dirs[1], "journal.*")); err != nil || len(old) != 1 {

@@ -76,7 +76,7 @@ func TestE2ERejoin(t *testing.T) {
 		}
 		h.says(why, "slipway agent join")
 	}
-	refused(removed, "it was removed from the cluster")
+	refused(removed, "was removed from the cluster")
 	provisioned.end(syscall.SIGKILL)
 	if err := before[provisioned].Save(filepath.Join(provisioned.dir, "kit.json")); err != nil {
 		t.Fatal(err)

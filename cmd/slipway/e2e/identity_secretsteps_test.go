@@ -203,7 +203,7 @@ steps:
 	h.start(false)
 	f.eventually("the agent has adopted the step", func() bool {
 		log, _ := os.ReadFile(h.log)
-		return bytes.Contains(log, []byte("attempts of an earlier agent"))
+		return bytes.Contains(log, []byte("attempts of the previous agent process"))
 	})
 	f.lift(f.path("go"))
 	f.eventually("the step has printed", func() bool { _, err := os.Stat(f.path("printed")); return err == nil })

@@ -83,7 +83,7 @@ steps:
 			t.Errorf("run %s, step %s, attempt %+v", r.State, s.State, s.last(t))
 		}
 		// The periodic sweep would remove the containers too, but up to a minute later.
-		swept := regexp.MustCompile("removing what an unknown attempt left.*" + attempt)
+		swept := regexp.MustCompile("removing the resources of an unknown attempt.*" + attempt)
 		if !killed && swept.MatchString(f.devLog()) {
 			t.Errorf("a sweep removed the containers of attempt %s, want the cancellation to remove them", attempt)
 		}

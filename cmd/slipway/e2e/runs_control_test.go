@@ -153,7 +153,7 @@ func retryRefused(t *testing.T, f *fleet) {
 		{5, `no step "nix"`, []string{"step", "retry", r.ID + "/nix"}},
 		{2, "m", []string{"step", "retry", r.ID + "/use", "--param", "m=1"}},
 		{2, "n", []string{"step", "retry", r.ID + "/use", "--param", "n=many"}},
-		{2, "no name of a variable", []string{"step", "retry", r.ID + "/use", "--env", "A B=1"}},
+		{2, "not a valid variable name", []string{"step", "retry", r.ID + "/use", "--env", "A B=1"}},
 		{2, "NAME=VALUE", []string{"step", "retry", r.ID + "/use", "--env", "A"}},
 		{2, "RUN/STEP", []string{"step", "retry", r.ID}},
 		{5, "there is no run", []string{"runs", "retry", "zzzz"}},

@@ -83,7 +83,7 @@ func TestE2EGitTree(t *testing.T) {
 	f.in(code.dir, "run", "nix").ends(t, 2, `cannot find the workflow "nix"`, ".slipway/other.yaml")
 	f.in(code.dir, "run", "--sha", "nix").ends(t, 2, `cannot find the commit "nix"`)
 	f.in(code.dir, "run", "--sha", "v1", "--ref", "v1").ends(t, 2, "not both")
-	f.in(code.dir, "run", "--local", "--sha", "v1").ends(t, 2, "--local ships this work tree")
+	f.in(code.dir, "run", "--local", "--sha", "v1").ends(t, 2, "--local uploads this work tree")
 	f.nothingLeft()
 }
 

@@ -96,7 +96,7 @@ disk:
 		"agent.yaml:1:1: unknown key data_dirr (did you mean data_dir?)",
 		"agent.yaml:2:9: queues must be a list",
 		`agent.yaml:3:8: slots: "many" must be a whole number`,
-		"agent.yaml:4:1: the key slots is already there in line 3",
+		"agent.yaml:4:1: the key slots is already set in line 3",
 		`agent.yaml:5:8: quiet: "yes" must be true or false`,
 		"agent.yaml:7:3: disk.refuse has no value",
 		`agent.yaml:8:10: disk.fresh: "30" is not a duration`,

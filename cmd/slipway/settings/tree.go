@@ -33,7 +33,7 @@ func (t tree) pairs(n *yaml.Node, what string) (keys, values []*yaml.Node) {
 		case k.Kind != yaml.ScalarNode:
 			t.problem(n.Content[i], "a key must be a string")
 		case seen[k.Value] > 0:
-			t.problem(k, "the key %s is already there in line %d", k.Value, seen[k.Value])
+			t.problem(k, "the key %s is already set in line %d", k.Value, seen[k.Value])
 		default:
 			seen[k.Value] = k.Line
 			keys, values = append(keys, k), append(values, v)

@@ -46,7 +46,7 @@ func Run(ctx context.Context, cfg Config, ready func(endpoint string)) error {
 		return ci.Errorf(ci.Invalid, "cannot start the embedded S3 server: it needs a directory, an access key, a secret key and a bucket")
 	}
 	if !utils.IsValidBucketName(cfg.Bucket) {
-		return ci.FieldErrorf(ci.Invalid, "bucket", "cannot name a bucket %q: it has 3 to 63 small letters, digits, dots and hyphens", cfg.Bucket)
+		return ci.FieldErrorf(ci.Invalid, "bucket", "cannot name a bucket %q: it must have 3 to 63 lower-case letters, digits, dots and hyphens", cfg.Bucket)
 	}
 	if cfg.Region == "" {
 		cfg.Region = "us-east-1"

@@ -38,7 +38,7 @@ func loadAnnouncement() (*Announcement, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot read the announcement of dev: %w", err)
+		return nil, fmt.Errorf("cannot read the connection details of `slipway dev`: %w", err)
 	}
 	var a Announcement
 	if err := json.Unmarshal(raw, &a); err != nil {

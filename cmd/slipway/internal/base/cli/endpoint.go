@@ -111,7 +111,7 @@ func CheckServers(from, list string) error {
 	all := Servers(list)
 	for _, s := range all {
 		if err := slipway.CheckURL(s); err != nil {
-			return Usagef("cannot use %s %q: it must look like http://HOST:PORT, or several of them with commas between", from, s)
+			return Usagef("cannot use %s %q: it must look like http://HOST:PORT, or a comma-separated list of those", from, s)
 		}
 	}
 	if len(all) == 0 {

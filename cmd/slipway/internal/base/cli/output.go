@@ -30,11 +30,11 @@ func (env *Env) checkOutput() error {
 func ToJSON(m proto.Message) ([]byte, error) {
 	raw, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(m)
 	if err != nil {
-		return nil, fmt.Errorf("cannot print the answer: %w", err)
+		return nil, fmt.Errorf("cannot print the response: %w", err)
 	}
 	var out bytes.Buffer
 	if err := json.Compact(&out, raw); err != nil { // protojson varies its blanks on purpose
-		return nil, fmt.Errorf("cannot print the answer: %w", err)
+		return nil, fmt.Errorf("cannot print the response: %w", err)
 	}
 	return out.Bytes(), nil
 }

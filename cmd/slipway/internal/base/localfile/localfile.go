@@ -36,7 +36,7 @@ func Write(path string, data []byte, mode os.FileMode) error {
 // as /dev/null, is written into: in its place one would harm the whole host.
 func Replace(path string, mode os.FileMode, write func(io.Writer) error) error {
 	if IsStdout(path) {
-		return ci.Errorf(ci.Invalid, "cannot write %s: that is the standard output, which has more in it; name a file", path)
+		return ci.Errorf(ci.Invalid, "cannot write %s: that is the standard output, which also carries other text; name a file", path)
 	}
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return writeInto(path, write)

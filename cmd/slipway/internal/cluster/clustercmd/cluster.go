@@ -208,7 +208,7 @@ Do not remove a coordinator that is temporarily offline: it rejoins automaticall
 				return err
 			}
 			return env.Print(res, res.GetNode(), func() error {
-				_, err := fmt.Fprintf(env.Out, "%s is no member any more\n", res.GetNode())
+				_, err := fmt.Fprintf(env.Out, "%s is no longer a member\n", res.GetNode())
 				return err
 			})
 		},

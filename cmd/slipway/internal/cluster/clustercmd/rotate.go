@@ -80,7 +80,7 @@ func rotate(ctx context.Context, env *cli.Env, req *pb.RotateKeysRequest) error 
 		}
 		if res.GetRotation() == nil {
 			return env.Print(res, res.GetCluster(), func() error {
-				_, err := fmt.Fprintln(env.Out, "all nodes have the new one, and the old one is of no use any more")
+				_, err := fmt.Fprintln(env.Out, "all nodes have the new one, and the old one is no longer valid")
 				return err
 			})
 		}
@@ -95,13 +95,13 @@ func rotate(ctx context.Context, env *cli.Env, req *pb.RotateKeysRequest) error 
 }
 
 var phaseTexts = map[string]string{
-	"install": "all nodes get to know the new one", "use": "all nodes use the new one", "remove": "all nodes forget the old one",
+	"install": "distributing the new one to all nodes", "use": "switching all nodes to the new one", "remove": "removing the old one from all nodes",
 }
 
 func rotationText(r *pb.Rotation) string {
 	text := phaseTexts[r.GetPhase()]
 	if len(r.GetWaitsFor()) > 0 {
-		text += "; still to come: " + render.OneLine(strings.Join(r.GetWaitsFor(), ", "))
+		text += "; waiting for: " + render.OneLine(strings.Join(r.GetWaitsFor(), ", "))
 	}
 	return text
 }

@@ -123,7 +123,7 @@ cluster cannot know which of them were used. See docs/operate/backup.md.`,
 			}
 			fmt.Fprintln(env.Err, afterRestore)
 			return env.Print(res, fmt.Sprint(res.GetEpoch()), func() error {
-				_, err := fmt.Fprintf(env.Out, "restored the state of index %d; this is epoch %d; steps that ran in it and are lost: %d\n", res.GetIndex(), res.GetEpoch(), res.GetLost())
+				_, err := fmt.Fprintf(env.Out, "restored the state of index %d; this is epoch %d; running steps that were lost: %d\n", res.GetIndex(), res.GetEpoch(), res.GetLost())
 				return err
 			})
 		},

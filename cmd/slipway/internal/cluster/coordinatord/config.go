@@ -72,7 +72,7 @@ func (f *Settings) check() error {
 	}
 	for _, seed := range f.Seeds {
 		if _, _, err := net.SplitHostPort(seed); err != nil {
-			return ci.FieldErrorf(ci.Invalid, "seeds", "cannot use the seed %q: it must look like HOST:PORT, of another coordinator's gossip", seed)
+			return ci.FieldErrorf(ci.Invalid, "seeds", "cannot use the seed %q: it must be the HOST:PORT of another coordinator's gossip port", seed)
 		}
 	}
 	if err := hostnet.Settings(f.Network).Check(); err != nil {
@@ -100,13 +100,13 @@ func (f *Settings) check() error {
 	case f.Store.Bucket == "":
 		return ci.FieldErrorf(ci.Invalid, "store.bucket", "a coordinator needs store.bucket: the S3 bucket of logs and artifacts")
 	case !slices.Contains([]string{"", "true", "false"}, f.Store.PathStyle):
-		return ci.FieldErrorf(ci.Invalid, "store.path_style", "cannot use store.path_style %q: it is true or false, or left out for what suits the endpoint", f.Store.PathStyle)
+		return ci.FieldErrorf(ci.Invalid, "store.path_style", "cannot use store.path_style %q: use true or false, or omit it to choose by the endpoint", f.Store.PathStyle)
 	case f.RaftMultiplier < 1 || f.RaftMultiplier > 10:
 		return ci.FieldErrorf(ci.Invalid, "raft_multiplier", "cannot use raft_multiplier %d: use 1 or 2 within a region, about 3 across regions, and 10 at most", f.RaftMultiplier)
 	case f.SnapshotEntries != 0 && f.SnapshotEntries < minSnapshotEntries:
 		return ci.FieldErrorf(ci.Invalid, "raft_snapshot_entries", "cannot use raft_snapshot_entries %d: the minimum is %d", f.SnapshotEntries, minSnapshotEntries)
 	case f.Membership.Voters != 0 && f.Membership.Voters != 1 && f.Membership.Voters != 3 && f.Membership.Voters != 5 && f.Membership.Voters != 7:
-		return ci.FieldErrorf(ci.Invalid, "membership.voters", "cannot use membership.voters %d: it is 1, 3, 5 or 7", f.Membership.Voters)
+		return ci.FieldErrorf(ci.Invalid, "membership.voters", "cannot use membership.voters %d: it must be 1, 3, 5 or 7", f.Membership.Voters)
 	case f.Memory != 0 && f.Memory < memorybudget.Minimum:
 		return ci.FieldErrorf(ci.Invalid, "memory", "cannot use a memory of %d bytes: the minimum is %dMi", f.Memory, memorybudget.Minimum>>20)
 	case f.Retention.Runs != 0 && f.Retention.Runs < minRetention:
@@ -118,15 +118,15 @@ func (f *Settings) check() error {
 	case f.Retention.Images != 0 && f.Retention.Images < time.Hour:
 		return ci.FieldErrorf(ci.Invalid, "retention.images", "cannot use retention.images %s: the minimum is 1h", f.Retention.Images)
 	case f.Retention.MaxRuns < 0 || f.Retention.MaxAudit < 0:
-		return ci.FieldErrorf(ci.Invalid, "retention.max_runs", "cannot use retention.max_runs %d and retention.max_audit %d: they are numbers of runs and entries that stay", f.Retention.MaxRuns, f.Retention.MaxAudit)
+		return ci.FieldErrorf(ci.Invalid, "retention.max_runs", "cannot use retention.max_runs %d and retention.max_audit %d: they must be the numbers of runs and audit entries to keep", f.Retention.MaxRuns, f.Retention.MaxAudit)
 	case f.Retention.MaxEvents < 0 || f.Retention.MaxEvents > maxEvents:
 		return ci.FieldErrorf(ci.Invalid, "retention.max_events", "cannot use retention.max_events %d: use 1 to %d", f.Retention.MaxEvents, maxEvents)
 	case f.NodeCertificates != 0 && (f.NodeCertificates < minCertificate || f.NodeCertificates > maxCertificate):
-		return ci.FieldErrorf(ci.Invalid, "node_certificates", "cannot use node_certificates %s: it is from %s to %s", f.NodeCertificates, minCertificate, maxCertificate)
+		return ci.FieldErrorf(ci.Invalid, "node_certificates", "cannot use node_certificates %s: it must be from %s to %s", f.NodeCertificates, minCertificate, maxCertificate)
 	case f.RejoinWindow < 0:
 		return ci.FieldErrorf(ci.Invalid, "rejoin_window", "cannot use rejoin_window %s: use a positive duration, or 0s to turn rejoining off", f.RejoinWindow)
 	case f.BootstrapExpect < unsetExpect || f.BootstrapExpect > 7:
-		return ci.FieldErrorf(ci.Invalid, "bootstrap_expect", "cannot use bootstrap_expect %d: it is 1, 3 or 5, or 0 for a node that is added to a cluster", f.BootstrapExpect)
+		return ci.FieldErrorf(ci.Invalid, "bootstrap_expect", "cannot use bootstrap_expect %d: it must be 1, 3 or 5, or 0 for a node that is added to a cluster", f.BootstrapExpect)
 	}
 	return nil
 }

@@ -106,7 +106,7 @@ func ownFolder(dir string) error {
 		return fmt.Errorf("cannot recover a cluster: %w", err)
 	}
 	if st, ok := info.Sys().(*syscall.Stat_t); ok && int(st.Uid) != os.Geteuid() {
-		return ci.Errorf(ci.Forbidden, "%s belongs to another user: run this as the one that the coordinator runs as (sudo -u '#%d' ...)", dir, st.Uid)
+		return ci.Errorf(ci.Forbidden, "%s belongs to another user: run this as the coordinator's user (sudo -u '#%d' ...)", dir, st.Uid)
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ clients continue with the other members.`,
 				o.token = cmp.Or(o.token, os.Getenv("SLIPWAY_JOIN_TOKEN"))
 			}
 			if (o.join == "") != (o.token == "") {
-				return cli.Usagef("--join and --token go together; see %q", "slipway coordinator --help")
+				return cli.Usagef("--join and --token must be used together; see %q", "slipway coordinator --help")
 			}
 			return run(cmd.Context(), env, o)
 		},
@@ -216,7 +216,7 @@ func Admit(ctx context.Context, dataDir, address string, token pki.JoinToken) (*
 func SaveJoined(dataDir, secretFile, address string, kit *join.Kit) error {
 	secret, err := pki.ParseSecret(kit.Secret)
 	if err != nil {
-		return ci.Errorf(ci.Invalid, "cannot join: the cluster's secret did not come along: %w", err)
+		return ci.Errorf(ci.Invalid, "cannot join: the response has no valid cluster secret: %w", err)
 	}
 	if err := localfile.Write(seedsPath(dataDir), []byte(strings.Join(kit.Seeds, "\n")+"\n"), 0o600); err != nil {
 		return err

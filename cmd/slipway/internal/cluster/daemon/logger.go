@@ -36,7 +36,7 @@ func Logger(env *cli.Env, level, format string, verbose bool) (*slog.Logger, err
 	case "error":
 		opts.Level = slog.LevelError
 	default:
-		return nil, ci.FieldErrorf(ci.Invalid, "log_level", "cannot log at the level %q: it is debug, info, warn or error", level)
+		return nil, ci.FieldErrorf(ci.Invalid, "log_level", "cannot log at the level %q: use debug, info, warn or error", level)
 	}
 	if verbose {
 		opts.Level = slog.LevelDebug

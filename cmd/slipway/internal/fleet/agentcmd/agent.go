@@ -101,7 +101,7 @@ func drainText(d *pb.AgentDrain, now time.Time) string {
 		text += ": " + d.GetReason()
 	}
 	if d.GetStop() {
-		text += "; it ends once nothing runs"
+		text += "; it exits when its steps have finished"
 	}
 	if d.GetDeadline() != nil {
 		text += "; what still runs at " + d.GetDeadline().AsTime().Local().Format(time.DateTime) + " is canceled"

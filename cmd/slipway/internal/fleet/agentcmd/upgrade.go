@@ -39,7 +39,7 @@ rollout halts when --max-failures agents have failed.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.req.Agents = args
 			if o.status && o.cancel {
-				return cli.Usagef("--status and --cancel do not go together")
+				return cli.Usagef("--status and --cancel cannot be used together")
 			}
 			if (o.status || o.cancel) && (len(args) > 0 || cmd.Flags().Changed("pool")) {
 				return cli.Usagef("--status and --cancel apply to the current upgrade, and take no agents")

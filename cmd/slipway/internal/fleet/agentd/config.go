@@ -83,7 +83,7 @@ func (s *Settings) Config() (agent.Config, error) {
 	caps := map[disk.Kind]int64{}
 	for kind, limit := range s.Disk.Caps {
 		if !slices.Contains(disk.Kinds, disk.Kind(kind)) {
-			return agent.Config{}, ci.FieldErrorf(ci.Invalid, "disk.caps", "cannot bound %q: disk.caps knows %v", kind, disk.Kinds)
+			return agent.Config{}, ci.FieldErrorf(ci.Invalid, "disk.caps", "cannot limit %q: the keys of disk.caps are %v", kind, disk.Kinds)
 		}
 		caps[disk.Kind(kind)] = int64(limit)
 	}
@@ -94,7 +94,7 @@ func (s *Settings) Config() (agent.Config, error) {
 	switch s.Reclaim {
 	case "", "pulled", "used", "all":
 	default:
-		return agent.Config{}, ci.FieldErrorf(ci.Invalid, "reclaim", "cannot reclaim %q: it is pulled, used or all", s.Reclaim)
+		return agent.Config{}, ci.FieldErrorf(ci.Invalid, "reclaim", "cannot reclaim %q: use pulled, used or all", s.Reclaim)
 	}
 	if s.MaxSteps < 0 || s.ExitWhenIdle < 0 || s.MaxUptime < 0 {
 		return agent.Config{}, ci.FieldErrorf(ci.Invalid, "max_steps", "max_steps, exit_when_idle and max_uptime must be more than 0, or omitted for no limit")
@@ -161,6 +161,6 @@ func (s *Settings) ec2() (string, error) {
 		}
 		return "", nil
 	default:
-		return "", ci.FieldErrorf(ci.Invalid, "notice.ec2", "cannot understand notice.ec2: %q: it is on, off, or auto", s.Notice.EC2)
+		return "", ci.FieldErrorf(ci.Invalid, "notice.ec2", "invalid notice.ec2 %q: use on, off or auto", s.Notice.EC2)
 	}
 }

@@ -273,7 +273,7 @@ func keepJoined(dir string, kit, old *join.Kit, o joinOptions) error {
 		// It tells of attempts of another agent, and of the log of another cluster.
 		journal := filepath.Join(dir, "journal")
 		if err := os.Rename(journal, journal+"."+cmp.Or(old.NodeID, "before")); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("cannot put the old agent's journal aside: %w", err)
+			return fmt.Errorf("cannot move the old agent's journal aside: %w", err)
 		}
 	}
 	path := filepath.Join(dir, agentFile)
@@ -323,10 +323,10 @@ func showJoined(env *cli.Env, dir string, kit, old *join.Kit) error {
 		if old == kit {
 			already = " already"
 		}
-		fmt.Fprintf(env.Out, "this host is agent %s of cluster %s%s, in the pool %s; its certificate ends %s and is renewed by then\n",
+		fmt.Fprintf(env.Out, "this host is agent %s of cluster %s%s, in the pool %s; its certificate expires %s and is renewed automatically\n",
 			kit.NodeID, kit.Cluster, already, cmp.Or(kit.Pool.Name, "default"), kit.NotAfter.Local().Format(time.DateTime))
 		if old != nil && old != kit && old.NodeID != "" {
-			fmt.Fprintf(env.Out, "containers of the agent that it was, if any are left: docker ps -a --filter label=io.slipway.agent=%s\n", old.NodeID)
+			fmt.Fprintf(env.Out, "to list any containers of this host's previous agent: docker ps -a --filter label=io.slipway.agent=%s\n", old.NodeID)
 		}
 		_, err := fmt.Fprintf(env.Out, "next:  %s\n", next)
 		return err

@@ -137,7 +137,7 @@ func agentKit(dir string) (*join.Kit, error) {
 	kit, err := join.Load(filepath.Join(dir, CredentialsFile))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, ci.Errorf(ci.Invalid, "cannot run an agent over %s: nothing there says that this host has joined a cluster; join with: slipway agent join HOST:PORT --token T --data %s", dir, dir)
+		return nil, ci.Errorf(ci.Invalid, "cannot run an agent in %s: it has no node credentials, so this host has not joined a cluster; join with: slipway agent join HOST:PORT --token T --data %s", dir, dir)
 	case err != nil:
 		return nil, err
 	case kit.Role != pki.RoleAgent:

@@ -23,7 +23,7 @@ const (
 )
 
 // errTrial is why a trial is over that no coordinator has taken in time.
-var errTrial = errors.New("no coordinator took it within " + trialWithin.String())
+var errTrial = errors.New("it did not register with a coordinator within " + trialWithin.String())
 
 // tryAgent runs the agent. Where this program is new here, and does not come up, the
 // old one goes on; where another one has taken its place meanwhile, that does.

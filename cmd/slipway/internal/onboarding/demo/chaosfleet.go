@@ -91,7 +91,7 @@ func (p *part) end() error {
 	late := time.AfterFunc(40*time.Second, func() { _ = p.cmd.Process.Kill() })
 	defer late.Stop()
 	if err := p.cmd.Wait(); err != nil {
-		return fmt.Errorf("%s did not end well: %w", p.name, err)
+		return fmt.Errorf("%s did not exit cleanly: %w", p.name, err)
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func (d *chaosDemo) submit(ctx context.Context) error {
 	if err := d.fleet.Start(); err != nil {
 		return err
 	}
-	if err := d.until(ctx, "the run to be there", func() (bool, error) {
+	if err := d.until(ctx, "the run to be created", func() (bool, error) {
 		out, err := d.quietly(ctx, "runs", "ls", "-o", "name")
 		d.run = strings.TrimSpace(string(out))
 		return d.run != "", err
@@ -133,7 +133,7 @@ func (d *chaosDemo) killLeader(ctx context.Context) error {
 		if err := p.kill(); err != nil {
 			return err
 		}
-		if err := d.until(ctx, "a write to be taken", func() (bool, error) {
+		if err := d.until(ctx, "a write to be accepted", func() (bool, error) {
 			_, err := d.quietly(ctx, "agent", "resume", "one")
 			return err == nil, err
 		}); err != nil {
@@ -148,7 +148,7 @@ func (d *chaosDemo) killLeader(ctx context.Context) error {
 		}
 		return d.slipway(ctx, "cluster", "members")
 	}
-	return errors.New("no member says that it leads")
+	return errors.New("no member reports that it is the leader")
 }
 
 // killAgent kills the agent that builds, and starts it again.
@@ -166,7 +166,7 @@ func (d *chaosDemo) killAgent(ctx context.Context) error {
 	}
 	p := d.agents[step.GetAttempts()[0].GetAgent()]
 	if p == nil {
-		return fmt.Errorf("the step api runs on the agent %q, which is none of the demo's", step.GetAttempts()[0].GetAgent())
+		return fmt.Errorf("the step api runs on the agent %q, which does not belong to the demo", step.GetAttempts()[0].GetAgent())
 	}
 	d.title("kill -9 of the agent that builds, " + p.name)
 	if err := p.kill(); err != nil {

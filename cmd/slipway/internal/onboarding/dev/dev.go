@@ -82,7 +82,7 @@ survive even kill -9 of the fleet. It exits when it has no steps and no fleet.`,
 				return cli.Usagef("cannot listen on %q: it must look like 127.0.0.1:7070, or 127.0.0.1:0 for a free port", o.listen)
 			}
 			if ip := net.ParseIP(host); host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-				return cli.Usagef("cannot listen on %s: a fleet in one process is for loopback alone; slipway coordinator serves others, over TLS", o.listen)
+				return cli.Usagef("cannot listen on %s: `slipway dev` listens only on loopback; use slipway coordinator to serve other hosts over TLS", o.listen)
 			}
 			for _, flag := range []string{o.logLimit, o.logSpool} {
 				if _, err := logBytes(flag); err != nil {
@@ -90,7 +90,7 @@ survive even kill -9 of the fleet. It exits when it has no steps and no fleet.`,
 				}
 			}
 			if o.s3 == "" && o.bucket != Bucket {
-				return cli.Usagef("cannot use the bucket %q: --s3-bucket goes with --s3-endpoint", o.bucket)
+				return cli.Usagef("cannot use the bucket %q: --s3-bucket requires --s3-endpoint", o.bucket)
 			}
 			if !slices.Contains([]string{"pulled", "used", "all"}, o.reclaim) {
 				return cli.Usagef("cannot reclaim %q: --reclaim is pulled, used or all", o.reclaim)

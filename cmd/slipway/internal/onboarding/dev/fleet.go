@@ -223,7 +223,7 @@ func (f *devFleet) runAgent(ctx, fleet context.Context) error {
 		ContainServices:  true,
 		OTLPEndpoint:     f.opt.otlp,
 		NoPrivateEngines: f.opt.noEngines,
-		NoStop:           "it is a part of `slipway dev`; press Ctrl-C there, or send SIGTERM to let its steps run on",
+		NoStop:           "it is a part of `slipway dev`; press Ctrl-C there, or send SIGTERM to leave its steps running",
 		CancelOnStop:     func() bool { return !cli.Terminated(fleet) },
 		Ready:            f.host.tell,
 	}, identity, f.log.With("part", "agent")))

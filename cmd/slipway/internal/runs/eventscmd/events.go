@@ -50,7 +50,7 @@ list starts at the oldest of the latest 100,000 events. Older events are read fr
 		Args: cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.limit < 1 {
-				return cli.Usagef("--limit takes 1 or more")
+				return cli.Usagef("--limit must be 1 or more")
 			}
 			if env.Output == "json" || env.Output == "yaml" {
 				if f.follow {

@@ -50,7 +50,7 @@ was printed in pieces or is longer than 16 KiB.`,
 				return err
 			}
 			if cmd.Flags().Changed("from") && (o.log.From < 1 || o.log.Tail > 0 || ref.Step == "") {
-				return cli.Usagef("--from takes the number of a line, the first is 1, in the log of one step, and goes without --tail")
+				return cli.Usagef("--from takes a line number, starting at 1, in the log of one step, and cannot be used with --tail")
 			}
 			if o.service != "" && (ref.Step == "" || o.log.From > 0 || o.timestamps) {
 				return cli.Usagef("--service needs one step, as in latest/test, and cannot be used with --from or --timestamps")

@@ -107,7 +107,7 @@ func submit(ctx context.Context, env *cli.Env, f options, args []string) error {
 	}
 	run := res.GetRun()
 	if res.GetExisted() && !env.Quiet {
-		fmt.Fprintf(env.Err, "note: run %s was started with the same --idempotency-key before; this starts none\n", run.GetId())
+		fmt.Fprintf(env.Err, "note: run %s was started with the same --idempotency-key before; no new run is started\n", run.GetId())
 	}
 	explainRelease(ctx, env, f, args, run)
 	if f.follow {
@@ -176,7 +176,7 @@ func submitRequest(ctx context.Context, env *cli.Env, f options, args []string) 
 		return nil, cli.Usagef("name the commit by --sha or by --ref, not both")
 	}
 	if f.local && (f.sha != "" || f.ref != "" || f.repo != "") {
-		return nil, cli.Usagef("--local ships this work tree; it does not go with --sha, --ref or --repo")
+		return nil, cli.Usagef("--local uploads this work tree; it cannot be used with --sha, --ref or --repo")
 	}
 	var tree *worktree.Tree
 	if f.file == "" || f.repo == "" || len(f.sha) < 40 { // else nothing of this folder is wanted
@@ -212,7 +212,7 @@ func chooseWorkflow(ctx context.Context, env *cli.Env, req *pb.SubmitRunRequest,
 		return setWorkflow(req, tree.NameOf(f.file), text)
 	}
 	if tree == nil {
-		return cli.Usagef("what shall run? Name a --file, or go to a git work tree with .slipway/*.yaml")
+		return cli.Usagef("no workflow to run: pass --file, or go to a git work tree with .slipway/*.yaml")
 	}
 	name := ""
 	if len(args) > 0 {

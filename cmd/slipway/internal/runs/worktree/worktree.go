@@ -52,7 +52,7 @@ func Read(ctx context.Context, dir, rev string) (*Tree, error) {
 		return nil, errors.New("cannot find git: install it, or use --file with a workflow that needs no checkout")
 	}
 	if err != nil && strings.Contains(err.Error(), "dubious ownership") {
-		return nil, cli.Usagef("cannot use the git work tree here, since it is another user's: %w", err)
+		return nil, cli.Usagef("cannot use the git work tree here, because another user owns it: %w", err)
 	}
 	if err != nil {
 		return nil, nil
@@ -214,7 +214,7 @@ func (t *Tree) workflows(ctx context.Context, dir string, local bool) ([]string,
 	if local || t.SHA == "" {
 		files, err := os.ReadDir(filepath.Join(t.Root, dir))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("cannot look for workflows: %w", err)
+			return nil, fmt.Errorf("cannot search for workflows: %w", err)
 		}
 		for _, f := range files {
 			all = append(all, dir+"/"+f.Name())
