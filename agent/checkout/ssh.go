@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/internal/base/shellword"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -61,7 +62,7 @@ func (r *remote) addSSH(env []string) ([]string, error) {
 		key := write(fmt.Sprint("key-", i), strings.ReplaceAll(strings.TrimSpace(c.SSHKey), "\r\n", "\n")+"\n")
 		hosts := write(fmt.Sprint("known-hosts-", i), c.KnownHosts+"\n")
 		script += fmt.Sprintf("%s*) exec ssh %s -i %s -o %s \"$@\" ;;\n",
-			shellQuote(sshTarget(c.URL)), sshOptions, shellQuote(key), shellQuote(`UserKnownHostsFile="`+hosts+`"`))
+			shellword.Quote(sshTarget(c.URL)), sshOptions, shellword.Quote(key), shellword.Quote(`UserKnownHostsFile="`+hosts+`"`))
 	}
 	script += "esac\n"
 	if r.access.Restricted {
@@ -79,7 +80,7 @@ func (r *remote) addSSH(env []string) ([]string, error) {
 		}
 	}
 	// Through sh, because /run is often mounted noexec.
-	return append(env, "GIT_SSH_VARIANT=ssh", "GIT_SSH_COMMAND=sh "+shellQuote(path)), nil
+	return append(env, "GIT_SSH_VARIANT=ssh", "GIT_SSH_COMMAND=sh "+shellword.Quote(path)), nil
 }
 
 // sshTarget renders a URL prefix in the form that the script compares.
@@ -91,5 +92,3 @@ func sshTarget(prefix string) string {
 	}
 	return host + " " + port + "/" + path
 }
-
-func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

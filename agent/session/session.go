@@ -389,6 +389,8 @@ func (s *Session) Offer(ctx context.Context, executors []string) error {
 }
 
 // Declare replaces the agent's capabilities and tags. The session and its attempts are unaffected.
+//
+// Deprecated: The agent no longer calls it. It remains for programs that use a released version.
 func (s *Session) Declare(ctx context.Context, capabilities []ci.Capability, tags map[string]string) error {
 	return s.update(ctx, func() {
 		s.cfg.Agent.Capabilities = capabilities

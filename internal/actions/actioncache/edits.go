@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/internal/actions/jobendpoint"
+	"github.com/slipway-ci/slipway/internal/base/shellword"
 )
 
 // noForgeURL is github.server_url for a run without a forge. GitHub's clients treat a name below localhost like github.com.
@@ -56,7 +57,7 @@ func UseOwnToken(env map[string]string, jobToken, apiURL string) {
 
 // insteadOf returns an entry of GIT_CONFIG_PARAMETERS, which all versions of git read.
 func insteadOf(replacement, prefix string) string {
-	return "'" + strings.ReplaceAll("url."+replacement+".insteadOf="+prefix, "'", `'\''`) + "'"
+	return shellword.Quote("url." + replacement + ".insteadOf=" + prefix)
 }
 
 // edits are the changes that an action needs to run outside GitHub.

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/slipway-ci/slipway/internal/base/shellword"
 )
 
 var (
@@ -137,7 +139,7 @@ func (t *Starter) runOnce(manager packageManager, pkg packageJSON, script string
 	case strings.Contains(script, "ng test"):
 		flags = " --watch=false"
 	case watchFlag.MatchString(script):
-		t.Test = "npx -c '" + strings.ReplaceAll(strings.TrimSpace(watchFlag.ReplaceAllString(script, "")), "'", `'\''`) + "'"
+		t.Test = "npx -c " + shellword.Quote(strings.TrimSpace(watchFlag.ReplaceAllString(script, "")))
 	}
 	if flags != "" && manager.name == "npm" {
 		t.Test += " --"

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/internal/base/freeport"
+	"github.com/slipway-ci/slipway/internal/base/shellword"
 )
 
 // guestTimeout ends a boot or a script that hangs. Emulation is about 15 times slower than the host.
@@ -101,7 +102,7 @@ func (g *guest) reboot(t *testing.T) {
 }
 
 func (g *guest) command(ctx context.Context, script string) *exec.Cmd {
-	quoted := "'" + strings.ReplaceAll(script, "'", `'\''`) + "'"
+	quoted := shellword.Quote(script)
 	cmd := exec.CommandContext(ctx, "ssh", g.ssh...)
 	cmd.Args = append(cmd.Args, "bash", "--norc", "-euo", "pipefail", "-c", quoted)
 	return cmd

@@ -18,6 +18,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/coordinatord"
 	"github.com/slipway-ci/slipway/cmd/slipway/settings"
 	"github.com/slipway-ci/slipway/deploy"
+	"github.com/slipway-ci/slipway/internal/base/shellword"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/program"
 )
@@ -224,5 +225,5 @@ func quote(text string) string {
 	if strings.Trim(text, plain) == "" {
 		return text
 	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	return shellword.Quote(text)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/delivery/previewview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // Command returns `slipway repo`.
@@ -154,7 +155,7 @@ Any other URL is polled with plain git and the tenant's "slipway credential".
 	fl.StringSliceVar(&jobs, "leave-out", nil,
 		"skip these Actions `JOBS`, each as JOB, FILE or FILE:JOB; no gate accepts a run that skips one; linking again keeps this until --leave-out=")
 	fl.StringSliceVar(&tools, "tool-cache", nil,
-		"give Actions jobs the caches of these `TOOLS`: bazel, go, gradle, nx, sccache, turbo; linking again keeps this until --tool-cache=")
+		"give Actions jobs the caches of these `TOOLS`: "+strings.Join(ci.CacheTools(), ", ")+"; linking again keeps this until --tool-cache=")
 	fl.DurationVar(&poll, "poll", 0, "interval between polls (default: 5m with a webhook, else 30s)")
 	fl.BoolVar(&req.NoWebhook, "no-webhook", false, "install no webhook, and rely on polling")
 	fl.StringArrayVar(&req.Protected, "protect", nil, "also protect the refs that match, as in release/* or refs/tags/v* (repeatable)")

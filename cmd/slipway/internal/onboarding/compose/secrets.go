@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
+	"github.com/slipway-ci/slipway/internal/base/shellword"
 	"github.com/slipway-ci/slipway/internal/onboarding/project"
 )
 
@@ -289,7 +290,7 @@ func shellQuote(text string) string {
 	if text == "" || plainWord.MatchString(text) {
 		return text
 	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	return shellword.Quote(text)
 }
 
 // openQuote returns the quotation mark that is open at the end of a script, or "".

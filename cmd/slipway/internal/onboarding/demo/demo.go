@@ -21,6 +21,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/builds/dockerclient"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/onboarding/dev"
+	"github.com/slipway-ci/slipway/internal/base/shellword"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
@@ -248,7 +249,7 @@ func shellWords(args []string) string {
 	for i, a := range args {
 		words[i] = a
 		if strings.ContainsAny(a, " \t*?$'\"") {
-			words[i] = "'" + strings.ReplaceAll(a, "'", `'\''`) + "'"
+			words[i] = shellword.Quote(a)
 		}
 	}
 	return strings.Join(words, " ")

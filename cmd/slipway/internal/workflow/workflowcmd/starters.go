@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/slipway-ci/slipway/internal/base/shellword"
 	"github.com/slipway-ci/slipway/internal/onboarding/project"
 )
 
@@ -118,7 +119,7 @@ func (w *workflowText) step(id string, s *project.Starter, dir string, checkout 
 	case plainPath.MatchString(dir):
 		script = append(script, "cd "+dir)
 	default:
-		script = append(script, "cd './"+strings.ReplaceAll(dir, "'", `'\''`)+"'")
+		script = append(script, "cd "+shellword.Quote("./"+dir))
 	}
 	script = append(script, s.Install...)
 	if s.HasTests {

@@ -9,7 +9,7 @@ import { Table } from "@/components/Table";
 import { count } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import { annotationTone, ReportProblems, useAnnotations } from "./reports";
-import type { RunTabProps } from "./RunPage";
+import type { RunTabProps } from "./tab";
 
 const Markdown = lazy(() => import("./Markdown"));
 

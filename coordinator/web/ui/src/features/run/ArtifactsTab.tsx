@@ -12,7 +12,7 @@ import { Table } from "@/components/Table";
 import { Ago } from "@/components/Time";
 import { bytes } from "@/lib/format";
 import { httpUrl, paths } from "@/lib/paths";
-import type { RunTabProps } from "./RunPage";
+import type { RunTabProps } from "./tab";
 
 /** Returns, for each step, the artifacts of the latest attempt that has any. */
 export function runArtifacts(run: Run): Artifact[] {

@@ -13,7 +13,7 @@ import { actorName, bytes, duration, elapsed, shortId, words } from "@/lib/forma
 import { paths } from "@/lib/paths";
 import { isFinished } from "@/lib/states";
 import { RunList } from "./RunList";
-import type { RunTabProps } from "./RunPage";
+import type { RunTabProps } from "./tab";
 
 export function CompareTab({ run, item }: RunTabProps) {
   return <div className="run-scroll stack">{item ? <Comparison run={run} otherId={item} /> : <Candidates run={run} />}</div>;

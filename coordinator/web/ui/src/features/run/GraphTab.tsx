@@ -8,7 +8,7 @@ import { paths } from "@/lib/paths";
 import { isActive, isFailed, toneOf } from "@/lib/states";
 import { edge, gap, node, pitch } from "./geometry";
 import { layOut, place, type Place } from "./graph";
-import type { RunTabProps } from "./RunPage";
+import type { RunTabProps } from "./tab";
 import { stepInterval, stepName } from "./useRun";
 
 /** A taller column shows its failed and running steps first, and counts the rest. */

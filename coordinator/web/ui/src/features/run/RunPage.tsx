@@ -21,17 +21,12 @@ import { RunHeader } from "./RunHeader";
 import { RunWarnings } from "./RunWarnings";
 import { MissingTests } from "./ShardPlans";
 import { StepsTab } from "./StepsTab";
+import type { RunTabProps } from "./tab";
 import { TestsTab, useTestProblems } from "./TestsTab";
 import { TimelineTab } from "./TimelineTab";
 import { useRun } from "./useRun";
 import { WorkflowTab } from "./WorkflowTab";
 import "./run.css";
-
-export interface RunTabProps {
-  run: Run;
-  /** The path segment after the tab's. */
-  item: string | undefined;
-}
 
 /** The tabs of a run, at /runs/RUN/ID. The first is the default. */
 const tabs: { id: string; title: string; view: ComponentType<RunTabProps>; count?: (run: Run) => number }[] = [

@@ -12,7 +12,7 @@ import { paths } from "@/lib/paths";
 import { isFailed, toneOf } from "@/lib/states";
 import { GroupRow } from "./GroupRow";
 import { combinationName, groupRows, jobsOf } from "./groups";
-import type { RunTabProps } from "./RunPage";
+import type { RunTabProps } from "./tab";
 import { StepPanel } from "./StepPanel";
 import { stepInterval, stepName, stepOfInterest } from "./useRun";
 import { VirtualList } from "./VirtualList";

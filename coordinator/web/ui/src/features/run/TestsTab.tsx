@@ -12,7 +12,7 @@ import { useFilters } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { isFailed } from "@/lib/states";
 import { ReportProblems, resultClient, useReports } from "./reports";
-import type { RunTabProps } from "./RunPage";
+import type { RunTabProps } from "./tab";
 import { ShardPlanCard } from "./ShardPlans";
 
 /** Counts the failed and missing tests of the latest attempts. Only a run with a failed step or shards is worth reading its reports for. */

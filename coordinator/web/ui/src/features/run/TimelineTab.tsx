@@ -12,7 +12,7 @@ import { paths } from "@/lib/paths";
 import { isFinished, toneOf } from "@/lib/states";
 import { PathSummary, Segments } from "./CriticalPath";
 import { isNotable, partCost, partName } from "./preparation";
-import type { RunTabProps } from "./RunPage";
+import type { RunTabProps } from "./tab";
 import { stepInterval, stepName } from "./useRun";
 import { VirtualList } from "./VirtualList";
 

@@ -8,7 +8,7 @@ import { Table } from "@/components/Table";
 import { Yaml } from "@/components/Yaml";
 import { actorName, words } from "@/lib/format";
 import { paths } from "@/lib/paths";
-import type { RunTabProps } from "./RunPage";
+import type { RunTabProps } from "./tab";
 
 export function WorkflowTab({ run }: RunTabProps) {
   const workflow = useQuery(WorkflowService.method.getRunWorkflow, { run: run.id }, { refetchOnWindowFocus: false });

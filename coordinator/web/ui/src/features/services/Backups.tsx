@@ -11,7 +11,7 @@ import { StatusBadge, WithCode } from "@/components/Status";
 import { Table } from "@/components/Table";
 import { Ago, ExactTime } from "@/components/Time";
 import { bytes, shortId, words } from "@/lib/format";
-import type { SectionProps } from "./EnvironmentTab";
+import type { SectionProps } from "./section";
 import { Outcome } from "./Outcome";
 import { BackupState } from "./Parts";
 

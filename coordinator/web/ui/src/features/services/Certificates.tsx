@@ -15,7 +15,7 @@ import { ExactTime } from "@/components/Time";
 import { toast } from "@/components/Toasts";
 import { sentence, words } from "@/lib/format";
 import type { Tone } from "@/lib/states";
-import type { SectionProps } from "./EnvironmentTab";
+import type { SectionProps } from "./section";
 
 const tones: Record<string, Tone> = { valid: "success", expiring: "warning", expired: "danger", failed: "danger" };
 

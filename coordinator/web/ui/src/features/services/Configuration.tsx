@@ -6,7 +6,7 @@ import { Card, Facts } from "@/components/Layout";
 import { Loaded } from "@/components/States";
 import { useFilters } from "@/lib/hooks";
 import { Changes } from "./Changes";
-import type { SectionProps } from "./EnvironmentTab";
+import type { SectionProps } from "./section";
 
 export function Configuration({ target, service }: SectionProps) {
   const [filter, setFilters] = useFilters();

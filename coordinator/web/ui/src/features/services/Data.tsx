@@ -11,7 +11,7 @@ import { Table } from "@/components/Table";
 import { shortImage } from "@/lib/format";
 import { AwsResources } from "./AwsResources";
 import { Backups } from "./Backups";
-import type { SectionProps } from "./EnvironmentTab";
+import type { SectionProps } from "./section";
 import { Outcome } from "./Outcome";
 import { Volumes } from "./Volumes";
 

@@ -37,12 +37,8 @@ import { useOverview } from "./overview";
 import { Processes } from "./Processes";
 import { RollbackButton } from "./RollbackDialog";
 import { Rollout } from "./Rollout";
+import type { SectionProps } from "./section";
 import { Warnings } from "./Warnings";
-
-export interface SectionProps {
-  target: ServiceKey;
-  service: Service;
-}
 
 /** The sections at /services/SERVICE/environments/ENVIRONMENT/ID. */
 const sections: { id: string; title: string; view: ComponentType<SectionProps> }[] = [

@@ -18,7 +18,7 @@ import { useFilters } from "@/lib/hooks";
 import { paths, type ServiceKey } from "@/lib/paths";
 import { Canary } from "./Automation";
 import { Changes } from "./Changes";
-import type { SectionProps } from "./EnvironmentTab";
+import type { SectionProps } from "./section";
 import { RollbackDialog } from "./RollbackDialog";
 
 export function History({ target, service }: SectionProps) {

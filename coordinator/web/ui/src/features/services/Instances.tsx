@@ -8,7 +8,7 @@ import { Ago } from "@/components/Time";
 import { sentence, shortId, words } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import { Egress } from "./Egress";
-import type { SectionProps } from "./EnvironmentTab";
+import type { SectionProps } from "./section";
 
 const roles: Record<string, string> = {
   before: "Runs the before command",

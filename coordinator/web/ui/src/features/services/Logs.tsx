@@ -9,7 +9,7 @@ import { count, sentence, shortId } from "@/lib/format";
 import { useFilters, usePreference } from "@/lib/hooks";
 import type { ServiceKey } from "@/lib/paths";
 import { serviceArgs } from "./dialogs";
-import type { SectionProps } from "./EnvironmentTab";
+import type { SectionProps } from "./section";
 import { type Line, maxLines, useServiceLog } from "./useServiceLog";
 
 export function Logs({ target, service }: SectionProps) {

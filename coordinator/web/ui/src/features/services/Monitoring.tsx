@@ -9,7 +9,7 @@ import { Loaded } from "@/components/States";
 import { Table } from "@/components/Table";
 import { bytes, count, sentence } from "@/lib/format";
 import { useFilters } from "@/lib/hooks";
-import type { SectionProps } from "./EnvironmentTab";
+import type { SectionProps } from "./section";
 import { Warnings } from "./Warnings";
 
 const ranges: [seconds: string, name: string][] = [

@@ -17,7 +17,7 @@ import { actorName, sentence } from "@/lib/format";
 import { useFilters } from "@/lib/hooks";
 import { paths, type ServiceKey } from "@/lib/paths";
 import { serviceArgs } from "./dialogs";
-import type { SectionProps } from "./EnvironmentTab";
+import type { SectionProps } from "./section";
 
 const live = { refetchInterval: 2000 };
 

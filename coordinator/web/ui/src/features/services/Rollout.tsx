@@ -11,7 +11,7 @@ import { paths } from "@/lib/paths";
 import { toneOf } from "@/lib/states";
 import { Canary } from "./Automation";
 import { CancelRolloutDialog } from "./dialogs";
-import type { SectionProps } from "./EnvironmentTab";
+import type { SectionProps } from "./section";
 
 /** The phases in order. One with a setting is shown only if the configuration has it. */
 const phases = [

@@ -11,7 +11,7 @@ import { Badge } from "@/components/Status";
 import { Table } from "@/components/Table";
 import { Elapsed, ExactTime } from "@/components/Time";
 import { bytes, words } from "@/lib/format";
-import type { SectionProps } from "./EnvironmentTab";
+import type { SectionProps } from "./section";
 import { Outcome } from "./Outcome";
 
 const pathOf = ({ environment, service, name }: Volume) => `${environment}/${service}/${name}`;

@@ -201,7 +201,7 @@ export function LinkDialog({ tenant, repo, onClose, onLinked }: LinkProps) {
         label="Tool caches for Actions jobs"
         placeholder="go turbo"
         defaultValue={repo?.toolCache.join(" ")}
-        hint="Any of bazel, go, gradle, nx, sccache and turbo."
+        hint="The same names as in a step's tool_cache, separated by spaces."
       />
       <Checkbox
         name="poll"
