@@ -1,22 +1,23 @@
 package cache
 
-import "hash"
+import (
+	"hash"
+	"sync"
+)
 
 // signer computes an archive's signature concurrently with the file operations. Without SHA instructions in
-// the CPU, hashing takes a third of a restore.
+// the CPU, hashing takes a quarter of a restore.
 type signer struct {
-	mac     hash.Hash
-	filling []byte
-	// spare delivers the other buffer once it is hashed.
-	spare chan []byte
+	mac hash.Hash
+	// One buffer is filled while the other is hashed.
+	filling, full []byte
+	hashing       sync.WaitGroup
 }
 
 const signerBuffer = 2 << 20
 
 func newSigner(mac hash.Hash) *signer {
-	s := &signer{mac: mac, filling: make([]byte, 0, signerBuffer), spare: make(chan []byte, 1)}
-	s.spare <- make([]byte, 0, signerBuffer)
-	return s
+	return &signer{mac: mac, filling: make([]byte, 0, signerBuffer), full: make([]byte, 0, signerBuffer)}
 }
 
 func (s *signer) Write(p []byte) (int, error) {
@@ -28,18 +29,14 @@ func (s *signer) Write(p []byte) (int, error) {
 }
 
 func (s *signer) flush() {
-	full := s.filling
-	s.filling = <-s.spare
-	go func() {
-		s.mac.Write(full)
-		s.spare <- full[:0]
-	}()
+	s.hashing.Wait()
+	s.filling, s.full = s.full[:0], s.filling
+	s.hashing.Go(func() { s.mac.Write(s.full) })
 }
 
 // sum returns the signature of everything written so far.
 func (s *signer) sum() []byte {
 	s.flush()
-	hashed := <-s.spare
-	s.spare <- hashed
+	s.hashing.Wait()
 	return s.mac.Sum(nil)
 }

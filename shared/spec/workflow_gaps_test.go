@@ -148,7 +148,7 @@ func TestMistakesWithVariablesWorkdirAndServiceConditions(t *testing.T) {
 		`if: github.actor == "x"`:                      "use run.actor",
 		`queue: "${{ run.actor }}"`:                    "chosen by the user who pushes",
 		`workdir: /src`:                                "workdir must be relative",
-		`workdir: ../x`:                                "workdir cannot hold ..",
+		`workdir: ../x`:                                "workdir cannot contain ..",
 		`workdir: $HOME/x`:                             "$HOME in workdir is not expanded",
 		`workdir: "${{ ref.name }}"`:                   "chosen by the user who pushes",
 		`workdir: a, checkout: false`:                  "the workspace of step a is empty",

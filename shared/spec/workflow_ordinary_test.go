@@ -47,7 +47,7 @@ func TestMessagesForOrdinaryMistakes(t *testing.T) {
 		"retry: { on: oom, resources: { memory: 4096 } }":          "memory is only 4096 bytes",
 		"services: { image: 'db:1', resources: { memory: 512 } }":  "give it a unit",
 		"resources: { memory: 536870912, disk: 0 }":                "",
-		"cancel: { signal: 11 }":                                   "no signal 11",
+		"cancel: { signal: 11 }":                                   "unknown signal 11",
 		"queue_timeout: 1 month":                                   "in days or weeks",
 		"artifacts: [*none]":                                       "not a list",
 		"matrix: { v: [[a, b], [c, d]] }":                          "not a list",

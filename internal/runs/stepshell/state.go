@@ -1,12 +1,13 @@
 package stepshell
 
 import (
-	"bytes"
 	"os"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/slipway-ci/slipway/internal/base/shellword"
 )
 
 // stateAssignment begins the command line of a shell that has the prelude.
@@ -97,7 +98,7 @@ func parseState(text string, initial []string) *scriptState {
 // assignment returns NAME=VALUE as a line of shell code.
 func assignment(entry string) string {
 	name, value, _ := strings.Cut(entry, "=")
-	return name + "='" + string(bytes.ReplaceAll([]byte(value), []byte("'"), []byte(`'\''`))) + "'\n"
+	return name + "=" + shellword.Quote(value) + "\n"
 }
 
 // stateOfProcess returns the state of the program that a script has started last, or nil.
