@@ -34,7 +34,7 @@ type accountKey struct{ image, user, home, caches string }
 
 // account resolves the image's user. It reads the image only if the user is a name or the step
 // has a cache that depends on the user, and then only once.
-func (r *Runtime) account(ctx context.Context, s runtime.Spec, img found) (account, error) {
+func (r *Runtime) account(ctx context.Context, s runtime.Spec, img localImage) (account, error) {
 	a := account{owner: img.user, home: cmp.Or(homeIn(s.Env), img.home)}
 	uid, _, numeric := parseUser(img.user)
 	var caches []string
@@ -53,7 +53,7 @@ func (r *Runtime) account(ctx context.Context, s runtime.Spec, img found) (accou
 	if known, ok := r.accounts.Load(key); ok {
 		return known.(account), nil
 	}
-	ctx, cancel := r.patient(ctx)
+	ctx, cancel := r.withRequestTimeout(ctx)
 	defer cancel()
 	if err := r.withFiles(ctx, img.id, func(name string) error { return r.readAccount(ctx, name, &a, caches) }); err != nil {
 		return a, infra(err, "look up the user of image %s", s.Image)
@@ -68,9 +68,9 @@ func (r *Runtime) withFiles(ctx context.Context, image string, read func(name st
 	// Sweep treats it as a sandbox, and so removes one that a crashed agent left.
 	name := sandboxPrefix + strings.ToLower(rand.Text())
 	r.pool.mu.Lock()
-	r.pool.ours[name] = &sandbox{}
+	r.pool.tracked[name] = &sandbox{}
 	r.pool.mu.Unlock()
-	defer r.disown(name)
+	defer r.untrackSandbox(name)
 	cfg := &container.Config{
 		Image: image, Entrypoint: []string{"/never-started"},
 		Labels: map[string]string{LabelCluster: r.cfg.Cluster, LabelAgent: string(r.cfg.Agent), LabelSandbox: name},
@@ -79,7 +79,7 @@ func (r *Runtime) withFiles(ctx context.Context, image string, read func(name st
 	if err == nil {
 		err = read(name)
 	}
-	short, cancel := context.WithTimeout(context.WithoutCancel(ctx), errandEnd)
+	short, cancel := context.WithTimeout(context.WithoutCancel(ctx), helperCleanupTimeout)
 	defer cancel()
 	_ = r.removeContainer(short, name) // Sweep tries again
 	return err
@@ -135,9 +135,9 @@ func (a account) mounts(mounts []runtime.Mount) []runtime.Mount {
 	return mounts
 }
 
-// giveParents creates the directories above the caches for the image's user. The engine would
+// createCacheParents creates the directories above the caches for the image's user. The engine would
 // create them for root, and a cache at ~/.cache/go-build would make ~/.cache unwritable.
-func (r *Runtime) giveParents(ctx context.Context, s runtime.Spec, id string, a account) {
+func (r *Runtime) createCacheParents(ctx context.Context, s runtime.Spec, id string, a account) {
 	if len(a.parents) == 0 {
 		return
 	}

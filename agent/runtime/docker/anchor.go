@@ -24,7 +24,7 @@ func (r *Runtime) StartAnchor(ctx context.Context, name, namespace, nameServer s
 		cfg.User = "0"
 		cfg.Entrypoint = []string{"/slipway-init", stepinit.AnchorVerb, target}
 		host.CapAdd = []string{"SYS_ADMIN"} // for setns, after which the init drops it
-		host.SecurityOpt = append(host.SecurityOpt, r.readsHost()...)
+		host.SecurityOpt = append(host.SecurityOpt, r.selinuxOptions()...)
 		host.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: namespace, Target: target}}
 		host.NetworkMode = network.NetworkNone
 		host.DNS = []string{nameServer}

@@ -14,14 +14,14 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Delete deletes a folder of the host as root of a container: steps leave what an agent of
-// another user cannot.
+// Delete removes a host directory as root, through a helper container. Steps leave files that a
+// non-root agent cannot delete.
 func (r *Runtime) Delete(ctx context.Context, path string) error {
 	return r.asRoot(ctx, "delete "+path, []string{stepinit.DeleteVerb, "/in/" + filepath.Base(path)}, bind(filepath.Dir(path), "/in"))
 }
 
-// Give gives folders of the host with all that is in them to the agent's user, as root of a
-// container: steps leave what an agent of another user cannot read.
+// Give recursively changes the owner of host directories to the agent's user, through a helper
+// container. Steps leave files that a non-root agent cannot read.
 func (r *Runtime) Give(ctx context.Context, dirs ...string) error {
 	var mounts []mount.Mount
 	for i, dir := range dirs {
@@ -31,19 +31,19 @@ func (r *Runtime) Give(ctx context.Context, dirs ...string) error {
 }
 
 func bind(source, target string) mount.Mount {
-	// What a step has mounted in there is not its own.
+	// Exclude submounts: what a step has mounted below source does not belong to the step.
 	return mount.Mount{Type: mount.TypeBind, Source: source, Target: target, BindOptions: &mount.BindOptions{NonRecursive: true}}
 }
 
-// asRoot has slipway-init do something, named by what, as root of a container that sees
-// nothing but the mounts.
+// asRoot runs slipway-init with args as root, in a container that sees only mounts. what describes
+// the action in errors.
 func (r *Runtime) asRoot(ctx context.Context, what string, args []string, mounts ...mount.Mount) error {
-	code, said, err := r.errand(ctx, what, args, &container.Config{User: "0:0"}, &container.HostConfig{
-		UsernsMode:  "host", // the root of another user namespace is nobody on the host
+	code, lastLine, err := r.runHelper(ctx, what, args, &container.Config{User: "0:0"}, &container.HostConfig{
+		UsernsMode:  "host", // root of a remapped user namespace is unprivileged on the host
 		NetworkMode: network.NetworkNone, Mounts: mounts,
 	})
 	if err == nil && code != 0 {
-		err = infra(ci.Errorf(ci.Internal, "%s", said), "%s as root", what)
+		err = infra(ci.Errorf(ci.Internal, "%s", lastLine), "%s as root", what)
 	}
 	return err
 }

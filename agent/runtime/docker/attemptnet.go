@@ -44,7 +44,7 @@ func (r *Runtime) childLabels(s runtime.Spec) map[string]string {
 
 // createAttemptNetwork creates the network of an attempt unless it exists.
 func (r *Runtime) createAttemptNetwork(ctx context.Context, s runtime.Spec) error {
-	ctx, cancel := r.patient(ctx)
+	ctx, cancel := r.withRequestTimeout(ctx)
 	defer cancel()
 	select {
 	case r.subnetTurn <- struct{}{}:

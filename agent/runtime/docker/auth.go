@@ -27,7 +27,7 @@ const (
 
 // login is what a pull presents to a registry.
 type login struct {
-	encoded string // as the engine wants it; empty is anonymous
+	encoded string // in the engine's RegistryAuth format; empty is anonymous
 	user    string
 	tenant  bool   // it is the tenant's, or the step may use no other
 	problem string // why the host's login could not be read

@@ -18,27 +18,26 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// BenchmarkStep measures a step, from Prepare until its exit is known and until
-// nothing of it remains, beside its floors: the calls that no container does
-// without, on no network and on a bridge. All take turns: only ratios count. Each
-// step finds a warm sandbox, as with pauses between steps.
+// BenchmarkStep measures a step from Prepare to its exit and to its removal. The baselines are the
+// minimal engine requests for a container, without a network and on a bridge. The cases alternate,
+// and only their ratios are meaningful. Each step gets an idle sandbox, as it would with pauses
+// between steps.
 func BenchmarkStep(b *testing.B) {
-	bed := newBed(b, 1)
+	bed := newBenchFixture(b, 1)
 	for range b.N {
-		bed.floor("none", "none")
-		bed.floor("bridge", bed.network)
+		bed.baseline("none", "none")
+		bed.baseline("bridge", bed.network)
 		bed.warm(1)
 		bed.step("warm", bed.pooled)
-		bed.warm(1) // or the pool is tended beside what is measured
+		bed.warm(1) // keeps pool maintenance out of the measurement
 		bed.step("direct", bed.direct)
 	}
 	bed.report()
 }
 
-// BenchmarkSeries measures ten steps without a pause between them, for which the
-// pool is filled beside them.
+// BenchmarkSeries measures ten consecutive steps, while the pool refills in the background.
 func BenchmarkSeries(b *testing.B) {
-	bed := newBed(b, 4)
+	bed := newBenchFixture(b, 4)
 	for range b.N {
 		bed.warm(4)
 		for _, kind := range []string{"none", "bridge", "direct", "pooled"} {
@@ -46,9 +45,9 @@ func BenchmarkSeries(b *testing.B) {
 			for range 10 {
 				switch kind {
 				case "none":
-					bed.floor("one none", "none")
+					bed.baseline("one none", "none")
 				case "bridge":
-					bed.floor("one bridge", bed.network)
+					bed.baseline("one bridge", bed.network)
 				case "pooled":
 					bed.step("one pooled", bed.pooled)
 				case "direct":
@@ -61,7 +60,7 @@ func BenchmarkSeries(b *testing.B) {
 	bed.report()
 }
 
-type bed struct {
+type benchFixture struct {
 	*testing.B
 	api            *client.Client
 	network        string
@@ -69,16 +68,16 @@ type bed struct {
 	times          map[string][]time.Duration
 }
 
-func newBed(b *testing.B, sandboxes int) *bed {
+func newBenchFixture(b *testing.B, sandboxes int) *benchFixture {
 	runtimetest.NeedImage(b)
 	api, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
 	if err != nil {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { _ = api.Close() })
-	cfg := fleet()
+	cfg := newConfig()
 	cfg.Network = "slipway-bench-" + random()[:8]
-	x := &bed{B: b, api: api, network: cfg.Network, times: map[string][]time.Duration{}}
+	x := &benchFixture{B: b, api: api, network: cfg.Network, times: map[string][]time.Duration{}}
 	x.direct = open(b, cfg)
 	cfg.Agent, cfg.Sandboxes = "pooled", sandboxes
 	x.pooled = open(b, cfg)
@@ -88,24 +87,24 @@ func newBed(b *testing.B, sandboxes int) *bed {
 	return x
 }
 
-func (b *bed) note(what string, d time.Duration) { b.times[what] = append(b.times[what], d) }
+func (b *benchFixture) note(what string, d time.Duration) { b.times[what] = append(b.times[what], d) }
 
-// report prints the medians, and each as a share of the floor without network.
-func (b *bed) report() {
+// report prints the medians, also relative to the baseline without a network.
+func (b *benchFixture) report() {
 	p50 := map[string]float64{}
 	for what, all := range b.times {
 		slices.Sort(all)
 		p50[what] = float64(all[len(all)/2].Microseconds()) / 1000
 	}
 	if b.N == 1 {
-		return // the framework's try
+		return // the testing package's trial run
 	}
 	floor := cmp.Or(p50["none exit"], p50["ten none"])
 	var table strings.Builder
 	for _, what := range slices.Sorted(maps.Keys(p50)) {
 		fmt.Fprintf(&table, "%-18s p50 %7.1f ms, %.2f of the floor, n=%d\n", what, p50[what], p50[what]/floor, len(b.times[what]))
 	}
-	fmt.Print("\n" + table.String()) // b.Log cuts it
+	fmt.Print("\n" + table.String()) // b.Log would truncate it
 	if p50["none exit"] > 0 {
 		b.ReportMetric(p50["warm exit"]/p50["none exit"], "warm/none")
 	} else {
@@ -113,9 +112,9 @@ func (b *bed) report() {
 	}
 }
 
-func (b *bed) warm(n int) { warm(b, b.pooled, n) }
+func (b *benchFixture) warm(n int) { warm(b, b.pooled, n) }
 
-func (b *bed) step(what string, r *docker.Runtime) {
+func (b *benchFixture) step(what string, r *docker.Runtime) {
 	begin := time.Now()
 	h, err := r.Prepare(b.Context(), runtime.Spec{
 		Attempt: ci.AttemptID("bench-" + random()), Image: runtimetest.Image, Pull: ci.PullNever, Dir: b.TempDir(), Script: "echo hi",
@@ -144,7 +143,7 @@ func (b *bed) step(what string, r *docker.Runtime) {
 	b.note(what, time.Since(begin))
 }
 
-func (b *bed) floor(what, network string) {
+func (b *benchFixture) baseline(what, network string) {
 	begin := time.Now()
 	c, err := b.api.ContainerCreate(b.Context(), &container.Config{Image: runtimetest.Image, Cmd: []string{"/bin/sh", "-c", "echo hi"}},
 		&container.HostConfig{NetworkMode: container.NetworkMode(network)}, nil, nil, "")

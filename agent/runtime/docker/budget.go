@@ -9,8 +9,9 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// openBudgets finds out whether a step with a Docker socket can share its limits
-// with what it starts there. An engine elsewhere, or of a user, has other groups than this host.
+// openBudgets enables budgets: cgroups in which a step shares its limits with the containers that
+// it starts through its Docker socket. Remote and rootless engines use other cgroups than the
+// agent, and get none.
 func (r *Runtime) openBudgets(ctx context.Context, info Info) {
 	if info.Rootless || !strings.HasPrefix(r.api().DaemonHost(), "unix://") {
 		r.cfg.Log.Debug("containers started through a step's Docker socket do not count towards the step's resource limits", "driver", info.Driver)
@@ -24,8 +25,8 @@ func (r *Runtime) openBudgets(ctx context.Context, info Info) {
 	r.budget.Store(b)
 }
 
-// CgroupParent is the control group for all containers of an attempt that has a
-// Docker socket; empty where there is none. It is known after Ping.
+// CgroupParent returns the cgroup for all containers of an attempt with a Docker socket, or "" if
+// budgets are unavailable. Call Ping first.
 func (r *Runtime) CgroupParent(id ci.AttemptID) string {
 	if b := r.budget.Load(); b != nil {
 		return b.Parent(id)
@@ -33,8 +34,8 @@ func (r *Runtime) CgroupParent(id ci.AttemptID) string {
 	return ""
 }
 
-// grant makes the control group of a step with a Docker socket.
-func (r *Runtime) grant(ctx context.Context, s runtime.Spec) error {
+// createBudget creates the cgroup of a step with a Docker socket.
+func (r *Runtime) createBudget(ctx context.Context, s runtime.Spec) error {
 	b := r.budget.Load()
 	if b == nil || !s.DockerSocket {
 		return nil
@@ -42,8 +43,8 @@ func (r *Runtime) grant(ctx context.Context, s runtime.Spec) error {
 	return b.Make(ctx, s.Attempt, s.Resources, initThreads)
 }
 
-// revoke deletes the control group; no container is left by then.
-func (r *Runtime) revoke(ctx context.Context, h runtime.Handle) error {
+// removeBudget deletes that cgroup. Its containers must already be removed.
+func (r *Runtime) removeBudget(ctx context.Context, h runtime.Handle) error {
 	b := r.budget.Load()
 	if b == nil || !h.DockerSocket {
 		return nil

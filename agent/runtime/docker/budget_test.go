@@ -18,7 +18,7 @@ import (
 func TestChildrenShareTheStepsBudget(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	if _, err := r.Ping(t.Context()); err != nil {
 		t.Fatal(err)
 	}

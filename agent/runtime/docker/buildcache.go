@@ -12,25 +12,25 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 )
 
-// builds lists the build cache in parts, by their last use.
+// builds lists the build cache, grouped into parts by last use.
 func (r *Runtime) builds(ctx context.Context) ([]runtime.Kept, error) {
 	du, err := r.api().DiskUsage(ctx, types.DiskUsageOptions{Types: []types.DiskUsageObject{types.BuildCacheObject}})
 	if err != nil {
 		return nil, fmt.Errorf("cannot measure the engine's build cache: %w", err)
 	}
-	parts := buildParts(du.BuildCache, r.book.now())
+	parts := buildParts(du.BuildCache, r.ledger.now())
 	for n := range parts {
 		parts[n].Foreign = r.cfg.Reclaim == ReclaimPulled
 	}
 	return parts, nil
 }
 
-// buildParts makes one part of all that was last used in the same second, as what one
-// build leaves is; in the same hour where that is longer than a day ago, for each part is
-// pruned by a call of its own. The part's id is the end of that time.
+// buildParts groups records that were last used in the same second, as those of one build are.
+// Records older than a day are grouped by the hour, because each part costs one prune request. A
+// part's ID is the end of its interval.
 func buildParts(records []*build.CacheRecord, now time.Time) []runtime.Kept {
 	var parts []runtime.Kept
-	place, used := map[string]int{}, buildUses(records)
+	indexByID, used := map[string]int{}, buildUses(records)
 	for _, c := range records {
 		if c.InUse || c.Shared || c.Size == 0 {
 			continue
@@ -41,10 +41,10 @@ func buildParts(records []*build.CacheRecord, now time.Time) []runtime.Kept {
 			span = time.Hour
 		}
 		id := at.UTC().Truncate(span).Add(span).Format(time.RFC3339)
-		n, ok := place[id]
+		n, ok := indexByID[id]
 		if !ok {
 			n = len(parts)
-			place[id] = n
+			indexByID[id] = n
 			parts = append(parts, runtime.Kept{Kind: runtime.KeptBuild, ID: id, Name: "unused since " + id})
 		}
 		parts[n].Bytes += c.Size
@@ -55,12 +55,12 @@ func buildParts(records []*build.CacheRecord, now time.Time) []runtime.Kept {
 	return parts
 }
 
-// buildUses says when each record was last used. One is used with all that was made on
-// it: the engine keeps it for as long.
+// buildUses returns when each record was last used. Using a record also counts for its ancestors,
+// because the engine keeps them as long.
 func buildUses(records []*build.CacheRecord) map[string]time.Time {
 	parents, used := map[string][]string{}, map[string]time.Time{}
 	for _, c := range records {
-		parents[c.ID] = append(c.Parents, c.Parent) //nolint:staticcheck // engines before API 1.42 have but the one
+		parents[c.ID] = append(c.Parents, c.Parent) //nolint:staticcheck // engines before API 1.42 set only Parent
 	}
 	var use func(id string, at time.Time)
 	use = func(id string, at time.Time) {
@@ -82,14 +82,14 @@ func buildUses(records []*build.CacheRecord) map[string]time.Time {
 	return used
 }
 
-// pruneBuilds deletes a part of the build cache, with all that was not used since either:
-// the engine knows no other bound in time.
+// pruneBuilds deletes a part of the build cache and all older parts, because the engine's only time
+// filter is "until".
 func (r *Runtime) pruneBuilds(ctx context.Context, part string) error {
 	since, err := time.Parse(time.RFC3339, part)
 	if err != nil {
 		return fmt.Errorf("invalid build cache ID: %w", err)
 	}
-	unused := filters.Arg("until", r.book.now().Sub(since).String())
+	unused := filters.Arg("until", r.ledger.now().Sub(since).String())
 	if _, err := r.api().BuildCachePrune(ctx, build.CachePruneOptions{All: true, Filters: filters.NewArgs(unused)}); err != nil {
 		return fmt.Errorf("cannot prune the engine's build cache: %w", err)
 	}

@@ -20,8 +20,8 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime/docker"
 )
 
-// built leaves build cache: layers of two files, whose image is deleted.
-func built(t *testing.T, engine *client.Client) {
+// createBuildCache builds an image with two file layers and deletes it, which leaves build cache.
+func createBuildCache(t *testing.T, engine *client.Client) {
 	t.Helper()
 	var source bytes.Buffer
 	w := tar.NewWriter(&source)
@@ -53,11 +53,11 @@ func built(t *testing.T, engine *client.Client) {
 	}
 }
 
-// What was not used for longest goes alone; what was built later stays.
+// Only the least recently used part is pruned. Later builds stay.
 func TestE2EReclaimBuilds(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t)
-	cfg := fleet()
+	cfg := newConfig()
 	cfg.Host, cfg.Reclaim = e2eHost(e.dir), docker.ReclaimUsed
 	r := open(t, cfg)
 	engine, err := client.NewClientWithOpts(client.WithHost(cfg.Host), client.WithAPIVersionNegotiation())
@@ -74,8 +74,8 @@ func TestE2EReclaimBuilds(t *testing.T) {
 		return all
 	}
 	for len(parts()) < 3 { // builds of one second are one part
-		built(t, engine)
-		<-time.After(2 * time.Second) // the engine prunes by its own clock, which goes on meanwhile
+		createBuildCache(t, engine)
+		<-time.After(2 * time.Second) // the engine prunes by its own clock, which keeps advancing
 	}
 	for before := parts(); len(before) > 0; {
 		t.Log(before)

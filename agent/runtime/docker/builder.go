@@ -16,7 +16,7 @@ import (
 const builderImageName = "slipway/builder:1"
 
 // resolveBuilder loads the builder's image unless the engine has it. The image has no digest to report.
-func (r *Runtime) resolveBuilder(ctx context.Context) (found, error) {
+func (r *Runtime) resolveBuilder(ctx context.Context) (localImage, error) {
 	r.dropOrphanedTags(ctx)
 	f, err := r.inspect(ctx, builderImageName)
 	if errdefs.IsNotFound(err) {
@@ -24,7 +24,7 @@ func (r *Runtime) resolveBuilder(ctx context.Context) (found, error) {
 			f, err = r.inspect(ctx, builderImageName)
 		}
 		if err != nil {
-			return found{}, infra(err, "create the image %s", builderImageName)
+			return localImage{}, infra(err, "create the image %s", builderImageName)
 		}
 	}
 	f.digest = ""
@@ -46,25 +46,25 @@ func (r *Runtime) loadBuilderImage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := r.patient(ctx)
+	ctx, cancel := r.withRequestTimeout(ctx)
 	defer cancel()
 	answer, err := r.api().ImageLoad(ctx, bytes.NewReader(saved))
 	if err != nil {
 		return err
 	}
-	return errors.Join(pullEnd(answer.Body), answer.Body.Close())
+	return errors.Join(awaitPull(answer.Body), answer.Body.Close())
 }
 
 // Built notes the images that a build step has named, as Used does. The cluster's registry has them, so
 // disk clean-up treats them like images that the agent has pulled.
 func (r *Runtime) Built(ctx context.Context, before map[string]string) {
-	ctx, cancel := context.WithTimeout(ctx, usedWait)
+	ctx, cancel := context.WithTimeout(ctx, usedTimeout)
 	defer cancel()
 	for name, old := range before {
 		if i, err := r.api().ImageInspect(ctx, name); err == nil && i.ID != old {
-			r.book.mu.Lock()
-			r.book.use(i.ID, true)
-			r.book.mu.Unlock()
+			r.ledger.mu.Lock()
+			r.ledger.noteUseLocked(i.ID, true)
+			r.ledger.mu.Unlock()
 		}
 	}
 }

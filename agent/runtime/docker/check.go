@@ -35,11 +35,11 @@ func (r *Runtime) Check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.init() == "" {
+	if r.initPath() == "" {
 		return r.checkCreation(ctx, s)
 	}
 	args := []string{stepinit.SpeaksVerb, stepinit.Protocol}
-	_, _, err = r.errand(ctx, "check the engine", args, &container.Config{}, &container.HostConfig{NetworkMode: network.NetworkNone})
+	_, _, err = r.runHelper(ctx, "check the engine", args, &container.Config{}, &container.HostConfig{NetworkMode: network.NetworkNone})
 	return err
 }
 
@@ -63,13 +63,13 @@ func (r *Runtime) checkCreation(ctx context.Context, s runtime.Spec) error {
 		return err
 	}
 	cfg := &container.Config{Image: img.id, Entrypoint: []string{"/none"}, Labels: r.childLabels(s)}
-	_, err = r.api().ContainerCreate(ctx, cfg, &container.HostConfig{NetworkMode: network.NetworkNone}, nil, nil, name(s.Attempt))
+	_, err = r.api().ContainerCreate(ctx, cfg, &container.HostConfig{NetworkMode: network.NetworkNone}, nil, nil, containerName(s.Attempt))
 	if err != nil {
 		err = fmt.Errorf("cannot create a container: %w", err)
 	}
 	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkCleanup)
 	defer cancel()
-	return errors.Join(err, r.removeContainer(cleanup, name(s.Attempt)))
+	return errors.Join(err, r.removeContainer(cleanup, containerName(s.Attempt)))
 }
 
 // ReachRegistry asks the registry for the image of s, if Prepare would. It pulls nothing.

@@ -15,7 +15,7 @@ func TestCheckLeavesNothing(t *testing.T) {
 	for name, withInit := range map[string]bool{"with an init": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			cfg := fleet()
+			cfg := newConfig()
 			if !withInit {
 				cfg.Init = ""
 			}
@@ -37,7 +37,7 @@ func TestCheckLeavesNothing(t *testing.T) {
 //test:suite integration
 func TestPreventedStartRunsNothing(t *testing.T) {
 	t.Parallel()
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	for _, prevented := range []bool{true, false} {
 		dir := t.TempDir()
 		h := prepare(t, r, runtime.Spec{

@@ -14,11 +14,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// stuckTries is how often a network or volume that somebody else uses is tried
-// before it is left to a later sweep.
-const stuckTries = 8
+// maxInUseTries limits the tries to remove a network or volume that is in use. A later sweep retries it.
+const maxInUseTries = 8
 
-// children are what a step made through its Docker socket and is still there.
+// children are the Docker objects that a step has created through its Docker socket.
 type children struct {
 	containers []container.Summary
 	networks   []network.Summary
@@ -31,18 +30,18 @@ func (c *children) count() int {
 	return len(c.containers) + len(c.networks) + len(c.volumes) + len(c.services) + len(c.files)
 }
 
-// listChildren lists what carries a label of an attempt: LabelAttempt for all
-// attempts, or with =id for one. The attempts' own containers are among them.
+// listChildren lists this agent's objects that match label: LabelAttempt for all attempts, or
+// LabelAttempt=ID for one. The result includes the steps' own containers.
 func (r *Runtime) listChildren(ctx context.Context, label string) (children, error) {
 	var c children
 	var err error
-	if c.containers, err = r.api().ContainerList(ctx, container.ListOptions{All: true, Filters: r.mine(label)}); err != nil {
+	if c.containers, err = r.api().ContainerList(ctx, container.ListOptions{All: true, Filters: r.agentFilter(label)}); err != nil {
 		return c, fmt.Errorf("cannot list the containers of this agent: %w", err)
 	}
-	if c.networks, err = r.api().NetworkList(ctx, network.ListOptions{Filters: r.mine(label)}); err != nil {
+	if c.networks, err = r.api().NetworkList(ctx, network.ListOptions{Filters: r.agentFilter(label)}); err != nil {
 		return c, fmt.Errorf("cannot list the networks of this agent: %w", err)
 	}
-	volumes, err := r.api().VolumeList(ctx, volume.ListOptions{Filters: r.mine(label)})
+	volumes, err := r.api().VolumeList(ctx, volume.ListOptions{Filters: r.agentFilter(label)})
 	if err != nil {
 		return c, fmt.Errorf("cannot list the volumes of this agent: %w", err)
 	}
@@ -51,9 +50,9 @@ func (r *Runtime) listChildren(ctx context.Context, label string) (children, err
 	return c, err
 }
 
-// removeChildren removes what a step made through its socket, again until nothing
-// is found: what the step asked for just before its socket was closed may appear
-// later. What others use stays, for Sweep.
+// removeChildren removes an attempt's children. It repeats until it finds none, because an object
+// requested just before the socket closed may appear late. Objects that stay in use are left to the
+// supervisor's sweep, which finds them through List.
 func (r *Runtime) removeChildren(ctx context.Context, id ci.AttemptID) error {
 	pause := engineBackoff()
 	for try := 1; ; try++ {
@@ -67,10 +66,10 @@ func (r *Runtime) removeChildren(ctx context.Context, id ci.AttemptID) error {
 		switch {
 		case err == nil:
 			continue
-		case inUse(err) && try >= stuckTries:
+		case inUse(err) && try >= maxInUseTries:
 			r.cfg.Log.Warn("a Docker object that a step created is still in use; its removal is retried later", "attempt", id, "error", err)
 			return nil
-		case !away(ctx, err) && !inUse(err):
+		case !isUnavailable(ctx, err) && !inUse(err):
 			return err
 		}
 		if werr := pause.Sleep(ctx); werr != nil {
@@ -79,19 +78,19 @@ func (r *Runtime) removeChildren(ctx context.Context, id ci.AttemptID) error {
 	}
 }
 
-// inUse tells whether the engine keeps something since somebody uses it, or since it
-// believes so: it miscounts who is on a network now and then, and then keeps an empty
-// one until it is restarted (https://github.com/moby/moby/issues/42119).
+// inUse reports whether the engine refused a removal because it considers the object in use. The
+// engine sometimes miscounts a network's endpoints, and then keeps an empty network until it
+// restarts (https://github.com/moby/moby/issues/42119).
 func inUse(err error) bool {
 	return errdefs.IsConflict(err) || errdefs.IsPermissionDenied(err) && strings.Contains(err.Error(), "has active endpoints") ||
-		strings.Contains(err.Error(), "is in use by") // a swarm has several kinds for it
+		strings.Contains(err.Error(), "is in use by") // a swarm reports this with several error kinds
 }
 
-// removeFound removes services first, which would make their containers anew, and then
-// containers, since they hold the others.
+// removeFound removes swarm services first, because they would recreate their containers.
+// Containers come next, because they use the remaining objects.
 func (r *Runtime) removeFound(ctx context.Context, c children) error {
 	var g errgroup.Group
-	g.SetLimit(removals)
+	g.SetLimit(maxConcurrentRemovals)
 	for _, s := range c.services {
 		g.Go(func() error { return removeSwarm(ctx, s) })
 	}
@@ -105,10 +104,10 @@ func (r *Runtime) removeFound(ctx context.Context, c children) error {
 		return err
 	}
 	for _, n := range c.networks {
-		g.Go(func() error { return r.removeNetworkOf(ctx, n.ID) })
+		g.Go(func() error { return r.removeChildNetwork(ctx, n.ID) })
 	}
 	for _, f := range c.files {
-		g.Go(func() error { return r.removeFile(ctx, f) })
+		g.Go(func() error { return r.removeSwarmFile(ctx, f) })
 	}
 	for _, v := range c.volumes {
 		g.Go(func() error {
@@ -122,8 +121,9 @@ func (r *Runtime) removeFound(ctx context.Context, c children) error {
 	return g.Wait()
 }
 
-// removeNetworkOf removes a network that a step made, unless somebody else's container uses it.
-func (r *Runtime) removeNetworkOf(ctx context.Context, id string) error {
+// removeChildNetwork removes a network that a step created. It fails if an unrelated running
+// container is attached.
+func (r *Runtime) removeChildNetwork(ctx context.Context, id string) error {
 	err := r.api().NetworkRemove(ctx, id)
 	if err == nil || errdefs.IsNotFound(err) {
 		return nil
@@ -131,8 +131,8 @@ func (r *Runtime) removeNetworkOf(ctx context.Context, id string) error {
 	n, inspectErr := r.api().NetworkInspect(ctx, id, network.InspectOptions{})
 	if inspectErr == nil {
 		for endpoint := range n.Containers {
-			if !r.others(ctx, endpoint) {
-				_ = r.api().NetworkDisconnect(ctx, id, endpoint, true) // the next removal tells
+			if !r.isForeignEndpoint(ctx, endpoint) {
+				_ = r.api().NetworkDisconnect(ctx, id, endpoint, true) // the removal below reports a failure
 			}
 		}
 		err = r.api().NetworkRemove(ctx, id)
@@ -143,9 +143,10 @@ func (r *Runtime) removeNetworkOf(ctx context.Context, id string) error {
 	return fmt.Errorf("cannot remove network %s: %w", id, err)
 }
 
-// others tells whether a container on the network of a step that is over is another step's, or
-// a person's, and runs. The step's own are gone by now, and a sandbox is nobody's.
-func (r *Runtime) others(ctx context.Context, id string) bool {
+// isForeignEndpoint reports whether a container on a finished step's network is running and belongs
+// to another step or a user. The step's own containers are already removed, and sandboxes do not
+// count.
+func (r *Runtime) isForeignEndpoint(ctx context.Context, id string) bool {
 	c, err := r.api().ContainerInspect(ctx, id)
 	if err != nil {
 		return !errdefs.IsNotFound(err)

@@ -23,7 +23,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// labels are what a gate puts on all that a step makes through its socket.
+// labels returns the labels that the Docker proxy adds to a step's objects.
 func labels(cfg docker.Config, id ci.AttemptID) []string {
 	return []string{
 		"--label", docker.LabelCluster + "=" + cfg.Cluster, "--label", docker.LabelAgent + "=" + string(cfg.Agent),
@@ -31,9 +31,9 @@ func labels(cfg docker.Config, id ci.AttemptID) []string {
 	}
 }
 
-// brood makes containers that do not hear SIGTERM, on a network of their own,
-// with a named and an anonymous volume, and one that was never started.
-func brood(t *testing.T, cfg docker.Config, id ci.AttemptID) (containers []string, network, volume string) {
+// createChildren creates containers that ignore SIGTERM, with their own network, a named and an
+// anonymous volume. It also creates one that is never started.
+func createChildren(t *testing.T, cfg docker.Config, id ci.AttemptID) (containers []string, network, volume string) {
 	t.Helper()
 	mark := labels(cfg, id)
 	network = cli(t, slices.Concat([]string{"network", "create"}, mark, []string{"child-" + random()[:8]})...)
@@ -45,8 +45,8 @@ func brood(t *testing.T, cfg docker.Config, id ci.AttemptID) (containers []strin
 	return append(containers, cli(t, slices.Concat([]string{"create"}, mark, []string{runtimetest.Image})...)), network, volume
 }
 
-// there counts what is left of a brood.
-func there(t *testing.T, cfg docker.Config, id ci.AttemptID) int {
+// countChildren counts the remaining objects of createChildren.
+func countChildren(t *testing.T, cfg docker.Config, id ci.AttemptID) int {
 	t.Helper()
 	n := 0
 	for _, what := range []string{"container ls -a", "network ls", "volume ls"} {
@@ -56,11 +56,11 @@ func there(t *testing.T, cfg docker.Config, id ci.AttemptID) int {
 	return n
 }
 
-// All that a step made through its socket goes with it, whether it ended a moment
-// or a crash ago; what others made stays.
+// Objects that a step created through its socket are removed with it, also after an agent crash.
+// Other objects stay.
 func TestChildren(t *testing.T) {
 	t.Parallel()
-	cfg := fleet()
+	cfg := newConfig()
 	r := open(t, cfg)
 	other := ci.AttemptID("other-" + random())
 	bystander := cli(t, slices.Concat([]string{"create"}, labels(cfg, other), []string{runtimetest.Image})...)
@@ -69,7 +69,7 @@ func TestChildren(t *testing.T) {
 	h := start(t, r, runtime.Spec{Image: runtimetest.Image, Script: "trap '' TERM; sleep 3600", DockerSocket: true})
 	foreign := cli(t, slices.Concat([]string{"create"}, labels(stranger, h.Attempt), []string{runtimetest.Image})...)
 	t.Cleanup(func() { cli(t, "rm", "-f", foreign) })
-	brood(t, cfg, h.Attempt)
+	createChildren(t, cfg, h.Attempt)
 	if got, err := r.List(t.Context()); err != nil || len(got) != 2 || got[h.Attempt].ID != h.ID || !got[h.Attempt].DockerSocket || got[other].ID != "" {
 		t.Errorf("List = %+v, %v", got, err)
 	}
@@ -77,11 +77,11 @@ func TestChildren(t *testing.T) {
 	if err := errors.Join(r.Stop(t.Context(), h, "SIGTERM", 100*time.Millisecond), r.Remove(t.Context(), h)); err != nil {
 		t.Fatal(err)
 	}
-	if n := there(t, cfg, h.Attempt); n > 0 {
+	if n := countChildren(t, cfg, h.Attempt); n > 0 {
 		t.Errorf("%d things remain", n)
 	}
 	t.Logf("a step with four containers, a network and a volume was stopped and gone in %s", time.Since(begin))
-	if n := there(t, cfg, other) + there(t, stranger, h.Attempt); n != 2 {
+	if n := countChildren(t, cfg, other) + countChildren(t, stranger, h.Attempt); n != 2 {
 		t.Errorf("%d of 2 containers of others are left", n)
 	}
 	// Only the leftovers are there.
@@ -97,11 +97,11 @@ func TestChildren(t *testing.T) {
 	}
 }
 
-// A network or volume that somebody else uses is left to a later sweep, with a word; the
-// attempt is over all the same.
+// A network or volume that another container uses is logged and left to a later sweep. The attempt
+// still finishes.
 func TestChildrenInUse(t *testing.T) {
 	t.Parallel()
-	cfg := fleet()
+	cfg := newConfig()
 	r := open(t, cfg)
 	id := ci.AttemptID("test-" + random())
 	network := cli(t, slices.Concat([]string{"network", "create"}, labels(cfg, id), []string{"child-" + random()[:8]})...)
@@ -109,25 +109,25 @@ func TestChildrenInUse(t *testing.T) {
 	user := cli(t, "run", "-d", "--network", network, "-v", volume+":/v", runtimetest.Image, "sleep", "3600")
 	h := runtime.Handle{Attempt: id, Runtime: docker.Name, DockerSocket: true}
 	err := r.Remove(t.Context(), h)
-	left := there(t, cfg, id)
+	left := countChildren(t, cfg, id)
 	cli(t, "rm", "-f", user)
 	if err != nil || left != 2 {
 		t.Errorf("Remove = %v, %d things left, want the network and the volume", err, left)
 	}
-	if err := r.Remove(t.Context(), h); err != nil || there(t, cfg, id) != 0 {
-		t.Errorf("Remove = %v, %d things left", err, there(t, cfg, id))
+	if err := r.Remove(t.Context(), h); err != nil || countChildren(t, cfg, id) != 0 {
+		t.Errorf("Remove = %v, %d things left", err, countChildren(t, cfg, id))
 	}
 }
 
-// through is an engine of which some calls are answered otherwise.
-func through(t *testing.T, otherwise func(http.ResponseWriter, *http.Request) bool) (host string) {
+// proxyEngine starts a proxy to the engine, in which intercept can answer requests itself.
+func proxyEngine(t *testing.T, intercept func(http.ResponseWriter, *http.Request) bool) (host string) {
 	t.Helper()
 	relay := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: "engine"})
 	relay.Transport = &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", engineSocket())
 	}}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !otherwise(w, r) {
+		if !intercept(w, r) {
 			relay.ServeHTTP(w, r)
 		}
 	}))
@@ -135,14 +135,14 @@ func through(t *testing.T, otherwise func(http.ResponseWriter, *http.Request) bo
 	return "tcp://" + server.Listener.Addr().String()
 }
 
-// A network that the engine believes somebody is on, though nobody is, does not hold
-// up the end of an attempt; it goes when the engine counts right again.
+// An empty network that the engine considers in use does not block the attempt. It is removed once
+// the engine's count is correct.
 func TestNetworkMiscounted(t *testing.T) {
 	t.Parallel()
 	runtimetest.NeedImage(t)
 	var right atomic.Bool
-	cfg := fleet()
-	cfg.Host = through(t, func(w http.ResponseWriter, req *http.Request) bool {
+	cfg := newConfig()
+	cfg.Host = proxyEngine(t, func(w http.ResponseWriter, req *http.Request) bool {
 		if right.Load() || req.Method != http.MethodDelete || !strings.Contains(req.URL.Path, "/networks/") {
 			return false
 		}
@@ -155,11 +155,11 @@ func TestNetworkMiscounted(t *testing.T) {
 	id := ci.AttemptID("test-" + random())
 	cli(t, slices.Concat([]string{"network", "create"}, labels(cfg, id), []string{"child-" + random()[:8]})...)
 	h := runtime.Handle{Attempt: id, Runtime: docker.Name, DockerSocket: true}
-	if err := r.Remove(t.Context(), h); err != nil || there(t, cfg, id) != 1 {
-		t.Errorf("Remove = %v, %d things left, want the network", err, there(t, cfg, id))
+	if err := r.Remove(t.Context(), h); err != nil || countChildren(t, cfg, id) != 1 {
+		t.Errorf("Remove = %v, %d things left, want the network", err, countChildren(t, cfg, id))
 	}
 	right.Store(true)
-	if err := r.Remove(t.Context(), h); err != nil || there(t, cfg, id) != 0 {
-		t.Errorf("Remove = %v, %d things left", err, there(t, cfg, id))
+	if err := r.Remove(t.Context(), h); err != nil || countChildren(t, cfg, id) != 0 {
+		t.Errorf("Remove = %v, %d things left", err, countChildren(t, cfg, id))
 	}
 }

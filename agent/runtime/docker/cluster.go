@@ -32,13 +32,13 @@ func clusterName(s runtime.Spec, name string) (string, bool) {
 
 // resolveCluster is resolve for an image of the cluster's registry. It needs no coordinator if the
 // image is present, is named by digest, and the registry has given it to the tenant before.
-func (r *Runtime) resolveCluster(ctx context.Context, s runtime.Spec, name string) (found, error) {
+func (r *Runtime) resolveCluster(ctx context.Context, s runtime.Spec, name string) (localImage, error) {
 	named, err := reference.ParseDockerRef(name)
 	if err != nil {
-		return found{}, pullProblem(ci.Errorf(ci.Invalid, "cannot use the image name %q: %w", name, err))
+		return localImage{}, pullProblem(ci.Errorf(ci.Invalid, "cannot use the image name %q: %w", name, err))
 	}
 	if s.Registry == nil {
-		return found{}, pullProblem(ci.Errorf(ci.Unsupported,
+		return localImage{}, pullProblem(ci.Errorf(ci.Unsupported,
 			"cannot pull image %s: this host's Docker engine cannot reach the agent's registry endpoint on loopback", name))
 	}
 	endpoint := s.Registry.Login()
@@ -49,7 +49,7 @@ func (r *Runtime) resolveCluster(ctx context.Context, s runtime.Spec, name strin
 	if pinned, ok := named.(reference.Digested); ok {
 		digest = pinned.Digest().String()
 		f, err := r.inspect(ctx, local(digest))
-		if err == nil && !s.Fork && s.Pull != ci.PullAlways && slices.Contains(r.book.record(f.id).PulledBy, proof(digest)) {
+		if err == nil && !s.Fork && s.Pull != ci.PullAlways && slices.Contains(r.ledger.record(f.id).PulledBy, proof(digest)) {
 			f.digest = named.String()
 			return f, nil
 		}
@@ -57,13 +57,13 @@ func (r *Runtime) resolveCluster(ctx context.Context, s runtime.Spec, name strin
 		digest = tagged.Tag()
 	}
 	if digest, err = s.Registry.Resolve(ctx, repository, digest); err != nil {
-		return found{}, pullProblem(fmt.Errorf("cannot pull image %s: %w", name, err))
+		return localImage{}, pullProblem(fmt.Errorf("cannot pull image %s: %w", name, err))
 	}
 	s.Image, s.Registries = local(digest), []ci.RegistryLogin{endpoint}
 	f, err := r.inspect(ctx, s.Image)
 	if errdefs.IsNotFound(err) && s.Pull != ci.PullNever {
 		if _, err := r.pull(ctx, s); err != nil {
-			return found{}, err
+			return localImage{}, err
 		}
 		f, err = r.inspect(ctx, s.Image)
 	}
@@ -71,10 +71,10 @@ func (r *Runtime) resolveCluster(ctx context.Context, s runtime.Spec, name strin
 		err = pullProblem(ci.Errorf(ci.NotFound, "cannot find image %s on this host; if the step has `pull: never`, remove that", name))
 	}
 	if err != nil {
-		return found{}, err
+		return localImage{}, err
 	}
 	if !s.Fork {
-		r.book.notePull(f.id, proof(digest))
+		r.ledger.notePull(f.id, proof(digest))
 	}
 	// Disk clean-up may delete what the registry can replace, unless the operator has a name for it.
 	f.digest, f.pulled = named.Name()+"@"+digest, onlyBelow(f.names, endpoint.Registry+"/")
@@ -82,7 +82,7 @@ func (r *Runtime) resolveCluster(ctx context.Context, s runtime.Spec, name strin
 }
 
 // ofOtherTenant reports whether an image is on the host only as a cluster image of other tenants.
-func ofOtherTenant(s runtime.Spec, img found) bool {
+func ofOtherTenant(s runtime.Spec, img localImage) bool {
 	if s.Registry == nil {
 		return false
 	}

@@ -43,7 +43,7 @@ func TestClusterImages(t *testing.T) {
 	cli(t, "rmi", "-f", id)
 	t.Cleanup(func() { _ = exec.Command("docker", "rmi", local+"@"+digest).Run() })
 
-	r, name := open(t, fleet()), ci.RegistryHost+"/a/app"
+	r, name := open(t, newConfig()), ci.RegistryHost+"/a/app"
 	pinned := name + "@" + digest
 	for _, c := range []struct {
 		what            string

@@ -10,48 +10,47 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// The engine can read a log from a time on, and its records are in the order of
-// writing, which is not quite that of their times: each stream takes the time
-// before it waits for the file. So a place in a log is a time a few seconds back
-// and how many records from that time on were seen. Reading again from the base
-// gives the same records in the same order. A clock that goes back makes the
-// beginning the only base: what was written since may have times before every
-// other. (Missed is only what was written after it went back by more than keep,
-// by a reader that was away from before that until the clock had caught up.)
+// The engine can only seek in a log by time, and its records are not strictly ordered by time: each
+// stream takes its timestamp before it locks the file. A position is therefore a base time a few
+// seconds back, plus the number of records read since that time. Reading again from the base
+// returns the same records in the same order.
+//
+// After the clock is set back, new records may predate any base, so the base is pinned to the start
+// of the log. Records are missed only if the clock went back by more than reorderWindow, and the
+// reader was down from before that until the clock had caught up.
 const (
-	slot = int64(100 * time.Millisecond)
-	keep = int64(3 * time.Second)
+	slotWidth     = int64(100 * time.Millisecond)
+	reorderWindow = int64(3 * time.Second)
 )
 
-// place is where a reader stands.
-type place struct {
+// logPosition is a reader's position in the engine's log.
+type logPosition struct {
 	base  int64 // ns since 1970; 0 is the log's beginning
 	seen  int64 // records with times from base on
 	total int64 // records since the log's beginning
-	// window counts the seen records of each slot, ascending; it is what lets the
-	// base move on. stuck is a base that never does.
-	window []count
-	stuck  bool
+	// window counts the records read in each time slot, oldest first, so that base can advance. If
+	// pinned is set, base never advances.
+	window []slotCount
+	pinned bool
 }
 
-type count struct{ slot, n int64 }
+type slotCount struct{ slot, n int64 }
 
-// pass notes one record as seen.
-func (p *place) pass(ns int64) {
+// advance counts one record, whose timestamp is ns, as read.
+func (p *logPosition) advance(ns int64) {
 	p.total++
-	s := ns - ns%slot
-	if p.stuck {
+	s := ns - ns%slotWidth
+	if p.pinned {
 		p.seen++
 		return
 	}
 	if p.base == 0 && p.total == 1 {
-		// Not the beginning itself: one sees later whether that is still there.
-		p.base = max(s-keep, 0)
+		// A nonzero base lets skipRotated detect that the start of the log is gone.
+		p.base = max(s-reorderWindow, 0)
 	}
 	if s < p.base {
-		// The host's clock was set back. From here on only the beginning is a base
-		// of which the count is known.
-		*p = place{seen: p.total, total: p.total, stuck: true}
+		// The host's clock was set back. The count is now known only from the start of the log.
+		*p = logPosition{seen: p.total, total: p.total, pinned: true}
 		return
 	}
 	p.seen++
@@ -62,28 +61,28 @@ func (p *place) pass(ns int64) {
 	if i > 0 && p.window[i-1].slot == s {
 		p.window[i-1].n++
 	} else {
-		p.window = append(p.window, count{})
+		p.window = append(p.window, slotCount{})
 		copy(p.window[i+1:], p.window[i:])
-		p.window[i] = count{s, 1}
+		p.window[i] = slotCount{s, 1}
 	}
 	newest := p.window[len(p.window)-1].slot
-	for len(p.window) > 1 && p.window[1].slot <= newest-keep {
+	for len(p.window) > 1 && p.window[1].slot <= newest-reorderWindow {
 		p.seen -= p.window[0].n
 		p.window = p.window[1:]
 		p.base = p.window[0].slot
 	}
 }
 
-// resume is called before the first read by a cursor that an earlier agent kept.
-// A base that lies ahead of the clock is of before the clock went back.
-func (p *place) resume(now time.Time) {
+// resume must be called before the first read from a saved cursor. A base in the future means that
+// the clock was set back.
+func (p *logPosition) resume(now time.Time) {
 	if p.base > now.UnixNano() {
-		*p = place{seen: p.total, total: p.total, stuck: true}
+		*p = logPosition{seen: p.total, total: p.total, pinned: true}
 	}
 }
 
-// since is the base as the engine wants it.
-func (p *place) since() string {
+// since formats the base for the engine's "since" parameter.
+func (p *logPosition) since() string {
 	if p.base == 0 {
 		return ""
 	}
@@ -91,26 +90,26 @@ func (p *place) since() string {
 }
 
 // rewind goes back to the base and returns how many records are to be skipped.
-func (p *place) rewind() (skip int64) {
+func (p *logPosition) rewind() (skip int64) {
 	skip = p.seen
-	*p = place{base: p.base, total: p.total - skip, stuck: p.stuck}
+	*p = logPosition{base: p.base, total: p.total - skip, pinned: p.pinned}
 	return skip
 }
 
-// leap tells whether the engine threw away what lay before the first record that it
-// gave from the base on, and then makes that the beginning. All that was seen is
-// among what is gone: it was written within twice keep of the base.
-func (p *place) leap(first, skip int64) bool {
-	s := first - first%slot
-	if skip == 0 || p.base == 0 || s <= p.base+2*keep+slot {
+// skipRotated reports whether log rotation has discarded the records before first, the timestamp of
+// the first record returned. If so, it moves the position there. Nothing is then left to skip:
+// every record already read was within 2*reorderWindow of the base.
+func (p *logPosition) skipRotated(first, skip int64) bool {
+	s := first - first%slotWidth
+	if skip == 0 || p.base == 0 || s <= p.base+2*reorderWindow+slotWidth {
 		return false
 	}
-	*p = place{base: s - keep, total: p.total + skip}
+	*p = logPosition{base: s - reorderWindow, total: p.total + skip}
 	return true
 }
 
-// cursor is base.seen.total.
-func (p *place) cursor() runtime.Cursor {
+// cursor encodes the position as "base.seen.total".
+func (p *logPosition) cursor() runtime.Cursor {
 	b := make([]byte, 0, 40)
 	b = strconv.AppendInt(b, p.base, 10)
 	b = strconv.AppendInt(append(b, '.'), p.seen, 10)
@@ -118,9 +117,9 @@ func (p *place) cursor() runtime.Cursor {
 	return runtime.Cursor(b)
 }
 
-func parseCursor(c runtime.Cursor) (place, error) {
+func parseCursor(c runtime.Cursor) (logPosition, error) {
 	if c == "" {
-		return place{}, nil
+		return logPosition{}, nil
 	}
 	var n [3]int64
 	parts := strings.Split(string(c), ".")
@@ -131,7 +130,7 @@ func parseCursor(c runtime.Cursor) (place, error) {
 		ok = err == nil && n[i] >= 0
 	}
 	if !ok || n[1] > n[2] {
-		return place{}, ci.Errorf(ci.Invalid, "%q is not a valid log cursor", c)
+		return logPosition{}, ci.Errorf(ci.Invalid, "%q is not a valid log cursor", c)
 	}
-	return place{base: n[0], seen: n[1], total: n[2]}, nil
+	return logPosition{base: n[0], seen: n[1], total: n[2]}, nil
 }

@@ -16,8 +16,8 @@ import (
 // log is a log as an engine keeps it: times in the order of writing.
 type log []int64
 
-// since gives the records that an engine would send from a place on.
-func (l log) since(p place) []int {
+// since returns the records that an engine would send for a position.
+func (l log) since(p logPosition) []int {
 	var out []int
 	for i, ns := range l {
 		if ns >= p.base {
@@ -28,12 +28,12 @@ func (l log) since(p place) []int {
 }
 
 // resume reads on from a cursor and returns the numbers of the records.
-func (l log) resume(t *testing.T, c runtime.Cursor) (got []int, end place) {
+func (l log) resume(t *testing.T, c runtime.Cursor) (got []int, end logPosition) {
 	t.Helper()
 	return l.resumeAt(t, c, time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
 }
 
-func (l log) resumeAt(t *testing.T, c runtime.Cursor, now time.Time) (got []int, end place) {
+func (l log) resumeAt(t *testing.T, c runtime.Cursor, now time.Time) (got []int, end logPosition) {
 	t.Helper()
 	p, err := parseCursor(c)
 	if err != nil {
@@ -43,7 +43,7 @@ func (l log) resumeAt(t *testing.T, c runtime.Cursor, now time.Time) (got []int,
 	records := l.since(p)
 	skip := p.rewind()
 	for _, i := range records {
-		p.pass(l[i])
+		p.advance(l[i])
 		if skip > 0 {
 			skip--
 			continue
@@ -53,15 +53,15 @@ func (l log) resumeAt(t *testing.T, c runtime.Cursor, now time.Time) (got []int,
 	return got, p
 }
 
-// A clock that goes back while nobody reads costs nothing either.
+// No records are lost if the clock is set back while the reader is down.
 func TestCursorOverAStepOfTheClock(t *testing.T) {
 	t.Parallel()
 	begin := time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
 	var l log
-	var p place
+	var p logPosition
 	for i := range 1000 {
 		l = append(l, begin.Add(time.Duration(i)*20*time.Millisecond).UnixNano())
-		p.pass(l[i])
+		p.advance(l[i])
 	}
 	kept := p.cursor()
 	back := begin.Add(-time.Hour)
@@ -77,7 +77,7 @@ func TestCursorOverAStepOfTheClock(t *testing.T) {
 	}
 }
 
-// From every cursor exactly the rest is read, whatever the times are like.
+// Resuming from any cursor returns exactly the remaining records, for any order of timestamps.
 func TestCursor(t *testing.T) {
 	t.Parallel()
 	src := rand.New(rand.NewPCG(7, 9))
@@ -100,11 +100,11 @@ func TestCursor(t *testing.T) {
 			for i := range 2000 {
 				l = append(l, at(i))
 			}
-			var p place
+			var p logPosition
 			for i, ns := range l {
-				p.pass(ns)
-				// Records older than the base of a cursor made before the clock was
-				// set back by more than keep are out of its reach.
+				p.advance(ns)
+				// A cursor saved before the clock went back by more than reorderWindow cannot reach
+				// records older than its base.
 				if i%37 != 0 || name == "clock set back" && i <= 1200 {
 					continue
 				}

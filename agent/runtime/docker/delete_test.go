@@ -6,12 +6,12 @@ import (
 	"testing"
 )
 
-// What nobody but root can delete, a container does, and leaves what is beside it.
+// Delete removes a directory that only root can delete, and leaves its siblings.
 //
 //test:suite integration
 func TestDelete(t *testing.T) {
 	t.Parallel()
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	dir := t.TempDir()
 	if err := errors.Join(os.MkdirAll(dir+"/left/node_modules/a", 0o755), os.WriteFile(dir+"/left/node_modules/a/b", nil, 0o600), os.Mkdir(dir+"/beside", 0o755)); err != nil {
 		t.Fatal(err)

@@ -11,9 +11,9 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 )
 
-// lostSandbox tells whether a container could not be started for the sandbox that it
-// joins: an engine that is restarted takes idle sandboxes along. Engines say that in many
-// ways, and where it ends in that very moment they speak of pipes and processes alone.
+// lostSandbox reports whether the container's sandbox is missing or stopped, as after an engine
+// restart. It inspects the sandbox because the start error varies between engines, and mentions
+// only pipes and processes if the sandbox exits during the start.
 func (r *Runtime) lostSandbox(ctx context.Context, h runtime.Handle) bool {
 	if h.Sandbox == "" {
 		return false
@@ -22,9 +22,9 @@ func (r *Runtime) lostSandbox(ctx context.Context, h runtime.Handle) bool {
 	return errdefs.IsNotFound(err) || err == nil && (c.State == nil || !c.State.Running)
 }
 
-// detach replaces a container that cannot join its sandbox by one that makes its
-// own way to the bridge, and starts that. No code of the step has run yet.
-func (r *Runtime) detach(ctx context.Context, h runtime.Handle, id string) error {
+// recreateWithoutSandbox replaces a container that cannot join its sandbox with one attached
+// directly to the bridge, and starts it. No user code has run yet.
+func (r *Runtime) recreateWithoutSandbox(ctx context.Context, h runtime.Handle, id string) error {
 	r.cfg.Log.Info("a step's network sandbox is not running; starting the step without it", "attempt", h.Attempt, "sandbox", h.Sandbox)
 	gateway, err := r.Gateway(ctx)
 	if err != nil {
@@ -35,11 +35,11 @@ func (r *Runtime) detach(ctx context.Context, h runtime.Handle, id string) error
 		return err
 	}
 	cfg, host := *c.Config, *c.HostConfig
-	cfg.Hostname, cfg.Domainname = "", "" // the sandbox's, where it was known
+	cfg.Hostname, cfg.Domainname = "", "" // they may be the sandbox's
 	cfg.Labels = maps.Clone(cfg.Labels)
 	delete(cfg.Labels, LabelSandbox)
-	host.Mounts = slices.DeleteFunc(slices.Clone(host.Mounts), isNamesFile)
-	r.attach(&host, gateway)
+	host.Mounts = slices.DeleteFunc(slices.Clone(host.Mounts), isEtcFileMount)
+	r.attachToBridge(&host, gateway)
 	err = r.api().ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true})
 	if err == nil {
 		_, err = r.create(ctx, h.Attempt, &cfg, &host)
@@ -47,24 +47,24 @@ func (r *Runtime) detach(ctx context.Context, h runtime.Handle, id string) error
 	if err == nil {
 		err = r.api().ContainerStart(ctx, id, container.StartOptions{})
 	}
-	// It goes; and if it does not run, the idle ones hardly do.
-	r.unclaim(r.memo(h.Attempt), false)
-	r.sweepBeside()
+	// Discard the sandbox and sweep: the idle ones have probably stopped too.
+	r.unclaimSandbox(r.stateOf(h.Attempt), false)
+	r.sweepInBackground()
 	return err
 }
 
-// attach puts a container on the steps' bridge by itself.
-func (r *Runtime) attach(host *container.HostConfig, gateway string) {
+// attachToBridge configures a container to use the steps' bridge without a sandbox.
+func (r *Runtime) attachToBridge(host *container.HostConfig, gateway string) {
 	host.NetworkMode = container.NetworkMode(r.cfg.Network)
 	host.ExtraHosts = []string{gatewayName + ":" + gateway}
 }
 
-// dockerSocket is where the engine's own socket lies.
+// dockerSocket is the standard path of the engine's socket.
 const dockerSocket = "/var/run/docker.sock"
 
-// knowsItself tells a step that may ask the engine about itself: programs do that
-// by the name of their host, which has to be the container's own then.
-func knowsItself(s runtime.Spec) bool {
+// mayInspectSelf reports whether a step can ask the engine about its own container. Tools do that
+// by hostname, so the step must not inherit a sandbox's hostname.
+func mayInspectSelf(s runtime.Spec) bool {
 	for _, m := range s.Mounts {
 		if m.Target == dockerSocket {
 			return true

@@ -34,8 +34,8 @@ func smallDisk(t *testing.T) (dir string) {
 	return dir
 }
 
-// A step that fills the engine's disk ends, and the disk is seen to be full then, which is
-// what the supervisor goes by. The engine gives the room back, and the next step runs.
+// A step that fills the engine's disk exits while the disk is still full, which the supervisor
+// relies on. The engine then frees the space, and the next step runs.
 func TestE2EEngineDiskFull(t *testing.T) {
 	t.Parallel()
 	data := smallDisk(t)

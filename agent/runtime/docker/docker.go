@@ -1,10 +1,26 @@
-// Package docker runs steps in containers of a Docker engine, from 20.10 (API
-// 1.41) on. What it makes carries labels; it touches nothing without those of
-// its own cluster and agent, since several agents may share an engine.
+// Package docker runs steps in containers of a Docker engine, version 20.10 (API 1.41) or later.
+// Several agents may share an engine, so each labels its containers, networks and volumes with its
+// cluster and agent IDs, and manages only its own.
 //
-// One step costs five calls: inspect the image, create, start, wait, remove; and a look
-// at how it ended, unless it passed. Its network is made ahead, and removed beside it; its log does
-// not go through the engine.
+// # Creating a container
+//
+// Prepare (prepare.go) gets the image and creates a container named after the attempt. The
+// container normally joins a sandbox, an idle container whose network is already set up
+// (sandbox.go). Its pid 1 is slipway-init (init.go), which runs the command and writes the output
+// and an exit record to a directory mounted from the host. Start starts the container, Logs reads
+// that directory (spool.go), Wait determines the outcome (run.go), and Remove deletes the
+// container.
+//
+// A successful step costs five engine requests: inspect the image, create, start, wait and remove.
+// Any other outcome also inspects the container.
+//
+// # Adopting a container
+//
+// Containers outlive the agent, and every method may be repeated after a crash. A repeated Prepare
+// gets a name conflict from the engine and adopts the existing container (see adopt). The other
+// methods find the container by name, so they accept a handle from the agent's journal, or one that
+// List has rebuilt from labels. Start never runs a container twice, and Logs resumes at the
+// caller's cursor.
 package docker
 
 import (
@@ -31,10 +47,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
-// Name is what the runtime's handles carry.
+// Name identifies this runtime in a runtime.Handle.
 const Name = "docker"
 
-// The labels of everything that is made here.
+// Labels on the Docker objects that the runtime creates.
 const (
 	LabelCluster = "io.slipway.cluster"
 	LabelAgent   = "io.slipway.agent"
@@ -42,40 +58,38 @@ const (
 	LabelRun     = "io.slipway.run"
 	LabelStep    = "io.slipway.step"
 	LabelAttempt = "io.slipway.attempt"
-	LabelChild   = "io.slipway.child" // made by a step, and not its own container
+	LabelChild   = "io.slipway.child" // marks an attempt's objects other than the step's own container
 	labelImage   = "io.slipway.image"
 	labelDigest  = "io.slipway.digest"
 )
 
-// Config is what the runtime needs.
+// Config configures a Runtime.
 type Config struct {
-	// Host is the engine's address, such as unix:///var/run/docker.sock; default
-	// is what DOCKER_HOST says, and that socket.
+	// Host is the engine's address. It defaults to DOCKER_HOST, then to unix:///var/run/docker.sock.
 	Host    string
 	Cluster string // id of the cluster
 	Agent   ci.AgentID
-	// Network is the name of the bridge that steps are attached to; default
-	// slipway- and the last 8 characters of the agent's id. It is made when first
-	// needed and deleted by Close.
+	// Network names the bridge that steps are attached to. It defaults to NetworkName(Agent). The
+	// bridge is created on first use and deleted by Close.
 	Network string
-	// Init is the path on the host of a static slipway-init that all may read and
-	// execute, and that stays there as long as steps do: pid 1 of every step. Empty
-	// makes the step's command pid 1 itself.
+	// Init is the host path of a static slipway-init, which runs as pid 1 of every step. It must be
+	// readable and executable by all users, and exist as long as steps do. If Init is empty, the
+	// step's command is pid 1.
 	Init string
-	// InitProblem says why Init is empty; steps are told.
+	// InitProblem explains why Init is empty. It appears in step logs.
 	InitProblem string
-	// Sandboxes is how many warm network sandboxes are kept idle; they need Init.
-	// Without one, steps make their own way to the bridge, which takes longer.
+	// Sandboxes is the number of idle network sandboxes to keep. They require Init. A step without
+	// one attaches directly to the bridge, which is slower.
 	Sandboxes int
-	// LogFile is how much one of the five files of a container's log may hold, as the
-	// engine spells sizes; default 256m.
+	// LogFile is the maximum size of each of a container's five log files, in the engine's
+	// notation. The default is 256m.
 	LogFile string
-	// Reclaim says what of the engine's may be deleted when room is needed; default used.
+	// Reclaim selects what disk clean-up may delete. The default is ReclaimUsed.
 	Reclaim Reclaim
-	// Records is the file that keeps when images were used; empty keeps nothing.
+	// Records is the file that stores image usage. Empty disables persistence.
 	Records string
-	// Live names the images that steps which run have made or used through their Docker
-	// sockets. With an error there may be more. Nil: there are none.
+	// Live lists the images that running steps have created or used through their Docker sockets.
+	// With an error, the list may be incomplete. Live may be nil.
 	Live func(ctx context.Context) ([]string, error)
 	Log  *slog.Logger // default: nothing is logged
 }
@@ -84,73 +98,73 @@ type Config struct {
 type Runtime struct {
 	cfg     Config
 	engine  atomic.Pointer[client.Client]
-	version atomic.Pointer[string] // of the API that the engine offered last
+	version atomic.Pointer[string] // API version that the engine last reported
 	arch    atomic.Pointer[string] // of the engine's host, as Go names it; nil if unknown
-	// connect makes another client of the same engine.
-	connect func() (*client.Client, error)
-	answers time.Duration // how long the engine may take over what prepares a step, but a pull
+	// connect creates a new client for the same engine.
+	connect        func() (*client.Client, error)
+	requestTimeout time.Duration // for requests that prepare a step, except pulls
 
-	initBad  atomic.Pointer[string] // why the engine cannot run the init
-	confined atomic.Bool            // by SELinux: containers read nothing of the host that is not labelled for them
-	remapped atomic.Bool            // users of containers are others on the host, root among them
-	manager  atomic.Bool            // of a swarm, when it was last asked
+	initFailure  atomic.Pointer[string] // why the engine cannot run the init
+	selinux      atomic.Bool            // SELinux denies containers the host files that are not labeled for them
+	remapped     atomic.Bool            // the engine maps container users, including root, to other host users
+	swarmManager atomic.Bool            // the engine managed a swarm when last checked
 
-	book *book // of images
+	ledger *imageLedger // image usage
 
-	watches stepinit.Watches // of logs
+	watches stepinit.Watches // inotify watches on step logs
 
-	// budget is where steps and what they start through their Docker sockets share
-	// limits; nil where that cannot be.
-	budget atomic.Pointer[cgroup.Budgets]
-	strays atomic.Pointer[strays] // when List last looked
+	// budget manages the cgroups that steps share with the containers that they start. It is nil if
+	// unsupported; see openBudgets.
+	budget  atomic.Pointer[cgroup.Budgets]
+	orphans atomic.Pointer[orphans] // as of the last List
 
 	netMu   sync.Mutex
-	gateway string // of the network, once it is known to be there
+	gateway string // of the steps' network; empty until that is known to exist
 
 	subnetTurn chan struct{} // holds a value while an attempt network is created
 
 	openFiles     atomic.Pointer[openFiles]
 	openFilesTurn chan struct{} // holds a value while openFiles is probed
 
-	// tasks are calls that outlive who asked for them.
+	// tasks runs engine requests that outlive their callers.
 	tasks *lifecycle.Tasks
 
-	pool    sandboxes
+	pool    sandboxPool
 	imageMu sync.Mutex
-	image   string // id of that of the sandboxes, once it is there
+	image   string // ID of the sandbox image, once loaded
 
-	mu    sync.Mutex
-	memos map[ci.AttemptID]*memo
+	mu       sync.Mutex
+	attempts map[ci.AttemptID]*attemptState
 
 	accounts  sync.Map // of accountKey to account
 	originals sync.Map // of originalKey to a small tar archive
 
-	users sync.Map // of shared folders: the image's user who had each last
+	lastUsers sync.Map // shared directory to the image user that last used it
 
 	ahead sync.Map // aheadKey to *found; see PullAhead
 }
 
-// memo is what this process remembers of an attempt until its Remove; nothing
-// depends on it but calls saved and the reason of an exit.
-type memo struct {
-	sandbox  string        // claimed; guarded by the pool's mutex
-	without  bool          // there was none to claim; likewise
-	creating chan struct{} // holds a value while the engine makes the container
-	start    sync.Mutex    // one Start at a time
-	fresh    atomic.Bool   // created by us and never started
-	foreign  atomic.Bool   // its image is for another platform
-	started  atomic.Bool   // by us
-	stopping atomic.Bool   // ended by us, so that 137 is no riddle
-	keeper   atomic.Int32  // a keeper: who has its log
-	group    atomic.Pointer[cgroup.Group]
-	spec     atomic.Pointer[runtime.Spec] // of the last Prepare
-	// ended is over once Wait has seen the end; a follow of the log then has
-	// followGrace left, since engines have been seen to let it hang.
-	ended context.Context
-	end   context.CancelFunc
-	// recorded is over once whoever reads the log has seen a record of the exit.
-	recorded context.Context
-	record   context.CancelFunc
+// attemptState is the in-memory state of an attempt, kept until Remove. Losing it in a restart only
+// costs extra requests and precision in the exit reason.
+type attemptState struct {
+	sandbox       string        // claimed; guarded by the pool's mutex
+	missedSandbox bool          // no sandbox was available; guarded by the pool's mutex
+	creating      chan struct{} // holds a value while the container is created or removed
+	start         sync.Mutex    // one Start at a time
+	fresh         atomic.Bool   // this process created the container and has not started it
+	foreign       atomic.Bool   // its image is for another platform
+	started       atomic.Bool   // this process started the container
+	stopping      atomic.Bool   // Stop or Remove was called, which explains exit code 137
+	logSource     atomic.Int32  // holds a logSource
+	group         atomic.Pointer[cgroup.Group]
+	spec          atomic.Pointer[runtime.Spec] // of the last Prepare
+	// ended is canceled when Wait sees the exit, or by Remove. A request that follows the log is
+	// canceled followGrace later, because engines sometimes leave it hanging.
+	ended     context.Context
+	markEnded context.CancelFunc
+	// recorded is canceled when the log reader sees the exit record.
+	recorded     context.Context
+	markRecorded context.CancelFunc
 }
 
 const followGrace = 10 * time.Second
@@ -160,7 +174,7 @@ var (
 	_ runtime.Sweeper = (*Runtime)(nil)
 )
 
-// New makes the runtime; it does not speak to the engine yet.
+// New returns a Runtime. It does not contact the engine.
 func New(cfg Config) (*Runtime, error) {
 	if cfg.Cluster == "" || cfg.Agent == "" {
 		return nil, ci.Errorf(ci.Invalid, "cannot use Docker without the ids of the cluster and the agent: they label the objects that the agent creates")
@@ -191,21 +205,21 @@ func New(cfg Config) (*Runtime, error) {
 		cfg.Sandboxes = 0
 	}
 	r := &Runtime{
-		cfg: cfg, connect: connect, answers: 5 * time.Minute, book: openBook(cfg.Records, cfg.Log), memos: map[ci.AttemptID]*memo{},
-		pool: newSandboxes(cfg.Sandboxes), subnetTurn: make(chan struct{}, 1), openFilesTurn: make(chan struct{}, 1),
+		cfg: cfg, connect: connect, requestTimeout: 5 * time.Minute, ledger: openImageLedger(cfg.Records, cfg.Log), attempts: map[ci.AttemptID]*attemptState{},
+		pool: newSandboxPool(cfg.Sandboxes), subnetTurn: make(chan struct{}, 1), openFilesTurn: make(chan struct{}, 1),
 		tasks: lifecycle.NewTasks(context.Background()), //nolint:forbidigo // until Close
 	}
-	r.pool.servers = hostServers
+	r.pool.servers = hostDNSConfig
 	r.engine.Store(api)
 	return r, nil
 }
 
-// api is how the engine is spoken to at the moment.
+// api returns the current engine client.
 func (r *Runtime) api() *client.Client { return r.engine.Load() }
 
-// meet makes a new client where the engine offers another version than it did. A client
-// settles for one at its first call, and an engine that was upgraded since may refuse that.
-func (r *Runtime) meet(ctx context.Context) error {
+// checkAPIVersion pings the engine and replaces the client if the API version has changed. A client
+// negotiates its version once, and an upgraded engine may reject that version.
+func (r *Runtime) checkAPIVersion(ctx context.Context) error {
 	ping, err := r.api().Ping(ctx)
 	if err != nil {
 		return fmt.Errorf("the Docker engine at %s does not answer: %w", r.api().DaemonHost(), err)
@@ -219,24 +233,24 @@ func (r *Runtime) meet(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.engine.Swap(api).Close() // calls under way go on
+	return r.engine.Swap(api).Close() // requests in flight continue
 }
 
-// Info says what the engine is.
+// Info describes the engine.
 type Info struct {
 	Version string // of the engine
-	API     string // version that is spoken
+	API     string // negotiated API version
 	CPUs    int
 	Memory  int64  // bytes
-	Driver  string // of control groups
+	Driver  string // cgroup driver
 	// LiveRestore says whether containers survive a restart of the engine.
 	LiveRestore bool
-	Root        string // folder of the engine's data, on its host
-	Images      string // the same, of its images, containers and build cache
-	Rootless    bool   // its networks lie in a namespace of its own
+	Root        string // data directory on the engine's host
+	Images      string // directory of images, containers and build cache on that host
+	Rootless    bool   // the engine's networks are in a separate namespace
 }
 
-// Ping asks the engine who it is.
+// Ping returns the engine's Info, and records the capabilities that later calls depend on.
 func (r *Runtime) Ping(ctx context.Context) (Info, error) {
 	info, err := r.api().Info(ctx)
 	if err != nil {
@@ -244,8 +258,8 @@ func (r *Runtime) Ping(ctx context.Context) (Info, error) {
 	}
 	r.notePlatform(info.Architecture)
 	r.remapped.Store(slices.Contains(info.SecurityOptions, "name=userns"))
-	r.confined.Store(slices.Contains(info.SecurityOptions, "name=selinux"))
-	config, _ := os.ReadFile(containerdConfig) // without any, its defaults hold
+	r.selinux.Store(slices.Contains(info.SecurityOptions, "name=selinux"))
+	config, _ := os.ReadFile(containerdConfig) // the defaults apply if it is missing
 	found := Info{
 		Version: info.ServerVersion, API: r.api().ClientVersion(), CPUs: info.NCPU, Memory: info.MemTotal,
 		Driver: info.CgroupDriver, LiveRestore: info.LiveRestoreEnabled, Root: info.DockerRootDir, Images: imagesRoot(info, config),
@@ -266,27 +280,27 @@ func (r *Runtime) Close(ctx context.Context) error {
 	return errors.Join(err, r.removeNetwork(ctx), r.api().Close())
 }
 
-// name is the container's; it makes a second Prepare find the first one's work.
-func name(id ci.AttemptID) string { return "slipway-" + string(id) }
+// containerName is deterministic, so that a repeated Prepare finds the existing container.
+func containerName(id ci.AttemptID) string { return "slipway-" + string(id) }
 
-// ref is how the engine is told which container is meant: by name, since the id
-// changes where Start has to make the container again.
-func ref(h runtime.Handle) (string, error) {
+// containerRef validates a handle and returns its container's name. Requests use the name because
+// the ID changes if Start recreates the container.
+func containerRef(h runtime.Handle) (string, error) {
 	if h.Attempt == "" || strings.Contains(string(h.Attempt), "/") {
 		return "", ci.Errorf(ci.Invalid, "cannot use the handle of attempt %q", h.Attempt)
 	}
-	return name(h.Attempt), nil
+	return containerName(h.Attempt), nil
 }
 
-func (r *Runtime) memo(id ci.AttemptID) *memo {
+func (r *Runtime) stateOf(id ci.AttemptID) *attemptState {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	m := r.memos[id]
+	m := r.attempts[id]
 	if m == nil {
-		m = &memo{creating: make(chan struct{}, 1)}
-		m.ended, m.end = context.WithCancel(context.Background()) //nolint:forbidigo // an attempt lives until Remove, beyond the call that made it
-		m.recorded, m.record = context.WithCancel(m.ended)
-		r.memos[id] = m
+		m = &attemptState{creating: make(chan struct{}, 1)}
+		m.ended, m.markEnded = context.WithCancel(context.Background()) //nolint:forbidigo // an attempt lives until Remove, beyond the call that made it
+		m.recorded, m.markRecorded = context.WithCancel(m.ended)
+		r.attempts[id] = m
 	}
 	return m
 }
@@ -294,16 +308,15 @@ func (r *Runtime) memo(id ci.AttemptID) *memo {
 func (r *Runtime) forget(id ci.AttemptID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if m := r.memos[id]; m != nil {
-		m.end()
-		delete(r.memos, id)
+	if m := r.attempts[id]; m != nil {
+		m.markEnded()
+		delete(r.attempts, id)
 	}
 }
 
-// away tells whether err means that the engine does not answer, so that it pays
-// to ask again. What it answers with 5xx is counted too: an engine that starts
-// or stops says such things.
-func away(ctx context.Context, err error) bool {
+// isUnavailable reports whether err means that the engine is unavailable, so that a retry may
+// succeed. That includes 5xx responses, which an engine returns while it starts or stops.
+func isUnavailable(ctx context.Context, err error) bool {
 	return err != nil && ctx.Err() == nil && ci.KindOf(err) == ci.Internal && !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) &&
 		!errdefs.IsInvalidArgument(err) && !errdefs.IsPermissionDenied(err) && !errdefs.IsUnauthorized(err)
 }
@@ -313,7 +326,7 @@ func engineBackoff() retry.Backoff {
 	return retry.Backoff{Initial: 10 * time.Millisecond, Max: 2 * time.Second}
 }
 
-// infra wraps an error that is neither the user's nor the image's.
+// infra wraps err as an infrastructure problem, which neither the user nor the image caused.
 func infra(err error, format string, args ...any) error {
 	return &runtime.Problem{Reason: reasonOf(err), Err: fmt.Errorf("cannot "+format+": %w", append(args, err)...)}
 }

@@ -22,7 +22,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// They wait for the engine more than they compute.
+	// The tests mostly wait for the engine, so run more of them in parallel.
 	if flag.Parse(); flag.Lookup("test.parallel").Value.String() == fmt.Sprint(goruntime.GOMAXPROCS(0)) {
 		_ = flag.Set("test.parallel", fmt.Sprint(2*goruntime.GOMAXPROCS(0)))
 	}
@@ -49,8 +49,8 @@ var buildInit = sync.OnceValue(func() string {
 	return dir + "/init"
 })
 
-// fleet is a cluster and agent of one test.
-func fleet() docker.Config {
+// newConfig returns a Config with a cluster and agent that are unique to one test.
+func newConfig() docker.Config {
 	return docker.Config{Init: buildInit(), Cluster: "test-" + strings.ToLower(rand.Text()), Agent: ci.AgentID("test-" + strings.ToLower(rand.Text()))}
 }
 
@@ -74,7 +74,7 @@ func open(t testing.TB, cfg docker.Config) *docker.Runtime {
 //test:suite integration
 func TestConformance(t *testing.T) {
 	t.Parallel()
-	cfg := fleet()
+	cfg := newConfig()
 	cfg.Sandboxes = 2
 	conformance(t, cfg)
 }
@@ -89,13 +89,13 @@ func conformance(t *testing.T, cfg docker.Config, except ...string) {
 		t.Fatal(err)
 	}
 	t.Logf("engine %s, API %s", info.Version, info.API)
-	// It keeps the network in use: each test closes its runtimes, and an agent that
-	// goes takes an idle network away, while others of the suite start steps on it.
+	// This step keeps the network in use. Otherwise a test that closes its runtime would delete the
+	// network while other tests start steps on it.
 	start(t, first, runtime.Spec{Image: runtimetest.Image, Command: []string{"sleep", "3600"}})
 	runtimetest.Run(t, runtimetest.Harness{
 		New: func(t *testing.T) func() runtime.Runtime {
-			// Agents of their own on one network: each removes, at its start and its
-			// end, the idle sandboxes of an earlier process of the same agent.
+			// Use separate agent IDs on the one network, because a runtime removes the untracked
+			// idle sandboxes of its agent when it starts and closes.
 			cfg := cfg
 			cfg.Agent = ci.AgentID("test-" + random())
 			return func() runtime.Runtime {

@@ -86,17 +86,17 @@ func run(t testing.TB, r *docker.Runtime, s runtime.Spec) (string, runtime.Exit)
 	return out.String(), e
 }
 
-// away is an engine that can be away: a socket in front of the real one.
-type away struct {
+// flakyEngine is a proxy to the real engine that can simulate outages.
+type flakyEngine struct {
 	t    testing.TB
 	path string
 	real string
 
-	mu    sync.Mutex
-	ln    net.Listener
-	conns map[net.Conn]bool
-	deaf  string // who asks for this is cut off instead of answered, once
-	group errgroup.Group
+	mu             sync.Mutex
+	ln             net.Listener
+	conns          map[net.Conn]bool
+	dropResponseTo string // the next request that contains this is disconnected instead of answered
+	group          errgroup.Group
 }
 
 // engineSocket is where the engine listens.
@@ -107,17 +107,17 @@ func engineSocket() string {
 	return "/var/run/docker.sock"
 }
 
-func newAway(t testing.TB) *away {
+func newFlakyEngine(t testing.TB) *flakyEngine {
 	t.Helper()
-	// Paths of sockets are short.
+	// Socket paths have a length limit.
 	dir, err := os.MkdirTemp("", "slipway-")
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &away{t: t, path: filepath.Join(dir, "d.sock"), real: engineSocket(), conns: map[net.Conn]bool{}}
-	a.come()
+	a := &flakyEngine{t: t, path: filepath.Join(dir, "d.sock"), real: engineSocket(), conns: map[net.Conn]bool{}}
+	a.listen()
 	t.Cleanup(func() {
-		a.leave()
+		a.disconnect()
 		if err := errors.Join(a.group.Wait(), os.RemoveAll(dir)); err != nil {
 			t.Error(err)
 		}
@@ -125,7 +125,7 @@ func newAway(t testing.TB) *away {
 	return a
 }
 
-func (a *away) come() {
+func (a *flakyEngine) listen() {
 	ln, err := net.Listen("unix", a.path)
 	if err != nil {
 		a.t.Error(err)
@@ -145,7 +145,7 @@ func (a *away) come() {
 	})
 }
 
-func (a *away) serve(c net.Conn) {
+func (a *flakyEngine) serve(c net.Conn) {
 	up, err := net.Dial("unix", a.real)
 	if err != nil {
 		_ = c.Close()
@@ -166,43 +166,43 @@ func (a *away) serve(c net.Conn) {
 			return nil
 		}
 	}
-	asked := &asked{Writer: up, of: a}
+	asked := &requestMatcher{Writer: up, of: a}
 	g.Go(pipe(asked, c))
-	g.Go(pipe(&answers{Writer: c, to: asked}, up))
+	g.Go(pipe(&responseDropper{Writer: c, to: asked}, up))
 	_ = g.Wait()
 }
 
-// asked sees on a connection whether the engine is asked for what it shall not answer.
-type asked struct {
+// requestMatcher watches a connection for dropResponseTo.
+type requestMatcher struct {
 	io.Writer
-	of   *away
-	deaf atomic.Bool
+	of             *flakyEngine
+	dropResponseTo atomic.Bool
 }
 
-func (a *asked) Write(b []byte) (int, error) {
+func (a *requestMatcher) Write(b []byte) (int, error) {
 	a.of.mu.Lock()
-	if a.of.deaf != "" && bytes.Contains(b, []byte(a.of.deaf)) {
-		a.deaf.Store(true)
-		a.of.deaf = ""
+	if a.of.dropResponseTo != "" && bytes.Contains(b, []byte(a.of.dropResponseTo)) {
+		a.dropResponseTo.Store(true)
+		a.of.dropResponseTo = ""
 	}
 	a.of.mu.Unlock()
 	return a.Writer.Write(b)
 }
 
-type answers struct {
+type responseDropper struct {
 	io.Writer
-	to *asked
+	to *requestMatcher
 }
 
-func (a *answers) Write(b []byte) (int, error) {
-	if a.to.deaf.Load() {
+func (a *responseDropper) Write(b []byte) (int, error) {
+	if a.to.dropResponseTo.Load() {
 		return 0, io.ErrClosedPipe
 	}
 	return a.Writer.Write(b)
 }
 
-// leave refuses everybody and cuts all that is under way.
-func (a *away) leave() {
+// disconnect refuses new connections and closes the open ones.
+func (a *flakyEngine) disconnect() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.ln != nil {
@@ -215,15 +215,14 @@ func (a *away) leave() {
 	clear(a.conns)
 }
 
-// The engine goes away in the middle: nothing is lost, nothing comes twice, and
-// the exit code is the true one.
+// An engine outage during a step loses and repeats no output, and the exit code is correct.
 //
 //test:suite integration
-func TestEngineAway(t *testing.T) {
+func TestEngineUnavailable(t *testing.T) {
 	t.Parallel()
 	runtimetest.NeedImage(t)
-	engine := newAway(t)
-	cfg := fleet()
+	engine := newFlakyEngine(t)
+	cfg := newConfig()
 	cfg.Host = "unix://" + engine.path
 	r := open(t, cfg)
 	dir := t.TempDir()
@@ -255,14 +254,14 @@ func TestEngineAway(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatal("no log")
 	}
-	engine.leave()
+	engine.disconnect()
 	if err := os.WriteFile(dir+"/go", nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := r.Ping(t.Context()); ci.KindOf(err) != ci.Unavailable {
 		t.Errorf("Ping of an engine that is away: %v", err)
 	}
-	engine.come()
+	engine.listen()
 	if err := g.Wait(); err != nil {
 		t.Fatal(err)
 	}
@@ -272,36 +271,35 @@ func TestEngineAway(t *testing.T) {
 	}
 }
 
-// A container that the engine took along when it went is not the step's failure;
-// nor is one that somebody killed.
+// A container killed by an engine shutdown or another client is not the step's failure.
 //
 //test:suite integration
 func TestKilledFromOutside(t *testing.T) {
 	t.Parallel()
 	runtimetest.NeedImage(t)
-	engine := newAway(t)
-	cfg := fleet()
+	engine := newFlakyEngine(t)
+	cfg := newConfig()
 	cfg.Host = "unix://" + engine.path
 	r := open(t, cfg)
 	for _, tt := range []struct {
-		away bool
-		want ci.Reason
+		flakyEngine bool
+		want        ci.Reason
 	}{{true, ci.ReasonDockerRestarted}, {false, ci.ReasonInfra}} {
 		h := start(t, r, runtime.Spec{Image: runtimetest.Image, Script: "sleep 600"})
 		var g errgroup.Group
 		g.Go(func() error {
 			e, err := r.Wait(t.Context(), h)
 			if e.Code != 137 || e.Reason != tt.want {
-				t.Errorf("engine away %t: %+v, want code 137 and reason %s", tt.away, e, tt.want)
+				t.Errorf("engine away %t: %+v, want code 137 and reason %s", tt.flakyEngine, e, tt.want)
 			}
 			return err
 		})
-		if tt.away {
-			engine.leave()
+		if tt.flakyEngine {
+			engine.disconnect()
 		}
 		cli(t, "kill", h.ID)
-		if tt.away {
-			engine.come()
+		if tt.flakyEngine {
+			engine.listen()
 		}
 		if err := g.Wait(); err != nil {
 			t.Error(err)
@@ -309,23 +307,22 @@ func TestKilledFromOutside(t *testing.T) {
 	}
 }
 
-// A step that was told to end by somebody else has not ended by itself, whatever it
-// answered; one that tells itself has.
+// A step stopped from outside does not keep its exit code, but one that signals its own init does.
 //
 //test:suite integration
-func TestToldFromOutside(t *testing.T) {
+func TestStoppedFromOutside(t *testing.T) {
 	t.Parallel()
 	runtimetest.NeedImage(t)
-	engine := newAway(t)
-	cfg := fleet()
+	engine := newFlakyEngine(t)
+	cfg := newConfig()
 	cfg.Host = "unix://" + engine.path
 	r := open(t, cfg)
 	const loop = "touch /w/up; while :; do sleep 0.05; done"
 	for _, tt := range []struct {
-		script string
-		away   bool
-		code   int
-		want   ci.Reason
+		script      string
+		flakyEngine bool
+		code        int
+		want        ci.Reason
 	}{
 		{"trap 'exit 0' TERM; " + loop, true, 0, ci.ReasonDockerRestarted},
 		{"trap 'exit 0' TERM; " + loop, false, 0, ci.ReasonInfra},
@@ -338,18 +335,18 @@ func TestToldFromOutside(t *testing.T) {
 		g.Go(func() error {
 			e, err := r.Wait(t.Context(), h)
 			if e.Code != tt.code || e.Reason != tt.want {
-				t.Errorf("%q, engine away %t: %+v, want code %d and reason %q", tt.script, tt.away, e, tt.code, tt.want)
+				t.Errorf("%q, engine away %t: %+v, want code %d and reason %q", tt.script, tt.flakyEngine, e, tt.code, tt.want)
 			}
 			return err
 		})
 		if tt.want != "" {
 			eventually(t, "the step is up", func() bool { _, err := os.Stat(dir + "/up"); return err == nil })
-			if tt.away {
-				engine.leave()
+			if tt.flakyEngine {
+				engine.disconnect()
 			}
 			cli(t, "stop", h.ID)
-			if tt.away {
-				engine.come()
+			if tt.flakyEngine {
+				engine.listen()
 			}
 		}
 		if err := g.Wait(); err != nil {
@@ -358,27 +355,27 @@ func TestToldFromOutside(t *testing.T) {
 	}
 }
 
-// An engine that starts a step and is gone before it says so has started it: who takes
-// that for a failure has the step run elsewhere, too.
+// Start succeeds if the engine starts the container but does not respond. Reporting a failure would
+// make the step run twice.
 //
 //test:suite integration
 func TestStartUnanswered(t *testing.T) {
 	t.Parallel()
 	runtimetest.NeedImage(t)
-	engine := newAway(t)
-	cfg := fleet()
+	engine := newFlakyEngine(t)
+	cfg := newConfig()
 	cfg.Host = "unix://" + engine.path
 	r := open(t, cfg)
 	h := prepare(t, r, runtime.Spec{Image: runtimetest.Image, Script: "exit 9"})
-	engine.leave() // and of this one it is known
-	// A start that is sent through a connection of before may have arrived: it would wait.
+	engine.disconnect() // this start is known not to reach the engine
+	// Use up the old connections first: a start sent on one might have arrived, so Start would wait.
 	if _, err := r.List(t.Context()); err == nil {
 		t.Error("the engine is not away")
 	}
 	problem(t, r.Start(t.Context(), h), ci.ReasonInfra, "Cannot connect")
-	engine.come()
+	engine.listen()
 	engine.mu.Lock()
-	engine.deaf = "/start HTTP"
+	engine.dropResponseTo = "/start HTTP"
 	engine.mu.Unlock()
 	if err := r.Start(t.Context(), h); err != nil {
 		t.Errorf("Start: %v", err)
@@ -388,15 +385,15 @@ func TestStartUnanswered(t *testing.T) {
 	}
 }
 
-// An engine that hangs does not keep a step that has not begun: another agent may have it.
+// Prepare times out on a hung engine, so that another agent can run the step.
 func TestEngineHangs(t *testing.T) {
 	t.Parallel()
-	dir, err := os.MkdirTemp("", "slipway-") // paths of sockets are short
+	dir, err := os.MkdirTemp("", "slipway-") // socket paths have a length limit
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	ln, err := net.Listen("unix", dir+"/d.sock") // whose callers wait
+	ln, err := net.Listen("unix", dir+"/d.sock") // never accepts, so clients hang
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -410,7 +407,7 @@ func TestEngineHangs(t *testing.T) {
 	problem(t, err, ci.ReasonInfra, "the Docker engine has not answered for 10ms")
 }
 
-// An engine that is upgraded under an agent may not speak any more what the old one did.
+// An upgraded engine may reject the API version that the agent had negotiated.
 func TestEngineUpgraded(t *testing.T) {
 	t.Parallel()
 	var speaks atomic.Value
@@ -446,10 +443,10 @@ func TestEngineUpgraded(t *testing.T) {
 func TestOwnObjectsOnly(t *testing.T) {
 	t.Parallel()
 	runtimetest.NeedImage(t)
-	cfg := fleet()
+	cfg := newConfig()
 	r := open(t, cfg)
 	h := prepare(t, r, runtime.Spec{Image: runtimetest.Image, Command: []string{"true"}})
-	// A child of a step with its labels, as the gate makes it.
+	// A step's child, with the labels that the Docker proxy adds.
 	child := cli(t, "create", "--label", docker.LabelCluster+"="+cfg.Cluster, "--label", docker.LabelAgent+"="+string(cfg.Agent),
 		"--label", docker.LabelAttempt+"="+string(h.Attempt), runtimetest.Image)
 	t.Cleanup(func() { cli(t, "rm", "-f", child) })
@@ -462,7 +459,7 @@ func TestOwnObjectsOnly(t *testing.T) {
 	if got, err := open(t, neighbour).List(t.Context()); err != nil || len(got) != 0 {
 		t.Errorf("another agent lists %v, %v", got, err)
 	}
-	// The name is taken by somebody else.
+	// An unrelated container has the name.
 	id := ci.AttemptID("test-" + random())
 	foreign := cli(t, "create", "--name", "slipway-"+string(id), runtimetest.Image)
 	t.Cleanup(func() { cli(t, "rm", "-f", foreign) })

@@ -6,7 +6,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Idle tells how many sandboxes are idle.
+// Idle returns the number of idle sandboxes.
 func (r *Runtime) Idle() int {
 	r.pool.mu.Lock()
 	defer r.pool.mu.Unlock()
@@ -14,18 +14,18 @@ func (r *Runtime) Idle() int {
 }
 
 // Claim takes a sandbox as Prepare does.
-func (r *Runtime) Claim(id ci.AttemptID) string { return r.claim(r.memo(id), "") }
+func (r *Runtime) Claim(id ci.AttemptID) string { return r.claimSandbox(r.stateOf(id), "") }
 
-// Answer sets how long the engine may take.
-func (r *Runtime) Answer(within time.Duration) { r.answers = within }
+// Answer sets the timeout of engine requests.
+func (r *Runtime) Answer(within time.Duration) { r.requestTimeout = within }
 
-// Later puts the clock of the images' book forward.
+// Later advances the image ledger's clock.
 func (r *Runtime) Later(by time.Duration) {
-	r.book.now = func() time.Time { return time.Now().Add(by) }
+	r.ledger.now = func() time.Time { return time.Now().Add(by) }
 }
 
-// ShutOut is shutOut.
-var ShutOut = shutOut
+// ShutOut is deniedToUser.
+var ShutOut = deniedToUser
 
 // BuildParts is buildParts.
 var BuildParts = buildParts

@@ -11,12 +11,11 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// What a step prints counts neither against its memory nor against its processes,
-// whether somebody reads it meanwhile or not.
+// Heavy output does not exhaust a step's memory or process limit, with or without a reader.
 func TestE2EFloodWithinLimits(t *testing.T) {
 	t.Parallel()
 	const size = 200 << 20
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	for _, late := range []bool{false, true} {
 		h := start(t, r, runtime.Spec{
 			Image:     runtimetest.Image,

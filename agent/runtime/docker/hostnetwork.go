@@ -33,7 +33,7 @@ func (r *Runtime) ConfigureHostNetwork(ctx context.Context, script string) error
 		host.Mounts = append(host.Mounts, bind(xtablesLock, xtablesLock))
 	}
 	const what = "configure the host's network"
-	code, said, err := r.errand(ctx, what, nil, &container.Config{User: "0:0", Entrypoint: []string{"/bin/sh", "-c", script}}, host)
+	code, said, err := r.runHelper(ctx, what, nil, &container.Config{User: "0:0", Entrypoint: []string{"/bin/sh", "-c", script}}, host)
 	if err == nil && code != 0 {
 		err = ci.Errorf(ci.Unavailable, "cannot %s: exit code %d: %s", what, code, said)
 	}

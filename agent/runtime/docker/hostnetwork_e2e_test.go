@@ -15,7 +15,7 @@ import (
 func TestE2EConfigureHostNetwork(t *testing.T) {
 	iptables := needs.Program(t, "iptables")
 	e := newEngine(t)
-	cfg := fleet()
+	cfg := newConfig()
 	cfg.Host = e2eHost(e.dir)
 	r := open(t, cfg)
 	if err := r.ConfigureHostNetwork(t.Context(), "PATH=/usr/sbin:/sbin; iptables-restore -w 10 --noflush <<END\n*nat\n:EXAMPLE - [0:0]\nCOMMIT\nEND\n"); err != nil {

@@ -17,15 +17,15 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// found is an image on the host.
-type found struct {
+// localImage describes an image on the host.
+type localImage struct {
 	id     string
 	digest string   // repository@sha256:..., or the id
-	user   string   // as the image says, may be empty
+	user   string   // the image's USER, may be empty
 	home   string   // its HOME variable, may be empty
-	pulled bool     // just now, and it was not here before
+	pulled bool     // this call pulled it, and the host did not have it before
 	argv   []string // the image's entry point and its arguments, may be empty
-	names  []string // its tags and digests, as familiar spells them
+	names  []string // its tags and digests, normalized by familiar
 	// unproven says that digest may be one that the engine derived from a tag; see checkOrigin.
 	unproven bool
 	platform string // such as linux/arm64; empty if the image does not say
@@ -33,8 +33,8 @@ type found struct {
 	repoDigests []string
 }
 
-// resolve makes sure that the image is on the host and tells which one it is.
-func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (found, error) {
+// resolve returns the step's image, and pulls it if the pull policy or access rules require that.
+func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (localImage, error) {
 	name, policy := s.Image, s.Pull
 	if s.Builder {
 		return r.resolveBuilder(ctx)
@@ -43,15 +43,15 @@ func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (found, error) {
 		return r.resolveCluster(ctx, s, canonical)
 	}
 	if name == "" {
-		return found{}, pullProblem(ci.Errorf(ci.Invalid, "cannot run a container without an image"))
+		return localImage{}, pullProblem(ci.Errorf(ci.Invalid, "cannot run a container without an image"))
 	}
 	if policy != ci.PullAlways {
 		f, err := r.find(ctx, s)
 		if err == nil && r.mayUse(s, f) || err != nil && !errdefs.IsNotFound(err) {
 			return f, err
 		}
-		if policy == ci.PullNever && s.Restricted { // the same answer whether or not it is there
-			return found{}, pullProblem(ci.Errorf(ci.NotFound,
+		if policy == ci.PullNever && s.Restricted { // do not reveal whether the image exists
+			return localImage{}, pullProblem(ci.Errorf(ci.NotFound,
 				"cannot find image %s among those that a run without host access may use on this host, and `pull: never` forbids to fetch it; allow the pull", name))
 		}
 		if policy == ci.PullNever {
@@ -59,7 +59,7 @@ func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (found, error) {
 				"cannot find image %s on this host, and `pull: never` forbids pulling it; build it there first, or allow the pull", name))
 		}
 	}
-	before, _ := r.find(ctx, s) // what people pulled themselves stays theirs
+	before, _ := r.find(ctx, s) // an image that the operator pulled must not count as the agent's
 	proof, unconfirmed, err := r.fetch(ctx, s)
 	if unconfirmed != nil {
 		return r.useUnconfirmed(ctx, s, *unconfirmed, err)
@@ -68,12 +68,12 @@ func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (found, error) {
 		proof, err = r.proveAccess(ctx, s)
 	}
 	if err != nil {
-		return found{}, err
+		return localImage{}, err
 	}
 	f, err := r.find(ctx, s)
 	f.pulled = f.id != before.id
 	if err == nil {
-		r.book.notePull(f.id, proof)
+		r.ledger.notePull(f.id, proof)
 		r.notePulledFrom(name, &f)
 	}
 	if errdefs.IsNotFound(err) {
@@ -82,22 +82,23 @@ func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (found, error) {
 	return f, err
 }
 
-// inspect returns a bare not-found error, for resolve; all others are problems.
-func (r *Runtime) inspect(ctx context.Context, name string) (found, error) {
-	ctx, cancel := r.patient(ctx)
+// inspect describes a local image. It returns not-found errors unwrapped, for resolve, and all
+// others as a runtime.Problem.
+func (r *Runtime) inspect(ctx context.Context, name string) (localImage, error) {
+	ctx, cancel := r.withRequestTimeout(ctx)
 	defer cancel()
 	i, err := r.api().ImageInspect(ctx, name)
 	switch {
 	case errdefs.IsNotFound(err):
-		return found{}, err
+		return localImage{}, err
 	case errdefs.IsInvalidArgument(err):
-		return found{}, pullProblem(ci.Errorf(ci.Invalid, "cannot use the image name %q: %w", name, err))
+		return localImage{}, pullProblem(ci.Errorf(ci.Invalid, "cannot use the image name %q: %w", name, err))
 	case ctx.Err() != nil:
-		return found{}, infra(context.Cause(ctx), "inspect image %s", name)
+		return localImage{}, infra(context.Cause(ctx), "inspect image %s", name)
 	case err != nil:
-		return found{}, infra(err, "inspect image %s", name)
+		return localImage{}, infra(err, "inspect image %s", name)
 	}
-	f := found{id: i.ID, digest: pickDigest(mirrorref.Origin(name), originNames(i.RepoDigests), i.ID), repoDigests: i.RepoDigests}
+	f := localImage{id: i.ID, digest: pickDigest(mirrorref.Origin(name), originNames(i.RepoDigests), i.ID), repoDigests: i.RepoDigests}
 	f.names = originNames(slices.Concat(i.RepoTags, i.RepoDigests))
 	if i.Os != "" && i.Architecture != "" {
 		f.platform = i.Os + "/" + i.Architecture
@@ -107,7 +108,7 @@ func (r *Runtime) inspect(ctx context.Context, name string) (found, error) {
 		f.argv = slices.Concat(i.Config.Entrypoint, i.Config.Cmd)
 	}
 	if r.lostMirrorName(name, f) {
-		return found{}, r.dropTag(ctx, name)
+		return localImage{}, r.dropTag(ctx, name)
 	}
 	if !isMirrored(f.digest, i.RepoDigests) {
 		r.checkOrigin(ctx, name, &f)
@@ -115,7 +116,7 @@ func (r *Runtime) inspect(ctx context.Context, name string) (found, error) {
 	return f, nil
 }
 
-// pickDigest chooses the digest under which the image has the name's repository.
+// pickDigest returns the image's digest in the repository of name, or id if it has none there.
 func pickDigest(name string, digests []string, id string) string {
 	named, err := reference.ParseNormalizedNamed(name)
 	if err != nil {
@@ -179,8 +180,8 @@ func (r *Runtime) pullWithin(ctx context.Context, s runtime.Spec, wait time.Dura
 	return "", explainPull(name, named, with, err)
 }
 
-// pullEnd reads the progress to its end; a failure is its last message.
-func pullEnd(body io.Reader) error {
+// awaitPull reads a progress stream to its end, and returns the failure that its last message reports.
+func awaitPull(body io.Reader) error {
 	return readProgress(body, func(*progressMessage) {})
 }
 

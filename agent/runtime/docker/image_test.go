@@ -32,12 +32,11 @@ func cli(t testing.TB, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// derive makes an image of the test image with other settings.
+// derive builds an image from the test image with changed settings.
 func derive(t testing.TB, changes ...string) string {
 	t.Helper()
 	runtimetest.NeedImage(t)
-	// Each its own, stage by stage: a layer of the build cache that two tests share
-	// would go with the first of them.
+	// Make every stage unique: a cache layer shared by two tests would be deleted with the first.
 	var file string
 	for _, line := range append([]string{"FROM " + runtimetest.Image}, changes...) {
 		file += line + "\n"
@@ -59,7 +58,7 @@ func derive(t testing.TB, changes ...string) string {
 	return id
 }
 
-// problem wants a Problem with the reason, whose text has all of the words.
+// problem asserts that err is a Problem with the reason, and contains all of words.
 func problem(t testing.TB, err error, reason ci.Reason, words ...string) {
 	t.Helper()
 	var p *runtime.Problem
@@ -77,7 +76,7 @@ func problem(t testing.TB, err error, reason ci.Reason, words ...string) {
 func TestPull(t *testing.T) {
 	t.Parallel()
 	runtimetest.NeedImage(t)
-	// Engines take 127.0.0.0/8 for a registry without TLS.
+	// Engines allow registries without TLS in 127.0.0.0/8.
 	srv := httptest.NewServer(registry.New(registry.Logger(quiet)))
 	t.Cleanup(srv.Close)
 	host := strings.TrimPrefix(srv.URL, "http://")
@@ -87,7 +86,7 @@ func TestPull(t *testing.T) {
 	cli(t, "rmi", image)
 	t.Cleanup(func() { _ = exec.Command("docker", "rmi", "-f", image).Run() })
 
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	prepare := func(image string, policy ci.PullPolicy) (runtime.Handle, error) {
 		s := runtime.Spec{Attempt: ci.AttemptID("test-" + random()), Image: image, Pull: policy, Command: []string{"true"}, Dir: t.TempDir()}
 		h, err := r.Prepare(t.Context(), s)
@@ -140,7 +139,7 @@ func TestPull(t *testing.T) {
 func TestImageOfItsOwn(t *testing.T) {
 	t.Parallel()
 	image := derive(t, `ENV FROM_IMAGE=yes`, `WORKDIR /work`, `ENTRYPOINT ["/bin/sh", "-c", "pwd; echo $FROM_IMAGE $0"]`, `CMD ["default"]`)
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	got, e := run(t, r, runtime.Spec{Image: image, Env: []string{"X=1"}})
 	if e.Code != 0 || got != "/work\nyes default\n" {
 		t.Errorf("the image's own entry point: %q, %+v", got, e)
@@ -159,10 +158,10 @@ func TestImageOfItsOwn(t *testing.T) {
 	}
 }
 
-// A step whose image runs as somebody else can write its workspace.
+// A step whose image runs as another user can write its workspace.
 func TestWritable(t *testing.T) {
 	t.Parallel()
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	for _, user := range []string{"1234:5678", "user", "root"} {
 		dir := t.TempDir()
 		if err := os.MkdirAll(dir+"/sub", 0o700); err != nil {
@@ -181,12 +180,12 @@ func TestWritable(t *testing.T) {
 	}
 }
 
-// It can also write the folders above a cache in its workspace, and what steps of another
-// user have left in the cache.
+// A step can write the directories above a cache in its workspace, and the files that other users'
+// steps left in the cache.
 func TestSharedBelowTheWorkspace(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	work, cache := t.TempDir(), t.TempDir()
 	if err := errors.Join(os.Chmod(filepath.Dir(work), 0o755), os.Chmod(filepath.Dir(cache), 0o755), os.Chmod(cache, 0o777)); err != nil {
 		t.Fatal(err)
@@ -206,7 +205,7 @@ func TestSharedBelowTheWorkspace(t *testing.T) {
 
 func TestMountReadOnly(t *testing.T) {
 	t.Parallel()
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	runtimetest.NeedImage(t)
 	dir := t.TempDir()
 	_, e := run(t, r, runtime.Spec{Image: runtimetest.Image, Script: "echo x > /m/x", Mounts: []runtime.Mount{{Source: dir, Target: "/m", ReadOnly: true}}})
@@ -224,7 +223,7 @@ func TestMountReadOnly(t *testing.T) {
 func TestNetwork(t *testing.T) {
 	t.Parallel()
 	runtimetest.NeedImage(t)
-	cfg := fleet()
+	cfg := newConfig()
 	r := open(t, cfg)
 	gateway, err := r.Gateway(t.Context())
 	if err != nil {
@@ -252,8 +251,8 @@ func TestNetwork(t *testing.T) {
 		t.Error("a step reaches its neighbour")
 	}
 
-	// A network that went between create and start comes back.
-	other := open(t, fleet())
+	// A network that is deleted between Prepare and Start is recreated.
+	other := open(t, newConfig())
 	h := prepare(t, other, runtime.Spec{Image: runtimetest.Image, Script: "exit 4"})
 	if err := other.Close(t.Context()); err != nil {
 		t.Fatal(err)

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// initTarget is pid 1 of a step.
+	// initTarget is the init's path inside the container.
 	initTarget = stepinit.ContainerPath
 	// recordTarget is where pid 1 puts the output and its exit record, leaseTarget
 	// where it finds the lease.
@@ -27,27 +27,28 @@ const (
 	leaseTarget  = "/.slipway/lease"
 	// envTarget is where pid 1 finds the secret variables.
 	envTarget = "/.slipway/env"
-	// initThreads are added to a step's limit of processes, which it has for itself.
+	// initThreads is added to a step's process limit, so that the init does not use up the step's share.
 	initThreads = stepinit.Threads
 )
 
-// command sets what the container runs, below our init where there is one.
-func (r *Runtime) command(s runtime.Spec, argv []string, cfg *container.Config, host *container.HostConfig) {
-	if r.init() == "" || ownInit(argv) {
+// setCommand sets the container's entry point to argv. If slipway-init can be used, it wraps argv
+// in that and adds the init's mounts.
+func (r *Runtime) setCommand(s runtime.Spec, argv []string, cfg *container.Config, host *container.HostConfig) {
+	if r.initPath() == "" || isInitSystem(argv) {
 		cfg.Entrypoint, cfg.Cmd = argv[:1], argv[1:]
-		if ownInit(argv) {
-			host.Init = new(bool) // nor the engine's
+		if isInitSystem(argv) {
+			host.Init = new(bool) // disable the engine's init too
 		}
 		return
 	}
 	p := stepinit.Pid1{Record: recordTarget, Argv: argv}
-	if canKeep(recordDir(s)) {
+	if canSpool(recordDir(s)) {
 		p.Log = recordTarget
 	}
 	bind := func(source, target string, readOnly bool) {
 		host.Mounts = append(host.Mounts, mount.Mount{Type: mount.TypeBind, Source: source, Target: target, ReadOnly: readOnly})
 	}
-	bind(r.init(), initTarget, true)
+	bind(r.initPath(), initTarget, true)
 	bind(recordDir(s), recordTarget, false)
 	if s.Lease != "" {
 		p.Lease = leaseTarget
@@ -58,7 +59,7 @@ func (r *Runtime) command(s runtime.Spec, argv []string, cfg *container.Config, 
 		bind(s.EnvFile, envTarget, true)
 	}
 	cfg.Entrypoint, cfg.Cmd = append([]string{initTarget}, p.Args()...), nil
-	// An engine may be configured to add one of its own.
+	// The engine may be configured to add its own init.
 	host.Init = new(bool)
 	if host.PidsLimit != nil {
 		limit := *host.PidsLimit + initThreads
@@ -91,9 +92,9 @@ func checkWithoutInit(cfg *container.Config, why string) error {
 
 func recordDir(s runtime.Spec) string { return filepath.Join(s.Dir, "runtime", "exit") }
 
-// makeRecordDir makes the folder that the image's user writes the output and the record
-// into, whoever that is.
-func makeRecordDir(s runtime.Spec) error {
+// createRecordDir creates the directory for the log and the exit record. It is world-writable
+// because the init runs as the image's user.
+func createRecordDir(s runtime.Spec) error {
 	if err := os.MkdirAll(recordDir(s), 0o755); err != nil {
 		return err
 	}
@@ -103,39 +104,39 @@ func makeRecordDir(s runtime.Spec) error {
 	return stepinit.MakeLog(recordDir(s))
 }
 
-// init is the path of the init, empty once the engine was found unable to run it.
-func (r *Runtime) init() string {
-	if r.initBad.Load() != nil {
+// initPath returns the init's host path, or "" if there is none or the engine cannot run it.
+func (r *Runtime) initPath() string {
+	if r.initFailure.Load() != nil {
 		return ""
 	}
 	return r.cfg.Init
 }
 
-// ownInit tells a command that is an init itself, as s6-overlay's and systemd's are: it
-// must be the first process of its container.
-func ownInit(argv []string) bool {
+// isInitSystem reports whether argv starts an init system, such as s6-overlay or systemd, which
+// must be pid 1.
+func isInitSystem(argv []string) bool {
 	inits := []string{"/init", "/sbin/init", "/usr/sbin/init", "/lib/systemd/systemd", "/usr/lib/systemd/systemd"}
 	return len(argv) > 0 && slices.Contains(inits, argv[0])
 }
 
-// noInitFor says why a container with this entry point has no init of ours.
-func (r *Runtime) noInitFor(entrypoint []string) string {
-	if ownInit(entrypoint) {
+// noInitReasonFor explains why a container with this entry point runs without slipway-init.
+func (r *Runtime) noInitReasonFor(entrypoint []string) string {
+	if isInitSystem(entrypoint) {
 		return entrypoint[0] + " must be the first process itself"
 	}
-	return r.noInit()
+	return r.noInitReason()
 }
 
-// noInit says why there is no init for anybody.
-func (r *Runtime) noInit() string {
-	if bad := r.initBad.Load(); bad != nil {
+// noInitReason explains why no container of this agent can use slipway-init.
+func (r *Runtime) noInitReason() string {
+	if bad := r.initFailure.Load(); bad != nil {
 		return *bad
 	}
 	return cmp.Or(r.cfg.InitProblem, "this agent has none")
 }
 
-// without tells the step that it runs without an init, and why.
-func (r *Runtime) without(s runtime.Spec, why string) {
+// warnNoInit writes to the step's log that it runs without an init, and why.
+func (r *Runtime) warnNoInit(s runtime.Spec, why string) {
 	if s.Say == nil {
 		return
 	}
@@ -149,22 +150,22 @@ func (r *Runtime) without(s runtime.Spec, why string) {
 	s.Say(text)
 }
 
-// invisible tells whether err says that the engine does not see the init's file:
-// it is another host's, or in a container of its own.
-func (r *Runtime) invisible(err error) bool {
-	return err != nil && r.init() != "" && strings.Contains(err.Error(), "bind source path does not exist") && strings.Contains(err.Error(), r.cfg.Init)
+// isInitInvisible reports whether err means that the engine cannot see the init's file, because the
+// engine is remote or runs in a container.
+func (r *Runtime) isInitInvisible(err error) bool {
+	return err != nil && r.initPath() != "" && strings.Contains(err.Error(), "bind source path does not exist") && strings.Contains(err.Error(), r.cfg.Init)
 }
 
-// giveUpInit makes all containers from here on run without the init.
-func (r *Runtime) giveUpInit(why string) {
-	if r.initBad.CompareAndSwap(nil, &why) {
+// disableInit makes all later containers run without the init.
+func (r *Runtime) disableInit(why string) {
+	if r.initFailure.CompareAndSwap(nil, &why) {
 		r.cfg.Log.Warn("the engine cannot run slipway-init; steps run without it", "why", why)
 	}
 }
 
-// below returns the command that a container runs below our init; none where it
-// runs without.
-func below(c container.InspectResponse) []string {
+// wrappedCommand returns the command that slipway-init runs in a container, or nil if the container
+// has no such init.
+func wrappedCommand(c container.InspectResponse) []string {
 	i := slices.Index(c.Args, "--")
 	if c.ContainerJSONBase == nil || c.Path != initTarget || i < 0 {
 		return nil
@@ -172,44 +173,45 @@ func below(c container.InspectResponse) []string {
 	return c.Args[i+1:]
 }
 
-// initUnusable tells a container of which the engine could not even start our
-// init: no execution where it lies, another kind of machine.
+// initUnusable reports whether the engine failed to execute the init, for example on a noexec mount
+// or another architecture.
 func initUnusable(c container.InspectResponse) bool {
-	return unstartable(c) && len(below(c)) > 0 && strings.Contains(c.State.Error, initTarget)
+	return unstartable(c) && len(wrappedCommand(c)) > 0 && strings.Contains(c.State.Error, initTarget)
 }
 
-// shutOut tells an image whose user may not reach the init, by why it did not start: where
-// an image keeps him out of its own root folder, others have no such trouble.
-func shutOut(user, why string) bool {
+// deniedToUser reports whether a start failed because the image's non-root user cannot access the
+// init, as when the image's root directory excludes that user. Other images are not affected.
+func deniedToUser(user, why string) bool {
 	uid, _, numeric := parseUser(user)
 	return (uid != 0 || !numeric) && strings.Contains(why, "permission denied")
 }
 
-// bare replaces a container whose init the engine cannot start by one without.
-func (r *Runtime) bare(ctx context.Context, h runtime.Handle, c container.InspectResponse) error {
+// recreateWithoutInit replaces a container whose init cannot be executed with one that runs the
+// command directly, and starts it.
+func (r *Runtime) recreateWithoutInit(ctx context.Context, h runtime.Handle, c container.InspectResponse) error {
 	if h.Record != "" && !stepinit.ClaimStart(h.Record) {
 		return ci.Errorf(ci.Conflict, "cannot start attempt %s: it was given up", h.Attempt)
 	}
-	if !shutOut(c.Config.User, c.State.Error) {
-		r.giveUpInit(c.State.Error)
+	if !deniedToUser(c.Config.User, c.State.Error) {
+		r.disableInit(c.State.Error)
 	}
-	if say := r.memo(h.Attempt).spec.Load(); say != nil {
-		r.without(*say, c.State.Error)
+	if spec := r.stateOf(h.Attempt).spec.Load(); spec != nil {
+		r.warnNoInit(*spec, c.State.Error)
 	}
-	argv := below(c)
+	argv := wrappedCommand(c)
 	cfg, host := *c.Config, *c.HostConfig
 	cfg.Entrypoint, cfg.Cmd = argv[:1], argv[1:]
 	if err := checkWithoutInit(&cfg, c.State.Error); err != nil {
 		return err
 	}
-	if m := mounted(c.Mounts, envTarget); m != nil {
+	if m := findMount(c.Mounts, envTarget); m != nil {
 		if err := secretEnv(m.Source, &cfg); err != nil {
 			return infra(err, "start attempt %s without an init", h.Attempt)
 		}
 	}
 	host.Init = nil
 	if host.NetworkMode.IsContainer() {
-		cfg.Hostname, cfg.Domainname = "", "" // the sandbox's, which must not be said
+		cfg.Hostname, cfg.Domainname = "", "" // inherited from the sandbox; the engine rejects explicit values
 	}
 	host.Mounts = slices.DeleteFunc(slices.Clone(host.Mounts), func(m mount.Mount) bool {
 		return m.Target == initTarget || m.Target == recordTarget || m.Target == leaseTarget || m.Target == envTarget
@@ -220,14 +222,14 @@ func (r *Runtime) bare(ctx context.Context, h runtime.Handle, c container.Inspec
 	if _, err := r.create(ctx, h.Attempt, &cfg, &host); err != nil {
 		return infra(err, "create the container of attempt %s without an init", h.Attempt)
 	}
-	r.memo(h.Attempt).keeper.Store(int32(keeperEngine))
-	return r.api().ContainerStart(ctx, name(h.Attempt), container.StartOptions{})
+	r.stateOf(h.Attempt).logSource.Store(int32(sourceEngine))
+	return r.api().ContainerStart(ctx, containerName(h.Attempt), container.StartOptions{})
 }
 
-// record reads the exit record of an attempt; nil where there is none. It is the
-// step's own word, since the step can write the folder: it counts only where the
-// engine has none that is true.
-func (r *Runtime) record(h runtime.Handle) *stepinit.Exit {
+// readExitRecord returns an attempt's exit record, or nil if it is missing or unreadable. The step
+// can forge the record, so the engine's exit code normally takes precedence; see classifyExit and
+// awaitSuccess.
+func (r *Runtime) readExitRecord(h runtime.Handle) *stepinit.Exit {
 	if h.Record == "" {
 		return nil
 	}
@@ -241,27 +243,26 @@ func (r *Runtime) record(h runtime.Handle) *stepinit.Exit {
 	return &e
 }
 
-// natural tells a record of a command that ended before anybody asked it to.
-func natural(rec *stepinit.Exit) bool { return rec != nil && !rec.Stopped && !rec.Fenced }
+// exitedByItself reports whether the record shows an exit without a stop request or an expired lease.
+func exitedByItself(rec *stepinit.Exit) bool { return rec != nil && !rec.Stopped && !rec.Fenced }
 
-// removed is the end of an attempt whose container is gone. Where its init had
-// written how the command ended, that is how: what came after was only the
-// container's going.
-func (r *Runtime) removed(h runtime.Handle) runtime.Exit {
-	rec := r.record(h)
+// exitOfRemoved returns the outcome of an attempt whose container no longer exists. If the record
+// shows that the command ended before the removal, its result stands.
+func (r *Runtime) exitOfRemoved(h runtime.Handle) runtime.Exit {
+	rec := r.readExitRecord(h)
 	switch {
 	case rec != nil && rec.Fenced:
 		return runtime.Exit{Code: rec.Code, Reason: ci.ReasonSelfFenced, At: rec.At, Message: runtime.FencedText}
-	case natural(rec):
+	case exitedByItself(rec):
 		return runtime.Exit{Code: rec.Code, At: rec.At, Message: "the step's container was removed after the step had ended; its last output may be missing from its log"}
 	}
 	return runtime.Exit{Code: -1, Reason: ci.ReasonInfra, At: time.Now(), Message: "the step's container was removed while it ran"}
 }
 
-// byRecord corrects the end of a container that the engine took along when it
-// went, but whose command had ended by then.
-func byRecord(e runtime.Exit, rec *stepinit.Exit) runtime.Exit {
-	if !natural(rec) {
+// preferRecord replaces e with the recorded result if the command had already exited by itself when
+// its container was killed.
+func preferRecord(e runtime.Exit, rec *stepinit.Exit) runtime.Exit {
+	if !exitedByItself(rec) {
 		return e
 	}
 	out := runtime.Exit{Code: rec.Code, At: rec.At}
@@ -271,23 +272,22 @@ func byRecord(e runtime.Exit, rec *stepinit.Exit) runtime.Exit {
 	return out
 }
 
-// initKilled tells an init that was ended from outside, and all with it: whatever
-// ends the command, its init lives on to write the record. 137 is SIGKILL; with 2
-// Go's runtime ends when a signal comes before there is a handler for it, in the
-// first moment of a container.
+// initKilled reports whether the init was killed from outside. The init outlives its command to
+// write the record, so a missing record points to that. Code 137 is SIGKILL. The Go runtime exits
+// with 2 on a signal that arrives before its handler is installed.
 func initKilled(c container.InspectResponse, code int, h runtime.Handle, rec *stepinit.Exit) bool {
-	return (code == 2 || code == 137 || code == unseen) && rec == nil && h.Record != "" && len(below(c)) > 0
+	return (code == 2 || code == 137 || code == exitUnobserved) && rec == nil && h.Record != "" && len(wrappedCommand(c)) > 0
 }
 
-// foreignInit looks whether a container ended because its init is for another kind
-// of machine, which some engines find out only behind the start.
-func (r *Runtime) foreignInit(ctx context.Context, e runtime.Exit, c container.InspectResponse) (runtime.Exit, error) {
-	last, err := r.lastWords(ctx, c.ID)
-	if err != nil && (away(ctx, err) || ctx.Err() != nil) {
+// checkInitPlatform disables the init and reports an infrastructure failure if the init was built
+// for another architecture. Some engines report that only after a successful start.
+func (r *Runtime) checkInitPlatform(ctx context.Context, e runtime.Exit, c container.InspectResponse) (runtime.Exit, error) {
+	last, err := r.lastStderrLine(ctx, c.ID)
+	if err != nil && (isUnavailable(ctx, err) || ctx.Err() != nil) {
 		return e, err
 	}
 	if strings.Contains(last, "exec format error") {
-		r.giveUpInit(last)
+		r.disableInit(last)
 		e.Reason, e.Message = ci.ReasonInfra, "the engine's host cannot execute slipway-init; the next attempt runs without it"
 	}
 	return e, nil

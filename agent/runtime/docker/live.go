@@ -10,17 +10,17 @@ import (
 	"github.com/distribution/reference"
 )
 
-// liveImages are those that running steps have made or used through their Docker sockets.
-// The engine does not know: between two containers of a step nothing there uses its image.
+// liveImages are the images that running steps have created or used through their Docker sockets.
+// The engine considers such an image unused between two containers of the step.
 type liveImages struct {
-	names   map[string]bool // as the engine spells them
-	ids     []string        // or how they begin
-	unknown bool            // there may be more
+	names      map[string]bool // normalized by familiar
+	ids        []string        // IDs or ID prefixes
+	incomplete bool            // steps may use other images too
 }
 
 var imageID = regexp.MustCompile(`^(?:sha256:)?([0-9a-f]+)$`)
 
-// live asks which images running steps use. The answer holds beside an error, too.
+// live returns the images that running steps use. The result is usable even with an error.
 func (r *Runtime) live(ctx context.Context) (liveImages, error) {
 	l := liveImages{names: map[string]bool{}}
 	if r.cfg.Live == nil {
@@ -28,7 +28,7 @@ func (r *Runtime) live(ctx context.Context) (liveImages, error) {
 	}
 	names, err := r.cfg.Live(ctx)
 	if err != nil {
-		l.unknown = true
+		l.incomplete = true
 		err = fmt.Errorf("cannot list the images of running steps, so images that the agent did not pull are kept: %w", err)
 	}
 	for _, name := range names {
@@ -40,15 +40,16 @@ func (r *Runtime) live(ctx context.Context) (liveImages, error) {
 	return l, err
 }
 
-// use reports whether a running step uses an image, or may do so. One without a name has
-// only danglingGrace: a gateway that does not know may stay so for days.
-func (l liveImages) use(id string, refs []string, pulled bool) bool {
-	return l.unknown && !pulled && len(refs) > 0 ||
+// mayInclude reports whether a running step may be using an image. An incomplete list does not
+// protect unnamed images, because the gateway's list can stay incomplete for days. They have only
+// danglingGrace.
+func (l liveImages) mayInclude(id string, refs []string, pulled bool) bool {
+	return l.incomplete && !pulled && len(refs) > 0 ||
 		slices.ContainsFunc(refs, func(ref string) bool { return l.names[familiar(ref)] }) ||
-		slices.ContainsFunc(l.ids, func(begin string) bool { return strings.HasPrefix(id, begin) })
+		slices.ContainsFunc(l.ids, func(prefix string) bool { return strings.HasPrefix(id, prefix) })
 }
 
-// familiar spells a name as the engine lists it: docker.io/library/app is app:latest.
+// familiar normalizes a name to the form that the engine lists: docker.io/library/app becomes app:latest.
 func familiar(name string) string {
 	ref, err := reference.ParseDockerRef(name)
 	if err != nil {

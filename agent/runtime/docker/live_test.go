@@ -52,7 +52,7 @@ func openOne(t *testing.T, e *oneImage, live func(context.Context) ([]string, er
 	return r
 }
 
-// What a running step has made or used stays, also while it has no container.
+// An image that a running step has created or used is kept, even without a container.
 func TestReclaimLiveImage(t *testing.T) {
 	t.Parallel()
 	id := "sha256:" + strings.Repeat("3f4a", 16)
@@ -84,8 +84,8 @@ func TestReclaimLiveImage(t *testing.T) {
 	}
 }
 
-// One without a name has only the time that builds need: a gateway that never knows would
-// keep them for good.
+// An unnamed image is protected only for danglingGrace, or an incomplete list from the gateway
+// would keep it permanently.
 func TestReclaimNamelessImage(t *testing.T) {
 	t.Parallel()
 	e := &oneImage{id: "sha256:1"}
@@ -95,8 +95,7 @@ func TestReclaimNamelessImage(t *testing.T) {
 	}
 }
 
-// An image that has the name which a step wanted to give to one, and had it before, is
-// somebody else's.
+// If a step fails to move a name to a new image, the image that has the name stays the operator's.
 func TestUsedImage(t *testing.T) {
 	t.Parallel()
 	e := &oneImage{id: "sha256:1", tags: []string{"app:dev"}}
@@ -106,7 +105,7 @@ func TestUsedImage(t *testing.T) {
 		foreign bool
 	}{{"sha256:1", true}, {"", false}} {
 		r.Used(t.Context(), map[string]string{"app:dev": c.before})
-		if k, ok := kept(t, r, e.id); !ok || k.Foreign != c.foreign {
+		if k, ok := findKept(t, r, e.id); !ok || k.Foreign != c.foreign {
 			t.Errorf("%q had the name: %+v, %t", c.before, k, ok)
 		}
 	}

@@ -16,30 +16,30 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 )
 
-// maxFrame bounds what the engine may send as one record: 16 KiB, and its time.
+// maxFrame limits a frame from the engine. A normal one holds up to 16 KiB and a timestamp.
 const maxFrame = 1 << 20
 
-// A sink that takes heldShort for a record has a reason, and after heldLong of
-// such the engine may have rotated more than once.
+// A write to the sink that exceeds slowWrite counts as backpressure. Once such writes add up to
+// maxSinkDelay, the engine may have rotated its log more than once.
 const (
-	heldShort = 10 * time.Millisecond
-	heldLong  = 500 * time.Millisecond
+	slowWrite    = 10 * time.Millisecond
+	maxSinkDelay = 500 * time.Millisecond
 )
 
-// sinkError sets the sink's failures apart from the engine's.
+// sinkError distinguishes the sink's errors from the engine's.
 type sinkError struct{ error }
 
 func (e sinkError) Unwrap() error { return e.error }
 
-// engineLog follows the engine's log while the container runs. A follow may end early without
-// an error, so that once the container has ended the rest is read without one:
+// engineLog streams the engine's log to sink, for a container whose init writes no spool. A follow
+// request can end early without an error, so a plain read always finishes the log:
 //
-//	follow ──ended early──> container runs? ──yes──> follow from the cursor
-//	   |                                    ──no───> read from the cursor, done
-//	   +──the sink held us──> read from the cursor without, then follow again
+//	follow ends, container running:  follow again from the cursor
+//	follow ends, container exited:   plain read from the cursor, then return
+//	sink is slow:                    plain read from the cursor, then follow again
 //
-// A follow that is not read for a while loses files that the engine rotates
-// meanwhile, or gives them twice, without a word; one without has them all open.
+// A stalled follow request silently skips or repeats files that the engine rotates. A plain read is
+// safe because it opens all files first.
 func (r *Runtime) engineLog(ctx context.Context, h runtime.Handle, id string, since runtime.Cursor, sink runtime.Sink) error {
 	at, err := parseCursor(since)
 	if err != nil {
@@ -47,27 +47,27 @@ func (r *Runtime) engineLog(ctx context.Context, h runtime.Handle, id string, si
 	}
 	at.resume(time.Now())
 	pause := engineBackoff()
-	for final, held := false, false; ; {
+	for final, delayed := false, false; ; {
 		before := at.total
-		stalled, err := r.readSome(ctx, h, id, &at, !final && !held, sink)
+		stalled, err := r.readOnce(ctx, h, id, &at, !final && !delayed, sink)
 		if err == nil && final {
 			return nil
 		}
-		if held = stalled; held && err == nil {
+		if delayed = stalled; delayed && err == nil {
 			continue
 		}
 		if err == nil {
-			final, err = r.ended(ctx, id)
+			final, err = r.checkExited(ctx, id)
 		}
-		var sunk sinkError
+		var sinkErr sinkError
 		switch {
 		case errdefs.IsNotFound(err), errdefs.IsConflict(err):
-			return nil // removed, or about to be; nothing more will ever come
-		case errors.As(err, &sunk):
-			return fmt.Errorf("cannot forward the log of attempt %s: %w", h.Attempt, sunk.error)
+			return nil // the container is removed or being removed, so the log has ended
+		case errors.As(err, &sinkErr):
+			return fmt.Errorf("cannot forward the log of attempt %s: %w", h.Attempt, sinkErr.error)
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case err != nil && !away(ctx, err):
+		case err != nil && !isUnavailable(ctx, err):
 			return fmt.Errorf("cannot read the log of attempt %s: %w", h.Attempt, err)
 		case err != nil:
 			r.cfg.Log.Warn("reading a log was interrupted", "attempt", h.Attempt, "err", err)
@@ -84,30 +84,29 @@ func (r *Runtime) engineLog(ctx context.Context, h runtime.Handle, id string, si
 	}
 }
 
-// readSome reads once, and does not let a follow hang when the container has
-// ended.
-func (r *Runtime) readSome(ctx context.Context, h runtime.Handle, id string, at *place, follow bool, sink runtime.Sink) (held bool, err error) {
+// readOnce calls readRecords, and cancels a follow request that hangs after the container has exited.
+func (r *Runtime) readOnce(ctx context.Context, h runtime.Handle, id string, at *logPosition, follow bool, sink runtime.Sink) (delayed bool, err error) {
 	within, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if follow {
-		defer context.AfterFunc(r.memo(h.Attempt).ended, func() { time.AfterFunc(followGrace, cancel) })()
+		defer context.AfterFunc(r.stateOf(h.Attempt).ended, func() { time.AfterFunc(followGrace, cancel) })()
 	}
-	held, err = r.read(within, id, at, follow, sink)
+	delayed, err = r.readRecords(within, id, at, follow, sink)
 	if err != nil && within.Err() != nil && ctx.Err() == nil {
 		return false, nil
 	}
-	return held, err
+	return delayed, err
 }
 
-// ended tells whether the container will write no more.
-func (r *Runtime) ended(ctx context.Context, id string) (bool, error) {
+// checkExited inspects a container and applies hasExited.
+func (r *Runtime) checkExited(ctx context.Context, id string) (bool, error) {
 	c, err := r.api().ContainerInspect(ctx, id)
-	return err == nil && ended(c), err
+	return err == nil && hasExited(c), err
 }
 
-// read hands over the records behind at, and moves it. Held says that the sink
-// took its time: a follow ends then.
-func (r *Runtime) read(ctx context.Context, id string, at *place, follow bool, sink runtime.Sink) (held bool, err error) {
+// readRecords sends the records after at to sink, and advances at. delayed reports that the sink
+// exceeded maxSinkDelay, which also ends a follow request.
+func (r *Runtime) readRecords(ctx context.Context, id string, at *logPosition, follow bool, sink runtime.Sink) (delayed bool, err error) {
 	body, err := r.api().ContainerLogs(ctx, id, container.LogsOptions{
 		ShowStdout: true, ShowStderr: true, Timestamps: true, Follow: follow, Since: at.since(),
 	})
@@ -115,31 +114,31 @@ func (r *Runtime) read(ctx context.Context, id string, at *place, follow bool, s
 		return false, err
 	}
 	defer func() { _ = body.Close() }()
-	var patience time.Duration
+	var sinkDelay time.Duration
 	skip, fresh := at.rewind(), true
 	in := bufio.NewReaderSize(body, 64<<10)
 	for buf := []byte(nil); ; {
 		rec, next, err := readFrame(in, buf)
 		if errors.Is(err, io.EOF) {
 			if skip > 0 && follow {
-				// It ended before it came to where we were.
+				// The stream ended before the previous position; restore that.
 				at.total += skip
 				at.seen += skip
 			}
-			return patience > heldLong, nil
+			return sinkDelay > maxSinkDelay, nil
 		}
 		if err != nil {
 			return false, err
 		}
 		buf = next
-		if fresh && at.leap(rec.Time.UnixNano(), skip) {
+		if fresh && at.skipRotated(rec.Time.UnixNano(), skip) {
 			skip = 0
-			if err := sink.Write(rotation(rec.Time, at.cursor())); err != nil {
+			if err := sink.Write(rotationGap(rec.Time, at.cursor())); err != nil {
 				return false, sinkError{err}
 			}
 		}
 		fresh = false
-		at.pass(rec.Time.UnixNano())
+		at.advance(rec.Time.UnixNano())
 		if skip > 0 {
 			skip--
 			continue
@@ -149,31 +148,30 @@ func (r *Runtime) read(ctx context.Context, id string, at *place, follow bool, s
 		if err := sink.Write(rec); err != nil {
 			return false, sinkError{err}
 		}
-		if took := time.Since(began); took > heldShort {
-			patience += took
+		if took := time.Since(began); took > slowWrite {
+			sinkDelay += took
 		}
-		if follow && patience > heldLong {
+		if follow && sinkDelay > maxSinkDelay {
 			return true, nil
 		}
 	}
 }
 
-// rotation stands for what the engine threw away before it was read.
-func rotation(at time.Time, cursor runtime.Cursor) runtime.Record {
+// rotationGap returns the record that marks output lost to log rotation.
+func rotationGap(at time.Time, cursor runtime.Cursor) runtime.Record {
 	return runtime.Record{
 		Time: at, Gap: true, Cursor: cursor,
 		Data: []byte("slipway: output is missing here: the Docker engine rotated its log files before the agent read them"),
 	}
 }
 
-// readFrame reads one record of the multiplexed stream: 1 byte of stream, 3
-// bytes of nothing, 4 bytes of length, then the time, a space and the data. A
-// line that was split ends without a newline.
+// readFrame reads one record of the multiplexed stream: a stream byte, 3 bytes of padding, a 4-byte
+// length, then the timestamp, a space and the data. A partial line has no newline.
 func readFrame(in io.Reader, buf []byte) (runtime.Record, []byte, error) {
 	var head [8]byte
 	if _, err := io.ReadFull(in, head[:]); err != nil {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
-			err = io.EOF // cut by an engine that went away
+			err = io.EOF // the engine disconnected in mid-frame
 		}
 		return runtime.Record{}, buf, err
 	}
@@ -199,6 +197,6 @@ func readFrame(in io.Reader, buf []byte) (runtime.Record, []byte, error) {
 	if err != nil {
 		return runtime.Record{}, buf, fmt.Errorf("the engine sent a log record with an invalid timestamp: %w", err)
 	}
-	line, whole := bytes.CutSuffix(data, []byte("\n"))
-	return runtime.Record{Time: at, Stderr: head[0] == 2, Partial: !whole, Data: line}, buf, nil
+	line, complete := bytes.CutSuffix(data, []byte("\n"))
+	return runtime.Record{Time: at, Stderr: head[0] == 2, Partial: !complete, Data: line}, buf, nil
 }

@@ -89,11 +89,11 @@ func (r *Runtime) pullConfirmed(ctx context.Context, s runtime.Spec, named refer
 
 // useUnconfirmed returns the image for a tag whose origin has failed with cause. The host's own image is used if it may be newer
 // than the mirror's. A host that lacks the tag does not get it, because later steps would use it without a warning.
-func (r *Runtime) useUnconfirmed(ctx context.Context, s runtime.Spec, image mirrorref.Image, cause error) (found, error) {
+func (r *Runtime) useUnconfirmed(ctx context.Context, s runtime.Spec, image mirrorref.Image, cause error) (localImage, error) {
 	named, _ := reference.ParseDockerRef(s.Image) // fetch has parsed it
 	own, err := r.inspect(ctx, s.Image)
 	if err != nil && !errdefs.IsNotFound(err) {
-		return found{}, err
+		return localImage{}, err
 	}
 	fromRegistry := own.digest != own.id
 	if fromRegistry && r.mayUse(s, own) && !image.MayReplace(own.repoDigests) {
@@ -103,9 +103,9 @@ func (r *Runtime) useUnconfirmed(ctx context.Context, s runtime.Spec, image mirr
 	img, err := r.pullMirrored(ctx, s, named, image.Digest)
 	if err != nil {
 		r.cfg.Log.Warn("cannot pull an image from the cluster's mirror", "image", s.Image, "error", err)
-		return found{}, cause
+		return localImage{}, cause
 	}
-	r.book.notePull(img.id, pullProof(s, named, login{}))
+	r.ledger.notePull(img.id, pullProof(s, named, login{}))
 	s.Say(mirrorref.Outdated(s.Image, image.Warning))
 	now, _ := r.inspect(ctx, s.Image) // another pull may have moved the tag
 	if now.id == own.id && image.MayReplace(now.repoDigests) {
@@ -115,7 +115,7 @@ func (r *Runtime) useUnconfirmed(ctx context.Context, s runtime.Spec, image mirr
 }
 
 // pullMirrored puts an image on the host under the mirror's name.
-func (r *Runtime) pullMirrored(ctx context.Context, s runtime.Spec, named reference.Named, digest string) (found, error) {
+func (r *Runtime) pullMirrored(ctx context.Context, s runtime.Spec, named reference.Named, digest string) (localImage, error) {
 	endpoint := s.Registry.Login()
 	s.Image = mirrorref.Name(endpoint.Registry, named.Name()) + "@" + digest
 	s.Registries = []ci.RegistryLogin{endpoint}
@@ -125,16 +125,16 @@ func (r *Runtime) pullMirrored(ctx context.Context, s runtime.Spec, named refere
 	}
 	_, err = r.pull(ctx, s)
 	if err != nil {
-		return found{}, err
+		return localImage{}, err
 	}
 	img, err = r.inspect(ctx, s.Image)
 	img.pulled = len(slices.Compact(slices.Clone(img.names))) == 1 // with another name, it was here before
 	return img, err
 }
 
-func (r *Runtime) tagMirrored(ctx context.Context, img found, tag reference.Named) error {
-	r.book.note(img.id, reference.FamiliarString(tag), func(r *imageRecord) *[]string { return &r.MirroredTags })
-	ctx, cancel := r.patient(ctx)
+func (r *Runtime) tagMirrored(ctx context.Context, img localImage, tag reference.Named) error {
+	r.ledger.note(img.id, reference.FamiliarString(tag), func(r *imageRecord) *[]string { return &r.MirroredTags })
+	ctx, cancel := r.withRequestTimeout(ctx)
 	defer cancel()
 	err := r.api().ImageTag(ctx, img.id, tag.String())
 	if err != nil {
@@ -144,7 +144,7 @@ func (r *Runtime) tagMirrored(ctx context.Context, img found, tag reference.Name
 }
 
 // find inspects the image of a spec. It also finds a digest that was pulled through the mirror.
-func (r *Runtime) find(ctx context.Context, s runtime.Spec) (found, error) {
+func (r *Runtime) find(ctx context.Context, s runtime.Spec) (localImage, error) {
 	img, err := r.inspect(ctx, s.Image)
 	named, _ := reference.ParseDockerRef(s.Image) // nil for an ID
 	pinned, ok := named.(reference.Canonical)
@@ -177,8 +177,8 @@ func isMirrored(name string, digests []string) bool {
 
 // lostMirrorName reports whether only the tag is left of a pull from the mirror. `docker image prune --all` does that
 // to an image that a container uses. It would then look like one built on the host, which is never pulled again.
-func (r *Runtime) lostMirrorName(name string, img found) bool {
-	return img.digest == img.id && slices.Contains(r.book.record(img.id).MirroredTags, familiar(name))
+func (r *Runtime) lostMirrorName(name string, img localImage) bool {
+	return img.digest == img.id && slices.Contains(r.ledger.record(img.id).MirroredTags, familiar(name))
 }
 
 // dropTag removes a tag, and returns inspect's error for a missing image.
@@ -193,12 +193,12 @@ func (r *Runtime) dropTag(ctx context.Context, name string) error {
 // dropOrphanedTags applies lostMirrorName to all tags before a build, because the builder inspects its bases itself.
 func (r *Runtime) dropOrphanedTags(ctx context.Context) {
 	var tags []string
-	r.book.mu.Lock()
-	for _, record := range r.book.images {
+	r.ledger.mu.Lock()
+	for _, record := range r.ledger.images {
 		tags = append(tags, record.MirroredTags...)
 	}
-	r.book.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, usedWait)
+	r.ledger.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, usedTimeout)
 	defer cancel()
 	for _, tag := range tags {
 		_, _ = r.inspect(ctx, tag) // the build notices a broken engine

@@ -16,15 +16,15 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Gateway returns the host's address on the steps' network, where things that
-// steps may reach can listen. It makes the network unless it is there.
+// Gateway returns the host's address on the steps' network, where endpoints for steps can listen.
+// It creates the network if necessary.
 func (r *Runtime) Gateway(ctx context.Context) (string, error) {
 	r.netMu.Lock()
 	defer r.netMu.Unlock()
 	if r.gateway != "" {
 		return r.gateway, nil
 	}
-	// Steps do not see each other; they do see the gateway and the world.
+	// Steps can reach the gateway and external hosts, but not each other.
 	options, err := bridge.Options(ctx, r.api(), map[string]string{"com.docker.network.bridge.enable_icc": "false"})
 	var n network.Summary
 	if err == nil {
@@ -41,7 +41,7 @@ func (r *Runtime) Gateway(ctx context.Context) (string, error) {
 		}
 		n, err = r.findNetwork(ctx)
 	}
-	// Engines list a network that somebody else makes before it has its addresses.
+	// A network that another caller is creating is listed before it has addresses.
 	pause := engineBackoff()
 	for try := 0; try < 8 && err == nil && n.ID != "" && gatewayOf(n) == ""; try++ {
 		if err = pause.Sleep(ctx); err == nil {
@@ -77,7 +77,7 @@ func (r *Runtime) MTU(ctx context.Context) (int, error) {
 	return strconv.Atoi(cmp.Or(n.Options[bridge.MTUOption], "1500"))
 }
 
-// gatewayOf is the host's address on a network, for IPv4.
+// gatewayOf returns the host's IPv4 address on a network, or "".
 func gatewayOf(n network.Summary) string {
 	for _, c := range n.IPAM.Config {
 		if strings.Contains(c.Gateway, ".") {
@@ -87,15 +87,15 @@ func gatewayOf(n network.Summary) string {
 	return ""
 }
 
-// findNetwork returns the network, or none. Engines before 25 let two callers
-// make two networks of one name, which then cannot be used by it: the oldest
-// stays.
+// findNetwork returns the steps' network, or a zero value. Engines before 25 let concurrent callers
+// create networks with the same name, which makes the name unusable, so it deletes all but the
+// oldest.
 func (r *Runtime) findNetwork(ctx context.Context) (network.Summary, error) {
 	all, err := r.api().NetworkList(ctx, network.ListOptions{Filters: filters.NewArgs(filters.Arg("name", r.cfg.Network))})
 	if err != nil {
 		return network.Summary{}, err
 	}
-	// The filter takes parts of names too.
+	// The filter also matches substrings.
 	all = slices.DeleteFunc(all, func(n network.Summary) bool { return n.Name != r.cfg.Network })
 	if len(all) == 0 {
 		return network.Summary{}, nil
@@ -116,14 +116,14 @@ func (r *Runtime) findNetwork(ctx context.Context) (network.Summary, error) {
 	return all[0], nil
 }
 
-// forgetNetwork makes the next Gateway look again.
+// forgetNetwork clears the cached result of Gateway.
 func (r *Runtime) forgetNetwork() {
 	r.netMu.Lock()
 	defer r.netMu.Unlock()
 	r.gateway = ""
 }
 
-// removeNetwork deletes the network if nobody is on it.
+// removeNetwork deletes the steps' network if this agent owns it and no container is attached.
 func (r *Runtime) removeNetwork(ctx context.Context) error {
 	r.forgetNetwork()
 	n, err := r.findNetwork(ctx)
@@ -141,7 +141,7 @@ func (r *Runtime) removeNetwork(ctx context.Context) error {
 	}
 	err = r.api().NetworkRemove(ctx, n.ID)
 	if err == nil || errdefs.IsNotFound(err) || strings.Contains(err.Error(), "has active endpoints") {
-		return nil // somebody was quicker
+		return nil // deleted, or a container has attached since the check
 	}
 	return fmt.Errorf("cannot delete the network %s: %w", r.cfg.Network, err)
 }

@@ -52,7 +52,7 @@ func (r *Runtime) Ulimits(ctx context.Context) []*container.Ulimit {
 		return nil
 	}
 	known := r.openFiles.Load()
-	if known.current() || r.init() == "" {
+	if known.current() || r.initPath() == "" {
 		return known.ulimits()
 	}
 	hard, err := r.probeOpenFiles(ctx)
@@ -80,7 +80,7 @@ func (r *Runtime) probeOpenFiles(ctx context.Context) (int64, error) {
 	defer cancel()
 	const what = "read the limit of open files"
 	host := &container.HostConfig{NetworkMode: network.NetworkNone, LogConfig: container.LogConfig{Type: "json-file"}}
-	code, said, err := r.errand(ctx, what, []string{stepinit.OpenFilesVerb}, &container.Config{AttachStderr: true, NetworkDisabled: true}, host)
+	code, said, err := r.runHelper(ctx, what, []string{stepinit.OpenFilesVerb}, &container.Config{AttachStderr: true, NetworkDisabled: true}, host)
 	if err != nil {
 		return 0, err
 	}

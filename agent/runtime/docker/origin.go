@@ -28,7 +28,7 @@ const (
 
 // derivedRepository returns the repository of a tag whose digest the containerd store has derived, or "".
 // The classic store's IDs are digests of a configuration, which never equal that of a manifest.
-func derivedRepository(name string, img found) string {
+func derivedRepository(name string, img localImage) string {
 	named, err := reference.ParseNormalizedNamed(name)
 	if _, pinned := named.(reference.Digested); err != nil || pinned || !strings.HasSuffix(img.digest, "@"+img.id) {
 		return ""
@@ -38,9 +38,9 @@ func derivedRepository(name string, img found) string {
 
 // checkOrigin replaces a derived digest by the ID if the image is not from that repository,
 // and marks the digest as unproven if the engine cannot tell.
-func (r *Runtime) checkOrigin(ctx context.Context, name string, img *found) {
+func (r *Runtime) checkOrigin(ctx context.Context, name string, img *localImage) {
 	repository := derivedRepository(name, *img)
-	if repository == "" || slices.Contains(r.book.record(img.id).PulledFrom, repository) {
+	if repository == "" || slices.Contains(r.ledger.record(img.id).PulledFrom, repository) {
 		return
 	}
 	sources, known := r.sources(ctx, img.id)
@@ -50,10 +50,10 @@ func (r *Runtime) checkOrigin(ctx context.Context, name string, img *found) {
 }
 
 // notePulledFrom records that a pull has proven an image's digest.
-func (r *Runtime) notePulledFrom(name string, img *found) {
+func (r *Runtime) notePulledFrom(name string, img *localImage) {
 	if repository := derivedRepository(name, *img); repository != "" {
 		img.unproven = false
-		r.book.note(img.id, repository, func(r *imageRecord) *[]string { return &r.PulledFrom })
+		r.ledger.note(img.id, repository, func(r *imageRecord) *[]string { return &r.PulledFrom })
 	}
 }
 
@@ -87,7 +87,7 @@ func (r *Runtime) sources(ctx context.Context, id string) (repositories []string
 
 // registryHas asks the registry for an image's digest. Unlike a pull of the tag, that cannot
 // replace a local image by an unrelated one of the same name.
-func (r *Runtime) registryHas(ctx context.Context, s runtime.Spec, img found) bool {
+func (r *Runtime) registryHas(ctx context.Context, s runtime.Spec, img localImage) bool {
 	named, err := reference.ParseNormalizedNamed(img.digest)
 	if err != nil {
 		return false

@@ -10,13 +10,13 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// A container that an agent had asked for when it was killed has the keys of that agent: the
-// next one's has its own, unless user code has run in the first.
+// A container requested by a killed agent has outdated credentials. The next agent replaces it,
+// unless user code has run in it.
 //
 //test:suite integration
 func TestPrepareAfterAKill(t *testing.T) {
 	t.Parallel()
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	s := runtime.Spec{Image: runtimetest.Image, Script: "sleep 600", Env: []string{"KEY=old"}}
 	first := prepare(t, r, s)
 	s.Attempt, s.Dir, s.Pull = first.Attempt, t.TempDir(), ci.PullNever

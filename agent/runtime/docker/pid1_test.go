@@ -15,7 +15,7 @@ import (
 // A shell that waits for a program does not make a cancel take the whole grace.
 func TestStopSleeping(t *testing.T) {
 	t.Parallel()
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	for _, s := range []runtime.Spec{
 		{Script: "echo up; sleep 300; echo no"},
 		{Command: []string{"sh", "-c", "echo up; sleep 300; echo no"}},
@@ -42,15 +42,15 @@ func TestStopSleeping(t *testing.T) {
 	}
 }
 
-// A step's process is no pid 1: signals end it, and somebody reaps its orphans.
+// A step's process is not pid 1: signals terminate it, and the init reaps its orphans.
 func TestNoPid1(t *testing.T) {
 	t.Parallel()
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	for script, code := range map[string]int{
 		"kill -SEGV $$; exit 0": 139,
 		"kill -TERM $$; exit 0": 143,
 		"(setsid sleep 0 & echo $! > /p); while kill -0 $(cat /p); do sleep 0.05; done; exit 4": 4,
-		// Its own 127 needs no explanation of ours.
+		// The step's own exit code 127 gets no message.
 		"exit 127": 127,
 	} {
 		if _, e := run(t, r, runtime.Spec{Image: runtimetest.Image, Script: script}); e.Code != code || e.Reason != "" || e.Message != "" {
@@ -62,7 +62,7 @@ func TestNoPid1(t *testing.T) {
 // The init needs nothing of the image.
 func TestInitInBareImage(t *testing.T) {
 	t.Parallel()
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	image := derive(t, "FROM scratch", "COPY --from=0 /bin/busybox /busybox", "USER 1234:5678", `ENTRYPOINT ["/busybox", "echo"]`, `CMD ["two", "words"]`)
 	if out, e := run(t, r, runtime.Spec{Image: image}); e.Code != 0 || out != "two words\n" {
 		t.Errorf("%q, %+v", out, e)
@@ -82,7 +82,7 @@ func TestInitInBareImage(t *testing.T) {
 // All steps of an agent share one init: none can write it.
 func TestInitReadOnly(t *testing.T) {
 	t.Parallel()
-	cfg := fleet()
+	cfg := newConfig()
 	before, err := os.ReadFile(cfg.Init)
 	if err != nil {
 		t.Fatal(err)
@@ -93,12 +93,12 @@ func TestInitReadOnly(t *testing.T) {
 	}
 }
 
-// An image whose own init must be the first process gets what it needs, and the step is told.
+// An image's own init system runs as pid 1, and the step's log reports that.
 func TestOwnInit(t *testing.T) {
 	t.Parallel()
 	image := derive(t, `RUN printf '#!/bin/sh\necho "pid $$"\nexit 3\n' > /init && chmod +x /init`, `ENTRYPOINT ["/init"]`)
 	var said []string
-	out, e := run(t, open(t, fleet()), runtime.Spec{Image: image, Say: func(line string) { said = append(said, line) }})
+	out, e := run(t, open(t, newConfig()), runtime.Spec{Image: image, Say: func(line string) { said = append(said, line) }})
 	if out != "pid 1\n" || e.Code != 3 || len(said) != 1 || !strings.Contains(said[0], "/init must be the first process itself") {
 		t.Errorf("ends with %+v, log %q, told %q", e, out, said)
 	}

@@ -48,7 +48,7 @@ func (r *Runtime) platform() string {
 }
 
 // markForeign labels the container of an image for another platform.
-func (r *Runtime) markForeign(labels map[string]string, img found) {
+func (r *Runtime) markForeign(labels map[string]string, img localImage) {
 	if img.platform != "" && img.platform != r.platform() {
 		labels[labelForeign] = img.platform
 	}
@@ -60,11 +60,11 @@ func (r *Runtime) wrongPlatform(ctx context.Context, c container.InspectResponse
 		return nil
 	}
 	// Our init exits with 126. Without it, the container runtime exits with 1 or 255.
-	hasInit := len(below(c)) > 0
+	hasInit := len(wrappedCommand(c)) > 0
 	if c.State.ExitCode == 0 || (hasInit && c.State.ExitCode != 126) {
 		return nil
 	}
-	last, _ := r.lastWords(ctx, c.ID) // without a log, the exit code stands
+	last, _ := r.lastStderrLine(ctx, c.ID) // without a log, the exit code stands
 	// The step's own output must not be taken for that of what starts it.
 	unstarted := strings.HasPrefix(last, stepinit.Unstarted) || (!hasInit && runtimeExecError.MatchString(last))
 	if !unstarted {
@@ -84,7 +84,7 @@ func (r *Runtime) platformError(image, has string) error {
 func (r *Runtime) awaitForeign(ctx context.Context, id string) error {
 	brief, cancel := context.WithTimeout(ctx, foreignWait)
 	defer cancel()
-	_, err := r.gone(brief, id)
+	_, err := r.awaitExit(brief, id)
 	var c container.InspectResponse
 	if err == nil {
 		c, err = r.api().ContainerInspect(brief, id)

@@ -61,7 +61,7 @@ func TestImageOfAnotherPlatform(t *testing.T) {
 	for name, withInit := range map[string]bool{"with an init": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			cfg := fleet()
+			cfg := newConfig()
 			if !withInit {
 				cfg.Init = ""
 			}
@@ -87,7 +87,7 @@ func TestImageOfAnotherPlatform(t *testing.T) {
 //test:suite integration
 func TestForeignImageThatRuns(t *testing.T) {
 	t.Parallel()
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	program, err := os.ReadFile(buildInit())
 	if err != nil {
 		t.Fatal(err)
@@ -101,7 +101,7 @@ func TestForeignImageThatRuns(t *testing.T) {
 //test:suite integration
 func TestStepIsKilledBeforeTheAgent(t *testing.T) {
 	t.Parallel()
-	out, _ := run(t, open(t, fleet()), runtime.Spec{Image: runtimetest.Image, Command: []string{"cat", "/proc/self/oom_score_adj"}})
+	out, _ := run(t, open(t, newConfig()), runtime.Spec{Image: runtimetest.Image, Command: []string{"cat", "/proc/self/oom_score_adj"}})
 	if strings.TrimSpace(out) != fmt.Sprint(stepinit.OOMScore) {
 		t.Errorf("the step's oom_score_adj is %q", out)
 	}

@@ -9,15 +9,15 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// The pool is tended in quiet moments, and what is used goes soon all the same.
-func TestChores(t *testing.T) {
+// Pool maintenance waits for a quiet period, but used sandboxes are removed after maxRemovalDelay.
+func TestPoolTasks(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	p := newSandboxes(2)
-	p.again = false // each serves one step
+	p := newSandboxPool(2)
+	p.reusing = false // each serves one step
 	kind := func(at time.Duration) string {
 		switch c := p.next(now.Add(at)); {
-		case c.make != "":
+		case c.create != "":
 			return "make"
 		case c.remove != "":
 			return "remove " + c.remove
@@ -35,74 +35,74 @@ func TestChores(t *testing.T) {
 	}
 	expect(0, "make")
 	expect(0, "make")
-	expect(0, "nothing") // both are being made
-	p.making, p.idle = 0, []string{"a", "b"}
+	expect(0, "nothing") // both are being created
+	p.creating, p.idle = 0, []string{"a", "b"}
 	expect(0, "nothing")
 	p.busy = 1
 	p.idle = p.idle[1:]
 	p.used = []usedSandbox{{"x", now}}
 	expect(0, "wait")
-	p.busy, p.last = 0, now
-	expect(quiet-1, "wait")
-	expect(quiet, "remove x") // before one is made: it has somebody's things in it
-	expect(quiet, "make")
+	p.busy, p.lastBusy = 0, now
+	expect(quietPeriod-1, "wait")
+	expect(quietPeriod, "remove x") // removal comes first, because it holds a step's state
+	expect(quietPeriod, "make")
 	p.used = []usedSandbox{{"y", now}}
 	p.busy = 1
-	expect(keepUsed, "remove y") // even in a storm
-	p.making, p.rest, p.busy = 0, now.Add(time.Minute), 0
-	expect(time.Second, "wait") // for it to be tried again, which nobody else may cause
+	expect(maxRemovalDelay, "remove y") // even under load
+	p.creating, p.retryAt, p.busy = 0, now.Add(time.Minute), 0
+	expect(time.Second, "wait") // the worker must stay, because nothing else may trigger the retry
 	expect(time.Minute, "make")
 	p.closed = true
 	expect(time.Minute, "nothing")
 }
 
-// Without an init there can be no sandbox: nobody goes on trying.
+// Without an init, the pool stops trying to create sandboxes.
 func TestPoolWithoutInit(t *testing.T) {
 	t.Parallel()
-	r := &Runtime{pool: newSandboxes(2)}
-	r.pool.making = 1
-	r.made(t.Context(), "x", nil, errors.New("no init"))
-	if c := r.pool.next(time.Now().Add(time.Hour)); c != (chore{}) {
+	r := &Runtime{pool: newSandboxPool(2)}
+	r.pool.creating = 1
+	r.finishSandboxCreate(t.Context(), "x", nil, errors.New("no init"))
+	if c := r.pool.next(time.Now().Add(time.Hour)); c != (poolTask{}) {
 		t.Errorf("the next chore is %+v", c)
 	}
 }
 
-// Where sandboxes come back, as many are made as there are steps, one after the
-// other even in a storm, and what steps have counts.
-func TestChoresAgain(t *testing.T) {
+// While sandboxes are reused, the pool grows to the number of steps, one at a time even under load.
+// Claimed sandboxes count.
+func TestPoolTasksWithReuse(t *testing.T) {
 	t.Parallel()
-	r := &Runtime{pool: newSandboxes(2)}
+	r := &Runtime{pool: newSandboxPool(2)}
 	p := &r.pool
 	p.idle, p.busy = []string{"a", "b"}, 1
-	p.ours = map[string]*sandbox{"a": {}, "b": {}}
+	p.tracked = map[string]*sandbox{"a": {}, "b": {}}
 	for i, want := range []string{"a", "b", "", "", ""} {
-		if got := r.claim(&memo{}, "t"); got != want {
+		if got := r.claimSandbox(&attemptState{}, "t"); got != want {
 			t.Errorf("step %d gets %q, want %q", i, got, want)
 		}
 	}
 	made := 0
 	for ; made < 10; made++ {
 		c := p.next(time.Now())
-		if c.make == "" {
+		if c.create == "" {
 			break
 		}
-		if next := p.next(time.Now()); next.make != "" {
+		if next := p.next(time.Now()); next.create != "" {
 			t.Error("two are made at once in a storm")
 		}
-		p.making--
-		p.idle = append(p.idle, c.make)
+		p.creating--
+		p.idle = append(p.idle, c.create)
 	}
 	if made != 3 {
 		t.Errorf("%d more are made for 3 steps without", made)
 	}
 }
 
-// A step gets what its tenant had, then what nobody had, and never another's.
+// A step prefers a sandbox that its tenant has used, then an unused one, and never gets another tenant's.
 func TestTakeByTenant(t *testing.T) {
 	t.Parallel()
-	p := newSandboxes(4)
+	p := newSandboxPool(4)
 	p.idle = []string{"b", "a", "new"}
-	p.ours = map[string]*sandbox{"b": {worn: true, tenant: "b"}, "a": {worn: true, tenant: "a"}, "new": {}}
+	p.tracked = map[string]*sandbox{"b": {everClaimed: true, tenant: "b"}, "a": {everClaimed: true, tenant: "a"}, "new": {}}
 	for i, want := range []string{"a", "new", ""} {
 		if got := p.take("a", ""); got != want {
 			t.Errorf("take %d: %q, want %q", i, got, want)
@@ -113,12 +113,12 @@ func TestTakeByTenant(t *testing.T) {
 	}
 }
 
-// A sandbox from before the host got other name servers would ask the old ones.
+// A sandbox created before the host's name servers changed is not used.
 func TestTakeByNameServers(t *testing.T) {
 	t.Parallel()
-	p := newSandboxes(2)
+	p := newSandboxPool(2)
 	p.idle = []string{"before", "since"}
-	p.ours = map[string]*sandbox{"before": {servers: "old"}, "since": {servers: "new"}}
+	p.tracked = map[string]*sandbox{"before": {servers: "old"}, "since": {servers: "new"}}
 	if got, none := p.take("a", "new"), p.take("a", "new"); got != "since" || none != "" || len(p.used) != 1 {
 		t.Errorf("took %q, then %q; used %v", got, none, p.used)
 	}
@@ -152,35 +152,35 @@ func TestFootprint(t *testing.T) {
 // Steps that do not find a sandbox make the pool larger for a while.
 func TestBurst(t *testing.T) {
 	t.Parallel()
-	r := &Runtime{pool: newSandboxes(2)}
-	r.pool.again = false // what is used goes
+	r := &Runtime{pool: newSandboxPool(2)}
+	r.pool.reusing = false // used sandboxes are removed
 	for range 20 {
-		r.claim(&memo{}, "")
+		r.claimSandbox(&attemptState{}, "")
 	}
 	p := &r.pool
-	if p.want != 2+burst {
-		t.Errorf("%d are wanted after 20 steps without, want %d", p.want, 2+burst)
+	if p.want != 2+maxBurst {
+		t.Errorf("%d are wanted after 20 steps without, want %d", p.want, 2+maxBurst)
 	}
 	p.idle = make([]string, 10)
 	for _, want := range []int{10, 5, 2, 2} { // the first minute has seen an empty pool
-		if p.settle(nil); p.want != want {
+		if p.prune(nil); p.want != want {
 			t.Errorf("%d are wanted, want %d", p.want, want)
 		}
 	}
-	r = &Runtime{pool: newSandboxes(0)}
-	if r.claim(&memo{}, ""); r.pool.want != 0 {
+	r = &Runtime{pool: newSandboxPool(0)}
+	if r.claimSandbox(&attemptState{}, ""); r.pool.want != 0 {
 		t.Error("a pool that is off grows")
 	}
 }
 
-// Sandboxes are used again because no step can change a network. A way to give one
-// more power has to keep its sandbox from that.
+// Reuse is safe only because steps cannot reconfigure a network. Any feature that grants that
+// capability must prevent reuse.
 func TestStepsHaveNoPowerOverTheNetwork(t *testing.T) {
 	t.Parallel()
 	r := &Runtime{cfg: Config{Init: "/init"}}
-	_, host := r.container(runtime.Spec{
+	_, host := r.containerConfig(runtime.Spec{
 		Attempt: "a", Script: "true", Dir: t.TempDir(), Resources: ci.Resources{MilliCPU: 1, Memory: 1, Pids: 1},
-	}, found{}, "10.0.0.1", "slipway-sandbox-x")
+	}, localImage{}, "10.0.0.1", "slipway-sandbox-x")
 	if host.Privileged || len(host.CapAdd)+len(host.SecurityOpt)+len(host.Sysctls)+len(host.Devices) > 0 ||
 		host.PidMode != "" || host.UsernsMode != "" {
 		t.Errorf("a step in a sandbox has powers that it did not have: %+v", host)

@@ -28,19 +28,23 @@ const (
 	// scriptTarget is where a step finds its script.
 	scriptTarget = "/.slipway/script"
 	gatewayName  = "host.docker.internal"
-	// sharedMemory is how large /dev/shm may get, in bytes. Browsers and databases crash with
-	// the engine's own 64 MiB; what is used of it counts as the step's memory.
+	// sharedMemory is the size of /dev/shm in bytes. Browsers and databases crash with the engine's
+	// default of 64 MiB. The used part counts as the step's memory.
 	sharedMemory = 1 << 30
 )
 
-// Prepare fetches the image and creates the container. What lies in
-// Spec.Writable by then is given to the image's user; what is put there later
-// is not.
+// Prepare creates the step's container without starting it. It gets the image and protects it from
+// disk clean-up, makes the step's directories writable for the image's user, and creates the
+// script, services, network, record directory and cgroup that the container needs. Files added to
+// Spec.Writable afterward keep their owner and mode.
+//
+// If the container's name is taken, an earlier Prepare of the attempt has created it. Prepare then
+// adopts that container, or replaces it if it is outdated.
 func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, error) {
-	if _, err := ref(runtime.Handle{Attempt: s.Attempt}); err != nil {
+	if _, err := containerRef(runtime.Handle{Attempt: s.Attempt}); err != nil {
 		return runtime.Handle{}, err
 	}
-	img, release, err := r.take(ctx, s)
+	img, release, err := r.acquireImage(ctx, s)
 	if err != nil {
 		return runtime.Handle{}, err
 	}
@@ -53,10 +57,10 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 	img.user, s.Mounts = user.owner, user.mounts(s.Mounts)
 	s.Replaced = replaceable(user.mounts(s.Replaced), s.Mounts)
 	s.Mounts = append(s.Mounts, s.Replaced...)
-	if err := own(ctx, append(makePointsBelow(s.Writable, s.Mounts), s.Writable...), img.user, r.remapped.Load()); err != nil {
+	if err := makeWritable(ctx, append(createWritableMountPoints(s.Writable, s.Mounts), s.Writable...), img.user, r.remapped.Load()); err != nil {
 		return runtime.Handle{}, infra(err, "give the step's directories to the image's user %s", img.user)
 	}
-	if err := r.share(ctx, s.Shared, img); err != nil {
+	if err := r.shareDirs(ctx, s.Shared, img); err != nil {
 		return runtime.Handle{}, infra(err, "open the step's caches for the image's user %s", img.user)
 	}
 	if s.Script != "" {
@@ -69,20 +73,20 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 		return runtime.Handle{}, err
 	}
 	copying := ctx // a large home directory takes longer than other requests
-	ctx, cancel := r.patient(ctx)
+	ctx, cancel := r.withRequestTimeout(ctx)
 	defer cancel()
 	gateway, err := r.Gateway(ctx)
 	if err != nil {
 		return runtime.Handle{}, infra(err, "prepare step %s", s.Step)
 	}
-	if err := makeRecordDir(s); err != nil {
+	if err := createRecordDir(s); err != nil {
 		return runtime.Handle{}, infra(err, "create the directory for the exit record of step %s", s.Step)
 	}
-	if err := r.grant(ctx, s); err != nil {
+	if err := r.createBudget(ctx, s); err != nil {
 		return runtime.Handle{}, infra(err, "prepare step %s", s.Step)
 	}
-	r.memo(s.Attempt).spec.Store(&s)
-	made, cfg, err := r.createFor(ctx, s, img, gateway)
+	r.stateOf(s.Attempt).spec.Store(&s)
+	created, cfg, err := r.createStepContainer(ctx, s, img, gateway)
 	for errdefs.IsConflict(err) {
 		if h, err := r.adopt(ctx, s, cfg.Env, err); !errors.Is(err, errOutdated) {
 			if err == nil && len(s.Replaced) > 0 && !r.hasStarted(ctx, h.ID) {
@@ -94,69 +98,70 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 			h.ServiceDigests = serviceDigests
 			return h, err
 		}
-		made, cfg, err = r.createFor(ctx, s, img, gateway)
+		created, cfg, err = r.createStepContainer(ctx, s, img, gateway)
 	}
 	if err != nil {
 		return runtime.Handle{}, infra(err, "create the container of step %s", s.Step)
 	}
-	if err := r.fillReplaced(copying, s, img, made.ID); err != nil {
+	if err := r.fillReplaced(copying, s, img, created.ID); err != nil {
 		return runtime.Handle{}, err
 	}
-	r.giveParents(ctx, s, made.ID, user)
-	r.memo(s.Attempt).keeper.Store(int32(keeperOf(cfg.Entrypoint)))
-	r.memo(s.Attempt).fresh.Store(true)
-	r.memo(s.Attempt).foreign.Store(cfg.Labels[labelForeign] != "")
-	for _, w := range made.Warnings {
+	r.createCacheParents(ctx, s, created.ID, user)
+	r.stateOf(s.Attempt).logSource.Store(int32(logSourceOf(cfg.Entrypoint)))
+	r.stateOf(s.Attempt).fresh.Store(true)
+	r.stateOf(s.Attempt).foreign.Store(cfg.Labels[labelForeign] != "")
+	for _, w := range created.Warnings {
 		r.cfg.Log.Debug("warning from the Docker engine", "attempt", s.Attempt, "warning", w)
 	}
 	h := runtime.Handle{
-		Attempt: s.Attempt, Runtime: Name, ID: made.ID, ImageDigest: img.digest, Image: img.id, Record: recordDir(s),
+		Attempt: s.Attempt, Runtime: Name, ID: created.ID, ImageDigest: img.digest, Image: img.id, Record: recordDir(s),
 		Sandbox: cfg.Labels[LabelSandbox], DockerSocket: s.DockerSocket, Services: len(s.Services) > 0,
 		ServiceDigests: serviceDigests,
 	}
 	if len(cfg.Entrypoint) == 0 || cfg.Entrypoint[0] != initTarget {
 		h.Record = ""
-		r.without(s, r.noInitFor(cfg.Entrypoint))
+		r.warnNoInit(s, r.noInitReasonFor(cfg.Entrypoint))
 	}
 	return h, nil
 }
 
-// patient bounds what is asked of the engine before a step has begun: one that hangs, and
-// answers nobody, must not keep steps that could run elsewhere.
-func (r *Runtime) patient(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, r.answers, ci.Errorf(ci.Unavailable, "the Docker engine has not answered for %s", r.answers))
+// withRequestTimeout bounds engine requests before a step starts, so that a hung engine does not
+// hold up a step that could run elsewhere.
+func (r *Runtime) withRequestTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, r.requestTimeout, ci.Errorf(ci.Unavailable, "the Docker engine has not answered for %s", r.requestTimeout))
 }
 
-// createFor makes the container of a step, in a warm sandbox if there is one, and
-// tells what it is made of.
-func (r *Runtime) createFor(ctx context.Context, s runtime.Spec, img found, gateway string) (container.CreateResponse, *container.Config, error) {
+// createStepContainer creates a step's container, in an idle sandbox if possible. It retries
+// without the init or the sandbox if the engine cannot find them. It also returns the configuration
+// on a name conflict, for adopt.
+func (r *Runtime) createStepContainer(ctx context.Context, s runtime.Spec, img localImage, gateway string) (container.CreateResponse, *container.Config, error) {
 	ulimits := r.Ulimits(ctx)
-	defer r.enter()()
-	m, sandbox := r.memo(s.Attempt), ""
-	if s.Network != ci.NetworkNone && !knowsItself(s) && !s.OwnNetwork && len(s.Services)+len(s.ExtraHosts) == 0 && s.Join == nil {
-		sandbox = r.claim(m, s.Tenant)
+	defer r.markBusy()()
+	m, sandbox := r.stateOf(s.Attempt), ""
+	if s.Network != ci.NetworkNone && !mayInspectSelf(s) && !s.OwnNetwork && len(s.Services)+len(s.ExtraHosts) == 0 && s.Join == nil {
+		sandbox = r.claimSandbox(m, s.Tenant)
 	}
 	for {
-		cfg, host := r.container(s, img, gateway, sandbox)
+		cfg, host := r.containerConfig(s, img, gateway, sandbox)
 		host.Ulimits = ulimits
 		cfg.Env = containerca.Environ(networkOf(s), cfg.Env)
-		if err := checkWithoutInit(cfg, r.noInitFor(cfg.Entrypoint)); err != nil {
+		if err := checkWithoutInit(cfg, r.noInitReasonFor(cfg.Entrypoint)); err != nil {
 			return container.CreateResponse{}, nil, err
 		}
-		if err := errors.Join(secretEnv(s.EnvFile, cfg), r.ownNames(s, sandbox, host), makePoints(host.Mounts)); err != nil {
+		if err := errors.Join(secretEnv(s.EnvFile, cfg), r.mountEtcFiles(s, sandbox, host), createReadOnlyMountPoints(host.Mounts)); err != nil {
 			return container.CreateResponse{}, nil, err
 		}
-		made, err := r.create(ctx, s.Attempt, cfg, host)
+		created, err := r.create(ctx, s.Attempt, cfg, host)
 		switch {
-		case r.invisible(err):
-			r.giveUpInit("the engine does not see " + r.cfg.Init)
-		case sandbox != "" && errdefs.IsNotFound(err): // somebody has removed it
-			r.unclaim(m, false)
+		case r.isInitInvisible(err):
+			r.disableInit("the engine does not see " + r.cfg.Init)
+		case sandbox != "" && errdefs.IsNotFound(err): // the sandbox was removed
+			r.unclaimSandbox(m, false)
 			sandbox = ""
 		case err != nil:
-			return made, cfg, err
+			return created, cfg, err
 		default:
-			return made, cfg, containerca.Install(ctx, r.api(), networkOf(s), made.ID)
+			return created, cfg, containerca.Install(ctx, r.api(), networkOf(s), created.ID)
 		}
 	}
 }
@@ -169,20 +174,20 @@ func networkOf(s runtime.Spec) hostnet.Network {
 	return hostnet.Current()
 }
 
-// makePoints makes the places at which something is mounted into a folder that is
-// mounted read-only: there the engine cannot.
-func makePoints(mounts []mount.Mount) error {
-	for _, folder := range mounts {
+// createReadOnlyMountPoints creates the mount points inside read-only mounts, where the engine
+// cannot create them.
+func createReadOnlyMountPoints(mounts []mount.Mount) error {
+	for _, parent := range mounts {
 		for _, m := range mounts {
-			name, ok := strings.CutPrefix(m.Target, folder.Target+"/")
-			if !ok || !folder.ReadOnly {
+			name, ok := strings.CutPrefix(m.Target, parent.Target+"/")
+			if !ok || !parent.ReadOnly {
 				continue
 			}
 			source, err := os.Stat(m.Source)
 			if err != nil {
 				return err
 			}
-			point := filepath.Join(folder.Source, name)
+			point := filepath.Join(parent.Source, name)
 			if source.IsDir() {
 				err = os.MkdirAll(point, 0o755)
 			} else if f, failed := os.OpenFile(point, os.O_CREATE, 0o644); failed == nil {
@@ -198,22 +203,22 @@ func makePoints(mounts []mount.Mount) error {
 	return nil
 }
 
-// create makes the container. An engine goes on making what it was asked for
-// when the caller hangs up, so the call goes on too, and Remove waits for it:
-// else the container would appear behind its back.
+// create sends the create request. The engine completes a request even if its client disconnects,
+// so the request outlives ctx and Remove waits for it. Otherwise the container could appear after
+// Remove.
 func (r *Runtime) create(ctx context.Context, id ci.AttemptID, cfg *container.Config, host *container.HostConfig) (container.CreateResponse, error) {
-	type answer struct {
-		made container.CreateResponse
-		err  error
+	type result struct {
+		created container.CreateResponse
+		err     error
 	}
-	m, done := r.memo(id), make(chan answer, 1)
-	if err := m.awaitCreate(ctx); err != nil {
+	m, done := r.stateOf(id), make(chan result, 1)
+	if err := m.lockCreate(ctx); err != nil {
 		return container.CreateResponse{}, err
 	}
 	ok := r.tasks.Go("create the container of attempt "+string(id), func(ctx context.Context) {
 		defer func() { <-m.creating }()
-		made, err := r.api().ContainerCreate(ctx, cfg, host, nil, nil, name(id))
-		done <- answer{made, err}
+		created, err := r.api().ContainerCreate(ctx, cfg, host, nil, nil, containerName(id))
+		done <- result{created, err}
 	})
 	if !ok {
 		<-m.creating
@@ -221,14 +226,15 @@ func (r *Runtime) create(ctx context.Context, id ci.AttemptID, cfg *container.Co
 	}
 	select {
 	case a := <-done:
-		return a.made, a.err
+		return a.created, a.err
 	case <-ctx.Done():
 		return container.CreateResponse{}, context.Cause(ctx)
 	}
 }
 
-// awaitCreate waits for the end of a create, and keeps the next from beginning.
-func (m *memo) awaitCreate(ctx context.Context) error {
+// lockCreate waits for a create request in flight and blocks further ones. The caller unlocks by
+// receiving from m.creating.
+func (m *attemptState) lockCreate(ctx context.Context) error {
 	select {
 	case m.creating <- struct{}{}:
 		return nil
@@ -237,23 +243,27 @@ func (m *memo) awaitCreate(ctx context.Context) error {
 	}
 }
 
-// errOutdated is of a container that an agent had asked for when it was killed, and that came
-// behind the back of the next one: it has the keys of the first.
+// errOutdated makes Prepare try the creation again. A container that a killed agent requested can
+// appear after the next agent's clean-up, with the old credentials in its environment.
 var errOutdated = errors.New("the container was created for another try")
 
-// adopt takes the container that an earlier Prepare of the attempt made. One without what is
-// in env goes, unless user code has run in it.
+// adopt returns a handle for the container that an earlier Prepare of the attempt created. It fails
+// with conflict unless the labels match this cluster, agent and attempt.
+//
+// A container that has started is always adopted, so that user code never runs twice. An unstarted
+// one is removed if it lacks a variable of env or does not use the network of Spec.NetworkOf. adopt
+// then returns errOutdated, as it does while the engine is still creating the container.
 func (r *Runtime) adopt(ctx context.Context, s runtime.Spec, env []string, conflict error) (runtime.Handle, error) {
 	id := s.Attempt
-	c, err := r.api().ContainerInspect(ctx, name(id))
-	if errdefs.IsNotFound(err) { // so far only its name is taken
+	c, err := r.api().ContainerInspect(ctx, containerName(id))
+	if errdefs.IsNotFound(err) { // the name is reserved, but the container does not exist yet
 		retry.Pause(ctx, 100*time.Millisecond)
 		return runtime.Handle{}, errOutdated
 	}
 	if err != nil {
 		return runtime.Handle{}, infra(err, "inspect the container of attempt %s", id)
 	}
-	if c.Config == nil || !r.ours(c.Config.Labels) || c.Config.Labels[LabelAttempt] != string(id) {
+	if c.Config == nil || !r.ownsLabels(c.Config.Labels) || c.Config.Labels[LabelAttempt] != string(id) {
 		return runtime.Handle{}, infra(conflict, "use a container that this agent does not own")
 	}
 	stale := func(kv string) bool { return !slices.Contains(c.Config.Env, kv) }
@@ -265,32 +275,32 @@ func (r *Runtime) adopt(ctx context.Context, s runtime.Spec, env []string, confl
 		}
 		return runtime.Handle{}, errOutdated
 	}
-	h := handle(c.ID, c.Image, c.Config.Labels, c.Mounts)
+	h := newHandle(c.ID, c.Image, c.Config.Labels, c.Mounts)
 	h.DockerSocket, h.Services = s.DockerSocket, len(s.Services) > 0
-	if m := r.memo(id); h.Sandbox != r.held(m) {
-		r.unclaim(m, true) // claimed now, and not needed
+	if m := r.stateOf(id); h.Sandbox != r.claimedSandbox(m) {
+		r.unclaimSandbox(m, true) // the adopted container does not use the sandbox just claimed
 	}
 	if h.Record == "" {
-		r.without(s, r.noInitFor(c.Config.Entrypoint))
+		r.warnNoInit(s, r.noInitReasonFor(c.Config.Entrypoint))
 	}
 	return h, nil
 }
 
-func (r *Runtime) ours(labels map[string]string) bool {
+func (r *Runtime) ownsLabels(labels map[string]string) bool {
 	return labels[LabelCluster] == r.cfg.Cluster && labels[LabelAgent] == string(r.cfg.Agent)
 }
 
-func handle(id, image string, labels map[string]string, mounts []container.MountPoint) runtime.Handle {
+func newHandle(id, image string, labels map[string]string, mounts []container.MountPoint) runtime.Handle {
 	h := runtime.Handle{
 		Attempt: ci.AttemptID(labels[LabelAttempt]), Runtime: Name, ID: id, ImageDigest: labels[labelDigest], Image: image, Sandbox: labels[LabelSandbox],
 	}
-	if m := mounted(mounts, recordTarget); m != nil {
+	if m := findMount(mounts, recordTarget); m != nil {
 		h.Record = m.Source
 	}
 	return h
 }
 
-func mounted(mounts []container.MountPoint, target string) *container.MountPoint {
+func findMount(mounts []container.MountPoint, target string) *container.MountPoint {
 	for i := range mounts {
 		if mounts[i].Destination == target {
 			return &mounts[i]
@@ -299,10 +309,10 @@ func mounted(mounts []container.MountPoint, target string) *container.MountPoint
 	return nil
 }
 
-// container turns a spec into what the engine wants.
-func (r *Runtime) container(s runtime.Spec, img found, gateway, sandbox string) (*container.Config, *container.HostConfig) {
+// containerConfig translates a spec into the engine's configuration.
+func (r *Runtime) containerConfig(s runtime.Spec, img localImage, gateway, sandbox string) (*container.Config, *container.HostConfig) {
 	cfg := &container.Config{
-		// By id: the name may mean another image a moment later.
+		// Use the ID, because a tag can move at any time.
 		Image: img.id, Env: s.Env, WorkingDir: s.WorkDir, StopSignal: s.StopSignal, User: s.User,
 		Labels: map[string]string{
 			LabelCluster: r.cfg.Cluster, LabelAgent: string(r.cfg.Agent), LabelTenant: string(s.Tenant),
@@ -316,10 +326,10 @@ func (r *Runtime) container(s runtime.Spec, img found, gateway, sandbox string) 
 		},
 		Resources: container.Resources{
 			NanoCPUs: s.Resources.MilliCPU * 1e6,
-			// The same for both: no swap.
+			// Equal limits disable swap.
 			Memory: s.Resources.Memory, MemorySwap: s.Resources.Memory,
 		},
-		ShmSize: sharedMemory, SecurityOpt: r.readsHost(),
+		ShmSize: sharedMemory, SecurityOpt: r.selinuxOptions(),
 	}
 	switch {
 	case s.Network == ci.NetworkNone:
@@ -333,11 +343,11 @@ func (r *Runtime) container(s runtime.Spec, img found, gateway, sandbox string) 
 		// The source address identifies the service to the proxy, so it must not be forged.
 		host.NetworkMode, host.ExtraHosts, host.CapDrop = container.NetworkMode(s.Join.Name), s.Join.ExtraHosts, []string{"NET_RAW"}
 	case sandbox != "":
-		// The engine refuses names of hosts here: they are the sandbox's.
+		// The engine rejects ExtraHosts in this mode; the sandbox's apply.
 		host.NetworkMode = container.NetworkMode("container:" + sandbox)
 		cfg.Labels[LabelSandbox] = sandbox
 	default:
-		r.attach(host, gateway)
+		r.attachToBridge(host, gateway)
 		host.ExtraHosts = append(host.ExtraHosts, s.ExtraHosts...)
 		if hasAttemptNetwork(s) {
 			host.NetworkMode = container.NetworkMode(attemptNetwork(s.Attempt))
@@ -373,16 +383,16 @@ func (r *Runtime) container(s runtime.Spec, img found, gateway, sandbox string) 
 	case len(s.Command) > 0:
 		argv = s.Command
 	}
-	if len(argv) > 0 { // else the engine says what the image lacks
-		r.command(s, argv, cfg, host)
+	if len(argv) > 0 { // otherwise the engine reports that the image has no command
+		r.setCommand(s, argv, cfg, host)
 	}
 	return cfg, host
 }
 
-// readsHost lets a container read what is mounted for it where SELinux would not. The files
-// keep their own labels: they are the agent's, and its processes', too.
-func (r *Runtime) readsHost() []string {
-	if !r.confined.Load() {
+// selinuxOptions disables SELinux labeling for a container, so that it can read its mounts. The
+// files are not relabeled, because the agent and its processes use them too.
+func (r *Runtime) selinuxOptions() []string {
+	if !r.selinux.Load() {
 		return nil
 	}
 	return []string{"label=disable"}
@@ -402,17 +412,18 @@ func writeScript(s runtime.Spec) error {
 	return os.Chmod(path, 0o755)
 }
 
-// List finds the attempts of this cluster and agent of which there is a container,
-// or anything that they made through their sockets.
+// List returns a handle for each attempt of this cluster and agent that still has a container or
+// another Docker object. It rebuilds the handles from the engine's data, so it works after a
+// restart.
 func (r *Runtime) List(ctx context.Context) (map[ci.AttemptID]runtime.Handle, error) {
-	if err := r.meetSwarm(ctx); err != nil {
+	if err := r.detectSwarm(ctx); err != nil {
 		return nil, err
 	}
 	all, err := r.listChildren(ctx, LabelAttempt)
 	if err != nil {
 		return nil, err
 	}
-	lost, err := r.findStrays(ctx)
+	orphaned, err := r.findOrphans(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -423,8 +434,8 @@ func (r *Runtime) List(ctx context.Context) (map[ci.AttemptID]runtime.Handle, er
 		out[h.Attempt] = h
 	}
 	for _, c := range all.containers {
-		// Children carry the labels of their step too; the name is the step's alone.
-		if h := handle(c.ID, c.ImageID, c.Labels, c.Mounts); hasName(c, name(h.Attempt)) {
+		// Children have their step's labels too, so only the name identifies the step's container.
+		if h := newHandle(c.ID, c.ImageID, c.Labels, c.Mounts); hasName(c, containerName(h.Attempt)) {
 			h.DockerSocket = out[h.Attempt].DockerSocket
 			out[h.Attempt] = h
 			continue
@@ -440,7 +451,7 @@ func (r *Runtime) List(ctx context.Context) (map[ci.AttemptID]runtime.Handle, er
 	for _, c := range slices.Concat(all.services, all.files) {
 		child(c.labels)
 	}
-	for _, id := range lost {
+	for _, id := range orphaned {
 		if id != "" {
 			child(map[string]string{LabelAttempt: string(id)})
 		}

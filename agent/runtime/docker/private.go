@@ -47,7 +47,7 @@ func (r *Runtime) proveAccess(ctx context.Context, s runtime.Spec) (proof string
 }
 
 // mayUse reports whether a step may use a cached image without asking its registry.
-func (r *Runtime) mayUse(s runtime.Spec, img found) bool {
+func (r *Runtime) mayUse(s runtime.Spec, img localImage) bool {
 	if ofOtherTenant(s, img) {
 		return false
 	}
@@ -58,7 +58,7 @@ func (r *Runtime) mayUse(s runtime.Spec, img found) bool {
 	if err != nil || !slices.Contains(img.names, familiar(s.Image)) {
 		return false // the engine also resolves IDs and their prefixes
 	}
-	record := r.book.record(img.id)
+	record := r.ledger.record(img.id)
 	if slices.Contains(record.PulledBy, pullProof(s, named, login{})) ||
 		slices.Contains(record.PulledBy, pullProof(s, named, tenantLogin(s, reference.Domain(named)))) {
 		return true
@@ -70,12 +70,12 @@ func (r *Runtime) mayUse(s runtime.Spec, img found) bool {
 // Named records the names that a step has given to images, so that restricted steps do not
 // take those for the operator's. Each name has the id that it had before, as for Used.
 func (r *Runtime) Named(ctx context.Context, before map[string]string) error {
-	ctx, cancel := context.WithTimeout(ctx, usedWait)
+	ctx, cancel := context.WithTimeout(ctx, usedTimeout)
 	defer cancel()
 	for name, old := range before {
 		switch i, err := r.api().ImageInspect(ctx, name); {
 		case err == nil && i.ID != old:
-			r.book.noteNamed(i.ID, name)
+			r.ledger.noteNamed(i.ID, name)
 		case ctx.Err() != nil:
 			return infra(ctx.Err(), "inspect image %s", name)
 		}
@@ -84,7 +84,7 @@ func (r *Runtime) Named(ctx context.Context, before map[string]string) error {
 }
 
 // record returns a copy of what is known of an image.
-func (b *book) record(id string) imageRecord {
+func (b *imageLedger) record(id string) imageRecord {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if r := b.images[id]; r != nil {
@@ -94,16 +94,16 @@ func (b *book) record(id string) imageRecord {
 }
 
 // notePull records a pullProof.
-func (b *book) notePull(id, proof string) {
+func (b *imageLedger) notePull(id, proof string) {
 	b.note(id, proof, func(r *imageRecord) *[]string { return &r.PulledBy })
 }
 
 // noteNamed records that a step has built, loaded or tagged an image under a name.
-func (b *book) noteNamed(id, name string) {
+func (b *imageLedger) noteNamed(id, name string) {
 	b.note(id, familiar(name), func(r *imageRecord) *[]string { return &r.NamedBySteps })
 }
 
-func (b *book) note(id, entry string, list func(*imageRecord) *[]string) {
+func (b *imageLedger) note(id, entry string, list func(*imageRecord) *[]string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.images[id] == nil {

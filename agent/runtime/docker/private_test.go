@@ -49,7 +49,7 @@ func TestRestrictedStepsAndCachedImages(t *testing.T) {
 	cli(t, "push", private)
 	locked.Store(true)
 
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	if err := r.Named(t.Context(), map[string]string{built: "", preloaded: id}); err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +105,7 @@ func TestDigestOfCachedPrivateImage(t *testing.T) {
 	cli(t, "rmi", "-f", id)
 	locked.Store(true)
 
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	prepare := func(s runtime.Spec) error {
 		s.Attempt = ci.AttemptID("test-" + random())
 		s.Command = []string{"true"}

@@ -27,7 +27,7 @@ func (r *Runtime) PullAhead(ctx, keep context.Context, s runtime.Spec) error {
 func aheadKey(s runtime.Spec) [3]string { return [3]string{string(s.Attempt), s.Image, string(s.Pull)} }
 
 func (r *Runtime) takeAhead(ctx, keep context.Context, s runtime.Spec) error {
-	img, release, err := r.take(ctx, s)
+	img, release, err := r.acquireImage(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -40,13 +40,13 @@ func (r *Runtime) takeAhead(ctx, keep context.Context, s runtime.Spec) error {
 }
 
 // pulledAhead returns the image from PullAhead, or nil. Another program may have removed it since.
-func (r *Runtime) pulledAhead(ctx context.Context, s runtime.Spec) *found {
+func (r *Runtime) pulledAhead(ctx context.Context, s runtime.Spec) *localImage {
 	value, _ := r.ahead.Load(aheadKey(s))
-	img, ok := value.(*found)
+	img, ok := value.(*localImage)
 	if !ok {
 		return nil
 	}
-	ctx, cancel := r.patient(ctx)
+	ctx, cancel := r.withRequestTimeout(ctx)
 	defer cancel()
 	_, err := r.api().ImageInspect(ctx, img.id)
 	if err != nil {

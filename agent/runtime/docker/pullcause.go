@@ -9,22 +9,22 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// pullCause tells what registries and engines say from what it means, and what to
-// do about it. %s in means is the registry's name.
+// pullCause maps error text from a registry or engine to a cause and a remedy. %s in advice is the
+// registry's name.
 type pullCause struct {
-	kind  ci.Kind
-	says  []string // any of them, in any case of letters
-	means string
+	kind     ci.Kind
+	patterns []string // lowercase substrings; any one matches
+	advice   string
 }
 
-// refusals are answers of a registry that wants to know who asks. What they
-// mean depends on the login that was sent.
+// refusals are a registry's authentication and authorization errors. Their meaning depends on the
+// login that was sent.
 var refusals = []string{
 	"pull access denied", "unauthorized", "authentication required", "access denied", "denied:", "no basic auth",
 	"incorrect username or password", "insufficient_scope", "authorization failed", "403 forbidden", "401 unauthorized",
 }
 
-// pullCauses are asked from the top: the first that fits counts.
+// pullCauses are checked in order, and the first match wins.
 var pullCauses = []pullCause{
 	{
 		ci.Exhausted,
@@ -78,8 +78,8 @@ var pullCauses = []pullCause{
 	},
 }
 
-func (c *pullCause) fits(text string) bool {
-	for _, s := range c.says {
+func (c *pullCause) matches(text string) bool {
+	for _, s := range c.patterns {
 		if strings.Contains(text, s) {
 			return true
 		}
@@ -87,29 +87,29 @@ func (c *pullCause) fits(text string) bool {
 	return false
 }
 
-// explainPull says which image could not be pulled from which registry, and why.
+// explainPull returns a problem that names the image, the registry and the cause of a failed pull.
 func explainPull(name string, named reference.Named, with login, err error) error {
 	registry, text := reference.Domain(named), strings.ToLower(err.Error())
-	says := func(kind ci.Kind, means string) error {
-		return pullProblem(ci.Errorf(kind, "cannot pull image %s: %s (the engine says: %w)", name, means, err))
+	problem := func(kind ci.Kind, advice string) error {
+		return pullProblem(ci.Errorf(kind, "cannot pull image %s: %s (the engine says: %w)", name, advice, err))
 	}
-	refused := pullCause{says: refusals}
+	refused := pullCause{patterns: refusals}
 	for i := range pullCauses {
 		c := &pullCauses[i]
-		// A registry that limits may call that a refusal, and one that refuses may add
-		// that the repository may not exist.
-		if i > 0 && refused.fits(text) {
-			return says(ci.Forbidden, refusal(registry, with))
+		// Check refusals after rate limits, which can read like a refusal, and before not-found
+		// errors, which a refusal can mention.
+		if i > 0 && refused.matches(text) {
+			return problem(ci.Forbidden, explainRefusal(registry, with))
 		}
-		if c.fits(text) {
-			return says(c.kind, fmt.Sprintf(c.means, registry))
+		if c.matches(text) {
+			return problem(c.kind, fmt.Sprintf(c.advice, registry))
 		}
 	}
-	return says(ci.KindOf(err), "the registry is "+registry)
+	return problem(ci.KindOf(err), "the registry is "+registry)
 }
 
-// refusal says what a registry refused.
-func refusal(registry string, with login) string {
+// explainRefusal returns the cause and remedy of a denied pull, depending on its login.
+func explainRefusal(registry string, with login) string {
 	switch {
 	case with.tenant && with.encoded != "":
 		return fmt.Sprintf("%s refused the tenant's login %q, or that user may not read the repository, or there is none of this name; check the name, then the credential that registry_auth names", registry, with.user)

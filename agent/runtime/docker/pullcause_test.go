@@ -11,8 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// What engines and registries say, as people have seen it, and what a step's
-// author reads.
+// Error texts of engines and registries map to explanations for the step's author.
 func TestExplainPull(t *testing.T) {
 	t.Parallel()
 	anonymous := login{}

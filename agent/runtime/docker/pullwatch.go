@@ -48,7 +48,7 @@ func watchPull(ctx context.Context) (watched context.Context, w *pullWatch, stop
 	}
 }
 
-// follow reads the engine's messages to their end, as pullEnd does.
+// follow reads the engine's messages to their end, as awaitPull does.
 func (w *pullWatch) follow(body io.Reader) error {
 	return readProgress(body, w.note)
 }

@@ -58,7 +58,7 @@ func (r *Runtime) listens(ctx context.Context, c container.InspectResponse, port
 		return false
 	}
 	address := net.JoinHostPort(endpoint.IPAddress, strconv.Itoa(port))
-	if mounted(c.Mounts, initTarget) == nil {
+	if findMount(c.Mounts, initTarget) == nil {
 		reached, _ := stepinit.Reach(address)
 		return reached
 	}

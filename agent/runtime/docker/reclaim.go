@@ -18,26 +18,26 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Reclaim says which images and build caches of the engine are the agent's to
-// delete when room is needed. Nothing that a container uses ever is.
+// Reclaim selects which images and build cache the agent may delete to free disk space. It never
+// deletes what a container uses.
 type Reclaim string
 
-// The choices.
+// Reclaim policies.
 const (
-	ReclaimPulled Reclaim = "pulled" // images that the agent pulled itself; for engines that people use too
-	ReclaimUsed   Reclaim = "used"   // and those that steps used, images without a name, and the build cache
+	ReclaimPulled Reclaim = "pulled" // images that the agent pulled; for engines shared with other users
+	ReclaimUsed   Reclaim = "used"   // also images that steps used, unnamed images, and the build cache
 	ReclaimAll    Reclaim = "all"    // everything
 )
 
-// Reclaims lists the choices.
+// Reclaims lists the valid policies.
 var Reclaims = []Reclaim{ReclaimPulled, ReclaimUsed, ReclaimAll}
 
-// danglingGrace is for builds, which make images that have no name yet.
+// danglingGrace protects new unnamed images, which a running build may still need.
 const danglingGrace = 10 * time.Minute
 
 var _ runtime.Reclaimer = (*Runtime)(nil)
 
-// foreign reports whether an image is not ours to delete.
+// foreign reports whether the policy forbids deleting an image.
 func (c Reclaim) foreign(r imageRecord, dangling bool) bool {
 	switch c {
 	case ReclaimAll:
@@ -57,9 +57,9 @@ func (r *Runtime) Usage(ctx context.Context) ([]runtime.Kept, error) {
 }
 
 func (r *Runtime) images(ctx context.Context) ([]runtime.Kept, error) {
-	// First: what ends meanwhile has then left its last use in the book.
-	live, unknown := r.live(ctx)
-	listed := r.book.now()
+	// Read this first: a step that ends in between has then recorded its last use in the ledger.
+	live, liveErr := r.live(ctx)
+	listed := r.ledger.now()
 	all, err := r.api().ImageList(ctx, image.ListOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the engine's images: %w", err)
@@ -75,11 +75,11 @@ func (r *Runtime) images(ctx context.Context) ([]runtime.Kept, error) {
 	for _, i := range all {
 		ids[i.ID] = true
 	}
-	records := r.book.see(ids, listed)
+	records := r.ledger.reconcile(ids, listed)
 	var out []runtime.Kept
 	for _, i := range all {
 		rec, refs := records[i.ID], references(i)
-		k := runtime.Kept{Kind: runtime.KeptImage, ID: i.ID, Bytes: i.Size, Used: rec.Seen, InUse: busy[i.ID] || r.book.held(i.ID) || live.use(i.ID, refs, rec.Pulled)}
+		k := runtime.Kept{Kind: runtime.KeptImage, ID: i.ID, Bytes: i.Size, Used: rec.Seen, InUse: busy[i.ID] || r.ledger.held(i.ID) || live.mayInclude(i.ID, refs, rec.Pulled)}
 		if rec.Used.After(k.Used) {
 			k.Used = rec.Used
 		}
@@ -87,13 +87,13 @@ func (r *Runtime) images(ctx context.Context) ([]runtime.Kept, error) {
 			k.Name = refs[0]
 		} else {
 			k.Kind, k.Name = runtime.KeptDangling, i.ID
-			k.InUse = k.InUse || r.book.now().Sub(rec.Seen) < danglingGrace
+			k.InUse = k.InUse || r.ledger.now().Sub(rec.Seen) < danglingGrace
 		}
 		k.Foreign = r.cfg.Reclaim.foreign(rec, len(refs) == 0)
 		k.Only = !rec.Pulled && len(refs) > 0 && r.cfg.Reclaim != ReclaimAll
 		out = append(out, k)
 	}
-	return out, unknown
+	return out, liveErr
 }
 
 // references are an image's names: tags, and digests where it was pulled by one.
@@ -112,7 +112,7 @@ func references(i image.Summary) []string {
 func (r *Runtime) Reclaim(ctx context.Context, k runtime.Kept) error {
 	switch k.Kind {
 	case runtime.KeptImage, runtime.KeptDangling:
-		return r.book.remove(k.ID, func() error { return r.removeImage(ctx, k.ID) })
+		return r.ledger.remove(k.ID, func() error { return r.removeImage(ctx, k.ID) })
 	case runtime.KeptBuild:
 		return r.pruneBuilds(ctx, k.ID)
 	default:
@@ -120,14 +120,14 @@ func (r *Runtime) Reclaim(ctx context.Context, k runtime.Kept) error {
 	}
 }
 
-// removeImage takes an image's names away one by one, without force: with the
-// last one the engine deletes it, unless a container uses it.
+// removeImage removes an image's names one by one, without force. The engine deletes the image with
+// its last name, unless a container uses it.
 func (r *Runtime) removeImage(ctx context.Context, id string) error {
 	used, err := r.api().ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("ancestor", id))})
 	if err != nil {
 		return fmt.Errorf("cannot check whether a container uses the image: %w", err)
 	}
-	// Ancestor means children of the image, too.
+	// The ancestor filter also matches containers of derived images.
 	if slices.ContainsFunc(used, func(c container.Summary) bool { return c.ImageID == id }) {
 		return runtime.ErrInUse
 	}
@@ -139,13 +139,13 @@ func (r *Runtime) removeImage(ctx context.Context, id string) error {
 		return fmt.Errorf("cannot inspect the image: %w", err)
 	}
 	refs := slices.Concat(i.RepoTags, i.RepoDigests)
-	if live, _ := r.live(ctx); live.use(id, refs, r.book.pulled(id)) {
+	if live, _ := r.live(ctx); live.mayInclude(id, refs, r.ledger.pulled(id)) {
 		return runtime.ErrInUse
 	}
 	for _, ref := range append(refs, id) {
 		_, err := r.api().ImageRemove(ctx, ref, image.RemoveOptions{PruneChildren: true})
 		switch {
-		case errdefs.IsNotFound(err): // gone with a name before it
+		case errdefs.IsNotFound(err): // already deleted with an earlier name
 		case errdefs.IsConflict(err):
 			return fmt.Errorf("%w: %w", runtime.ErrInUse, err)
 		case err != nil:
@@ -155,24 +155,24 @@ func (r *Runtime) removeImage(ctx context.Context, id string) error {
 	return nil
 }
 
-// take makes sure that the image is on the host and stays there until release.
-func (r *Runtime) take(ctx context.Context, s runtime.Spec) (img found, release func(), err error) {
+// acquireImage resolves the step's image and protects it from disk clean-up until release.
+func (r *Runtime) acquireImage(ctx context.Context, s runtime.Spec) (img localImage, release func(), err error) {
 	ahead := r.pulledAhead(ctx, s)
 	if ahead != nil {
 		return *ahead, func() {}, nil
 	}
 	ctx, finish := preparation.Start(ctx, "image", s.Image)
 	defer finish()
-	ours := "" // pulled on the way: the next look finds it there
+	pulledID := "" // kept across retries, which find the image already present
 	for {
-		version := r.book.version()
+		version := r.ledger.version()
 		if img, err = r.resolve(ctx, s); err != nil {
 			return img, nil, err
 		}
 		if img.pulled {
-			ours = img.id
+			pulledID = img.id
 		}
-		release, ok, err := r.book.hold(ctx, img.id, version, img.id == ours)
+		release, ok, err := r.ledger.hold(ctx, img.id, version, img.id == pulledID)
 		if err != nil {
 			return img, nil, err
 		}
@@ -182,23 +182,23 @@ func (r *Runtime) take(ctx context.Context, s runtime.Spec) (img found, release 
 	}
 }
 
-// usedWait bounds Used: what it does not get to counts as somebody else's.
-const usedWait = 10 * time.Second
+// usedTimeout bounds Used. Images that it does not reach count as the operator's.
+const usedTimeout = 10 * time.Second
 
-// Used notes that a step has made or used images, as far as they are there. Each name has
-// the id of the image that had it before: if it still has, the step may have failed to make
-// one, and somebody else's stays theirs.
+// Used records that a step has created or used the named images, if they exist. before maps each
+// name to its previous image ID. An unchanged ID may mean that the step's build failed, so it does
+// not make an operator's image reclaimable.
 func (r *Runtime) Used(ctx context.Context, before map[string]string) {
-	ctx, cancel := context.WithTimeout(ctx, usedWait)
+	ctx, cancel := context.WithTimeout(ctx, usedTimeout)
 	defer cancel()
 	for name, old := range before {
 		if i, err := r.api().ImageInspect(ctx, name); err == nil {
-			r.book.used(i.ID, i.ID != old)
+			r.ledger.noteUse(i.ID, i.ID != old)
 		}
 	}
 }
 
-// parseReclaim fills the default and refuses what there is not.
+// parseReclaim applies the default and rejects unknown policies.
 func parseReclaim(c Reclaim) (Reclaim, error) {
 	c = cmp.Or(c, ReclaimUsed)
 	if !slices.Contains(Reclaims, c) {

@@ -16,8 +16,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// imported makes an image of its own and returns its id.
-func imported(t *testing.T, names ...string) string {
+// importImage creates a unique image and returns its ID.
+func importImage(t *testing.T, names ...string) string {
 	t.Helper()
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
@@ -40,11 +40,11 @@ func imported(t *testing.T, names ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-func kept(t *testing.T, r *docker.Runtime, id string) (runtime.Kept, bool) {
+func findKept(t *testing.T, r *docker.Runtime, id string) (runtime.Kept, bool) {
 	t.Helper()
 	all, err := r.Usage(t.Context())
 	if err != nil {
-		t.Logf("usage: %v", err) // the engine measures for one at a time
+		t.Logf("usage: %v", err) // the engine runs one disk usage request at a time
 	}
 	for _, k := range all {
 		if k.ID == id {
@@ -54,19 +54,19 @@ func kept(t *testing.T, r *docker.Runtime, id string) (runtime.Kept, bool) {
 	return runtime.Kept{}, false
 }
 
-// An image that somebody else brought is theirs until a step uses it; it stays
-// while a container uses it, and then goes with all its names.
+// An operator's image is not reclaimable until a step uses it. It stays while a container uses it,
+// and is then deleted with all its names.
 //
 //test:suite integration
 func TestReclaimImage(t *testing.T) {
 	t.Parallel()
 	needs.Docker(t)
-	cfg := fleet()
+	cfg := newConfig()
 	cfg.Records = filepath.Join(t.TempDir(), "images.json")
 	r := open(t, cfg)
 	name := "slipway-test-" + random()
-	id := imported(t, name+":one", name+":two")
-	k, ok := kept(t, r, id)
+	id := importImage(t, name+":one", name+":two")
+	k, ok := findKept(t, r, id)
 	if !ok || !k.Foreign || k.InUse || k.Kind != runtime.KeptImage || k.Used.IsZero() || k.Bytes == 0 {
 		t.Fatalf("before its use: %+v, %t", k, ok)
 	}
@@ -74,29 +74,30 @@ func TestReclaimImage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if k, _ = kept(t, r, id); k.Foreign || !k.InUse || !k.Only {
+	if k, _ = findKept(t, r, id); k.Foreign || !k.InUse || !k.Only {
 		t.Errorf("in use: %+v", k)
 	}
 	if err := r.Reclaim(t.Context(), k); !errors.Is(err, runtime.ErrInUse) {
 		t.Errorf("reclaimed an image in use: %v", err)
 	}
-	r.Later(2 * time.Hour) // that long it runs
+	r.Later(2 * time.Hour) // the step's duration
 	if err := r.Remove(t.Context(), h); err != nil {
 		t.Fatal(err)
 	}
-	// A later agent knows of the use until the end; one that deletes only what it pulled leaves it.
+	// A restarted agent knows that the image was used until the step's end. With ReclaimPulled it
+	// keeps the image.
 	later := open(t, cfg)
-	if k, _ = kept(t, later, id); k.Foreign || k.InUse || time.Until(k.Used) < time.Hour {
+	if k, _ = findKept(t, later, id); k.Foreign || k.InUse || time.Until(k.Used) < time.Hour {
 		t.Errorf("after its use: %+v", k)
 	}
 	cfg.Reclaim = docker.ReclaimPulled
-	if k, _ := kept(t, open(t, cfg), id); !k.Foreign {
+	if k, _ := findKept(t, open(t, cfg), id); !k.Foreign {
 		t.Errorf("it was not pulled by us: %+v", k)
 	}
 	if err := later.Reclaim(t.Context(), k); err != nil {
 		t.Fatal(err)
 	}
-	if k, ok := kept(t, later, id); ok {
+	if k, ok := findKept(t, later, id); ok {
 		t.Errorf("still there: %+v", k)
 	}
 	if err := later.Reclaim(t.Context(), k); err != nil {
@@ -109,7 +110,7 @@ func TestReclaimImage(t *testing.T) {
 
 func TestReclaimRefused(t *testing.T) {
 	t.Parallel()
-	cfg := fleet()
+	cfg := newConfig()
 	cfg.Reclaim = "some"
 	if _, err := docker.New(cfg); ci.KindOf(err) != ci.Invalid {
 		t.Errorf("got %v", err)

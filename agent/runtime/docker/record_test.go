@@ -17,13 +17,13 @@ import (
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
-// said collects what the runtime says in a step's log.
-type said struct {
+// messageLog collects the runtime's messages for a step's log.
+type messageLog struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-func (s *said) say(line string) {
+func (s *messageLog) say(line string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lines = append(s.lines, line)
@@ -48,12 +48,12 @@ func awaitRecord(t *testing.T, h runtime.Handle) stepinit.Exit {
 	}
 }
 
-// Any user, no shell, nothing in the image: the record is there.
+// The exit record is written for any user, even in an empty image without a shell.
 //
 //test:suite integration
 func TestExitRecord(t *testing.T) {
 	t.Parallel()
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	bare := derive(t, "FROM scratch", "COPY --from=0 /bin/busybox /busybox", "USER 1234:5678", `ENTRYPOINT ["/busybox", "sh", "-c", "exit 6"]`)
 	for _, s := range []runtime.Spec{
 		{Image: runtimetest.Image, Script: "exit 6"},
@@ -71,13 +71,13 @@ func TestExitRecord(t *testing.T) {
 	}
 }
 
-// A plain 0 is believed before the engine has seen the end; here it never does, since the
-// step has forged its record. Its container goes all the same.
+// A recorded success counts before the engine sees the exit. Here the step forges its record and
+// keeps running, and its container is still removed.
 //
 //test:suite integration
 func TestPassedBeforeTheEngineSays(t *testing.T) {
 	t.Parallel()
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	_, e := run(t, r, runtime.Spec{Image: runtimetest.Image, Script: `cd /.slipway/exit; echo '{"Code":0}' > x; mv x exit.json; sleep 600`})
 	if e.Code != 0 || e.Reason != "" {
 		t.Errorf("ends with %+v", e)
@@ -99,12 +99,13 @@ func TestPassedBeforeTheEngineSays(t *testing.T) {
 	}
 }
 
-// What the engine has lost the record still knows, but not what never was.
+// The exit record supplies the outcome of a removed container, but only if the command had exited
+// by itself.
 //
 //test:suite integration
 func TestContainerRemoved(t *testing.T) {
 	t.Parallel()
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	ended := start(t, r, runtime.Spec{Image: runtimetest.Image, Script: "exit 7"})
 	awaitRecord(t, ended)
 	cli(t, "rm", "-f", ended.ID)
@@ -116,7 +117,7 @@ func TestContainerRemoved(t *testing.T) {
 	if e, err := r.Wait(t.Context(), running); err != nil || e.Reason != ci.ReasonInfra {
 		t.Errorf("removed while it ran: %+v, %v", e, err)
 	}
-	// docker stop from outside, then gone: the command ended because it was told to.
+	// An external docker stop, then a removal: the command did not exit by itself.
 	told := start(t, r, runtime.Spec{Image: runtimetest.Image, Script: "trap 'exit 0' TERM; touch /up; while :; do sleep 0.05; done"})
 	for end := time.Now().Add(time.Minute); ; {
 		if out := cli(t, "diff", told.ID); strings.Contains(out, "/up") {
@@ -133,25 +134,25 @@ func TestContainerRemoved(t *testing.T) {
 	}
 }
 
-// An init that ends before the command begins is no end of the command's.
+// If the init exits before the command starts, its exit code is not the command's.
 //
 //test:suite integration
 func TestInitEndedEarly(t *testing.T) {
 	t.Parallel()
-	cfg := fleet()
-	cfg.Init = program(t, "#!/bin/sh\nexit 2\n", 0o755)
+	cfg := newConfig()
+	cfg.Init = writeInit(t, "#!/bin/sh\nexit 2\n", 0o755)
 	_, e := run(t, open(t, cfg), runtime.Spec{Image: runtimetest.Image, Script: "exit 0"})
 	if e.Reason != ci.ReasonInfra {
 		t.Errorf("ends with %+v, want reason infra", e)
 	}
 	// The step's own 2 has a record.
-	if _, e := run(t, open(t, fleet()), runtime.Spec{Image: runtimetest.Image, Script: "exit 2"}); e.Code != 2 || e.Reason != "" {
+	if _, e := run(t, open(t, newConfig()), runtime.Spec{Image: runtimetest.Image, Script: "exit 2"}); e.Code != 2 || e.Reason != "" {
 		t.Errorf("a step's own 2: %+v", e)
 	}
 }
 
-// program makes a file for an init.
-func program(t *testing.T, text string, mode os.FileMode) string {
+// writeInit creates a file to use as the init.
+func writeInit(t *testing.T, text string, mode os.FileMode) string {
 	t.Helper()
 	dir := t.TempDir()
 	for _, d := range []string{dir, filepath.Dir(dir)} {
@@ -166,31 +167,31 @@ func program(t *testing.T, text string, mode os.FileMode) string {
 	return path
 }
 
-// Where the engine cannot use the init, the step runs without, and is told.
+// If the engine cannot use the init, the step runs without it, and its log reports that.
 //
 //test:suite integration
 func TestWithoutInit(t *testing.T) {
 	t.Parallel()
 	for name, cfg := range map[string]docker.Config{
 		"not there":      {Init: "/no/such/slipway-init"},
-		"not executable": {Init: program(t, "nothing", 0o644)},
-		"another format": {Init: program(t, "\x7fELF nothing", 0o755)},
+		"not executable": {Init: writeInit(t, "nothing", 0o644)},
+		"another format": {Init: writeInit(t, "\x7fELF nothing", 0o755)},
 		"none":           {InitProblem: "a reason"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			own := fleet()
+			own := newConfig()
 			cfg.Cluster, cfg.Agent = own.Cluster, own.Agent
 			r := open(t, cfg)
 			runs := 1
-			if name == "another format" { // found out behind the start; the next one knows
+			if name == "another format" { // detected only after the start; the next step runs without the init
 				runs = 2
 				if _, e := run(t, r, runtime.Spec{Image: runtimetest.Image, Script: "exit 3"}); e.Reason != ci.ReasonInfra {
 					t.Errorf("the first ends with %+v, want infra", e)
 				}
 			}
 			for range runs {
-				var s said
+				var s messageLog
 				out, e := run(t, r, runtime.Spec{Image: runtimetest.Image, Script: "echo ran; exit 3", Say: s.say})
 				if out != "ran\n" || e.Code != 3 || e.Reason != "" {
 					t.Errorf("output %q, %+v; want a run as any other", out, e)
@@ -199,7 +200,7 @@ func TestWithoutInit(t *testing.T) {
 					t.Errorf("the step is told %q", s.lines)
 				}
 			}
-			var s said
+			var s messageLog
 			if _, e := run(t, r, runtime.Spec{Image: runtimetest.Image, Command: []string{"/no/such"}, Say: s.say}); e.Code != 127 || e.Message == "" {
 				t.Errorf("a command that is not there: %+v", e)
 			}
@@ -207,7 +208,7 @@ func TestWithoutInit(t *testing.T) {
 	}
 }
 
-// An image that lets its own user into nothing, and so not to the init, costs others none.
+// An image whose user cannot access the init does not disable it for other images.
 func TestInitOutOfReach(t *testing.T) {
 	t.Parallel()
 	denied := `exec: "/.slipway/init": stat /.slipway/init: permission denied`
@@ -227,21 +228,20 @@ func TestInitOutOfReach(t *testing.T) {
 	}
 }
 
-// TestLease: the init ends a container whose lease is over, and nobody asked the
-// engine to.
+// The init stops a container whose lease has expired, without a request to the engine.
 //
 //test:suite integration
 func TestLease(t *testing.T) {
 	t.Parallel()
-	r := open(t, fleet())
-	dir := filepath.Dir(program(t, "", 0o644))
+	r := open(t, newConfig())
+	dir := filepath.Dir(writeInit(t, "", 0o644))
 	renew := func() {
 		if err := stepinit.WriteLease(dir, stepinit.Lease{Deadline: stepinit.Boottime() + 2*time.Second, Grace: 500 * time.Millisecond}); err != nil {
 			t.Error(err)
 		}
 	}
 	renew()
-	// However long the engine takes: the lease goes on until the step is ready for its end.
+	// Renew the lease until the step is ready, however slow the engine is.
 	renewed := lifecycle.NewTasks(t.Context())
 	renewed.Go("renew", func(ctx context.Context) {
 		for tick := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-tick {

@@ -36,7 +36,7 @@ func (r *Runtime) hasStarted(ctx context.Context, id string) bool {
 }
 
 // fillReplaced copies the image's files into the mounts of Spec.Replaced, through a container that has not started.
-func (r *Runtime) fillReplaced(ctx context.Context, s runtime.Spec, img found, id string) error {
+func (r *Runtime) fillReplaced(ctx context.Context, s runtime.Spec, img localImage, id string) error {
 	for _, m := range s.Replaced {
 		err := r.readOriginal(ctx, originalKey{img.id, m.Target}, func(archive io.Reader) error {
 			return r.api().CopyToContainer(ctx, id, m.Target, archive, container.CopyToContainerOptions{})

@@ -20,7 +20,7 @@ import (
 // registry: it is used if its name has no registry host, or if the pull fails.
 func (r *Runtime) ResolveImage(ctx context.Context, s runtime.Spec) (id, digest string, release func(), err error) {
 	if _, ok := clusterName(s, s.Image); ok {
-		img, release, err := r.take(ctx, s)
+		img, release, err := r.acquireImage(ctx, s)
 		return img.id, img.digest, release, err
 	}
 	local, err := r.inspect(ctx, s.Image)
@@ -45,10 +45,10 @@ func (r *Runtime) ResolveImage(ctx context.Context, s runtime.Spec) (id, digest 
 	default:
 		s.Pull = ci.PullAlways
 	}
-	img, release, err := r.take(ctx, s)
+	img, release, err := r.acquireImage(ctx, s)
 	if err != nil && s.Pull == ci.PullAlways && unpublished && ctx.Err() == nil {
 		s.Pull = ci.PullNever
-		img, release, err = r.take(ctx, s)
+		img, release, err = r.acquireImage(ctx, s)
 	}
 	if err != nil {
 		return "", "", nil, err
@@ -57,7 +57,7 @@ func (r *Runtime) ResolveImage(ctx context.Context, s runtime.Spec) (id, digest 
 		img.digest = img.id
 	}
 	if img.digest == img.id {
-		r.book.notePull(img.id, deployProof(s))
+		r.ledger.notePull(img.id, deployProof(s))
 	}
 	return img.id, img.digest, release, nil
 }
@@ -67,8 +67,8 @@ func (r *Runtime) ResolveImage(ctx context.Context, s runtime.Spec) (id, digest 
 func deployProof(s runtime.Spec) string { return "deployed by " + string(s.Tenant) }
 
 // mayUseID reports whether a tenant may run an image that it names by ID.
-func (r *Runtime) mayUseID(ctx context.Context, s runtime.Spec, img found) bool {
-	return !s.Restricted && !ofOtherTenant(s, img) || slices.Contains(r.book.record(img.id).PulledBy, deployProof(s)) ||
+func (r *Runtime) mayUseID(ctx context.Context, s runtime.Spec, img localImage) bool {
+	return !s.Restricted && !ofOtherTenant(s, img) || slices.Contains(r.ledger.record(img.id).PulledBy, deployProof(s)) ||
 		slices.ContainsFunc(img.names, func(name string) bool {
 			if _, inCluster := clusterName(s, name); inCluster {
 				return false

@@ -27,7 +27,7 @@ func TestResolveImage(t *testing.T) {
 	cli(t, "tag", local, unpushed)
 	cli(t, "tag", local, bare)
 
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	resolve := func(tenant ci.TenantID, image string) (id, digest string, err error) {
 		id, digest, release, err := r.ResolveImage(t.Context(), runtime.Spec{Image: image, Tenant: tenant, Restricted: true})
 		if err == nil {

@@ -50,8 +50,8 @@ func newEngine(t *testing.T, args ...string) *engine {
 		"--pidfile", dir + "/pid", "--host", e2eHost(dir), "--bridge=none", "--iptables=false",
 	}, args...)}
 	t.Cleanup(func() {
-		e.empty()
-		e.end(syscall.SIGTERM)
+		e.removeContainers()
+		e.stop(syscall.SIGTERM)
 		if t.Failed() {
 			t.Logf("dockerd:\n%s", e.out.String())
 		}
@@ -60,7 +60,7 @@ func newEngine(t *testing.T, args ...string) *engine {
 			t.Error(err)
 		}
 	})
-	e.begin()
+	e.start()
 	save := exec.Command("docker", "save", runtimetest.Image)
 	load := exec.Command("docker", "-H", e2eHost(dir), "load")
 	if load.Stdin, err = save.StdoutPipe(); err != nil {
@@ -72,7 +72,7 @@ func newEngine(t *testing.T, args ...string) *engine {
 	return e
 }
 
-// unmount takes away what a killed engine left mounted, the deepest first.
+// unmount removes the mounts that a killed engine left, deepest first.
 func unmount(dir string) {
 	mounts, _ := os.ReadFile("/proc/self/mounts")
 	var points []string
@@ -89,17 +89,17 @@ func unmount(dir string) {
 
 func e2eHost(dir string) string { return "unix://" + filepath.Join(dir, "d.sock") }
 
-func (e *engine) begin() {
+func (e *engine) start() {
 	e.t.Helper()
-	// A killed engine's containerd dies with it, but may stay a zombie where
-	// nobody reaps orphans, which the next engine takes for a living one.
+	// A killed engine's containerd stays a zombie if nothing reaps orphans, and the next engine
+	// would consider it running.
 	for _, name := range []string{"containerd.pid", "containerd.sock"} {
 		_ = os.Remove(filepath.Join(e.dir, "exec", "containerd", name))
 	}
 	e.cmd = exec.Command(e.args[0], e.args[1:]...)
 	e.cmd.Stderr = &e.out
-	// A network namespace of its own: an engine told to have no default bridge
-	// deletes docker0, whosever it is.
+	// Use a separate network namespace: an engine without a default bridge deletes docker0, even
+	// another engine's.
 	e.cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	if err := e.cmd.Start(); err != nil {
 		e.t.Fatal(err)
@@ -116,8 +116,8 @@ func (e *engine) begin() {
 	}
 }
 
-// empty deletes the containers: with live restore they would outlive the engine.
-func (e *engine) empty() {
+// removeContainers deletes the containers: with live restore they would outlive the engine.
+func (e *engine) removeContainers() {
 	out, err := exec.Command("docker", "-H", e2eHost(e.dir), "ps", "-aq").Output()
 	if err != nil {
 		e.t.Errorf("cannot list what the private engine runs: %v", err)
@@ -129,7 +129,7 @@ func (e *engine) empty() {
 	}
 }
 
-func (e *engine) end(sig syscall.Signal) {
+func (e *engine) stop(sig syscall.Signal) {
 	if e.cmd == nil {
 		return
 	}
@@ -138,8 +138,8 @@ func (e *engine) end(sig syscall.Signal) {
 	e.cmd = nil
 }
 
-// An engine that is restarted takes its containers along, or, with live restore,
-// does not; either way the truth is told.
+// An engine restart kills its containers unless live restore is on. Wait reports the correct
+// outcome in both cases.
 //
 //test:once
 func TestE2EEngineRestart(t *testing.T) {
@@ -177,7 +177,7 @@ func TestE2EEngineRestart(t *testing.T) {
 			var g errgroup.Group
 			g.Go(func() error { return r.Logs(t.Context(), h, "", &out) })
 			g.Go(func() (err error) { end, err = r.Wait(t.Context(), h); return err })
-			// The user's code must be running, and with it Wait is waiting.
+			// Wait until user code is running, so that Wait is blocked.
 			for end, tick := time.After(time.Minute), time.Tick(20*time.Millisecond); ; {
 				if _, err := os.Stat(work + "/up"); err == nil {
 					break
@@ -188,8 +188,8 @@ func TestE2EEngineRestart(t *testing.T) {
 					t.Fatal("the step does not start")
 				}
 			}
-			e.end(tt.sig)
-			e.begin()
+			e.stop(tt.sig)
+			e.start()
 			if err := os.WriteFile(work+"/go", nil, 0o644); err != nil {
 				t.Fatal(err)
 			}
@@ -200,8 +200,8 @@ func TestE2EEngineRestart(t *testing.T) {
 			if tt.live && (end.Code != 5 || end.Reason != "" || out.String() != "before\nafter\n") {
 				t.Errorf("exit %+v, log %q, want code 5 and a whole log", end, out.String())
 			}
-			// Idle sandboxes that the engine took along are made anew, others serve. The
-			// killed engine of this test has lost its bridge with its namespace.
+			// Idle sandboxes that the restart killed are recreated, and survivors are used. After
+			// SIGKILL, this test's engine has lost its bridge with its namespace.
 			if tt.live || tt.sig == syscall.SIGTERM {
 				warm(t, r, 1)
 				if _, e := run(t, r, runtime.Spec{Image: runtimetest.Image, Script: "grep eth0 /proc/net/dev"}); e.Code != 0 {
@@ -215,15 +215,14 @@ func TestE2EEngineRestart(t *testing.T) {
 	}
 }
 
-// An engine that has taken a step along while no agent was there does not make it one that
-// passed, though it answers SIGTERM with 0; nor one that failed, where neither the engine nor
-// the container's shim was there to see its end.
+// The engine stops a step while the agent is down. The step must not pass by exiting with 0 on
+// SIGTERM, nor count as its own failure if neither the engine nor the shim saw its exit.
 //
 //test:once
 func TestE2EEngineRestartUnseen(t *testing.T) {
 	for _, shimToo := range []bool{false, true} {
 		e := newEngine(t)
-		cfg := fleet()
+		cfg := newConfig()
 		cfg.Host = e2eHost(e.dir)
 		work := t.TempDir()
 		h := start(t, open(t, cfg), runtime.Spec{
@@ -232,15 +231,15 @@ func TestE2EEngineRestartUnseen(t *testing.T) {
 		})
 		eventually(t, "the step is up", func() bool { _, err := os.Stat(work + "/up"); return err == nil })
 		if shimToo {
-			e.end(syscall.SIGKILL)
+			e.stop(syscall.SIGKILL)
 			cli := exec.Command("pkill", "-KILL", "-f", "containerd-shim.*"+e.dir)
 			if out, err := cli.CombinedOutput(); err != nil {
 				t.Fatalf("no shim to kill: %v\n%s", err, out)
 			}
 		} else {
-			e.end(syscall.SIGTERM)
+			e.stop(syscall.SIGTERM)
 		}
-		e.begin()
+		e.start()
 		end, err := open(t, cfg).Wait(t.Context(), h)
 		t.Logf("shim killed %t: %+v", shimToo, end)
 		if err != nil || end.Reason != ci.ReasonInfra {
@@ -249,12 +248,11 @@ func TestE2EEngineRestartUnseen(t *testing.T) {
 	}
 }
 
-// An engine that maps the users of containers to others of the host: the image's root, too,
-// can write what is the step's.
+// With user namespace remapping, the image's root can still write the step's directories.
 func TestE2EUsersRemapped(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, "--userns-remap=default")
-	cfg := fleet()
+	cfg := newConfig()
 	cfg.Host = e2eHost(e.dir)
 	r := open(t, cfg)
 	if _, err := r.Ping(t.Context()); err != nil {

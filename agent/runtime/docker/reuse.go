@@ -18,45 +18,42 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// sandbox is what this process knows of one of its sandboxes; guarded by the pool's
-// mutex.
+// sandbox is the in-memory state of one sandbox. The pool's mutex guards it.
 type sandbox struct {
-	by     *memo       // the attempt that has it
-	worn   bool        // an attempt had it before, or has it
-	tenant ci.TenantID // of that attempt
-	before string      // its footprint when it was claimed
-	// servers are the host's name servers when it was made.
+	holder      *attemptState // the attempt that has claimed it, or nil
+	everClaimed bool          // an attempt has claimed it, now or earlier
+	tenant      ci.TenantID   // of that attempt
+	baseline    string        // its footprint when it was claimed
+	// servers is the host's DNS configuration when the sandbox was created.
 	servers string
-	// proc is /proc of its process, which fails once that is gone, whoever gets the
-	// number next. Nil where it cannot be seen: the sandbox then serves one step.
-	proc  *os.Root
-	names []namesFile
+	// proc is the open /proc directory of the sandbox's process. Reads fail after that exits, even
+	// if its PID is reused. If proc is nil, the sandbox serves only one step.
+	proc     *os.Root
+	etcFiles []etcFile
 }
 
-// namesFile is a file of names that the engine makes for a container with a network
-// of its own, and mounts, for writing, into all that join it.
-type namesFile struct {
+// etcFile is a copy of a sandbox's /etc/hosts, /etc/hostname or /etc/resolv.conf. The engine mounts
+// the originals, writable, into every container that joins the sandbox.
+type etcFile struct {
 	target   string
 	data     []byte
 	mode     fs.FileMode
 	uid, gid int
 }
 
-// serves tells whether a step of a tenant may have the sandbox, on a host with these name
-// servers.
-func (s *sandbox) serves(tenant ci.TenantID, servers string) bool {
-	return s == nil || (!s.worn || s.tenant == tenant) && s.servers == servers
+// canServe reports whether no other tenant has used the sandbox, and its DNS configuration is current.
+func (s *sandbox) canServe(tenant ci.TenantID, servers string) bool {
+	return s == nil || (!s.everClaimed || s.tenant == tenant) && s.servers == servers
 }
 
-// lend gives the sandbox to an attempt, whose container does not run yet.
-func (s *sandbox) lend(m *memo, tenant ci.TenantID) {
-	s.by, s.worn, s.tenant = m, true, tenant
-	s.before = s.footprint()
+// assign gives the sandbox to an attempt. The attempt's container must not be running yet.
+func (s *sandbox) assign(m *attemptState, tenant ci.TenantID) {
+	s.holder, s.everClaimed, s.tenant = m, true, tenant
+	s.baseline = s.footprint()
 }
 
-// untouched tells whether the sandbox is alive and nobody has used its network
-// since it was lent.
-func (s *sandbox) untouched() bool { return s.before != "" && s.footprint() == s.before }
+// untouched reports whether the sandbox is running and its network has not been used since assign.
+func (s *sandbox) untouched() bool { return s.baseline != "" && s.footprint() == s.baseline }
 
 func (s *sandbox) footprint() string {
 	if s.proc == nil {
@@ -79,9 +76,9 @@ func (s *sandbox) close() {
 	}
 }
 
-// footprint sums up the use of a network from /proc/PID/net/sockstat and dev: how
-// many sockets are open in it, of any family, and how many packets each interface
-// has sent. Empty means that it cannot be told.
+// footprint summarizes the use of a network namespace from /proc/PID/net/sockstat and dev: the open
+// sockets of all families, and the packets sent by each interface. It returns "" if it cannot parse
+// them.
 func footprint(sockets, devices string) string {
 	out, _, _ := strings.Cut(sockets, "\n")
 	if !strings.HasPrefix(out, "sockets: used ") {
@@ -95,16 +92,16 @@ func footprint(sockets, devices string) string {
 			found++
 		}
 	}
-	if found < 2 { // loopback and the bridge's
+	if found < 2 { // expect loopback and the bridge interface
 		return ""
 	}
 	return out
 }
 
-// see opens what tells later whether a sandbox may be used again. Without it, on
-// an engine elsewhere or for an agent that is not root, it serves one step.
-func (r *Runtime) see(ctx context.Context, name string) *sandbox {
-	s, err := r.open(ctx, name)
+// trackSandbox opens the files that later show whether a sandbox can be reused. That fails with a
+// remote engine or a non-root agent, and the sandbox then serves only one step.
+func (r *Runtime) trackSandbox(ctx context.Context, name string) *sandbox {
+	s, err := r.openSandbox(ctx, name)
 	if err != nil {
 		r.cfg.Log.Debug("a network sandbox serves one step only", "sandbox", name, "why", err)
 		s.close()
@@ -113,7 +110,7 @@ func (r *Runtime) see(ctx context.Context, name string) *sandbox {
 	return s
 }
 
-func (r *Runtime) open(ctx context.Context, name string) (*sandbox, error) {
+func (r *Runtime) openSandbox(ctx context.Context, name string) (*sandbox, error) {
 	s := &sandbox{}
 	c, err := r.api().ContainerInspect(ctx, name)
 	if err != nil {
@@ -125,27 +122,27 @@ func (r *Runtime) open(ctx context.Context, name string) (*sandbox, error) {
 	if s.proc, err = os.OpenRoot(fmt.Sprintf("/proc/%d", c.State.Pid)); err != nil {
 		return s, err
 	}
-	// An engine elsewhere counts its processes by itself.
+	// A remote engine's PID may belong to an unrelated local process.
 	groups, err := s.proc.ReadFile("cgroup")
 	if err != nil || !strings.Contains(string(groups), c.ID) {
 		return s, ci.Errorf(ci.Unavailable, "its process %d is not visible on this host: %w", c.State.Pid, err)
 	}
 	for target, path := range map[string]string{"/etc/hosts": c.HostsPath, "/etc/hostname": c.HostnamePath, "/etc/resolv.conf": c.ResolvConfPath} {
-		f, err := readNames(target, path)
+		f, err := readEtcFile(target, path)
 		if err != nil {
 			return s, err
 		}
-		s.names = append(s.names, f)
+		s.etcFiles = append(s.etcFiles, f)
 	}
 	return s, nil
 }
 
-func readNames(target, path string) (namesFile, error) {
+func readEtcFile(target, path string) (etcFile, error) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return namesFile{}, err
+		return etcFile{}, err
 	}
-	f := namesFile{target: target, mode: info.Mode().Perm()}
+	f := etcFile{target: target, mode: info.Mode().Perm()}
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
 		f.uid, f.gid = int(st.Uid), int(st.Gid)
 	}
@@ -153,16 +150,16 @@ func readNames(target, path string) (namesFile, error) {
 	return f, err
 }
 
-// namesDir has an attempt's own copies of its sandbox's files of names.
-const namesDir = "runtime/names"
+// etcFilesDir holds an attempt's etcFile copies, below its directory.
+const etcFilesDir = "runtime/names"
 
-// ownNames gives a step its own files of names where its sandbox may serve others
-// later: the step may write them, and would write those of the sandbox.
-func (r *Runtime) ownNames(s runtime.Spec, name string, host *container.HostConfig) error {
+// mountEtcFiles mounts private copies of a reusable sandbox's etcFiles, so that a step cannot
+// change them for later steps.
+func (r *Runtime) mountEtcFiles(s runtime.Spec, name string, host *container.HostConfig) error {
 	r.pool.mu.Lock()
-	var files []namesFile
-	if box := r.pool.ours[name]; box != nil {
-		files = box.names
+	var files []etcFile
+	if box := r.pool.tracked[name]; box != nil {
+		files = box.etcFiles
 	}
 	r.pool.mu.Unlock()
 	for _, f := range files {
@@ -170,7 +167,7 @@ func (r *Runtime) ownNames(s runtime.Spec, name string, host *container.HostConf
 		if slices.ContainsFunc(host.Mounts, taken) {
 			continue
 		}
-		path := filepath.Join(s.Dir, namesDir, filepath.Base(f.target))
+		path := filepath.Join(s.Dir, etcFilesDir, filepath.Base(f.target))
 		if err := f.write(path); err != nil {
 			return fmt.Errorf("cannot write the step's own %s: %w", f.target, err)
 		}
@@ -179,8 +176,8 @@ func (r *Runtime) ownNames(s runtime.Spec, name string, host *container.HostConf
 	return nil
 }
 
-// write makes a new file: a container that runs keeps the one that it has.
-func (f namesFile) write(path string) error {
+// write replaces the file with a new inode, so that a running container keeps its current one.
+func (f etcFile) write(path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
@@ -190,8 +187,8 @@ func (f namesFile) write(path string) error {
 	return os.Chown(path, f.uid, f.gid)
 }
 
-// isNamesFile tells the mounts of ownNames: a container with a network of its own
-// has names of its own.
-func isNamesFile(m mount.Mount) bool {
-	return strings.HasSuffix(filepath.Dir(m.Source), "/"+namesDir)
+// isEtcFileMount reports whether mountEtcFiles added m. A container without a sandbox gets these
+// files from the engine instead.
+func isEtcFileMount(m mount.Mount) bool {
+	return strings.HasSuffix(filepath.Dir(m.Source), "/"+etcFilesDir)
 }

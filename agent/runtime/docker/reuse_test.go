@@ -14,8 +14,8 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime/runtimetest"
 )
 
-// ran runs a step in a sandbox to its end, removes it, and returns what it said.
-func ran(t *testing.T, r *docker.Runtime, s runtime.Spec) (out, sandbox string) {
+// runInSandbox runs a step in a sandbox, removes it, and returns its output and the sandbox's name.
+func runInSandbox(t *testing.T, r *docker.Runtime, s runtime.Spec) (out, sandbox string) {
 	t.Helper()
 	s.Image = runtimetest.Image
 	h := start(t, r, s)
@@ -32,8 +32,8 @@ func ran(t *testing.T, r *docker.Runtime, s runtime.Spec) (out, sandbox string) 
 	return said.String(), h.Sandbox
 }
 
-// reusing is a runtime with n idle sandboxes that can tell whether they were used.
-func reusing(t *testing.T, n int) (*docker.Runtime, docker.Config) {
+// openWithReuse returns a runtime with n idle, reusable sandboxes.
+func openWithReuse(t *testing.T, n int) (*docker.Runtime, docker.Config) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("only root sees what steps leave in a network")
@@ -44,8 +44,8 @@ func reusing(t *testing.T, n int) (*docker.Runtime, docker.Config) {
 	return r, cfg
 }
 
-// dirty does as root all that could change a network without a packet.
-const dirty = `
+// tamperScript tries, as root, each way to change a network without sending a packet.
+const tamperScript = `
 for f in hosts hostname resolv.conf; do echo leaked >>/etc/$f; done
 chmod 600 /etc/hosts
 ip link set eth0 mtu 1000
@@ -59,8 +59,8 @@ nc -l -p 7000 </dev/null &
 until grep -q :1B58 /proc/net/tcp6; do sleep 0.01; done
 `
 
-// look prints all that a step can see of its network.
-const look = `
+// networkStateScript prints all that a step can see of its network.
+const networkStateScript = `
 set +e
 cat /etc/hosts /etc/hostname /etc/resolv.conf
 ls -ln /etc/hosts /etc/hostname /etc/resolv.conf | awk '{print $1, $3, $4, $5, $9}'
@@ -69,17 +69,16 @@ for f in tcp tcp6 udp udp6 raw raw6 unix packet arp igmp; do echo $f; awk '{prin
 grep -rs . /proc/sys/net | sort
 `
 
-// A step finds in a sandbox what the first one found, whatever the one before it
-// did there as root.
+// A reused sandbox looks like a new one, whatever the previous step did as root.
 func TestSandboxAgain(t *testing.T) {
 	t.Parallel()
-	r, _ := reusing(t, 1)
-	fresh, first := ran(t, r, runtime.Spec{Tenant: "a", Shell: []string{"/bin/sh"}, Script: look})
+	r, _ := openWithReuse(t, 1)
+	fresh, first := runInSandbox(t, r, runtime.Spec{Tenant: "a", Shell: []string{"/bin/sh"}, Script: networkStateScript})
 	if !strings.Contains(fresh, "host.docker.internal") || !strings.Contains(fresh, "eth0") {
 		t.Errorf("a step sees %q", fresh)
 	}
-	_, second := ran(t, r, runtime.Spec{Tenant: "a", Shell: []string{"/bin/sh"}, Script: dirty})
-	after, third := ran(t, r, runtime.Spec{Tenant: "a", Shell: []string{"/bin/sh"}, Script: look})
+	_, second := runInSandbox(t, r, runtime.Spec{Tenant: "a", Shell: []string{"/bin/sh"}, Script: tamperScript})
+	after, third := runInSandbox(t, r, runtime.Spec{Tenant: "a", Shell: []string{"/bin/sh"}, Script: networkStateScript})
 	if first == "" || first != second || second != third {
 		t.Errorf("sandboxes %q, %q, %q, want one", first, second, third)
 	}
@@ -94,17 +93,17 @@ func TestSandboxAgain(t *testing.T) {
 	}
 }
 
-// One packet is enough: who else knows of it, and for how long, nobody can tell.
+// A single packet prevents reuse, because it can leave state elsewhere for an unknown time.
 func TestSandboxUsed(t *testing.T) {
 	t.Parallel()
-	r, cfg := reusing(t, 1)
+	r, cfg := openWithReuse(t, 1)
 	for what, script := range map[string]string{
 		"loopback": "nc -l -p 7000 >/dev/null </dev/null & until nc 127.0.0.1 7000 </dev/null; do sleep 0.01; done",
 		"a name":   "nslookup nothing.invalid || true",
 		"the host": "ping -c 1 host.docker.internal",
 	} {
 		warm(t, r, 1)
-		_, name := ran(t, r, runtime.Spec{Tenant: "a", Script: script})
+		_, name := runInSandbox(t, r, runtime.Spec{Tenant: "a", Script: script})
 		if name == "" {
 			t.Errorf("%s: no sandbox", what)
 		}
@@ -112,25 +111,24 @@ func TestSandboxUsed(t *testing.T) {
 	}
 }
 
-// No tenant gets what another has had, and none waits for it.
+// A tenant never gets or waits for a sandbox that another tenant has used.
 func TestSandboxOfAnotherTenant(t *testing.T) {
 	t.Parallel()
-	r, cfg := reusing(t, 1)
-	_, a := ran(t, r, runtime.Spec{Tenant: "a", Script: "true"})
-	if _, b := ran(t, r, runtime.Spec{Tenant: "b", Script: "true"}); b != "" {
+	r, cfg := openWithReuse(t, 1)
+	_, a := runInSandbox(t, r, runtime.Spec{Tenant: "a", Script: "true"})
+	if _, b := runInSandbox(t, r, runtime.Spec{Tenant: "b", Script: "true"}); b != "" {
 		t.Errorf("another tenant gets %s after %s", b, a)
 	}
 	eventually(t, "there is another one", func() bool { return r.Idle() > 0 && !slices.Contains(sandboxes(t, cfg), a) })
-	if _, b := ran(t, r, runtime.Spec{Tenant: "b", Script: "true"}); b == "" || b == a {
+	if _, b := runInSandbox(t, r, runtime.Spec{Tenant: "b", Script: "true"}); b == "" || b == a {
 		t.Errorf("another tenant gets %q after %s", b, a)
 	}
 }
 
-// What is removed twice, by this process or the next, does not take the network of
-// a step that has it now.
+// A repeated Remove, by this process or the next, leaves a sandbox that another step now uses.
 func TestSandboxRemovedTwice(t *testing.T) {
 	t.Parallel()
-	r, cfg := reusing(t, 1)
+	r, cfg := openWithReuse(t, 1)
 	first := start(t, r, runtime.Spec{Image: runtimetest.Image, Tenant: "a", Script: "true"})
 	if _, err := r.Wait(t.Context(), first); err != nil {
 		t.Fatal(err)

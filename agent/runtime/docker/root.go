@@ -8,25 +8,25 @@ import (
 	"github.com/docker/docker/api/types/system"
 )
 
-// containerdConfig is where the containerd of the system has its settings.
+// containerdConfig is the configuration file of the system's containerd.
 const containerdConfig = "/etc/containerd/config.toml"
 
-// ownRoot is containerd's setting of its folder. Those of plugins are indented, or named
-// otherwise.
-var ownRoot = regexp.MustCompile(`(?m)^root *= *["'](.+)["']`)
+// containerdRoot matches containerd's top-level root setting. Those of plugins are indented or have
+// other names.
+var containerdRoot = regexp.MustCompile(`(?m)^root *= *["'](.+)["']`)
 
-// imagesRoot is the folder of the engine's images, containers and build cache. Newer engines
-// leave them to containerd, and that of the system knows nothing of the engine's folder. One
-// that the engine has started itself keeps them below that.
+// imagesRoot returns the directory of the engine's images, containers and build cache. Newer
+// engines store them in containerd. The system's containerd has its own root, while one that the
+// engine started uses the engine's data directory.
 func imagesRoot(info system.Info, config []byte) string {
 	if !slices.Contains(info.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"}) {
 		return info.DockerRootDir
 	}
-	// Engines before 27 do not say which one it is.
+	// Engines before 27 do not report which containerd they use.
 	if c := info.Containerd; c != nil && strings.TrimPrefix(c.Address, "/var") != "/run/containerd/containerd.sock" {
 		return info.DockerRootDir
 	}
-	if set := ownRoot.FindSubmatch(config); set != nil {
+	if set := containerdRoot.FindSubmatch(config); set != nil {
 		return string(set[1])
 	}
 	return "/var/lib/containerd"

@@ -14,17 +14,19 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime/runtimetest"
 )
 
-// upTo keeps records, and wants no more after so many.
-type upTo struct {
+// limitedSink collects records, and fails once it has reached its limit.
+type limitedSink struct {
 	n   int
 	all []runtime.Record
 }
 
 var errEnough = errors.New("enough")
 
-func (u *upTo) Write(batch ...runtime.Record) error { return runtimetest.Each(u.add).Write(batch...) }
+func (u *limitedSink) Write(batch ...runtime.Record) error {
+	return runtimetest.Each(u.add).Write(batch...)
+}
 
-func (u *upTo) add(r runtime.Record) error {
+func (u *limitedSink) add(r runtime.Record) error {
 	r.Data = []byte(string(r.Data))
 	if u.all = append(u.all, r); len(u.all) == u.n {
 		return errEnough
@@ -32,27 +34,26 @@ func (u *upTo) add(r runtime.Record) error {
 	return nil
 }
 
-// What the engine threw away before it was read is said to be missing, at its
-// place, and what there is comes once.
+// Output lost to log rotation is marked by a gap at the right position, and the rest arrives once.
 func TestE2ERotatedAway(t *testing.T) {
 	t.Parallel()
-	cfg := fleet()
+	cfg := newConfig()
 	cfg.Init = "" // the engine keeps the log
 	cfg.LogFile = "100k"
 	r := open(t, cfg)
 	const last = 40_000
-	// So long that what comes first cannot belong to what was read (place.leap).
+	// Pause long enough for logPosition.skipRotated to detect the gap.
 	h := start(t, r, runtime.Spec{
 		Image: runtimetest.Image, Script: fmt.Sprintf("seq 1 10; sleep 8; seq 11 %d", last),
 	})
-	early := &upTo{n: 10}
+	early := &limitedSink{n: 10}
 	if err := r.Logs(t.Context(), h, "", early); !errors.Is(err, errEnough) {
 		t.Fatal(err)
 	}
 	if _, err := r.Wait(t.Context(), h); err != nil {
 		t.Fatal(err)
 	}
-	late := &upTo{}
+	late := &limitedSink{}
 	if err := r.Logs(t.Context(), h, early.all[9].Cursor, late); err != nil {
 		t.Fatal(err)
 	}
@@ -71,22 +72,22 @@ func TestE2ERotatedAway(t *testing.T) {
 	if n := first + len(late.all) - 2; n != last {
 		t.Errorf("the last line is %d, want %d", n, last)
 	}
-	// From a cursor behind the gap the rest comes, and no gap.
-	again := &upTo{}
+	// Resuming after the gap returns the rest, without another gap.
+	again := &limitedSink{}
 	if err := r.Logs(t.Context(), h, late.all[100].Cursor, again); err != nil || len(again.all) != len(late.all)-101 || again.all[0].Gap {
 		t.Errorf("%d records behind the hundredth of %d: %v", len(again.all), len(late.all), err)
 	}
 }
 
-// held lets the reader wait once, as a log does that has no room.
-type held struct {
-	upTo
+// blockingSink blocks the reader once, as a log over its quota does.
+type blockingSink struct {
+	limitedSink
 	at   int
 	wait func()
 }
 
-func (h *held) Write(batch ...runtime.Record) error {
-	if err := h.upTo.Write(batch...); err != nil {
+func (h *blockingSink) Write(batch ...runtime.Record) error {
+	if err := h.limitedSink.Write(batch...); err != nil {
 		return err
 	}
 	if len(h.all) == h.at {
@@ -95,14 +96,13 @@ func (h *held) Write(batch ...runtime.Record) error {
 	return nil
 }
 
-// A reader that was held while the engine rotated gets all that the engine still
-// has: the follow of 20.10 goes on with the newest file, and says nothing of
-// those between.
+// A reader that was blocked during rotation gets all that the engine still has. A follow request on
+// 20.10 would silently skip to the newest file.
 //
 //test:once
 func TestE2EHeldReaderMissesNothingThatIsThere(t *testing.T) {
 	t.Parallel()
-	cfg := fleet()
+	cfg := newConfig()
 	cfg.Init = ""        // the engine keeps the log
 	cfg.LogFile = "100k" // five of them hold about 6,000 lines
 	r := open(t, cfg)
@@ -115,7 +115,7 @@ func TestE2EHeldReaderMissesNothingThatIsThere(t *testing.T) {
 		Image: runtimetest.Image, Mounts: []runtime.Mount{{Source: dir, Target: "/flag"}},
 		Script: fmt.Sprintf("seq 1 10; while ! [ -e /flag/held ]; do sleep 0.1; done; seq 11 %d; sleep 1; touch /flag/printed; while ! [ -e /flag/read ]; do sleep 0.1; done; echo over", last),
 	})
-	late := &held{at: 5}
+	late := &blockingSink{at: 5}
 	flag := func(name string) {
 		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
 			t.Error(err)

@@ -19,22 +19,23 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Wait waits for the container, however often the engine goes away meanwhile.
+// Wait blocks until the step has exited and returns its outcome. It retries while the engine is
+// unavailable.
 func (r *Runtime) Wait(ctx context.Context, h runtime.Handle) (runtime.Exit, error) {
-	id, err := ref(h)
+	id, err := containerRef(h)
 	if err != nil {
 		return runtime.Exit{}, err
 	}
 	pause := engineBackoff()
-	// Waiting for a container that was never started would take for ever.
-	look := !r.memo(h.Attempt).started.Load()
-	for wasAway := false; ; {
+	// Waiting for a container that was never started would block forever.
+	inspectFirst := !r.stateOf(h.Attempt).started.Load()
+	for wasUnavailable := false; ; {
 		var err error
-		if !look {
+		if !inspectFirst {
 			var e runtime.Exit
 			var ok bool
-			if e, ok, err = r.passes(ctx, h, id); ok {
-				r.memo(h.Attempt).end()
+			if e, ok, err = r.awaitSuccess(ctx, h, id); ok {
+				r.stateOf(h.Attempt).markEnded()
 				return e, nil
 			}
 		}
@@ -42,24 +43,24 @@ func (r *Runtime) Wait(ctx context.Context, h runtime.Handle) (runtime.Exit, err
 		if err == nil {
 			c, err = r.api().ContainerInspect(ctx, id)
 		}
-		look = false
+		inspectFirst = false
 		var e runtime.Exit
 		if err == nil && (c.State == nil || !c.State.Running) {
-			if e, err = r.exit(ctx, h, c, wasAway); err == nil {
-				r.memo(h.Attempt).end()
+			if e, err = r.exitOf(ctx, h, c, wasUnavailable); err == nil {
+				r.stateOf(h.Attempt).markEnded()
 				return e, nil
 			}
 		}
 		switch {
 		case errdefs.IsNotFound(err):
-			return r.removed(h), nil
-		case err != nil && !away(ctx, err):
+			return r.exitOfRemoved(h), nil
+		case err != nil && !isUnavailable(ctx, err):
 			return e, err
 		case err != nil:
-			wasAway = true
+			wasUnavailable = true
 			r.cfg.Log.Warn("the engine does not answer", "attempt", h.Attempt, "err", err)
 		default:
-			continue // it runs
+			continue // still running
 		}
 		if err := pause.Sleep(ctx); err != nil {
 			return runtime.Exit{}, err
@@ -69,31 +70,31 @@ func (r *Runtime) Wait(ctx context.Context, h runtime.Handle) (runtime.Exit, err
 
 var errPassed = errors.New("the step has passed")
 
-// passes waits until the step has ended, and tells whether that is a plain 0. An init
-// writes its record when all else in the container is gone; the engine needs some forty
-// milliseconds more to see the end, and has nothing to add to that one.
-func (r *Runtime) passes(ctx context.Context, h runtime.Handle, id string) (e runtime.Exit, ok bool, err error) {
+// awaitSuccess waits for the step to exit, and reports whether it exited by itself with code 0. It
+// returns as soon as the exit record shows that. The init writes the record after all other
+// processes are gone, about 40 ms before the engine sees the exit.
+func (r *Runtime) awaitSuccess(ctx context.Context, h runtime.Handle, id string) (e runtime.Exit, ok bool, err error) {
 	began := time.Now()
 	early, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(r.memo(h.Attempt).recorded, func() {
-		if _, ok := r.passed(h, began); ok {
+	defer context.AfterFunc(r.stateOf(h.Attempt).recorded, func() {
+		if _, ok := r.recordedSuccess(h, began); ok {
 			cancel(errPassed)
 		}
 	})()
-	code, err := r.gone(early, id)
+	code, err := r.awaitExit(early, id)
 	if !errors.Is(err, errPassed) && (err != nil || code != 0) {
 		return e, false, err
 	}
-	e, ok = r.passed(h, began)
+	e, ok = r.recordedSuccess(h, began)
 	return e, ok, nil
 }
 
-// gone waits until the container does not run, and returns its exit code, or -1 where
-// the engine has more to say of it.
-func (r *Runtime) gone(ctx context.Context, id string) (code int64, err error) {
+// awaitExit waits until the container is not running. It returns the exit code, or -1 if the
+// engine's response has an error.
+func (r *Runtime) awaitExit(ctx context.Context, id string) (code int64, err error) {
 	done, failed := r.api().ContainerWait(ctx, id, container.WaitConditionNotRunning)
-	// The end of ctx comes as an error too; not to take it from there would leak.
+	// Cancellation also arrives on failed. Selecting on ctx instead would leak the client's goroutine.
 	select {
 	case end := <-done:
 		if end.Error != nil {
@@ -108,26 +109,26 @@ func (r *Runtime) gone(ctx context.Context, id string) (code int64, err error) {
 	}
 }
 
-// passed is the end of a container of which the engine has said 0, if its init says so
-// too: there is nothing left to ask.
-func (r *Runtime) passed(h runtime.Handle, began time.Time) (e runtime.Exit, ok bool) {
-	rec := r.record(h)
-	if !natural(rec) || rec.Code != 0 {
+// recordedSuccess returns the outcome if the exit record shows that the command exited by itself
+// with code 0. The container then needs no inspection.
+func (r *Runtime) recordedSuccess(h runtime.Handle, began time.Time) (e runtime.Exit, ok bool) {
+	rec := r.readExitRecord(h)
+	if !exitedByItself(rec) || rec.Code != 0 {
 		return e, false
 	}
-	e = runtime.Exit{At: time.Now(), Usage: spent(rec)}
-	if rec.At.After(began) && rec.At.Before(e.At) { // the step could have written anything
+	e = runtime.Exit{At: time.Now(), Usage: recordedUsage(rec)}
+	if rec.At.After(began) && rec.At.Before(e.At) { // the step can forge the time
 		e.At = rec.At
 	}
 	return e, true
 }
 
-func spent(rec *stepinit.Exit) ci.Usage {
+func recordedUsage(rec *stepinit.Exit) ci.Usage {
 	return ci.Usage{CPU: rec.CPU, MaxMemory: rec.MaxRSS, ReadBytes: rec.ReadBytes, WriteBytes: rec.WriteBytes}
 }
 
-// exit tells how a container ended.
-func (r *Runtime) exit(ctx context.Context, h runtime.Handle, c container.InspectResponse, wasAway bool) (runtime.Exit, error) {
+// exitOf returns the outcome of a container that is not running.
+func (r *Runtime) exitOf(ctx context.Context, h runtime.Handle, c container.InspectResponse, wasUnavailable bool) (runtime.Exit, error) {
 	st := c.State
 	if st == nil {
 		return runtime.Exit{}, ci.Errorf(ci.Internal, "cannot read the state of attempt %s: the engine returned none", h.Attempt)
@@ -143,27 +144,27 @@ func (r *Runtime) exit(ctx context.Context, h runtime.Handle, c container.Inspec
 	if e.At, err = time.Parse(time.RFC3339Nano, st.FinishedAt); err != nil {
 		e.At = time.Now()
 	}
-	rec := r.record(h)
+	rec := r.readExitRecord(h)
 	if rec != nil {
-		e.Usage = spent(rec)
+		e.Usage = recordedUsage(rec)
 	}
-	return r.judge(ctx, h, c, e, rec, wasAway)
+	return r.classifyExit(ctx, h, c, e, rec, wasUnavailable)
 }
 
-// judge finds out what lies behind an exit code. The engine's code counts before
-// the record, but where the code is that of the engine's own doing.
-func (r *Runtime) judge(ctx context.Context, h runtime.Handle, c container.InspectResponse, e runtime.Exit, rec *stepinit.Exit, wasAway bool) (runtime.Exit, error) {
-	if rec != nil && rec.Fenced && mounted(c.Mounts, leaseTarget) != nil {
+// classifyExit finds the reason behind an exit code. The engine's code takes precedence over the
+// exit record, unless the engine itself caused that code.
+func (r *Runtime) classifyExit(ctx context.Context, h runtime.Handle, c container.InspectResponse, e runtime.Exit, rec *stepinit.Exit, wasUnavailable bool) (runtime.Exit, error) {
+	if rec != nil && rec.Fenced && findMount(c.Mounts, leaseTarget) != nil {
 		e.Reason, e.Message = ci.ReasonSelfFenced, runtime.FencedText
 		return e, nil
 	}
-	// Somebody else told the step to end, and whatever it made of that is not its own end:
-	// many programs answer with 0.
-	told := rec != nil && rec.Stopped
-	if e.Code == 0 && !told || r.memo(h.Attempt).stopping.Load() {
+	// After an external stop signal, the exit code is not the step's own result: many programs exit
+	// with 0 on SIGTERM.
+	signaled := rec != nil && rec.Stopped
+	if e.Code == 0 && !signaled || r.stateOf(h.Attempt).stopping.Load() {
 		return e, nil
 	}
-	if !told && (c.State.OOMKilled || rec != nil && rec.OOM && rec.Code == e.Code) {
+	if !signaled && (c.State.OOMKilled || rec != nil && rec.OOM && rec.Code == e.Code) {
 		return oom(e), nil
 	}
 	foreign := r.wrongPlatform(ctx, c)
@@ -173,52 +174,52 @@ func (r *Runtime) judge(ctx context.Context, h runtime.Handle, c container.Inspe
 		return e, nil
 	}
 	if c.Path == initTarget && (e.Code == 126 || e.Code == 127) {
-		return r.unstarted(ctx, e, c)
+		return r.explainExecFailure(ctx, e, c)
 	}
-	if e.Code == 1 && rec == nil && len(below(c)) > 0 {
-		return r.foreignInit(ctx, e, c)
+	if e.Code == 1 && rec == nil && len(wrappedCommand(c)) > 0 {
+		return r.checkInitPlatform(ctx, e, c)
 	}
-	if e.Code == unseen && natural(rec) && rec.Code != unseen {
-		return byRecord(e, rec), nil
+	if e.Code == exitUnobserved && exitedByItself(rec) && rec.Code != exitUnobserved {
+		return preferRecord(e, rec), nil
 	}
 	killed := initKilled(c, e.Code, h, rec)
-	if e.Code != 137 && e.Code != 143 && !killed && !told {
+	if e.Code != 137 && e.Code != 143 && !killed && !signaled {
 		return e, nil
 	}
-	if wasAway {
+	if wasUnavailable {
 		e.Reason, e.Message = ci.ReasonDockerRestarted, "the Docker engine was restarted, which killed the step"
-		return byRecord(e, rec), nil
+		return preferRecord(e, rec), nil
 	}
-	e, saw, err := r.killed(ctx, e, c)
-	if (killed || told && !saw) && err == nil && e.Reason == "" {
-		// Who did it the engine does not remember: it was restarted since.
+	e, sawExit, err := r.findKillCause(ctx, e, c)
+	if (killed || signaled && !sawExit) && err == nil && e.Reason == "" {
+		// The engine has no event for the kill, for example because it has restarted since.
 		e.Reason, e.Message = ci.ReasonInfra, "the container was killed from outside"
 	}
 	if e.Reason == ci.ReasonInfra {
-		e = byRecord(e, rec)
+		e = preferRecord(e, rec)
 	}
 	return e, err
 }
 
-// unseen is what engines say of a container that ended while neither they nor its shim were
-// there to see it.
-const unseen = 255
+// exitUnobserved is the code that engines report for a container that exited while both the engine
+// and its shim were down.
+const exitUnobserved = 255
 
 func oom(e runtime.Exit) runtime.Exit {
 	e.Reason, e.Message = ci.ReasonOOM, "the step used more memory than its limit"
 	return e
 }
 
-// killed asks the engine's recent events who killed a container: old engines
-// leave OOMKilled unset when the exit overtakes the news of it. Saw tells whether it
-// remembers the end at all.
-func (r *Runtime) killed(ctx context.Context, e runtime.Exit, c container.InspectResponse) (out runtime.Exit, saw bool, err error) {
+// findKillCause searches the engine's recent events for an OOM kill or a kill request. Old engines
+// leave OOMKilled unset if the exit arrives before the OOM event. sawExit reports whether the
+// events still include the exit.
+func (r *Runtime) findKillCause(ctx context.Context, e runtime.Exit, c container.InspectResponse) (out runtime.Exit, sawExit bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	now := time.Now()
 	msgs, errs := r.api().Events(ctx, events.ListOptions{
-		// Not since its start: a clock that went back would make that later than
-		// now, which engines refuse. They remember a few hundred events at most.
+		// The container's start time could be in the future after a clock change, which engines
+		// reject. They keep only a few hundred events anyway.
 		Since: "1.0", Until: fmt.Sprintf("%d.%09d", now.Unix(), now.Nanosecond()),
 		Filters: filters.NewArgs(filters.Arg("container", c.ID), filters.Arg("event", "oom"), filters.Arg("event", "kill"), filters.Arg("event", "die")),
 	})
@@ -229,26 +230,26 @@ func (r *Runtime) killed(ctx context.Context, e runtime.Exit, c container.Inspec
 			if m.Action == events.ActionOOM {
 				e = oom(e)
 			}
-			outside, saw = outside || m.Action == events.ActionKill, saw || m.Action == events.ActionDie
+			outside, sawExit = outside || m.Action == events.ActionKill, sawExit || m.Action == events.ActionDie
 		case err := <-errs:
 			if !errors.Is(err, io.EOF) && err != nil {
-				return e, saw, err
+				return e, sawExit, err
 			}
 			if e.Reason == "" && outside {
-				if err := r.leaving(ctx); err != nil {
-					return e, saw, err
+				if err := r.checkNewConnection(ctx); err != nil {
+					return e, sawExit, err
 				}
 				e.Reason = ci.ReasonInfra
 				e.Message = "the container was killed from outside, through the Docker engine"
 			}
-			return e, saw, nil
+			return e, sawExit, nil
 		}
 	}
 }
 
-// leaving is an error when the engine takes no new callers: one that shuts down
-// kills its containers while it still answers those that it has.
-func (r *Runtime) leaving(ctx context.Context) error {
+// checkNewConnection fails if the engine accepts no new connections. That detects a shutdown,
+// during which the engine kills containers but still serves existing connections.
+func (r *Runtime) checkNewConnection(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	api, err := r.connect()
@@ -259,10 +260,10 @@ func (r *Runtime) leaving(ctx context.Context) error {
 	return errors.Join(err, api.Close())
 }
 
-// Stop signals the container's first process, and kills the container after the
-// grace; the kernel then ends all that is in it.
+// Stop signals the container's pid 1, and kills it after the grace period. The kernel then kills
+// the container's other processes.
 func (r *Runtime) Stop(ctx context.Context, h runtime.Handle, signal string, grace time.Duration) error {
-	id, err := ref(h)
+	id, err := containerRef(h)
 	if err != nil {
 		return err
 	}
@@ -270,13 +271,13 @@ func (r *Runtime) Stop(ctx context.Context, h runtime.Handle, signal string, gra
 	if err != nil {
 		return err
 	}
-	r.memo(h.Attempt).stopping.Store(true)
+	r.stateOf(h.Attempt).stopping.Store(true)
 	if sig != 9 && grace > 0 {
 		if running, err := r.kill(ctx, id, strconv.Itoa(int(sig))); err != nil || !running {
 			return err
 		}
 		within, cancel := context.WithTimeout(ctx, grace)
-		err := r.untilGone(within, id)
+		err := r.awaitExitWithRetry(within, id)
 		cancel()
 		if err == nil || ctx.Err() != nil {
 			return err
@@ -285,10 +286,10 @@ func (r *Runtime) Stop(ctx context.Context, h runtime.Handle, signal string, gra
 	if running, err := r.kill(ctx, id, "SIGKILL"); err != nil || !running {
 		return err
 	}
-	return r.untilGone(ctx, id)
+	return r.awaitExitWithRetry(ctx, id)
 }
 
-// kill sends a signal and tells whether there was anything to send it to.
+// kill sends a signal and reports whether the container was running.
 func (r *Runtime) kill(ctx context.Context, id, signal string) (running bool, err error) {
 	for pause := engineBackoff(); ; {
 		err := r.api().ContainerKill(ctx, id, signal)
@@ -297,7 +298,7 @@ func (r *Runtime) kill(ctx context.Context, id, signal string) (running bool, er
 			return true, nil
 		case errdefs.IsNotFound(err), errdefs.IsConflict(err) && strings.Contains(err.Error(), "not running"):
 			return false, nil
-		case !away(ctx, err):
+		case !isUnavailable(ctx, err):
 			return false, fmt.Errorf("cannot send signal %s to container %s: %w", signal, id, err)
 		}
 		if err := pause.Sleep(ctx); err != nil {
@@ -306,13 +307,13 @@ func (r *Runtime) kill(ctx context.Context, id, signal string) (running bool, er
 	}
 }
 
-func (r *Runtime) untilGone(ctx context.Context, id string) error {
+func (r *Runtime) awaitExitWithRetry(ctx context.Context, id string) error {
 	for pause := engineBackoff(); ; {
-		_, err := r.gone(ctx, id)
+		_, err := r.awaitExit(ctx, id)
 		if err == nil || errdefs.IsNotFound(err) {
 			return nil
 		}
-		if !away(ctx, err) {
+		if !isUnavailable(ctx, err) {
 			return err
 		}
 		if err := pause.Sleep(ctx); err != nil {
@@ -321,29 +322,29 @@ func (r *Runtime) untilGone(ctx context.Context, id string) error {
 	}
 }
 
-// Remove kills and deletes the container with its anonymous volumes, and what the
-// step made through its Docker socket, which must be closed by now. The sandbox
-// goes a moment later: nobody shall wait for it.
+// Remove kills and deletes the container, its anonymous volumes, and the objects that the step
+// created through its Docker socket. That socket must already be closed. The sandbox is reused, or
+// removed in the background.
 func (r *Runtime) Remove(ctx context.Context, h runtime.Handle) error {
-	id, err := ref(h)
+	id, err := containerRef(h)
 	if err != nil {
 		return err
 	}
-	m := r.memo(h.Attempt)
+	m := r.stateOf(h.Attempt)
 	m.stopping.Store(true)
-	if err := m.awaitCreate(ctx); err != nil {
+	if err := m.lockCreate(ctx); err != nil {
 		return err
 	}
 	defer func() { <-m.creating }()
-	joined, err := r.joined(ctx, h, m)
+	joined, err := r.sandboxesOf(ctx, h, m)
 	if err != nil {
 		return err
 	}
-	if err := r.settle(ctx, h, id); err != nil {
+	if err := r.awaitRecordedExit(ctx, h, id); err != nil {
 		return err
 	}
 	if h.Image != "" {
-		r.book.used(h.Image, true) // before it may go: until now it was in use
+		r.ledger.noteUse(h.Image, true) // before the removal makes the image reclaimable
 	}
 	if err := r.removeContainer(ctx, id); err != nil {
 		return fmt.Errorf("cannot remove attempt %s: %w", h.Attempt, err)
@@ -357,51 +358,52 @@ func (r *Runtime) Remove(ctx context.Context, h runtime.Handle) error {
 		}
 	}
 	if h.DockerSocket {
-		if err := errors.Join(r.removeChildren(ctx, h.Attempt), r.removeStrays(ctx, h.Attempt)); err != nil {
+		if err := errors.Join(r.removeChildren(ctx, h.Attempt), r.removeOrphans(ctx, h.Attempt)); err != nil {
 			return err
 		}
-		if err := r.revoke(ctx, h); err != nil {
+		if err := r.removeBudget(ctx, h); err != nil {
 			return err
 		}
 	}
 	r.forget(h.Attempt)
-	r.release(m, joined)
+	r.releaseSandboxes(m, joined)
 	return nil
 }
 
-// settle lets the engine see the end of a container whose init has recorded it: one that
-// is removed in that moment may leave its file system mounted.
-func (r *Runtime) settle(ctx context.Context, h runtime.Handle, id string) error {
+// awaitRecordedExit waits for the engine to see an exit that the init has already recorded.
+// Removing the container in between can leave its file system mounted.
+func (r *Runtime) awaitRecordedExit(ctx context.Context, h runtime.Handle, id string) error {
 	if h.Record == "" || !stepinit.Ended(h.Record) {
 		return nil
 	}
-	within, cancel := context.WithTimeout(ctx, settleWait)
+	within, cancel := context.WithTimeout(ctx, recordedExitTimeout)
 	defer cancel()
-	_, _ = r.gone(within, id) // who removes it finds out
+	_, _ = r.awaitExit(within, id) // the removal reports any error
 	return context.Cause(ctx)
 }
 
-// settleWait is more than engines need; a step may have forged the record.
-const settleWait = time.Second
+// recordedExitTimeout is longer than engines need. The wait is bounded because a step can forge the
+// record.
+const recordedExitTimeout = time.Second
 
-// joined lists the sandboxes of an attempt: that of its container, and one that
-// was claimed for it in vain.
-func (r *Runtime) joined(ctx context.Context, h runtime.Handle, m *memo) ([]string, error) {
-	claimed := r.held(m)
+// sandboxesOf returns the sandbox that an attempt's container has joined, and any that was claimed
+// but not used.
+func (r *Runtime) sandboxesOf(ctx context.Context, h runtime.Handle, m *attemptState) ([]string, error) {
+	claimed := r.claimedSandbox(m)
 	var all []string
 	if claimed != "" {
 		all = append(all, claimed)
 	}
 	if h.ID == "" && h.Sandbox == "" && claimed == "" {
-		// From an agent that crashed before it knew what it had made.
-		switch c, err := r.api().ContainerInspect(ctx, name(h.Attempt)); {
+		// The agent crashed before it journaled the handle.
+		switch c, err := r.api().ContainerInspect(ctx, containerName(h.Attempt)); {
 		case err == nil && c.Config != nil:
 			h.Sandbox = c.Config.Labels[LabelSandbox]
 		case err != nil && !errdefs.IsNotFound(err):
 			return nil, fmt.Errorf("cannot inspect the container of attempt %s: %w", h.Attempt, err)
 		}
 	}
-	// The name is deleted by: it must be one of ours, whatever a journal says.
+	// Sandboxes are deleted by name, so validate a name that comes from the journal.
 	if h.Sandbox != claimed && strings.HasPrefix(h.Sandbox, sandboxPrefix) {
 		all = append(all, h.Sandbox)
 	}

@@ -18,140 +18,139 @@ const (
 	LabelSandbox  = "io.slipway.sandbox"
 	sandboxPrefix = "slipway-sandbox-"
 
-	// tenders are how many sandboxes are made or removed at once.
-	tenders = 2
-	// quiet is how long no step must have been started until sandboxes are made or
-	// removed: a start takes all that the engine gives.
-	quiet = 250 * time.Millisecond
-	// keepUsed is how long a used sandbox waits for that at most.
-	keepUsed = 2 * time.Second
-	// burst is how many sandboxes more than usual are kept while steps come so fast
-	// that they do not find one.
-	burst = 8
-	// lingering is how long a call that makes a sandbox may go on after Close.
-	lingering = 3 * time.Second
+	// maxPoolWorkers limits how many sandboxes are created or removed concurrently.
+	maxPoolWorkers = 2
+	// quietPeriod delays pool maintenance after a step's creation or start, which needs the
+	// engine's full capacity.
+	quietPeriod = 250 * time.Millisecond
+	// maxRemovalDelay limits how long a used sandbox waits for a quiet period.
+	maxRemovalDelay = 2 * time.Second
+	// maxBurst limits how far the pool grows beyond its size when steps find no idle sandbox.
+	maxBurst = 8
+	// lingerTimeout is how long a create request may continue after cancellation.
+	lingerTimeout = 3 * time.Second
 )
 
-// sandboxes are the warm network sandboxes: idle containers on the steps' bridge
-// whose network a step joins, so that it does not wait for one to be made. DESIGN.md
-// has their states, why they are tended when they are, and who may use one again.
-type sandboxes struct {
+// sandboxPool holds the network sandboxes: idle containers on the steps' bridge. A step joins the
+// network namespace of one instead of waiting for a new one. DESIGN.md describes their states,
+// maintenance and reuse.
+type sandboxPool struct {
 	size int // idle ones to keep; 0 for no sandboxes
 
-	mu   sync.Mutex
-	want int      // size, and more while steps do not find one
-	low  int      // fewest idle since the last sweep
-	idle []string // names; those that a step had before come first
-	used []usedSandbox
-	// ours are all from just before they are made until they are removed: what the
-	// engine has beside them, and no container joins, belongs to nobody.
-	ours map[string]*sandbox
-	// again says that the last one came back as it was given: one that is made now
-	// serves many steps.
-	again   bool
-	without int // attempts that found none
-	making  int
-	tenders int
-	busy    int       // calls in flight that create or start steps
-	last    time.Time // when there was one
-	closed  bool
-	// servers tells the host's name servers, which an engine reads once, when it makes a
-	// sandbox; nil where they do not matter.
-	servers func() string
-	failed  int       // times that one could not be made, since it could
-	rest    time.Time // none is made before, after such a failure
+	mu      sync.Mutex
+	want    int      // target size; exceeds size after misses
+	minIdle int      // fewest idle since the last sweep
+	idle    []string // names; reused sandboxes come first
+	used    []usedSandbox
+	// tracked has each sandbox from just before its creation until its removal. Sweep removes
+	// untracked sandboxes that no container has joined.
+	tracked map[string]*sandbox
+	// reusing is set if the last released sandbox was untouched, so that a new one will probably
+	// serve many steps.
+	reusing  bool
+	misses   int // current attempts that found no sandbox
+	creating int
+	workers  int
+	busy     int       // calls in flight that create or start steps
+	lastBusy time.Time // when the last such call ended
+	closed   bool
+	// servers returns the host's DNS configuration, which the engine reads only when it creates a
+	// sandbox. Nil disables the comparison.
+	servers  func() string
+	failures int       // consecutive failed creations
+	retryAt  time.Time // earliest creation after a failure
 }
 
-// usedSandbox is one whose step is gone.
+// usedSandbox is a sandbox that awaits removal.
 type usedSandbox struct {
 	name  string
 	since time.Time
 }
 
-func newSandboxes(size int) sandboxes {
-	return sandboxes{size: size, want: size, ours: map[string]*sandbox{}, again: true}
+func newSandboxPool(size int) sandboxPool {
+	return sandboxPool{size: size, want: size, tracked: map[string]*sandbox{}, reusing: true}
 }
 
-// A chore is what to do next: to remove the sandbox named, to make one, or to
-// wait; none of them means that nothing is left to do.
-type chore struct {
-	remove, make string
-	wait         time.Duration
+// poolTask is a worker's next action: remove a sandbox, create one, or wait. The zero value means
+// that no work is left.
+type poolTask struct {
+	remove, create string
+	wait           time.Duration
 }
 
-// next takes the next chore; the caller holds mu.
-func (p *sandboxes) next(now time.Time) chore {
+// next takes the next task. The caller holds mu.
+func (p *sandboxPool) next(now time.Time) poolTask {
 	if p.closed {
-		return chore{}
+		return poolTask{}
 	}
-	noise := quiet - now.Sub(p.last)
+	untilQuiet := quietPeriod - now.Sub(p.lastBusy)
 	if p.busy > 0 {
-		noise = quiet
+		untilQuiet = quietPeriod
 	}
 	for len(p.idle) > p.want {
 		p.used = append(p.used, usedSandbox{p.idle[0], now})
 		p.idle = p.idle[1:]
 	}
-	if len(p.used) > 0 && (noise <= 0 || now.Sub(p.used[0].since) >= keepUsed) {
-		c := chore{remove: p.used[0].name}
+	if len(p.used) > 0 && (untilQuiet <= 0 || now.Sub(p.used[0].since) >= maxRemovalDelay) {
+		c := poolTask{remove: p.used[0].name}
 		p.used = p.used[1:]
 		return c
 	}
-	lacking, rest := p.lacking() > 0, p.rest.Sub(now)
-	if lacking && rest <= 0 && (noise <= 0 || p.again && p.making == 0) {
-		c := chore{make: sandboxPrefix + strings.ToLower(rand.Text())}
-		p.making++
-		p.ours[c.make] = &sandbox{}
+	lacking, backoff := p.deficit() > 0, p.retryAt.Sub(now)
+	if lacking && backoff <= 0 && (untilQuiet <= 0 || p.reusing && p.creating == 0) {
+		c := poolTask{create: sandboxPrefix + strings.ToLower(rand.Text())}
+		p.creating++
+		p.tracked[c.create] = &sandbox{}
 		return c
 	}
 	switch {
-	case len(p.used) > 0 || lacking && rest <= 0:
-		return chore{wait: noise}
+	case len(p.used) > 0 || lacking && backoff <= 0:
+		return poolTask{wait: untilQuiet}
 	case lacking:
-		return chore{wait: min(rest, keepUsed)} // used ones may come meanwhile
+		return poolTask{wait: min(backoff, maxRemovalDelay)} // sandboxes may need removal before then
 	}
-	return chore{}
+	return poolTask{}
 }
 
-// lacking is how many are to be made; the caller holds mu. While sandboxes come back
-// as they were given, those that steps have count too.
-func (p *sandboxes) lacking() int {
-	have := len(p.idle) + p.making
-	if p.again {
-		have += p.lent()
+// deficit returns how many sandboxes to create. Claimed ones count as available while they are
+// being reused. The caller holds mu.
+func (p *sandboxPool) deficit() int {
+	have := len(p.idle) + p.creating
+	if p.reusing {
+		have += p.claimed()
 	}
 	return p.want - have
 }
 
-// lent is how many attempts have one; the caller holds mu.
-func (p *sandboxes) lent() int {
+// claimed returns how many sandboxes attempts hold. The caller holds mu.
+func (p *sandboxPool) claimed() int {
 	n := 0
-	for _, s := range p.ours {
-		if s != nil && s.by != nil {
+	for _, s := range p.tracked {
+		if s != nil && s.holder != nil {
 			n++
 		}
 	}
 	return n
 }
 
-// tend makes and removes sandboxes in the background, as far as any are to be.
-func (r *Runtime) tend() {
+// maintainPool starts background workers if sandboxes need to be created or removed.
+func (r *Runtime) maintainPool() {
 	p := &r.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	chores := len(p.used) + max(0, p.lacking())
-	for p.tenders < min(tenders, chores) && !p.closed && r.tasks.Go("maintain the network sandboxes", r.doChores) {
-		p.tenders++
+	pending := len(p.used) + max(0, p.deficit())
+	for p.workers < min(maxPoolWorkers, pending) && !p.closed && r.tasks.Go("maintain the network sandboxes", r.runPoolWorker) {
+		p.workers++
 	}
 }
 
-func (r *Runtime) doChores(ctx context.Context) {
+func (r *Runtime) runPoolWorker(ctx context.Context) {
 	p := &r.pool
 	for {
 		p.mu.Lock()
 		c := p.next(time.Now())
-		if c == (chore{}) || ctx.Err() != nil {
-			p.tenders--
+		if c == (poolTask{}) || ctx.Err() != nil {
+			p.workers--
 			p.mu.Unlock()
 			return
 		}
@@ -161,10 +160,10 @@ func (r *Runtime) doChores(ctx context.Context) {
 			if err := r.removeContainer(ctx, c.remove); err != nil {
 				r.cfg.Log.Warn("cannot remove a used network sandbox; will retry", "error", err)
 			}
-			r.disown(c.remove) // what is still there is for Sweep
-		case c.make != "":
-			s, err := r.makeSandbox(ctx, c.make)
-			r.made(ctx, c.make, s, err)
+			r.untrackSandbox(c.remove) // Sweep retries a failed removal
+		case c.create != "":
+			s, err := r.createSandbox(ctx, c.create)
+			r.finishSandboxCreate(ctx, c.create, s, err)
 		default:
 			t := time.NewTimer(c.wait)
 			select {
@@ -176,36 +175,36 @@ func (r *Runtime) doChores(ctx context.Context) {
 	}
 }
 
-// made takes a new sandbox into the pool, or lets the pool rest.
-func (r *Runtime) made(ctx context.Context, name string, s *sandbox, err error) {
+// finishSandboxCreate adds a new sandbox to the pool, or backs off after a failure.
+func (r *Runtime) finishSandboxCreate(ctx context.Context, name string, s *sandbox, err error) {
 	p := &r.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.making--
+	p.creating--
 	switch {
 	case err != nil:
-		delete(p.ours, name)
-		if r.init() == "" {
-			p.size, p.want = 0, 0 // nor will there ever be one
+		delete(p.tracked, name)
+		if r.initPath() == "" {
+			p.size, p.want = 0, 0 // sandboxes need the init, so disable the pool
 			return
 		}
-		if p.failed == 0 && ctx.Err() == nil {
+		if p.failures == 0 && ctx.Err() == nil {
 			r.cfg.Log.Warn("cannot create a network sandbox; steps start more slowly without one", "error", err)
 		}
-		p.rest = time.Now().Add(retry.Backoff{Initial: time.Second, Max: time.Minute}.Delay(p.failed))
-		p.failed++
+		p.retryAt = time.Now().Add(retry.Backoff{Initial: time.Second, Max: time.Minute}.Delay(p.failures))
+		p.failures++
 	case p.closed:
 		s.close()
-		delete(p.ours, name)
+		delete(p.tracked, name)
 	default:
-		p.ours[name] = s
+		p.tracked[name] = s
 		p.idle = append(p.idle, name)
-		p.failed = 0
+		p.failures = 0
 	}
 }
 
-// enter notes a call that a step waits for, until the function it returns is called.
-func (r *Runtime) enter() (leave func()) {
+// markBusy postpones pool maintenance during a request that a step waits for. The caller must call done.
+func (r *Runtime) markBusy() (done func()) {
 	p := &r.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -213,114 +212,113 @@ func (r *Runtime) enter() (leave func()) {
 	return func() {
 		p.mu.Lock()
 		p.busy--
-		p.last = time.Now()
+		p.lastBusy = time.Now()
 		p.mu.Unlock()
-		r.tend()
+		r.maintainPool()
 	}
 }
 
-// claim takes an idle sandbox for an attempt: the same one if it has one. Empty
-// means that there is none, and that the step makes its own way to the bridge,
-// which is quicker than to make a sandbox first.
-func (r *Runtime) claim(m *memo, tenant ci.TenantID) string {
+// claimSandbox reserves an idle sandbox for an attempt, or returns the one that it holds. It
+// returns "" if none is available. The step then attaches directly to the bridge, which is faster
+// than creating a sandbox first.
+func (r *Runtime) claimSandbox(m *attemptState, tenant ci.TenantID) string {
 	p := &r.pool
 	servers := p.nameServers()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if m.sandbox == "" && !m.without && p.size > 0 {
+	if m.sandbox == "" && !m.missedSandbox && p.size > 0 {
 		m.sandbox = p.take(tenant, servers)
-		if m.without = m.sandbox == ""; m.without {
-			p.without++
+		if m.missedSandbox = m.sandbox == ""; m.missedSandbox {
+			p.misses++
 			p.grow()
 		}
 	}
-	if s := p.ours[m.sandbox]; s != nil && s.by != m {
-		s.lend(m, tenant)
+	if s := p.tracked[m.sandbox]; s != nil && s.holder != m {
+		s.assign(m, tenant)
 	}
 	return m.sandbox
 }
 
-// take picks an idle sandbox that a tenant may have, on a host with these name servers;
-// the caller holds mu.
-func (p *sandboxes) take(tenant ci.TenantID, servers string) string {
-	i := slices.IndexFunc(p.idle, func(name string) bool { return p.ours[name].serves(tenant, servers) })
+// take removes a sandbox that can serve the tenant from the idle list, or returns "". The caller holds mu.
+func (p *sandboxPool) take(tenant ci.TenantID, servers string) string {
+	i := slices.IndexFunc(p.idle, func(name string) bool { return p.tracked[name].canServe(tenant, servers) })
 	if i >= 0 {
 		name := p.idle[i]
 		p.idle = slices.Delete(p.idle, i, i+1)
-		p.low = min(p.low, len(p.idle))
+		p.minIdle = min(p.minIdle, len(p.idle))
 		return name
 	}
-	if len(p.idle) > 0 { // all are other tenants', or of another network of the host; one makes room
+	if len(p.idle) > 0 { // all have another tenant or outdated DNS settings; evict one
 		p.used = append(p.used, usedSandbox{p.idle[0], time.Now()})
 		p.idle = p.idle[1:]
 	}
 	return ""
 }
 
-func (p *sandboxes) nameServers() string {
+func (p *sandboxPool) nameServers() string {
 	if p.servers == nil {
 		return ""
 	}
 	return p.servers()
 }
 
-// hostServers are the host's name servers where engines look for them.
-func hostServers() string {
-	own, _ := os.ReadFile("/etc/resolv.conf") // where there is none, there is none to change
-	behind, _ := os.ReadFile("/run/systemd/resolve/resolv.conf")
-	return string(own) + "\x00" + string(behind)
+// hostDNSConfig returns the contents of the resolver files that engines read.
+func hostDNSConfig() string {
+	own, _ := os.ReadFile("/etc/resolv.conf") // a missing file counts as empty
+	upstream, _ := os.ReadFile("/run/systemd/resolve/resolv.conf")
+	return string(own) + "\x00" + string(upstream)
 }
 
-// grow makes the pool larger, since a step found none: to as many as there are
-// steps, or by one where each serves one step only; the caller holds mu.
-func (p *sandboxes) grow() {
+// grow raises the target size after a miss: to the number of steps while sandboxes are being
+// reused, otherwise by one. The caller holds mu.
+func (p *sandboxPool) grow() {
 	want := p.want + 1
-	if p.again {
-		want = max(p.want, p.lent()+p.without)
+	if p.reusing {
+		want = max(p.want, p.claimed()+p.misses)
 	}
-	p.want = min(want, p.size+burst)
+	p.want = min(want, p.size+maxBurst)
 }
 
-// held is the sandbox that was claimed for an attempt.
-func (r *Runtime) held(m *memo) string {
+// claimedSandbox returns the name of the attempt's sandbox, or "".
+func (r *Runtime) claimedSandbox(m *attemptState) string {
 	r.pool.mu.Lock()
 	defer r.pool.mu.Unlock()
 	return m.sandbox
 }
 
-// unclaim parts an attempt from a sandbox that no container has joined or can
-// join; one that is good serves another.
-func (r *Runtime) unclaim(m *memo, good bool) {
+// unclaimSandbox gives up a sandbox that the attempt's container has not joined or cannot join. A
+// reusable one becomes idle again.
+func (r *Runtime) unclaimSandbox(m *attemptState, reusable bool) {
 	p := &r.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.ours[m.sandbox]
+	s := p.tracked[m.sandbox]
 	switch {
 	case s == nil:
-	case good && !p.closed:
-		s.by = nil
+	case reusable && !p.closed:
+		s.holder = nil
 		p.idle = append(p.idle, m.sandbox)
 	default:
-		p.drop(m.sandbox) // for Sweep
+		p.drop(m.sandbox) // Sweep removes it
 	}
 	m.sandbox = ""
 }
 
-// release takes back the sandboxes of an attempt whose container is gone. One that
-// is as it was serves another step of the tenant, all others are removed.
-func (r *Runtime) release(m *memo, names []string) {
+// releaseSandboxes takes back an attempt's sandboxes after its container is removed. An untouched
+// one becomes idle for the same tenant, and the others are queued for removal.
+func (r *Runtime) releaseSandboxes(m *attemptState, names []string) {
 	p := &r.pool
 	p.mu.Lock()
-	strange := false
+	untracked := false
 	for _, name := range names {
-		s := p.ours[name]
+		s := p.tracked[name]
 		switch {
-		case s == nil: // an earlier process may have given it to a step that runs
-			strange = true
-		case s.by != m: // Remove is called once more, and it serves another by now
+		case s == nil: // an earlier agent process may have given it to a running step
+			untracked = true
+		case s.holder != m: // Remove was repeated, and the attempt no longer holds it
 		default:
-			s.by = nil
-			if p.again = s.untouched(); p.again && !p.closed {
+			s.holder = nil
+			if p.reusing = s.untouched(); p.reusing && !p.closed {
 				p.idle = slices.Insert(p.idle, 0, name)
 			} else {
 				p.used = append(p.used, usedSandbox{name, time.Now()})
@@ -328,33 +326,33 @@ func (r *Runtime) release(m *memo, names []string) {
 		}
 	}
 	m.sandbox = ""
-	if m.without {
-		m.without = false
-		p.without--
+	if m.missedSandbox {
+		m.missedSandbox = false
+		p.misses--
 	}
 	p.mu.Unlock()
-	if strange {
-		r.sweepBeside()
+	if untracked {
+		r.sweepInBackground()
 	}
-	r.tend()
+	r.maintainPool()
 }
 
-// disown leaves a sandbox that is removed, or that Sweep shall remove.
-func (r *Runtime) disown(name string) {
+// untrackSandbox forgets a sandbox. Sweep removes it if it still exists.
+func (r *Runtime) untrackSandbox(name string) {
 	r.pool.mu.Lock()
 	defer r.pool.mu.Unlock()
 	r.pool.drop(name)
 }
 
 // drop forgets a sandbox; the caller holds mu.
-func (p *sandboxes) drop(name string) {
-	p.ours[name].close()
-	delete(p.ours, name)
+func (p *sandboxPool) drop(name string) {
+	p.tracked[name].close()
+	delete(p.tracked, name)
 }
 
-// settle takes dead sandboxes out of the pool, and lets a pool that was made
-// larger for a burst shrink by half of what nobody has needed; the caller holds mu.
-func (p *sandboxes) settle(dead map[string]bool) {
+// prune drops dead idle sandboxes, and shrinks an enlarged pool by half of those that stayed idle
+// since the last sweep. The caller holds mu.
+func (p *sandboxPool) prune(dead map[string]bool) {
 	var alive []string
 	for _, name := range p.idle {
 		if dead[name] {
@@ -364,27 +362,27 @@ func (p *sandboxes) settle(dead map[string]bool) {
 		alive = append(alive, name)
 	}
 	p.idle = alive
-	p.want = max(p.size, p.want-(p.low+1)/2)
-	p.low = len(p.idle)
+	p.want = max(p.size, p.want-(p.minIdle+1)/2)
+	p.minIdle = len(p.idle)
 }
 
-// closePool ends the pool; it does not wait for what is under way.
+// closePool closes the pool without waiting for its workers.
 func (r *Runtime) closePool() {
 	p := &r.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for name := range p.ours {
+	for name := range p.tracked {
 		p.drop(name)
 	}
 	p.closed, p.idle, p.used = true, nil, nil
 }
 
-// linger returns a context that outlives ctx a little: an engine goes on making
-// what it was asked for when the caller hangs up, behind everybody's back.
+// linger returns a context that is canceled lingerTimeout after ctx. The engine completes a create
+// request even if its client disconnects, so abandoning one could leak the object.
 func linger(ctx context.Context) (context.Context, context.CancelFunc) {
 	out, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
-		t := time.AfterFunc(lingering, cancel)
+		t := time.AfterFunc(lingerTimeout, cancel)
 		context.AfterFunc(out, func() { t.Stop() })
 	})
 	return out, func() { stop(); cancel() }

@@ -15,8 +15,8 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime/runtimetest"
 )
 
-// Whatever an agent leaves when it is killed, the next one keeps what a step has
-// joined, removes the rest of its own, and nobody else's.
+// After an agent is killed, its successor keeps the sandboxes that steps have joined and removes
+// the rest, but not those of other agents.
 func TestE2ESandboxesOfAnEarlierAgent(t *testing.T) {
 	t.Parallel()
 	cfg, other := pooled(2), pooled(1)
@@ -26,7 +26,7 @@ func TestE2ESandboxesOfAnEarlierAgent(t *testing.T) {
 	warm(t, killed, 2)
 	h := start(t, killed, runtime.Spec{Image: runtimetest.Image, Script: "sleep 600"})
 	lost := prepare(t, killed, runtime.Spec{Image: runtimetest.Image, Script: "sleep 600"})
-	// Its container was made, but nobody knows; then it went, but not its sandbox.
+	// Simulate a container that was never journaled, and a claimed sandbox without a container.
 	claimed := killed.Claim("claimed")
 	before := sandboxes(t, cfg)
 	next := open(t, cfg)
@@ -41,7 +41,7 @@ func TestE2ESandboxesOfAnEarlierAgent(t *testing.T) {
 	if left := sandboxes(t, other); len(left) != 1 {
 		t.Errorf("another agent is left with %v", left)
 	}
-	// The next agent has a handle that says nothing.
+	// The next agent's handle has only the attempt ID.
 	if err := errors.Join(next.Remove(t.Context(), h), next.Remove(t.Context(), runtime.Handle{Attempt: lost.Attempt})); err != nil {
 		t.Fatal(err)
 	}
@@ -69,12 +69,12 @@ func TestE2EDeadSandbox(t *testing.T) {
 	if err = errors.Join(err, r.Logs(t.Context(), h, "", &out)); err != nil || e.Code != 3 || !strings.Contains(out.String(), "eth0") {
 		t.Errorf("%+v, %v, output %q", e, err, out.String())
 	}
-	// The other one was idle: it is not given to anybody.
+	// The other dead sandbox was idle, and must not be given to a step.
 	eventually(t, "the pool is alive", func() bool {
 		return r.Idle() == 2 && !strings.Contains(cli(t, "ps", "-a", "--format", "{{.State}}", "--filter", "label="+docker.LabelAgent+"="+string(cfg.Agent),
 			"--filter", "label="+docker.LabelSandbox, "--filter", "name=slipway-sandbox"), "exited")
 	})
-	// One that is gone altogether is none either.
+	// A removed sandbox does not fail the step either.
 	h = prepare(t, r, runtime.Spec{Image: runtimetest.Image, Script: "ping -c 1 -W 20 host.docker.internal >/dev/null; exit 4"})
 	cli(t, "rm", "-f", h.Sandbox)
 	if err := r.Start(t.Context(), h); err != nil {
@@ -85,8 +85,7 @@ func TestE2EDeadSandbox(t *testing.T) {
 	}
 }
 
-// One that ends while a step joins it is not the step's failure either, whatever the engine
-// says then.
+// A sandbox that exits while a step joins it does not fail the step, whichever error the engine returns.
 func TestE2EDyingSandbox(t *testing.T) {
 	t.Parallel()
 	r := open(t, pooled(1))
@@ -109,12 +108,11 @@ func TestE2EDyingSandbox(t *testing.T) {
 	}
 }
 
-// Nothing of the pool stays when the agent goes, and a step that goes on keeps its
-// network.
+// Close removes the pool, but a running step keeps its network.
 func TestE2ESandboxesClose(t *testing.T) {
 	t.Parallel()
 	cfg := pooled(2)
-	keeper := open(t, cfg) // removes the step at last
+	keeper := open(t, cfg) // removes the step when the test ends
 	r := open(t, cfg)
 	warm(t, r, 1)
 	h := start(t, r, runtime.Spec{Image: runtimetest.Image, Script: "sleep 600"})

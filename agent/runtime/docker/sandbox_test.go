@@ -35,9 +35,9 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	testkit.Within(t, 90*time.Second, what, ok)
 }
 
-// pooled is a fleet whose agent keeps sandboxes.
+// pooled is newConfig with n sandboxes.
 func pooled(n int) docker.Config {
-	cfg := fleet()
+	cfg := newConfig()
 	cfg.Sandboxes = n
 	return cfg
 }
@@ -49,7 +49,7 @@ func ps(t testing.TB, cfg docker.Config, label string) []string {
 		"--filter", "label="+label))
 }
 
-// sandboxes lists those of an agent, without the steps that joined them.
+// sandboxes lists an agent's sandboxes, without the steps that joined them.
 func sandboxes(t testing.TB, cfg docker.Config) []string {
 	t.Helper()
 	return slices.DeleteFunc(ps(t, cfg, docker.LabelSandbox), func(name string) bool {
@@ -57,8 +57,8 @@ func sandboxes(t testing.TB, cfg docker.Config) []string {
 	})
 }
 
-// A step in a sandbox reaches the host and no neighbour; and where it has sent a
-// packet, nobody else ever gets that sandbox.
+// A step in a sandbox reaches the host but no other step. Once it has sent a packet, the sandbox is
+// not reused.
 //
 //test:long
 func TestSandboxNetwork(t *testing.T) {
@@ -126,7 +126,7 @@ hostname`, port, address)})
 	})
 }
 
-// Programs that speak to the engine find themselves there by the name of their host.
+// A step with a Docker socket can find its own container by hostname.
 func TestStepFindsItself(t *testing.T) {
 	t.Parallel()
 	r := open(t, pooled(1))

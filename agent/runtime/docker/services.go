@@ -25,7 +25,7 @@ const labelStepService = "io.slipway.step-service"
 
 var _ runtime.ServiceRunner = (*Runtime)(nil)
 
-func serviceName(attempt ci.AttemptID, id string) string { return name(attempt) + "-" + id }
+func serviceName(attempt ci.AttemptID, id string) string { return containerName(attempt) + "-" + id }
 
 // prepareServices creates the attempt's network and the containers of its services. It returns Handle.ServiceDigests.
 func (r *Runtime) prepareServices(ctx context.Context, s runtime.Spec) (string, error) {
@@ -41,7 +41,7 @@ func (r *Runtime) prepareServices(ctx context.Context, s runtime.Spec) (string, 
 		g.Go(func() error {
 			own := s // with the step's logins and restrictions
 			own.Image, own.Pull = svc.Image, svc.Pull
-			img, release, err := r.take(ctx, own)
+			img, release, err := r.acquireImage(ctx, own)
 			if err == nil {
 				defer release()
 				digests[i] = img.digest
@@ -54,7 +54,7 @@ func (r *Runtime) prepareServices(ctx context.Context, s runtime.Spec) (string, 
 	return strings.Join(digests, " "), err
 }
 
-func (r *Runtime) createService(ctx context.Context, s runtime.Spec, svc runtime.Service, img found) error {
+func (r *Runtime) createService(ctx context.Context, s runtime.Spec, svc runtime.Service, img localImage) error {
 	if len(img.argv)+len(svc.Entrypoint)+len(svc.Command) == 0 {
 		return unready("image %s has no command; set the service's command", svc.Image)
 	}
@@ -74,14 +74,14 @@ func (r *Runtime) createService(ctx context.Context, s runtime.Spec, svc runtime
 	if s.Resources.Pids > 0 {
 		host.PidsLimit = &s.Resources.Pids
 	}
-	if svc.Ready.TCP != 0 && r.init() != "" {
-		host.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: r.init(), Target: initTarget, ReadOnly: true}}
-		host.SecurityOpt = r.readsHost()
+	if svc.Ready.TCP != 0 && r.initPath() != "" {
+		host.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: r.initPath(), Target: initTarget, ReadOnly: true}}
+		host.SecurityOpt = r.selinuxOptions()
 	}
 	endpoints := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{
 		attemptNetwork(s.Attempt): {Aliases: []string{svc.ID}},
 	}}
-	ctx, cancel := r.patient(ctx)
+	ctx, cancel := r.withRequestTimeout(ctx)
 	defer cancel()
 	long, stop := linger(ctx) // so that Remove finds what the engine has created
 	defer stop()
@@ -90,7 +90,7 @@ func (r *Runtime) createService(ctx context.Context, s runtime.Spec, svc runtime
 		switch {
 		case err == nil:
 			return containerca.Install(ctx, r.api(), hostnet.Current(), serviceName(s.Attempt, svc.ID))
-		case r.invisible(err):
+		case r.isInitInvisible(err):
 			host.Mounts, err = nil, nil
 		case errdefs.IsConflict(err): // of an earlier try
 			if err = r.removeContainer(ctx, serviceName(s.Attempt, svc.ID)); err == nil {
@@ -112,7 +112,7 @@ func unready(format string, args ...any) error {
 // StartService implements runtime.ServiceRunner.
 func (r *Runtime) StartService(ctx context.Context, attempt ci.AttemptID, svc runtime.Service) error {
 	id := serviceName(attempt, svc.ID)
-	starting, cancel := r.patient(ctx)
+	starting, cancel := r.withRequestTimeout(ctx)
 	defer cancel()
 	if err := r.api().ContainerStart(starting, id, container.StartOptions{}); err != nil {
 		r.StartFailed(err)
@@ -165,7 +165,7 @@ func serviceExit(c container.InspectResponse) string {
 
 // ServiceLog implements runtime.ServiceRunner.
 func (r *Runtime) ServiceLog(ctx context.Context, attempt ci.AttemptID, id string, sink runtime.Sink) (exit string, err error) {
-	return r.serviceLog(ctx, attempt, id, &place{}, sink)
+	return r.serviceLog(ctx, attempt, id, &logPosition{}, sink)
 }
 
 // ServiceLogAfter implements runtime.ServiceFollower.
@@ -177,16 +177,16 @@ func (r *Runtime) ServiceLogAfter(ctx context.Context, attempt ci.AttemptID, id 
 	return err
 }
 
-func (r *Runtime) serviceLog(ctx context.Context, attempt ci.AttemptID, id string, at *place, sink runtime.Sink) (exit string, err error) {
+func (r *Runtime) serviceLog(ctx context.Context, attempt ci.AttemptID, id string, at *logPosition, sink runtime.Sink) (exit string, err error) {
 	c, err := r.api().ContainerInspect(ctx, serviceName(attempt, id))
 	switch {
-	case errdefs.IsNotFound(err) || err == nil && !begun(c):
+	case errdefs.IsNotFound(err) || err == nil && !everStarted(c):
 		return "", ci.Errorf(ci.NotFound, "service %s was not started", id)
 	case err != nil:
 		return "", err
 	case !c.State.Running:
 		exit = serviceExit(c)
 	}
-	_, err = r.read(ctx, c.ID, at, false, sink)
+	_, err = r.readRecords(ctx, c.ID, at, false, sink)
 	return exit, err
 }

@@ -19,91 +19,91 @@ import (
 )
 
 const (
-	// idle is how often a quiet spool is looked at though the kernel tells of writes:
-	// that of an engine in a virtual machine does not.
-	idle = time.Second
-	// Whether a container still runs the engine is asked this often, in case that
-	// nobody else waits for its end.
-	askMin, askMax = time.Second, 30 * time.Second
+	// spoolPollInterval is how often an idle spool is polled despite inotify, which misses writes
+	// from an engine in a virtual machine.
+	spoolPollInterval = time.Second
+	// The log reader inspects the container at intervals in this range, in case no Wait call is
+	// watching for the exit.
+	minInspectInterval, maxInspectInterval = time.Second, 30 * time.Second
 )
 
-// keeper is who keeps the output of a container.
-type keeper int32
+// logSource says whether the init or the engine stores a container's output.
+type logSource int32
 
 const (
-	keeperUnknown keeper = iota
-	keeperEngine
-	keeperInit
+	sourceUnknown logSource = iota
+	sourceEngine
+	sourceInit
 )
 
-// keeperOf tells it by the container's command line.
-func keeperOf(argv []string) keeper {
+// logSourceOf derives the source from a container's command line.
+func logSourceOf(argv []string) logSource {
 	if len(argv) > 0 && argv[0] == initTarget && stepinit.KeepsLog(argv[1:]) {
-		return keeperInit
+		return sourceInit
 	}
-	return keeperEngine
+	return sourceEngine
 }
 
-// canKeep tells whether an init can keep the output in dir. The pages of a file in
-// memory would count against the step's limit, and nothing could take them away.
-func canKeep(dir string) bool {
+// canSpool reports whether the init can store output in dir. Pages of an in-memory file system
+// would count against the step's memory limit and could not be reclaimed.
+func canSpool(dir string) bool {
 	var st unix.Statfs_t
 	err := unix.Statfs(dir, &st)
 	return err == nil && st.Type != unix.TMPFS_MAGIC && st.Type != unix.RAMFS_MAGIC
 }
 
-// Logs reads what the container's init keeps of its output, or what the engine does
-// where there is no such init.
+// Logs streams the records after since to sink until the step has exited. It reads the init's
+// spool, or the engine's log if the container has no spool.
 func (r *Runtime) Logs(ctx context.Context, h runtime.Handle, since runtime.Cursor, sink runtime.Sink) error {
-	id, err := ref(h)
+	id, err := containerRef(h)
 	if err != nil {
 		return err
 	}
-	by, over, err := r.keeper(ctx, h, id, since)
+	source, exited, err := r.findLogSource(ctx, h, id, since)
 	if err != nil {
 		return fmt.Errorf("cannot read the log of attempt %s: %w", h.Attempt, err)
 	}
-	if by == keeperEngine {
+	if source == sourceEngine {
 		return r.engineLog(ctx, h, id, since, sink)
 	}
-	if err := r.spooled(ctx, h, id, since, over, sink); err != nil {
+	if err := r.followSpool(ctx, h, id, since, exited, sink); err != nil {
 		return fmt.Errorf("cannot read the log of attempt %s: %w", h.Attempt, err)
 	}
 	return nil
 }
 
-// keeper finds out who keeps a log, and whether nothing more will come. The engine
-// is asked only for what this process has not started itself.
-func (r *Runtime) keeper(ctx context.Context, h runtime.Handle, id string, since runtime.Cursor) (by keeper, over bool, err error) {
-	m := r.memo(h.Attempt)
-	if by := keeper(m.keeper.Load()); by != keeperUnknown && m.started.Load() {
-		return by, false, nil
+// findLogSource returns the source of a log, and whether the container is known to have exited. It
+// inspects only containers that this process did not start.
+func (r *Runtime) findLogSource(ctx context.Context, h runtime.Handle, id string, since runtime.Cursor) (source logSource, exited bool, err error) {
+	m := r.stateOf(h.Attempt)
+	if source := logSource(m.logSource.Load()); source != sourceUnknown && m.started.Load() {
+		return source, false, nil
 	}
-	c, err := r.look(ctx, id)
+	c, err := r.inspectWithRetry(ctx, id)
 	switch {
 	case err == nil:
-		by := keeperOf(append([]string{c.Path}, c.Args...))
-		m.keeper.Store(int32(by))
-		return by, ended(c), nil
+		source := logSourceOf(append([]string{c.Path}, c.Args...))
+		m.logSource.Store(int32(source))
+		return source, hasExited(c), nil
 	case errdefs.IsNotFound(err):
-		// What its init has kept is there until Remove; a cursor tells the keeper, too.
-		_, noOffset := spool.Offset(since)
-		if _, err := os.Lstat(stepinit.LogPath(h.Record)); err != nil || noOffset != nil {
-			return keeperEngine, true, nil //nolint:nilerr // that is all there is to know
+		// The init's spool exists until Remove. The cursor's format also identifies the source.
+		_, offsetErr := spool.Offset(since)
+		if _, err := os.Lstat(stepinit.LogPath(h.Record)); err != nil || offsetErr != nil {
+			return sourceEngine, true, nil //nolint:nilerr // these errors only mean that the source is not a spool
 		}
-		return keeperInit, true, nil
+		return sourceInit, true, nil
 	default:
 		return 0, false, err
 	}
 }
 
-// spooled reads the log that the container's init keeps.
-func (r *Runtime) spooled(ctx context.Context, h runtime.Handle, id string, since runtime.Cursor, over bool, sink runtime.Sink) error {
+// followSpool streams the log that the container's init writes.
+func (r *Runtime) followSpool(ctx context.Context, h runtime.Handle, id string, since runtime.Cursor, exited bool, sink runtime.Sink) error {
 	off, err := spool.Offset(since)
 	if err != nil {
 		return err
 	}
-	m := r.memo(h.Attempt)
+	m := r.stateOf(h.Attempt)
 	log, f, err := stepinit.OpenLog(h.Record, off)
 	if errors.Is(err, fs.ErrNotExist) && m.stopping.Load() {
 		return nil // removed
@@ -113,7 +113,7 @@ func (r *Runtime) spooled(ctx context.Context, h runtime.Handle, id string, sinc
 		return sink.Write(spool.Gap(off, "the log of this step is gone, and further output is lost: a process in its container deleted or replaced the log file"))
 	}
 	defer f.Close()
-	end := &ending{r: r, dir: h.Record, id: id, memo: m, over: over, asked: time.Now()}
+	end := &exitWatcher{r: r, dir: h.Record, id: id, memo: m, exited: exited, lastInspected: time.Now()}
 	if end.changes, err = r.watches.Changes(nil, h.Record); err != nil {
 		r.cfg.Log.Debug("cannot watch a step's log; polling it instead", "attempt", h.Attempt, "err", err)
 	} else {
@@ -126,73 +126,74 @@ func (r *Runtime) spooled(ctx context.Context, h runtime.Handle, id string, sinc
 	return err
 }
 
-// ending sees when nobody writes to a spool any more: there is a record of the exit,
-// which an init writes last, or the engine says that the container has ended.
-type ending struct {
-	r       *Runtime
-	dir, id string
-	changes *stepinit.Changes // nil where the kernel does not tell
-	memo    *memo
-	over    bool // it was so before the log was opened
-	asks    int
-	asked   time.Time
+// exitWatcher detects that a spool is complete: the exit record exists, which the init writes last,
+// or the engine reports that the container has exited.
+type exitWatcher struct {
+	r             *Runtime
+	dir, id       string
+	changes       *stepinit.Changes // nil if inotify is unavailable
+	memo          *attemptState
+	exited        bool // the container had exited before the log was opened
+	inspections   int
+	lastInspected time.Time
 }
 
-func (e *ending) wait(ctx context.Context, most time.Duration) (bool, error) {
-	if e.over {
+func (e *exitWatcher) wait(ctx context.Context, maxWait time.Duration) (bool, error) {
+	if e.exited {
 		return true, nil
 	}
 	if stepinit.Ended(e.dir) {
-		e.memo.record()
+		e.memo.markRecorded()
 		return true, nil
 	}
-	if e.memo.ended.Err() != nil { // Wait has seen the end, or Remove made it
+	if e.memo.ended.Err() != nil { // Wait has seen the exit, or Remove has run
 		return true, nil
 	}
-	if err := e.sleep(ctx, most); err != nil {
+	if err := e.sleep(ctx, maxWait); err != nil {
 		return false, err
 	}
-	interval := retry.Backoff{Initial: askMin, Max: askMax}.Delay(e.asks)
-	if time.Since(e.asked) < interval {
+	interval := retry.Backoff{Initial: minInspectInterval, Max: maxInspectInterval}.Delay(e.inspections)
+	if time.Since(e.lastInspected) < interval {
 		return false, nil
 	}
 	c, err := e.r.api().ContainerInspect(ctx, e.id)
-	e.asked = time.Now()
-	e.asks++
-	// An engine that is away is asked again.
-	return errdefs.IsNotFound(err) || err == nil && ended(c), nil
+	e.lastInspected = time.Now()
+	e.inspections++
+	// If the engine is unavailable, a later call retries.
+	return errdefs.IsNotFound(err) || err == nil && hasExited(c), nil
 }
 
-// sleep waits for news, or for the end of the container.
-func (e *ending) sleep(ctx context.Context, most time.Duration) error {
+// sleep waits for a change in the directory, the container's exit or the next poll.
+func (e *exitWatcher) sleep(ctx context.Context, maxWait time.Duration) error {
 	within, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(e.memo.ended, cancel)()
 	if e.changes == nil {
-		t := time.NewTimer(most)
+		t := time.NewTimer(maxWait)
 		defer t.Stop()
 		select {
 		case <-within.Done():
 		case <-t.C:
 		}
-	} else if _, err := e.changes.Wait(within, idle); err != nil && within.Err() == nil {
+	} else if _, err := e.changes.Wait(within, spoolPollInterval); err != nil && within.Err() == nil {
 		return err
 	}
 	return context.Cause(ctx)
 }
 
-// ended tells whether a container will write no more.
-func ended(c container.InspectResponse) bool {
+// hasExited reports whether a container has exited or failed to execute its command, and so writes
+// no more output.
+func hasExited(c container.InspectResponse) bool {
 	if c.State == nil || c.State.Status == container.StateCreated {
 		return unstartable(c)
 	}
 	return !c.State.Running
 }
 
-// dropSpool deletes the log that an init has kept; a reader that has it open reads on.
+// dropSpool deletes the init's log. A reader that has it open can finish.
 func dropSpool(h runtime.Handle) error {
 	if h.Record == "" {
-		return nil // it goes with the attempt's folder
+		return nil // any spool is deleted with the attempt's directory
 	}
 	return os.RemoveAll(stepinit.LogPath(h.Record))
 }

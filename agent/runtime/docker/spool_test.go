@@ -12,7 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/stepinit"
 )
 
-// tally counts what is printed, and keeps what the runtime says of gaps.
+// tally counts the output and collects the runtime's gap messages.
 type tally struct {
 	bytes int
 	last  string
@@ -30,16 +30,16 @@ func (l *tally) add(r runtime.Record) error {
 	if !r.Partial {
 		l.bytes++
 	}
-	if !r.Stderr { // the two streams come in no order
+	if !r.Stderr { // the two streams are not ordered relative to each other
 		l.last = string(r.Data)
 	}
 	return nil
 }
 
-// A step may write the folder where its log is: it spoils that, and nothing else.
+// A step can write to its log's directory, but can corrupt only its own log.
 func TestSpoiledLog(t *testing.T) {
 	t.Parallel()
-	r := open(t, fleet())
+	r := open(t, newConfig())
 	const there = "cd /.slipway/exit; "
 	for name, tt := range map[string]struct {
 		script, gap string
@@ -83,10 +83,10 @@ func TestSpoiledLog(t *testing.T) {
 	}
 }
 
-// The log outlives its container, and goes with the attempt.
+// The log outlives its container, and is deleted with the attempt.
 func TestLogOutlivesContainer(t *testing.T) {
 	t.Parallel()
-	cfg := fleet()
+	cfg := newConfig()
 	r := open(t, cfg)
 	h := start(t, r, runtime.Spec{Image: runtimetest.Image, Script: "echo one; echo two"})
 	awaitRecord(t, h)

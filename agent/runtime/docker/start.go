@@ -10,37 +10,38 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Start starts the container. A command that the image does not have is no
-// error here: the step ends with 127 or 126, and Wait says so.
+// Start starts the container unless it has run before. It recreates the container if its sandbox
+// has stopped or the engine cannot execute the init. A command that cannot be executed is not an
+// error here: Wait reports exit code 127 or 126.
 func (r *Runtime) Start(ctx context.Context, h runtime.Handle) error {
-	id, err := ref(h)
+	id, err := containerRef(h)
 	if err != nil {
 		return err
 	}
-	m := r.memo(h.Attempt)
+	m := r.stateOf(h.Attempt)
 	m.start.Lock()
 	defer m.start.Unlock()
 	if m.stopping.Load() {
 		return ci.Errorf(ci.Conflict, "cannot start attempt %s: it was already stopped", h.Attempt)
 	}
-	// The engine starts a container that has ended once more, without a word. So
-	// unless we made it and never started it, look first.
+	// The engine would silently restart an exited container. Inspect it first, unless this process
+	// has just created it.
 	if !m.fresh.Swap(false) {
-		c, err := r.look(ctx, id)
+		c, err := r.inspectWithRetry(ctx, id)
 		if err != nil {
 			return infra(err, "start attempt %s", h.Attempt)
 		}
-		if begun(c) {
+		if everStarted(c) {
 			return nil
 		}
 	}
-	defer r.enter()()
+	defer r.markBusy()()
 	err = r.api().ContainerStart(ctx, id, container.StartOptions{})
 	if err != nil && r.lostSandbox(ctx, h) {
-		err = r.detach(ctx, h, id)
+		err = r.recreateWithoutSandbox(ctx, h, id)
 	}
 	if err != nil && strings.Contains(err.Error(), "network "+r.cfg.Network) {
-		// It was deleted since, or there are two.
+		// The network was deleted, or its name is ambiguous.
 		r.forgetNetwork()
 		if _, err := r.Gateway(ctx); err != nil {
 			return infra(err, "start attempt %s", h.Attempt)
@@ -55,12 +56,12 @@ func (r *Runtime) Start(ctx context.Context, h runtime.Handle) error {
 		return nil
 	}
 	r.StartFailed(err)
-	if unasked(err) {
+	if isConnectFailure(err) {
 		return infra(err, "start attempt %s", h.Attempt)
 	}
-	// An engine that goes before it answers may have started it all the same.
-	c, inspectErr := r.look(ctx, id)
-	if inspectErr == nil && begun(c) {
+	// The engine may have started the container and failed before responding.
+	c, inspectErr := r.inspectWithRetry(ctx, id)
+	if inspectErr == nil && everStarted(c) {
 		m.started.Store(true)
 		return nil
 	}
@@ -68,7 +69,7 @@ func (r *Runtime) Start(ctx context.Context, h runtime.Handle) error {
 		return &runtime.Problem{Reason: ci.ReasonInvalidUser, Err: err}
 	}
 	if inspectErr == nil && initUnusable(c) {
-		if err = r.bare(ctx, h, c); err == nil {
+		if err = r.recreateWithoutInit(ctx, h, c); err == nil {
 			m.started.Store(true)
 			return nil
 		}
@@ -80,12 +81,12 @@ func (r *Runtime) Start(ctx context.Context, h runtime.Handle) error {
 	return infra(err, "start attempt %s", h.Attempt)
 }
 
-// look inspects a container, once the engine answers: who does not know whether a step
-// runs must not say that it does not.
-func (r *Runtime) look(ctx context.Context, id string) (container.InspectResponse, error) {
+// inspectWithRetry inspects a container, and retries while the engine is unavailable. Giving up
+// could report a running step as not started, and it would then run twice.
+func (r *Runtime) inspectWithRetry(ctx context.Context, id string) (container.InspectResponse, error) {
 	for pause := engineBackoff(); ; {
 		c, err := r.api().ContainerInspect(ctx, id)
-		if !away(ctx, err) {
+		if !isUnavailable(ctx, err) {
 			return c, err
 		}
 		if err := pause.Sleep(ctx); err != nil {
@@ -94,12 +95,12 @@ func (r *Runtime) look(ctx context.Context, id string) (container.InspectRespons
 	}
 }
 
-// unasked tells that the engine was not even reached, so that it has done nothing.
-func unasked(err error) bool {
+// isConnectFailure reports whether a request never reached the engine, and so had no effect.
+func isConnectFailure(err error) bool {
 	return strings.Contains(err.Error(), "Cannot connect to the Docker daemon")
 }
 
-// begun tells whether a container runs, or ever ran.
-func begun(c container.InspectResponse) bool {
+// everStarted reports whether a container is running or has run.
+func everStarted(c container.InspectResponse) bool {
 	return c.State == nil || c.State.Status != container.StateCreated
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// What a step makes of a swarm goes with it, also where the engine has become its manager
-// since it was last asked; what others made or use stays.
+// A step's swarm objects are removed with it, even if the engine became a manager after the last
+// check. Objects that others created or use stay.
 func TestE2ESwarm(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t)
@@ -29,7 +29,7 @@ func TestE2ESwarm(t *testing.T) {
 		}
 		return strings.TrimSpace(string(out))
 	}
-	cfg := fleet()
+	cfg := newConfig()
 	cfg.Host = e2eHost(e.dir)
 	r := open(t, cfg)
 	if got, err := r.List(t.Context()); err != nil || len(got) > 0 {

@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// removals are how many things are asked of the engine to be removed at once.
-const removals = 4
+// maxConcurrentRemovals limits the parallel requests of one clean-up.
+const maxConcurrentRemovals = 4
 
-// mine filters what belongs to this cluster and agent, and has the labels.
-func (r *Runtime) mine(labels ...string) filters.Args {
+// agentFilter matches the objects of this cluster and agent that have all the given labels.
+func (r *Runtime) agentFilter(labels ...string) filters.Args {
 	args := filters.NewArgs(filters.Arg("label", LabelCluster+"="+r.cfg.Cluster), filters.Arg("label", LabelAgent+"="+string(r.cfg.Agent)))
 	for _, l := range labels {
 		args.Add("label", l)
@@ -25,15 +25,14 @@ func (r *Runtime) mine(labels ...string) filters.Args {
 	return args
 }
 
-// Sweep removes the network sandboxes that nobody holds: those that an earlier
-// process of this agent left, and idle ones that do not run any more. One that a
-// step's container joins goes with its attempt. Then it sees to the pool.
+// Sweep removes sandboxes that an earlier agent process left and idle ones that have stopped, then
+// refills the pool. It keeps those that a step's container has joined.
 func (r *Runtime) Sweep(ctx context.Context) error {
-	defer r.tend()
-	if err := r.meet(ctx); err != nil {
+	defer r.maintainPool()
+	if err := r.checkAPIVersion(ctx); err != nil {
 		return err
 	}
-	all, err := r.api().ContainerList(ctx, container.ListOptions{All: true, Filters: r.mine(LabelSandbox)})
+	all, err := r.api().ContainerList(ctx, container.ListOptions{All: true, Filters: r.agentFilter(LabelSandbox)})
 	if err != nil {
 		return fmt.Errorf("cannot list the network sandboxes of this agent: %w", err)
 	}
@@ -49,9 +48,9 @@ func (r *Runtime) Sweep(ctx context.Context) error {
 		}
 	}
 	r.pool.mu.Lock()
-	r.pool.settle(dead)
+	r.pool.prune(dead)
 	for name := range found {
-		if joined[name] || r.pool.ours[name] != nil {
+		if joined[name] || r.pool.tracked[name] != nil {
 			delete(found, name)
 		}
 	}
@@ -60,15 +59,15 @@ func (r *Runtime) Sweep(ctx context.Context) error {
 		r.cfg.Log.Debug("removing unused network sandboxes", "sandboxes", len(found))
 	}
 	var g errgroup.Group
-	g.SetLimit(removals)
+	g.SetLimit(maxConcurrentRemovals)
 	for name := range found {
 		g.Go(func() error { return r.removeContainer(ctx, name) })
 	}
 	return g.Wait()
 }
 
-// sweepBeside sweeps while the caller goes on.
-func (r *Runtime) sweepBeside() {
+// sweepInBackground starts a Sweep and logs its error.
+func (r *Runtime) sweepInBackground() {
 	r.tasks.Go("sweep", func(ctx context.Context) {
 		if err := r.Sweep(ctx); err != nil {
 			r.cfg.Log.Warn("cannot clean up the network sandboxes", "error", err)
@@ -85,22 +84,22 @@ func hasName(c container.Summary, name string) bool {
 	return false
 }
 
-// removal bounds how long one removal is tried: what the engine cannot remove, for a
-// process that no signal reaches or a mount that somebody holds, must not keep others.
-const removal = time.Minute
+// removalTimeout bounds one removal, so that a container with an unkillable process or a busy mount
+// does not block the others.
+const removalTimeout = time.Minute
 
 // removeContainer kills and deletes a container with its anonymous volumes, and
 // returns once it is gone.
 func (r *Runtime) removeContainer(ctx context.Context, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, removal)
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
 	for pause := engineBackoff(); ; {
 		err := r.api().ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true})
 		if err == nil || errdefs.IsNotFound(err) {
 			return nil
 		}
-		// A conflict is a removal that is under way already.
-		if !away(ctx, err) && !errdefs.IsConflict(err) {
+		// A conflict means that a removal is already in progress.
+		if !isUnavailable(ctx, err) && !errdefs.IsConflict(err) {
 			return fmt.Errorf("cannot remove container %s: %w", id, err)
 		}
 		if werr := pause.Sleep(ctx); werr != nil {

@@ -14,29 +14,29 @@ import (
 	"github.com/slipway-ci/slipway/agent/stepinit"
 )
 
-// unstartable tells a container whose command the engine could not execute.
+// unstartable reports whether the engine could not execute a container's command.
 func unstartable(c container.InspectResponse) bool {
 	return c.State != nil && c.State.Status == container.StateCreated && c.State.Error != "" &&
 		(c.State.ExitCode == 126 || c.State.ExitCode == 127)
 }
 
-// unstarted asks the log whether it was our init that ended with 126 or 127,
-// because it could not execute the command.
-func (r *Runtime) unstarted(ctx context.Context, e runtime.Exit, c container.InspectResponse) (runtime.Exit, error) {
-	last, err := r.lastWords(ctx, c.ID)
-	if err != nil && (away(ctx, err) || ctx.Err() != nil) {
+// explainExecFailure adds a message to exit code 126 or 127 if the engine's log shows that the init
+// could not execute the command.
+func (r *Runtime) explainExecFailure(ctx context.Context, e runtime.Exit, c container.InspectResponse) (runtime.Exit, error) {
+	last, err := r.lastStderrLine(ctx, c.ID)
+	if err != nil && (isUnavailable(ctx, err) || ctx.Err() != nil) {
 		return e, err
 	}
-	// Without a log that can be read, the code has to do.
-	if why, ok := strings.CutPrefix(last, stepinit.Unstarted); ok && len(below(c)) > 0 {
-		what := below(c)[0]
+	// If the log is unreadable, only the exit code is reported.
+	if why, ok := strings.CutPrefix(last, stepinit.Unstarted); ok && len(wrappedCommand(c)) > 0 {
+		what := wrappedCommand(c)[0]
 		e.Message = unstartableText(c, what, strings.TrimPrefix(why, strconv.Quote(what)+": "))
 	}
 	return e, nil
 }
 
-// lastWords is the last line on the standard error of a container that ended.
-func (r *Runtime) lastWords(ctx context.Context, id string) (string, error) {
+// lastStderrLine returns the last line of an exited container's stderr.
+func (r *Runtime) lastStderrLine(ctx context.Context, id string) (string, error) {
 	body, err := r.api().ContainerLogs(ctx, id, container.LogsOptions{ShowStderr: true, Timestamps: true, Tail: "1"})
 	if err != nil {
 		return "", err

@@ -40,7 +40,7 @@ func (r *Runtime) startIdle(ctx context.Context, name string, adjust adjustment)
 }
 
 func (r *Runtime) startIdleOnce(ctx context.Context, name string, adjust adjustment) (id string, pid int, gateway netip.Addr, err error) {
-	if r.init() == "" {
+	if r.initPath() == "" {
 		return "", 0, gateway, ci.Errorf(ci.Unavailable, "the engine cannot run slipway-init")
 	}
 	address, err := r.Gateway(ctx)
@@ -51,7 +51,7 @@ func (r *Runtime) startIdleOnce(ctx context.Context, name string, adjust adjustm
 	if err = errors.Join(err, r.removeContainer(ctx, name)); err != nil {
 		return "", 0, gateway, err
 	}
-	cfg, host := r.sandbox(name, image, address)
+	cfg, host := r.sandboxConfig(name, image, address)
 	delete(cfg.Labels, LabelSandbox)
 	cfg.Labels[labelUplink] = name
 	host.AutoRemove = true // after a reboot, too
@@ -79,4 +79,4 @@ func (r *Runtime) RemoveUplink(ctx context.Context, name string) error {
 }
 
 // ContainerName returns the name of an attempt's own container.
-func ContainerName(id ci.AttemptID) string { return name(id) }
+func ContainerName(id ci.AttemptID) string { return containerName(id) }

@@ -13,14 +13,14 @@ import (
 
 var _ runtime.Sampler = (*Runtime)(nil)
 
-// Sample reads the container's control groups. The engine is asked once where
-// they are; its own statistics would cost it a second of waiting each.
+// Sample reads the container's cgroups directly, after one inspection to locate them. Each request
+// to the engine's statistics API would take a second.
 func (r *Runtime) Sample(ctx context.Context, h runtime.Handle) (ci.Usage, error) {
-	m := r.memo(h.Attempt)
+	m := r.stateOf(h.Attempt)
 	if g := m.group.Load(); g != nil {
 		return g.Usage()
 	}
-	id, err := ref(h)
+	id, err := containerRef(h)
 	if err != nil {
 		return ci.Usage{}, err
 	}
@@ -33,10 +33,10 @@ func (r *Runtime) Sample(ctx context.Context, h runtime.Handle) (ci.Usage, error
 	}
 	g, err := cgroup.Of(c.State.Pid, c.ID)
 	if err != nil {
-		return ci.Usage{}, err // an engine on another host
+		return ci.Usage{}, err // the engine may be on another host
 	}
 	if h.DockerSocket && r.budget.Load() != nil {
-		g = g.Parent() // with what it starts
+		g = g.Parent() // include the containers that the step starts
 	}
 	m.group.Store(&g)
 	return g.Usage()
@@ -47,7 +47,7 @@ var _ runtime.DiskMeter = (*Runtime)(nil)
 // Written sums up the writable layers of the step's container, its services, and the
 // containers that it has started through its Docker socket.
 func (r *Runtime) Written(ctx context.Context, h runtime.Handle) (sum int64, _ error) {
-	ofAttempt := r.mine(LabelAttempt + "=" + string(h.Attempt))
+	ofAttempt := r.agentFilter(LabelAttempt + "=" + string(h.Attempt))
 	list, err := r.api().ContainerList(ctx, container.ListOptions{All: true, Size: true, Filters: ofAttempt})
 	if err != nil {
 		return 0, fmt.Errorf("cannot measure the containers of attempt %s: %w", h.Attempt, err)

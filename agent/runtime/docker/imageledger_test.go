@@ -12,13 +12,14 @@ import (
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
-func quietBook(path string) *book { return openBook(path, slog.New(slog.DiscardHandler)) }
+func newTestLedger(path string) *imageLedger {
+	return openImageLedger(path, slog.New(slog.DiscardHandler))
+}
 
-// What a step holds does not go; what was looked at before something went has to
-// be looked at again.
-func TestBookHolds(t *testing.T) {
+// A held image cannot be removed, and an inspection from before a removal must be repeated.
+func TestLedgerHolds(t *testing.T) {
 	t.Parallel()
-	b := quietBook("")
+	b := newTestLedger("")
 	never := func() error { t.Error("a held image went"); return nil }
 	v := b.version()
 	release, ok, err := b.hold(t.Context(), "a", v, false)
@@ -46,10 +47,10 @@ func TestBookHolds(t *testing.T) {
 	}
 }
 
-// A step waits while its image goes, and then looks again.
-func TestBookWaits(t *testing.T) {
+// hold waits for a removal in progress, and then requires another inspection.
+func TestLedgerWaits(t *testing.T) {
 	t.Parallel()
-	b := quietBook("")
+	b := newTestLedger("")
 	begun, end := make(chan struct{}), make(chan struct{})
 	tasks := lifecycle.NewTasks(t.Context())
 	tasks.Go("remove", func(context.Context) {
@@ -74,33 +75,33 @@ func TestBookWaits(t *testing.T) {
 	_ = tasks.Stop()
 }
 
-// A use that is not sure counts only for what steps have used before.
-func TestBookUsed(t *testing.T) {
+// An uncertain use counts only for an image that steps have used before.
+func TestLedgerUsed(t *testing.T) {
 	t.Parallel()
-	b := quietBook("")
+	b := newTestLedger("")
 	now := time.Now()
 	b.now = func() time.Time { return now }
 	ids := map[string]bool{"a": true}
-	b.see(ids, now)
+	b.reconcile(ids, now)
 	for _, c := range []struct{ sure, counts bool }{{false, false}, {true, true}, {false, true}} {
 		now = now.Add(time.Hour)
-		b.used("a", c.sure)
-		if got := b.see(ids, now)["a"].Used.Equal(now); got != c.counts {
+		b.noteUse("a", c.sure)
+		if got := b.reconcile(ids, now)["a"].Used.Equal(now); got != c.counts {
 			t.Errorf("sure %t: counts %t", c.sure, got)
 		}
 	}
 }
 
-// What is noted while the images are listed may miss there, and is known all the same.
-func TestBookSeesAnOlderList(t *testing.T) {
+// An image recorded while the engine's list was being read keeps its record, even if the list lacks it.
+func TestLedgerWithStaleList(t *testing.T) {
 	t.Parallel()
-	b := quietBook("")
+	b := newTestLedger("")
 	now := time.Now()
 	b.now = func() time.Time { return now }
 	listed := now
-	b.used("a", true)
+	b.noteUse("a", true)
 	for _, known := range []bool{true, false} {
-		b.see(nil, listed)
+		b.reconcile(nil, listed)
 		if _, ok := b.images["a"]; ok != known {
 			t.Errorf("known: %t, want %t", ok, known)
 		}
@@ -108,18 +109,18 @@ func TestBookSeesAnOlderList(t *testing.T) {
 	}
 }
 
-func TestBookIsKept(t *testing.T) {
+func TestLedgerPersists(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "images.json")
-	b := quietBook(path)
+	b := newTestLedger(path)
 	for _, id := range []string{"pulled", "used"} {
 		if _, ok, err := b.hold(t.Context(), id, 0, id == "pulled"); !ok || err != nil {
 			t.Fatal(ok, err)
 		}
 	}
-	b.see(map[string]bool{"pulled": true, "used": true, "seen": true}, time.Now())
-	again := quietBook(path)
-	got := again.see(map[string]bool{"pulled": true, "used": true, "seen": true, "new": true}, time.Now())
+	b.reconcile(map[string]bool{"pulled": true, "used": true, "seen": true}, time.Now())
+	again := newTestLedger(path)
+	got := again.reconcile(map[string]bool{"pulled": true, "used": true, "seen": true, "new": true}, time.Now())
 	if !got["pulled"].Pulled || got["used"].Pulled || got["used"].Used.IsZero() || !got["seen"].Used.IsZero() || !got["seen"].Seen.Equal(b.images["seen"].Seen) || got["new"].Seen.IsZero() {
 		t.Errorf("%+v", got)
 	}

@@ -13,14 +13,14 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// What a classic build ran in is still there when the engine died meanwhile, and carries no
-// label: it goes all the same, with its volumes; what is not this agent's stays, and what runs.
+// A classic build leaves an unlabeled container if the engine dies. It is removed with its volumes,
+// unless it is running or belongs to another agent.
 //
 //test:suite integration
 func TestLostBuild(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)
-	cfg := fleet()
+	cfg := newConfig()
 	r := open(t, cfg)
 	neighbour := cfg
 	neighbour.Agent = "neighbour"
@@ -45,7 +45,7 @@ func TestLostBuild(t *testing.T) {
 	volume := cli(t, "inspect", "-f", "{{(index .Mounts 0).Name}}", lost)
 	stay := []string{create(), create("--cgroup-parent", other.CgroupParent(id)), create("--cgroup-parent", r.CgroupParent(runs))}
 	cli(t, "start", stay[2])
-	for range 2 { // it is looked at once, and known the second time
+	for range 2 { // the first List inspects it, and the second uses the cached result
 		if got, err := r.List(t.Context()); err != nil || len(got) != 1 || !got[id].DockerSocket {
 			t.Fatalf("List = %+v, %v, want attempt %s", got, err, id)
 		}

@@ -28,10 +28,10 @@ const (
 	labelSandboxImage = "io.slipway.sandbox-image"
 )
 
-// makeSandbox makes and starts one sandbox. What a failure leaves is removed, or
-// else found by Sweep.
-func (r *Runtime) makeSandbox(ctx context.Context, name string) (*sandbox, error) {
-	if r.init() == "" {
+// createSandbox creates and starts a sandbox. After a failure it removes the container, or leaves
+// that to Sweep.
+func (r *Runtime) createSandbox(ctx context.Context, name string) (*sandbox, error) {
+	if r.initPath() == "" {
 		return nil, ci.Errorf(ci.Unavailable, "the engine cannot run slipway-init")
 	}
 	gateway, err := r.Gateway(ctx)
@@ -45,12 +45,12 @@ func (r *Runtime) makeSandbox(ctx context.Context, name string) (*sandbox, error
 	long, cancel := linger(ctx)
 	defer cancel()
 	servers := r.pool.nameServers()
-	cfg, host := r.sandbox(name, image, gateway)
+	cfg, host := r.sandboxConfig(name, image, gateway)
 	if _, err = r.api().ContainerCreate(long, cfg, host, nil, nil, name); err == nil && ctx.Err() == nil {
 		err = r.api().ContainerStart(long, name, container.StartOptions{})
 	}
 	if err == nil {
-		s := r.see(long, name)
+		s := r.trackSandbox(long, name)
 		s.servers = servers
 		return s, nil
 	}
@@ -60,9 +60,9 @@ func (r *Runtime) makeSandbox(ctx context.Context, name string) (*sandbox, error
 	return nil, errors.Join(err, r.removeContainer(long, name))
 }
 
-// sandbox is a container with as little as possible but a network. Steps that join
-// it get its names of hosts and its own name too.
-func (r *Runtime) sandbox(name, image, gateway string) (*container.Config, *container.HostConfig) {
+// sandboxConfig describes a minimal container that only holds a network namespace. Steps that join
+// it inherit its /etc/hosts and hostname.
+func (r *Runtime) sandboxConfig(name, image, gateway string) (*container.Config, *container.HostConfig) {
 	pids := int64(initThreads * 2)
 	cfg := &container.Config{
 		Image: image,
@@ -79,29 +79,28 @@ func (r *Runtime) sandbox(name, image, gateway string) (*container.Config, *cont
 		Init:           new(bool),
 		Resources:      container.Resources{PidsLimit: &pids},
 	}
-	r.attach(host, gateway)
+	r.attachToBridge(host, gateway)
 	return cfg, host
 }
 
-// sandboxImage returns the id of the image of this agent's init, which it loads
-// unless the engine has it. Images of other versions go then, as far as nobody
-// uses them.
+// sandboxImage returns the ID of the image that contains this agent's init. If the engine lacks it,
+// sandboxImage loads it and removes unused images of other versions.
 func (r *Runtime) sandboxImage(ctx context.Context) (string, error) {
 	r.imageMu.Lock()
 	defer r.imageMu.Unlock()
 	if r.image != "" {
 		return r.image, nil
 	}
-	program, err := os.ReadFile(r.cfg.Init)
+	binary, err := os.ReadFile(r.cfg.Init)
 	if err != nil {
 		return "", fmt.Errorf("cannot read the init for network sandboxes: %w", err)
 	}
-	sum := sha256.Sum256(program)
+	sum := sha256.Sum256(binary)
 	tag := hex.EncodeToString(sum[:8])
 	name := sandboxImageName + ":" + tag
 	found, err := r.api().ImageInspect(ctx, name)
 	if errdefs.IsNotFound(err) {
-		if err = r.loadSandboxImage(ctx, name, tag, program); err == nil {
+		if err = r.loadSandboxImage(ctx, name, tag, binary); err == nil {
 			r.removeOldImages(ctx, name)
 			found, err = r.api().ImageInspect(ctx, name)
 		}
@@ -119,8 +118,8 @@ func (r *Runtime) forgetSandboxImage() {
 	r.image = ""
 }
 
-func (r *Runtime) loadSandboxImage(ctx context.Context, name, tag string, program []byte) error {
-	archive, err := sandboxArchive(name, tag, program)
+func (r *Runtime) loadSandboxImage(ctx context.Context, name, tag string, binary []byte) error {
+	archive, err := sandboxArchive(name, tag, binary)
 	if err != nil {
 		return err
 	}
@@ -128,11 +127,11 @@ func (r *Runtime) loadSandboxImage(ctx context.Context, name, tag string, progra
 	if err != nil {
 		return err
 	}
-	return errors.Join(pullEnd(answer.Body), answer.Body.Close())
+	return errors.Join(awaitPull(answer.Body), answer.Body.Close())
 }
 
-// removeOldImages deletes the images of other versions of the init; the engine
-// refuses where a container uses one, and who still needs one loads it again.
+// removeOldImages deletes the images of other init versions. The engine keeps those in use, and an
+// agent that needs a deleted one loads it again.
 func (r *Runtime) removeOldImages(ctx context.Context, current string) {
 	all, err := r.api().ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(filters.Arg("label", labelSandboxImage))})
 	if err != nil {
@@ -148,10 +147,9 @@ func (r *Runtime) removeOldImages(ctx context.Context, current string) {
 	}
 }
 
-// sandboxArchive is what `docker save` would make of an image that holds the
-// program and nothing else. The same program always makes the same image.
-func sandboxArchive(name, tag string, program []byte) ([]byte, error) {
-	layer, err := archive(file{"slipway-init", 0o755, program})
+// sandboxArchive returns a reproducible image that contains only binary, in the format of `docker save`.
+func sandboxArchive(name, tag string, binary []byte) ([]byte, error) {
+	layer, err := archive(file{"slipway-init", 0o755, binary})
 	if err != nil {
 		return nil, err
 	}

@@ -12,14 +12,13 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// strays are the attempts of stopped containers without our labels, by the containers' ids;
-// empty for somebody else's. A classic build makes such containers and removes them, unless
-// the engine dies meanwhile. Only their control group tells whose they are, and only an
-// inspection tells that.
-type strays map[string]ci.AttemptID
+// orphans maps the IDs of stopped containers without an attempt label to their attempts, or to ""
+// for unrelated containers. The classic builder leaves such containers if the engine dies during a
+// build. Only their cgroup identifies the attempt, and reading it takes an inspection.
+type orphans map[string]ci.AttemptID
 
-// findStrays looks at the containers that were not there when it last did so.
-func (r *Runtime) findStrays(ctx context.Context) (strays, error) {
+// findOrphans updates r.orphans. It inspects only containers that are new since the last call.
+func (r *Runtime) findOrphans(ctx context.Context) (orphans, error) {
 	budget := r.budget.Load()
 	if budget == nil {
 		return nil, nil
@@ -32,7 +31,7 @@ func (r *Runtime) findStrays(ctx context.Context) (strays, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the containers that builds have left: %w", err)
 	}
-	before, now := r.strays.Load(), strays{}
+	before, now := r.orphans.Load(), orphans{}
 	for _, c := range all {
 		if c.Labels[LabelAttempt] != "" {
 			continue
@@ -48,24 +47,24 @@ func (r *Runtime) findStrays(ctx context.Context) (strays, error) {
 			now[c.ID] = budget.Attempt(found.HostConfig.CgroupParent)
 		case ctx.Err() != nil:
 			return nil, fmt.Errorf("cannot determine the owner of container %s: %w", c.ID, err)
-		case err != nil && !errdefs.IsNotFound(err): // a broken one must not keep the others
+		case err != nil && !errdefs.IsNotFound(err): // one broken container must not block the others
 			r.cfg.Log.Warn("cannot determine a container's owner; keeping the container", "container", c.ID, "error", err)
 			now[c.ID] = ""
 		}
 	}
-	r.strays.Store(&now)
+	r.orphans.Store(&now)
 	return now, nil
 }
 
-// removeStrays removes those of an attempt that List has found.
-func (r *Runtime) removeStrays(ctx context.Context, id ci.AttemptID) error {
-	found := r.strays.Load()
+// removeOrphans removes the attempt's orphans that List has found.
+func (r *Runtime) removeOrphans(ctx context.Context, id ci.AttemptID) error {
+	found := r.orphans.Load()
 	if found == nil {
 		return nil
 	}
 	var err error
-	for c, of := range *found {
-		if of == id {
+	for c, owner := range *found {
+		if owner == id {
 			err = errors.Join(err, r.removeContainer(ctx, c))
 		}
 	}

@@ -13,10 +13,10 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 )
 
-// own makes folders writable for the image's user. A numeric user gets them. A name that
-// the image does not define, or any user of an engine that maps them, means nothing on the
-// host, so the directories are opened for all.
-func own(ctx context.Context, dirs []string, user string, remapped bool) error {
+// makeWritable makes directories writable for the image's user. A root agent changes their owner to
+// a numeric user. Otherwise they become world-writable: an unresolved name or a remapped user has
+// no known ID on the host.
+func makeWritable(ctx context.Context, dirs []string, user string, remapped bool) error {
 	uid, gid, numeric := parseUser(user)
 	numeric = numeric && !remapped
 	if numeric && uid == 0 {
@@ -25,9 +25,9 @@ func own(ctx context.Context, dirs []string, user string, remapped bool) error {
 	for _, dir := range dirs {
 		var err error
 		if numeric && os.Geteuid() == 0 {
-			err = give(ctx, dir, uid, gid)
+			err = chownTree(ctx, dir, uid, gid)
 		} else {
-			err = openUp(ctx, dir)
+			err = makeTreeWorldWritable(ctx, dir)
 		}
 		if err != nil {
 			return err
@@ -36,10 +36,10 @@ func own(ctx context.Context, dirs []string, user string, remapped bool) error {
 	return nil
 }
 
-// makePointsBelow makes the places at which something is mounted below folders that the
-// image's user shall own, and names what it made. The engine would make them, as root.
-// What is in the way is left for it to tell.
-func makePointsBelow(dirs []string, mounts []runtime.Mount) (made []string) {
+// createWritableMountPoints creates missing mount points below dirs, and returns the topmost new
+// directories. The engine would create them owned by root. Failures are left for the engine to
+// report.
+func createWritableMountPoints(dirs []string, mounts []runtime.Mount) (created []string) {
 	for _, dir := range dirs {
 		root, err := os.OpenRoot(dir)
 		if err != nil {
@@ -55,12 +55,12 @@ func makePointsBelow(dirs []string, mounts []runtime.Mount) (made []string) {
 				top = up
 			}
 			if missing(root, top) && root.MkdirAll(name, 0o755) == nil {
-				made = append(made, filepath.Join(dir, top))
+				created = append(created, filepath.Join(dir, top))
 			}
 		}
 		_ = root.Close()
 	}
-	return made
+	return created
 }
 
 func missing(in *os.Root, name string) bool {
@@ -85,9 +85,9 @@ func parseUser(user string) (uid, gid int, numeric bool) {
 	return uid, gid, true
 }
 
-// give hands a folder and what is in it to a user. One that belongs to the user
-// already is left alone: a cache may be large.
-func give(ctx context.Context, dir string, uid, gid int) error {
+// chownTree recursively changes the owner of dir. It skips a directory that the user already owns,
+// because a cache may be large.
+func chownTree(ctx context.Context, dir string, uid, gid int) error {
 	info, err := os.Lstat(dir)
 	if err != nil {
 		return err
@@ -95,14 +95,14 @@ func give(ctx context.Context, dir string, uid, gid int) error {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok && int(st.Uid) == uid {
 		return nil
 	}
-	err = inside(ctx, dir, func(in *os.Root, e fs.DirEntry) error { return in.Lchown(e.Name(), uid, gid) })
+	err = walkConfined(ctx, dir, func(in *os.Root, e fs.DirEntry) error { return in.Lchown(e.Name(), uid, gid) })
 	if err != nil {
 		return err
 	}
-	return os.Lchown(dir, uid, gid) // last: a crash before that starts over
+	return os.Lchown(dir, uid, gid) // last, so that an interrupted walk is repeated
 }
 
-func openUp(ctx context.Context, dir string) error {
+func makeTreeWorldWritable(ctx context.Context, dir string) error {
 	info, err := os.Lstat(dir)
 	if err != nil {
 		return err
@@ -110,13 +110,13 @@ func openUp(ctx context.Context, dir string) error {
 	if info.Mode().Perm() == 0o777 {
 		return nil
 	}
-	if err := inside(ctx, dir, openOne); err != nil {
+	if err := walkConfined(ctx, dir, makeWorldWritable); err != nil {
 		return err
 	}
 	return os.Chmod(dir, 0o777)
 }
 
-func openOne(in *os.Root, e fs.DirEntry) error {
+func makeWorldWritable(in *os.Root, e fs.DirEntry) error {
 	info, err := in.Lstat(e.Name())
 	if err != nil || info.Mode()&fs.ModeSymlink != 0 {
 		return err
@@ -131,32 +131,33 @@ func openOne(in *os.Root, e fs.DirEntry) error {
 	return in.Chmod(e.Name(), info.Mode().Perm()|more)
 }
 
-// share opens folders, open themselves, in which the steps of another user may have left
-// what this one cannot write. Nobody gets them: some tools want a cache to be their own.
-func (r *Runtime) share(ctx context.Context, dirs []string, img found) error {
+// shareDirs makes the contents of world-writable directories writable for the image's user, because
+// steps of other users may have left files there. It changes no owners: some tools require that
+// they own their cache.
+func (r *Runtime) shareDirs(ctx context.Context, dirs []string, img localImage) error {
 	user := img.user
 	uid, _, numeric := parseUser(user)
 	if numeric = numeric && !r.remapped.Load(); !numeric {
-		user += "@" + img.id // a name is another user in another image
+		user += "@" + img.id // a name can have a different ID in each image
 	}
 	for _, dir := range dirs {
 		user := user + changeTime(dir) // the directory may have been evicted and restored since
-		last, known := r.users.Swap(dir, user)
+		last, known := r.lastUsers.Swap(dir, user)
 		if numeric && uid == 0 || known && last == user {
 			continue
 		}
-		err := inside(ctx, dir, func(in *os.Root, e fs.DirEntry) error {
+		err := walkConfined(ctx, dir, func(in *os.Root, e fs.DirEntry) error {
 			if numeric && owns(in, e, uid) {
-				return nil // he may want it private, as keys
+				return nil // the user may need it private, for example a key
 			}
-			err := openOne(in, e)
+			err := makeWorldWritable(in, e)
 			if errors.Is(err, fs.ErrPermission) {
-				return nil // an agent that is not root cannot
+				return nil // a non-root agent cannot change other users' files
 			}
 			return err
 		})
 		if err != nil {
-			r.users.Delete(dir)
+			r.lastUsers.Delete(dir)
 			return err
 		}
 	}
@@ -180,10 +181,10 @@ func owns(in *os.Root, e fs.DirEntry, uid int) bool {
 	return ok && int(st.Uid) == uid
 }
 
-// inside calls do with all that is below a folder. A cache may be in use by another step,
-// which can put a link to anywhere on the host in the place of a folder or file at any
-// moment: so each name is looked up in the open folder that it is in, which no link leaves.
-func inside(ctx context.Context, dir string, do func(in *os.Root, e fs.DirEntry) error) error {
+// walkConfined calls do for every entry below dir. Another step that uses the same cache can
+// replace any entry with a symlink to the host at any time. Each name is therefore resolved in an
+// os.Root of its parent, which symlinks cannot escape.
+func walkConfined(ctx context.Context, dir string, do func(in *os.Root, e fs.DirEntry) error) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -208,7 +209,7 @@ func walk(ctx context.Context, in *os.Root, do func(in *os.Root, e fs.DirEntry) 
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if err != nil && !same(in, e) {
+		if err != nil && !sameType(in, e) {
 			err = nil
 		}
 		if err != nil {
@@ -218,8 +219,8 @@ func walk(ctx context.Context, in *os.Root, do func(in *os.Root, e fs.DirEntry) 
 	return err
 }
 
-// same tells whether an entry is still what it was when its folder was read.
-func same(in *os.Root, e fs.DirEntry) bool {
+// sameType reports whether an entry still exists with the file type that it was listed with.
+func sameType(in *os.Root, e fs.DirEntry) bool {
 	info, err := in.Lstat(e.Name())
 	return err == nil && info.Mode().Type() == e.Type()
 }

@@ -11,18 +11,18 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// A firewall that refuses what comes in is noticed, whether it answers or not.
+// Reach detects a firewall, whether it rejects or drops incoming packets.
 func TestE2EFirewall(t *testing.T) {
 	iptables, busybox := needs.Program(t, "iptables"), needs.Program(t, "busybox")
 	e := newEngine(t)
-	cfg := fleet()
+	cfg := newConfig()
 	cfg.Host = e2eHost(e.dir)
 	r := open(t, cfg)
 	gateway, err := r.Gateway(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	inside := func(args ...string) *exec.Cmd { // where the engine is, and its host for containers
+	inside := func(args ...string) *exec.Cmd { // in the engine's network namespace, which its containers see as the host
 		return exec.CommandContext(t.Context(), "nsenter", append([]string{"--net", "--target", strconv.Itoa(e.cmd.Process.Pid), "--"}, args...)...)
 	}
 	server := inside(busybox, "httpd", "-f", "-h", t.TempDir(), "-p", gateway+":7000")
@@ -33,7 +33,7 @@ func TestE2EFirewall(t *testing.T) {
 		_ = server.Process.Signal(syscall.SIGKILL)
 		_ = server.Wait()
 	})
-	if out, err := inside("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil { // for the next look
+	if out, err := inside("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil { // for the next check
 		t.Fatalf("%v\n%s", err, out)
 	}
 	eventually(t, "the server listens", func() bool { return inside(busybox, "nc", gateway, "7000").Run() == nil })

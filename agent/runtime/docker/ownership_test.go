@@ -14,9 +14,9 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// A step that has the same cache puts links to the host's files in it at any moment:
-// none of these is given to anybody, or opened.
-func TestOwnStaysInTheFolder(t *testing.T) {
+// Another step can add symlinks to a shared cache at any time. Their targets must keep their owner
+// and mode.
+func TestMakeWritableIgnoresSymlinks(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)
 	for _, user := range []string{"1234:1234", "somebody"} {
@@ -49,7 +49,7 @@ func TestOwnStaysInTheFolder(t *testing.T) {
 			if err := errors.Join(os.Lchown(dir, 0, 0), os.Chmod(dir, 0o755)); err != nil {
 				t.Error(err)
 			}
-			_ = own(t.Context(), []string{dir}, user, false) // it may well fail here
+			_ = makeWritable(t.Context(), []string{dir}, user, false) // errors are expected during the race
 		}
 		close(over)
 		if err := step.Wait(); err != nil {
@@ -67,8 +67,8 @@ func TestOwnStaysInTheFolder(t *testing.T) {
 	}
 }
 
-// Whatever a user of an image is called, it can write what is in the folder.
-func TestOwn(t *testing.T) {
+// The directory becomes writable for every form of image user.
+func TestMakeWritable(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)
 	for user, want := range map[string]struct {
@@ -80,7 +80,7 @@ func TestOwn(t *testing.T) {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, nil, 0o644), os.Symlink("/no/such", dir+"/a/link")); err != nil {
 			t.Fatal(err)
 		}
-		if err := own(t.Context(), []string{dir}, user, false); err != nil {
+		if err := makeWritable(t.Context(), []string{dir}, user, false); err != nil {
 			t.Errorf("%q: %v", user, err)
 		}
 		info, err := os.Stat(file)
