@@ -53,9 +53,10 @@ func (a *afterPhase) take(env []string) (rest []string) {
 	return rest
 }
 
-// admits notes a signal, and reports whether the step's processes get it. A stop does not interrupt the script.
-func (a *afterPhase) admits(sig syscall.Signal) bool {
-	stops := ends(sig) || int(sig) == a.Signal
+// shouldForward records a signal, and reports whether the step's processes get it. A stop does not
+// interrupt the script.
+func (a *afterPhase) shouldForward(sig syscall.Signal) bool {
+	stops := isStopSignal(sig) || int(sig) == a.Signal
 	if !stops || len(a.Argv) == 0 {
 		return true
 	}
@@ -66,32 +67,32 @@ func (a *afterPhase) admits(sig syscall.Signal) bool {
 }
 
 // killCommand ends a command that has used up its grace period.
-func (k *keeper) killCommand() {
+func (k *runner) killCommand() {
 	k.after.killed = true
 	if k.self == 1 {
 		_ = unix.Kill(-1, unix.SIGKILL)
 		return
 	}
-	k.say(killTree(k.self))
+	k.logError(killTree(k.self))
 }
 
 // runAfter runs the script as the main process until wait returns. A failed command keeps its status.
-func (k *keeper) runAfter(stdout, stderr *os.File, wait func()) {
+func (k *runner) runAfter(stdout, stderr *os.File, wait func()) {
 	a := &k.after
-	late := !k.due.IsZero() && !time.Now().Before(k.due)
+	late := !k.killAt.IsZero() && !time.Now().Before(k.killAt)
 	if len(a.Argv) == 0 || k.fenced || late {
 		return
 	}
 	status := k.status
 	stopped := a.overdue != nil
-	code := k.exit(Spec{}).Code
+	code := k.exitRecord(Spec{}).Code
 	if stopped && code == 0 {
 		code = 128 + a.Signal
 	}
 	a.overdue = nil
 	a.running = true
-	k.asks = asking{}
-	k.say(os.WriteFile(a.Record, nil, 0o644))
+	k.termination = termination{}
+	k.logError(os.WriteFile(a.Record, nil, 0o644))
 	fmt.Fprintf(stdout, "slipway: running after (exit code %d)\n", code)
 	err := k.startAfter(code, stdout, stderr)
 	if err != nil {
@@ -99,22 +100,22 @@ func (k *keeper) runAfter(stdout, stderr *os.File, wait func()) {
 		return
 	}
 	k.ended = time.Time{}
-	k.alone = false
+	k.childless = false
 	wait()
 	commandFailed := status != 0 && !stopped
 	switch {
 	case k.ended.IsZero(): // the lease has expired
 	case k.status != 0:
-		fmt.Fprintf(stderr, "slipway: after failed with exit code %d\n", k.exit(Spec{}).Code)
+		fmt.Fprintf(stderr, "slipway: after failed with exit code %d\n", k.exitRecord(Spec{}).Code)
 	case !commandFailed:
-		k.say(os.WriteFile(a.Record, []byte(AfterPassed), 0o644))
+		k.logError(os.WriteFile(a.Record, []byte(AfterPassed), 0o644))
 	}
 	if status != 0 {
 		k.status = status
 	}
 }
 
-func (k *keeper) startAfter(code int, stdout, stderr *os.File) error {
+func (k *runner) startAfter(code int, stdout, stderr *os.File) error {
 	spec := k.after.spec
 	spec.Argv = k.after.Argv
 	path, err := lookPath(spec)

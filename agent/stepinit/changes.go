@@ -11,19 +11,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Watches lends inotify instances to readers of logs. The kernel takes some ten
-// milliseconds to close one that has watched anything, which would be a good part
-// of a short step: they are used again, and a few stay for as
-// long as the process. The zero value is ready.
+// Watches is a pool of inotify instances for log readers. Closing a used instance takes about 10
+// ms, a large part of a short step, so a few are kept for the life of the process. The zero value
+// is ready to use.
 type Watches struct {
 	mu   sync.Mutex
 	idle []int
 }
 
-// mostIdle bounds how many instances are kept; hosts have 128 for a user by default.
-const mostIdle = 8
+// maxIdleWatches limits the pooled instances. The default limit per user is 128.
+const maxIdleWatches = 8
 
-func (p *Watches) take() (int, error) {
+func (p *Watches) get() (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if n := len(p.idle); n > 0 {
@@ -34,46 +33,45 @@ func (p *Watches) take() (int, error) {
 	return unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
 }
 
-// give takes an instance back, without its watch and what that has told.
-func (p *Watches) give(fd, watch int) error {
-	// A file that is gone has taken its watch along.
+// put removes an instance's watch, discards its events and returns it to the pool.
+func (p *Watches) put(fd, watch int) error {
+	// EINVAL means that the watch was removed when its file was deleted.
 	if _, err := unix.InotifyRmWatch(fd, uint32(watch)); err != nil && !errors.Is(err, unix.EINVAL) { //nolint:gosec // a watch's number is positive
 		return errors.Join(err, unix.Close(fd))
 	}
 	drain(fd)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.idle) < mostIdle {
+	if len(p.idle) < maxIdleWatches {
 		p.idle = append(p.idle, fd)
 		return nil
 	}
 	return unix.Close(fd)
 }
 
-// drain takes off what was told, so that the next wait is for news.
+// drain discards pending events, so that the next wait blocks until a new one.
 func drain(inotify int) {
-	var told [4096]byte
+	var events [4096]byte
 	for n, err := 1, error(nil); n > 0 && err == nil; {
-		n, err = unix.Read(inotify, told[:])
+		n, err = unix.Read(inotify, events[:])
 	}
 }
 
-// Changes wakes a reader of a log: the kernel tells of each write and of the end
-// of the init, through one epoll instance that the Go runtime can wait for.
+// Changes wakes a log reader when the log is written or the init exits. Both events arrive through
+// one epoll instance, which the Go runtime can poll.
 type Changes struct {
-	of      *Watches
+	pool    *Watches
 	watch   *Watch // or nil
 	poll    *os.File
 	inotify int
-	mark    int // of the log, at inotify
+	wd      int // inotify watch descriptor
 }
 
-// Changes watches the log of the step in dir, which must be there, and its init by w.
-// Without w it is woken by the exit record instead, and by whatever else is written in
-// dir. A host that has no watch left to give is an error: the caller then looks now and
-// then.
+// Changes watches the existing log in dir, and its init through w. If w is nil, it watches all
+// writes in dir, including the exit record. It fails if the host's inotify limits are reached, and
+// the caller should then poll.
 func (p *Watches) Changes(w *Watch, dir string) (*Changes, error) {
-	in, err := p.take()
+	in, err := p.get()
 	if err != nil {
 		return nil, fmt.Errorf("cannot watch a log: %w", err)
 	}
@@ -81,13 +79,13 @@ func (p *Watches) Changes(w *Watch, dir string) (*Changes, error) {
 	if w == nil {
 		path, events = dir, unix.IN_MODIFY|unix.IN_MOVED_TO
 	}
-	mark, err := unix.InotifyAddWatch(in, path, events)
+	wd, err := unix.InotifyAddWatch(in, path, events)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("cannot watch a log: %w", err), unix.Close(in))
 	}
 	ep, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("cannot watch a log: %w", err), p.give(in, mark))
+		return nil, errors.Join(fmt.Errorf("cannot watch a log: %w", err), p.put(in, wd))
 	}
 	add := func(fd int) {
 		err = errors.Join(err, unix.EpollCtl(ep, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(fd)}))
@@ -101,21 +99,21 @@ func (p *Watches) Changes(w *Watch, dir string) (*Changes, error) {
 		err = errors.Join(err, rawErr)
 	}
 	if err := errors.Join(err, unix.SetNonblock(ep, true)); err != nil {
-		return nil, errors.Join(fmt.Errorf("cannot watch a log: %w", err), unix.Close(ep), p.give(in, mark))
+		return nil, errors.Join(fmt.Errorf("cannot watch a log: %w", err), unix.Close(ep), p.put(in, wd))
 	}
-	return &Changes{of: p, watch: w, poll: os.NewFile(uintptr(ep), "changes of a log"), inotify: in, mark: mark}, nil
+	return &Changes{pool: p, watch: w, poll: os.NewFile(uintptr(ep), "changes of a log"), inotify: in, wd: wd}, nil
 }
 
-// Close ends the watching.
-func (c *Changes) Close() error { return errors.Join(c.poll.Close(), c.of.give(c.inotify, c.mark)) }
+// Close stops watching.
+func (c *Changes) Close() error { return errors.Join(c.poll.Close(), c.pool.put(c.inotify, c.wd)) }
 
-// Wait returns when the log may have grown, when the init is gone, or after the
-// time given, and tells whether the init is gone, if it was given a watch of it.
-func (c *Changes) Wait(ctx context.Context, most time.Duration) (gone bool, err error) {
-	if gone, err := c.look(); gone || err != nil {
+// Wait blocks until the log may have grown, the init has exited, or maxWait has passed. gone
+// reports the init's exit, and is always false without a Watch.
+func (c *Changes) Wait(ctx context.Context, maxWait time.Duration) (gone bool, err error) {
+	if gone, err := c.checkGone(); gone || err != nil {
 		return gone, err
 	}
-	if err := c.poll.SetReadDeadline(time.Now().Add(most)); err != nil {
+	if err := c.poll.SetReadDeadline(time.Now().Add(maxWait)); err != nil {
 		return false, fmt.Errorf("cannot watch a log: %w", err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = c.poll.SetReadDeadline(time.Unix(1, 0)) })
@@ -128,17 +126,17 @@ func (c *Changes) Wait(ctx context.Context, most time.Duration) (gone bool, err 
 		return false, fmt.Errorf("cannot watch a log: %w", err)
 	}
 	drain(c.inotify)
-	return c.look()
+	return c.checkGone()
 }
 
-func (c *Changes) look() (gone bool, err error) {
+func (c *Changes) checkGone() (gone bool, err error) {
 	if c.watch == nil {
 		return false, nil
 	}
-	return c.watch.look()
+	return c.watch.checkGone()
 }
 
-// sleep waits for an event, which it leaves where it is.
+// sleep waits for an event without consuming it.
 func (c *Changes) sleep() error {
 	raw, err := c.poll.SyscallConn()
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// watched is the log of a step that runs, and a watch on it.
-func watched(t *testing.T, of *Watches) (s *spool, alive *os.File, c *Changes) {
+// newWatchedLog returns the spool of a simulated running step, and a watch on it.
+func newWatchedLog(t *testing.T, of *Watches) (s *spool, alive *os.File, c *Changes) {
 	t.Helper()
 	dir := t.TempDir()
 	s, err := newSpool(dir)
@@ -33,7 +33,7 @@ func watched(t *testing.T, of *Watches) (s *spool, alive *os.File, c *Changes) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = c.poll.Close() // of a watch that the test has not closed
+		_ = c.poll.Close() // in case the test has not closed it
 		_ = alive.Close()
 		_ = w.Close()
 	})
@@ -43,14 +43,14 @@ func watched(t *testing.T, of *Watches) (s *spool, alive *os.File, c *Changes) {
 // A reader is woken by each write and by the end of the init, not by a clock.
 func TestChangesWake(t *testing.T) {
 	t.Parallel()
-	s, alive, c := watched(t, new(Watches))
+	s, alive, c := newWatchedLog(t, new(Watches))
 	if gone, err := c.Wait(t.Context(), time.Millisecond); gone || err != nil {
 		t.Fatalf("a quiet log: gone %v, %v", gone, err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for range 100 {
-		s.append(record(nil, 0, time.Now(), []byte("line")))
+		s.append(appendRecord(nil, 0, time.Now(), []byte("line")))
 		if gone, err := c.Wait(ctx, time.Hour); gone || err != nil {
 			t.Fatalf("after a write: gone %v, %v", gone, err)
 		}
@@ -70,7 +70,7 @@ func TestChangesWake(t *testing.T) {
 
 func TestChangesAreCanceled(t *testing.T) {
 	t.Parallel()
-	s, _, c := watched(t, new(Watches))
+	s, _, c := newWatchedLog(t, new(Watches))
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
 	if _, err := c.Wait(ctx, time.Hour); !errors.Is(err, context.DeadlineExceeded) {
@@ -81,8 +81,8 @@ func TestChangesAreCanceled(t *testing.T) {
 	}
 }
 
-// What was given back is gone from the disk; a reader goes on behind it, and one
-// that begins before it is told.
+// GiveBack frees disk space. The reader continues after the released range, and one that starts
+// inside it gets a note.
 func TestGiveBack(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -92,7 +92,7 @@ func TestGiveBack(t *testing.T) {
 	}
 	data := make([]byte, 8<<10)
 	for range 256 {
-		s.append(record(nil, 0, time.Now(), data))
+		s.append(appendRecord(nil, 0, time.Now(), data))
 	}
 	r, f, err := OpenLog(dir, 0)
 	if err != nil {
@@ -138,13 +138,13 @@ func TestGiveBack(t *testing.T) {
 	}
 }
 
-// An instance that is used again tells of its new log alone.
+// A reused inotify instance reports only events of its new log.
 func TestWatchesAreUsedAgain(t *testing.T) {
 	t.Parallel()
 	var pool Watches
 	var before int
 	for round, gone := range []bool{false, true, false} {
-		s, _, c := watched(t, &pool)
+		s, _, c := newWatchedLog(t, &pool)
 		if round > 0 && c.inotify != before {
 			t.Errorf("round %d has instance %d, the one before had %d", round, c.inotify, before)
 		}
@@ -153,7 +153,7 @@ func TestWatchesAreUsedAgain(t *testing.T) {
 		if n, err := unix.Read(c.inotify, told[:]); !errors.Is(err, unix.EAGAIN) {
 			t.Errorf("round %d begins with %d bytes of old news, %v", round, n, err)
 		}
-		s.append(record(nil, 0, time.Now(), []byte("line")))
+		s.append(appendRecord(nil, 0, time.Now(), []byte("line")))
 		if over, err := c.Wait(t.Context(), time.Minute); over || err != nil {
 			t.Errorf("round %d: over %v, %v", round, over, err)
 		}

@@ -14,9 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Find returns the command line of an init, to which Launch appends its
-// argument: the small slipway-init beside the running program, else the
-// program itself, which must call MaybeMain.
+// Find returns the command line to pass to Launch: the slipway-init next to the running binary if
+// it exists, otherwise the running binary, which must call MaybeMain.
 func Find() []string {
 	if self, err := os.Executable(); err == nil {
 		beside := filepath.Join(filepath.Dir(self), "slipway-init")
@@ -27,53 +26,52 @@ func Find() []string {
 	return []string{"/proc/self/exe"}
 }
 
-// Init is the init process of one step. It ends when its starter does, unless it has been
-// given its step by then.
+// Init is the init process of one step. Until Run has given it a step, it exits when its parent does.
 type Init struct {
-	process *os.Process
-	folders *os.File
-	replies *os.File
+	process  *os.Process
+	requests *os.File
+	replies  *os.File
 }
 
-// Launch starts an init, which says its errors in the file said.
-func Launch(argv []string, said string) (*Init, error) {
-	log, err := os.OpenFile(said, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+// Launch starts an init, which appends its own errors to the file at logPath.
+func Launch(argv []string, logPath string) (*Init, error) {
+	log, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("cannot create the log of inits: %w", err)
 	}
 	defer log.Close()
-	read, folders, err := os.Pipe()
+	read, requests, err := os.Pipe()
 	if err != nil {
 		return nil, fmt.Errorf("cannot reach slipway-init: %w", err)
 	}
 	replies, write, err := os.Pipe()
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("cannot reach slipway-init: %w", err), read.Close(), folders.Close())
+		return nil, errors.Join(fmt.Errorf("cannot reach slipway-init: %w", err), read.Close(), requests.Close())
 	}
 	cmd := exec.Command(argv[0], append(argv[1:len(argv):len(argv)], Verb)...)
 	cmd.Env = []string{Env + "=1", "GOMAXPROCS=1", "GOTRACEBACK=single", "GORACE=atexit_sleep_ms=0"}
 	cmd.Dir = "/"
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = read, log, log
 	cmd.ExtraFiles = []*os.File{write} // descriptor 3, replyFD
-	// A session of its own: neither a terminal's Ctrl-C nor its end reaches it.
+	// A separate session protects the init from a terminal's Ctrl-C and hangup.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	err = cmd.Start()
 	err = errors.Join(err, read.Close(), write.Close())
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("cannot start the init %s: %w", argv[0], err), folders.Close(), replies.Close())
+		return nil, errors.Join(fmt.Errorf("cannot start the init %s: %w", argv[0], err), requests.Close(), replies.Close())
 	}
-	return &Init{cmd.Process, folders, replies}, nil
+	return &Init{cmd.Process, requests, replies}, nil
 }
 
-// ErrNoInit is what Run answers when the init has ended, or does not answer as one:
-// another may be asked, which leaves at once if this one has begun.
+// ErrNoInit is returned by Run if the init exits without a reply. Retrying with another init is
+// safe: it exits immediately if the first has claimed the step.
 var ErrNoInit = errors.New("its init exited without a response")
 
-// Run has the init run the step in dir and returns once the command runs, or is known
-// never to run; mine is false when another init, or a stop, has claimed the step.
-// An init runs one step: a second Run returns ErrNoInit. The caller must call End.
-func (i *Init) Run(ctx context.Context, dir string) (mine bool, err error) {
-	if _, err := i.folders.WriteString(dir); err != nil {
+// Run makes the init run the step in dir. It returns once the command has started or is known never
+// to start. claimed is false if another init or Stop claimed the step first. An init runs one step,
+// so a second Run returns ErrNoInit. The caller must call End.
+func (i *Init) Run(ctx context.Context, dir string) (claimed bool, err error) {
+	if _, err := i.requests.WriteString(dir); err != nil {
 		return false, fmt.Errorf("cannot start the step in %s: %w: %w", dir, ErrNoInit, err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = i.replies.SetReadDeadline(time.Unix(1, 0)) })
@@ -92,14 +90,14 @@ func (i *Init) Run(ctx context.Context, dir string) (mine bool, err error) {
 	}
 }
 
-// End returns once the init has ended: at once when it has no step, else with that.
+// End waits for the init to exit and reaps it. An init without a step exits immediately.
 func (i *Init) End() error {
-	err := errors.Join(i.folders.Close(), i.replies.Close())
+	err := errors.Join(i.requests.Close(), i.replies.Close())
 	_, waitErr := i.process.Wait()
 	return errors.Join(err, waitErr)
 }
 
-// Watch sees whether an init holds a step.
+// Watch detects whether a step's init is running, through the FIFO that the init holds open.
 type Watch struct{ f *os.File }
 
 // OpenWatch watches the step in dir.
@@ -114,11 +112,11 @@ func OpenWatch(dir string) (*Watch, error) {
 // Close ends the watch.
 func (w *Watch) Close() error { return w.f.Close() }
 
-// Gone waits until no init holds the step, at most for the time given (without
-// limit when it is negative), and tells whether that is so.
+// Gone waits up to wait until the step has no running init, and reports whether that happened. A
+// negative wait means no limit.
 func (w *Watch) Gone(ctx context.Context, wait time.Duration) (bool, error) {
-	// A read past its deadline would not even look.
-	if gone, err := w.look(); err != nil || gone || wait == 0 {
+	// Check first, because a Read past its deadline does not try to read.
+	if gone, err := w.checkGone(); err != nil || gone || wait == 0 {
 		return gone, err
 	}
 	var deadline time.Time
@@ -143,8 +141,8 @@ func (w *Watch) Gone(ctx context.Context, wait time.Duration) (bool, error) {
 	}
 }
 
-// look tells whether the FIFO is at its end right now.
-func (w *Watch) look() (gone bool, err error) {
+// checkGone reports, without blocking, whether the FIFO has no writer.
+func (w *Watch) checkGone() (gone bool, err error) {
 	raw, err := w.f.SyscallConn()
 	if err != nil {
 		return false, fmt.Errorf("cannot watch a step: %w", err)
@@ -161,8 +159,8 @@ func (w *Watch) look() (gone bool, err error) {
 	return gone, errors.Join(err, readErr)
 }
 
-// Stop has the init of dir end its step and returns once nothing of it runs. A
-// step that nobody has started yet never will be.
+// Stop makes the init of dir stop its step, and waits for the init to exit. A step that has not
+// started is prevented from starting.
 func Stop(ctx context.Context, dir string, o Order) error {
 	w, err := OpenWatch(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -172,11 +170,11 @@ func Stop(ctx context.Context, dir string, o Order) error {
 		return err
 	}
 	defer w.f.Close()
-	mine, err := Claim(dir)
+	claimed, err := Claim(dir)
 	if err != nil {
 		return err
 	}
-	if mine {
+	if claimed {
 		e := Exit{Code: 137, Stopped: true, Error: "stopped before it was started", At: time.Now()}
 		if err := WriteExit(dir, e); err != nil {
 			return err
@@ -189,8 +187,8 @@ func Stop(ctx context.Context, dir string, o Order) error {
 		if err != nil || gone {
 			return err
 		}
-		// An init that has just claimed the step says who it is in a moment; one
-		// that lost the claim leaves in a moment.
+		// An init that has just claimed the step writes its identity shortly. One that lost the
+		// claim exits shortly.
 		id, ok, err := ReadIdentity(dir)
 		if err != nil {
 			return err
@@ -201,7 +199,7 @@ func Stop(ctx context.Context, dir string, o Order) error {
 			}
 			signaled = true
 		}
-		wait := pause
+		wait := pollInterval
 		if signaled {
 			wait = -1
 		}

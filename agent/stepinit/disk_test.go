@@ -13,8 +13,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// piped is a spool, and the outputs of a command for it.
-func piped(t *testing.T) (*spool, *outputs) {
+// newPipedSpool returns a spool and the output pipes for it.
+func newPipedSpool(t *testing.T) (*spool, *outputs) {
 	t.Helper()
 	s, err := newSpool(t.TempDir())
 	if err != nil {
@@ -27,19 +27,19 @@ func piped(t *testing.T) (*spool, *outputs) {
 	return s, out
 }
 
-// What lay in a pipe when its reader had no more time is in the log all the same: a slow
-// disk may have held the reader up for longer than a stranger is waited for.
+// Data left in a pipe at the drain deadline is still logged, because a slow disk may delay the
+// reader for longer than drainGrace.
 func TestEndOfOutputOnSlowDisk(t *testing.T) {
 	t.Parallel()
-	s, out := piped(t)
-	defer func() { _ = out.given() }() // somebody holds them until then
+	s, out := newPipedSpool(t)
+	defer func() { _ = out.closeWriters() }() // simulates a process that holds the pipes open
 	for i, text := range []string{strings.Repeat("out\n", 10_000), "err\nhalf"} {
 		if _, err := out.write[i].WriteString(text); err != nil {
 			t.Fatal(err)
 		}
-		out.read[i].last(time.Unix(1, 0))
+		out.read[i].setDrainDeadline(time.Unix(1, 0))
 	}
-	out.keep(s)
+	out.startPumps(s)
 	out.pumps.Wait()
 	if err := s.close(); err != nil {
 		t.Fatal(err)
@@ -50,11 +50,11 @@ func TestEndOfOutputOnSlowDisk(t *testing.T) {
 	}
 }
 
-// A prompt has no newline, and is what somebody looks for whose step hangs.
+// A prompt has no newline, but must be logged to show why a step hangs.
 func TestPromptIsNotHeldBack(t *testing.T) {
 	t.Parallel()
-	s, out := piped(t)
-	out.keep(s)
+	s, out := newPipedSpool(t)
+	out.startPumps(s)
 	said := ""
 	for _, text := range []string{"Continue? ", "[y/N] ", "no\nbye"} {
 		if _, err := out.write[0].WriteString(text); err != nil {
@@ -72,7 +72,7 @@ func TestPromptIsNotHeldBack(t *testing.T) {
 			}
 		}
 	}
-	if err := out.given(); err != nil {
+	if err := out.closeWriters(); err != nil {
 		t.Fatal(err)
 	}
 	out.drain()
@@ -98,7 +98,7 @@ func TestFullDisk(t *testing.T) {
 	pump(strings.NewReader("gone\ngone\n"), 0, s)
 	s.f = good
 	pump(strings.NewReader("after\n"), 0, s)
-	if err := s.close(); s.total != 2*(headSize+4) || err != nil {
+	if err := s.close(); s.total != 2*(headerSize+4) || err != nil {
 		t.Errorf("%d lost, %v", s.total, err)
 	}
 	entries, _ := readAll(t, s.dir, 0)
@@ -108,7 +108,7 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// smallDisk is a folder on a disk of 1 MiB, which fill fills.
+// smallDisk returns a directory on a 1 MiB file system, and a function that fills it.
 func smallDisk(t *testing.T) (dir string, fill func()) {
 	t.Helper()
 	needs.Root(t)
@@ -129,8 +129,7 @@ func smallDisk(t *testing.T) (dir string, fill func()) {
 	}
 }
 
-// What a step that runs needs of a disk that it has filled: its lease goes on, and what is
-// read of its log makes room.
+// On a full disk, the lease can still be renewed, and releasing read output frees space.
 func TestOnFullDisk(t *testing.T) {
 	t.Parallel()
 	dir, fill := smallDisk(t)
@@ -169,7 +168,7 @@ func TestOnFullDisk(t *testing.T) {
 	}
 }
 
-// A disk that the step has filled keeps nobody from knowing how it ended.
+// The exit record is written even if the step has filled the disk.
 func TestExitRecordHasItsRoom(t *testing.T) {
 	t.Parallel()
 	dir, fill := smallDisk(t)
@@ -185,7 +184,7 @@ func TestExitRecordHasItsRoom(t *testing.T) {
 	if err != nil || !ok || got.Code != 3 || got.Error != want.Error {
 		t.Errorf("%+v, %v, %v", got, ok, err)
 	}
-	// Without room, and with more to say than there is room for.
+	// Also without a reservation, and with a record that exceeds it.
 	other := t.TempDir()
 	if err := errors.Join(WriteExit(other, Exit{Code: 4}), reserveExit(other, 0o600)); err != nil {
 		t.Fatal(err)
@@ -193,10 +192,10 @@ func TestExitRecordHasItsRoom(t *testing.T) {
 	if got, ok, err := ReadExit(other); err != nil || !ok || got.Code != 4 {
 		t.Errorf("%+v, %v, %v", got, ok, err)
 	}
-	if err := WriteExit(other, Exit{Code: 5, Error: strings.Repeat("y", 3*exitRoom)}); err != nil {
+	if err := WriteExit(other, Exit{Code: 5, Error: strings.Repeat("y", 3*reservedExitSize)}); err != nil {
 		t.Fatal(err)
 	}
-	if got, ok, err := ReadExit(other); err != nil || !ok || got.Code != 5 || len(got.Error) != 3*exitRoom {
+	if got, ok, err := ReadExit(other); err != nil || !ok || got.Code != 5 || len(got.Error) != 3*reservedExitSize {
 		t.Errorf("%+v, %v, %v", got.Code, ok, err)
 	}
 }

@@ -17,68 +17,69 @@ import (
 )
 
 const (
-	// Env, set to 1, makes a program that calls MaybeMain an init.
+	// Env is the variable that, set to 1, turns a binary that calls MaybeMain into an init.
 	Env = "SLIPWAY_INIT"
-	// Verb is the only argument of an init.
+	// Verb is the subcommand that runs a process step. It takes no arguments.
 	Verb = "run"
 
-	// replyFD is where an init tells its starter how far it came.
+	// replyFD is the descriptor on which the init reports the start's result to the agent.
 	replyFD = 3
-	// leftoverGrace is what processes get that outlive the command.
+	// leftoverGrace is the time between SIGTERM and SIGKILL for processes that outlive the command.
 	leftoverGrace = 100 * time.Millisecond
-	// strangerGrace is what those get that are another user's, and hear no signal of ours.
-	strangerGrace = 2 * time.Second
-	// drainGrace is how long a pipe is read that somebody outside the tree holds.
+	// otherUserGrace is how long the init waits for leftover processes that it has no permission to signal.
+	otherUserGrace = 2 * time.Second
+	// drainGrace limits reading from a pipe that a process outside the step holds open.
 	drainGrace = 2 * time.Second
-	// defaultGrace is for a SIGTERM that comes without an order.
+	// defaultGrace applies to a SIGTERM without a stop.json.
 	defaultGrace = 10 * time.Second
 )
 
-// What an init answers its starter.
+// Replies on replyFD.
 const (
 	replyStarted = "started"
 	replyTaken   = "taken" // another init, or a stop, claimed the step
 )
 
-// takeName keeps `pkill slipway`, by which people end an agent, from its steps.
-func takeName() { _ = os.WriteFile("/proc/self/comm", []byte("step-init"), 0) }
+// setProcessName renames the process, so that stopping an agent with `pkill slipway` does not stop
+// its steps.
+func setProcessName() { _ = os.WriteFile("/proc/self/comm", []byte("step-init"), 0) }
 
 // Main is the init of the step whose directory it reads from its standard input. It returns
 // the init's own exit code, which says nothing about the step's.
 func Main() int {
 	// The kernel kills the command when the thread that started it ends.
 	runtime.LockOSThread()
-	takeName()
+	setProcessName()
 	RaiseOOMScore(OOMScore)
 	reply := os.NewFile(replyFD, "reply")
 	unix.CloseOnExec(replyFD)
-	closeStrays()
+	closeInheritedFDs()
 	sigs := make(chan os.Signal, 64)
 	// Caught, not ignored: what is ignored the command would inherit.
 	signal.Notify(sigs, unix.SIGCHLD, unix.SIGTERM, unix.SIGINT, unix.SIGHUP)
-	takeThreads()
-	self, err := whoAmI()
+	reserveThreads()
+	self, err := ownIdentity()
 	if err == nil {
 		err = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 	}
 	if err == nil {
 		dir := make([]byte, unix.PathMax)
 		n, readErr := os.Stdin.Read(dir) // the agent sends it in one write
-		if readErr != nil || toldToEnd(sigs) {
+		if readErr != nil || stopPending(sigs) {
 			return 0
 		}
 		err = run(string(dir[:n]), self, sigs, reply)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "slipway-init:", err)
-		_, _ = io.WriteString(reply, "error: "+err.Error()) // nobody may listen any more
+		_, _ = io.WriteString(reply, "error: "+err.Error()) // the agent may have exited
 		return 1
 	}
 	return 0
 }
 
-// toldToEnd tells whether a signal to end has arrived.
-func toldToEnd(sigs <-chan os.Signal) bool {
+// stopPending reports whether SIGTERM or SIGINT has arrived.
+func stopPending(sigs <-chan os.Signal) bool {
 	for {
 		select {
 		case sig := <-sigs:
@@ -91,10 +92,10 @@ func toldToEnd(sigs <-chan os.Signal) bool {
 	}
 }
 
-// closeStrays closes what somebody before the agent left open for its children:
-// a pipe that a step holds for hours makes its reader wait for hours. What this
-// program itself opens is closed on exec, which tells one from the other.
-func closeStrays() {
+// closeInheritedFDs closes descriptors that the agent's ancestors leaked. A step that inherited
+// such a pipe would block its reader until the step ends. The init's own descriptors are recognized
+// by their close-on-exec flag.
+func closeInheritedFDs() {
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
 		return
@@ -110,45 +111,45 @@ func closeStrays() {
 	}
 }
 
-// keeper is an init at work.
-type keeper struct {
-	dir     string
-	self    int
-	main    int
-	status  syscall.WaitStatus
-	ended   time.Time // of the command; zero while it runs
-	alone   bool      // no child is left
-	stopped bool
-	fenced  bool
-	left    bool // what the command left runs on: it is another user's
-	sigs    chan os.Signal
-	fence   chan time.Duration // the lease is over; nil without one
-	due     time.Time          // when all is killed; zero: not at all
-	asks    asking             // once all is to end
-	used    spent
-	shells  shells
-	after   afterPhase
+// runner is the state of an init while it runs a step.
+type runner struct {
+	dir         string
+	self        int
+	main        int
+	status      syscall.WaitStatus
+	ended       time.Time // of the command; zero while it runs
+	childless   bool      // no child is left
+	stopped     bool
+	fenced      bool
+	leftRunning bool // another user's leftover processes could not be killed
+	sigs        chan os.Signal
+	fence       chan time.Duration // receives the remaining grace when the lease expires; nil without a lease
+	killAt      time.Time          // when the process tree is killed; zero if not scheduled
+	termination termination        // set once the step is being stopped
+	used        reapedUsage
+	shells      shells
+	after       afterPhase
 }
 
 // run claims the step in dir, runs it and records its exit.
 func run(dir string, self Identity, sigs chan os.Signal, reply io.Writer) error {
-	k := &keeper{dir: dir, self: self.Pid, sigs: sigs}
+	k := &runner{dir: dir, self: self.Pid, sigs: sigs}
 	// Opened for both directions, a FIFO needs no reader. It stays open until the process ends.
 	if _, err := unix.Open(filepath.Join(dir, aliveFile), unix.O_RDWR|unix.O_CLOEXEC, 0); err != nil {
 		return fmt.Errorf("cannot open the FIFO in %s: %w", dir, err)
 	}
 	var spec Spec
-	if ok, err := readAtMost(dir, SpecFile, &spec, mostSpec); err != nil || !ok {
+	if ok, err := readAtMost(dir, SpecFile, &spec, maxSpecSize); err != nil || !ok {
 		return fmt.Errorf("cannot run the step in %s: no usable %s: %w", dir, SpecFile, err)
 	}
-	if mine, err := Claim(dir); err != nil || !mine {
+	if claimed, err := Claim(dir); err != nil || !claimed {
 		if err == nil {
 			_, err = io.WriteString(reply, replyTaken)
 		}
 		return err
 	}
-	// From here on every end is a record: the agent will not start another init.
-	exit, err := k.live(self, spec, reply)
+	// From here on every outcome must be recorded, because no other init can claim the step.
+	exit, err := k.runCommand(self, spec, reply)
 	if err != nil {
 		exit = Exit{Code: 126, Error: err.Error(), At: time.Now()}
 	}
@@ -158,21 +159,21 @@ func run(dir string, self Identity, sigs chan os.Signal, reply io.Writer) error 
 	return err
 }
 
-// live runs the command from start to end.
-func (k *keeper) live(id Identity, spec Spec, reply io.Writer) (Exit, error) {
-	id.Before = ownUse()
-	who, err := os.OpenFile(filepath.Join(k.dir, initFile), os.O_CREATE|os.O_WRONLY, 0o600)
+// runCommand runs the command and its after script, cleans up, and returns the exit record.
+func (k *runner) runCommand(id Identity, spec Spec, reply io.Writer) (Exit, error) {
+	id.Before = ownUsage()
+	idFile, err := os.OpenFile(filepath.Join(k.dir, initFile), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return Exit{}, fmt.Errorf("cannot record the init's identity: %w", err)
 	}
-	defer who.Close()
-	// Before there is anything to be found.
-	if err := json.NewEncoder(who).Encode(id); err != nil {
+	defer idFile.Close()
+	// Write the identity first, so that the agent can find the init once the command exists.
+	if err := json.NewEncoder(idFile).Encode(id); err != nil {
 		return Exit{}, fmt.Errorf("cannot record the init's identity: %w", err)
 	}
 	if spec.Lease != "" {
-		err := k.guard(spec.Lease)
-		if errors.Is(err, errOver) {
+		err := k.watchLease(spec.Lease)
+		if errors.Is(err, errLeaseExpired) {
 			return startFailure(spec, err), nil
 		}
 		if err != nil {
@@ -183,7 +184,7 @@ func (k *keeper) live(id Identity, spec Spec, reply io.Writer) (Exit, error) {
 	if err != nil {
 		return Exit{}, err
 	}
-	k.say(reserveExit(k.dir, 0o600))
+	k.logError(reserveExit(k.dir, 0o600))
 	out, err := k.start(spec)
 	if err != nil {
 		closeErr := log.close()
@@ -193,29 +194,29 @@ func (k *keeper) live(id Identity, spec Spec, reply io.Writer) (Exit, error) {
 	if p, err := stat(k.main); err == nil {
 		id.MainStart = p.start
 	}
-	if err := json.NewEncoder(who).Encode(id); err != nil {
+	if err := json.NewEncoder(idFile).Encode(id); err != nil {
 		// Only a sweep after this init was killed would need it.
 		fmt.Fprintln(os.Stderr, "slipway-init:", err)
 	}
 	_, _ = io.WriteString(reply, replyStarted)
 
-	out.keep(log)
-	k.watch()
-	k.runAfter(out.write[0], out.write[1], k.watch)
-	k.say(out.given())
-	k.clear()
-	if k.left {
-		log.append(record(nil, flagStderr, time.Now(), []byte("slipway: processes that the step started as another user, for example with sudo, are still running: the agent's user cannot stop them")))
+	out.startPumps(log)
+	k.supervise()
+	k.runAfter(out.write[0], out.write[1], k.supervise)
+	k.logError(out.closeWriters())
+	k.killLeftovers()
+	if k.leftRunning {
+		log.append(appendRecord(nil, flagStderr, time.Now(), []byte("slipway: processes that the step started as another user, for example with sudo, are still running: the agent's user cannot stop them")))
 	}
 	out.drain()
-	exit := k.exit(spec)
+	exit := k.exitRecord(spec)
 	err = log.close()
 	exit.Lost, exit.Untold, exit.Log = log.total, log.lost, log.off
 	return exit, err
 }
 
-// whoAmI returns the identity of this process.
-func whoAmI() (Identity, error) {
+// ownIdentity returns the identity of this process.
+func ownIdentity() (Identity, error) {
 	boot, err := BootID()
 	if err != nil {
 		return Identity{}, err
@@ -227,8 +228,8 @@ func whoAmI() (Identity, error) {
 	return Identity{Pid: os.Getpid(), Start: p.start, Boot: boot}, nil
 }
 
-// exit makes the record of a command that ended.
-func (k *keeper) exit(spec Spec) Exit {
+// exitRecord builds the record of a command that has exited.
+func (k *runner) exitRecord(spec Spec) Exit {
 	e := Exit{Code: k.status.ExitStatus(), Stopped: k.stopped, Fenced: k.fenced, At: k.ended}
 	if k.status.Signaled() {
 		e.Signal = int(k.status.Signal())
@@ -239,82 +240,83 @@ func (k *keeper) exit(spec Spec) Exit {
 	return e
 }
 
-// over reports whether the command has ended, and with it all that was told to: a shell dies
-// of the signal that the program it waits for cleans up after.
-func (k *keeper) over() bool {
+// finished reports whether the command has exited. After a stop it also requires that the other
+// processes have: a shell dies from the signal while its child is still cleaning up.
+func (k *runner) finished() bool {
 	cleaningUp := k.stopped && !k.after.killed && !k.after.running
-	awaitsRest := (cleaningUp || k.fenced) && !k.alone
+	awaitsRest := (cleaningUp || k.fenced) && !k.childless
 	return !k.ended.IsZero() && !awaitsRest
 }
 
-// watch returns once the step is over, or its grace and the command are.
-func (k *keeper) watch() {
+// supervise handles signals and lease expiry for a process step. It returns when the step has
+// finished, or when the command has exited and the grace period has passed.
+func (k *runner) supervise() {
 	timer := time.NewTimer(time.Hour)
 	timer.Stop()
 	defer timer.Stop()
-	if !k.due.IsZero() { // the after script has the rest of the grace period
-		timer.Reset(time.Until(k.due))
+	if !k.killAt.IsZero() { // the after script has the rest of the grace period
+		timer.Reset(time.Until(k.killAt))
 	}
 	for {
-		if k.reap(); k.over() {
+		if k.reap(); k.finished() {
 			return
 		}
 		select {
 		case sig := <-k.sigs:
 			if sig == unix.SIGTERM || sig == unix.SIGINT {
-				k.killIn(k.obey(), timer)
+				k.killIn(k.beginStop(), timer)
 			}
 		case grace := <-k.fence:
 			k.fenced = true
-			k.ask(unix.SIGTERM)
+			k.terminate(unix.SIGTERM)
 			k.killIn(grace, timer)
 		case <-k.after.overdue:
 			k.killCommand()
-		case <-k.asks.again:
-			k.say(k.asks.round(k.self))
+		case <-k.termination.nextScan:
+			k.logError(k.termination.scan(k.self))
 		case <-timer.C:
-			k.say(killTree(k.self))
+			k.logError(killTree(k.self))
 			if !k.ended.IsZero() {
-				return // what does not go is left to clear
+				return // killLeftovers handles any survivors
 			}
-			timer.Reset(10 * pause) // until it is gone
+			timer.Reset(10 * pollInterval) // repeat until the command has exited
 		}
 	}
 }
 
-// killIn sets the timer for the end of a grace; of several the first counts.
-func (k *keeper) killIn(grace time.Duration, timer *time.Timer) {
-	if at := time.Now().Add(grace); k.due.IsZero() || at.Before(k.due) {
-		k.due = at
+// killIn schedules the kill for the end of a grace period. The earliest deadline wins.
+func (k *runner) killIn(grace time.Duration, timer *time.Timer) {
+	if at := time.Now().Add(grace); k.killAt.IsZero() || at.Before(k.killAt) {
+		k.killAt = at
 		timer.Reset(grace)
 	}
 }
 
-// obey does the first half of a stop and returns the grace of the second.
-func (k *keeper) obey() time.Duration {
+// beginStop sends the signal that stop.json requests, and returns the grace period before the kill.
+func (k *runner) beginStop() time.Duration {
 	order := Order{Signal: int(unix.SIGTERM), Grace: defaultGrace}
 	if _, err := readJSON(k.dir, stopFile, &order); err != nil {
-		k.say(err)
+		k.logError(err)
 	}
 	k.stopped = true
 	if order.Signal == int(unix.SIGKILL) {
 		return 0
 	}
-	if k.after.admits(unix.Signal(order.Signal)) {
-		k.ask(unix.Signal(order.Signal))
+	if k.after.shouldForward(unix.Signal(order.Signal)) {
+		k.terminate(unix.Signal(order.Signal))
 	}
 	return order.Grace
 }
 
-// clear ends whatever the command left behind and returns once nothing is left. What is
-// another user's is left to itself where the step has ended by itself, or it never would;
-// who has told a step to end relies on that.
-func (k *keeper) clear() {
-	if k.reap(); k.alone {
+// killLeftovers terminates the processes that outlive the command, and waits for them. If the step
+// exited by itself, it gives up on those of another user, or the step would never finish. After a
+// stop or lease expiry it keeps waiting, because the agent relies on nothing running afterward.
+func (k *runner) killLeftovers() {
+	if k.reap(); k.childless {
 		return
 	}
-	_ = signalTree(k.self, unix.SIGTERM) // what does not hear it is killed
-	began, wait := time.Now(), 10*pause
+	_ = signalTree(k.self, unix.SIGTERM) // survivors are killed below
+	began, wait := time.Now(), 10*pollInterval
 	next := time.NewTimer(leftoverGrace)
 	defer next.Stop()
 	for {
@@ -322,22 +324,22 @@ func (k *keeper) clear() {
 		case <-k.sigs:
 		case <-next.C:
 			err := killTree(k.self)
-			if errors.Is(err, unix.EPERM) && !k.stopped && !k.fenced && time.Since(began) > strangerGrace {
-				k.left = true
+			if errors.Is(err, unix.EPERM) && !k.stopped && !k.fenced && time.Since(began) > otherUserGrace {
+				k.leftRunning = true
 				return
 			}
-			k.say(err)
+			k.logError(err)
 			wait = min(2*wait, time.Second)
 			next.Reset(wait)
 		}
-		if k.reap(); k.alone {
+		if k.reap(); k.childless {
 			return
 		}
 	}
 }
 
 // reap collects every child that ended, the command and adopted orphans alike.
-func (k *keeper) reap() {
+func (k *runner) reap() {
 	for {
 		var status syscall.WaitStatus
 		var used syscall.Rusage
@@ -345,7 +347,7 @@ func (k *keeper) reap() {
 		switch {
 		case errors.Is(err, syscall.EINTR):
 		case err != nil: // ECHILD
-			k.alone = true
+			k.childless = true
 			return
 		case pid == 0:
 			return
@@ -361,7 +363,7 @@ func (k *keeper) reap() {
 	}
 }
 
-func (k *keeper) say(err error) {
+func (k *runner) logError(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "slipway-init:", err)
 	}

@@ -12,19 +12,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// leaseFile lies in a step's folder, or in a folder that a container sees.
+// leaseFile is in a step's directory, or in one that is mounted into its container.
 const leaseFile = "lease"
 
-// Lease is until when a step may run without its agent hearing a coordinator.
-// Whoever keeps it is the agent; the init ends the step when it is not renewed,
-// for whatever reason: the agent may be cut off, killed or stopped in its tracks.
+// Lease limits how long a step may run while its agent has no contact with a coordinator. The agent
+// renews it and the init enforces it, so the step also stops if the agent is killed or frozen.
 type Lease struct {
-	Deadline time.Duration // of Boottime
+	Deadline time.Duration // on the Boottime clock
 	Grace    time.Duration // between SIGTERM at the deadline and SIGKILL
 }
 
-// WriteLease gives or renews the lease of the step whose lease lies in dir. A full disk
-// does not keep it from being renewed: that would end the step.
+// WriteLease creates or renews the lease in dir. Renewal works on a full disk, because failing
+// would stop the step.
 func WriteLease(dir string, l Lease) error {
 	// The init of a container runs as the image's user.
 	err := writeShared(dir, leaseFile, l)
@@ -34,10 +33,10 @@ func WriteLease(dir string, l Lease) error {
 	return err
 }
 
-// overwrite writes into the file that is there, which takes no room. Its reader may see
-// half of it: an init looks at its lease only at the end, long after it was renewed.
+// overwrite rewrites an existing file in place, which needs no disk space. The write is not atomic,
+// but an init rereads its lease only at the deadline, long after the renewal.
 func overwrite(dir, name string, v any) error {
-	f, err := openPlain(filepath.Join(dir, name), os.O_WRONLY)
+	f, err := openRegular(filepath.Join(dir, name), os.O_WRONLY)
 	if err != nil {
 		return fmt.Errorf("cannot write %s in %s: %w", name, dir, err)
 	}
@@ -61,7 +60,7 @@ func ReadLease(dir string) (l Lease, ok bool, err error) {
 	return l, ok, err
 }
 
-// LeasePath is where the lease in dir lies.
+// LeasePath returns the path of the lease in dir.
 func LeasePath(dir string) string { return filepath.Join(dir, leaseFile) }
 
 // Boottime is time since the host's boot, suspensions included; it is the same
@@ -69,26 +68,26 @@ func LeasePath(dir string) string { return filepath.Join(dir, leaseFile) }
 func Boottime() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
-		panic("no CLOCK_BOOTTIME: " + err.Error()) // every Linux of this century has it
+		panic("no CLOCK_BOOTTIME: " + err.Error()) // available since Linux 2.6.39
 	}
 	return time.Duration(ts.Nano())
 }
 
-// alarm is a timer of the clock that goes on while the host is suspended: it
-// rings at the moment of waking, where Go's own timers would first wait on.
-type alarm struct{ f *os.File }
+// bootTimer is a timer on CLOCK_BOOTTIME. If it expires while the host is suspended, it fires on
+// resume. Go's timers do not count suspended time.
+type bootTimer struct{ f *os.File }
 
-func newAlarm() (alarm, error) {
+func newBootTimer() (bootTimer, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
 	if err != nil {
-		return alarm{}, fmt.Errorf("cannot create a timer for the lease: %w", err)
+		return bootTimer{}, fmt.Errorf("cannot create a timer for the lease: %w", err)
 	}
-	return alarm{os.NewFile(uintptr(fd), "alarm")}, nil
+	return bootTimer{os.NewFile(uintptr(fd), "alarm")}, nil
 }
 
-// until returns at the time given, or soon when that is past.
-func (a alarm) until(at time.Duration) error {
-	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(max(int64(at), 1))} // 0 would be never
+// sleepUntil blocks until Boottime reaches at.
+func (a bootTimer) sleepUntil(at time.Duration) error {
+	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(max(int64(at), 1))} // 0 would disarm the timer
 	raw, err := a.f.SyscallConn()
 	if err != nil {
 		return err
@@ -106,38 +105,38 @@ func (a alarm) until(at time.Duration) error {
 	return err
 }
 
-// errOver is why a command does not start under a lease that has run out before.
-var errOver = errors.New("its lease expired")
+// errLeaseExpired means that the lease expired before the command could start.
+var errLeaseExpired = errors.New("its lease expired")
 
-// guard watches the lease in dir; k.fence receives once, when it has run out,
-// what is left of the grace. A lease that cannot be read is not renewed.
-func (k *keeper) guard(dir string) error {
+// watchLease monitors the lease in dir. When it expires, k.fence receives the remaining grace
+// period once. An unreadable lease counts as not renewed.
+func (k *runner) watchLease(dir string) error {
 	l, ok, err := ReadLease(dir)
 	if err != nil || !ok {
 		return fmt.Errorf("cannot run a step without a valid lease (lease present: %t): %w", ok, err)
 	}
 	if l.Deadline <= Boottime() {
-		return errOver
+		return errLeaseExpired
 	}
-	bell, err := newAlarm()
+	timer, err := newBootTimer()
 	if err != nil {
 		return err
 	}
 	k.fence = make(chan time.Duration, 1)
-	var task sync.WaitGroup // nobody waits: it lasts as long as the process
+	var task sync.WaitGroup // never awaited; it ends with the process
 	task.Go(func() {
 		for left := l.Deadline - Boottime(); left > 0; left = l.Deadline - Boottime() {
-			if err := bell.until(l.Deadline); err != nil {
-				k.say(fmt.Errorf("cannot set a timer for the lease, so it expires now: %w", err))
+			if err := timer.sleepUntil(l.Deadline); err != nil {
+				k.logError(fmt.Errorf("cannot set a timer for the lease, so it expires now: %w", err))
 				break
 			}
 			if next, ok, err := ReadLease(dir); err == nil && ok {
 				l = next
 			} else {
-				k.say(err)
+				k.logError(err)
 			}
 		}
-		// The host may have slept through the grace as well.
+		// The host may have been suspended during the grace period too.
 		k.fence <- max(0, min(l.Grace, l.Deadline+l.Grace-Boottime()))
 	})
 	return nil

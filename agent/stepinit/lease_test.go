@@ -17,8 +17,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// deaf ignores SIGTERM, has a daemon that does too, and tells when it is up.
-const deaf = `trap '' TERM; setsid sh -c "trap '' TERM; while :; do sleep 0.05; done" & echo up; while :; do sleep 0.05; done`
+// ignoreTermScript ignores SIGTERM, starts a daemon that does too, and prints "up".
+const ignoreTermScript = `trap '' TERM; setsid sh -c "trap '' TERM; while :; do sleep 0.05; done" & echo up; while :; do sleep 0.05; done`
 
 func lease(t *testing.T, dir string, left, grace time.Duration) {
 	t.Helper()
@@ -51,7 +51,7 @@ func TestLeaseOfProcess(t *testing.T) {
 	})
 	t.Run("over, deaf", func(t *testing.T) {
 		t.Parallel()
-		dir := leasedStep(t, 3*time.Second, 300*time.Millisecond, deaf)
+		dir := leasedStep(t, 3*time.Second, 300*time.Millisecond, ignoreTermScript)
 		began := Boottime()
 		spawn(t, dir)
 		e := finish(t, dir)
@@ -67,7 +67,7 @@ func TestLeaseOfProcess(t *testing.T) {
 		if e := finish(t, dir); e.Code != 0 || !e.Fenced {
 			t.Errorf("exit %+v, want 0, fenced", e)
 		}
-		if _, got := readAll(t, dir, 0); !slices.Contains(strings.Split(got, "\n"), "bye") { // the shell may tell of what was killed below it
+		if _, got := readAll(t, dir, 0); !slices.Contains(strings.Split(got, "\n"), "bye") { // the shell may also report killed children
 			t.Errorf("output %q", got)
 		}
 	})
@@ -98,7 +98,7 @@ func TestLeaseOfProcess(t *testing.T) {
 	})
 }
 
-// What is renewed while it runs lasts, and what is given up ends.
+// A step runs while its lease is renewed, and stops when it no longer is.
 func TestLeaseRenewed(t *testing.T) {
 	t.Parallel()
 	dir := leasedStep(t, 3*time.Second, 100*time.Millisecond, "while [ ! -e go ]; do sleep 0.05; done; exit 5")
@@ -113,8 +113,8 @@ func TestLeaseRenewed(t *testing.T) {
 	}
 }
 
-// open lets every user pass to a folder of the test.
-func open(t *testing.T, dir string) string {
+// makeAccessible lets every user reach a test directory.
+func makeAccessible(t *testing.T, dir string) string {
 	t.Helper()
 	for _, d := range []string{dir, filepath.Dir(dir)} {
 		if err := os.Chmod(d, 0o755); err != nil {
@@ -124,13 +124,12 @@ func open(t *testing.T, dir string) string {
 	return dir
 }
 
-// TestLeaseAndRecordOfPid1: the init of a container keeps the lease and the record
-// for any user, with nothing around it.
+// A container's init enforces the lease and writes the exit record as any user, without an agent.
 func TestLeaseAndRecordOfPid1(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)
 	program := build(t)
-	open(t, filepath.Dir(program))
+	makeAccessible(t, filepath.Dir(program))
 	for _, tt := range []struct {
 		name   string
 		left   time.Duration
@@ -141,7 +140,7 @@ func TestLeaseAndRecordOfPid1(t *testing.T) {
 	}{
 		{"exit", time.Minute, "exit 3", 0, 3, Exit{Code: 3}},
 		{"its own signal", time.Minute, "kill -KILL $$", 0, 137, Exit{Code: 137, Signal: 9}},
-		{"over, deaf", 3 * time.Second, deaf, 0, 137, Exit{Code: 137, Signal: 9, Fenced: true}},
+		{"over, deaf", 3 * time.Second, ignoreTermScript, 0, 137, Exit{Code: 137, Signal: 9, Fenced: true}},
 		{"over, polite", 3 * time.Second, "trap 'exit 0' TERM; while :; do sleep 0.05; done", 0, 0, Exit{Fenced: true}},
 		{"over before the start", -time.Minute, "exit 0", 0, 126, Exit{Code: 126, Fenced: true, Error: `cannot start "/bin/sh": its lease expired`}},
 		{"told", time.Minute, "trap 'exit 0' TERM; echo up; while :; do sleep 0.05; done", unix.SIGTERM, 0, Exit{Stopped: true}},
@@ -149,7 +148,7 @@ func TestLeaseAndRecordOfPid1(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			dir, record := open(t, t.TempDir()), open(t, t.TempDir())
+			dir, record := makeAccessible(t, t.TempDir()), makeAccessible(t, t.TempDir())
 			lease(t, dir, tt.left, 300*time.Millisecond)
 			if err := os.Chmod(record, 0o1777); err != nil {
 				t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// outputs are the pipes from a command to its spool: standard output, and error.
+// outputs are the stdout and stderr pipes from a command to its spool.
 type outputs struct {
 	read  [2]output
 	write [2]*os.File
@@ -28,63 +28,64 @@ func newOutputs() (*outputs, error) {
 	return &o, nil
 }
 
-// given lets go of the ends that the command has by now.
-func (o *outputs) given() error { return errors.Join(o.write[0].Close(), o.write[1].Close()) }
+// closeWriters closes the init's write ends, so that the pipes reach EOF when the step's processes exit.
+func (o *outputs) closeWriters() error { return errors.Join(o.write[0].Close(), o.write[1].Close()) }
 
-// keep writes what comes into the spool.
-func (o *outputs) keep(log *spool) {
+// startPumps copies both pipes to the spool in the background.
+func (o *outputs) startPumps(log *spool) {
 	o.pumps.Go(func() { pump(&o.read[0], 0, log) })
 	o.pumps.Go(func() { pump(&o.read[1], flagStderr, log) })
 }
 
-// quiet is how long the end of a line is waited for before what there is of it is logged: a
-// prompt has none. It doubles with each part, up to mostQuiet: a row of dots is not to become
-// as many parts.
+// A line without a newline, such as a prompt, is logged as a partial record after minPartialWait.
+// The wait doubles with each part, up to maxPartialWait, so that a row of progress dots does not
+// become one record per dot.
 const (
-	quiet     = 100 * time.Millisecond
-	mostQuiet = 10 * time.Second
+	minPartialWait = 100 * time.Millisecond
+	maxPartialWait = 10 * time.Second
 )
 
-// errQuiet says that the rest of a line does not come yet.
-var errQuiet = errors.New("the log record was only partly written")
+// errPartialTimeout means that the rest of a line has not arrived in time.
+var errPartialTimeout = errors.New("the log record was only partly written")
 
-// output reads a pipe to its end, or until its time is up, and then what lies in it at
-// that moment: a disk may have held up the reader for longer than that.
+// output reads a pipe until EOF or the drain deadline. At that deadline it still returns the data
+// buffered in the pipe, because a slow disk may have delayed the reader.
 type output struct {
 	pipe *os.File
-	rest io.Reader // once the time is up
+	rest io.Reader // the buffered data, after the drain deadline
 
-	mu  sync.Mutex
-	end time.Time // when its time is up; zero: it has all the time
-	set time.Time // the pipe's deadline
+	mu       sync.Mutex
+	drainBy  time.Time // zero until draining starts
+	deadline time.Time // the pipe's deadline
 }
 
-// wait has the next Read return errQuiet from a moment on; zero: never.
-func (o *output) wait(until time.Time) {
+// setPartialDeadline makes Read return errPartialTimeout if no data arrives before until. Zero
+// disables that.
+func (o *output) setPartialDeadline(until time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if !o.end.IsZero() && (until.IsZero() || o.end.Before(until)) {
-		until = o.end
+	if !o.drainBy.IsZero() && (until.IsZero() || o.drainBy.Before(until)) {
+		until = o.drainBy
 	}
-	if !until.Equal(o.set) {
-		o.set = until
-		_ = o.pipe.SetReadDeadline(until) // it fails on a closed pipe alone, as the Read will
+	if !until.Equal(o.deadline) {
+		o.deadline = until
+		_ = o.pipe.SetReadDeadline(until) // fails only on a closed pipe, which Read reports
 	}
 }
 
-// last gives the output until a moment.
-func (o *output) last(end time.Time) {
+// setDrainDeadline sets the time after which Read stops waiting for more data.
+func (o *output) setDrainDeadline(end time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.end, o.set = end, end
+	o.drainBy, o.deadline = end, end
 	_ = o.pipe.SetReadDeadline(end)
 }
 
-// over reports whether the time is up.
-func (o *output) over() bool {
+// drainExpired reports whether the drain deadline has passed.
+func (o *output) drainExpired() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return !o.end.IsZero() && !time.Now().Before(o.end)
+	return !o.drainBy.IsZero() && !time.Now().Before(o.drainBy)
 }
 
 func (o *output) Read(b []byte) (int, error) {
@@ -95,23 +96,23 @@ func (o *output) Read(b []byte) (int, error) {
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		return n, err
 	}
-	waiting, err := o.waiting()
-	if !o.over() {
-		if waiting == 0 || err != nil {
-			return 0, errQuiet
+	buffered, err := o.buffered()
+	if !o.drainExpired() {
+		if buffered == 0 || err != nil {
+			return 0, errPartialTimeout
 		}
-		o.wait(time.Time{}) // it was this process that did nothing
+		o.setPartialDeadline(time.Time{}) // data is waiting: the init was slow, not the step
 		return o.Read(b)
 	}
 	if err = errors.Join(err, o.pipe.SetReadDeadline(time.Time{})); err != nil {
 		return 0, err
 	}
-	o.rest = io.LimitReader(o.pipe, int64(waiting))
+	o.rest = io.LimitReader(o.pipe, int64(buffered))
 	return o.rest.Read(b)
 }
 
-// waiting is how many bytes lie in the pipe.
-func (o *output) waiting() (n int, err error) {
+// buffered returns the number of unread bytes in the pipe.
+func (o *output) buffered() (n int, err error) {
 	raw, err := o.pipe.SyscallConn()
 	if err != nil {
 		return 0, err
@@ -120,11 +121,11 @@ func (o *output) waiting() (n int, err error) {
 	return n, errors.Join(err, ctlErr)
 }
 
-// drain returns once all is in the spool. The tree is gone by now, so that the
-// bound only matters where a stranger holds a pipe.
+// drain waits until all output is in the spool. The step's processes have exited, so drainGrace
+// matters only if another process holds a pipe open.
 func (o *outputs) drain() {
 	for i := range o.read {
-		o.read[i].last(time.Now().Add(drainGrace))
+		o.read[i].setDrainDeadline(time.Now().Add(drainGrace))
 	}
 	o.pumps.Wait()
 	for i := range o.read {

@@ -8,27 +8,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PauseVerb is the only argument of an init that holds a container open and does
-// nothing: steps join its network.
+// PauseVerb is the subcommand that only keeps a container running, so that steps can join its network.
 const PauseVerb = "pause"
 
-// DeleteVerb has an init delete the folder of its second argument: as root of a container it
-// can delete what steps have left as root, for an agent that is somebody else.
+// DeleteVerb is the subcommand that deletes the directory in the second argument. It runs as root
+// in a container, to remove files that a non-root agent cannot.
 const DeleteVerb = "delete"
 
-// SpeaksVerb asks an init, by the second argument, whether it is of this Protocol: it
-// ends with 0 then. One that may be of another version is asked before it is used.
+// SpeaksVerb is the version check: the init exits with 0 if the second argument equals its
+// Protocol. The agent runs it before using an init that may be of another version.
 const (
 	SpeaksVerb = "speaks"
-	Protocol   = "9" // counts the changes of Pid1's options and of the verbs
+	Protocol   = "9" // increment when Pid1's options or the subcommands change
 )
 
-// Pause waits until it is asked to end. As pid 1 it needs a handler for what
-// shall end it.
+// Pause blocks until a termination signal arrives. It installs handlers because pid 1 receives no
+// signals without them.
 func Pause() {
 	runtime.GOMAXPROCS(1)
-	takeName()
-	over := make(chan os.Signal, 1)
-	signal.Notify(over, unix.SIGTERM, unix.SIGINT, unix.SIGQUIT)
-	<-over
+	setProcessName()
+	stop := make(chan os.Signal, 1)
+	signal.Notify(stop, unix.SIGTERM, unix.SIGINT, unix.SIGQUIT)
+	<-stop
 }

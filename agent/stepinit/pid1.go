@@ -16,31 +16,30 @@ import (
 )
 
 const (
-	// ExecVerb is the first argument of an init that is pid 1 of a container; the
-	// second is `--`, and the command follows.
+	// ExecVerb is the subcommand for pid 1 of a container. Options, `--` and the command follow;
+	// see Pid1.Args.
 	ExecVerb = "exec"
-	// HeldVerb is what such an init becomes by Hide; the second argument is the
-	// descriptor of a file that holds the command.
+	// HeldVerb is the subcommand that Hide re-executes the init with. The second argument is the
+	// descriptor of a file that holds the original arguments.
 	HeldVerb = "held"
-	// Unstarted begins the line on the standard error of such an init whose
-	// command could not be started.
+	// Unstarted is the prefix of the init's stderr line if it cannot start the command.
 	Unstarted = "slipway-init: cannot start "
-	// ExecUnusable is the exit code of an init that is given no command: what does
-	// not answer so cannot be pid 1.
+	// ExecUnusable is the exit code of ExecVerb without a command, or after PreventStart. A binary
+	// that responds differently cannot serve as pid 1.
 	ExecUnusable = 126
 )
 
 // Pid1 is the command line of an init in a container.
 type Pid1 struct {
-	Record string // folder for the exit record, writable for any user; empty keeps none
-	Log    string // folder for the spool of the output (MakeLog); empty leaves the output to the engine
-	Lease  string // folder that holds the lease; empty is no lease
+	Record string // world-writable directory for the exit record; empty writes none
+	Log    string // directory of the spool (MakeLog); empty leaves the output to the engine
+	Lease  string // directory of the lease; empty means no lease
 	// EnvFile holds secret variables (WriteEnv), which the engine must not store; may be empty.
 	EnvFile string
 	Argv    []string
 }
 
-// Args are the arguments of slipway-init for it.
+// Args returns the arguments of slipway-init for p.
 func (p Pid1) Args() []string {
 	args := []string{ExecVerb}
 	if p.Record != "" {
@@ -60,7 +59,7 @@ func (p Pid1) Args() []string {
 
 const logOption = "--log="
 
-// KeepsLog tells whether a command line that Args gave makes the init keep the output.
+// KeepsLog reports whether arguments from Args make the init write the output to a spool.
 func KeepsLog(args []string) bool {
 	for _, arg := range args {
 		if arg == "--" {
@@ -73,7 +72,7 @@ func KeepsLog(args []string) bool {
 	return false
 }
 
-// parsePid1 reads what Args gives, behind the verb.
+// parsePid1 parses the result of Args, without the subcommand.
 func parsePid1(args []string) (p Pid1, err error) {
 	for i, arg := range args {
 		key, value, _ := strings.Cut(arg, "=")
@@ -96,51 +95,50 @@ func parsePid1(args []string) (p Pid1, err error) {
 	return p, errors.New("cannot find the command: it must follow `--`")
 }
 
-// Exec runs the command of args, which are those of Pid1 behind the verb, as the
-// only child of a container's pid 1, which it is, and returns the exit code: the
-// child's, 128 + signal when a signal ended it, 127 or 126 when it cannot be
-// started. What the child leaves behind is killed, by the kernel at the latest.
+// Exec runs a command as the child of a container's pid 1. args are those of Pid1.Args without the
+// subcommand. It returns the child's exit code, 128 + the signal that killed it, or 127 or 126 if
+// it cannot be started. Leftover processes are killed, by the kernel at the latest.
 //
-// The kernel keeps from a pid 1 every signal that it has no handler for, even its
-// own SIGSEGV, and makes it the parent of all orphans; no shell expects either.
+// The command is not pid 1 itself because the kernel drops signals that pid 1 does not handle, even
+// a SIGSEGV that it sends to itself, and reparents all orphans to it. Shells expect neither.
 func Exec(args []string) int {
 	// Threads count against the step's limit of processes.
 	runtime.GOMAXPROCS(1)
-	takeName()
-	k := &keeper{self: os.Getpid(), sigs: make(chan os.Signal, 64)}
+	setProcessName()
+	k := &runner{self: os.Getpid(), sigs: make(chan os.Signal, 64)}
 	signal.Notify(k.sigs, catchable()...)
-	takeThreads()
+	reserveThreads()
 	p, err := parsePid1(args)
 	if err != nil {
-		k.say(err)
+		k.logError(err)
 		return ExecUnusable
 	}
 	if p.Record != "" && !ClaimStart(p.Record) {
-		k.say(errors.New("the agent has given up this step"))
+		k.logError(errors.New("the agent has given up this step"))
 		return ExecUnusable
 	}
 	if p.Record != "" {
-		k.say(reserveExit(p.Record, 0o644))
+		k.logError(reserveExit(p.Record, 0o644))
 	}
 	e := k.exec(p)
 	if e.Error != "" {
 		fmt.Fprintln(os.Stderr, "slipway-init:", e.Error)
 	}
 	if p.Record != "" {
-		// The engine has the exit code too; it knows nothing of the rest.
-		k.say(writeExit(p.Record, e, 0o644))
+		// The engine knows the exit code, but not the record's other fields.
+		k.logError(writeExit(p.Record, e, 0o644))
 	}
 	return e.Code
 }
 
-func (k *keeper) exec(p Pid1) Exit {
+func (k *runner) exec(p Pid1) Exit {
 	if k.self != 1 {
-		// Under an init of the engine's, or by hand.
-		k.say(unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
+		// The init was started by the engine's own init, or manually.
+		k.logError(unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
 	}
 	dir, err := os.Getwd()
 	if err != nil {
-		dir = "." // only relative folders in PATH need it
+		dir = "." // needed only for relative entries in PATH
 	}
 	spec := Spec{Argv: p.Argv, Dir: dir}
 	if spec.Env, err = AddEnv(os.Environ(), p.EnvFile); err != nil {
@@ -150,7 +148,7 @@ func (k *keeper) exec(p Pid1) Exit {
 	var warnings string
 	spec.Env, warnings = withToolCaches(spec)
 	if p.Lease != "" {
-		if err := k.guard(p.Lease); err != nil {
+		if err := k.watchLease(p.Lease); err != nil {
 			return startFailure(spec, err)
 		}
 	}
@@ -172,14 +170,14 @@ func (k *keeper) exec(p Pid1) Exit {
 	if k.main, err = syscall.ForkExec(path, spec.Argv, attr); err != nil {
 		return startFailure(spec, err)
 	}
-	k.tend()
-	k.runAfter(os.Stdout, os.Stderr, k.tend)
-	k.finish()
-	return k.exit(spec)
+	k.superviseContainer()
+	k.runAfter(os.Stdout, os.Stderr, k.superviseContainer)
+	k.killAndReap()
+	return k.exitRecord(spec)
 }
 
-// execLogged keeps the command's output, of which the engine then sees nothing.
-func (k *keeper) execLogged(p Pid1, path string, attr *syscall.ProcAttr, spec Spec, warnings string) Exit {
+// execLogged runs the command with its output going to the spool instead of the engine.
+func (k *runner) execLogged(p Pid1, path string, attr *syscall.ProcAttr, spec Spec, warnings string) Exit {
 	log, err := newSpool(p.Log)
 	if err != nil {
 		return startFailure(spec, err)
@@ -192,45 +190,46 @@ func (k *keeper) execLogged(p Pid1, path string, attr *syscall.ProcAttr, spec Sp
 	attr.Files[1], attr.Files[2] = out.write[0].Fd(), out.write[1].Fd()
 	k.main, err = syscall.ForkExec(path, spec.Argv, attr)
 	if err != nil {
-		k.say(log.close())
+		k.logError(log.close())
 		return startFailure(spec, err)
 	}
-	out.keep(log)
-	fmt.Fprintln(os.Stderr, elsewhere())
-	k.tend()
-	k.runAfter(out.write[0], out.write[1], k.tend)
-	k.say(out.given())
-	k.finish()
+	out.startPumps(log)
+	fmt.Fprintln(os.Stderr, logLocationHint())
+	k.superviseContainer()
+	k.runAfter(out.write[0], out.write[1], k.superviseContainer)
+	k.logError(out.closeWriters())
+	k.killAndReap()
 	out.drain()
-	e := k.exit(spec)
-	k.say(log.close())
+	e := k.exitRecord(spec)
+	k.logError(log.close())
 	e.Lost, e.Untold, e.Log = log.total, log.lost, log.off
 	return e
 }
 
-// elsewhere is for who looks into the engine's log.
-func elsewhere() string {
+// logLocationHint returns the line that points readers of `docker logs` to the step's output.
+func logLocationHint() string {
 	return fmt.Sprintf("slipway-init: the output of this step is not here; `slipway logs %s/%s` shows it", os.Getenv("SLIPWAY_RUN_ID"), os.Getenv("SLIPWAY_STEP"))
 }
 
 // ownCgroups are where a container sees the control group that it is in.
 var ownCgroups = []string{"/sys/fs/cgroup/memory", "/sys/fs/cgroup"}
 
-// tend returns once the step is over, or has to be. Who stops a container kills it after
-// the grace.
-func (k *keeper) tend() {
+// superviseContainer forwards signals until the step has finished, or the grace period of an
+// expired lease has passed. A stop signal sets no timer, because its sender kills the container
+// after the grace period.
+func (k *runner) superviseContainer() {
 	timer := time.NewTimer(time.Hour)
 	timer.Stop()
 	defer timer.Stop()
 	for {
-		if k.reap(); k.over() {
+		if k.reap(); k.finished() {
 			return
 		}
 		select {
 		case got := <-k.sigs:
 			if sig, ok := got.(syscall.Signal); ok && sig != unix.SIGCHLD {
-				k.stopped = k.stopped || ends(sig)
-				if k.after.admits(sig) {
+				k.stopped = k.stopped || isStopSignal(sig)
+				if k.after.shouldForward(sig) {
 					k.forward(sig)
 				}
 			}
@@ -240,45 +239,44 @@ func (k *keeper) tend() {
 			k.killIn(grace, timer)
 		case <-k.after.overdue:
 			k.killCommand()
-		case <-k.asks.again:
-			k.say(k.asks.round(k.self))
+		case <-k.termination.nextScan:
+			k.logError(k.termination.scan(k.self))
 		case <-timer.C:
 			return
 		}
 	}
 }
 
-// finish kills what is left and collects it, so that the record counts it too. What
-// does not go in time the kernel takes, with this process.
-func (k *keeper) finish() {
-	end := time.NewTimer(finishGrace)
+// killAndReap kills and reaps the remaining processes, so that the record includes their usage. Any
+// that outlast reapTimeout are left to the kernel when pid 1 exits.
+func (k *runner) killAndReap() {
+	end := time.NewTimer(reapTimeout)
 	defer end.Stop()
 	defer func() {
-		if k.ended.IsZero() { // it hangs in the kernel; the signal is on its way
+		if k.ended.IsZero() { // the command is stuck in the kernel with SIGKILL pending
 			k.status, k.ended = syscall.WaitStatus(unix.SIGKILL), time.Now()
 		}
 	}()
-	for k.reap(); !k.alone; k.reap() {
+	for k.reap(); !k.childless; k.reap() {
 		if k.self == 1 {
 			_ = unix.Kill(-1, unix.SIGKILL)
 		} else {
-			k.say(killTree(k.self))
+			k.logError(killTree(k.self))
 		}
 		select {
 		case <-k.sigs:
-		case <-time.After(10 * pause): // somebody may have forked meanwhile
+		case <-time.After(10 * pollInterval): // a process may have forked since the kill
 		case <-end.C:
 			return
 		}
 	}
 }
 
-// finishGrace is how long what was killed may take to go.
-const finishGrace = 2 * time.Second
+// reapTimeout limits the wait for killed processes.
+const reapTimeout = 2 * time.Second
 
-// Hide starts this program once more, with its arguments in a file: who looks for the
-// command by its words (ps, pkill -f) finds it once, and does not hit pid 1. It
-// returns only when that cannot be done, which matters little.
+// Hide re-executes the init with its arguments in a memory file, so that ps and `pkill -f` match
+// the step's command but not pid 1. It returns only on failure, which the caller can ignore.
 func Hide(argv []string) {
 	fd, err := unix.MemfdCreate("command", 0)
 	if err != nil {
@@ -291,7 +289,7 @@ func Hide(argv []string) {
 	_ = f.Close()
 }
 
-// Held returns what Hide put away.
+// Held returns the arguments that Hide stored in a descriptor.
 func Held(descriptor string) ([]string, error) {
 	fd, err := strconv.Atoi(descriptor)
 	if err != nil {
@@ -302,23 +300,22 @@ func Held(descriptor string) ([]string, error) {
 	return strings.Split(string(b), "\x00"), errors.Join(err, f.Close())
 }
 
-// forward hands a signal on: one that asks for the end to all that runs, others to the
-// command.
-func (k *keeper) forward(sig syscall.Signal) {
-	if ends(sig) {
-		k.ask(sig)
+// forward sends a stop signal to the process tree, and any other signal only to the command.
+func (k *runner) forward(sig syscall.Signal) {
+	if isStopSignal(sig) {
+		k.terminate(sig)
 		return
 	}
 	_ = unix.Kill(k.main, sig)
 }
 
-// ends tells the signals that ask for the end.
-func ends(sig syscall.Signal) bool {
+// isStopSignal reports whether sig requests termination.
+func isStopSignal(sig syscall.Signal) bool {
 	return sig == unix.SIGTERM || sig == unix.SIGINT || sig == unix.SIGHUP || sig == unix.SIGQUIT
 }
 
-// catchable lists the signals that can be handed on. SIGURG cannot: Go's runtime
-// sends it to itself all the time.
+// catchable lists the signals that can be forwarded. It omits SIGURG, which the Go runtime uses for
+// preemption.
 func catchable() []os.Signal {
 	var all []os.Signal
 	for sig := unix.Signal(1); sig <= 64; sig++ {

@@ -19,15 +19,15 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// ended is how a command below a pid 1 ended.
-type ended struct {
+// pid1Result is the outcome of a command run by underPid1.
+type pid1Result struct {
 	code     int
 	out, err string
 }
 
-// underPid1 runs argv below the program as pid 1 of a namespace (or an ordinary
-// process) and sends sig once the command has said that it is up.
-func underPid1(t *testing.T, program string, alone bool, sig unix.Signal, argv ...string) ended {
+// underPid1 runs argv under the init, which is pid 1 of a new namespace if alone is set. It sends
+// sig once the command reports that it is up.
+func underPid1(t *testing.T, program string, alone bool, sig unix.Signal, argv ...string) pid1Result {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -54,8 +54,8 @@ func underPid1(t *testing.T, program string, alone bool, sig unix.Signal, argv .
 			t.Error(err)
 		}
 	}
-	defer context.AfterFunc(ctx, func() { _ = out.Close() })() // what outlives the program may hold it
-	// To its end, which comes when nothing is left that holds it.
+	defer context.AfterFunc(ctx, func() { _ = out.Close() })() // a leftover process may hold it open
+	// EOF arrives once no process holds the pipe.
 	rest, err := io.ReadAll(in)
 	if err != nil {
 		t.Error(err)
@@ -67,7 +67,7 @@ func underPid1(t *testing.T, program string, alone bool, sig unix.Signal, argv .
 	if ctx.Err() != nil {
 		t.Errorf("it did not end")
 	}
-	return ended{cmd.ProcessState.ExitCode(), string(rest), said.String()}
+	return pid1Result{cmd.ProcessState.ExitCode(), string(rest), said.String()}
 }
 
 func TestExec(t *testing.T) {
@@ -84,44 +84,44 @@ func TestExec(t *testing.T) {
 		name string
 		sig  unix.Signal
 		argv []string
-		want ended
+		want pid1Result
 	}{
-		{"0", 0, sh("exit 0"), ended{}},
-		{"3", 0, sh("echo out; echo err >&2; exit 3"), ended{3, "out\n", "err\n"}},
-		{"no such program", 0, []string{"slipway-no-such"}, ended{code: 127, err: Unstarted}},
-		{"no such path", 0, []string{"/no/such", "x"}, ended{code: 127, err: Unstarted + `"/no/such": `}},
-		{"no program", 0, []string{text}, ended{code: 126, err: Unstarted}},
-		{"its own SIGSEGV", 0, sh("kill -SEGV $$"), ended{code: 139}},
-		{"its own SIGKILL", 0, sh("kill -KILL $$"), ended{code: 137}},
-		{"leader of session and group", 0, sh("trap 'exit 4' USR1; kill -USR1 0; exit 5"), ended{code: 4}},
-		{"a shell that waits", unix.SIGTERM, sh("echo up; sleep 300; echo no"), ended{code: 143}},
-		{"a shell that is forking", unix.SIGTERM, sh("echo up; while :; do sleep 300 & [ $((i += 1)) -lt 200 ] || wait; done"), ended{code: 143}},
-		{"interrupt", unix.SIGINT, sh("trap 'echo told; exit 6' INT; echo up; " + loop), ended{6, "told\n", ""}},
-		{"another signal is the command's", unix.SIGUSR1, sh("trap 'echo told; exit 7' USR1; echo up; " + loop), ended{7, "told\n", ""}},
-		{"deaf", unix.SIGTERM, sh("trap '' TERM; echo up; sleep 1; exit 8"), ended{code: 8}},
+		{"0", 0, sh("exit 0"), pid1Result{}},
+		{"3", 0, sh("echo out; echo err >&2; exit 3"), pid1Result{3, "out\n", "err\n"}},
+		{"no such program", 0, []string{"slipway-no-such"}, pid1Result{code: 127, err: Unstarted}},
+		{"no such path", 0, []string{"/no/such", "x"}, pid1Result{code: 127, err: Unstarted + `"/no/such": `}},
+		{"no program", 0, []string{text}, pid1Result{code: 126, err: Unstarted}},
+		{"its own SIGSEGV", 0, sh("kill -SEGV $$"), pid1Result{code: 139}},
+		{"its own SIGKILL", 0, sh("kill -KILL $$"), pid1Result{code: 137}},
+		{"leader of session and group", 0, sh("trap 'exit 4' USR1; kill -USR1 0; exit 5"), pid1Result{code: 4}},
+		{"a shell that waits", unix.SIGTERM, sh("echo up; sleep 300; echo no"), pid1Result{code: 143}},
+		{"a shell that is forking", unix.SIGTERM, sh("echo up; while :; do sleep 300 & [ $((i += 1)) -lt 200 ] || wait; done"), pid1Result{code: 143}},
+		{"interrupt", unix.SIGINT, sh("trap 'echo told; exit 6' INT; echo up; " + loop), pid1Result{6, "told\n", ""}},
+		{"another signal is the command's", unix.SIGUSR1, sh("trap 'echo told; exit 7' USR1; echo up; " + loop), pid1Result{7, "told\n", ""}},
+		{"deaf", unix.SIGTERM, sh("trap '' TERM; echo up; sleep 1; exit 8"), pid1Result{code: 8}},
 		{
 			"grandchildren hear it", unix.SIGTERM,
 			sh(`trap 'wait; exit 9' TERM; setsid sh -c "trap 'echo told; exit' TERM; echo up; ` + loop + `" & wait; exit 1`),
-			ended{9, "told\n", ""},
+			pid1Result{9, "told\n", ""},
 		},
 		{
 			"who catches it cares for its own", unix.SIGTERM,
 			[]string{"/usr/bin/perl", "-e", `$| = 1; $SIG{TERM} = sub { $told = 1 }; print "up\n"; system("sleep 1; echo done"); exit($told ? 11 : 12)`},
-			ended{11, "done\n", ""},
+			pid1Result{11, "done\n", ""},
 		},
 		{
 			"what it leaves hears it then", unix.SIGTERM,
 			[]string{"/usr/bin/perl", "-e", `$SIG{TERM} = sub { exit 13 }; fork or exec "/bin/sh", "-c", q(trap "echo told; exit" TERM; echo up; ` + loop + `); sleep 1 while 1`},
-			ended{13, "told\n", ""},
+			pid1Result{13, "told\n", ""},
 		},
-		{"orphans are reaped", 0, sh("p=$(sleep 0 >&2 & echo $!); while kill -0 $p; do sleep 0.01; done 2>/dev/null; exit 10"), ended{code: 10}},
+		{"orphans are reaped", 0, sh("p=$(sleep 0 >&2 & echo $!); while kill -0 $p; do sleep 0.01; done 2>/dev/null; exit 10"), pid1Result{code: 10}},
 	} {
 		for _, alone := range []bool{true, false} {
 			name := tt.name
 			if !alone {
 				name += ", not pid 1"
 			} else if tt.argv[0] == "/usr/bin/perl" {
-				continue // this pid 1 has the /proc of others, and tells all in one go
+				continue // this pid 1 sees another namespace's /proc, so it signals all processes together
 			}
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
@@ -129,7 +129,7 @@ func TestExec(t *testing.T) {
 				if tt.want.err != "" && strings.HasPrefix(got.err, tt.want.err) {
 					got.err = tt.want.err
 				}
-				// Shells tell of what was killed below them.
+				// Shells report their killed children.
 				if tt.sig != 0 {
 					got.err = ""
 				}

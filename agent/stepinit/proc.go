@@ -11,15 +11,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// process is one line of /proc.
+// process holds fields of /proc/PID/stat.
 type process struct {
 	pid, parent, session int
 	state                byte
 	start                uint64 // clock ticks since boot
 }
 
-// stat reads /proc/PID/stat. The command's name stands in parentheses and may
-// hold anything, so fields are counted from the last one.
+// stat reads /proc/PID/stat. The command name is in parentheses and may contain any character, so
+// fields are counted from the last ')'.
 func stat(pid int) (process, error) {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
@@ -37,7 +37,7 @@ func stat(pid int) (process, error) {
 	return p, errors.Join(errs[:]...)
 }
 
-// processes lists what runs; whatever ends meanwhile is left out.
+// processes lists the live processes. It omits zombies and those that exit during the scan.
 func processes() ([]process, error) {
 	d, err := os.Open("/proc")
 	if err != nil {
@@ -60,8 +60,8 @@ func processes() ([]process, error) {
 	return out, nil
 }
 
-// descendants lists all that descends from root. Since root is a subreaper,
-// nothing leaves the tree: not by setsid, not by a double fork.
+// descendants lists the descendants of root. Because root is a subreaper, neither setsid nor a
+// double fork takes a process out of its tree.
 func descendants(root int) ([]int, error) {
 	all, err := processes()
 	if err != nil {
@@ -94,8 +94,8 @@ func signalTree(root int, sig unix.Signal) error {
 	return errors.Join(errs...)
 }
 
-// killTree ends every descendant of root. They are stopped first, round after
-// round until a round finds nobody new: what is stopped cannot fork any more.
+// killTree kills every descendant of root. It first sends SIGSTOP until a scan finds no new
+// process, so that none can escape by forking.
 func killTree(root int) error {
 	known := map[int]bool{}
 	for round := 0; round < 100; round++ {
@@ -134,7 +134,7 @@ func Sweep(id Identity, cgroups []string) (int, error) {
 		}
 		for _, p := range all {
 			if p.pid == id.Main && p.start != id.MainStart {
-				clear(pids) // the number is a stranger's now, and so is the session
+				clear(pids) // the PID was reused, so the session is unrelated
 				break
 			}
 			if p.session == id.Main {
@@ -175,7 +175,7 @@ func signalInit(id Identity) error {
 	case err != nil:
 		return fmt.Errorf("cannot reach init %d: %w", id.Pid, err)
 	}
-	// The descriptor pins whoever has the pid now; is it still the init?
+	// The pidfd pins the process that has the PID now. Check that it is still the init.
 	p, err := stat(id.Pid)
 	if err == nil && p.start == id.Start {
 		err = unix.PidfdSendSignal(fd, unix.SIGTERM, nil, 0)
@@ -186,5 +186,5 @@ func signalInit(id Identity) error {
 	return errors.Join(err, unix.Close(fd))
 }
 
-// pause is the wait between two looks at something that no event announces.
-const pause = 5 * time.Millisecond
+// pollInterval is the delay between checks of a condition that has no notification.
+const pollInterval = 5 * time.Millisecond

@@ -16,7 +16,7 @@ func Renew(dir string) error {
 	if err != nil {
 		return err
 	}
-	gone, err := w.look()
+	gone, err := w.checkGone()
 	if err = errors.Join(err, w.Close()); err != nil {
 		return err
 	}

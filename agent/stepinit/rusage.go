@@ -7,35 +7,35 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// blockUnit is what the kernel counts block I/O in, whatever the device's blocks.
+// blockUnit is the kernel's unit for block I/O, regardless of the device's block size.
 const blockUnit = 512
 
-// spent is what the processes of a step have used that its init has reaped, and those
-// that they had reaped. Whose parent ignores SIGCHLD is reaped by nobody, and is
-// missing: the figures are a floor.
-type spent struct {
-	cpu           time.Duration
-	rss           int64 // KiB
-	blocks, wrote int64
+// reapedUsage sums the resource usage of the processes that the init has reaped, including those
+// that they reaped. It is a lower bound: children of a process that ignores SIGCHLD are never
+// counted.
+type reapedUsage struct {
+	cpu                       time.Duration
+	rss                       int64 // KiB
+	readBlocks, writtenBlocks int64
 }
 
-func (s *spent) add(ru syscall.Rusage) {
+func (s *reapedUsage) add(ru syscall.Rusage) {
 	s.cpu += time.Duration(ru.Utime.Nano() + ru.Stime.Nano())
 	s.rss = max(s.rss, ru.Maxrss)
-	s.blocks, s.wrote = s.blocks+ru.Inblock, s.wrote+ru.Oublock
+	s.readBlocks, s.writtenBlocks = s.readBlocks+ru.Inblock, s.writtenBlocks+ru.Oublock
 }
 
-func (s *spent) record(e *Exit) {
+func (s *reapedUsage) record(e *Exit) {
 	e.CPU, e.MaxRSS = s.cpu, s.rss<<10
-	e.ReadBytes, e.WriteBytes = s.blocks*blockUnit, s.wrote*blockUnit
+	e.ReadBytes, e.WriteBytes = s.readBlocks*blockUnit, s.writtenBlocks*blockUnit
 }
 
-// ownUse is what this process and all that it has reaped have used by now.
-func ownUse() Used {
+// ownUsage returns the usage so far of this process and its reaped children.
+func ownUsage() Used {
 	var all Used
 	for _, who := range []int{unix.RUSAGE_SELF, unix.RUSAGE_CHILDREN} {
 		var ru syscall.Rusage
-		if syscall.Getrusage(who, &ru) == nil { // there is no other error than a wrong who
+		if syscall.Getrusage(who, &ru) == nil { // fails only for an invalid who
 			all.CPU += time.Duration(ru.Utime.Nano() + ru.Stime.Nano())
 			all.ReadBytes, all.WriteBytes = all.ReadBytes+ru.Inblock*blockUnit, all.WriteBytes+ru.Oublock*blockUnit
 		}

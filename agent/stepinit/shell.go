@@ -20,7 +20,7 @@ type shells struct {
 
 // prepareCommand starts to serve shells, and returns the program and the spec of the step's main process.
 // In a debug run, that process only waits for the agent to end the step.
-func (k *keeper) prepareCommand(spec Spec) (path string, _ Spec, err error) {
+func (k *runner) prepareCommand(spec Spec) (path string, _ Spec, err error) {
 	var cfg stepshell.Config
 	cfg, spec.Env = stepshell.TakeConfig(spec.Env)
 	if cfg.Dir != "" {
@@ -30,7 +30,7 @@ func (k *keeper) prepareCommand(spec Spec) (path string, _ Spec, err error) {
 		spec.Argv = []string{Name, PauseVerb}
 		return "/proc/self/exe", spec, err
 	}
-	k.say(err) // the step itself needs no shell
+	k.logError(err) // the step itself needs no shell
 	path, err = lookPath(spec)
 	return path, spec, err
 }

@@ -8,28 +8,28 @@ import (
 	"time"
 )
 
-// MaxRecord is the longest data of a record; longer lines come in parts.
+// MaxRecord is the maximum size of a record's data. Longer lines are split.
 const MaxRecord = 16 << 10
 
-// A record of the spool, little endian:
+// The layout of a spool record, in little endian:
 //
-//	0  magic  1 byte, so that a wrong offset is noticed
-//	1  flags  1 byte: 1 standard error, 2 the line goes on, 4 written by the init itself
-//	2  length of the data, 2 bytes
-//	4  wall time in ns, 8 bytes
-//	12 data
+//	0   magic, 1 byte, to detect a wrong offset
+//	1   flags, 1 byte: 1 stderr, 2 partial line, 4 note from the init
+//	2   length of the data, 2 bytes
+//	4   wall time in ns, 8 bytes
+//	12  data
 const (
-	headSize    = 12
+	headerSize  = 12
 	magic       = 0xA7
 	flagStderr  = 1
 	flagPartial = 2
 	flagNote    = 4
 )
 
-// readSize is how much of a pipe is taken at once.
+// readSize is the size of one read from a pipe.
 const readSize = 64 << 10
 
-func record(to []byte, flags byte, at time.Time, data []byte) []byte {
+func appendRecord(to []byte, flags byte, at time.Time, data []byte) []byte {
 	to = append(to, magic, flags)
 	to = binary.LittleEndian.AppendUint16(to, uint16(len(data)))
 	to = binary.LittleEndian.AppendUint64(to, uint64(at.UnixNano()))
@@ -40,49 +40,49 @@ func record(to []byte, flags byte, at time.Time, data []byte) []byte {
 // depend on the length of a line.
 func pump(r io.Reader, flags byte, s *spool) {
 	buf := make([]byte, readSize)
-	held := 0 // bytes at the start of buf: a line that has not ended yet
+	pending := 0 // bytes at the start of buf: a line that has not ended yet
 	var out []byte
 	live, _ := r.(*output)
-	var due time.Time // when what is held is logged
-	pause := quiet
+	var due time.Time // when the pending bytes are logged as a partial record
+	pause := minPartialWait
 	for {
 		if live != nil && live.rest == nil {
-			live.wait(due)
+			live.setPartialDeadline(due)
 		}
-		n, err := r.Read(buf[held:])
+		n, err := r.Read(buf[pending:])
 		now := time.Now()
-		rest := buf[:held+n]
+		rest := buf[:pending+n]
 		out = out[:0]
-		whole := false // a line has ended
+		lineEnded := false // a line has ended
 		for {
 			end := bytes.IndexByte(rest, '\n')
 			if end < 0 && len(rest) < MaxRecord {
 				break
 			}
 			if end < 0 || end > MaxRecord {
-				out = record(out, flags|flagPartial, now, rest[:MaxRecord])
+				out = appendRecord(out, flags|flagPartial, now, rest[:MaxRecord])
 				rest = rest[MaxRecord:]
 				continue
 			}
-			out = record(out, flags, now, rest[:end])
-			rest, whole = rest[end+1:], true
+			out = appendRecord(out, flags, now, rest[:end])
+			rest, lineEnded = rest[end+1:], true
 		}
 		if err != nil && len(rest) > 0 {
-			out, rest = record(out, flags|flagPartial, now, rest), nil
+			out, rest = appendRecord(out, flags|flagPartial, now, rest), nil
 		}
 		s.append(out)
-		if err != nil && !errors.Is(err, errQuiet) {
+		if err != nil && !errors.Is(err, errPartialTimeout) {
 			return
 		}
 		switch {
-		case whole:
-			pause, due = quiet, time.Time{}
+		case lineEnded:
+			pause, due = minPartialWait, time.Time{}
 		case err != nil:
-			pause, due = min(2*pause, mostQuiet), time.Time{}
+			pause, due = min(2*pause, maxPartialWait), time.Time{}
 		}
 		if due.IsZero() && len(rest) > 0 {
 			due = now.Add(pause)
 		}
-		held = copy(buf, rest)
+		pending = copy(buf, rest)
 	}
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // start runs the command and returns its outputs.
-func (k *keeper) start(spec Spec) (*outputs, error) {
+func (k *runner) start(spec Spec) (*outputs, error) {
 	var err error
 	if spec.Env, err = AddEnv(spec.Env, spec.EnvFile); err != nil {
 		return nil, err
@@ -50,8 +50,7 @@ func (k *keeper) start(spec Spec) (*outputs, error) {
 	return out, errors.Join(err, leave(), null.Close())
 }
 
-// lookPath finds the program as the step itself would, in its own PATH and from
-// its own folder.
+// lookPath resolves the command with the step's PATH and working directory.
 func lookPath(spec Spec) (string, error) {
 	if len(spec.Argv) == 0 {
 		return "", errors.New("no command")
@@ -92,12 +91,12 @@ func startFailure(spec Spec, err error) Exit {
 	if _, dirErr := os.Stat(spec.Dir); dirErr != nil {
 		err = fmt.Errorf("the working directory: %w", dirErr)
 	}
-	return Exit{Code: code, Fenced: errors.Is(err, errOver), Error: fmt.Sprintf("cannot start %q: %v", name, err), At: time.Now()}
+	return Exit{Code: code, Fenced: errors.Is(err, errLeaseExpired), Error: fmt.Sprintf("cannot start %q: %v", name, err), At: time.Now()}
 }
 
-// enterCgroups makes what is forked next by this thread start in the step's
-// control groups. Version 2 has a flag of clone for it; in version 1 a child
-// starts where its parent's thread is, so the thread goes there and comes back.
+// enterCgroups makes this thread's next fork start in the step's cgroups. Cgroup v2 has a clone
+// flag for that. In v1 a child inherits the cgroups of the forking thread, so the thread joins them
+// until leave is called.
 func enterCgroups(spec Spec, sys *syscall.SysProcAttr) (leave func() error, err error) {
 	if len(spec.Cgroups) == 0 {
 		return func() error { return nil }, nil

@@ -20,10 +20,10 @@ func PreventStart(record string) bool { return decideStart(record, startDenied) 
 // ClaimStart reports whether a container's command may start. After it, PreventStart fails.
 func ClaimStart(record string) bool { return decideStart(record, startAllowed) != startDenied }
 
-// decideStart returns the first decision, or "" if the disk takes none.
+// decideStart returns the first decision, or "" if none could be written.
 func decideStart(record, decision string) string {
 	link := filepath.Join(record, startLink)
-	_ = os.Symlink(decision, link) // the link says who was first
+	_ = os.Symlink(decision, link) // fails if a decision exists
 	first, _ := os.Readlink(link)
 	return first
 }

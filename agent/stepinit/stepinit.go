@@ -1,41 +1,44 @@
-// Package stepinit is the parent of a step's processes: it starts the command
-// in a session of its own, writes its output into a spool file, keeps its exit
-// code, and leaves nothing of it behind. It outlives the agent; both meet only
-// in files of one folder, but for a pipe that tells an init which folder is its own:
+// Package stepinit implements slipway-init, the parent of a step's processes, and the agent's
+// interface to it. The init starts the command in a new session, writes its output to a spool file,
+// kills leftover processes and records the exit. The agent reads the spool with a Reader, and
+// package logship uploads the records.
 //
-//	spec.json  what to run; written by the agent before it gives the step to an init
-//	alive      a FIFO that the init holds open: end of file means that it is gone
-//	claim      made once, as a second name of spec.json: whoever makes it decides whether
-//	           user code runs
-//	init.json  who the init is: pid, start time and boot id; a second line when the
-//	           command runs. The last whole line counts
-//	log        the spool of the output (spool.go), and log.cut and log.read, where it now begins:
-//	           what is before was too much, or is read and kept elsewhere
-//	stop.json  the agent's order to end the step; a SIGTERM says that it is there
-//	exit.json  how it ended; there by rename, after everything is in the log
-//	exit.room  disk space reserved for exit.json, which is written there and renamed
+// The init outlives the agent. Apart from the pipes used at the start, the two communicate through
+// files in the step's directory, so a restarted agent can adopt the step:
 //
-// An init runs one step, so nothing of a step remains in the memory of the next one's
-// parent. The life of an init:
+//	spec.json   what to run; the agent writes it before the start
+//	alive       a FIFO that the init holds open; EOF means that no init is running
+//	claim       a hard link to spec.json; its creator decides whether user code runs
+//	init.json   the init's PID, start time and boot ID; a second line adds the
+//	            command's. The last complete line applies
+//	log         the spool (spool.go)
+//	log.cut     the offset before which the init discarded output over the size limit
+//	log.read    the offset before which the agent has stored and released the output
+//	stop.json   the agent's stop request, announced by SIGTERM
+//	exit.json   the exit record, renamed into place after the log is complete
+//	exit.room   disk space reserved for exit.json
 //
-//	read a folder ── the agent is gone ──> end
-//	    │
-//	open alive ── claim taken by another ──> end
-//	    │ claimed
-//	init.json, start the command ── cannot ──> exit.json with 126 or 127
-//	    │
-//	  reap ──SIGTERM, or the lease is over──> signal the tree ──grace over──> kill the tree, again until the command is gone
-//	    │ the command ended
-//	  end what it left behind (100 ms after SIGTERM, then SIGKILL), drain the pipes, exit.json
-//	    │
-//	  end, which closes alive
+// # Process steps
 //
-// In a container it is pid 1 (pid1.go): the engine keeps the exit code, and the kernel
-// ends what is left behind. It writes log and exit.json too, into a folder of the
-// attempt that the step can write as well: no file in it is taken for what it should be.
+// An init runs one step, so no step's data remains in the memory of the next one's parent.
 //
-// Either may be given a lease (lease.go), which the agent renews while it hears a
-// coordinator, and which the step does not outlive.
+//  1. It reads the directory's path from stdin, or exits if the agent is gone.
+//  2. It opens alive and claims the step, or exits if the step is already claimed.
+//  3. It writes init.json and starts the command. A failure is recorded as 126 or 127.
+//  4. It reaps children until the command exits. On SIGTERM or lease expiry it signals
+//     the process tree, and kills it after the grace period.
+//  5. It runs the after script, if any, and sends leftover processes SIGTERM, then
+//     SIGKILL 100 ms later.
+//  6. It drains the pipes, writes exit.json and exits, which closes alive.
+//
+// # Container steps
+//
+// In a container the init is pid 1 (pid1.go). The engine keeps the exit code, and the kernel kills
+// what remains. The init writes log and exit.json to a mounted directory that the step can also
+// write, so the agent treats every file there as untrusted.
+//
+// Both kinds of step may have a lease (lease.go). The agent renews it while it is in contact with a
+// coordinator, and the init stops the step when it expires.
 package stepinit
 
 import (
@@ -54,7 +57,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/atomicfile"
 )
 
-// The files of a step's folder.
+// The files of a step's directory.
 const (
 	SpecFile  = "spec.json" // holds a Spec
 	aliveFile = "alive"
@@ -67,7 +70,7 @@ const (
 	exitFile  = "exit.json"
 )
 
-// LogPath is where the spool of the step in dir lies.
+// LogPath returns the path of the spool in dir.
 func LogPath(dir string) string { return filepath.Join(dir, logFile) }
 
 // Spec is what an init runs.
@@ -77,14 +80,14 @@ type Spec struct {
 	Dir  string   // working directory
 	// EnvFile holds secret variables (WriteEnv), which must not be stored with the spec.
 	EnvFile string `json:",omitempty"`
-	// Cgroups are folders of control groups, made by the agent, that the command
-	// starts in: one folder per controller of version 1, or one of version 2.
+	// Cgroups are the cgroup directories that the command starts in: one per controller for v1, or
+	// a single one for v2. The agent creates them.
 	Cgroups []string
-	Unified bool   // Cgroups has one folder of version 2
-	Lease   string // folder of the lease that the step does not outlive; empty without one
+	Unified bool   // Cgroups is a single v2 directory
+	Lease   string // directory of the step's lease; empty without one
 }
 
-// Identity is how an init is found again: a pid alone may be anybody's by now.
+// Identity identifies an init process. A PID alone is not enough, because PIDs are reused.
 type Identity struct {
 	Pid   int
 	Start uint64 // of the process, in clock ticks since boot
@@ -93,35 +96,35 @@ type Identity struct {
 	// until the command has started.
 	Main      int
 	MainStart uint64
-	Before    Used // what the init had used itself when the step began
+	Before    Used // the init's own usage before the step started
 }
 
-// Order is what Stop wants of an init.
+// Order is a stop request: the signal to send, and the grace period before SIGKILL.
 type Order struct {
 	Signal int
 	Grace  time.Duration
 }
 
-// Exit is how a step ended.
+// Exit is the exit record of a step.
 type Exit struct {
 	Code    int    // 128 + signal when a signal ended the command
 	Signal  int    // or 0
-	Stopped bool   // an order to stop, or a signal from outside to end, came before the end
-	Fenced  bool   // the lease ran out
+	Stopped bool   // a stop request or an external stop signal preceded the exit
+	Fenced  bool   // the lease expired
 	OOM     bool   // the memory limit of its control group killed something
 	Error   string // why the command could not be started
 	Lost    int64  // bytes of output that could not be written
-	Untold  int64  // of these, those that the log says nothing of: the disk was full to the end
+	Untold  int64  // the part of Lost that the log does not report, because the disk stayed full
 	Log     int64  // length of the log; 0 where there is none, or an older init wrote it
 	At      time.Time
 
-	// What all its processes used together, as far as they were reaped (rusage.go).
+	// Total usage of the step's reaped processes (rusage.go).
 	CPU                   time.Duration // user and system
 	MaxRSS                int64         // bytes; of the largest single process
-	ReadBytes, WriteBytes int64         // from and to block devices; the page cache's hits are not in it
+	ReadBytes, WriteBytes int64         // block device I/O, excluding page cache hits
 }
 
-// WriteSpec makes the folder ready for an init; it may be repeated.
+// WriteSpec prepares dir for an init. It is idempotent.
 func WriteSpec(dir string, s Spec) error {
 	if err := unix.Mkfifo(filepath.Join(dir, aliveFile), 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("cannot create the FIFO of %s: %w", dir, err)
@@ -129,11 +132,11 @@ func WriteSpec(dir string, s Spec) error {
 	return writeJSON(dir, SpecFile, s)
 }
 
-// Claim tells whether the caller is the first to claim the step: only the
-// claimer may run it, or decide that it never runs.
+// Claim reports whether the caller is the first to claim the step. Only that caller may run it, or
+// decide that it never runs.
 func Claim(dir string) (bool, error) {
 	claim := filepath.Join(dir, claimFile)
-	// A second name is as exclusive as a new file, and cheaper. Not every file system has it.
+	// A hard link is as exclusive as O_EXCL and cheaper, but not all file systems support it.
 	err := os.Link(filepath.Join(dir, SpecFile), claim)
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		var f *os.File
@@ -150,7 +153,7 @@ func Claim(dir string) (bool, error) {
 	return true, nil
 }
 
-// Claimed tells whether the step was started, or stopped before it started.
+// Claimed reports whether the step was started, or stopped before it started.
 func Claimed(dir string) (bool, error) {
 	_, err := os.Lstat(filepath.Join(dir, claimFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -159,7 +162,8 @@ func Claimed(dir string) (bool, error) {
 	return err == nil, err
 }
 
-// Ordered tells whether a step that ran was to be stopped by Stop: its init hears others, too.
+// Ordered reports whether Stop was requested for a started step. That distinguishes it from a
+// signal that another process sent to the init.
 func Ordered(dir string) bool {
 	_, err := os.Lstat(filepath.Join(dir, stopFile))
 	return err == nil
@@ -171,7 +175,7 @@ func ReadExit(dir string) (e Exit, ok bool, err error) {
 	return e, ok, err
 }
 
-// Ended tells whether there is a record of the exit, without reading it.
+// Ended reports whether the exit record exists, without reading it.
 func Ended(dir string) bool {
 	_, err := os.Lstat(filepath.Join(dir, exitFile))
 	return err == nil
@@ -180,7 +184,7 @@ func Ended(dir string) bool {
 // WriteExit records how the step ended.
 func WriteExit(dir string, e Exit) error { return writeExit(dir, e, 0o600) }
 
-// ReadIdentity returns who the init is; ok is false before it has said so.
+// ReadIdentity returns the init's identity. ok is false until the init has written it.
 func ReadIdentity(dir string) (id Identity, ok bool, err error) {
 	b, err := os.ReadFile(filepath.Join(dir, initFile))
 	if errors.Is(err, fs.ErrNotExist) {

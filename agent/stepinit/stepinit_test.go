@@ -84,7 +84,7 @@ func TestPump(t *testing.T) {
 
 // A 200 MB line costs no more memory than a short one.
 func TestPumpIsFlat(t *testing.T) {
-	// Not parallel: the count is of the whole program.
+	// Not parallel: allocations are counted for the entire process.
 	s, err := newSpool(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -176,7 +176,7 @@ func TestTornRecord(t *testing.T) {
 	}
 }
 
-// step makes a folder for an init.
+// step creates a step directory for an init.
 func step(t *testing.T, argv ...string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -186,7 +186,7 @@ func step(t *testing.T, argv ...string) string {
 	return dir
 }
 
-// launch starts an init, by default of this very program.
+// launch starts an init, by default the test binary.
 func launch(t *testing.T, argv ...string) *Init {
 	t.Helper()
 	if len(argv) == 0 {
@@ -204,7 +204,7 @@ func spawn(t *testing.T, dir string) {
 	t.Helper()
 	i := launch(t)
 	t.Cleanup(func() {
-		// A test that failed may have left it.
+		// A failed test may have left the step running.
 		_ = Stop(context.Background(), dir, Order{Signal: int(unix.SIGKILL)})
 		_ = i.End()
 	})
@@ -230,8 +230,8 @@ func finish(t *testing.T, dir string) Exit {
 	return e
 }
 
-// What the command inherits is what a login would give: no caught or ignored
-// signals, no descriptors, a session of its own, nothing of the init's own.
+// The command starts as after a login: no caught or ignored signals, no extra descriptors, its own
+// session, and none of the init's settings.
 func TestWhatTheCommandInherits(t *testing.T) {
 	t.Parallel()
 	dir := step(t, "/bin/sh", "-c", `grep -E 'Sig(Blk|Ign)' /proc/self/status; ls /proc/self/fd | wc -l; env | grep -c SLIPWAY; yes | head -1`)
@@ -240,20 +240,20 @@ func TestWhatTheCommandInherits(t *testing.T) {
 		t.Errorf("exit %+v", e)
 	}
 	_, got := readAll(t, dir, 0)
-	// The C library's own two (32 and 33) a program that glibc spawned, as make
-	// does, finds ignored; Go cannot catch them, and they mean nothing to a command.
+	// Signals 32 and 33 are ignored in a program that glibc has spawned, as under make. Go cannot
+	// catch them, and they do not affect the command.
 	got = regexp.MustCompile(`(?m)^(SigIgn:\t0000000)[01][08](0{7})$`).ReplaceAllString(got, "${1}00$2")
-	// ls has the three, and the folder it reads.
+	// ls has the three standard descriptors, and one for the directory that it reads.
 	want := "SigBlk:\t0000000000000000\nSigIgn:\t0000000000000000\n4\n0\ny\n"
 	if got != want {
 		t.Errorf("the command sees\n%s, want\n%s", got, want)
 	}
 }
 
-// The record tells what the whole tree used, orphans included.
+// The exit record has the usage of the entire tree, including orphans.
 func TestRecordOfUse(t *testing.T) {
 	t.Parallel()
-	// Here, since /tmp may be memory, to which the kernel counts no writes.
+	// Avoid /tmp, which may be a tmpfs, whose writes the kernel does not count.
 	disk, err := os.MkdirTemp(".", "disk-")
 	if err != nil {
 		t.Fatal(err)
@@ -262,7 +262,7 @@ func TestRecordOfUse(t *testing.T) {
 	if disk, err = filepath.Abs(disk); err != nil {
 		t.Fatal(err)
 	}
-	// A daemon burns the time: its parent is gone when it ends.
+	// The CPU time is used by a daemon, which outlives its parent.
 	burn := `i=0; while [ $i -lt 200000 ]; do i=$((i+1)); done; dd if=/dev/zero of="` + disk + `/f" bs=1M count=8 conv=fsync 2>/dev/null; touch done`
 	dir := step(t, "/bin/sh", "-c", `setsid sh -c '`+burn+`' & while [ ! -e done ]; do sleep 0.05; done`)
 	spawn(t, dir)
@@ -270,7 +270,7 @@ func TestRecordOfUse(t *testing.T) {
 	if e.Code != 0 || e.CPU < 5*time.Millisecond || e.CPU > time.Minute || e.MaxRSS < 100<<10 || e.MaxRSS > 1<<30 {
 		t.Errorf("exit %+v", e)
 	}
-	// File systems add their own, or write less than they are given.
+	// File systems may write more or less than they are given.
 	if e.WriteBytes < 4<<20 || e.WriteBytes > 64<<20 {
 		t.Errorf("%d bytes written to %s, want about 8 MiB", e.WriteBytes, disk)
 	}
@@ -308,7 +308,7 @@ func TestSecondInitLeaves(t *testing.T) {
 	}
 }
 
-// An init that is killed takes its command along, and Sweep the rest.
+// Killing an init kills its command, and Sweep kills the remaining processes.
 func TestKilledInit(t *testing.T) {
 	t.Parallel()
 	dir := step(t, "/bin/sh", "-c", "sleep 600 & echo up; sleep 600")
@@ -345,7 +345,7 @@ func TestKilledInit(t *testing.T) {
 	}
 }
 
-func TestStopByStrangersSIGTERM(t *testing.T) {
+func TestStopByExternalSIGTERM(t *testing.T) {
 	t.Parallel()
 	dir := step(t, "/bin/sh", "-c", "trap 'exit 9' TERM; echo up; while :; do sleep 0.05; done")
 	spawn(t, dir)
@@ -353,7 +353,7 @@ func TestStopByStrangersSIGTERM(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for tick, end := time.Tick(pause), time.After(time.Minute); ; {
+	for tick, end := time.Tick(pollInterval), time.After(time.Minute); ; {
 		if b, err := os.ReadFile(LogPath(dir)); err == nil && len(b) > 0 {
 			break
 		}
@@ -371,7 +371,7 @@ func TestStopByStrangersSIGTERM(t *testing.T) {
 	}
 }
 
-// build makes the program.
+// build compiles slipway-init.
 func build(t *testing.T) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "slipway-init")
@@ -383,7 +383,7 @@ func build(t *testing.T) string {
 	return program
 }
 
-// The program for containers is small, static, and does the same.
+// The standalone binary is small, static, and behaves like the built-in init.
 func TestProgram(t *testing.T) {
 	t.Parallel()
 	program := build(t)

@@ -5,30 +5,29 @@ import (
 	"sync"
 )
 
-// Threads are what the kernel counts of an init in a container at most. They stand
-// above the step's own limit of processes.
+// Threads is the maximum number of threads of a container's init. It is added to the step's process limit.
 const Threads = 12
 
-// spareThreads come on top of the five or so that a Go program begins with; both
-// outputs and the lease on a slow disk keep seven busy.
+// spareThreads are reserved in addition to the five or so that a Go program starts with. On a slow
+// disk, the two outputs and the lease keep seven busy.
 const spareThreads = 6
 
-// takeThreads has the Go runtime make its threads now, which it keeps for later. A step
-// may take every process that there is, and a Go program that then needs a thread and
-// gets none dies; the whole container would go with it.
-func takeThreads() {
-	var there, gone sync.WaitGroup
-	all := make(chan struct{})
-	there.Add(spareThreads)
+// reserveThreads makes the Go runtime create threads now, which it keeps for reuse. A step may
+// exhaust the process limit, and a Go program that then fails to create a thread crashes, which
+// would kill the container.
+func reserveThreads() {
+	var locked, done sync.WaitGroup
+	release := make(chan struct{})
+	locked.Add(spareThreads)
 	for range spareThreads {
-		gone.Go(func() {
-			runtime.LockOSThread() // so that each has one of its own
+		done.Go(func() {
+			runtime.LockOSThread() // forces one thread per goroutine
 			defer runtime.UnlockOSThread()
-			there.Done()
-			<-all
+			locked.Done()
+			<-release
 		})
 	}
-	there.Wait()
-	close(all)
-	gone.Wait()
+	locked.Wait()
+	close(release)
+	done.Wait()
 }

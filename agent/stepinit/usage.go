@@ -7,53 +7,54 @@ import (
 	"time"
 )
 
-// Used is what the tree of an init has used.
+// Used is the resource usage of an init's process tree.
 type Used struct {
-	CPU                   time.Duration // of what runs and of what has ended
-	Memory                int64         // resident bytes of this moment; what is shared counts in each
-	ReadBytes, WriteBytes int64         // from and to disks, where the kernel tells
+	CPU                   time.Duration // of running and exited processes
+	Memory                int64         // current resident bytes; shared pages count once per process
+	ReadBytes, WriteBytes int64         // disk I/O, if the kernel reports it
 }
 
-// userTicks is how many clock ticks of /proc make a second, on every Linux.
+// userTicks is USER_HZ, the clock ticks per second in /proc.
 const userTicks = 100
 
-// ReadUsed reads what the init of dir and all below it have used by now; ok is
-// false when the step has ended, or not begun.
+// ReadUsed returns the usage so far of the init of dir and its descendants. ok is false if the step
+// is not running.
 func ReadUsed(dir string) (used Used, ok bool, err error) {
 	id, ok, err := ReadIdentity(dir)
 	if err != nil || !ok {
 		return Used{}, false, err
 	}
 	if p, err := stat(id.Pid); err != nil || p.start != id.Start || p.state == 'Z' {
-		return Used{}, false, nil //nolint:nilerr // it has ended, or the pid is another's
+		return Used{}, false, nil //nolint:nilerr // the init has exited, and its PID may be reused
 	}
-	used = whole(func() (Used, bool) { return readTree(id.Pid) })
+	used = retryWalk(func() (Used, bool) { return readTree(id.Pid) })
 	if Ended(dir) {
 		return Used{}, false, nil // it ended during the walk
 	}
-	used.CPU = max(0, used.CPU-id.Before.CPU) // which is in finer units
+	used.CPU = max(0, used.CPU-id.Before.CPU) // Before is more precise, and so can be larger
 	used.ReadBytes = max(0, used.ReadBytes-id.Before.ReadBytes)
 	used.WriteBytes = max(0, used.WriteBytes-id.Before.WriteBytes)
 	return used, true, nil
 }
 
-// walks bounds how often a tree that changes under the reader is read again.
-const walks = 5
+// maxWalks limits the tries of retryWalk.
+const maxWalks = 5
 
-// whole repeats a walk during which a process has ended: what that one had used
-// was then counted neither by itself nor by its parent.
-func whole(walk func() (used Used, complete bool)) Used {
-	var most Used
-	for range walks {
+// retryWalk repeats a walk during which a process exited, because that process's usage was counted
+// neither for it nor for its parent. If no walk is complete, it returns the one with the most CPU
+// time.
+func retryWalk(walk func() (used Used, complete bool)) Used {
+	var best Used
+	for range maxWalks {
 		used, complete := walk()
 		if complete {
 			return used
 		}
-		if used.CPU >= most.CPU {
-			most = used
+		if used.CPU >= best.CPU {
+			best = used
 		}
 	}
-	return most
+	return best
 }
 
 // readTree adds up a process and all below it; complete is false when one of
@@ -68,8 +69,8 @@ func readTree(root int) (used Used, complete bool) {
 	return used, complete
 }
 
-// children lists a process' children by all its threads. A kernel that does not
-// tell gives none, and then only what has ended counts.
+// children lists the children of all threads of a process. If the kernel does not expose them, it
+// returns none, and only reaped processes are counted.
 func children(pid int) []int {
 	dir := "/proc/" + strconv.Itoa(pid) + "/task"
 	threads, err := os.ReadDir(dir)
@@ -91,13 +92,12 @@ func children(pid int) []int {
 	return out
 }
 
-// add counts one process, with all its children that have ended: the kernel
-// hands on what those had used when their parent takes note. It reports whether
-// the process was there.
-func (u *Used) add(pid int) (there bool) {
+// add adds the usage of one process, which includes its reaped children. It reports whether the
+// process exists.
+func (u *Used) add(pid int) (exists bool) {
 	dir := "/proc/" + strconv.Itoa(pid)
 	if b, err := os.ReadFile(dir + "/stat"); err == nil {
-		there = true
+		exists = true
 		f := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:])
 		// From field 3 on; see proc(5): utime, stime, cutime, cstime and rss.
 		for _, i := range []int{11, 12, 13, 14} {
@@ -119,7 +119,7 @@ func (u *Used) add(pid int) (there bool) {
 			}
 		}
 	}
-	return there
+	return exists
 }
 
 func number(f [][]byte, i int) int64 {

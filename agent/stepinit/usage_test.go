@@ -9,7 +9,7 @@ import (
 
 func TestUsageIsReadAgainWhenAProcessEnds(t *testing.T) {
 	calls := 0
-	got := whole(func() (Used, bool) {
+	got := retryWalk(func() (Used, bool) {
 		calls++
 		if calls < 3 {
 			return Used{CPU: time.Second}, false
@@ -20,12 +20,12 @@ func TestUsageIsReadAgainWhenAProcessEnds(t *testing.T) {
 		t.Errorf("got %s after %d walks, want the first complete one: 2s after 3", got.CPU, calls)
 	}
 	calls = 0
-	got = whole(func() (Used, bool) {
+	got = retryWalk(func() (Used, bool) {
 		calls++
-		return Used{CPU: time.Duration(walks-calls) * time.Second}, false
+		return Used{CPU: time.Duration(maxWalks-calls) * time.Second}, false
 	})
-	if got.CPU != (walks-1)*time.Second || calls != walks {
-		t.Errorf("got %s after %d walks, want the most that any of %d saw", got.CPU, calls, walks)
+	if got.CPU != (maxWalks-1)*time.Second || calls != maxWalks {
+		t.Errorf("got %s after %d walks, want the most that any of %d saw", got.CPU, calls, maxWalks)
 	}
 }
 

@@ -11,43 +11,41 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// How much of a log is kept on disk: a step that floods it loses the oldest
-// part, as a container does. The file's offsets stay true: what goes becomes a
-// hole.
+// A log keeps about maxLogSize bytes on disk. Beyond that it loses its oldest part in units of
+// cutStep, like a rotated container log. The discarded part becomes a hole, so offsets stay valid.
 const (
-	keepLog = int64(1280 << 20)
-	cutStep = int64(64 << 20)
+	maxLogSize = int64(1280 << 20)
+	cutStep    = int64(64 << 20)
 )
 
-// cut says where the log begins that is still there.
+// cut is the content of the markers log.cut and log.read: the offset of the first record that is
+// still stored.
 type cut struct{ Start int64 }
 
-// spool appends records to the log. Writing never fails for its callers: a step
-// must not stand still because the disk is full. What could not be written is
-// counted, and said in the log itself once there is room again.
+// spool appends records to the log. It returns no write errors, because a full disk must not block
+// the step. It counts the lost bytes, and reports them in the log once space is available.
 type spool struct {
 	mu    sync.Mutex
 	f     *os.File
-	off   int64 // of the end of the last whole record
+	off   int64 // end of the last complete record
 	lost  int64 // bytes since the last note
 	total int64 // bytes lost in all
 	cause error
 
 	dir   string
 	keep  int64   // bytes of log to keep
-	step  int64   // bytes that are cut off at once
+	step  int64   // bytes discarded at a time
 	marks []int64 // ends of records, step apart, where the log may be cut
 }
 
-// MakeLog makes the files of a log that an init of any user can write. It may be
-// repeated.
+// MakeLog creates a world-writable log file, so that an init of any user can write it. It is idempotent.
 func MakeLog(dir string) error {
 	f, err := os.OpenFile(LogPath(dir), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o666)
 	if errors.Is(err, fs.ErrExist) {
-		f, err = openPlain(LogPath(dir), os.O_WRONLY)
+		f, err = openRegular(LogPath(dir), os.O_WRONLY)
 	}
 	if err == nil {
-		err = errors.Join(f.Chmod(0o666), f.Close()) // whatever the umask
+		err = errors.Join(f.Chmod(0o666), f.Close()) // Chmod overrides the umask
 	}
 	if err != nil {
 		return fmt.Errorf("cannot create the log: %w", err)
@@ -60,7 +58,7 @@ func newSpool(dir string) (*spool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot create the log: %w", err)
 	}
-	return &spool{f: f, dir: dir, keep: keepLog, step: cutStep}, nil
+	return &spool{f: f, dir: dir, keep: maxLogSize, step: cutStep}, nil
 }
 
 func (s *spool) append(records []byte) {
@@ -69,12 +67,12 @@ func (s *spool) append(records []byte) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lost > 0 && !s.note() {
-		s.lose(len(records), s.cause)
+	if s.lost > 0 && !s.writeLossNote() {
+		s.countLost(len(records), s.cause)
 		return
 	}
 	if err := s.write(records); err != nil {
-		s.lose(len(records), err)
+		s.countLost(len(records), err)
 	}
 }
 
@@ -95,59 +93,59 @@ func (s *spool) write(b []byte) error {
 	return nil
 }
 
-// cut makes a hole of all before start. Readers are told before it is made.
+// cut discards the log before start.
 func (s *spool) cut(start int64) error {
 	s.marks = s.marks[1:]
-	return giveUp(s.f, start, func() error {
-		return writeShared(s.dir, cutFile, cut{start}) // in a container another user's
+	return discardBefore(s.f, start, func() error {
+		return writeShared(s.dir, cutFile, cut{start}) // in a container, the init's user is not the agent's
 	})
 }
 
-// giveUp makes a hole of all before an offset. Readers are told first; on a full disk
-// there is only room for that behind the hole.
-func giveUp(f *os.File, start int64, tell func() error) error {
-	told := tell()
-	if err := punch(f, start); err != nil {
-		return errors.Join(told, err)
+// discardBefore writes the marker for readers, then punches a hole up to start. If the marker
+// failed, as on a full disk, it is retried after the hole has freed space.
+func discardBefore(f *os.File, start int64, writeMarker func() error) error {
+	markerErr := writeMarker()
+	if err := punchHole(f, start); err != nil {
+		return errors.Join(markerErr, err)
 	}
-	if told != nil {
-		return tell()
+	if markerErr != nil {
+		return writeMarker()
 	}
 	return nil
 }
 
-// punch makes a hole of all before an offset.
-func punch(f *os.File, start int64) error {
+// punchHole deallocates the file before start.
+func punchHole(f *os.File, start int64) error {
 	err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 0, start)
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		return nil // such a file system keeps it all
+		return nil // this file system keeps the entire log
 	}
 	return err
 }
 
-func (s *spool) lose(n int, err error) {
+func (s *spool) countLost(n int, err error) {
 	s.lost += int64(n)
 	s.total += int64(n)
 	s.cause = err
 }
 
-// note tells in the log what it lacks.
-func (s *spool) note() bool {
+// writeLossNote logs how much output was lost, and reports whether that write succeeded.
+func (s *spool) writeLossNote() bool {
 	text := fmt.Sprintf("slipway: about %d bytes of output are missing here: %v", s.lost, s.cause)
-	if err := s.write(record(nil, flagStderr|flagNote, time.Now(), []byte(text))); err != nil {
+	if err := s.write(appendRecord(nil, flagStderr|flagNote, time.Now(), []byte(text))); err != nil {
 		return false
 	}
 	s.lost = 0
 	return true
 }
 
-// close notes what is still to be noted. What was lost, and where the log ends, stands
-// from then on.
+// close tries to write any pending loss note and closes the file. The counters and the offset are
+// then final.
 func (s *spool) close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.lost > 0 {
-		s.note()
+		s.writeLossNote()
 	}
 	return s.f.Close()
 }

@@ -41,7 +41,7 @@ func TestExtract(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, program := range []string{"one", "three"} { // back, and on again
+	for _, program := range []string{"one", "three"} { // roll back, then upgrade again
 		if _, err := extract(fstest.MapFS{"bin/slipway-init": {Data: []byte(program)}}, dir); err != nil {
 			t.Fatal(err)
 		}

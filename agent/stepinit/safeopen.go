@@ -13,16 +13,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The longest files that are read whole. What a step can write must not fill the
-// agent's memory; a spec holds the step's environment.
+// Size limits for files that are read into memory, so that a step cannot exhaust the agent's. A
+// spec may be larger because it holds the step's environment.
 const (
-	mostWord = 1 << 20
-	mostSpec = 64 << 20
+	maxJSONSize = 1 << 20
+	maxSpecSize = 64 << 20
 )
 
-// openPlain opens a file only if it is one: a step may have put a link to somewhere,
-// a FIFO or a device in its place, of which some act or block when they are opened.
-func openPlain(path string, flags int) (*os.File, error) {
+// openRegular opens path only if it is a regular file. A step may have replaced it with a symlink,
+// FIFO or device, and opening those can block or have side effects.
+func openRegular(path string, flags int) (*os.File, error) {
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, &fs.PathError{Op: "open", Path: path, Err: err}
@@ -38,7 +38,7 @@ func openPlain(path string, flags int) (*os.File, error) {
 	return reopen(fd, path, flags)
 }
 
-// reopen opens what a descriptor stands for once more, whatever its path leads to.
+// reopen opens the file behind fd with new flags. path only names it, and may point elsewhere by now.
 func reopen(fd int, path string, flags int) (*os.File, error) {
 	again, err := unix.Open("/proc/self/fd/"+strconv.Itoa(fd), flags|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -47,19 +47,19 @@ func reopen(fd int, path string, flags int) (*os.File, error) {
 	return os.NewFile(uintptr(again), path), nil
 }
 
-func readJSON(dir, name string, v any) (bool, error) { return readAtMost(dir, name, v, mostWord) }
+func readJSON(dir, name string, v any) (bool, error) { return readAtMost(dir, name, v, maxJSONSize) }
 
-func readAtMost(dir, name string, v any, most int64) (bool, error) {
-	f, err := openPlain(filepath.Join(dir, name), os.O_RDONLY)
+func readAtMost(dir, name string, v any, limit int64) (bool, error) {
+	f, err := openRegular(filepath.Join(dir, name), os.O_RDONLY)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err != nil {
 		return false, fmt.Errorf("cannot read %s in %s: %w", name, dir, err)
 	}
-	b, err := io.ReadAll(io.LimitReader(f, most+1))
-	if err = errors.Join(err, f.Close()); err == nil && int64(len(b)) > most {
-		err = fmt.Errorf("it has more than %d bytes", most)
+	b, err := io.ReadAll(io.LimitReader(f, limit+1))
+	if err = errors.Join(err, f.Close()); err == nil && int64(len(b)) > limit {
+		err = fmt.Errorf("it has more than %d bytes", limit)
 	}
 	if err == nil {
 		err = json.Unmarshal(b, v)

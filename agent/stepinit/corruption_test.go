@@ -12,11 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Whatever stands in a log, a reader comes to its end, says what is no log, and finds
-// the records behind it.
+// A reader reports corrupt data, finds the records after it and reaches the end.
 func TestDamage(t *testing.T) {
 	t.Parallel()
-	line := func(text string) []byte { return record(nil, 0, time.Now(), []byte(text)) }
+	line := func(text string) []byte { return appendRecord(nil, 0, time.Now(), []byte(text)) }
 	for name, between := range map[string][]byte{
 		"a byte":            {0},
 		"half a head":       {magic, 0, 9},
@@ -35,7 +34,7 @@ func TestDamage(t *testing.T) {
 			if !strings.HasPrefix(text, "one\nslipway: ") || !strings.HasSuffix(text, "\ntwo\nthree\n") || len(all) != 4 || !all[1].Note {
 				t.Errorf("%d records are read: %.300q", len(all), text)
 			}
-			// From a cursor at the note's end the rest comes.
+			// Resuming after the note returns the remaining records.
 			if _, rest := readAll(t, dir, all[1].End); rest != "two\nthree\n" {
 				t.Errorf("behind the note comes %.300q", rest)
 			}
@@ -43,7 +42,7 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// A hole is passed over, however long, and costs no reading.
+// A hole of any size is skipped without reading it.
 func TestHoleInLog(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -52,7 +51,7 @@ func TestHoleInLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	const far = 1 << 40
-	_, err = f.WriteAt(record(nil, 0, time.Now(), []byte("far")), far)
+	_, err = f.WriteAt(appendRecord(nil, 0, time.Now(), []byte("far")), far)
 	if err = errors.Join(err, f.Close()); errors.Is(err, unix.EFBIG) {
 		t.Skip("no such files here")
 	} else if err != nil {
@@ -63,8 +62,7 @@ func TestHoleInLog(t *testing.T) {
 	}
 }
 
-// A record that was half there, and was taken back because the disk was full, leaves
-// nothing in the reader.
+// The reader forgets a partial record that the writer truncated on a full disk.
 func TestHalfRecordIsTakenBack(t *testing.T) {
 	t.Parallel()
 	s, err := newSpool(t.TempDir())
@@ -76,7 +74,7 @@ func TestHalfRecordIsTakenBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	half := record(nil, 0, time.Now(), make([]byte, 5000))[:4096]
+	half := appendRecord(nil, 0, time.Now(), make([]byte, 5000))[:4096]
 	if _, err := s.f.WriteAt(half, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +84,7 @@ func TestHalfRecordIsTakenBack(t *testing.T) {
 	if err := s.f.Truncate(0); err != nil {
 		t.Fatal(err)
 	}
-	s.append(record(nil, 0, time.Now(), []byte("whole")))
+	s.append(appendRecord(nil, 0, time.Now(), []byte("whole")))
 	if e, err := r.Next(); err != nil || string(e.Data) != "whole" {
 		t.Errorf("%q, %v", e.Data, err)
 	}
@@ -95,7 +93,7 @@ func TestHalfRecordIsTakenBack(t *testing.T) {
 	}
 }
 
-// What a step has put in a file's place is neither followed nor waited for.
+// A file that a step has replaced with a symlink or FIFO is not followed and does not block.
 func TestNoPlainFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -112,7 +110,7 @@ func TestNoPlainFile(t *testing.T) {
 		t.Errorf("a link for an exit record: %t, %v", ok, err)
 	}
 	other := t.TempDir()
-	if err := os.WriteFile(other+"/"+exitFile, bytes.Repeat([]byte(" "), mostWord+1), 0o600); err != nil {
+	if err := os.WriteFile(other+"/"+exitFile, bytes.Repeat([]byte(" "), maxJSONSize+1), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, ok, err := ReadExit(other); ok || err == nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// All that is in the folder changes hands, and nothing that a link in it leads to.
+// Everything in the directory changes owner, but symlink targets do not.
 func TestGive(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)
@@ -22,7 +22,7 @@ func TestGive(t *testing.T) {
 		os.WriteFile(filepath.Join(in, "program"), nil, 0o755), os.Chmod(filepath.Join(in, "program"), 0o755|os.ModeSetuid),
 		os.WriteFile(filepath.Join(out, "secret"), nil, 0o000),
 		os.Symlink(out, filepath.Join(in, "folder")), os.Symlink(filepath.Join(out, "secret"), filepath.Join(in, "link")),
-		give(in, nobody),
+		chownTree(in, nobody),
 	)
 	if err != nil {
 		t.Fatal(err)

@@ -14,8 +14,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// What a step has started with sudo, and left, an agent that is not root cannot end: the
-// step ends all the same, and says so.
+// A non-root agent cannot kill processes that a step left through sudo. The step still finishes,
+// and its log reports them.
 func TestLeftByAnotherUser(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)

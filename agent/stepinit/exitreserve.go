@@ -11,23 +11,23 @@ import (
 )
 
 const (
-	// roomFile becomes the exit record: a step that fills the disk must not hide how
-	// it ended.
-	roomFile = "exit.room"
-	exitRoom = 4 << 10
+	// reservedExitFile is preallocated and becomes the exit record, so that a step that fills the
+	// disk still has one.
+	reservedExitFile = "exit.room"
+	reservedExitSize = 4 << 10
 )
 
-// reserveExit takes the room on disk for the exit record.
+// reserveExit allocates disk space for the exit record.
 func reserveExit(dir string, mode os.FileMode) error {
-	f, err := os.OpenFile(filepath.Join(dir, roomFile), os.O_CREATE|os.O_WRONLY, mode)
+	f, err := os.OpenFile(filepath.Join(dir, reservedExitFile), os.O_CREATE|os.O_WRONLY, mode)
 	if err != nil {
 		return fmt.Errorf("cannot reserve disk space for the exit record: %w", err)
 	}
-	err = unix.Fallocate(int(f.Fd()), 0, 0, exitRoom)
+	err = unix.Fallocate(int(f.Fd()), 0, 0, reservedExitSize)
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		_, err = f.WriteAt(make([]byte, exitRoom), 0)
+		_, err = f.WriteAt(make([]byte, reservedExitSize), 0)
 	}
-	err = errors.Join(err, f.Chmod(mode), f.Close()) // whatever the umask
+	err = errors.Join(err, f.Chmod(mode), f.Close()) // Chmod overrides the umask
 	if err != nil {
 		return fmt.Errorf("cannot reserve disk space for the exit record: %w", errors.Join(err, os.Remove(f.Name())))
 	}
@@ -41,19 +41,19 @@ func writeExit(dir string, e Exit, mode os.FileMode) error {
 	if err != nil {
 		return fmt.Errorf("cannot encode %s: %w", exitFile, err)
 	}
-	room := filepath.Join(dir, roomFile)
-	f, err := os.OpenFile(room, os.O_WRONLY, 0)
+	reserved := filepath.Join(dir, reservedExitFile)
+	f, err := os.OpenFile(reserved, os.O_WRONLY, 0)
 	if err == nil {
 		if _, err = f.WriteAt(b, 0); err == nil {
 			err = f.Truncate(int64(len(b)))
 		}
 		if err = errors.Join(err, f.Close()); err == nil {
-			err = os.Rename(room, filepath.Join(dir, exitFile))
+			err = os.Rename(reserved, filepath.Join(dir, exitFile))
 		}
 	}
 	if err == nil {
 		return nil
 	}
-	_ = os.Remove(room) // the step may have taken it; what it holds is room
+	_ = os.Remove(reserved) // frees its space, unless the step has deleted it
 	return write(dir, exitFile, e, mode)
 }
