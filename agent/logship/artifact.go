@@ -159,11 +159,11 @@ func (s *Shipper) putManifest(ctx context.Context, at logpath.Path, m *logpath.M
 	if len(data) > logpath.MaxManifest {
 		return ci.Errorf(ci.Exhausted, "cannot save artifacts: their list exceeds %d MiB; pack them into an archive", logpath.MaxManifest>>20)
 	}
-	if err := s.putForever(ctx, at.Manifest(), data, objectstore.PutOptions{ContentType: "application/json"}); err != nil {
+	if err := s.putWithRetry(ctx, at.Manifest(), data, objectstore.PutOptions{ContentType: "application/json"}); err != nil {
 		return err
 	}
 	for _, expires := range m.Expiries() {
-		if err := s.putForever(ctx, at.ExpiryMarker(expires), nil, objectstore.PutOptions{}); err != nil {
+		if err := s.putWithRetry(ctx, at.ExpiryMarker(expires), nil, objectstore.PutOptions{}); err != nil {
 			return err
 		}
 	}
@@ -185,14 +185,14 @@ func (s *Shipper) upload(ctx context.Context, key string, root *os.Root, name st
 		}
 	}
 	changed := 0
-	return s.forever(ctx, "put "+key, func() error {
-		f, size, err := open(root, name)
+	return s.withRetry(ctx, "put "+key, func() error {
+		f, size, err := openRegular(root, name)
 		if err != nil {
 			return &finalError{err}
 		}
 		defer func() { _ = f.Close() }()
 		sum := sha256.New()
-		in := &local{r: io.TeeReader(f, sum)}
+		in := &readErrorTracker{r: io.TeeReader(f, sum)}
 		_, err = s.bucket.Put(ctx, key, in, size, objectstore.PutOptions{})
 		if in.err != nil {
 			return &finalError{fmt.Errorf("cannot read %s: %w", name, in.err)}
@@ -209,13 +209,13 @@ func (s *Shipper) upload(ctx context.Context, key string, root *os.Root, name st
 	})
 }
 
-// local remembers that the agent's own disk failed: no other try mends that.
-type local struct {
+// readErrorTracker records a read error of the agent's disk, which retrying the upload cannot fix.
+type readErrorTracker struct {
 	r   io.Reader
 	err error
 }
 
-func (l *local) Read(p []byte) (int, error) {
+func (l *readErrorTracker) Read(p []byte) (int, error) {
 	n, err := l.r.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
 		l.err = err
@@ -223,9 +223,9 @@ func (l *local) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// open opens a regular file. What stood at its name a moment ago may be a pipe
-// by now, on which an ordinary open would wait for ever.
-func open(root *os.Root, name string) (*os.File, int64, error) {
+// openRegular opens a regular file and returns its size. The file may have been replaced by a FIFO,
+// on which a blocking open would hang.
+func openRegular(root *os.Root, name string) (*os.File, int64, error) {
 	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, 0, err

@@ -45,7 +45,7 @@ func TestArtifacts(t *testing.T) {
 	})
 	var warned []string
 	warn := func(format string, args ...any) { warned = append(warned, fmt.Sprintf(format, args...)) }
-	got, err := s.Artifacts(t.Context(), place, dir, []ci.ArtifactSpec{
+	got, err := s.Artifacts(t.Context(), testPath, dir, []ci.ArtifactSpec{
 		{Paths: []string{"out/**/*.txt", "./out/a.txt", "missing/*", "../top", filepath.Join(dir, "top"), "/etc/passwd"}},
 		{Name: "tree", Paths: []string{"out/", ".hidden"}},
 	}, warn)
@@ -65,7 +65,7 @@ func TestArtifacts(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
-	if string(get(t, b, place.Artifact("out/deep/b.txt"))) != "beta" {
+	if string(get(t, b, testPath.Artifact("out/deep/b.txt"))) != "beta" {
 		t.Error("the bucket has something else")
 	}
 	if len(warned) != 3 {
@@ -97,7 +97,7 @@ func TestArtifactsRefuse(t *testing.T) {
 		defer func() { _ = ln.Close() }()
 	}
 	var warned strings.Builder
-	got, err := newShipper(t, b).Artifacts(t.Context(), place, dir, []ci.ArtifactSpec{{Paths: []string{"out"}}},
+	got, err := newShipper(t, b).Artifacts(t.Context(), testPath, dir, []ci.ArtifactSpec{{Paths: []string{"out"}}},
 		func(format string, args ...any) { fmt.Fprintf(&warned, format+"\n", args...) })
 	if err != nil {
 		t.Fatal(err)
@@ -120,13 +120,13 @@ func TestArtifactsRefuse(t *testing.T) {
 	}
 }
 
-// A folder whose name is not UTF-8 costs no other artifact, however patterns come to it.
+// A directory whose name is not UTF-8 does not affect other artifacts, whichever pattern matches it.
 func TestArtifactsBesideBadFolder(t *testing.T) {
 	t.Parallel()
 	dir := workspace(t, map[string]string{"out/a": "a", "out/caf\xe9/b": "b", "out/good/c": "c"})
 	for _, pattern := range []string{"out", "out/*", "out/**", "out/caf*"} {
 		var warned strings.Builder
-		got, err := newShipper(t, objectstoretest.Memory()).Artifacts(t.Context(), place, dir, []ci.ArtifactSpec{{Paths: []string{pattern, "out/a", "out/good"}}},
+		got, err := newShipper(t, objectstoretest.Memory()).Artifacts(t.Context(), testPath, dir, []ci.ArtifactSpec{{Paths: []string{pattern, "out/a", "out/good"}}},
 			func(format string, args ...any) { fmt.Fprintf(&warned, format+"\n", args...) })
 		if err != nil || len(got) != 2 {
 			t.Errorf("%s: kept %v, %v", pattern, got, err)
@@ -143,7 +143,7 @@ func TestArtifactsWaitForTheStore(t *testing.T) {
 		b := objectstoretest.Memory()
 		b.Down(true)
 		time.AfterFunc(5*time.Minute, func() { b.Down(false) })
-		got, err := newShipper(t, b).Artifacts(t.Context(), place, workspace(t, map[string]string{"a": "b"}),
+		got, err := newShipper(t, b).Artifacts(t.Context(), testPath, workspace(t, map[string]string{"a": "b"}),
 			[]ci.ArtifactSpec{{Paths: []string{"a"}}}, t.Logf)
 		if err != nil || len(got) != 1 {
 			t.Errorf("%v, %v", got, err)
@@ -157,25 +157,25 @@ func TestStatusIsPutOnce(t *testing.T) {
 	s := newShipper(t, b)
 	first := logpath.Status{Attempt: "a1", Fence: 7, State: "succeeded"}
 	for _, status := range []logpath.Status{first, {Attempt: "a1", Fence: 7, State: "failed"}} {
-		if err := s.PutStatus(t.Context(), place, status); err != nil {
+		if err := s.PutStatus(t.Context(), testPath, status); err != nil {
 			t.Fatal(err)
 		}
 	}
 	var got logpath.Status
-	if err := json.Unmarshal(get(t, b, place.Status()), &got); err != nil || got.State != "succeeded" {
+	if err := json.Unmarshal(get(t, b, testPath.Status()), &got); err != nil || got.State != "succeeded" {
 		t.Errorf("status %+v, %v", got, err)
 	}
-	if err := s.PutState(t.Context(), place, logpath.State{State: "running"}); err != nil {
+	if err := s.PutState(t.Context(), testPath, logpath.State{State: "running"}); err != nil {
 		t.Error(err)
 	}
-	if err := s.PutReport(t.Context(), place.Complete(), []byte("SUCCESS")); err != nil {
+	if err := s.PutReport(t.Context(), testPath.Complete(), []byte("SUCCESS")); err != nil {
 		t.Error(err)
 	}
-	if data, err := s.GetReport(t.Context(), place.Complete()); err != nil || string(data) != "SUCCESS" {
+	if data, err := s.GetReport(t.Context(), testPath.Complete()); err != nil || string(data) != "SUCCESS" {
 		t.Errorf("%q, %v", data, err)
 	}
 	b.Down(true)
-	if err := s.PutState(t.Context(), place, logpath.State{}); ci.KindOf(err) != ci.Unavailable {
+	if err := s.PutState(t.Context(), testPath, logpath.State{}); ci.KindOf(err) != ci.Unavailable {
 		t.Errorf("live state: %v", err)
 	}
 }
@@ -187,7 +187,7 @@ func TestArtifactExpiry(t *testing.T) {
 		const day = 24 * time.Hour
 		b, now := objectstoretest.Memory(), time.Now()
 		s := newShipper(t, b)
-		list, err := s.Artifacts(t.Context(), place, dir, []ci.ArtifactSpec{
+		list, err := s.Artifacts(t.Context(), testPath, dir, []ci.ArtifactSpec{
 			{Paths: []string{"also-kept"}},
 			{Paths: []string{"week"}, Expire: 7 * day},
 			{Paths: []string{"*"}, Expire: day},
@@ -197,7 +197,7 @@ func TestArtifactExpiry(t *testing.T) {
 			t.Fatal(err)
 		}
 		var m logpath.Manifest
-		if err := json.Unmarshal(get(t, b, place.Manifest()), &m); err != nil {
+		if err := json.Unmarshal(get(t, b, testPath.Manifest()), &m); err != nil {
 			t.Fatal(err)
 		}
 		got := map[string]time.Time{}
@@ -208,15 +208,15 @@ func TestArtifactExpiry(t *testing.T) {
 			t.Error(diff)
 		}
 		markers, err := b.List(t.Context(), logpath.ExpiryMarkers("s3://b/c", "t"), "")
-		if err != nil || len(markers) != 2 || markers[0].Key != place.ExpiryMarker(got["day"]) || markers[1].Key != place.ExpiryMarker(got["week"]) {
+		if err != nil || len(markers) != 2 || markers[0].Key != testPath.ExpiryMarker(got["day"]) || markers[1].Key != testPath.ExpiryMarker(got["week"]) {
 			t.Errorf("markers: %v, %v", markers, err)
 		}
 
 		<-time.After(day)
-		if err := b.Delete(t.Context(), place.Artifact("day")); err != nil {
+		if err := b.Delete(t.Context(), testPath.Artifact("day")); err != nil {
 			t.Fatal(err)
 		}
-		input := ci.Input{Step: "s", LogPath: place.String(), Digest: logpath.ArtifactDigest(list)}
+		input := ci.Input{Step: "s", LogPath: testPath.String(), Digest: logpath.ArtifactDigest(list)}
 		err = s.Inputs(t.Context(), []ci.Input{input}, t.TempDir(), func(string) {})
 		if ci.KindOf(err) != ci.Invalid || !strings.Contains(err.Error(), "day of step s: it expired at 2000-01-02T00:00:00Z; retry step s") {
 			t.Errorf("restoring a deleted input: %v", err)

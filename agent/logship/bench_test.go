@@ -9,7 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore/objectstoretest"
 )
 
-// BenchmarkFlood is a log from the runtime's hands to the bucket.
+// BenchmarkFlood measures a log's throughput from Write to the bucket.
 func BenchmarkFlood(b *testing.B) {
 	s := New(Config{Bucket: objectstoretest.Memory(), Log: discard(), MaxLog: 1 << 40})
 	l, stop := start(b, s, b.TempDir())

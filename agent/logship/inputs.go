@@ -32,13 +32,13 @@ import (
 // this host may have lost its route, and another agent could run the step.
 const inputWait = 10 * time.Minute
 
-// minInputStall is the least time that a request gets without a byte of its answer.
+// minInputStall is the minimum time that a request may go without receiving data.
 const minInputStall = 30 * time.Second
 
 // storeWait says how a download waits for an unavailable store.
 type storeWait struct {
-	patience time.Duration
-	notify   func(error)
+	timeout time.Duration
+	notify  func(error)
 }
 
 // inputFile is a file to download.
@@ -55,9 +55,9 @@ func (s *Shipper) Inputs(ctx context.Context, inputs []ci.Input, workspace strin
 	return err
 }
 
-// InputsWithin is Inputs, but fails once a download has made no progress for patience.
-// It returns the paths of the files and links that it has restored.
-func (s *Shipper) InputsWithin(ctx context.Context, patience time.Duration, inputs []ci.Input, workspace string, say func(string)) ([]string, error) {
+// InputsWithin is Inputs, but fails once a download has made no progress for timeout. It returns
+// the paths of the files and links that it has restored.
+func (s *Shipper) InputsWithin(ctx context.Context, timeout time.Duration, inputs []ci.Input, workspace string, say func(string)) ([]string, error) {
 	begun := time.Now()
 	root, err := os.OpenRoot(workspace)
 	if err != nil {
@@ -65,7 +65,7 @@ func (s *Shipper) InputsWithin(ctx context.Context, patience time.Duration, inpu
 	}
 	defer func() { _ = root.Close() }()
 	var once sync.Once
-	waiting := storeWait{patience, func(err error) {
+	waiting := storeWait{timeout, func(err error) {
 		once.Do(func() { say(fmt.Sprintf("inputs: waiting for the store: %v", err)) })
 	}}
 	files, links, err := s.planInputs(ctx, inputs, say, waiting)
@@ -142,15 +142,15 @@ func (s *Shipper) planInputs(ctx context.Context, inputs []ci.Input, say func(st
 
 // read passes an object to use, from offset on. It repeats while the store is unavailable.
 func (s *Shipper) read(ctx context.Context, key string, offset func() int64, waiting storeWait, use func(io.Reader) error) error {
-	loop := retry.Loop{Backoff: retry.Spread(200*time.Millisecond, maxPause), Notify: waiting.notify}
+	loop := retry.Loop{Backoff: retry.Spread(200*time.Millisecond, maxRetryDelay), Notify: waiting.notify}
 	progress := time.Now()
 	return loop.Do(ctx, func() error {
 		from := offset()
-		err := s.readOnce(ctx, key, from, max(waiting.patience, minInputStall), use)
+		err := s.readOnce(ctx, key, from, max(waiting.timeout, minInputStall), use)
 		if offset() > from {
 			progress = time.Now()
 		}
-		if err != nil && (ci.KindOf(err) != ci.Unavailable || time.Since(progress) > waiting.patience) {
+		if err != nil && (ci.KindOf(err) != ci.Unavailable || time.Since(progress) > waiting.timeout) {
 			err = retry.Permanent(err)
 		}
 		return err
@@ -186,7 +186,7 @@ func (t timerReset) Write(p []byte) (int, error) {
 }
 
 func (s *Shipper) download(ctx context.Context, root *os.Root, name string, f inputFile, waiting storeWait) (err error) {
-	if err := cmp.Or(ctx.Err(), makeWay(root, name)); err != nil {
+	if err := cmp.Or(ctx.Err(), prepareTarget(root, name)); err != nil {
 		return err
 	}
 	out, err := root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
@@ -197,7 +197,7 @@ func (s *Shipper) download(ctx context.Context, root *os.Root, name string, f in
 	sum, buf := sha256.New(), make([]byte, min(f.Size+1, smallFile))
 	var got int64
 	err = s.read(ctx, f.key, func() int64 { return got }, waiting, func(r io.Reader) error {
-		in := &local{r: io.LimitReader(r, f.Size+1-got)}
+		in := &readErrorTracker{r: io.LimitReader(r, f.Size+1-got)}
 		n, err := io.CopyBuffer(io.MultiWriter(out, sum), in, buf)
 		if got += n; in.err != nil {
 			return ci.Errorf(ci.Unavailable, "the download broke off: %w", in.err)
@@ -219,7 +219,7 @@ func (s *Shipper) download(ctx context.Context, root *os.Root, name string, f in
 func link(root *os.Root, name, target string) error {
 	to, err := filepath.Rel(path.Dir(name), target)
 	if err == nil {
-		err = makeWay(root, name)
+		err = prepareTarget(root, name)
 	}
 	if err != nil {
 		return err
@@ -227,8 +227,8 @@ func link(root *os.Root, name, target string) error {
 	return root.Symlink(to, name)
 }
 
-// makeWay creates the parents of name and removes the file or link that is there.
-func makeWay(root *os.Root, name string) error {
+// prepareTarget creates the parents of name and removes the file or link that is there.
+func prepareTarget(root *os.Root, name string) error {
 	err := root.MkdirAll(path.Dir(name), 0o755)
 	if err == nil {
 		if err = root.Remove(name); errors.Is(err, fs.ErrNotExist) {

@@ -171,10 +171,10 @@ func TestInputsGiveUpOnASilentBucket(t *testing.T) {
 func TestReportsAreNoInputs(t *testing.T) {
 	t.Parallel()
 	s, to := newShipper(t, objectstoretest.Memory()), t.TempDir()
-	list, err := s.Artifacts(t.Context(), place, workspace(t, map[string]string{"app": "a", "junit.xml": "x"}),
+	list, err := s.Artifacts(t.Context(), testPath, workspace(t, map[string]string{"app": "a", "junit.xml": "x"}),
 		[]ci.ArtifactSpec{{Paths: []string{"app"}}, {Name: ci.ReportJUnit.ArtifactName(), Paths: []string{"junit.xml"}}}, t.Errorf)
 	if err == nil {
-		err = s.Inputs(t.Context(), []ci.Input{{Step: "s", LogPath: place.String(), Digest: logpath.ArtifactDigest(list)}}, to, func(string) {})
+		err = s.Inputs(t.Context(), []ci.Input{{Step: "s", LogPath: testPath.String(), Digest: logpath.ArtifactDigest(list)}}, to, func(string) {})
 	}
 	if files, _ := os.ReadDir(to); err != nil || len(files) != 1 || files[0].Name() != "app" {
 		t.Errorf("restored %v, %v", files, err)

@@ -20,7 +20,7 @@ func (s *Shipper) JobArtifacts(
 		return nil, ci.Errorf(ci.Unsupported, "cannot save artifacts: this agent cannot list its bucket")
 	}
 	var records []*jobartifact.Record
-	err := s.forever(ctx, "list the artifacts of "+at.String(), func() error {
+	err := s.withRetry(ctx, "list the artifacts of "+at.String(), func() error {
 		entries, err := jobartifact.List(ctx, bucket, at)
 		if err == nil {
 			entries = slices.DeleteFunc(entries, func(e jobartifact.Entry) bool { return e.Attempt != jobartifact.AttemptOf(at) })

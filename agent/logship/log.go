@@ -15,22 +15,21 @@ import (
 )
 
 const (
-	// A batch goes to disk when it is this large or this old, whichever is
-	// first: few writes under load, and a line is seen at once when idle.
+	// A batch is flushed at batchBytes or batchAge, whichever comes first. That keeps writes few
+	// under load, and latency low otherwise.
 	batchBytes = 64 << 10
 	batchAge   = 25 * time.Millisecond
-	// maxPart is the most that a file on disk holds, and is given back at once.
-	maxPart = 16 << 20
-	minPart = 64 << 10
+	// Bounds on the size of a segment file, the unit in which disk space is freed.
+	maxSegmentSize = 16 << 20
+	minSegmentSize = 64 << 10
 )
 
-// Log is the log of one attempt: a runtime.Sink that writes to the spool, and a
-// loop that ships the spool. Its methods may be called from many goroutines.
-// DESIGN.md tells the whole.
+// Log is the log of one attempt. It is a runtime.Sink that writes to a spool on disk, and Run
+// uploads that spool. It is safe for concurrent use. See DESIGN.md for details.
 //
-//	records --Write, Say--> batch --64 KiB or 25 ms--> spool --256 KiB or 2 s--> chunks
-//	            |                                      ^   +--> Tail
-//	            +--over the limit, or the quota--> overflow (see overflow.go)
+//	Write, Say --> batch --64 KiB or 25 ms--> spool --256 KiB or 2 s--> chunks
+//	    |                                      ^  +--> Tail
+//	    +--over the size limit or quota--> overflow (overflow.go)
 type Log struct {
 	ship    *Shipper
 	attempt ci.AttemptID
@@ -38,28 +37,28 @@ type Log struct {
 	path    logpath.Path
 	file    *segments
 
-	mu      sync.Mutex
-	batch   []byte         // records that are not on disk yet
-	lined   logpath.Writer // makes lines of records
-	last    trailer        // as of the last record, on disk or not; Hash as of the last batch
-	size    int64          // offset of the spool's end
-	lines   int64          // records on disk
-	sum     logpath.Sum    // of every record
-	marks   []mark         // sparse, ascending
-	over    *overflow      // nil while records go to the spool
-	ring    ringPlace      // end of the last overflow; what began since goes on there
-	granted bool           // the next batch has its place, whatever the quota says by then
-	ending  time.Time      // since when the step is over
-	sealed  bool           // nothing more comes
-	full    bool           // the disk has no room for the last batch, which is tried again
-	awaited time.Time      // since when somebody waits for that room
-	failed  error          // the disk refused; sticky
-	changed chan struct{}  // closed and replaced when anything above changes
-	dirty   chan struct{}  // capacity 1: a batch has begun
-	shipped shipped        // owned by the ship loop, read under mu
-	resumed bool           // an earlier process has begun it
-	whole   chan struct{}  // closed once everything is in the bucket
-	clock   func() time.Time
+	mu            sync.Mutex
+	batch         []byte         // records that are not on disk yet
+	encoder       logpath.Writer // encodes records as NDJSON
+	last          trailer        // as of the last record, on disk or not; Hash as of the last batch
+	size          int64          // offset of the spool's end
+	lines         int64          // records on disk
+	sum           logpath.Sum    // of every record
+	marks         []mark         // sparse, ascending
+	overflow      *overflow      // nil while records go to the spool
+	ring          ringPosition   // how far the overflow is replayed; the next overflow starts here
+	granted       bool           // Room has admitted the next batch, even if the quota fills first
+	exitedAt      time.Time      // when Ending was called
+	sealed        bool           // no more records are accepted
+	diskFull      bool           // the last batch did not fit on disk and is being retried
+	diskWaitSince time.Time      // when a caller began to wait for disk space
+	failed        error          // permanent failure of the spool
+	changed       chan struct{}  // closed and replaced when anything above changes
+	dirty         chan struct{}  // capacity 1: a batch has begun
+	shipped       shipped        // owned by the ship loop, read under mu
+	resumed       bool           // an earlier agent process started the log
+	done          chan struct{}  // closed when the upload is complete, or Run has failed
+	clock         func() time.Time
 }
 
 var _ runtime.Sink = (*Log)(nil)
@@ -70,13 +69,13 @@ func openLog(s *Shipper, dir string, path logpath.Path) (*Log, error) {
 	}
 	l := &Log{
 		ship: s, dir: dir, path: path,
-		changed: make(chan struct{}), dirty: make(chan struct{}, 1), whole: make(chan struct{}), clock: time.Now,
+		changed: make(chan struct{}), dirty: make(chan struct{}, 1), done: make(chan struct{}), clock: time.Now,
 	}
 	var err error
 	if l.shipped, err = loadShipped(dir); err != nil {
 		return nil, err
 	}
-	if l.file, err = openSegments(dir, "spool", s.part(maxPart), l.shipped.offset, s.quota); err != nil {
+	if l.file, err = openSegments(dir, "spool", s.segmentSize(maxSegmentSize), l.shipped.offset, s.quota); err != nil {
 		return nil, err
 	}
 	if err := l.recover(); err != nil {
@@ -86,11 +85,11 @@ func openLog(s *Shipper, dir string, path logpath.Path) (*Log, error) {
 	return l, nil
 }
 
-// recover takes up what an earlier process left.
+// recover restores the state from the files of an earlier agent process, if any.
 func (l *Log) recover() error {
 	l.last, l.size = l.shipped.last, l.shipped.offset
 	if l.size < l.file.begin() || l.size > l.file.end {
-		// Somebody else was at the folder: what is shipped, and all that comes.
+		// Spool files were lost or modified. Keep the uploaded chunks and continue after them.
 		l.ship.log.Error("a log's spool does not match its uploaded chunks", "path", l.path.String())
 		l.last.Cut = true
 		if err := l.file.clear(); err != nil {
@@ -99,10 +98,10 @@ func (l *Log) recover() error {
 		l.file.end = l.size
 	}
 	l.marks = markShipped(l.file, l.size, l.last.Lines)
-	err := mend(l.file, l.size, func(t trailer, behind int64) {
-		l.last, l.size = t, behind
-		if behind-l.marks[len(l.marks)-1].offset >= markEvery {
-			l.marks = append(l.marks, mark{t.Lines, behind})
+	err := recoverBatches(l.file, l.size, func(t trailer, after int64) {
+		l.last, l.size = t, after
+		if after-l.marks[len(l.marks)-1].offset >= markEvery {
+			l.marks = append(l.marks, mark{t.Lines, after})
 		}
 	})
 	if err != nil {
@@ -118,18 +117,19 @@ func (l *Log) recover() error {
 	return l.recoverOverflow()
 }
 
-// Cursor returns the runtime's place just behind the last record taken.
+// Cursor returns the runtime's cursor after the last accepted record. Pass it to Runtime.Logs to
+// resume without gaps or duplicates.
 func (l *Log) Cursor() runtime.Cursor {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.over != nil {
-		return l.over.last.Cursor
+	if l.overflow != nil {
+		return l.overflow.last.Cursor
 	}
 	return l.last.Cursor
 }
 
-// Write takes records of the runtime. It fails when the disk does, and then
-// always; for one that is full see refused.
+// Write appends one or more records from the runtime. After a disk error, every later Write fails
+// too. A full disk is retried first; see handleWriteError.
 func (l *Log) Write(batch ...runtime.Record) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -137,19 +137,19 @@ func (l *Log) Write(batch ...runtime.Record) error {
 	for i := range batch {
 		text += textBytes(recordOf(&batch[i]))
 	}
-	if err := l.begin(text); err != nil {
+	if err := l.beginWrite(text); err != nil {
 		return err
 	}
 	for i := range batch {
 		if batch[i].Gap {
-			l.lacking()
+			l.markTruncated()
 		}
 		l.put(recordOf(&batch[i]))
 	}
-	return l.end(batch[len(batch)-1].Cursor)
+	return l.endWrite(batch[len(batch)-1].Cursor)
 }
 
-// recordOf is a record as the log holds it.
+// recordOf converts a runtime record to the stored format.
 func recordOf(r *runtime.Record) logpath.Record {
 	stream := logpath.Stdout
 	switch {
@@ -161,58 +161,57 @@ func recordOf(r *runtime.Record) logpath.Record {
 	return logpath.Record{Time: r.Time, Stream: stream, Data: r.Data, Partial: r.Partial}
 }
 
-// Say adds a line of the agent's own to the log. A line that the disk refuses
-// is lost; the next Write says why.
+// Say appends a message from the agent. If the log has failed, the message is lost, and the next
+// Write returns the cause.
 func (l *Log) Say(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	at := l.last.Cursor
-	if l.over != nil {
-		at = l.over.last.Cursor
+	if l.overflow != nil {
+		at = l.overflow.last.Cursor
 	}
-	r := l.system(format, args...)
-	err := l.begin(0)
+	r := l.systemRecord(format, args...)
+	err := l.beginWrite(0)
 	if err == nil {
 		l.put(r)
-		err = l.end(at)
+		err = l.endWrite(at)
 	}
 	if err != nil {
 		l.ship.log.Warn("cannot append to a step's log", "attempt", l.attempt, "line", string(r.Data), "error", err)
 	}
 }
 
-// Lacks is Say on what is missing at this place: the log is marked as cut.
+// Lacks appends a message about missing output, like Say, and marks the log as truncated.
 func (l *Log) Lacks(format string, args ...any) {
 	l.mu.Lock()
-	l.lacking()
+	l.markTruncated()
 	l.mu.Unlock()
 	l.Say(format, args...)
 }
 
-// lacking marks the log as cut, on disk with the trailer of the next record; the
-// caller holds mu.
-func (l *Log) lacking() {
+// markTruncated sets the flag that the next trailer persists. The caller holds mu.
+func (l *Log) markTruncated() {
 	l.last.Cut = true
-	if l.over != nil {
-		l.over.last.Cut = true
+	if l.overflow != nil {
+		l.overflow.last.Cut = true
 	}
 }
 
-// system makes a record of the agent's own.
-func (l *Log) system(format string, args ...any) logpath.Record {
+// systemRecord formats a message from the agent as a record.
+func (l *Log) systemRecord(format string, args ...any) logpath.Record {
 	return logpath.Record{Time: l.clock(), Stream: logpath.System, Data: fmt.Appendf(nil, format, args...)}
 }
 
-// begin says where records belong that have so much text; the caller holds mu, puts
-// them, and calls end.
-func (l *Log) begin(text int64) error {
+// beginWrite checks that the log is writable, and starts an overflow if text more bytes require
+// one. The caller holds mu, and then calls put and endWrite.
+func (l *Log) beginWrite(text int64) error {
 	switch {
 	case l.failed != nil:
 		return l.failed
 	case l.sealed:
 		return ci.Errorf(ci.Internal, "log of attempt %s has ended", l.attempt)
-	case l.over == nil:
-		return l.guard(text)
+	case l.overflow == nil:
+		return l.maybeOverflow(text)
 	}
 	return nil
 }
@@ -220,39 +219,39 @@ func (l *Log) begin(text int64) error {
 // put appends a record to the batch for the spool, or for the overflow; the caller
 // holds mu.
 func (l *Log) put(r logpath.Record) {
-	if l.over != nil {
-		l.divert(r)
+	if l.overflow != nil {
+		l.putOverflow(r)
 		return
 	}
-	l.batch = l.lined.Append(l.batch, r)
+	l.batch = l.encoder.Append(l.batch, r)
 	l.sum.Add(r)
 }
 
-// end notes the runtime's place behind what was put, and writes what is enough for that;
-// the caller holds mu.
-func (l *Log) end(behind runtime.Cursor) error {
-	if o := l.over; o != nil {
-		if o.last.Cursor = behind; len(o.batch) >= batchBytes {
-			_ = l.flushOver()
+// endWrite saves the runtime's cursor after the records just added. It flushes a full batch, or
+// schedules a flush. The caller holds mu.
+func (l *Log) endWrite(after runtime.Cursor) error {
+	if o := l.overflow; o != nil {
+		if o.last.Cursor = after; len(o.batch) >= batchBytes {
+			_ = l.flushOverflow()
 			return l.failed
 		}
-		l.soon()
+		l.scheduleFlush()
 		return nil
 	}
-	l.last.Cursor, l.last.Lines, l.last.Bytes = behind, l.sum.Lines, l.sum.Bytes
+	l.last.Cursor, l.last.Lines, l.last.Bytes = after, l.sum.Lines, l.sum.Bytes
 	if len(l.batch) >= batchBytes {
 		_ = l.flush()
 		return l.failed
 	}
-	l.soon()
+	l.scheduleFlush()
 	return nil
 }
 
-// soon has the batch written when it is old enough.
-func (l *Log) soon() {
+// scheduleFlush makes flushLoop write the batch after batchAge.
+func (l *Log) scheduleFlush() {
 	select {
 	case l.dirty <- struct{}{}:
-	default: // the flush loop knows
+	default: // already scheduled
 	}
 }
 
@@ -269,9 +268,9 @@ func (l *Log) flush() error {
 		size, err = l.file.append(data)
 	}
 	if err != nil {
-		return l.refused(err)
+		return l.handleWriteError(err)
 	}
-	l.took()
+	l.clearDiskFull()
 	l.size, l.lines = size, l.last.Lines
 	if l.size-l.marks[len(l.marks)-1].offset >= markEvery {
 		l.marks = append(l.marks, mark{l.lines, l.size})
@@ -281,8 +280,8 @@ func (l *Log) flush() error {
 	return nil
 }
 
-// fail notes that the disk has refused for good; the caller holds mu. A half-written
-// batch has no trailer: the next opening cuts it off.
+// fail marks the log as permanently failed and truncated. A partly written batch has no trailer, so
+// the next Open discards it. The caller holds mu.
 func (l *Log) fail(err error) error {
 	l.ship.log.Error("the end of a log is lost", "attempt", l.attempt, "error", err)
 	l.failed, l.last.Cut = fmt.Errorf("cannot write log spool: %w", err), true
@@ -290,14 +289,14 @@ func (l *Log) fail(err error) error {
 	return l.failed
 }
 
-// wake lets everybody who waits for a change look again; the caller holds mu.
+// wake wakes all goroutines that wait on changed. The caller holds mu.
 func (l *Log) wake() {
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
 
-// Manifest writes out what is still in memory, if the disk has room for it now, and sums up
-// the log so far. What the log has overflowed by is no part of it until Finish.
+// Manifest tries to flush the log, and returns its manifest so far. That excludes records that are
+// still in the overflow.
 func (l *Log) Manifest() (ci.LogManifest, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -307,37 +306,36 @@ func (l *Log) Manifest() (ci.LogManifest, error) {
 
 // flushAll writes every batch; the caller holds mu.
 func (l *Log) flushAll() error {
-	if l.over != nil {
-		return l.flushOver()
+	if l.overflow != nil {
+		return l.flushOverflow()
 	}
 	return l.flush()
 }
 
-// Finish ends the log, waits until all of it is in the bucket, index included,
-// and returns its manifest. It waits as long as the store is away. When the
-// agent's own disk has lost a part, the manifest says truncated. When ctx ends
-// first, it is that of what the bucket has, beside the error.
+// Finish seals the log, waits until its chunks and index are uploaded, and returns its manifest. It
+// waits through store outages. The manifest is marked as truncated if a disk error lost part of the
+// log. If ctx ends first, Finish returns an error and the manifest of the uploaded part.
 func (l *Log) Finish(ctx context.Context) (ci.LogManifest, error) {
 	l.seal()
 	select {
-	case <-l.whole:
+	case <-l.done:
 	case <-ctx.Done():
 	}
 	select {
-	case <-l.whole:
-		m, _ := l.Manifest() // its error is in Truncated by now
+	case <-l.done:
+		m, _ := l.Manifest() // Truncated reflects the error
 		return m, nil
 	default:
-		return l.arrived(), fmt.Errorf("cannot finish the log of attempt %s: %w", l.attempt, context.Cause(ctx))
+		return l.uploadedManifest(), fmt.Errorf("cannot finish the log of attempt %s: %w", l.attempt, context.Cause(ctx))
 	}
 }
 
-// arrived sums up the part of the log that is in the bucket.
-func (l *Log) arrived() ci.LogManifest {
+// uploadedManifest describes the part of the log that is in the bucket.
+func (l *Log) uploadedManifest() ci.LogManifest {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	last := l.shipped.last
-	sum, _ := logpath.ResumeSum(last.Lines, last.Bytes, last.Hash) // a list that is broken on disk counts nothing
+	sum, _ := logpath.ResumeSum(last.Lines, last.Bytes, last.Hash) // a corrupt chunk list yields zero counts
 	return sum.Manifest(len(l.shipped.index.Chunks), true)
 }
 
@@ -347,7 +345,7 @@ func (l *Log) seal() {
 	if l.sealed {
 		return
 	}
-	_ = l.flushAll() // what a full disk has no room for yet, the flush loop writes
+	_ = l.flushAll() // flushLoop retries if the disk is full
 	l.sealed = true
 	l.wake()
 }
@@ -365,11 +363,11 @@ func (l *Log) Run(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.failed, l.last.Cut = errors.Join(l.failed, err), true
-	close(l.whole) // nobody may wait for what will not come
+	close(l.done) // unblock Finish
 	return err
 }
 
-// Close forgets the log; its folder stays. Run must have returned.
+// Close flushes and unregisters the log, and leaves its files on disk. Run must have returned.
 func (l *Log) Close() error {
 	l.ship.forget(l)
 	l.mu.Lock()
@@ -378,9 +376,9 @@ func (l *Log) Close() error {
 	l.sealed = true
 	l.wake()
 	rings := 0
-	if l.over != nil {
+	if l.overflow != nil {
 		rings = -1
-		err = errors.Join(err, l.over.file.close())
+		err = errors.Join(err, l.overflow.file.close())
 	}
 	l.ship.quota.count(-1, rings)
 	return errors.Join(err, l.file.close())
@@ -390,7 +388,7 @@ func (l *Log) flushLoop(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
-		case <-l.whole:
+		case <-l.done:
 			return nil
 		case <-l.dirty:
 			select {
@@ -399,7 +397,7 @@ func (l *Log) flushLoop(ctx context.Context) error {
 			}
 		}
 		l.mu.Lock()
-		_ = l.flushAll() // Write and Finish tell
+		_ = l.flushAll() // Write and Finish report failures
 		l.mu.Unlock()
 		if ctx.Err() != nil {
 			return ctx.Err()

@@ -36,7 +36,7 @@ func TestWholeLogArrives(t *testing.T) {
 	}
 	got := fetch(t, b, m)
 	checkLines(t, got, n)
-	if !says(got, "bye from the agent") {
+	if !hasMessage(got, "bye from the agent") {
 		t.Error("the agent's own line is missing")
 	}
 	if err := l.Write(line(0)); err == nil {
@@ -56,8 +56,8 @@ func TestEmptyLog(t *testing.T) {
 	fetch(t, b, m)
 }
 
-// A log that is one chunk needs neither an index nor a list of chunks. After a restart it
-// is put again, with an index: somebody may have read less of it.
+// A log of one chunk needs no index or chunk list. After a restart it is uploaded again with an
+// index, because a reader may have seen a shorter version.
 func TestShortLog(t *testing.T) {
 	t.Parallel()
 	b := objectstoretest.Memory()
@@ -73,7 +73,7 @@ func TestShortLog(t *testing.T) {
 			t.Fatalf("%+v, %v", m, err)
 		}
 		checkLines(t, fetch(t, b, m), 3)
-		if _, err := b.Stat(t.Context(), place.Index()); (err == nil) != resumed {
+		if _, err := b.Stat(t.Context(), testPath.Index()); (err == nil) != resumed {
 			t.Errorf("taken up again %t: the index: %v", resumed, err)
 		}
 		if _, err := os.Stat(filepath.Join(dir, shippedFile)); !errors.Is(err, fs.ErrNotExist) {
@@ -101,7 +101,7 @@ func TestRestartsResumeExactlyOnce(t *testing.T) {
 			write(t, l, from, to)
 			time.Sleep(time.Duration(round) * 100 * time.Millisecond) // some rounds ship, some only write
 			if round%4 == 0 {
-				tear(t, l)
+				appendTornBatch(t, l)
 			}
 			stop()
 		}
@@ -120,9 +120,8 @@ func TestRestartsResumeExactlyOnce(t *testing.T) {
 	})
 }
 
-// tear leaves what a kill in the middle of a write leaves: a batch without its
-// trailer.
-func tear(t *testing.T, l *Log) {
+// appendTornBatch simulates a kill during a write by leaving a batch without its trailer.
+func appendTornBatch(t *testing.T, l *Log) {
 	t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -162,7 +161,7 @@ func TestOutageCostsNothing(t *testing.T) {
 	})
 }
 
-// Who does not wait for the bucket any more learns what it has.
+// If its context ends, Finish returns the manifest of the uploaded part.
 func TestLogThatDoesNotArrive(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -198,7 +197,7 @@ func TestSlowLogShipsEveryTwoSeconds(t *testing.T) {
 		}
 		synctest.Wait()
 		var x logpath.Index
-		if err := json.Unmarshal(get(t, b, place.Index()), &x); err != nil {
+		if err := json.Unmarshal(get(t, b, testPath.Index()), &x); err != nil {
 			t.Fatal(err)
 		}
 		if len(x.Chunks) < 4 || len(x.Chunks) > 10 || x.Complete {
@@ -251,7 +250,7 @@ func TestTail(t *testing.T) {
 	})
 }
 
-// A line is seen by whoever follows within a batch's age, not at the next chunk.
+// A live reader sees a line within batchAge, without waiting for the next chunk.
 func TestTailIsPrompt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -267,8 +266,8 @@ func TestTailIsPrompt(t *testing.T) {
 	})
 }
 
-// While the bucket is away only the agent can show what is shipped: also one that was
-// started again shows all that its disk has, and says where that begins.
+// During a store outage, only the agent can serve uploaded records. Even after a restart it serves
+// all that are on its disk, and reports the first one's number.
 func TestTailOfWhatIsShipped(t *testing.T) {
 	t.Parallel()
 	for name, rounds := range map[string]int{"all is on disk": 3, "the beginning is given back": 15} {
@@ -277,7 +276,7 @@ func TestTailOfWhatIsShipped(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const each = 3000
 				b, dir := objectstoretest.Memory(), t.TempDir()
-				s := small(b, 1<<30, 4<<20)
+				s := newLimitedShipper(b, 1<<30, 4<<20)
 				l, stop := start(t, s, dir)
 				for i := range rounds {
 					write(t, l, i*each, (i+1)*each)
@@ -286,7 +285,7 @@ func TestTailOfWhatIsShipped(t *testing.T) {
 				b.Down(true)
 				before := tailAll(t, s, rounds*each)
 				stop()
-				s = small(b, 1<<30, 4<<20)
+				s = newLimitedShipper(b, 1<<30, 4<<20)
 				_, stop = start(t, s, dir)
 				defer stop()
 				after := tailAll(t, s, rounds*each)
@@ -326,7 +325,7 @@ func TestBrokenDiskIsAnError(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s := newShipper(t, objectstoretest.Memory())
-	l, err := s.Open("a1", dir, place)
+	l, err := s.Open("a1", dir, testPath)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -344,8 +343,8 @@ func TestBrokenDiskIsAnError(t *testing.T) {
 	}
 }
 
-// Readers take an index of 16 MiB. That of a step which prints a line now and then
-// stays far below, however long it runs.
+// The index of a step that prints occasionally stays far below the readers' limit of 16 MiB,
+// however long it runs.
 func TestIndexStaysSmall(t *testing.T) {
 	t.Parallel()
 	entry, err := json.Marshal(logpath.Chunk{N: 100_000, Line: 1e7, Lines: 100, Byte: 1e9, Bytes: 10_000, Time: time.Unix(1e9, 1)})
@@ -354,13 +353,13 @@ func TestIndexStaysSmall(t *testing.T) {
 	}
 	chunks := 0
 	for run := time.Duration(0); run < 30*24*time.Hour; chunks++ {
-		age, _ := ages(chunks)
+		age, _ := uploadIntervals(chunks)
 		run += age
 	}
 	if size := chunks * len(entry); size > 10<<20 {
 		t.Errorf("after a month the index has %d chunks, %d bytes", chunks, size)
 	}
-	if age, index := ages(900); age != chunkAge || index != indexAge {
+	if age, index := uploadIntervals(900); age != chunkAge || index != indexAge {
 		t.Errorf("half an hour: %s, %s", age, index)
 	}
 }

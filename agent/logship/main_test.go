@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) { needs.NoLeaks(m) }
 
-var place = logpath.New("s3://b/c", "t", "r", "s", 1, 7)
+var testPath = logpath.New("s3://b/c", "t", "r", "s", 1, 7)
 
 func newShipper(t testing.TB, bucket Bucket) *Shipper {
 	t.Helper()
@@ -34,7 +34,7 @@ func discard() *slog.Logger { return slog.New(slog.DiscardHandler) }
 // a crash of the agent would.
 func start(t testing.TB, s *Shipper, dir string) (*Log, func()) {
 	t.Helper()
-	l, err := s.Open("a1", dir, place)
+	l, err := s.Open("a1", dir, testPath)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,17 +70,17 @@ func write(t *testing.T, l *Log, from, to int) {
 	}
 }
 
-// fetch reads a whole log back from the bucket by its index, if it has one, checking
-// that the index, the chunks and the manifest say the same.
+// fetch reads a log from the bucket, using its index if it has one. It checks that the index,
+// chunks and manifest agree.
 func fetch(t *testing.T, b *objectstoretest.Fake, m ci.LogManifest) []logpath.Record {
 	t.Helper()
 	x := logpath.Index{Lines: m.Lines, Bytes: m.Bytes, SHA256: m.SHA256, Complete: true}
 	if m.Chunks == 1 {
 		x.Chunks = []logpath.Chunk{{N: 1, Lines: m.Lines, Bytes: m.Bytes}}
 	}
-	if _, err := b.Stat(t.Context(), place.Index()); err == nil || m.Chunks > 1 {
+	if _, err := b.Stat(t.Context(), testPath.Index()); err == nil || m.Chunks > 1 {
 		x = logpath.Index{}
-		if err := json.Unmarshal(get(t, b, place.Index()), &x); err != nil {
+		if err := json.Unmarshal(get(t, b, testPath.Index()), &x); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -98,7 +98,7 @@ func fetch(t *testing.T, b *objectstoretest.Fake, m ci.LogManifest) []logpath.Re
 		if c.N != i+1 || c.Line != sum.Lines || c.Byte != sum.Bytes {
 			t.Fatalf("chunk %+v does not follow %d records, %d bytes", c, sum.Lines, sum.Bytes)
 		}
-		text, err := z.DecodeAll(get(t, b, place.Chunk(c.N)), nil)
+		text, err := z.DecodeAll(get(t, b, testPath.Chunk(c.N)), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +151,7 @@ func checkLines(t *testing.T, got []logpath.Record, n int) {
 	}
 }
 
-func says(records []logpath.Record, part string) bool {
+func hasMessage(records []logpath.Record, part string) bool {
 	for _, r := range records {
 		if r.Stream == logpath.System && strings.Contains(string(r.Data), part) {
 			return true

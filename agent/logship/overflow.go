@@ -10,43 +10,43 @@ import (
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
-// overflow is where records go that must not be streamed: a file of batches as
-// the spool is one, of which only the end is kept. A log has one while it is
-// above its head, or while the agent's disk is short of room for logs.
+// overflow is an on-disk ring buffer for records that cannot be streamed. It has the spool's
+// format, but keeps only its newest segments. A log starts one in two cases:
 //
-//	streaming --text above the head--> overflown, full --sealed--> replay --> whole
-//	    |  ^------ replay <----room again----+                       ^
-//	    +---------disk above the quota---> overflown ----sealed------+
+//   - Its text exceeds headSize. The overflow is replayed when the log is sealed.
+//   - It is over the quota. The overflow is replayed when half of the quota is free,
+//     and streaming resumes, or when the log is sealed.
 //
-// A replay moves what was kept to the spool, behind a word on what was left out.
+// A replay moves the retained records to the spool, after a message about any that were dropped.
 type overflow struct {
-	file  *segments
-	batch []byte
-	last  ringTrailer // as of the last record; Own of the batch
-	safe  ringPlace   // as of the last batch on disk
-	parts []ringPlace // where each part begins, so that the counts of what is kept are known
+	file    *segments
+	batch   []byte
+	last    ringTrailer    // as of the last record; Own covers the open batch
+	flushed ringPosition   // as of the last batch on disk
+	starts  []ringPosition // start of each segment, for counting what is retained
 }
 
-// head is how much text is streamed before the end alone is kept.
-func (s *Shipper) head() int64 { return s.maxLog / 2 }
+// headSize returns how much of a log's text is streamed before only its tail is kept.
+func (s *Shipper) headSize() int64 { return s.maxLog / 2 }
 
-// part is how large the parts of a file are that shall not be above most.
-func (s *Shipper) part(most int64) int64 {
-	return max(min(most, maxPart, s.quota.limit/64), minPart)
+// segmentSize returns a segment size that suits the quota and is at most limit, but no less than
+// minSegmentSize.
+func (s *Shipper) segmentSize(limit int64) int64 {
+	return max(min(limit, maxSegmentSize, s.quota.limit/64), minSegmentSize)
 }
 
 func (l *Log) openOverflow() (*overflow, error) {
-	f, err := openSegments(l.dir, "overflow", l.ship.part((l.ship.maxLog-l.ship.head())/8), l.ring.Offset, l.ship.quota)
+	f, err := openSegments(l.dir, "overflow", l.ship.segmentSize((l.ship.maxLog-l.ship.headSize())/8), l.ring.Offset, l.ship.quota)
 	if err != nil {
 		return nil, err
 	}
 	return &overflow{
-		file: f, safe: l.ring, parts: []ringPlace{l.ring},
+		file: f, flushed: l.ring, starts: []ringPosition{l.ring},
 		last: ringTrailer{Cursor: l.last.Cursor, Lines: l.ring.Lines, Bytes: l.ring.Bytes},
 	}, nil
 }
 
-// recoverOverflow takes up an overflow that an earlier process left.
+// recoverOverflow restores an earlier process's overflow, or deletes one that was fully replayed.
 func (l *Log) recoverOverflow() error {
 	l.ring = l.last.Ring
 	o, err := l.openOverflow()
@@ -58,28 +58,28 @@ func (l *Log) recoverOverflow() error {
 	}
 	begin := o.file.begin()
 	if begin < o.file.end {
-		o.parts = nil
+		o.starts = nil
 	}
-	err = mend(o.file, begin, func(t ringTrailer, behind int64) {
-		if o.begins(begin) {
-			o.parts = append(o.parts, ringPlace{begin, t.Lines - t.Own[0], t.Bytes - t.Own[1]})
+	err = recoverBatches(o.file, begin, func(t ringTrailer, after int64) {
+		if o.startsSegment(begin) {
+			o.starts = append(o.starts, ringPosition{begin, t.Lines - t.Own[0], t.Bytes - t.Own[1]})
 		}
-		o.last, begin = t, behind
-		o.safe = ringPlace{behind, t.Lines, t.Bytes}
+		o.last, begin = t, after
+		o.flushed = ringPosition{after, t.Lines, t.Bytes}
 	})
 	if err != nil {
 		return errors.Join(err, o.file.close())
 	}
-	if o.last.Own = [2]int64{}; len(o.parts) == 0 {
-		o.parts = []ringPlace{o.safe}
+	if o.last.Own = [2]int64{}; len(o.starts) == 0 {
+		o.starts = []ringPosition{o.flushed}
 	}
-	l.over, l.last.Cut = o, l.last.Cut || o.last.Cut
+	l.overflow, l.last.Cut = o, l.last.Cut || o.last.Cut
 	l.ship.quota.count(0, 1)
 	return nil
 }
 
-// begins tells whether a part begins at an offset.
-func (o *overflow) begins(at int64) bool {
+// startsSegment reports whether a segment starts at an offset.
+func (o *overflow) startsSegment(at int64) bool {
 	for _, p := range o.file.parts {
 		if p.start == at {
 			return true
@@ -88,25 +88,25 @@ func (o *overflow) begins(at int64) bool {
 	return false
 }
 
-// guard begins an overflow when the next records, with so much text, must not be
-// streamed; the caller holds mu.
-func (l *Log) guard(text int64) error {
+// maybeOverflow starts an overflow if text more bytes would exceed headSize, or the log is over the
+// quota. The caller holds mu.
+func (l *Log) maybeOverflow(text int64) error {
 	if text == 0 {
-		return nil // words of the agent: few, and they explain
+		return nil // the agent's messages are few and explain what happened
 	}
-	var word logpath.Record
+	var notice logpath.Record
 	switch {
-	case l.sum.Bytes+text > l.ship.head():
+	case l.sum.Bytes+text > l.ship.headSize():
 		l.last.Full = true
-		word = l.system("the log has grown to %d bytes: further output is shown when the step finishes, limited to its last %d bytes", l.sum.Bytes, l.ship.maxLog-l.sum.Bytes)
-	case len(l.batch) > 0 || l.granted || !l.crowded():
+		notice = l.systemRecord("the log has grown to %d bytes: further output is shown when the step finishes, limited to its last %d bytes", l.sum.Bytes, l.ship.maxLog-l.sum.Bytes)
+	case len(l.batch) > 0 || l.granted || !l.overQuota():
 		l.granted = false
-		return nil // asked once a batch
+		return nil // the quota is checked once per batch
 	default:
-		word = l.system("the agent has no disk space left for logs that wait for upload: further output is shown when space is available, and its oldest lines are dropped if they do not fit")
+		notice = l.systemRecord("the agent has no disk space left for logs that wait for upload: further output is shown when space is available, and its oldest lines are dropped if they do not fit")
 	}
 	l.last.Over = true
-	l.put(word)
+	l.put(notice)
 	l.last.Lines = l.sum.Lines
 	if _ = l.flush(); l.failed != nil {
 		return l.failed
@@ -115,15 +115,15 @@ func (l *Log) guard(text int64) error {
 	if err != nil {
 		return l.fail(err)
 	}
-	l.over = o
+	l.overflow = o
 	l.ship.quota.count(0, 1)
 	return nil
 }
 
-// divert takes a record to the overflow; the caller holds mu.
-func (l *Log) divert(r logpath.Record) {
-	o := l.over
-	o.batch = l.lined.Append(o.batch, r)
+// putOverflow adds a record to the overflow's batch. The caller holds mu.
+func (l *Log) putOverflow(r logpath.Record) {
+	o := l.overflow
+	o.batch = l.encoder.Append(o.batch, r)
 	n := textBytes(r)
 	o.last.Lines, o.last.Bytes = o.last.Lines+1, o.last.Bytes+n
 	o.last.Own[0], o.last.Own[1] = o.last.Own[0]+1, o.last.Own[1]+n
@@ -141,10 +141,10 @@ func textBytes(r logpath.Record) int64 {
 	}
 }
 
-// flushOver writes the overflow's batch, behind that of the spool, which says that there is
-// an overflow, and gives back what is too old; the caller holds mu.
-func (l *Log) flushOver() error {
-	o := l.over
+// flushOverflow writes the overflow's batch and deletes excess segments. It flushes the spool
+// first, because the spool's trailer records that an overflow exists. The caller holds mu.
+func (l *Log) flushOverflow() error {
+	o := l.overflow
 	if err := l.flush(); err != nil || len(o.batch) == 0 {
 		return err
 	}
@@ -152,40 +152,41 @@ func (l *Log) flushOver() error {
 	if err != nil {
 		return l.fail(err)
 	}
-	before := o.safe
+	before := o.flushed
 	end, err := o.file.append(data)
 	if err != nil {
-		return l.refused(err)
+		return l.handleWriteError(err)
 	}
-	l.took()
-	if o.begins(before.Offset) && before != o.parts[len(o.parts)-1] {
-		o.parts = append(o.parts, before)
+	l.clearDiskFull()
+	if o.startsSegment(before.Offset) && before != o.starts[len(o.starts)-1] {
+		o.starts = append(o.starts, before)
 	}
-	o.safe = ringPlace{end, o.last.Lines, o.last.Bytes}
+	o.flushed = ringPosition{end, o.last.Lines, o.last.Bytes}
 	o.last.Own, o.batch = [2]int64{}, data[:0]
 	l.wake()
-	for len(o.parts) > 1 && l.tooOld(o) {
-		if err := o.file.drop(o.parts[1].Offset); err != nil {
+	for len(o.starts) > 1 && l.shouldDropOldest(o) {
+		if err := o.file.drop(o.starts[1].Offset); err != nil {
 			return l.fail(err)
 		}
-		o.parts = o.parts[1:]
+		o.starts = o.starts[1:]
 	}
 	return nil
 }
 
-// tooOld tells whether the overflow's first part is more than is kept.
-func (l *Log) tooOld(o *overflow) bool {
-	return o.safe.Bytes-o.parts[1].Bytes >= l.ship.maxLog-l.sum.Bytes || o.file.size() > l.ship.quota.share()
+// shouldDropOldest reports whether the newer segments already fill the log's size limit, or the
+// overflow exceeds its share of the quota.
+func (l *Log) shouldDropOldest(o *overflow) bool {
+	return o.flushed.Bytes-o.starts[1].Bytes >= l.ship.maxLog-l.sum.Bytes || o.file.size() > l.ship.quota.overflowLimit()
 }
 
-// replayLoop moves what was kept of an overflow to the spool once it may.
+// replayLoop replays the overflow when the log is sealed, or when quota is free and the head is not full.
 func (l *Log) replayLoop(ctx context.Context) error {
 	for {
 		l.mu.Lock()
-		over, sealed, full, failed, changed := l.over != nil, l.sealed, l.last.Full, l.failed, l.changed
+		overflowing, sealed, full, failed, changed := l.overflow != nil, l.sealed, l.last.Full, l.failed, l.changed
 		l.mu.Unlock()
-		room, relief := l.ship.quota.relaxed()
-		if over && failed == nil && (sealed || room && !full) {
+		hasSpace, freed := l.ship.quota.halfFree()
+		if overflowing && failed == nil && (sealed || hasSpace && !full) {
 			more, err := l.replay(ctx)
 			if err != nil {
 				return err
@@ -194,34 +195,34 @@ func (l *Log) replayLoop(ctx context.Context) error {
 				continue
 			}
 		}
-		if !over || full || room {
-			relief = nil
+		if !overflowing || full || hasSpace {
+			freed = nil
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-l.whole:
+		case <-l.done:
 			return nil
-		case <-relief:
+		case <-freed:
 		case <-changed:
 		}
 	}
 }
 
-// replay moves the next batch; more says that others follow at once.
+// replay moves one batch from the overflow to the spool. more reports that another can follow immediately.
 func (l *Log) replay(ctx context.Context) (more bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return false, err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.flushOver() != nil {
-		return false, nil // Write and Finish tell, or there is room soon
+	if l.flushOverflow() != nil {
+		return false, nil // a full disk is retried; Write and Finish report other failures
 	}
-	o := l.over
+	o := l.overflow
 	var batch []logpath.Record
 	at := max(l.ring.Offset, o.file.begin())
-	err = scan(o.file, at, o.safe.Offset, func(line []byte, behind int64) (bool, error) {
+	err = scan(o.file, at, o.flushed.Offset, func(line []byte, after int64) (bool, error) {
 		if !bytes.HasPrefix(line, trailerStart) {
 			r, err := logpath.ParseRecord(line)
 			batch = append(batch, r)
@@ -229,38 +230,38 @@ func (l *Log) replay(ctx context.Context) (more bool, err error) {
 		}
 		var t ringTrailer
 		if err := json.Unmarshal(line, &t); err != nil {
-			return false, fmt.Errorf("cannot read the log's overflow file at byte %d: %w", behind, err)
+			return false, fmt.Errorf("cannot read the log's overflow file at byte %d: %w", after, err)
 		}
-		l.replayBatch(batch, ringPlace{behind, t.Lines - t.Own[0], t.Bytes - t.Own[1]})
+		l.replayBatch(batch, ringPosition{after, t.Lines - t.Own[0], t.Bytes - t.Own[1]})
 		return false, nil
 	})
 	if err != nil {
 		return false, l.fail(err)
 	}
-	if l.ring.Offset < o.safe.Offset {
+	if l.ring.Offset < o.flushed.Offset {
 		if l.flush() != nil {
 			return false, nil
 		}
 		return true, o.file.drop(l.ring.Offset)
 	}
 	if l.last.Full && !l.sealed {
-		return false, nil // it fills again
+		return false, nil // the head is full, so the overflow stays in use
 	}
 	return false, l.endOverflow()
 }
 
-// replayBatch adds a batch of the overflow to the one for the spool, which is
-// empty: they are on disk together, or not at all. At are the counts before the
-// batch and the offset behind it.
-func (l *Log) replayBatch(batch []logpath.Record, at ringPlace) {
-	end := l.over.safe
+// replayBatch copies an overflow batch into the spool's empty batch, so that the records and the
+// replay position are written atomically. at holds the counts before the batch and the offset after
+// it.
+func (l *Log) replayBatch(batch []logpath.Record, at ringPosition) {
+	end := l.overflow.flushed
 	for _, r := range batch {
 		n := textBytes(r)
 		keep := l.ship.maxLog - l.sum.Bytes
-		skip := l.sealed && n > 0 && end.Bytes-at.Bytes > keep // what is newer needs the room
+		skip := l.sealed && n > 0 && end.Bytes-at.Bytes > keep // newer records fill the size limit
 		if !skip {
-			l.tellGap(at, end)
-			l.batch = l.lined.Append(l.batch, r)
+			l.reportGap(at, end)
+			l.batch = l.encoder.Append(l.batch, r)
 			l.sum.Add(r)
 		}
 		at.Lines, at.Bytes = at.Lines+1, at.Bytes+n
@@ -269,16 +270,16 @@ func (l *Log) replayBatch(batch []logpath.Record, at ringPlace) {
 		}
 	}
 	if at.Offset == end.Offset && l.sealed {
-		l.tellGap(end, end)
+		l.reportGap(end, end)
 	}
 	l.ring.Offset = at.Offset
-	l.last.Over = true // also where the end of the overflow found the disk full
+	l.last.Over = true // endOverflow may have cleared it and then hit a full disk
 	l.last.Ring, l.last.Lines, l.last.Bytes = l.ring, l.sum.Lines, l.sum.Bytes
-	l.last.Full = l.last.Full || l.sum.Bytes > l.ship.head()
+	l.last.Full = l.last.Full || l.sum.Bytes > l.ship.headSize()
 }
 
-// tellGap says what was left out between what was replayed and a place.
-func (l *Log) tellGap(at, end ringPlace) {
+// reportGap adds a message about the records dropped between the replay position and at, if any.
+func (l *Log) reportGap(at, end ringPosition) {
 	lines, text := at.Lines-l.ring.Lines, at.Bytes-l.ring.Bytes
 	if lines == 0 {
 		return
@@ -287,22 +288,22 @@ func (l *Log) tellGap(at, end ringPlace) {
 	if !l.sealed {
 		why = "the agent had no disk space for them while the object store was unavailable"
 	}
-	r := l.system("%d lines (%d bytes) left out here: %s", lines, text, why)
-	l.batch = l.lined.Append(l.batch, r)
+	r := l.systemRecord("%d lines (%d bytes) left out here: %s", lines, text, why)
+	l.batch = l.encoder.Append(l.batch, r)
 	l.sum.Add(r)
 	l.last.Cut = true
-	l.ring = ringPlace{l.ring.Offset, at.Lines, at.Bytes}
+	l.ring = ringPosition{l.ring.Offset, at.Lines, at.Bytes}
 }
 
-// endOverflow goes back to streaming, or ends; the caller holds mu. The trailer
-// of the last batch says so: an overflow that it leaves behind is not looked at.
+// endOverflow switches the log back to the spool and deletes the overflow. It clears Over in the
+// last batch's trailer first, so that a restart ignores leftover files. The caller holds mu.
 func (l *Log) endOverflow() error {
-	l.last.Over, l.last.Cursor = false, l.over.last.Cursor
+	l.last.Over, l.last.Cursor = false, l.overflow.last.Cursor
 	if l.flush() != nil {
 		return nil
 	}
-	err := l.over.file.clear()
-	l.over = nil
+	err := l.overflow.file.clear()
+	l.overflow = nil
 	l.ship.quota.count(0, -1)
 	l.wake()
 	return err

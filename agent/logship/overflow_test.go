@@ -15,19 +15,19 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore/objectstoretest"
 )
 
-// small returns a shipper whose logs hold max bytes of text.
-func small(b Bucket, limit, quota int64) *Shipper {
+// newLimitedShipper returns a Shipper with the given MaxLog and Quota.
+func newLimitedShipper(b Bucket, limit, quota int64) *Shipper {
 	return New(Config{Bucket: b, Log: discard(), MaxLog: limit, Quota: quota})
 }
 
-// cutLog is a log that is cut, taken apart.
+// cutLog describes a truncated log.
 type cutLog struct {
-	head, tail  int // how many lines of the step stand before and behind the cut
+	head, tail  int // the step's lines before and after the gap
 	lines, text int64
 	gaps        int
 }
 
-// checkCut holds a cut log of n lines to what it says of itself.
+// checkCut checks that a truncated log of n lines matches its own gap message.
 func checkCut(t *testing.T, got []logpath.Record, n int) cutLog {
 	t.Helper()
 	var c cutLog
@@ -67,7 +67,7 @@ func TestHeadAndTailAreKept(t *testing.T) {
 	t.Parallel()
 	const n, limit = 60_000, 400 << 10
 	b := objectstoretest.Memory()
-	l, stop := start(t, small(b, limit, 0), t.TempDir())
+	l, stop := start(t, newLimitedShipper(b, limit, 0), t.TempDir())
 	defer stop()
 	write(t, l, 0, n)
 	l.Say("the end")
@@ -84,12 +84,12 @@ func TestHeadAndTailAreKept(t *testing.T) {
 	if c.head < half/2 || c.tail < half/2 {
 		t.Errorf("head and tail are not halves: %+v", c)
 	}
-	if !says(got, "the end") || !says(got, "further output is shown when the step finishes") {
+	if !hasMessage(got, "the end") || !hasMessage(got, "further output is shown when the step finishes") {
 		t.Error("the words of the agent are missing")
 	}
 }
 
-// The edges of the limit: nothing is left out that fits, whatever way it went.
+// At the boundaries of the limit, nothing that fits is dropped, whether it was streamed or overflowed.
 func TestLimitEdges(t *testing.T) {
 	t.Parallel()
 	const limit = 2000
@@ -110,7 +110,7 @@ func TestLimitEdges(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			b := objectstoretest.Memory()
-			l, stop := start(t, small(b, limit, 0), t.TempDir())
+			l, stop := start(t, newLimitedShipper(b, limit, 0), t.TempDir())
 			defer stop()
 			for i, n := range c.sizes {
 				if err := l.Write(runtime.Record{Data: bytes.Repeat([]byte{byte('a' + i%26)}, n), Cursor: "x"}); err != nil {
@@ -134,7 +134,7 @@ func TestLimitEdges(t *testing.T) {
 	}
 }
 
-// cursorOf is how many lines a log has taken.
+// cursorOf returns the number of lines that a log has accepted.
 func cursorOf(t *testing.T, l *Log) int {
 	t.Helper()
 	from := 0
@@ -146,7 +146,7 @@ func cursorOf(t *testing.T, l *Log) int {
 	return from
 }
 
-// copyLog copies a log's folder, as a kill -9 would leave it.
+// copyLog copies a log's directory, as a kill -9 would leave it.
 func copyLog(t *testing.T, from string) string {
 	t.Helper()
 	to := t.TempDir()
@@ -156,18 +156,18 @@ func copyLog(t *testing.T, from string) string {
 	return to
 }
 
-// A kill at any byte of a write leaves a log that goes on without a line lost or
-// doubled, in the spool and in the overflow.
+// After a kill at any byte of a write to the spool or overflow, the log resumes without lost or
+// duplicate lines.
 func TestTornWritesResumeExactlyOnce(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		file  string
-		lines int // that are there before the batch that is torn
+		lines int // written before the torn batch
 	}{{"spool", 300}, {"overflow", 3000}} {
 		t.Run(c.file, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
-			l, err := small(objectstoretest.Memory(), 60<<10, 0).Open("a1", dir, place)
+			l, err := newLimitedShipper(objectstoretest.Memory(), 60<<10, 0).Open("a1", dir, testPath)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -175,12 +175,12 @@ func TestTornWritesResumeExactlyOnce(t *testing.T) {
 			if _, err := l.Manifest(); err != nil { // all is on disk
 				t.Fatal(err)
 			}
-			before := lastPart(t, dir, c.file)
+			before := lastSegment(t, dir, c.file)
 			write(t, l, c.lines, c.lines+5)
 			if err := l.Close(); err != nil {
 				t.Fatal(err)
 			}
-			after := lastPart(t, dir, c.file)
+			after := lastSegment(t, dir, c.file)
 			if before.Name() != after.Name() || after.Size() <= before.Size() {
 				t.Fatalf("the last batch is not at the end of %s: %d, %d bytes", after.Name(), before.Size(), after.Size())
 			}
@@ -194,7 +194,7 @@ func TestTornWritesResumeExactlyOnce(t *testing.T) {
 					resume(t, torn, c.lines, whole)
 					continue
 				}
-				l, err := small(objectstoretest.Memory(), 60<<10, 0).Open("a1", torn, place)
+				l, err := newLimitedShipper(objectstoretest.Memory(), 60<<10, 0).Open("a1", torn, testPath)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -209,12 +209,11 @@ func TestTornWritesResumeExactlyOnce(t *testing.T) {
 	}
 }
 
-// resume takes up a torn log, writes what it lacks up to 20 lines more, and
-// holds the result to what was written.
+// resume reopens a torn log, writes its missing lines and 20 more, and verifies the result.
 func resume(t *testing.T, dir string, lines int, whole bool) {
 	t.Helper()
 	b := objectstoretest.Memory()
-	l, stop := start(t, small(b, 60<<10, 0), dir)
+	l, stop := start(t, newLimitedShipper(b, 60<<10, 0), dir)
 	defer stop()
 	at := cursorOf(t, l)
 	if want := lines + 5; whole && at != want || !whole && at != lines {
@@ -230,7 +229,7 @@ func resume(t *testing.T, dir string, lines int, whole bool) {
 	}
 }
 
-func lastPart(t *testing.T, dir, name string) os.FileInfo {
+func lastSegment(t *testing.T, dir, name string) os.FileInfo {
 	t.Helper()
 	all, err := filepath.Glob(filepath.Join(dir, name+".*"))
 	if err != nil || len(all) == 0 {
@@ -243,14 +242,13 @@ func lastPart(t *testing.T, dir, name string) os.FileInfo {
 	return info
 }
 
-// Kills before, in and behind an overflow and its replay: every state of the
-// folder that was ever there is one to go on from.
+// A log resumes after a kill at any point before, during or after an overflow and its replay.
 func TestKillsAroundAnOverflow(t *testing.T) {
 	t.Parallel()
 	const n, step = 8000, 400
 	dir, b := t.TempDir(), objectstoretest.Memory()
 	for at := 0; at < n; {
-		l, stop := start(t, small(b, 100<<10, 0), dir)
+		l, stop := start(t, newLimitedShipper(b, 100<<10, 0), dir)
 		if from := cursorOf(t, l); from != at {
 			t.Fatalf("the log goes on at line %d, want %d", from, at)
 		}
@@ -260,14 +258,14 @@ func TestKillsAroundAnOverflow(t *testing.T) {
 	}
 	// The replay is killed at each of its batches.
 	for round := 0; ; round++ {
-		l, err := small(b, 100<<10, 0).Open("a1", dir, place)
+		l, err := newLimitedShipper(b, 100<<10, 0).Open("a1", dir, testPath)
 		if err != nil {
 			t.Fatal(err)
 		}
 		l.seal()
-		over := l.over != nil
-		for range round + 1 { // what is left out alone leaves no trace
-			if l.over == nil {
+		over := l.overflow != nil
+		for range round + 1 { // a batch that is dropped entirely writes nothing
+			if l.overflow == nil {
 				break
 			}
 			if _, err := l.replay(t.Context()); err != nil {
@@ -282,7 +280,7 @@ func TestKillsAroundAnOverflow(t *testing.T) {
 			break
 		}
 	}
-	l, stop := start(t, small(b, 100<<10, 0), dir)
+	l, stop := start(t, newLimitedShipper(b, 100<<10, 0), dir)
 	defer stop()
 	if at := cursorOf(t, l); at != n {
 		t.Errorf("behind the replay the cursor is %d, want %d", at, n)
@@ -297,17 +295,17 @@ func TestKillsAroundAnOverflow(t *testing.T) {
 	}
 }
 
-// Whoever follows sees the word on the cut at once, and the end under numbers
-// that the bucket has too.
+// A live reader immediately sees the overflow notice, and later the tail with the same record
+// numbers as in the bucket.
 func TestFollowingAcrossTheCut(t *testing.T) {
 	t.Parallel()
 	b := objectstoretest.Memory()
-	s := small(b, 20<<10, 0)
+	s := newLimitedShipper(b, 20<<10, 0)
 	l, stop := start(t, s, t.TempDir())
 	defer stop()
 	write(t, l, 0, 4000)
 	var seen []logpath.Record
-	for !says(seen, "shown when the step finishes") {
+	for !hasMessage(seen, "shown when the step finishes") {
 		r, next, end, err := s.Tail(t.Context(), "a1", int64(len(seen)), 1000, 10*time.Second)
 		if err != nil || len(r) == 0 || end {
 			t.Fatalf("%d records, end %v, %v", len(r), end, err)
@@ -342,14 +340,14 @@ func TestFollowingAcrossTheCut(t *testing.T) {
 	}
 }
 
-// That a log lacks something is not forgotten, wherever it is said.
+// The truncation mark from Lacks survives a kill, in the spool and in the overflow.
 func TestLacksOutlivesAKill(t *testing.T) {
 	t.Parallel()
 	for name, lines := range map[string]int{"streaming": 10, "overflown": 4000} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir, b := t.TempDir(), objectstoretest.Memory()
-			l, err := small(b, 100<<10, 0).Open("a1", dir, place)
+			l, err := newLimitedShipper(b, 100<<10, 0).Open("a1", dir, testPath)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -358,20 +356,20 @@ func TestLacksOutlivesAKill(t *testing.T) {
 			if err := l.Close(); err != nil {
 				t.Fatal(err)
 			}
-			l, stop := start(t, small(b, 100<<10, 0), dir)
+			l, stop := start(t, newLimitedShipper(b, 100<<10, 0), dir)
 			defer stop()
 			m, err := l.Finish(t.Context())
 			if err != nil || !m.Truncated {
 				t.Errorf("%+v, %v", m, err)
 			}
-			if !says(fetch(t, b, m), "the rest is missing") {
+			if !hasMessage(fetch(t, b, m), "the rest is missing") {
 				t.Error("the word on it is missing")
 			}
 		})
 	}
 }
 
-// Nor is it when the runtime says so.
+// A gap record from the runtime also marks the log as truncated.
 func TestGap(t *testing.T) {
 	t.Parallel()
 	dir, b := t.TempDir(), objectstoretest.Memory()
@@ -387,13 +385,13 @@ func TestGap(t *testing.T) {
 	if err != nil || !m.Truncated {
 		t.Errorf("%+v, %v", m, err)
 	}
-	if !says(fetch(t, b, m), "some is missing") {
+	if !hasMessage(fetch(t, b, m), "some is missing") {
 		t.Error("the word on it is missing")
 	}
 }
 
-// words counts how often the agent says something.
-func words(records []logpath.Record, part string) (n int) {
+// countMessages counts the agent's messages that contain part.
+func countMessages(records []logpath.Record, part string) (n int) {
 	for _, r := range records {
 		if r.Stream == logpath.System && strings.Contains(string(r.Data), part) {
 			n++

@@ -16,31 +16,32 @@ import (
 )
 
 const (
-	maxPause = 15 * time.Second
+	maxRetryDelay = 15 * time.Second
 	// maxStatus bounds how much of a status is read back, in bytes.
 	maxStatus = 8 << 20
 )
 
-// putForever puts an object however often it takes. It returns an error only
-// for a conflict, which the caller asked for, and when ctx ends.
-func (s *Shipper) putForever(ctx context.Context, key string, data []byte, opt objectstore.PutOptions) error {
-	return s.forever(ctx, "put "+key, func() error {
+// putWithRetry uploads an object, and retries without limit. It fails only if a conditional put
+// conflicts or ctx ends.
+func (s *Shipper) putWithRetry(ctx context.Context, key string, data []byte, opt objectstore.PutOptions) error {
+	return s.withRetry(ctx, "put "+key, func() error {
 		_, err := s.bucket.Put(ctx, key, bytes.NewReader(data), int64(len(data)), opt)
 		return err
 	})
 }
 
-// forever calls try until it succeeds, conflicts or is final, or ctx ends.
-func (s *Shipper) forever(ctx context.Context, what string, try func() error) error {
-	pause := retry.Spread(200*time.Millisecond, maxPause)
-	w := s.trouble.begin(what)
+// withRetry calls try until it succeeds, returns a conflict or a finalError, or ctx ends. It
+// records the results in s.health.
+func (s *Shipper) withRetry(ctx context.Context, what string, try func() error) error {
+	pause := retry.Spread(200*time.Millisecond, maxRetryDelay)
+	w := s.health.begin(what)
 	defer w.done()
 	for n := 1; ; n++ {
 		err := try()
 		var final *finalError
 		switch {
 		case err == nil:
-			w.took()
+			w.noteSuccess()
 			if n > 1 {
 				s.log.Info("the store answers again", "what", what, "tries", n)
 			}
@@ -48,45 +49,45 @@ func (s *Shipper) forever(ctx context.Context, what string, try func() error) er
 		case errors.As(err, &final):
 			return final.err
 		case ci.KindOf(err) == ci.Conflict:
-			w.took()
+			w.noteSuccess()
 			return err
 		case ctx.Err() != nil:
 			return fmt.Errorf("cannot %s: %w", what, errors.Join(context.Cause(ctx), err))
 		case n == 1:
 			s.log.Warn("cannot upload an object to the store; retrying", "what", what, "error", err)
 		}
-		w.refuse(err)
+		w.noteFailure(err)
 		if !retry.Pause(ctx, pause.Next()) {
 			return fmt.Errorf("cannot %s: %w", what, errors.Join(context.Cause(ctx), err))
 		}
 	}
 }
 
-// finalError is a failure that no other try can mend.
+// finalError wraps an error that must not be retried.
 type finalError struct{ err error }
 
 func (e *finalError) Error() string { return e.err.Error() }
 
-// PutStatus puts an attempt's final status, once: a status that is there
-// already was put before a restart, and stands. It waits for the store.
+// PutStatus uploads an attempt's final status, and waits through store outages. An existing status,
+// normally from before a restart, is not overwritten.
 func (s *Shipper) PutStatus(ctx context.Context, path logpath.Path, status logpath.Status) error {
 	data, err := json.Marshal(status)
 	if err != nil {
 		return fmt.Errorf("cannot write the status of attempt %s: %w", status.Attempt, err)
 	}
-	err = s.putForever(ctx, path.Status(), data, objectstore.PutOptions{IfNoneMatch: true, ContentType: "application/json"})
+	err = s.putWithRetry(ctx, path.Status(), data, objectstore.PutOptions{IfNoneMatch: true, ContentType: "application/json"})
 	if ci.KindOf(err) != ci.Conflict {
 		return err
 	}
-	var there logpath.Status
+	var existing logpath.Status
 	old, err := s.get(ctx, path.Status(), maxStatus)
-	if err != nil || json.Unmarshal(old, &there) != nil || there.Attempt != status.Attempt || there.Fence != status.Fence {
+	if err != nil || json.Unmarshal(old, &existing) != nil || existing.Attempt != status.Attempt || existing.Fence != status.Fence {
 		s.log.Error("the bucket already has a status for this attempt that this agent did not write", "path", path.String(), "error", err)
 	}
 	return nil
 }
 
-// PutState puts an attempt's live state. It tries once: another one follows.
+// PutState uploads an attempt's live state. It does not retry, because the next update replaces it.
 func (s *Shipper) PutState(ctx context.Context, path logpath.Path, state logpath.State) error {
 	data, err := json.Marshal(state)
 	if err != nil {
@@ -96,10 +97,10 @@ func (s *Shipper) PutState(ctx context.Context, path logpath.Path, state logpath
 	return err
 }
 
-// PutReport keeps a report that the step left in its folder where one put
-// through S3 would lie. It waits for the store.
+// PutReport uploads a report that the step wrote as a file, to the key that it would have used
+// through S3. It waits through store outages.
 func (s *Shipper) PutReport(ctx context.Context, key string, data []byte) error {
-	return s.putForever(ctx, key, data, objectstore.PutOptions{})
+	return s.putWithRetry(ctx, key, data, objectstore.PutOptions{})
 }
 
 // GetReport reads a report that the step put through S3 itself.

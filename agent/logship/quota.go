@@ -2,82 +2,78 @@ package logship
 
 import "sync"
 
-// quota is how much of the agent's disk the logs of all attempts may take until
-// the bucket has them.
+// quota limits the disk space of all logs that await upload. Its effect depends on how much is used:
 //
-//	0 ......... 1/2 ........... 3/4 .............. all
-//	   free      | logs that have | logs above their | every log keeps its
-//	             | overflowed go  | share overflow   | end alone
-//	             | on streaming   |                  |
+//	up to 1/2    logs that overflowed resume streaming
+//	above 3/4    logs that exceed their share block or overflow
+//	above all    every log blocks or overflows
 //
-// Half of the last quarter belongs to the ends that overflowed logs keep. The
-// other half is for logs within their share: were the ends to fill it, a flood
-// would make logs overflow that have done nothing.
+// Overflows may use half of the last quarter. The other half is reserved for logs within their
+// share, so that one noisy step does not make the other logs overflow.
 type quota struct {
 	limit int64
 
-	mu      sync.Mutex
-	used    int64
-	logs    int           // open
-	rings   int           // logs that have overflowed
-	relief  chan struct{} // closed and replaced when half of the quota is free again
-	pressed bool          // it was not, since
+	mu        sync.Mutex
+	used      int64
+	logs      int           // open
+	overflows int           // logs that have overflowed
+	freed     chan struct{} // closed and replaced when half of the quota is free again
+	aboveHalf bool          // more than half of the quota is used
 }
 
-func newQuota(limit int64) *quota { return &quota{limit: limit, relief: make(chan struct{})} }
+func newQuota(limit int64) *quota { return &quota{limit: limit, freed: make(chan struct{})} }
 
-// add counts n bytes more on disk, or less.
+// add adjusts the used bytes by n, which may be negative.
 func (q *quota) add(n int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.used += n
 	switch {
 	case q.used > q.limit/2:
-		q.pressed = true
-	case q.pressed:
-		q.pressed = false
-		close(q.relief)
-		q.relief = make(chan struct{})
+		q.aboveHalf = true
+	case q.aboveHalf:
+		q.aboveHalf = false
+		close(q.freed)
+		q.freed = make(chan struct{})
 	}
 }
 
-// count notes a log that opens or closes, or that begins or ends to overflow.
-func (q *quota) count(logs, rings int) {
+// count adjusts the numbers of open logs and of overflows.
+func (q *quota) count(logs, overflows int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.logs += logs
-	q.rings += rings
+	q.overflows += overflows
 }
 
-// full tells whether a log that holds own bytes must not grow.
+// full reports whether a log that holds own bytes must not grow.
 func (q *quota) full(own int64) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	most := q.limit / 4 * 3
-	return q.used > q.limit || q.used > most && own > most/int64(max(q.logs, 1))
+	threshold := q.limit / 4 * 3
+	return q.used > q.limit || q.used > threshold && own > threshold/int64(max(q.logs, 1))
 }
 
-// above tells whether the whole quota is used.
-func (q *quota) above() bool {
+// exceeded reports whether usage is above the limit.
+func (q *quota) exceeded() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.used > q.limit
 }
 
-// share is how much an overflowed log may hold, in bytes on disk.
-func (q *quota) share() int64 {
+// overflowLimit returns the disk space that one overflow may use, in bytes.
+func (q *quota) overflowLimit() int64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.used <= q.limit/4*3 {
 		return q.limit
 	}
-	return q.limit / 8 / int64(max(q.rings, 1))
+	return q.limit / 8 / int64(max(q.overflows, 1))
 }
 
-// relaxed tells whether half of the quota is free, or else returns what closes
-// when it is.
-func (q *quota) relaxed() (bool, <-chan struct{}) {
+// halfFree reports whether half of the quota is free. If not, the channel is closed once it is.
+func (q *quota) halfFree() (bool, <-chan struct{}) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.used <= q.limit/2, q.relief
+	return q.used <= q.limit/2, q.freed
 }

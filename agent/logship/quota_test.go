@@ -14,7 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore/objectstoretest"
 )
 
-// onDisk is what a log's folder holds, in bytes.
+// onDisk returns the total size of the files in dir.
 func onDisk(t *testing.T, dir string) (n int64) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
@@ -22,17 +22,17 @@ func onDisk(t *testing.T, dir string) (n int64) {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil { // it may have been given back just now
+		if info, err := e.Info(); err == nil { // the file may have just been deleted
 			n += info.Size()
 		}
 	}
 	return n
 }
 
-// another opens another log of the shipper and runs it.
-func another(t *testing.T, s *Shipper, attempt ci.AttemptID, dir string) (*Log, func()) {
+// startOtherLog opens another log of the shipper and runs it.
+func startOtherLog(t *testing.T, s *Shipper, attempt ci.AttemptID, dir string) (*Log, func()) {
 	t.Helper()
-	// A place of its own, or its chunks would replace those of the first.
+	// Use a separate path, or its chunks would replace the first log's.
 	l, err := s.Open(attempt, dir, logpath.New("s3://b/c", "t", "r", string(attempt), 1, 7))
 	if err != nil {
 		t.Fatal(err)
@@ -49,18 +49,18 @@ func another(t *testing.T, s *Shipper, attempt ci.AttemptID, dir string) (*Log, 
 	}
 }
 
-// With the store away, logs fill the quota and no more, and none of them fails;
-// once it is back, what the disk had room for arrives, and the rest is told.
+// During a store outage, logs stay within the quota and none fails. Afterward the retained lines
+// are uploaded, and the gap is reported.
 func TestQuotaHoldsWhileTheStoreIsAway(t *testing.T) {
 	t.Parallel()
 	const quota, n = 4 << 20, 120_000
 	b := objectstoretest.Memory()
 	b.Down(true)
-	s := small(b, 1<<30, quota)
+	s := newLimitedShipper(b, 1<<30, quota)
 	flood, stopFlood := start(t, s, t.TempDir())
 	defer stopFlood()
 	quietDir := t.TempDir()
-	quiet, stopQuiet := another(t, s, "a2", quietDir)
+	quiet, stopQuiet := startOtherLog(t, s, "a2", quietDir)
 	defer stopQuiet()
 	write(t, quiet, 0, 10)
 	for i := 0; i < n; i += 1000 {
@@ -80,7 +80,7 @@ func TestQuotaHoldsWhileTheStoreIsAway(t *testing.T) {
 	}
 	got := fetch(t, b, m)
 	c := checkCut(t, got, n)
-	if !m.Truncated || c.head < 1000 || c.tail < 1000 || !says(got, "no disk space left for logs") {
+	if !m.Truncated || c.head < 1000 || c.tail < 1000 || !hasMessage(got, "no disk space left for logs") {
 		t.Errorf("%+v, %+v", m, c)
 	}
 	t.Logf("of %d lines %d were left out: %+v", n, c.lines, m)
@@ -89,25 +89,24 @@ func TestQuotaHoldsWhileTheStoreIsAway(t *testing.T) {
 	}
 }
 
-// A log that has overflowed goes on streaming once there is room again, and
-// lacks nothing that the disk had room for.
+// A log that has overflowed resumes streaming when quota is free, and loses nothing that fit on disk.
 func TestStreamingGoesOnAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	const quota = 4 << 20
 	b := objectstoretest.Memory()
 	b.Down(true)
-	s := small(b, 1<<30, quota)
+	s := newLimitedShipper(b, 1<<30, quota)
 	l, stop := start(t, s, t.TempDir())
 	defer stop()
 	n := 0
 	for over := false; !over; n += 100 {
 		write(t, l, n, n+100)
 		l.mu.Lock()
-		over = l.over != nil
+		over = l.overflow != nil
 		l.mu.Unlock()
 	}
 	b.Down(false)
-	l.await(t, func() bool { return l.over == nil })
+	l.await(t, func() bool { return l.overflow == nil })
 	write(t, l, n, n+1000)
 	n += 1000
 	// A second outage, a second overflow.
@@ -115,7 +114,7 @@ func TestStreamingGoesOnAfterAnOutage(t *testing.T) {
 	for over := false; !over; n += 100 {
 		write(t, l, n, n+100)
 		l.mu.Lock()
-		over = l.over != nil
+		over = l.overflow != nil
 		l.mu.Unlock()
 	}
 	b.Down(false)
@@ -125,12 +124,12 @@ func TestStreamingGoesOnAfterAnOutage(t *testing.T) {
 	}
 	got := fetch(t, b, m)
 	checkLines(t, got, n)
-	if k := words(got, "no disk space left for logs"); k != 2 {
+	if k := countMessages(got, "no disk space left for logs"); k != 2 {
 		t.Errorf("%d words on two overflows", k)
 	}
 }
 
-// await waits until a condition, asked under the lock, holds.
+// await waits until ok, which it calls under the lock, returns true.
 func (l *Log) await(t *testing.T, ok func() bool) {
 	t.Helper()
 	late := time.NewTimer(time.Minute)
@@ -150,11 +149,11 @@ func (l *Log) await(t *testing.T, ok func() bool) {
 	}
 }
 
-// With the store at hand, a long log needs little of the disk.
+// While the store is available, a long log uses little disk space.
 func TestSpoolIsGivenBack(t *testing.T) {
 	t.Parallel()
 	b := objectstoretest.Memory()
-	s := small(b, 1<<40, 0)
+	s := newLimitedShipper(b, 1<<40, 0)
 	dir := t.TempDir()
 	l, stop := start(t, s, dir)
 	defer stop()

@@ -42,7 +42,7 @@ func (s *Shipper) uploadMasked(
 			return ctx.Err()
 		}
 	}
-	f, _, err := open(root, name)
+	f, _, err := openRegular(root, name)
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (s *Shipper) uploadMasked(
 		return ci.Errorf(ci.Invalid, "%s has grown during its upload", name)
 	}
 	masked, complete := mask(data.Bytes())
-	if err := s.putForever(ctx, key, masked, objectstore.PutOptions{}); err != nil {
+	if err := s.putWithRetry(ctx, key, masked, objectstore.PutOptions{}); err != nil {
 		return err
 	}
 	sum := sha256.Sum256(masked)

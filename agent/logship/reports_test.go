@@ -22,16 +22,16 @@ func TestReportsAreMaskedUnderEveryName(t *testing.T) {
 	mask := func(data []byte, isXML bool) ([]byte, bool) {
 		return bytes.ReplaceAll(data, []byte("secret"), []byte("***")), isXML
 	}
-	list, err := newShipper(t, b).MaskedArtifacts(t.Context(), place, dir, specs, mask, t.Errorf)
+	list, err := newShipper(t, b).MaskedArtifacts(t.Context(), testPath, dir, specs, mask, t.Errorf)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := logpath.ReadManifest(bytes.NewReader(get(t, b, place.Manifest())), logpath.ArtifactDigest(list))
+	m, err := logpath.ReadManifest(bytes.NewReader(get(t, b, testPath.Manifest())), logpath.ArtifactDigest(list))
 	if err != nil || len(m.Files) != 4 {
 		t.Fatalf("manifest %+v: %v", m, err)
 	}
 	for _, f := range m.Files {
-		data := get(t, b, place.Artifact(f.Path))
+		data := get(t, b, testPath.Artifact(f.Path))
 		unmasked := bytes.Contains(data, []byte("secret"))
 		if unmasked != (f.Path == "out/app") || f.Masked != strings.HasSuffix(f.Path, ".xml") || f.Size != int64(len(data)) {
 			t.Errorf("%+v holds %q", f, data)

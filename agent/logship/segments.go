@@ -13,31 +13,31 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// segments is an append-only file that lies on disk in parts, so that its
-// beginning can be given back on any file system. Offsets are of the whole and
-// never change: a part is named by the one at which it begins.
+// segments is an append-only logical file that is stored as several segment files, so that its
+// beginning can be deleted on any file system. Offsets refer to the logical file and never change.
+// Each segment is named after its start offset:
 //
 //	spool.0000000000000000  spool.0000000001000040  spool.0000000002000010
-//	      given back              read, shipped            appended to
+//	deleted                 being uploaded          being appended to
 type segments struct {
-	prefix string // of the parts' paths
-	each   int64  // bytes after which a part is followed by the next
-	quota  *quota
+	prefix      string // of the segments' paths
+	segmentSize int64  // size at which a new segment starts
+	quota       *quota
 
 	mu    sync.Mutex
-	parts []part // ascending, without gaps
+	parts []segment // ascending, without gaps
 	end   int64
-	last  *os.File // the last part, open for appending; nil when none is
+	last  *os.File // the last segment if it is open for appending, or nil
 }
 
-type part struct{ start, size int64 }
+type segment struct{ start, size int64 }
 
-// errGone is what reading before the beginning answers.
+// errGone is returned for a read of deleted data.
 var errGone = ci.Errorf(ci.NotFound, "this part of the log is not on the agent's disk any more: read it from the bucket")
 
-// openSegments finds the parts that are there; a file without any begins at from.
-func openSegments(dir, name string, each, from int64, q *quota) (*segments, error) {
-	s := &segments{prefix: filepath.Join(dir, name) + ".", each: each, quota: q, end: from}
+// openSegments loads the existing segments. Without any, the file starts at offset from.
+func openSegments(dir, name string, segmentSize, from int64, q *quota) (*segments, error) {
+	s := &segments{prefix: filepath.Join(dir, name) + ".", segmentSize: segmentSize, quota: q, end: from}
 	entries, err := os.ReadDir(dir) // sorted by name, and so by offset
 	if err != nil {
 		return nil, fmt.Errorf("cannot find a log on disk: %w", err)
@@ -49,20 +49,20 @@ func openSegments(dir, name string, each, from int64, q *quota) (*segments, erro
 		}
 		start, err := strconv.ParseInt(hex, 16, 64)
 		if err != nil {
-			continue // not ours
+			continue // not a segment
 		}
 		info, err := e.Info()
 		if err != nil {
 			return nil, fmt.Errorf("cannot inspect a log on disk: %w", err)
 		}
 		if len(s.parts) > 0 && start != s.end {
-			// The end of the part before was lost, and with it the sense of this.
+			// The end of the previous segment was lost, which makes this one unusable.
 			if err := os.Remove(s.path(start)); err != nil {
 				return nil, fmt.Errorf("cannot repair a log on disk: %w", err)
 			}
 			continue
 		}
-		s.parts = append(s.parts, part{start, info.Size()})
+		s.parts = append(s.parts, segment{start, info.Size()})
 		s.end = start + info.Size()
 		q.add(info.Size())
 	}
@@ -71,7 +71,7 @@ func openSegments(dir, name string, each, from int64, q *quota) (*segments, erro
 
 func (s *segments) path(start int64) string { return fmt.Sprintf("%s%016x", s.prefix, start) }
 
-// begin is the offset of the first byte that is still there.
+// begin returns the offset of the first byte that is still on disk.
 func (s *segments) begin() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -81,7 +81,7 @@ func (s *segments) begin() int64 {
 	return s.parts[0].start
 }
 
-// size is how much is on disk.
+// size returns the number of bytes on disk.
 func (s *segments) size() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,14 +91,13 @@ func (s *segments) size() int64 {
 	return s.end - s.parts[0].start
 }
 
-// append adds one batch, which is never split over two parts, and returns the
-// offset behind it. One that fails may be tried again, to the same place. What it leaves of
-// a torn end, the next opening cuts off.
+// append writes a batch to a single segment, and returns the offset after it. A failed append can
+// be retried at the same offset. The next Open truncates any partial write.
 func (s *segments) append(batch []byte) (int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := len(s.parts)
-	if s.last == nil || s.parts[n-1].size >= s.each {
+	if s.last == nil || s.parts[n-1].size >= s.segmentSize {
 		if err := s.next(); err != nil {
 			return s.end, err
 		}
@@ -106,7 +105,7 @@ func (s *segments) append(batch []byte) (int64, error) {
 	}
 	p := &s.parts[n-1]
 	if _, err := s.last.WriteAt(batch, p.size); err != nil {
-		_ = s.last.Truncate(p.size) // a full disk has better use for it
+		_ = s.last.Truncate(p.size) // free the space of the partial write
 		return s.end, err
 	}
 	p.size += int64(len(batch))
@@ -115,7 +114,7 @@ func (s *segments) append(batch []byte) (int64, error) {
 	return s.end, nil
 }
 
-// next opens the part to append to; the caller holds mu.
+// next opens the segment to append to. The caller holds mu.
 func (s *segments) next() error {
 	n := len(s.parts)
 	if s.last != nil {
@@ -125,7 +124,7 @@ func (s *segments) next() error {
 		s.last = nil
 	}
 	start := s.end
-	if n > 0 && s.parts[n-1].size < s.each {
+	if n > 0 && s.parts[n-1].size < s.segmentSize {
 		start = s.parts[n-1].start // left by an earlier process
 	}
 	f, err := os.OpenFile(s.path(start), os.O_WRONLY|os.O_CREATE, 0o600)
@@ -133,12 +132,12 @@ func (s *segments) next() error {
 		return err
 	}
 	if s.last = f; start == s.end && (n == 0 || s.parts[n-1].start != start) {
-		s.parts = append(s.parts, part{start: start})
+		s.parts = append(s.parts, segment{start: start})
 	}
 	return nil
 }
 
-// ReadAt reads across parts. Before the beginning it answers errGone.
+// ReadAt reads across segments. It returns errGone for deleted data.
 func (s *segments) ReadAt(p []byte, off int64) (n int, err error) {
 	for n < len(p) {
 		start, left := s.find(off)
@@ -151,7 +150,7 @@ func (s *segments) ReadAt(p []byte, off int64) (n int, err error) {
 		want := p[n:min(int64(len(p)), int64(n)+left)]
 		f, err := os.Open(s.path(start))
 		if errors.Is(err, os.ErrNotExist) {
-			return n, errGone // given back just now
+			return n, errGone // deleted concurrently
 		}
 		if err != nil {
 			return n, err
@@ -166,8 +165,8 @@ func (s *segments) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, nil
 }
 
-// find returns where the part begins that holds the offset, and how much of it
-// follows: 0 at the end, less before the beginning.
+// find returns the start of the segment that contains off, and its bytes from off on. left is 0 at
+// the end of the file, and negative for deleted data.
 func (s *segments) find(off int64) (start, left int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -182,8 +181,7 @@ func (s *segments) find(off int64) (start, left int64) {
 	return 0, -1
 }
 
-// drop gives back the parts that lie wholly before an offset, but never the
-// last one while it may be appended to.
+// drop deletes the segments that lie entirely before an offset. It always keeps the last one.
 func (s *segments) drop(before int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -196,7 +194,7 @@ func (s *segments) drop(before int64) error {
 	return nil
 }
 
-// truncate cuts off what lies behind an offset; nothing is appended yet.
+// truncate discards the data after end. It must be called before the first append.
 func (s *segments) truncate(end int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -219,7 +217,7 @@ func (s *segments) truncate(end int64) error {
 	return nil
 }
 
-// clear gives back everything; what is appended later goes on at the same offset.
+// clear deletes all segments. Later appends continue at the same offset.
 func (s *segments) clear() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -238,7 +236,7 @@ func (s *segments) clear() error {
 	return nil
 }
 
-// remove deletes the i-th part's file; the caller holds mu and drops the part.
+// remove deletes the file of segment i. The caller holds mu and updates parts.
 func (s *segments) remove(i int) error {
 	if err := os.Remove(s.path(s.parts[i].start)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("cannot free a log's disk space: %w", err)
@@ -247,7 +245,7 @@ func (s *segments) remove(i int) error {
 	return nil
 }
 
-// close stops appending and takes the file off the quota: it is nobody's any more.
+// close closes the file and releases its quota. The segments stay on disk.
 func (s *segments) close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

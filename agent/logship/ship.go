@@ -16,25 +16,28 @@ import (
 )
 
 const (
-	// A chunk closes at minChunk bytes of NDJSON or chunkAge (see ages); while chunks
-	// fill before their age the next may be twice as large, up to maxChunk. With the
-	// batch that exceeds it, it goes to the store in one request of 4 MiB, however
-	// little it can be compressed. Each upload and each reader holds a chunk in memory.
+	// A chunk is uploaded when minChunk bytes of NDJSON are waiting, or after chunkAge (see
+	// uploadIntervals). The size target doubles, up to maxChunk, while chunks fill early. maxChunk
+	// leaves space for one more batch in a single 4 MiB request, even if the data does not
+	// compress. Each upload and each reader holds a chunk in memory.
 	minChunk = 256 << 10
 	maxChunk = 4<<20 - 256<<10
 	chunkAge = 2 * time.Second
 	indexAge = 10 * time.Second
-	// keepShipped is how much of the spool stays when the bucket has it.
+	// keepShipped is how much uploaded data stays in the spool for live readers.
 	keepShipped = 1 << 20
 )
 
-// ages are how old a chunk, and the index, may get. They grow with the log, so that
-// the index of one that trickles for weeks can still be written and read.
-func ages(chunks int) (chunk, index time.Duration) {
+// uploadIntervals returns the maximum delays before a chunk and the index are uploaded. They grow
+// with the log, so that the index stays manageable for a step that prints slowly for weeks.
+func uploadIntervals(chunks int) (chunk, index time.Duration) {
 	slower := time.Duration(1 + chunks/1000)
 	return chunkAge * slower, indexAge * slower
 }
 
+// shipLoop uploads a chunk whenever enough data is waiting or it is old enough, and refreshes the
+// index in between. Once the log is complete, it uploads the rest and the final index, and closes
+// done.
 func (l *Log) shipLoop(ctx context.Context) error {
 	list := &chunkList{name: filepath.Join(l.dir, shippedFile)}
 	defer list.close()
@@ -43,19 +46,19 @@ func (l *Log) shipLoop(ctx context.Context) error {
 	for {
 		l.mu.Lock()
 		waiting, changed := l.size-l.shipped.offset, l.changed
-		age, indexEach := ages(len(l.shipped.index.Chunks))
+		age, indexInterval := uploadIntervals(len(l.shipped.index.Chunks))
 		sealed := l.complete()
 		l.mu.Unlock()
 		now := l.clock()
 		if waiting == 0 {
-			since = now // nothing waits, so nothing ages
+			since = now // the age counts only while data is waiting
 		}
 		switch {
 		case sealed && waiting == 0:
 			if err := l.putIndex(ctx, true); err != nil {
 				return err
 			}
-			close(l.whole)
+			close(l.done)
 			return nil
 		case sealed || waiting >= target || waiting > 0 && now.Sub(since) >= age:
 			if err := l.putChunk(ctx, list, maxChunk); err != nil {
@@ -68,20 +71,20 @@ func (l *Log) shipLoop(ctx context.Context) error {
 			}
 			since, stale = l.clock(), true
 			continue
-		case stale && now.Sub(indexed) >= indexEach:
+		case stale && now.Sub(indexed) >= indexInterval:
 			if err := l.putIndex(ctx, false); err != nil {
 				return err
 			}
 			indexed, stale = l.clock(), false
 			continue
 		}
-		if err := l.sleep(ctx, changed, waiting > 0, since.Add(age).Sub(now), stale, indexed.Add(indexEach).Sub(now)); err != nil {
+		if err := l.sleep(ctx, changed, waiting > 0, since.Add(age).Sub(now), stale, indexed.Add(indexInterval).Sub(now)); err != nil {
 			return err
 		}
 	}
 }
 
-// sleep waits for a change of the log or for whichever of two deadlines counts.
+// sleep waits for a change of the log, or for the earlier of age (if aging) and index (if stale).
 func (l *Log) sleep(ctx context.Context, changed <-chan struct{}, aging bool, age time.Duration, stale bool, index time.Duration) error {
 	var deadline <-chan time.Time
 	if aging || stale {
@@ -105,7 +108,8 @@ func (l *Log) sleep(ctx context.Context, changed <-chan struct{}, aging bool, ag
 	return nil
 }
 
-// putChunk ships the next whole batches of the spool, at most about limit bytes.
+// putChunk uploads the next complete batches, up to about limit bytes, as one chunk. It then
+// records the chunk and frees its spool space.
 func (l *Log) putChunk(ctx context.Context, list *chunkList, limit int64) error {
 	select {
 	case l.ship.slots <- struct{}{}:
@@ -120,41 +124,42 @@ func (l *Log) putChunk(ctx context.Context, list *chunkList, limit int64) error 
 		Offset: from, Last: l.shipped.last,
 	}
 	l.mu.Unlock()
-	z := l.ship.zips.Get().(*zipper)
-	defer l.ship.zips.Put(z)
-	data, err := l.zip(z, &c, from, end, limit)
+	z := l.ship.compressors.Get().(*compressor)
+	defer l.ship.compressors.Put(z)
+	data, err := l.compress(z, &c, from, end, limit)
 	if err != nil {
 		return err
 	}
-	// After a restart a chunk that is not noted is put again, with all behind it: none may
-	// follow it in the bucket. What cannot be written is owed still.
-	_ = list.settle()
-	if err := l.ship.putForever(ctx, l.path.Chunk(c.N), data, objectstore.PutOptions{ContentType: "application/zstd"}); err != nil {
+	// Record earlier chunks first. A restart uploads an unrecorded chunk again, extended by later
+	// data, so no chunk should follow it in the bucket. Entries that cannot be written stay
+	// pending.
+	_ = list.flush()
+	if err := l.ship.putWithRetry(ctx, l.path.Chunk(c.N), data, objectstore.PutOptions{ContentType: "application/zstd"}); err != nil {
 		return err
 	}
-	// A restart puts again what is not noted, and needs the spool for it. The first chunk
-	// is noted when there is a second, or something to give back: most logs have neither.
-	list.owe(c)
-	noted := c.N > 1 || c.Offset > keepShipped
-	if noted {
-		if err := list.settle(); err != nil {
+	// A restart needs the spool to upload an unrecorded chunk again, so only recorded chunks are
+	// deleted. The first is recorded only once there is a second, or space to free. Most logs never
+	// need the list.
+	list.add(c)
+	recorded := c.N > 1 || c.Offset > keepShipped
+	if recorded {
+		if err := list.flush(); err != nil {
 			l.ship.log.Warn("cannot record an uploaded log chunk", "attempt", l.attempt, "chunk", c.N, "error", err)
-			noted = false
+			recorded = false
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.shipped.add(c)
 	l.wake()
-	if !noted {
+	if !recorded {
 		return nil
 	}
-	return l.giveBack()
+	return l.dropUploaded()
 }
 
-// giveBack frees the disk of what is shipped, but for a little that a reader
-// who follows may still want; the caller holds mu.
-func (l *Log) giveBack() error {
+// dropUploaded deletes uploaded segments, except for the last keepShipped bytes. The caller holds mu.
+func (l *Log) dropUploaded() error {
 	if err := l.file.drop(l.shipped.offset - keepShipped); err != nil {
 		return err
 	}
@@ -165,23 +170,23 @@ func (l *Log) giveBack() error {
 	return nil
 }
 
-// zipper is what compressing a chunk takes, kept for the next one.
-type zipper struct {
+// compressor is a reusable encoder with its buffers.
+type compressor struct {
 	*zstd.Encoder
 	in  []byte
 	out bytes.Buffer
 }
 
-// zip compresses the records of whole batches and completes c by their trailer. Its
-// bytes are the zipper's.
-func (l *Log) zip(z *zipper, c *shippedLine, from, end, limit int64) ([]byte, error) {
+// compress compresses complete batches without their trailers, and fills in c from the last
+// trailer. The result is valid until z is reused.
+func (l *Log) compress(z *compressor, c *shippedLine, from, end, limit int64) ([]byte, error) {
 	z.out.Reset()
 	z.Reset(&z.out)
 	if need := int(min(end-from, maxLine)); len(z.in) < need {
 		z.in = make([]byte, need)
 	}
-	err := pieces(l.file, from, end, z.in, func(lines []byte, ends bool, behind int64) (bool, error) {
-		if !ends {
+	err := scanBlocks(l.file, from, end, z.in, func(lines []byte, isTrailer bool, after int64) (bool, error) {
+		if !isTrailer {
 			if c.Time.IsZero() {
 				first, err := logpath.ParseRecord(lines[:bytes.IndexByte(lines, '\n')])
 				if err != nil {
@@ -194,10 +199,10 @@ func (l *Log) zip(z *zipper, c *shippedLine, from, end, limit int64) ([]byte, er
 		}
 		var t trailer
 		if err := json.Unmarshal(lines, &t); err != nil {
-			return false, fmt.Errorf("cannot read log spool at byte %d: %w", behind, err)
+			return false, fmt.Errorf("cannot read log spool at byte %d: %w", after, err)
 		}
-		c.Lines, c.Bytes, c.Offset, c.Last = t.Lines-c.Line, t.Bytes-c.Byte, behind, t
-		return behind-from < limit, nil
+		c.Lines, c.Bytes, c.Offset, c.Last = t.Lines-c.Line, t.Bytes-c.Byte, after, t
+		return after-from < limit, nil
 	})
 	if err := errors.Join(err, z.Close()); err != nil {
 		return nil, fmt.Errorf("cannot create log chunk %d of %s: %w", c.N, l.path, err)
@@ -205,8 +210,8 @@ func (l *Log) zip(z *zipper, c *shippedLine, from, end, limit int64) ([]byte, er
 	return z.out.Bytes(), nil
 }
 
-// putIndex writes the index. That of a log of one chunk would be a third of all that a
-// short step puts, and is left out, unless an earlier process may have put more.
+// putIndex uploads the index. A log of one chunk gets none, which saves a third of a short step's
+// uploads. A resumed log always gets one, because an earlier process may have uploaded more chunks.
 func (l *Log) putIndex(ctx context.Context, complete bool) error {
 	l.mu.Lock()
 	if len(l.shipped.index.Chunks) < 2 && !l.resumed {
@@ -223,5 +228,5 @@ func (l *Log) putIndex(ctx context.Context, complete bool) error {
 	if err != nil {
 		return fmt.Errorf("cannot write a log index: %w", err)
 	}
-	return l.ship.putForever(ctx, l.path.Index(), data, objectstore.PutOptions{ContentType: "application/json"})
+	return l.ship.putWithRetry(ctx, l.path.Index(), data, objectstore.PutOptions{ContentType: "application/json"})
 }

@@ -11,9 +11,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
-// shipped is what the bucket has. It is kept on disk beside the spool, one line
-// a chunk, so that a restart goes on behind the last chunk, and needs nothing of
-// the spool before it.
+// shipped describes the uploaded chunks. It is stored next to the spool, one line per chunk, so
+// that a restart resumes after the last chunk without needing the spool before it.
 type shipped struct {
 	index  logpath.Index
 	offset int64   // in the spool
@@ -24,7 +23,7 @@ const shippedFile = "shipped"
 
 type shippedLine struct {
 	logpath.Chunk
-	Offset int64   `json:"offset"` // in the spool, behind the chunk
+	Offset int64   `json:"offset"` // end of the chunk in the spool
 	Last   trailer `json:"last"`   // the trailer that ends there
 }
 
@@ -62,13 +61,13 @@ func loadShipped(dir string) (shipped, error) {
 	return s, nil
 }
 
-// chunkList writes the chunk list. What a full disk does not take is written with the
-// next line, at the same place: a torn line would hide what follows.
+// chunkList appends to the shipped file. A failed write is retried at the same offset, because a
+// torn line would hide all later ones.
 type chunkList struct {
-	name string
-	file *os.File // nil before the first line: most logs are short
-	end  int64    // of what is whole
-	owed []byte   // lines behind it
+	name    string
+	file    *os.File // nil before the first line: most logs are short
+	end     int64    // end of the last complete line
+	pending []byte   // lines not yet written
 }
 
 func (c *chunkList) open() error {
@@ -90,18 +89,18 @@ func (c *chunkList) close() {
 	}
 }
 
-// owe has the next settle note a chunk.
-func (c *chunkList) owe(line shippedLine) {
+// add queues a chunk's line for the next flush.
+func (c *chunkList) add(line shippedLine) {
 	data, err := json.Marshal(line)
 	if err != nil {
-		panic("cannot render a log chunk's line: " + err.Error()) // it has nothing that JSON lacks
+		panic("cannot render a log chunk's line: " + err.Error()) // all of its fields are encodable
 	}
-	c.owed = append(append(c.owed, data...), '\n')
+	c.pending = append(append(c.pending, data...), '\n')
 }
 
-// settle writes what is owed.
-func (c *chunkList) settle() error {
-	if len(c.owed) == 0 {
+// flush writes the pending lines.
+func (c *chunkList) flush() error {
+	if len(c.pending) == 0 {
 		return nil
 	}
 	if c.file == nil {
@@ -109,10 +108,10 @@ func (c *chunkList) settle() error {
 			return err
 		}
 	}
-	if _, err := c.file.WriteAt(c.owed, c.end); err != nil {
+	if _, err := c.file.WriteAt(c.pending, c.end); err != nil {
 		return err
 	}
-	c.end += int64(len(c.owed))
-	c.owed = nil
+	c.end += int64(len(c.pending))
+	c.pending = nil
 	return nil
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// A disk that was full for a moment costs no chunk its place in the list: the spool
-// of the whole log would stay for it.
+// The chunk list stays complete after a temporarily full disk. A missing entry would keep the
+// entire spool on disk.
 func TestListAfterFullDisk(t *testing.T) {
 	full := needs.Device(t, "/dev/full")
 	dir := t.TempDir()
@@ -21,8 +21,8 @@ func TestListAfterFullDisk(t *testing.T) {
 	}
 	defer list.close()
 	add := func(n int) error {
-		list.owe(shippedLine{Chunk: logpath.Chunk{N: n, Line: int64(n), Lines: 1}})
-		return list.settle()
+		list.add(shippedLine{Chunk: logpath.Chunk{N: n, Line: int64(n), Lines: 1}})
+		return list.flush()
 	}
 	if err := add(1); err != nil {
 		t.Fatal(err)
@@ -34,7 +34,7 @@ func TestListAfterFullDisk(t *testing.T) {
 			t.Fatal("a full disk took it")
 		}
 	}
-	if _, err := unix.Pwrite(int(disk.Fd()), []byte(`{"n":2,"li`), list.end); err != nil { // as far as it went
+	if _, err := unix.Pwrite(int(disk.Fd()), []byte(`{"n":2,"li`), list.end); err != nil { // simulate a partial write
 		t.Fatal(err)
 	}
 	list.file = disk

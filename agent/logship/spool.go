@@ -11,41 +11,39 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime"
 )
 
-// The spool is an append-only file of batches. A batch is some records as
-// lines of NDJSON, exactly as chunks hold them, and one trailer:
+// trailer ends each batch of the spool. The spool is an append-only file of batches, whose records
+// are NDJSON lines exactly as chunks store them:
 //
 //	{"t":...,"s":"o","m":"..."}
 //	{"t":...,"s":"e","m":"..."}
 //	{"c":"<cursor>","l":<records so far>,"b":<text bytes so far>,...}
 //
-// The trailer makes a restart resume exactly once: what has no trailer behind
-// it is cut off when the file is opened, and the runtime is asked for
-// everything after the last trailer's cursor. It carries the state of the hash,
-// so that nothing has to be read again for its sake. The file is not synced: a
-// host that loses power has lost the step as well.
+// Trailers give exactly-once delivery across restarts: Open discards the data after the last
+// trailer, and the runtime resumes at its cursor. A trailer includes the hash state, so earlier
+// data need not be read again. The file is not synced, because a host that loses power loses the
+// step too.
 type trailer struct {
 	Cursor runtime.Cursor `json:"c"`
 	Lines  int64          `json:"l"`
 	Bytes  int64          `json:"b"`
-	Cut    bool           `json:"x,omitempty"` // something was left out
-	Full   bool           `json:"f,omitempty"` // the head is complete: all else is the tail
-	Over   bool           `json:"o,omitempty"` // records go to the overflow, whose cursor counts then
+	Cut    bool           `json:"x,omitempty"` // truncated: output was dropped
+	Full   bool           `json:"f,omitempty"` // the head is full; later records belong to the tail
+	Over   bool           `json:"o,omitempty"` // overflowing: the overflow's cursor applies
 	Hash   []byte         `json:"h,omitempty"`
-	// Ring is what of the overflow is in the spool already, or left out for good.
-	Ring ringPlace `json:"r,omitzero"`
+	// Ring is the position up to which the overflow has been replayed or dropped.
+	Ring ringPosition `json:"r,omitzero"`
 }
 
-// ringPlace is a place in the overflow: its offset, and how many records and
-// bytes of text were put there until then, since the log began.
-type ringPlace struct {
+// ringPosition is an offset in the overflow, with the records and text bytes written to the
+// overflow up to there since the log began.
+type ringPosition struct {
 	Offset int64 `json:"o"`
 	Lines  int64 `json:"l"`
 	Bytes  int64 `json:"b"`
 }
 
-// ringTrailer ends a batch of the overflow. Its counts are since the log began;
-// with those of the batch alone they tell where the batch begins, whatever of
-// the overflow is gone.
+// ringTrailer ends a batch of the overflow. Lines and Bytes are cumulative. Subtracting Own gives
+// the batch's start, even if earlier segments are deleted.
 type ringTrailer struct {
 	Cursor runtime.Cursor `json:"c"`
 	Lines  int64          `json:"l"`
@@ -68,29 +66,28 @@ func appendTrailer(dst []byte, t any) ([]byte, error) {
 // maxLine bounds a line of the spool: a record of text that is all escapes.
 const maxLine = 8*runtime.MaxRecord + 256
 
-// mark is a place in the spool: the record that begins at an offset.
+// mark maps a record number to its offset in the spool.
 type mark struct{ line, offset int64 }
 
-// markEvery bounds how much of the spool a tail has to read through, and keeps
-// the marks of a whole GiB within 64 KiB of memory.
+// markEvery is the distance between marks. It bounds the data that Tail scans, and keeps the marks
+// of 1 GiB within 64 KiB of memory.
 const markEvery = 256 << 10
 
-// markShipped returns the marks from the first record that is still on disk to an
-// offset, before which the log has so many lines. That part is shipped, but while the
-// bucket is away only the agent can show it.
+// markShipped rebuilds the marks for the uploaded data that is still on disk, which ends at offset
+// to and record number lines. During a store outage, only the agent can serve those records.
 func markShipped(s *segments, to, lines int64) []mark {
-	marks := []mark{{0, s.begin()}} // their lines count from here until all are counted
+	marks := []mark{{0, s.begin()}} // relative record numbers, corrected below
 	counted := int64(0)
-	err := scan(s, s.begin(), to, func(line []byte, behind int64) (bool, error) {
+	err := scan(s, s.begin(), to, func(line []byte, after int64) (bool, error) {
 		if !bytes.HasPrefix(line, trailerStart) {
 			counted++
-		} else if behind-marks[len(marks)-1].offset >= markEvery {
-			marks = append(marks, mark{counted, behind})
+		} else if after-marks[len(marks)-1].offset >= markEvery {
+			marks = append(marks, mark{counted, after})
 		}
 		return true, nil
 	})
 	if err != nil || counted > lines {
-		return []mark{{lines, to}} // damaged, which costs nothing: the bucket has it
+		return []mark{{lines, to}} // corrupt, but the bucket has this data
 	}
 	for i := range marks {
 		marks[i].line += lines - counted
@@ -98,11 +95,11 @@ func markShipped(s *segments, to, lines int64) []mark {
 	return marks
 }
 
-// mend cuts off what has no trailer behind it and calls fn with each trailer,
-// and the offset behind it, from an offset on.
-func mend[T any](s *segments, from int64, fn func(t T, behind int64)) error {
+// recoverBatches calls fn with each trailer after offset from, and the offset after it. It then
+// truncates the file after the last valid trailer.
+func recoverBatches[T any](s *segments, from int64, fn func(t T, after int64)) error {
 	good := from
-	err := scan(s, from, s.end, func(line []byte, behind int64) (bool, error) {
+	err := scan(s, from, s.end, func(line []byte, after int64) (bool, error) {
 		if !bytes.HasPrefix(line, trailerStart) {
 			return true, nil
 		}
@@ -110,8 +107,8 @@ func mend[T any](s *segments, from int64, fn func(t T, behind int64)) error {
 		if !bytes.HasSuffix(line, []byte("\n")) || json.Unmarshal(line, &t) != nil {
 			return false, nil
 		}
-		fn(t, behind)
-		good = behind
+		fn(t, after)
+		good = after
 		return true, nil
 	})
 	if err != nil {
@@ -122,9 +119,9 @@ func mend[T any](s *segments, from int64, fn func(t T, behind int64)) error {
 
 var nextTrailer = append([]byte("\n"), trailerStart...)
 
-// piece returns what spool data begin with: the records of a batch, as far as they are
-// there, or its trailer. It is empty where no line ends.
-func piece(data []byte) (lines []byte, trailer bool) {
+// nextBlock returns the first block of data: either a trailer, or the complete record lines up to
+// the next trailer. It is empty if data has no complete line.
+func nextBlock(data []byte) (lines []byte, trailer bool) {
 	if bytes.HasPrefix(data, trailerStart) {
 		return data[:bytes.IndexByte(data, '\n')+1], true
 	}
@@ -134,17 +131,16 @@ func piece(data []byte) (lines []byte, trailer bool) {
 	return data[:bytes.LastIndexByte(data, '\n')+1], false
 }
 
-// pieces calls fn for every piece from offset on, up to end, with the offset behind it,
-// until fn returns false. It does what scan does for who need not see each line. A line,
-// or all that there is, must fit into buf.
-func pieces(f io.ReaderAt, offset, end int64, buf []byte, fn func(lines []byte, trailer bool, behind int64) (bool, error)) error {
+// scanBlocks is like scan, but calls fn once per block (see nextBlock) instead of per line. buf
+// must hold the longest line or the entire range.
+func scanBlocks(f io.ReaderAt, offset, end int64, buf []byte, fn func(lines []byte, trailer bool, after int64) (bool, error)) error {
 	for have := 0; offset < end; {
 		n, err := f.ReadAt(buf[have:min(int64(len(buf)), end-offset)], offset+int64(have))
 		if err != nil && !errors.Is(err, io.EOF) {
 			return fmt.Errorf("cannot read log spool at byte %d: %w", offset, err)
 		}
 		rest := buf[:have+n]
-		for lines, trailer := piece(rest); len(lines) > 0; lines, trailer = piece(rest) {
+		for lines, trailer := nextBlock(rest); len(lines) > 0; lines, trailer = nextBlock(rest) {
 			offset += int64(len(lines))
 			if more, err := fn(lines, trailer, offset); err != nil || !more {
 				return err
@@ -159,10 +155,10 @@ func pieces(f io.ReaderAt, offset, end int64, buf []byte, fn func(lines []byte, 
 	return nil
 }
 
-// scan calls fn for every line from offset on, up to end, with the offset behind
-// the line, until fn returns false. Only the last may lack its newline, or be
-// longer than any line is: a part of what a kill has torn.
-func scan(f io.ReaderAt, offset, end int64, fn func(line []byte, behind int64) (bool, error)) error {
+// scan calls fn with each line between offset and end, and the offset after it, until fn returns
+// false. The last line lacks its newline if a crash interrupted the write. A line longer than
+// maxLine is an error.
+func scan(f io.ReaderAt, offset, end int64, fn func(line []byte, after int64) (bool, error)) error {
 	if offset >= end {
 		return nil
 	}

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// However the reads fall, the pieces are the whole, and each batch ends with its trailer.
-func TestPieces(t *testing.T) {
+// For any buffer size, the blocks add up to the input, and each batch ends with its trailer.
+func TestScanBlocks(t *testing.T) {
 	t.Parallel()
 	lines := []string{
 		`{"t":1,"s":"o","m":"a"}`, `{"t":2,"s":"o","m":"{\"c\":"}`, `{"c":"1"}`, `{"c":"2"}`,
@@ -17,7 +17,7 @@ func TestPieces(t *testing.T) {
 	for size := len(lines[4]) + 1; size <= len(data)+1; size++ {
 		var got, trailers []string
 		at := 0
-		err := pieces(strings.NewReader(data), 0, int64(len(data)), make([]byte, size), func(lines []byte, trailer bool, behind int64) (bool, error) {
+		err := scanBlocks(strings.NewReader(data), 0, int64(len(data)), make([]byte, size), func(lines []byte, trailer bool, behind int64) (bool, error) {
 			if at += len(lines); int64(at) != behind {
 				t.Errorf("with %d bytes a piece ends at %d, want %d", size, behind, at)
 			}
@@ -34,7 +34,7 @@ func TestPieces(t *testing.T) {
 		}
 	}
 	torn := strings.TrimSuffix(data, "\n")
-	err := pieces(strings.NewReader(torn), 0, int64(len(torn)), make([]byte, len(data)), func([]byte, bool, int64) (bool, error) { return true, nil })
+	err := scanBlocks(strings.NewReader(torn), 0, int64(len(torn)), make([]byte, len(data)), func([]byte, bool, int64) (bool, error) { return true, nil })
 	if err == nil || !strings.Contains(err.Error(), "no line ends there") {
 		t.Errorf("a torn spool: %v", err)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
-// maxTail bounds one answer of a tail in bytes of records.
+// maxTail limits the records of one Tail response, in bytes.
 const maxTail = 512 << 10
 
 func (l *Log) tail(ctx context.Context, from int64, limit int, wait time.Duration) ([]logpath.Record, int64, bool, error) {
@@ -53,9 +53,9 @@ func (l *Log) tail(ctx context.Context, from int64, limit int, wait time.Duratio
 	}
 }
 
-// complete tells whether all that comes is in the spool; the caller holds mu.
+// complete reports whether the log is sealed and the spool will grow no further. The caller holds mu.
 func (l *Log) complete() bool {
-	return l.sealed && (l.over == nil && len(l.batch) == 0 || l.failed != nil)
+	return l.sealed && (l.overflow == nil && len(l.batch) == 0 || l.failed != nil)
 }
 
 // markOf returns the last mark before a record; the caller holds mu.
@@ -63,7 +63,7 @@ func (l *Log) markOf(line int64) mark {
 	return l.marks[max(sort.Search(len(l.marks), func(i int) bool { return l.marks[i].line > line })-1, 0)]
 }
 
-// Last returns the last records, n at most, without what the log has overflowed by.
+// Last returns up to n of the last records, excluding those in the overflow.
 func (l *Log) Last(n int) []logpath.Record {
 	l.mu.Lock()
 	_ = l.flushAll()

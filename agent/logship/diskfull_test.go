@@ -15,7 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore/objectstoretest"
 )
 
-// smallDisk is a folder on a disk of 8 MiB, which fill fills until free is called.
+// smallDisk returns a directory on an 8 MiB file system, and functions that fill and free it.
 func smallDisk(t *testing.T) (dir string, fill, free func()) {
 	t.Helper()
 	needs.Root(t)
@@ -42,17 +42,17 @@ func smallDisk(t *testing.T) (dir string, fill, free func()) {
 	return dir, fill, free
 }
 
-// A disk that is full for a while costs no line, whoever waits for it: a step that prints, one
-// that is silent until long after, and one that ends meanwhile.
+// A temporarily full disk loses no lines, whether the step keeps printing, stays silent for a long
+// time, or exits meanwhile.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		full, silent time.Duration
 		more         int // lines after it
 	}{
-		"prints": {fullWait / 2, 0, 10_000},
-		"silent": {2 * fullWait, 3 * fullWait, 10},
-		"ends":   {fullWait / 2, 0, 0},
+		"prints": {diskFullTimeout / 2, 0, 10_000},
+		"silent": {2 * diskFullTimeout, 3 * diskFullTimeout, 10},
+		"ends":   {diskFullTimeout / 2, 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -69,7 +69,7 @@ func TestFullDisk(t *testing.T) {
 				time.Sleep(time.Second)
 				fill()
 				time.AfterFunc(c.full, free)
-				write(t, l, 100, 3000) // more than what the last page has room for
+				write(t, l, 100, 3000) // more than fits in the file's last page
 				time.Sleep(c.silent)
 				for i := 3000; i < 3000+c.more; i++ {
 					if err := errors.Join(l.Room(t.Context()), l.Write(line(i))); err != nil {
@@ -86,29 +86,29 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// Nor does it cost any line of what has overflowed, or is moved to the spool at the end.
+// A temporarily full disk loses no lines of the overflow or its replay.
 func TestFullDiskInOverflow(t *testing.T) {
 	t.Parallel()
 	dir, fill, free := smallDisk(t)
 	synctest.Test(t, func(t *testing.T) {
 		const lines = 20_000
 		b := objectstoretest.Memory()
-		l, stop := start(t, small(b, 400_000, 1<<30), dir)
+		l, stop := start(t, newLimitedShipper(b, 400_000, 1<<30), dir)
 		defer stop()
 		for i := range lines {
 			if i == lines*3/4 {
 				fill()
-				time.AfterFunc(fullWait/2, free)
+				time.AfterFunc(diskFullTimeout/2, free)
 			}
 			if err := errors.Join(l.Room(t.Context()), l.Write(line(i))); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if l.over == nil {
+		if l.overflow == nil {
 			t.Fatal("it has not overflowed")
 		}
 		fill()
-		time.AfterFunc(fullWait/2, free)
+		time.AfterFunc(diskFullTimeout/2, free)
 		m, err := l.Finish(t.Context())
 		if err != nil || m.Truncated {
 			t.Errorf("%+v, %v", m, err)
@@ -117,12 +117,12 @@ func TestFullDiskInOverflow(t *testing.T) {
 	})
 }
 
-// Who has waited long enough for room is told.
+// A writer gets an error after waiting for diskFullTimeout.
 func TestDiskStaysFull(t *testing.T) {
 	t.Parallel()
 	dir, fill, _ := smallDisk(t)
 	synctest.Test(t, func(t *testing.T) {
-		l, err := newShipper(t, objectstoretest.Memory()).Open("a1", dir, place)
+		l, err := newShipper(t, objectstoretest.Memory()).Open("a1", dir, testPath)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -133,7 +133,7 @@ func TestDiskStaysFull(t *testing.T) {
 		for i := 0; err == nil; i++ {
 			err = errors.Join(l.Room(t.Context()), l.Write(line(i)))
 		}
-		if took := time.Since(began); !errors.Is(err, syscall.ENOSPC) || took < fullWait || took > fullWait+time.Second {
+		if took := time.Since(began); !errors.Is(err, syscall.ENOSPC) || took < diskFullTimeout || took > diskFullTimeout+time.Second {
 			t.Errorf("after %s: %v", took, err)
 		}
 		if m, err := l.Finish(t.Context()); err != nil || !m.Truncated {

@@ -14,8 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore/objectstoretest"
 )
 
-// People are told that a store is waited for: when it fails, and when it does
-// not answer at all; and no longer than that.
+// Trouble reports a store that fails or does not respond, until it recovers.
 func TestTrouble(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -27,7 +26,7 @@ func TestTrouble(t *testing.T) {
 		tasks := lifecycle.NewTasks(t.Context())
 		defer tasks.Stop()
 		begin := func() {
-			tasks.Go("put", func(context.Context) { done <- s.forever(ctx, "put it", func() error { return <-answer }) })
+			tasks.Go("put", func(context.Context) { done <- s.withRetry(ctx, "put it", func() error { return <-answer }) })
 			synctest.Wait()
 		}
 		begin()
@@ -57,15 +56,15 @@ func TestTrouble(t *testing.T) {
 	})
 }
 
-// A store counts as there until it has refused or kept silent for long; one that
-// nobody has asked yet, or not for long, is no worse.
-func TestAlive(t *testing.T) {
+// A store counts as available until it has failed or stalled for too long. Time without requests
+// does not count against it.
+func TestStoreAvailable(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var s trouble
+		var s storeHealth
 		alive := func(want, pending bool, what string) {
 			t.Helper()
-			if got := s.alive(time.Now(), pending, refusedFor); got != want {
+			if got := s.available(time.Now(), pending, defaultFailureTimeout); got != want {
 				t.Errorf("%s: alive is %v", what, got)
 			}
 		}
@@ -73,21 +72,21 @@ func TestAlive(t *testing.T) {
 		alive(true, true, "never asked, something to bring")
 		alive(false, false, "never asked, nothing to bring")
 		first := s.begin("put a")
-		wait(silentFor - time.Second)
+		wait(stallTimeout - time.Second)
 		alive(true, false, "slow")
 		wait(2 * time.Second)
 		alive(false, true, "silent for too long")
-		first.took()
+		first.noteSuccess()
 		first.done()
 		alive(true, false, "has just taken something")
 		wait(time.Hour)
 		alive(true, true, "not asked for long")
 		second := s.begin("put b")
-		second.refuse(errors.New("503"))
+		second.noteFailure(errors.New("503"))
 		alive(true, true, "has just refused")
-		wait(refusedFor)
+		wait(defaultFailureTimeout)
 		alive(false, true, "has refused for long")
-		second.took()
+		second.noteSuccess()
 		alive(true, true, "takes again")
 		second.done()
 	})
@@ -108,7 +107,7 @@ func TestTroubleOfNamesOnlyOwnObjects(t *testing.T) {
 		defer tasks.Stop()
 		for _, number := range []string{"10", "2"} {
 			tasks.Go("put", func(ctx context.Context) {
-				_ = s.forever(ctx, "put "+attempt(number).Status(), func() error { return errors.New(number) })
+				_ = s.withRetry(ctx, "put "+attempt(number).Status(), func() error { return errors.New(number) })
 			})
 		}
 		time.Sleep(slowAfter)

@@ -12,21 +12,21 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore/objectstoretest"
 )
 
-// slowBucket takes so many bytes a second, one object after the other.
+// slowBucket accepts one object at a time, at a fixed rate in bytes per second.
 type slowBucket struct {
 	*objectstoretest.Fake
 	rate int64
-	line chan struct{} // capacity 1
+	turn chan struct{} // capacity 1
 }
 
-func slow(rate int64) *slowBucket {
-	return &slowBucket{Fake: objectstoretest.Memory(), rate: rate, line: make(chan struct{}, 1)}
+func newSlowBucket(rate int64) *slowBucket {
+	return &slowBucket{Fake: objectstoretest.Memory(), rate: rate, turn: make(chan struct{}, 1)}
 }
 
 func (b *slowBucket) Put(ctx context.Context, key string, r io.Reader, size int64, opt objectstore.PutOptions) (string, error) {
 	select {
-	case b.line <- struct{}{}:
-		defer func() { <-b.line }()
+	case b.turn <- struct{}{}:
+		defer func() { <-b.turn }()
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
@@ -40,8 +40,8 @@ func (b *slowBucket) Put(ctx context.Context, key string, r io.Reader, size int6
 	return b.Fake.Put(ctx, key, r, size, opt)
 }
 
-// pour writes lines as a runtime does that can wait.
-func pour(t *testing.T, l *Log, from, to int) {
+// writeWithBackpressure calls Room before each Write, as the supervisor does.
+func writeWithBackpressure(t *testing.T, l *Log, from, to int) {
 	t.Helper()
 	for i := from; i < to; i++ {
 		if err := l.Room(t.Context()); err != nil {
@@ -53,22 +53,21 @@ func pour(t *testing.T, l *Log, from, to int) {
 	}
 }
 
-// A store that is slow but there costs a log nothing but time: the reader waits,
-// the quota holds, and not one byte is left out.
+// A slow store only delays a log: the writer blocks, the quota is respected, and nothing is dropped.
 //
 //test:suite integration
 func TestSlowStoreHoldsTheReader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const quota, n = 4 << 20, 200_000 // 12 MB of spool
-		b := slow(20_000)                 // of compressed text
-		s := small(b, 1<<30, quota)
+		b := newSlowBucket(20_000)        // of compressed text
+		s := newLimitedShipper(b, 1<<30, quota)
 		l, stop := start(t, s, t.TempDir())
 		defer stop()
 		began := time.Now()
 		most := int64(0)
 		for i := 0; i < n; i += 1000 {
-			pour(t, l, i, i+1000)
+			writeWithBackpressure(t, l, i, i+1000)
 			most = max(most, onDisk(t, l.dir))
 		}
 		l.Ending()
@@ -84,19 +83,18 @@ func TestSlowStoreHoldsTheReader(t *testing.T) {
 	})
 }
 
-// A store that goes away holds the reader for a moment; then the log overflows,
-// and says so.
+// An unavailable store blocks the writer briefly. The log then overflows and reports that.
 func TestAbsentStoreEndsTheHold(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const quota, n = 4 << 20, 120_000
 		b := objectstoretest.Memory()
 		b.Down(true)
-		l, stop := start(t, small(b, 1<<30, quota), t.TempDir())
+		l, stop := start(t, newLimitedShipper(b, 1<<30, quota), t.TempDir())
 		defer stop()
 		began := time.Now()
-		pour(t, l, 0, n)
-		if took := time.Since(began); took < refusedFor/2 || took > 2*refusedFor {
+		writeWithBackpressure(t, l, 0, n)
+		if took := time.Since(began); took < defaultFailureTimeout/2 || took > 2*defaultFailureTimeout {
 			t.Errorf("the reader was held for %s", took)
 		}
 		b.Down(false)
@@ -105,20 +103,20 @@ func TestAbsentStoreEndsTheHold(t *testing.T) {
 			t.Errorf("%+v, %v", m, err)
 		}
 		got := fetch(t, b, m)
-		if checkCut(t, got, n); !says(got, "no disk space left for logs") {
+		if checkCut(t, got, n); !hasMessage(got, "no disk space left for logs") {
 			t.Error("the log does not say why it was cut")
 		}
 	})
 }
 
-// What a step that is over has left takes the last quarter of the quota, and
-// holds the outcome up for heldEnd at most.
+// A finished step's remaining output may use the last quarter of the quota, and delays the outcome
+// by at most maxBlockAfterExit.
 func TestEndOfALogIsNotHeldForLong(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const quota = 4 << 20
-		b := slow(1000) // two hours for all
-		l, stop := start(t, small(b, 1<<30, quota), t.TempDir())
+		b := newSlowBucket(1000) // the entire log would take two hours
+		l, stop := start(t, newLimitedShipper(b, 1<<30, quota), t.TempDir())
 		defer stop()
 		short, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -136,12 +134,12 @@ func TestEndOfALogIsNotHeldForLong(t *testing.T) {
 		}
 		l.Ending()
 		ended := time.Now()
-		pour(t, l, n, n+10_000) // has room
+		writeWithBackpressure(t, l, n, n+10_000) // fits in the quota
 		if took := time.Since(ended); took > time.Second {
 			t.Errorf("what has room was held for %s", took)
 		}
-		pour(t, l, n+10_000, n+60_000)
-		if took := time.Since(ended); took < heldEnd/2 || took > 2*heldEnd {
+		writeWithBackpressure(t, l, n+10_000, n+60_000)
+		if took := time.Since(ended); took < maxBlockAfterExit/2 || took > 2*maxBlockAfterExit {
 			t.Errorf("the end was held for %s", took)
 		}
 	})
