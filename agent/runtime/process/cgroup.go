@@ -18,14 +18,14 @@ import (
 	"github.com/slipway-ci/slipway/agent/runtime/cgroup"
 )
 
-// controllers that limits need.
+// controllers are the cgroup controllers that enforce resource limits.
 var controllers = []string{"cpu", "memory", "pids"}
 
-// groups is where control groups may be made.
+// groups describes where the agent can create cgroups.
 type groups struct {
 	unified bool              // version 2
-	parents map[string]string // controller to folder; of version 2 all the same
-	reason  string            // why some are missing
+	parents map[string]string // controller to parent directory; all equal in v2
+	reason  string            // why some controllers are unavailable
 }
 
 func (g groups) limits() []string {
@@ -38,8 +38,8 @@ func (g groups) limits() []string {
 	return out
 }
 
-// findGroups looks at where this process stands in the control groups and which
-// of them it may divide.
+// findGroups finds the agent's own cgroups, and the controllers for which it may create child
+// groups. parent is Config.Cgroup.
 func findGroups(parent string) groups {
 	g := groups{parents: map[string]string{}}
 	if parent == "-" {
@@ -63,7 +63,7 @@ func findGroups(parent string) groups {
 		}
 		for _, c := range strings.Split(f[1], ",") {
 			if point := points[c]; point != "" && c != "" && slices.Contains(controllers, c) {
-				g.take(c, filepath.Join(point, f[2]))
+				g.useV1(c, filepath.Join(point, f[2]))
 			}
 		}
 		if point := points[""]; f[1] == "" && point != "" && parent == "" {
@@ -71,7 +71,7 @@ func findGroups(parent string) groups {
 		}
 	}
 	if len(g.parents) == 0 && parent != "" {
-		g.takeUnified(parent)
+		g.useV2(parent)
 	}
 	if len(g.parents) < len(controllers) && g.reason == "" {
 		g.reason = "the agent may not create control groups here"
@@ -79,8 +79,8 @@ func findGroups(parent string) groups {
 	return g
 }
 
-// take notes a controller whose folder is writable.
-func (g *groups) take(controller, dir string) {
+// useV1 records dir as a controller's parent if it is writable.
+func (g *groups) useV1(controller, dir string) {
 	if unix.Access(dir, unix.W_OK) != nil {
 		g.reason = "the agent may not write to " + dir
 		return
@@ -91,17 +91,17 @@ func (g *groups) take(controller, dir string) {
 // stepsGroup is the parent of all steps' groups of version 2.
 const stepsGroup = "slipway"
 
-// takeUnified makes the parent of the steps' groups in dir, which is that of the agent's own
-// group. It cannot be below the latter: what hands memory down takes no process in, so that a
-// service manager could not start the agent again while its steps live on.
-func (g *groups) takeUnified(dir string) {
-	procs := filepath.Join(dir, "cgroup.procs") // whoever moves a process between two groups below needs it
+// useV2 creates stepsGroup in dir, by default the parent of the agent's cgroup. It cannot be inside
+// the agent's cgroup: a group that delegates the memory controller accepts no processes, so a
+// service manager could not restart the agent while steps run.
+func (g *groups) useV2(dir string) {
+	procs := filepath.Join(dir, "cgroup.procs") // must be writable to move a process between groups below dir
 	if unix.Access(procs, unix.W_OK) != nil {
 		g.reason = "the agent may not write to " + procs
 		return
 	}
-	if !exists(filepath.Join(dir, "cgroup.type")) { // the root of all, which alone may hold processes as well
-		if _, err := handDown(dir); err != nil {
+	if !exists(filepath.Join(dir, "cgroup.type")) { // only the root cgroup, which may both delegate and hold processes
+		if _, err := enableControllers(dir); err != nil {
 			g.reason = err.Error()
 			return
 		}
@@ -111,42 +111,42 @@ func (g *groups) takeUnified(dir string) {
 		g.reason = fmt.Sprintf("cannot create the control group of all steps: %v", err)
 		return
 	}
-	given, err := handDown(steps)
+	enabled, err := enableControllers(steps)
 	if err != nil {
 		g.reason = err.Error()
 		return
 	}
 	g.unified = true
-	for _, c := range given {
+	for _, c := range enabled {
 		g.parents[c] = steps
 	}
-	if len(given) < len(controllers) {
-		g.reason = fmt.Sprintf("of the controllers %v, %s delegates only %v", controllers, dir, given)
+	if len(enabled) < len(controllers) {
+		g.reason = fmt.Sprintf("of the controllers %v, %s delegates only %v", controllers, dir, enabled)
 	}
 }
 
-// handDown lets the groups below dir have those of the controllers that dir has.
-func handDown(dir string) (given []string, err error) {
+// enableControllers delegates the needed controllers that dir has to its children, and returns them.
+func enableControllers(dir string) (enabled []string, err error) {
 	b, err := os.ReadFile(filepath.Join(dir, "cgroup.controllers"))
 	if err != nil {
 		return nil, fmt.Errorf("cannot find the controllers of a control group: %w", err)
 	}
 	for _, c := range strings.Fields(string(b)) {
 		if slices.Contains(controllers, c) {
-			given = append(given, c)
+			enabled = append(enabled, c)
 		}
 	}
-	if len(given) == 0 {
+	if len(enabled) == 0 {
 		return nil, nil
 	}
-	if err := os.WriteFile(filepath.Join(dir, "cgroup.subtree_control"), []byte("+"+strings.Join(given, " +")), 0); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "cgroup.subtree_control"), []byte("+"+strings.Join(enabled, " +")), 0); err != nil {
 		return nil, fmt.Errorf("cannot delegate controllers from a control group: %w", err)
 	}
-	return given, nil
+	return enabled, nil
 }
 
-// create makes the groups that the step's resources need and returns their
-// folders; none when it has no limits, or where none can be kept.
+// create creates the cgroups for a step's limits and returns their directories, also after an
+// error. It skips limits that cannot be enforced.
 func (g groups) create(s runtime.Spec) ([]string, error) {
 	var dirs []string
 	for _, l := range g.wanted(s) {
@@ -181,10 +181,10 @@ type setting struct {
 	optional    bool // the kernel may lack it
 }
 
-// In microseconds; the kernel takes no smaller quota.
+// The CPU period and the kernel's minimum quota, in microseconds.
 const (
-	cpuPeriod = 100_000
-	cpuLeast  = 1_000
+	cpuPeriod   = 100_000
+	minCPUQuota = 1_000
 )
 
 func (g groups) wanted(s runtime.Spec) []limit {
@@ -201,7 +201,7 @@ func (g groups) wanted(s runtime.Spec) []limit {
 		out = append(out, limit{"pids", []setting{{"pids.max", num(n), false}}})
 	}
 	if n := s.Resources.MilliCPU; n > 0 {
-		quota := num(max(n*cpuPeriod/1000, cpuLeast))
+		quota := num(max(n*cpuPeriod/1000, minCPUQuota))
 		files := []setting{{"cpu.cfs_period_us", num(cpuPeriod), false}, {"cpu.cfs_quota_us", quota, false}}
 		if g.unified {
 			files = []setting{{"cpu.max", quota + " " + num(cpuPeriod), false}}

@@ -11,13 +11,13 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// The agent's own group has processes, and must take one in again while steps run on: no
-// controller may be handed down from it.
+// The agent's cgroup must not delegate controllers: it has processes, and must accept a restarted
+// agent while steps run.
 func TestUnifiedGroupsAreBesideTheAgents(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		root          bool   // the slice is the root of all groups
-		has, of       string // controllers of the steps' group, and what it is to hand down
+		has, of       string // controllers that the steps' group has, and those that it should delegate
 		limits        []string
 		slice, reason string
 	}{
@@ -49,7 +49,7 @@ func TestUnifiedGroupsAreBesideTheAgents(t *testing.T) {
 				}
 			}
 			g := groups{parents: map[string]string{}}
-			g.takeUnified(slice)
+			g.useV2(slice)
 			if got := g.limits(); !slices.Equal(got, tt.limits) || !strings.Contains(g.reason, tt.reason) || (tt.reason == "") != (g.reason == "") {
 				t.Errorf("limits %v, reason %q; want %v, %q", got, g.reason, tt.limits, tt.reason)
 			}

@@ -12,32 +12,32 @@ import (
 
 // inits are the init processes that this agent has started and must reap.
 type inits struct {
-	argv []string
-	said string // file for the inits' own error messages
-	log  *slog.Logger
+	argv    []string
+	logPath string // file for the inits' own error messages
+	log     *slog.Logger
 
-	mu sync.Mutex
-	of map[ci.AttemptID][]*stepinit.Init // several when Start was repeated
+	mu        sync.Mutex
+	byAttempt map[ci.AttemptID][]*stepinit.Init // several when Start was repeated
 }
 
 // run starts an init for the step in dir.
 func (p *inits) run(ctx context.Context, attempt ci.AttemptID, dir string) error {
-	i, err := stepinit.Launch(p.argv, p.said)
+	i, err := stepinit.Launch(p.argv, p.logPath)
 	if err != nil {
 		return err
 	}
-	_, err = i.Run(ctx, dir) // after an error the init may run the step all the same
+	_, err = i.Run(ctx, dir) // the init may run the step even after an error
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.of[attempt] = append(p.of[attempt], i)
+	p.byAttempt[attempt] = append(p.byAttempt[attempt], i)
 	return err
 }
 
 // reap waits for the inits of an attempt that has finished.
 func (p *inits) reap(attempt ci.AttemptID) {
 	p.mu.Lock()
-	all := p.of[attempt]
-	delete(p.of, attempt)
+	all := p.byAttempt[attempt]
+	delete(p.byAttempt, attempt)
 	p.mu.Unlock()
 	for _, i := range all {
 		if err := i.End(); err != nil {

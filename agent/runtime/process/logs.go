@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// pollMin is how often is looked whether the log is there.
-	pollMin = 4 * time.Millisecond
-	// idle is how often a quiet log is looked at though the kernel tells of writes.
-	idle = 5 * time.Second
+	// pollInterval is the delay between checks for the log file, or for killed processes.
+	pollInterval = 4 * time.Millisecond
+	// idlePollInterval is how often an idle log is polled in addition to inotify.
+	idlePollInterval = 5 * time.Second
 )
 
-// Logs reads the spool.
+// Logs streams the records after since from the init's spool to sink, until the init has exited.
 func (r *Runtime) Logs(ctx context.Context, h runtime.Handle, since runtime.Cursor, sink runtime.Sink) error {
-	dir, err := r.own(h)
+	dir, err := r.dirOf(h)
 	if err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (r *Runtime) Logs(ctx context.Context, h runtime.Handle, since runtime.Curs
 		return err
 	}
 	defer w.Close()
-	log, f, err := open(ctx, dir, off, w)
+	log, f, err := awaitLog(ctx, dir, off, w)
 	if err != nil || f == nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (r *Runtime) Logs(ctx context.Context, h runtime.Handle, since runtime.Curs
 		r.cfg.Log.Debug("cannot watch a step's log; polling it instead", "attempt", h.Attempt, "error", err)
 	} else {
 		defer changes.Close()
-		wait = func(ctx context.Context, _ time.Duration) (bool, error) { return changes.Wait(ctx, idle) }
+		wait = func(ctx context.Context, _ time.Duration) (bool, error) { return changes.Wait(ctx, idlePollInterval) }
 	}
 	torn, err := spool.Follow(ctx, dir, log, sink, wait)
 	if torn {
@@ -57,14 +57,14 @@ func (r *Runtime) Logs(ctx context.Context, h runtime.Handle, since runtime.Curs
 	return err
 }
 
-// open waits for the log to be there. A step that ended without one has none.
-func open(ctx context.Context, dir string, off int64, w *stepinit.Watch) (*stepinit.Reader, *os.File, error) {
+// awaitLog waits for the log file and opens it. All results are nil if the step ended without one.
+func awaitLog(ctx context.Context, dir string, off int64, w *stepinit.Watch) (*stepinit.Reader, *os.File, error) {
 	for {
 		claimed, err := stepinit.Claimed(dir)
 		if err != nil {
 			return nil, nil, err
 		}
-		// Asked before the file is opened, or the log of a quick step were missed.
+		// Check before opening, or a step that finishes in between would appear to have no log.
 		gone, err := w.Gone(ctx, 0)
 		if err != nil {
 			return nil, nil, err
@@ -76,7 +76,7 @@ func open(ctx context.Context, dir string, off int64, w *stepinit.Watch) (*stepi
 		if claimed && gone || !exists(dir) {
 			return nil, nil, nil
 		}
-		if err := retry.Sleep(ctx, pollMin); err != nil {
+		if err := retry.Sleep(ctx, pollInterval); err != nil {
 			return nil, nil, err
 		}
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// areas are the folders in which a mount may be made as a symbolic link: the
-// attempt's own. The host outside is never touched.
-func areas(s runtime.Spec) []string {
+// mountRoots returns the attempt's directories, in which a mount can be emulated by a symlink.
+// Other host paths are never modified.
+func mountRoots(s runtime.Spec) []string {
 	var out []string
 	for _, dir := range []string{s.Dir, s.WorkDir} {
 		if filepath.IsAbs(dir) && filepath.Clean(dir) != "/" {
@@ -30,9 +30,9 @@ func areas(s runtime.Spec) []string {
 	return out
 }
 
-// area finds the attempt's folder that target lies below.
-func area(s runtime.Spec, target string) (root, rest string, ok bool) {
-	for _, a := range areas(s) {
+// findMountRoot splits target into the mount root that contains it and a relative path.
+func findMountRoot(s runtime.Spec, target string) (root, rest string, ok bool) {
+	for _, a := range mountRoots(s) {
 		if below, found := strings.CutPrefix(filepath.Clean(target), a+"/"); found {
 			return a, below, true
 		}
@@ -40,15 +40,15 @@ func area(s runtime.Spec, target string) (root, rest string, ok bool) {
 	return "", "", false
 }
 
-// links are the mounts that something has to be made for.
-func links(s runtime.Spec) []runtime.Mount {
+// symlinkMounts returns the mounts whose source and target differ.
+func symlinkMounts(s runtime.Spec) []runtime.Mount {
 	return slices.DeleteFunc(slices.Clone(s.Mounts), func(m runtime.Mount) bool { return m.Source == m.Target })
 }
 
-// checkMounts refuses what cannot be done, before anything is made.
+// checkMounts rejects targets outside the mount roots, before anything is created.
 func checkMounts(s runtime.Spec) error {
-	for _, m := range links(s) {
-		if _, _, ok := area(s, m.Target); !ok {
+	for _, m := range symlinkMounts(s) {
+		if _, _, ok := findMountRoot(s, m.Target); !ok {
 			return problem(ci.ReasonCache, "cannot mount %s at %s: a process step can only mount below its workspace; "+
 				"give a path relative to it, or run the step in an image", m.Source, m.Target)
 		}
@@ -56,23 +56,23 @@ func checkMounts(s runtime.Spec) error {
 	return nil
 }
 
-// link makes the mounts. They are made at the start, when the workspace has its
-// files, and not before.
-func link(s runtime.Spec) error {
-	for _, m := range links(s) {
-		if err := linkOne(s, m); err != nil {
+// createSymlinks creates the mounts. It runs in Start, because the workspace may not have its files
+// earlier.
+func createSymlinks(s runtime.Spec) error {
+	for _, m := range symlinkMounts(s) {
+		if err := createSymlink(s, m); err != nil {
 			return &runtime.Problem{Reason: ci.ReasonCache, Err: fmt.Errorf("cannot mount at %s: %w", m.Target, err)}
 		}
 	}
 	return nil
 }
 
-func linkOne(s runtime.Spec, m runtime.Mount) (err error) {
-	dir, rest, ok := area(s, m.Target)
+func createSymlink(s runtime.Spec, m runtime.Mount) (err error) {
+	dir, rest, ok := findMountRoot(s, m.Target)
 	if !ok {
 		return errors.New("a process step can only mount below its workspace")
 	}
-	// A link in a checked-out tree must not lead us out of it.
+	// os.Root keeps a symlink in the checkout from leading outside of it.
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -86,7 +86,8 @@ func linkOne(s runtime.Spec, m runtime.Mount) (err error) {
 	if to, err := root.Readlink(rest); err == nil && to == m.Source {
 		return nil
 	}
-	// Only an empty folder gives way, as a mount would cover it.
+	// Replace a file, symlink or empty directory, as a mount would hide it. A directory with
+	// contents is an error.
 	if err := root.Remove(rest); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("the path already exists in the workspace: %w", err)
 	}

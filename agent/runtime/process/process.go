@@ -1,13 +1,13 @@
-// Package process runs steps as processes of the host. There is no isolation: a
-// step sees the host's files as the agent's own user does. It is the child of an
-// init (package stepinit) that outlives the agent, so that an agent that
-// restarts finds its steps again, with their output and their exit codes.
+// Package process runs steps as host processes, without isolation: a step has the file access of
+// the agent's user. Each step is the child of an init (package stepinit) that outlives the agent,
+// so a restarted agent recovers its steps with their output and exit codes.
 //
-// A step's environment is Spec.Env exactly, and, only where Env has none of
-// them: PATH and HOME of the agent, so that installed tools and their caches are
-// found, and TMPDIR, a folder that goes with the attempt. Its control groups,
-// where the agent may make any, hold it to its memory, cpu and pids; where it
-// may not, limits are not kept, and Info says so.
+// A step's environment is Spec.Env, plus defaults for unset variables: the agent's PATH, HOME and
+// CA certificate variables, so that installed tools and their caches work, and a TMPDIR that is
+// deleted with the attempt.
+//
+// Memory, CPU and process limits are enforced only if the agent can create cgroups. Info reports
+// which are.
 package process
 
 import (
@@ -27,26 +27,26 @@ import (
 	"github.com/slipway-ci/slipway/shared/rmtree"
 )
 
-// Name is what the runtime's handles carry.
+// Name identifies this runtime in a runtime.Handle.
 const Name = "process"
 
-// The files of an attempt's folder that are not stepinit's.
+// Files in an attempt's directory, in addition to those of package stepinit.
 const (
-	specFile   = "step.json" // the runtime.Spec, where Start has more to do than to run it
+	specFile   = "step.json" // the runtime.Spec; written only if the step has symlinks or limits
 	scriptFile = "script"
 	tmpDir     = "tmp"
 )
 
-// Config is what the runtime needs.
+// Config configures a Runtime.
 type Config struct {
-	// Root is a folder of this agent alone; every attempt has one below it.
+	// Root holds one directory per attempt. It must not be shared with another agent.
 	Root string
 	// Init is the command line of an init; default stepinit.Find().
 	Init []string
-	// InitLog is the file for what inits say of themselves; default init.log in Root.
+	// InitLog is the file for the inits' own errors. The default is init.log in Root.
 	InitLog string
-	// Cgroup is the folder below which control groups of version 2 are made, or
-	// "-" to make none. Default: the parent of the agent's own group.
+	// Cgroup is the parent directory for v2 cgroups, or "-" to disable cgroups. The default is the
+	// parent of the agent's own cgroup.
 	Cgroup string
 	Log    *slog.Logger // default: nothing is logged
 }
@@ -64,7 +64,7 @@ var (
 	_ runtime.Sweeper = (*Runtime)(nil)
 )
 
-// New makes the runtime and its folder.
+// New returns a Runtime and creates its root directory.
 func New(cfg Config) (*Runtime, error) {
 	if cfg.Root == "" {
 		return nil, ci.Errorf(ci.Invalid, "cannot run processes: no directory is configured for them")
@@ -77,7 +77,7 @@ func New(cfg Config) (*Runtime, error) {
 		return nil, fmt.Errorf("cannot create the directory of process steps: %w", err)
 	}
 	cfg.Root = root
-	if err := tidy(root); err != nil {
+	if err := removeTrash(root); err != nil {
 		return nil, err
 	}
 	if len(cfg.Init) == 0 {
@@ -91,17 +91,17 @@ func New(cfg Config) (*Runtime, error) {
 	}
 	return &Runtime{
 		cfg: cfg, groups: findGroups(cfg.Cgroup),
-		inits: inits{argv: cfg.Init, said: cfg.InitLog, log: cfg.Log, of: map[ci.AttemptID][]*stepinit.Init{}},
+		inits: inits{argv: cfg.Init, logPath: cfg.InitLog, log: cfg.Log, byAttempt: map[ci.AttemptID][]*stepinit.Init{}},
 	}, nil
 }
 
-// Sweep deletes what a removal that failed has left.
+// Sweep deletes the remains of failed removals.
 func (r *Runtime) Sweep(context.Context) error {
-	return tidy(r.cfg.Root)
+	return removeTrash(r.cfg.Root)
 }
 
-// tidy deletes what a crash left half removed, and the spare directories of older agents.
-func tidy(root string) error {
+// removeTrash deletes partly removed directories, and the spare directories of older agents.
+func removeTrash(root string) error {
 	entries, err := os.ReadDir(root)
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), trashPrefix) || strings.HasPrefix(e.Name(), ".spare-") {
@@ -114,26 +114,26 @@ func tidy(root string) error {
 	return nil
 }
 
-// Info says what this host lets the runtime do.
+// Info describes the runtime's capabilities on this host.
 type Info struct {
 	Init   []string // command line of the inits
-	Limits []string // which of cpu, memory, pids are kept; the others are not
-	Reason string   // why not all of them
+	Limits []string // which of cpu, memory and pids are enforced
+	Reason string   // why the others are not
 }
 
-// Info says what this host lets the runtime do.
+// Info returns the runtime's capabilities on this host.
 func (r *Runtime) Info() Info {
 	return Info{Init: r.cfg.Init, Limits: r.groups.limits(), Reason: r.groups.reason}
 }
 
-// Prepare makes the attempt's folder; it starts nothing of the step.
+// Prepare creates the attempt's directory, script and spec. It starts no process.
 func (r *Runtime) Prepare(_ context.Context, s runtime.Spec) (runtime.Handle, error) {
 	if s.Attempt == "" || strings.ContainsAny(string(s.Attempt), "/.") {
 		return runtime.Handle{}, ci.Errorf(ci.Invalid, "cannot prepare an attempt with the id %q", s.Attempt)
 	}
 	h := runtime.Handle{Attempt: s.Attempt, Runtime: Name, ID: r.dir(s.Attempt)}
 	if claimed, err := stepinit.Claimed(h.ID); err != nil || claimed {
-		return h, err // it runs already, with what was prepared then
+		return h, err // already started or stopped; keep its files
 	}
 	if s.Image != "" {
 		return h, problem(ci.ReasonInfra, "cannot run image %s as a process: it needs an agent with Docker", s.Image)
@@ -176,13 +176,13 @@ func (r *Runtime) write(dir string, s runtime.Spec) error {
 	if err := stepinit.WriteSpec(dir, spec); err != nil {
 		return err
 	}
-	if len(links(s)) == 0 && len(r.groups.wanted(s)) == 0 {
+	if len(symlinkMounts(s)) == 0 && len(r.groups.wanted(s)) == 0 {
 		return nil
 	}
 	return writeSpec(dir, s)
 }
 
-// environment adds to env the few variables that hardly any program does without.
+// environment adds defaults for the variables that most programs need.
 func environment(env []string, dir string) []string {
 	out := env[:len(env):len(env)]
 	add := func(key, value string) {
@@ -213,7 +213,7 @@ func environment(env []string, dir string) []string {
 	return out
 }
 
-// List finds every attempt that has a folder.
+// List finds every attempt that has a directory.
 func (r *Runtime) List(context.Context) (map[ci.AttemptID]runtime.Handle, error) {
 	entries, err := os.ReadDir(r.cfg.Root)
 	if err != nil {
@@ -231,8 +231,9 @@ func (r *Runtime) List(context.Context) (map[ci.AttemptID]runtime.Handle, error)
 
 func (r *Runtime) dir(id ci.AttemptID) string { return filepath.Join(r.cfg.Root, string(id)) }
 
-// own gives the folder of a handle; handles come from a journal.
-func (r *Runtime) own(h runtime.Handle) (string, error) {
+// dirOf returns a handle's directory. It validates the attempt ID, because handles are read from a
+// journal.
+func (r *Runtime) dirOf(h runtime.Handle) (string, error) {
 	if h.Attempt == "" || strings.ContainsAny(string(h.Attempt), "/.") {
 		return "", ci.Errorf(ci.Invalid, "cannot use the handle of attempt %q", h.Attempt)
 	}
@@ -243,10 +244,10 @@ func problem(reason ci.Reason, format string, args ...any) error {
 	return &runtime.Problem{Reason: reason, Err: ci.Errorf(ci.Invalid, format, args...)}
 }
 
-// diskProblem tells a full disk from other failures of the host.
+// diskProblem wraps err with the reason for a full disk, or for an infrastructure failure.
 func diskProblem(err error) error {
 	reason := ci.ReasonInfra
-	if full(err) {
+	if isDiskFull(err) {
 		reason = ci.ReasonDiskFull
 	}
 	return &runtime.Problem{Reason: reason, Err: err}

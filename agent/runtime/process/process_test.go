@@ -25,8 +25,7 @@ func open(t testing.TB, cfg process.Config) *process.Runtime {
 	return r
 }
 
-// root is a folder for processes; the test's own could not be removed before
-// its steps are.
+// root returns a directory for Config.Root. t.TempDir could not be removed while steps still exist.
 func root(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "slipway-process-")

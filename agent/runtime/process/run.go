@@ -19,9 +19,9 @@ import (
 	"github.com/slipway-ci/slipway/shared/rmtree"
 )
 
-// Start gives the step to an init, which starts it unless another did.
+// Start launches an init for the step. It does nothing if the step was already started or stopped.
 func (r *Runtime) Start(ctx context.Context, h runtime.Handle) error {
-	dir, err := r.own(h)
+	dir, err := r.dirOf(h)
 	if err != nil {
 		return err
 	}
@@ -32,10 +32,10 @@ func (r *Runtime) Start(ctx context.Context, h runtime.Handle) error {
 	if err != nil && !missing(err) {
 		return &runtime.Problem{Reason: ci.ReasonInfra, Err: err}
 	}
-	if err := link(s); err != nil {
+	if err := createSymlinks(s); err != nil {
 		return err
 	}
-	if err := r.limit(ctx, dir, s); err != nil {
+	if err := r.applyLimits(ctx, dir, s); err != nil {
 		return &runtime.Problem{Reason: ci.ReasonInfra, Err: err}
 	}
 	err = r.inits.run(ctx, h.Attempt, dir)
@@ -43,40 +43,40 @@ func (r *Runtime) Start(ctx context.Context, h runtime.Handle) error {
 		return err
 	}
 	if claimed, claimErr := stepinit.Claimed(dir); claimErr == nil && claimed && errors.Is(err, stepinit.ErrNoInit) {
-		// It was killed, and may have started the command before: Wait finds out.
+		// The init was killed, possibly after starting the command. Wait reports the outcome.
 		r.cfg.Log.Warn("slipway-init exited while starting a step", "attempt", h.Attempt, "error", err)
 		return nil
 	}
 	return diskProblem(err)
 }
 
-// limit makes the control groups of a step and tells its init.
-func (r *Runtime) limit(ctx context.Context, dir string, s runtime.Spec) error {
-	made, err := r.groups.create(s)
+// applyLimits creates a step's cgroups and adds them to the init's spec.
+func (r *Runtime) applyLimits(ctx context.Context, dir string, s runtime.Spec) error {
+	dirs, err := r.groups.create(s)
 	if err != nil {
-		err = errors.Join(err, removeGroups(ctx, made)) // nobody else knows of them
+		err = errors.Join(err, removeGroups(ctx, dirs)) // they are not in the spec yet, so Remove would miss them
 		return fmt.Errorf("cannot limit the resources of step %s: %w", s.Step, err)
 	}
-	if len(made) == 0 {
+	if len(dirs) == 0 {
 		return nil
 	}
 	var spec stepinit.Spec
 	if err := readFile(dir, stepinit.SpecFile, &spec); err != nil {
 		return err
 	}
-	spec.Cgroups, spec.Unified = made, r.groups.unified
+	spec.Cgroups, spec.Unified = dirs, r.groups.unified
 	return stepinit.WriteSpec(dir, spec)
 }
 
-// Wait returns the step's end as its init recorded it.
+// Wait blocks until the init has exited, and returns the outcome that it recorded.
 func (r *Runtime) Wait(ctx context.Context, h runtime.Handle) (runtime.Exit, error) {
-	dir, err := r.own(h)
+	dir, err := r.dirOf(h)
 	if err != nil {
 		return runtime.Exit{}, err
 	}
 	w, err := stepinit.OpenWatch(dir)
 	if missing(err) {
-		return removed(), nil
+		return exitOfRemoved(), nil
 	}
 	if err != nil {
 		return runtime.Exit{}, err
@@ -92,23 +92,24 @@ func (r *Runtime) Wait(ctx context.Context, h runtime.Handle) (runtime.Exit, err
 	e, ok, err := stepinit.ReadExit(dir)
 	switch {
 	case ok:
-		return exit(e, stepinit.Ordered(dir)), nil
+		return exitFromRecord(e, stepinit.Ordered(dir)), nil
 	case !exists(dir):
-		return removed(), nil
+		return exitOfRemoved(), nil
 	case err != nil:
 		return runtime.Exit{}, err
 	case !claimed:
 		return runtime.Exit{}, ci.Errorf(ci.Conflict, "cannot wait for attempt %s: it was not started", h.Attempt)
 	}
-	return r.lost(ctx, h.Attempt, dir)
+	return r.handleLostInit(ctx, h.Attempt, dir)
 }
 
-func removed() runtime.Exit {
+func exitOfRemoved() runtime.Exit {
 	return runtime.Exit{Code: -1, Reason: ci.ReasonInfra, At: time.Now(), Message: "the step's process was removed while it ran"}
 }
 
-// lost ends a step whose init was killed.
-func (r *Runtime) lost(ctx context.Context, attempt ci.AttemptID, dir string) (runtime.Exit, error) {
+// handleLostInit returns the outcome of a step whose init left no exit record, and kills its
+// remaining processes.
+func (r *Runtime) handleLostInit(ctx context.Context, attempt ci.AttemptID, dir string) (runtime.Exit, error) {
 	r.inits.reap(attempt)
 	e := runtime.Exit{
 		Code: -1, Reason: ci.ReasonInfra, At: time.Now(),
@@ -123,10 +124,10 @@ func (r *Runtime) lost(ctx context.Context, attempt ci.AttemptID, dir string) (r
 		e.Message = "the host was restarted while the step ran"
 		return e, nil
 	}
-	return e, errors.Join(err, r.sweep(ctx, dir, id))
+	return e, errors.Join(err, r.killLeftovers(ctx, dir, id))
 }
 
-func (r *Runtime) sweep(ctx context.Context, dir string, id stepinit.Identity) error {
+func (r *Runtime) killLeftovers(ctx context.Context, dir string, id stepinit.Identity) error {
 	var spec stepinit.Spec
 	if err := readFile(dir, stepinit.SpecFile, &spec); err != nil && !missing(err) {
 		return err
@@ -136,14 +137,14 @@ func (r *Runtime) sweep(ctx context.Context, dir string, id stepinit.Identity) e
 		if err != nil || n == 0 {
 			return err
 		}
-		if err := retry.Sleep(ctx, pollMin); err != nil {
+		if err := retry.Sleep(ctx, pollInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// exit tells how a step ended; ordered is whether an agent had it stopped.
-func exit(e stepinit.Exit, ordered bool) runtime.Exit {
+// exitFromRecord converts an exit record. stopRequested says whether the agent stopped the step.
+func exitFromRecord(e stepinit.Exit, stopRequested bool) runtime.Exit {
 	out := runtime.Exit{Code: e.Code, At: e.At, Usage: ci.Usage{
 		CPU: e.CPU, MaxMemory: e.MaxRSS, ReadBytes: e.ReadBytes, WriteBytes: e.WriteBytes,
 	}}
@@ -152,8 +153,8 @@ func exit(e stepinit.Exit, ordered bool) runtime.Exit {
 		out.Reason, out.Message = ci.ReasonSelfFenced, runtime.FencedText
 	case e.Error != "":
 		out.Message = e.Error
-	case e.Stopped && !ordered:
-		// Whatever it made of that is not its own end: many programs answer with 0.
+	case e.Stopped && !stopRequested:
+		// The exit code is not the step's own result: many programs exit with 0 on SIGTERM.
 		out.Reason, out.Message = ci.ReasonInfra, "the step was stopped by an external signal to its init"
 	case e.OOM && !e.Stopped:
 		out.Reason, out.Message = ci.ReasonOOM, "the step used more memory than its limit"
@@ -165,9 +166,9 @@ func exit(e stepinit.Exit, ordered bool) runtime.Exit {
 	return out
 }
 
-// Stop has the init end the step.
+// Stop makes the init signal the step and kill it after the grace period, and waits for that.
 func (r *Runtime) Stop(ctx context.Context, h runtime.Handle, signal string, grace time.Duration) error {
-	dir, err := r.own(h)
+	dir, err := r.dirOf(h)
 	if err != nil {
 		return err
 	}
@@ -187,23 +188,23 @@ func (r *Runtime) stop(ctx context.Context, attempt ci.AttemptID, dir string, o 
 		return nil
 	}
 	if err == nil {
-		_, err = r.lost(ctx, attempt, dir)
+		_, err = r.handleLostInit(ctx, attempt, dir)
 	}
 	return err
 }
 
-// Remove kills what still runs and deletes the attempt's folder.
+// Remove kills what still runs and deletes the attempt's directory.
 func (r *Runtime) Remove(ctx context.Context, h runtime.Handle) error {
-	dir, err := r.own(h)
+	dir, err := r.dirOf(h)
 	if err != nil {
 		return err
 	}
-	if !stepinit.Ended(dir) { // a record of the exit is an init's last deed: there is nobody to stop
+	if !stepinit.Ended(dir) { // the init writes the exit record last, when nothing is left to stop
 		if err := r.stop(ctx, h.Attempt, dir, stepinit.Order{Signal: int(unix.SIGKILL)}); err != nil {
 			return err
 		}
 	}
-	if exists(filepath.Join(dir, specFile)) { // else Start has made no groups
+	if exists(filepath.Join(dir, specFile)) { // without it, Start created no cgroups
 		var spec stepinit.Spec
 		if err := readFile(dir, stepinit.SpecFile, &spec); err != nil && !missing(err) {
 			return err
@@ -224,7 +225,7 @@ func (r *Runtime) Remove(ctx context.Context, h runtime.Handle) error {
 	return nil
 }
 
-// trashPrefix begins the name of a folder on its way out; no attempt has a dot.
+// trashPrefix marks a directory that is being deleted. Attempt IDs contain no dots.
 const trashPrefix = ".removed-"
 
 func writeSpec(dir string, s runtime.Spec) error {
@@ -258,4 +259,4 @@ func exists(dir string) bool {
 	return err == nil
 }
 
-func full(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
+func isDiskFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }

@@ -169,8 +169,7 @@ func identity(t testing.TB, h runtime.Handle) stepinit.Identity {
 	return id
 }
 
-// An init that somebody killed makes an infrastructure failure, and nothing of
-// the step runs on.
+// A killed init is an infrastructure failure, and no process of the step survives.
 func TestInitKilled(t *testing.T) {
 	t.Parallel()
 	r := open(t, process.Config{Root: root(t)})
@@ -188,9 +187,9 @@ func TestInitKilled(t *testing.T) {
 	}
 }
 
-// A step that somebody else has told to end has not passed, though it answers with 0; one
-// that an agent has stopped ends as it says.
-func TestToldToEnd(t *testing.T) {
+// A step stopped by an external signal fails even if it exits with 0. One that the agent stopped
+// keeps its exit code.
+func TestStoppedByExternalSignal(t *testing.T) {
 	t.Parallel()
 	r := open(t, process.Config{Root: root(t)})
 	for _, c := range []struct {
@@ -281,7 +280,7 @@ func TestAgentKilled(t *testing.T) {
 	if out, e := finish(t, r, h); out != "before\nafter\n" || e.Code != 5 {
 		t.Errorf("%q, %+v", out, e)
 	}
-	// Nobody has another step for its init.
+	// The init exits with its step.
 	for pid, end := identity(t, h).Pid, time.Now().Add(time.Minute); running(pid); {
 		if time.Now().After(end) {
 			t.Fatal("the init of a killed agent stays")
@@ -290,7 +289,7 @@ func TestAgentKilled(t *testing.T) {
 	}
 }
 
-// running tells whether a process has not ended; its parent may not have looked yet.
+// running reports whether a process exists and is not a zombie.
 func running(pid int) bool {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err == nil && !strings.Contains(string(b), ") Z ")
@@ -317,7 +316,7 @@ func TestNothingOutlivesAStep(t *testing.T) {
 	}
 }
 
-// A stop that gives up leaves the init to finish it.
+// If Stop is canceled, the init still completes the stop.
 func TestStopGivesUp(t *testing.T) {
 	t.Parallel()
 	r := open(t, process.Config{Root: root(t)})
@@ -331,7 +330,7 @@ func TestStopGivesUp(t *testing.T) {
 	if err := r.Stop(ctx, h, "SIGTERM", time.Hour); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Stop: %v", err)
 	}
-	// A second one may be in more of a hurry.
+	// A second Stop may shorten the grace period.
 	if err := r.Stop(t.Context(), h, "SIGTERM", 0); err != nil {
 		t.Errorf("second Stop: %v", err)
 	}

@@ -13,10 +13,10 @@ import (
 
 var _ runtime.Sampler = (*Runtime)(nil)
 
-// Sample counts the step's processes; where a control group counts its memory,
-// that figure is better, since no page is in it twice.
+// Sample sums the usage of the step's processes. It prefers the cgroup's memory figure, which
+// counts shared pages only once.
 func (r *Runtime) Sample(_ context.Context, h runtime.Handle) (ci.Usage, error) {
-	dir, err := r.own(h)
+	dir, err := r.dirOf(h)
 	if err != nil {
 		return ci.Usage{}, err
 	}
@@ -40,18 +40,18 @@ func (r *Runtime) Sample(_ context.Context, h runtime.Handle) (ci.Usage, error) 
 	return u, nil
 }
 
-// memoryOf gives the group that counts a step's memory, where one was made.
+// memoryOf returns the step's memory cgroup. Its directory is empty if the step has none.
 func (g groups) memoryOf(spec stepinit.Spec) cgroup.Group {
-	dir := g.folder("memory", spec.Cgroups)
+	dir := g.controllerDir("memory", spec.Cgroups)
 	return cgroup.Group{Memory: dir, Unified: spec.Unified}
 }
 
-// folder gives the one of the step's folders that a controller has.
-func (g groups) folder(controller string, made []string) string {
+// controllerDir returns the entry of dirs that belongs to a controller, or "".
+func (g groups) controllerDir(controller string, dirs []string) string {
 	parent := g.parents[controller]
-	i := slices.IndexFunc(made, func(dir string) bool { return parent != "" && filepath.Dir(dir) == parent })
+	i := slices.IndexFunc(dirs, func(dir string) bool { return parent != "" && filepath.Dir(dir) == parent })
 	if i < 0 {
 		return ""
 	}
-	return made[i]
+	return dirs[i]
 }
