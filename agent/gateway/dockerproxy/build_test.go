@@ -13,7 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// buildDir makes a folder with a Dockerfile and a large file beside it.
+// buildDir creates a directory with a Dockerfile and a large file beside it.
 func buildDir(t *testing.T, dockerfile string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -30,14 +30,14 @@ func TestBuild(t *testing.T) {
 	b := live(t)
 	parent := open(t, Config{CgroupParent: "/slipway-test-" + b.Attempt})
 	t.Cleanup(parent.sweep)
-	t.Cleanup(func() { // the engine leaves the groups that it makes
+	t.Cleanup(func() { // the engine does not remove the cgroups that it creates
 		groups, _ := filepath.Glob("/sys/fs/cgroup/*/slipway-test-" + b.Attempt)
 		for _, g := range append(groups, "/sys/fs/cgroup/slipway-test-"+b.Attempt) {
 			_ = os.Remove(g)
 		}
 	})
 	for name, tt := range map[string]struct {
-		bed        *bed
+		bed        *fixture
 		kit        string
 		dockerfile string
 	}{
@@ -52,7 +52,7 @@ func TestBuild(t *testing.T) {
 			t.Cleanup(func() { _ = exec.Command("docker", "rmi", "-f", tag).Run() })
 			cmd := b.command("docker", "build", "-t", tag, dir)
 			if tt.kit == "1" {
-				// Debian's has BuildKit's client in it; newer ones ask for a plugin.
+				// Debian's CLI includes the BuildKit client; newer ones need a plugin.
 				cmd = b.command(needs.Program(t, "/usr/bin/docker"), "build", "--progress=plain", "-t", tag, dir)
 			}
 			cmd.Env = append(cmd.Env, "DOCKER_BUILDKIT="+tt.kit)
@@ -67,7 +67,7 @@ func TestBuild(t *testing.T) {
 	}
 }
 
-// What a classic build runs in has no label by which it would be found later.
+// A classic build's containers have no label by which cleanup could find them.
 func TestBuildLeavesNoContainer(t *testing.T) {
 	t.Parallel()
 	b := live(t)
@@ -92,7 +92,7 @@ func TestBuildLeavesNoContainer(t *testing.T) {
 	}
 }
 
-// An image made of a labelled container must not label what others make of it.
+// An image committed from a labeled container must not pass the labels on to new containers.
 func TestCommit(t *testing.T) {
 	t.Parallel()
 	b := live(t)

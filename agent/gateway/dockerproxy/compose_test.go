@@ -58,7 +58,7 @@ func TestCompose(t *testing.T) {
 	if got := b.attempt("volume", project+"_data"); got != b.Attempt {
 		t.Errorf("volume has label %q", got)
 	}
-	run("down", "-t", "1") // leaves volumes; the nameless one of store, too
+	run("down", "-t", "1") // leaves volumes; the anonymous one of store, too
 	filter := "label=io.slipway.attempt=" + b.Attempt
 	if left := strings.Fields(b.docker("volume", "ls", "-q", "--filter", filter)); len(left) < 2 {
 		t.Errorf("labelled volumes after down: %v, want the named and the nameless one", left)

@@ -11,9 +11,8 @@ import (
 	"strings"
 )
 
-// patchContainer sets what a container must have. The volumes that the engine
-// would make for it get labels: as mounts, which carry them; where a mount's short
-// form cannot, by being made before.
+// patchContainer applies the attempt's settings to a container create request. It also labels the volumes that the
+// engine would create for the container. Mounts carry the labels; binds cannot, so their volumes are created first.
 func (p *Proxy) patchContainer(ctx context.Context, o *object, version string) error {
 	host, err := o.object("HostConfig")
 	if err != nil {
@@ -21,8 +20,8 @@ func (p *Proxy) patchContainer(ctx context.Context, o *object, version string) e
 	}
 	old := host == nil
 	if old {
-		// Of clients older than HostConfig, some engines take its fields from the
-		// top; the two have no field in common.
+		// Clients that predate HostConfig send its fields at the top level, where some engines still read them. The
+		// two structs share no field.
 		host = slices.Clone(*o)
 	}
 	before := host.encode()
@@ -42,17 +41,17 @@ func (p *Proxy) patchContainer(ctx context.Context, o *object, version string) e
 		return err
 	}
 	used := targets{}
-	named, nameless, err := p.patchBinds(&host, used)
+	named, anonymous, err := p.patchBinds(&host, used)
 	if err == nil {
 		err = eachMount(&host, func(m *object) error { return p.patchMount(m, used) })
 	}
 	if err == nil {
 		var more []string
-		more, err = p.nameless(ctx, *o, host, used, version)
-		nameless = append(nameless, more...)
+		more, err = p.anonymousVolumes(ctx, *o, host, used, version)
+		anonymous = append(anonymous, more...)
 	}
 	if err == nil {
-		err = p.addMounts(&host, nameless)
+		err = p.addMounts(&host, anonymous)
 	}
 	for i := 0; i < len(named) && err == nil; i++ {
 		err = p.createVolume(ctx, version, named[i])
@@ -63,15 +62,15 @@ func (p *Proxy) patchContainer(ctx context.Context, o *object, version string) e
 	return err
 }
 
-// targets are the folders of a container on which something is mounted.
+// targets is the set of a container's mount points.
 type targets map[string]bool
 
-func (t targets) add(folder string) { t[path.Clean(folder)] = true }
+func (t targets) add(dir string) { t[path.Clean(dir)] = true }
 
-// addMounts makes nameless volumes into mounts: else they would have no label, and
-// outlive a `docker rm` without -v.
-func (p *Proxy) addMounts(host *object, folders []string) error {
-	if len(folders) == 0 {
+// addMounts turns anonymous volumes into labeled mounts. Without labels, they would leak after `docker rm` without
+// -v.
+func (p *Proxy) addMounts(host *object, dirs []string) error {
+	if len(dirs) == 0 {
 		return nil
 	}
 	options := map[string]any{"Labels": p.cfg.Labels}
@@ -86,8 +85,8 @@ func (p *Proxy) addMounts(host *object, folders []string) error {
 	if err != nil {
 		return err
 	}
-	for _, folder := range folders {
-		m, err := json.Marshal(map[string]any{"Type": "volume", "Target": folder, "VolumeOptions": options})
+	for _, dir := range dirs {
+		m, err := json.Marshal(map[string]any{"Type": "volume", "Target": dir, "VolumeOptions": options})
 		if err != nil {
 			return err
 		}
@@ -96,12 +95,12 @@ func (p *Proxy) addMounts(host *object, folders []string) error {
 	return host.setAny("Mounts", mounts)
 }
 
-// nameless returns the folders where a container gets volumes without a name,
-// because it or its image declares them and nothing else is mounted there.
-func (p *Proxy) nameless(ctx context.Context, o, host object, used targets, version string) ([]string, error) {
+// anonymousVolumes returns the directories that get anonymous volumes: those that the container or its image declares
+// as volumes and where nothing else is mounted.
+func (p *Proxy) anonymousVolumes(ctx context.Context, o, host object, used targets, version string) ([]string, error) {
 	from, err := list[string](host, "VolumesFrom")
 	if err == nil {
-		err = p.lentMounts(ctx, version, from, used)
+		err = p.addInheritedMounts(ctx, version, from, used)
 	}
 	if err != nil {
 		return nil, err
@@ -117,9 +116,9 @@ func (p *Proxy) nameless(ctx context.Context, o, host object, used targets, vers
 	if err != nil {
 		return nil, err
 	}
-	folders := targets{}
+	dirs := targets{}
 	for _, m := range volumes {
-		folders.add(m.key)
+		dirs.add(m.key)
 	}
 	image, err := o.text("Image")
 	if err != nil {
@@ -127,22 +126,22 @@ func (p *Proxy) nameless(ctx context.Context, o, host object, used targets, vers
 	}
 	p.images.note(image, "")
 	declared, err := p.imageVolumes(ctx, version, image)
-	for folder := range declared {
-		folders.add(folder)
+	for dir := range declared {
+		dirs.add(dir)
 	}
-	maps.DeleteFunc(folders, func(folder string, _ bool) bool { return used[folder] })
-	return slices.Sorted(maps.Keys(folders)), err
+	maps.DeleteFunc(dirs, func(dir string, _ bool) bool { return used[dir] })
+	return slices.Sorted(maps.Keys(dirs)), err
 }
 
-// volume is one that must be there before a container is created.
+// volume is a named volume that must exist before the container is created.
 type volume struct{ name, driver string }
 
-// volumeName is what engines take for a name; others they refuse.
+// volumeName matches the volume names that the engine accepts.
 var volumeName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]+$`)
 
-// patchBinds reads mounts of the form source:target[:mode], and takes those out
-// that are only a target. It returns the volumes meant by name, and the targets.
-func (p *Proxy) patchBinds(host *object, used targets) (named []volume, nameless []string, err error) {
+// patchBinds translates the host paths in binds (source:target[:mode]) and removes binds that have only a target. It
+// returns the named volumes and the targets of the removed binds.
+func (p *Proxy) patchBinds(host *object, used targets) (named []volume, anonymous []string, err error) {
 	binds, err := list[string](*host, "Binds")
 	if err != nil || binds == nil {
 		return nil, nil, err
@@ -156,11 +155,11 @@ func (p *Proxy) patchBinds(host *object, used targets) (named []volume, nameless
 		source, target, ok := strings.Cut(b, ":")
 		if !ok && strings.HasPrefix(b, "/") {
 			used.add(b)
-			nameless = append(nameless, b)
+			anonymous = append(anonymous, b)
 			continue
 		}
-		folder, _, _ := strings.Cut(target, ":")
-		used.add(folder)
+		dir, _, _ := strings.Cut(target, ":")
+		used.add(dir)
 		switch {
 		case !strings.HasPrefix(target, "/"): // the engine will refuse it
 		case path.IsAbs(source):
@@ -170,7 +169,7 @@ func (p *Proxy) patchBinds(host *object, used targets) (named []volume, nameless
 		}
 		kept = append(kept, b)
 	}
-	return named, nameless, host.setAny("Binds", kept)
+	return named, anonymous, host.setAny("Binds", kept)
 }
 
 // eachMount patches mounts in their long form, which may carry labels.
@@ -192,9 +191,9 @@ func eachMount(o *object, patch func(m *object) error) error {
 	return o.setAny("Mounts", mounts)
 }
 
-// patchService labels the volumes that a service's containers get. The containers need no
-// labels: they go with the service, and would be made anew without. They keep the engine's
-// socket, too, since they may run on another node, which has none of the step's.
+// patchService labels the volumes of a Swarm service's containers. The containers need no labels: they are removed
+// with the service, which would otherwise recreate them. They keep the engine's socket, because they may run on a
+// node that lacks the step's socket.
 func (p *Proxy) patchService(o *object) error {
 	task, err := o.object("TaskTemplate")
 	if err != nil {
@@ -232,7 +231,7 @@ func (p *Proxy) patchMount(m *object, used targets) error {
 	return p.labelVolume(m)
 }
 
-// labelVolume labels the volume that a mount may make.
+// labelVolume labels the volume that a mount may create.
 func (p *Proxy) labelVolume(m *object) error {
 	kind, err := m.text("Type")
 	if err != nil || kind != "volume" {
@@ -246,7 +245,7 @@ func (p *Proxy) labelVolume(m *object) error {
 	return err
 }
 
-// isSocket tells whether a path is where the engine's socket usually lies.
+// isSocket reports whether source is a standard path of the Docker socket that Config.Socket should replace.
 func (p *Proxy) isSocket(source string) bool {
 	if p.cfg.Socket == "" {
 		return false

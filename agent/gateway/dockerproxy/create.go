@@ -15,12 +15,12 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// maxBody is the most that a body which we read may have, in bytes.
+// maxBody is the maximum size of a body that the proxy buffers, in bytes.
 const maxBody = 4 << 20
 
 const labelPrefix = "io.slipway."
 
-// readBody reads a small body whole.
+// readBody reads a complete request body of at most maxBody bytes.
 func readBody(r *http.Request) ([]byte, error) {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBody))
 	if tooLong := (*http.MaxBytesError)(nil); errors.As(err, &tooLong) {
@@ -32,7 +32,7 @@ func readBody(r *http.Request) ([]byte, error) {
 	return body, nil
 }
 
-// create makes a request to create something create it with our labels.
+// create rewrites a create request so that the new object gets the attempt's labels.
 func (p *Proxy) create(r *http.Request, version, noun string) error {
 	body, err := readBody(r)
 	if err != nil {
@@ -41,17 +41,17 @@ func (p *Proxy) create(r *http.Request, version, noun string) error {
 	if refersToHosted(r, body) {
 		return errHosted
 	}
-	if len(bytes.TrimSpace(body)) > 0 { // else the engine says what it thinks of that
+	if len(bytes.TrimSpace(body)) > 0 { // the engine decides how to handle an empty body
 		if body, err = p.patch(r.Context(), body, version, noun); err != nil {
 			return err
 		}
 	}
 	r.Body, r.ContentLength, r.TransferEncoding = io.NopCloser(bytes.NewReader(body)), int64(len(body)), nil
-	r.Header.Del("Content-Length") // the request's own field counts
+	r.Header.Del("Content-Length") // r.ContentLength takes precedence
 	return nil
 }
 
-// update has what the attempt made keep our labels: a new spec replaces all that were there.
+// update preserves the labels of an object that the attempt created, because a new spec replaces all labels.
 func (p *Proxy) update(r *http.Request, version, noun, id string) error {
 	ours, err := p.owns(r.Context(), version+"/"+noun+"/"+id)
 	if err != nil || !ours {
@@ -74,7 +74,7 @@ func (p *Proxy) patch(ctx context.Context, body []byte, version, noun string) ([
 	if err == nil && noun == "services" {
 		err = p.patchService(&o)
 	}
-	if _, ok := asAnswered(err); ok || ci.KindOf(err) == ci.Unavailable {
+	if _, ok := asEngineError(err); ok || ci.KindOf(err) == ci.Unavailable {
 		return nil, err
 	}
 	if err != nil {
@@ -83,7 +83,7 @@ func (p *Proxy) patch(ctx context.Context, body []byte, version, noun string) ([
 	return append(o.encode(), rest...), nil
 }
 
-// label forces our labels on the field Labels.
+// label replaces the io.slipway.* entries of o's Labels field with the attempt's labels.
 func (p *Proxy) label(o *object) error {
 	labels, err := o.object("Labels")
 	if err != nil {
@@ -101,9 +101,8 @@ func (p *Proxy) label(o *object) error {
 	return nil
 }
 
-// build has the containers of a classic build removed, whatever becomes of it, since
-// they get no labels, and puts them into our control group. BuildKit knows no such
-// thing; images get no labels either, or steps would share no cache.
+// build makes the engine always remove a classic build's containers, which cannot be labeled, and puts them in the
+// attempt's cgroup. BuildKit requests are unchanged. Images get no labels, or steps could not share the layer cache.
 func (p *Proxy) build(r *http.Request) {
 	if r.URL.Query().Get("version") == "2" {
 		return
@@ -112,13 +111,12 @@ func (p *Proxy) build(r *http.Request) {
 	if p.cfg.CgroupParent != "" {
 		ours += "&cgroupparent=" + url.QueryEscape(p.cfg.CgroupParent)
 	}
-	// The engine takes the first of its kind.
+	// The engine uses the first value of a repeated parameter.
 	r.URL.RawQuery = strings.TrimSuffix(ours+"&"+r.URL.RawQuery, "&")
 }
 
-// commit empties our labels on the image of a container that has them: whatever
-// anybody makes of that image later would seem to be this attempt's, and be
-// deleted as such.
+// commit clears the attempt's labels on a committed image. Otherwise containers created from the image later would
+// inherit them and be deleted as this attempt's.
 func (p *Proxy) commit(r *http.Request) {
 	change := "LABEL"
 	for _, k := range slices.Sorted(maps.Keys(p.cfg.Labels)) {

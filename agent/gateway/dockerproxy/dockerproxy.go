@@ -1,7 +1,6 @@
-// Package dockerproxy serves the host's Docker engine on a socket of one step.
-// It labels what is created there, so that all of it is found when the attempt
-// ends; everything else passes untouched. It is tenant hygiene, no barrier: a
-// step that may start containers may have the host.
+// Package dockerproxy serves a Docker engine on a per-step socket. It labels the objects that the step creates, so
+// that all of them can be removed when the attempt ends. It is not a security boundary: a step that can start
+// containers on the host's engine can control the host.
 package dockerproxy
 
 import (
@@ -23,16 +22,13 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Config is what a proxy needs.
+// Config configures a Proxy.
 type Config struct {
-	// Host is the engine's address, such as unix:///var/run/docker.sock; default
-	// is what DOCKER_HOST says, and that socket.
+	// Host is the engine's address. It defaults to DOCKER_HOST, then to unix:///var/run/docker.sock.
 	Host string
-	// Labels are forced on what is created; others of the same prefix,
-	// io.slipway., are taken away.
+	// Labels are set on every created object. Other labels with the prefix io.slipway. are removed.
 	Labels map[string]string
-	// CgroupParent is the control group that containers are created in; empty
-	// leaves it to the engine, or to who asks.
+	// CgroupParent is the cgroup of new containers. If empty, the client or the engine chooses.
 	CgroupParent string
 	// Socket is the path on the host of the socket that is served. A container that
 	// mounts /var/run/docker.sock gets it instead; empty leaves such mounts alone.
@@ -51,26 +47,24 @@ type Config struct {
 
 // Proxy passes the requests of one step to the engine.
 type Proxy struct {
-	cfg     Config
-	api     *client.Client // for what is not the step's to ask
-	address string
-	reach   func(context.Context) (net.Conn, error)
-	// engine uses each connection once: an engine that was restarted is met by the
-	// next request as if nothing had been.
+	cfg        Config
+	api        *client.Client // for the proxy's own requests
+	address    string
+	dialEngine func(context.Context) (net.Conn, error)
+	// engine never reuses a connection, so no request meets a stale one after an engine restart.
 	engine *http.Transport
 	relay  *httputil.ReverseProxy
 	images images
 	// unhosted holds the IDs of containers and networks that are known not to belong to a service.
 	unhosted sync.Map
-	// running is held for reading by each request, and for writing by who waits
-	// for the last one.
-	running  sync.RWMutex
-	ended    atomic.Bool               // by End
-	restart  time.Duration             // restartTime
-	used     atomic.Bool               // by a request
-	lost     atomic.Pointer[time.Time] // when the engine went away under a request last
-	patience time.Duration
-	late     atomic.Bool // the engine has used it up
+	// running is read-locked by each request. Serve write-locks it to wait for all of them.
+	running        sync.RWMutex
+	ended          atomic.Bool               // End was called
+	restart        time.Duration             // restartTime, except in tests
+	used           atomic.Bool               // a request has dialed the engine
+	lost           atomic.Pointer[time.Time] // when a request last lost the engine
+	createGrace    time.Duration
+	createTimedOut atomic.Bool // a create request exceeded createGrace
 }
 
 func newClient(host string) (*client.Client, error) {
@@ -81,9 +75,9 @@ func newClient(host string) (*client.Client, error) {
 	return client.NewClientWithOpts(opts...)
 }
 
-// New makes a proxy; it does not speak to the engine yet.
+// New returns a proxy. It does not contact the engine.
 func New(cfg Config) (*Proxy, error) {
-	// The client knows how DOCKER_HOST and its certificates are meant; for the step it only dials.
+	// The client interprets DOCKER_HOST and its certificates. The step's requests use only its dialer.
 	api, err := newClient(cfg.Host)
 	if err != nil {
 		return nil, ci.Errorf(ci.Invalid, "cannot serve the Docker engine at %q: %w", cfg.Host, err)
@@ -91,7 +85,7 @@ func New(cfg Config) (*Proxy, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	p := &Proxy{cfg: cfg, api: api, address: api.DaemonHost(), reach: api.Dialer(), images: images{names: Images{}, named: Images{}}, patience: patience, restart: restartTime}
+	p := &Proxy{cfg: cfg, api: api, address: api.DaemonHost(), dialEngine: api.Dialer(), images: images{names: Images{}, named: Images{}}, createGrace: createGrace, restart: restartTime}
 	p.engine = &http.Transport{
 		DialContext:        func(ctx context.Context, _, _ string) (net.Conn, error) { return p.dial(ctx) },
 		DisableKeepAlives:  true,
@@ -103,7 +97,7 @@ func New(cfg Config) (*Proxy, error) {
 		ModifyResponse: p.modifyResponse,
 		FlushInterval:  -1, // progress, logs and events are read as they happen
 		BufferPool:     &buffers{},
-		ErrorHandler:   p.failed,
+		ErrorHandler:   p.handleEngineError,
 		ErrorLog:       slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
 	}
 	if cfg.Interrupted {
@@ -128,7 +122,7 @@ func (p *Proxy) modifyResponse(res *http.Response) error {
 	return errors.Join(hideHosted(res), p.noteLoaded(res))
 }
 
-// Serve answers on l until ctx ends, then closes it and cuts what still streams.
+// Serve handles requests on l until ctx ends. It then closes l and any open streams, and waits for all requests.
 func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 	ctx, cancel := context.WithCancel(ctx)
 	srv := &http.Server{
@@ -146,8 +140,8 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 	err = errors.Join(ignoreClosed(err), ignoreClosed(srv.Close()))
 	p.running.Lock() // until the last request has ended
 	defer p.running.Unlock()
-	if p.late.Load() {
-		err = errors.Join(err, errLate)
+	if p.createTimedOut.Load() {
+		err = errors.Join(err, errCreateTimeout)
 	}
 	return err
 }
@@ -176,7 +170,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.refuse(w, r, errEnded)
 		return
 	}
-	// An engine may answer while it still reads, and so may we.
+	// The engine may respond while it is still reading the request, so the proxy must allow that too.
 	_ = http.NewResponseController(w).EnableFullDuplex() // HTTP/1.0 has none
 	if p.cfg.Private == nil {                            // a private engine has neither hosted services nor the host's images
 		err := p.guardHosted(r)
@@ -196,13 +190,13 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	create, update := createPath.FindStringSubmatch(path), updatePath.FindStringSubmatch(path)
 	var err error
 	switch post := r.Method == http.MethodPost; {
-	// First: the engine cares for Upgrade only where there is something to upgrade.
+	// These cases precede the Upgrade check, because the engine ignores that header on them.
 	case post && create != nil:
 		if r.Context().Err() != nil {
-			return // nobody waits any more until it is created
+			return // canceled: Serve might no longer wait for the object to be created
 		}
 		var end func()
-		r, end = p.outlast(r)
+		r, end = p.detach(r)
 		defer end()
 		err = p.create(r, create[1], create[2])
 	case post && update != nil:
@@ -225,29 +219,29 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.relay.ServeHTTP(w, r)
 }
 
-// toEngine passes a request as it came.
+// toEngine directs a request to the engine and preserves its raw query.
 func toEngine(pr *httputil.ProxyRequest) {
 	pr.Out.URL.Scheme, pr.Out.URL.Host = "http", "docker"
 	pr.Out.URL.RawQuery = pr.In.URL.RawQuery
 }
 
-// failed answers when the engine did not.
-func (p *Proxy) failed(w http.ResponseWriter, r *http.Request, err error) {
+// handleEngineError responds to a request that could not be relayed.
+func (p *Proxy) handleEngineError(w http.ResponseWriter, r *http.Request, err error) {
 	if r.Context().Err() != nil {
-		return // the client has gone
+		return // the client disconnected
 	}
-	if _, ok := asAnswered(err); ok {
+	if _, ok := asEngineError(err); ok {
 		p.refuse(w, r, err)
 		return
 	}
 	p.refuse(w, r, ci.Errorf(ci.Unavailable, "slipway: cannot reach the Docker engine at %s: %w", p.address, err))
 }
 
-// refuse answers an error in the engine's form.
+// refuse writes err in the Docker API's error format.
 func (p *Proxy) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	p.cfg.Log.Debug("refused a step's Docker request", "method", r.Method, "path", r.URL.Path, "err", err)
 	status := http.StatusInternalServerError
-	switch a, ok := asAnswered(err); {
+	switch a, ok := asEngineError(err); {
 	case ok:
 		status = a.status
 	case ci.KindOf(err) == ci.Invalid:
@@ -259,11 +253,11 @@ func (p *Proxy) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	w.Header().Set("Connection", "close")
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	// A client that does not read its answer needs none.
+	// A write error only means that the client disconnected.
 	_ = json.NewEncoder(w).Encode(map[string]string{"message": err.Error()})
 }
 
-// buffers lends what bodies are copied through.
+// buffers pools the buffers used to copy bodies.
 type buffers struct{ pool sync.Pool }
 
 // Get implements httputil.BufferPool.

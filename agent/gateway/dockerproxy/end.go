@@ -14,30 +14,29 @@ import (
 )
 
 const (
-	// endWait is what the engine may take to end containers, beyond the grace.
+	// endWait is how long the engine may take to remove containers, in addition to the grace period.
 	endWait = 15 * time.Second
-	// endPause is the pause between two looks at what there is still to end.
+	// endPause is the interval between checks for remaining containers.
 	endPause = 500 * time.Millisecond
 )
 
-// errEnded is what the step is told from then on.
+// errEnded is the response to every request after End.
 var errEnded = ci.Errorf(ci.Unavailable, "slipway: the step is stopping, so its Docker requests are refused")
 
-// End lets no more requests through, and ends all containers that were made by them:
-// SIGTERM, after the grace SIGKILL, and they are removed, or a restart policy might
-// start them again. It goes on until there are none, also while the engine is away, and
-// fails only when ctx ends.
+// End refuses further requests and stops the containers that the step created: SIGTERM, then SIGKILL after grace. It
+// also removes them, so that no restart policy revives them. It retries until none is left, even while the engine is
+// unavailable, and fails only when ctx ends.
 func (p *Proxy) End(ctx context.Context, grace time.Duration) error {
 	p.ended.Store(true)
 	defer p.api.Close()
-	over := time.Now().Add(grace)
-	for said := false; ; {
-		left, err := p.endOnce(ctx, max(0, time.Until(over)))
+	deadline := time.Now().Add(grace)
+	for warned := false; ; {
+		left, err := p.endOnce(ctx, max(0, time.Until(deadline)))
 		if err == nil && left == 0 {
 			return nil
 		}
-		if err != nil && !said {
-			said = true
+		if err != nil && !warned {
+			warned = true
 			p.cfg.Log.Warn("cannot stop the containers that a step started; retrying", "error", err)
 		}
 		timer := time.NewTimer(endPause)
@@ -50,7 +49,7 @@ func (p *Proxy) End(ctx context.Context, grace time.Duration) error {
 	}
 }
 
-// endOnce ends the containers that there are, and returns how many there were.
+// endOnce stops and removes the attempt's containers, and returns how many it found.
 func (p *Proxy) endOnce(ctx context.Context, grace time.Duration) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, grace+endWait)
 	defer cancel()

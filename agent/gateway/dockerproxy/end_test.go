@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Containers that a step has started end when that is asked for: those that do not hear
-// SIGTERM, that would start again, and that have never started; no others.
+// End removes the step's containers, including those that ignore SIGTERM, have a restart policy or never started. It
+// leaves other containers alone.
 //
 //test:suite integration
 func TestEnd(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// live is a bed in front of the real engine.
-func live(t testing.TB) *bed {
+// live returns a fixture in front of the real engine.
+func live(t testing.TB) *fixture {
 	t.Helper()
 	needs.Program(t, "docker")
 	needs.Image(t, testImage)
@@ -27,8 +27,8 @@ func live(t testing.TB) *bed {
 	return b
 }
 
-// attempt is what the engine says of the label of a thing.
-func (b *bed) attempt(kind, name string) string {
+// attempt returns an object's attempt label, as reported by the engine.
+func (b *fixture) attempt(kind, name string) string {
 	b.t.Helper()
 	format := `{{index .Labels "io.slipway.attempt"}}`
 	if kind == "container" {
@@ -125,7 +125,7 @@ func TestStreams(t *testing.T) {
 		if _, err := io.WriteString(in, word+"\n"); err != nil {
 			t.Fatal(err)
 		}
-		// It comes while the container runs and reads on: flushed at once.
+		// Output arrives while the container is still running, so it was flushed immediately.
 		if line, err := lines.ReadString('\n'); err != nil || line != "got "+word+"\n" {
 			t.Fatalf("logs -f says %q, %v", line, err)
 		}
@@ -166,7 +166,7 @@ func TestEvents(t *testing.T) {
 		}
 		_, _ = io.Copy(io.Discard, out)
 	})
-	// The client says nothing when it listens: something must happen until it hears.
+	// The client does not signal that it is listening, so generate events until it sees one.
 	for heard := false; !heard; {
 		b.docker("run", "--rm", testImage, "true")
 		select {
@@ -176,7 +176,7 @@ func TestEvents(t *testing.T) {
 		default:
 		}
 	}
-	// A client that is killed lets go of its stream.
+	// A client that is killed releases its stream.
 	if err := events.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -199,16 +199,16 @@ func TestNetworksAndVolumes(t *testing.T) {
 			t.Errorf("volume %s has label %q", v, got)
 		}
 	}
-	at := func(folder, container string) string {
-		return b.docker("inspect", "-f", `{{range .Mounts}}{{if eq .Destination "`+folder+`"}}{{.Name}}{{end}}{{end}}`, container)
+	at := func(dir, container string) string {
+		return b.docker("inspect", "-f", `{{range .Mounts}}{{if eq .Destination "`+dir+`"}}{{.Name}}{{end}}{{end}}`, container)
 	}
-	nameless := at("/c", c)
-	if got := b.attempt("volume", nameless); got != b.Attempt {
-		t.Errorf("nameless volume %q has label %q", nameless, got)
+	anonymous := at("/c", c)
+	if got := b.attempt("volume", anonymous); got != b.Attempt {
+		t.Errorf("nameless volume %q has label %q", anonymous, got)
 	}
 	borrower := b.docker("create", "--volumes-from", c+":ro", "-v", "/c", "-v", "/own", testImage)
-	if got := at("/c", borrower); got != nameless {
-		t.Errorf("instead of the volume %s that is lent there is %q", nameless, got)
+	if got := at("/c", borrower); got != anonymous {
+		t.Errorf("instead of the volume %s that is lent there is %q", anonymous, got)
 	}
 	if own := at("/own", borrower); b.attempt("volume", own) != b.Attempt {
 		t.Errorf("the nameless volume %q beside volumes that are lent has no label", own)
@@ -217,13 +217,13 @@ func TestNetworksAndVolumes(t *testing.T) {
 	if got := b.docker("inspect", "-f", `{{range .Mounts}}{{if eq .Type "bind"}}{{.Source}}{{end}}{{end}}`, c); got != b.Socket {
 		t.Errorf("the container's socket is %q, want %q", got, b.Socket)
 	}
-	// The engine would have deleted a nameless volume with its container, too.
+	// The engine would have deleted an anonymous volume with its container, too.
 	b.docker("rm", "-fv", c)
-	if out, err := b.command("docker", "volume", "inspect", nameless).CombinedOutput(); err == nil {
+	if out, err := b.command("docker", "volume", "inspect", anonymous).CombinedOutput(); err == nil {
 		t.Errorf("rm -v left the nameless volume: %s", out)
 	}
 
-	// A volume of somebody else is used and not taken over.
+	// An existing volume is used without being relabeled.
 	theirs := open(t, Config{})
 	t.Cleanup(theirs.sweep)
 	theirs.docker("volume", "create", name+"-theirs")

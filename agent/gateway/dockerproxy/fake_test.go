@@ -16,7 +16,7 @@ type call struct {
 	method, path, query, body string
 }
 
-// fake is an engine that notes what it is asked.
+// fake is an engine that records its requests.
 type fake struct {
 	t     testing.TB
 	mu    sync.Mutex
@@ -50,7 +50,7 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// last returns the last request, and those before it but for questions.
+// last returns the last request, and those before it except for queries.
 func (f *fake) last() (call, []call) {
 	f.t.Helper()
 	f.mu.Lock()
@@ -68,7 +68,7 @@ func (f *fake) last() (call, []call) {
 	return all[len(all)-1], all[:len(all)-1]
 }
 
-// serveFake starts a fake engine and returns its address. It always says that it lives.
+// serveFake starts a fake engine and returns its address. It always answers pings.
 func serveFake(t testing.TB, h http.Handler) string {
 	t.Helper()
 	return "unix://" + startFake(t, h).Listener.Addr().String()
@@ -91,7 +91,7 @@ func startFake(t testing.TB, h http.Handler) *httptest.Server {
 	return srv
 }
 
-func faked(t testing.TB, cfg Config) (*bed, *fake) {
+func faked(t testing.TB, cfg Config) (*fixture, *fake) {
 	t.Helper()
 	f := &fake{t: t}
 	cfg.Host = serveFake(t, f)
@@ -99,7 +99,7 @@ func faked(t testing.TB, cfg Config) (*bed, *fake) {
 }
 
 // send makes a request as it is written, and returns status and body.
-func (b *bed) send(method, target, body string) (int, string) {
+func (b *fixture) send(method, target, body string) (int, string) {
 	b.t.Helper()
 	req, err := http.NewRequestWithContext(b.t.Context(), method, "http://docker"+target, strings.NewReader(body))
 	if err != nil {

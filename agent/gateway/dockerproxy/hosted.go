@@ -27,7 +27,7 @@ var (
 	hexID      = lazyregexp.New(`^[0-9a-f]{4,64}$`)
 	hostedName = lazyregexp.New(`"(container:)?/?` + service.DockerPrefix)
 
-	errHosted = &answered{http.StatusForbidden, "slipway: steps cannot use the containers, networks and volumes of hosted services (" + service.DockerPrefix + "*)"}
+	errHosted = &engineError{http.StatusForbidden, "slipway: steps cannot use the containers, networks and volumes of hosted services (" + service.DockerPrefix + "*)"}
 )
 
 // guardHosted refuses a request about a hosted object, and keeps a prune away from them.
@@ -52,7 +52,7 @@ func (p *Proxy) guardHosted(r *http.Request) error {
 		path += "/json"
 	}
 	var object named
-	if p.ask(r.Context(), http.MethodGet, path, nil, &object) == nil {
+	if p.callEngine(r.Context(), http.MethodGet, path, nil, &object) == nil {
 		if object.hosted() {
 			return errHosted
 		}
@@ -84,7 +84,7 @@ func (p *Proxy) spareHosted(r *http.Request, version, noun string) error {
 		// The engine spares only what matches all label! filters, so a second one cannot be added.
 		found, err := p.anyHosted(r.Context(), version, noun)
 		if found {
-			return &answered{http.StatusForbidden, "slipway: a prune with a label!= filter is not allowed on a host that runs services"}
+			return &engineError{http.StatusForbidden, "slipway: a prune with a label!= filter is not allowed on a host that runs services"}
 		}
 		return err
 	}

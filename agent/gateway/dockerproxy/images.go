@@ -13,41 +13,39 @@ import (
 	"time"
 )
 
-// Bounds of what is kept of one step's images. No name that an engine takes is longer.
+// Limits on the image names recorded for one step. The engine accepts no name longer than maxImageName.
 const (
 	maxImages    = 1000
 	maxImageName = 512
-	// maxLoadMessage is of an answer to a load: more than a name and its JSON need.
+	// maxLoadMessage limits one message of a load response. It is ample for a name in JSON.
 	maxLoadMessage = 1 << 10
 )
 
-// beforeWait bounds how long a request waits until it is known which image has a name.
-const beforeWait = 5 * time.Second
+// lookupTimeout limits how long a request is delayed to resolve image names to their current IDs.
+const lookupTimeout = 5 * time.Second
 
-// imagePath is where images get names: by a build, a pull or an import, a tag, a commit.
+// imagePath matches the requests that name an image: build, pull, import, tag and commit.
 var imagePath = regexp.MustCompile(`^(/v[0-9.]+)?/(build|commit|images/create|images/.+/tag)$`)
 
-// A load says in its answer which images it has brought, by name or id.
+// The response to a load lists the loaded images by name or ID.
 var (
 	loadPath = regexp.MustCompile(`^(/v[0-9.]+)?/images/load$`)
 	loaded   = regexp.MustCompile(`"stream":"Loaded image(?: ID)?: ([^"\\]+)`)
 )
 
-// Images are the names of those that a step has made or used, or has tried to. Each has
-// the id of the image that had the name before the step gave it to one: if it still has,
-// the step may have failed, and the image be somebody else's. The id is empty where there
-// was none, and where the step has made a container of the image.
+// Images holds the names of the images that a step created or used, or tried to. Each value is the ID that the name
+// had before the step set it. If the name still has that ID, the request may have failed and the image may not be the
+// step's. The value is empty if the name was new, or if the step created a container from the image.
 type Images map[string]string
 
-// images are a step's. Images get no labels, so that their names are all that tells whose
-// they are.
+// images tracks a step's images. Images get no labels, so only their names show which step used them.
 type images struct {
 	mu    sync.Mutex
 	names Images
 	named Images // those that the step has named, with the id from before its first try
 }
 
-// Images returns the images that the step has made or used.
+// Images returns the images that the step has created or used.
 func (p *Proxy) Images() Images {
 	p.images.mu.Lock()
 	defer p.images.mu.Unlock()
@@ -82,10 +80,10 @@ func (i *images) note(name, before string) {
 	}
 }
 
-// noteMade notes names that the engine is about to give to images. One that cannot say
-// who has them makes none, either.
-func (p *Proxy) noteMade(ctx context.Context, names ...string) {
-	ctx, cancel := context.WithTimeout(ctx, beforeWait)
+// noteBeforeTagging records names that the engine is about to assign, with their current image IDs. It skips a name
+// whose lookup fails: an engine in that state will not assign it either.
+func (p *Proxy) noteBeforeTagging(ctx context.Context, names ...string) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
@@ -113,10 +111,10 @@ func (p *Proxy) noteNamed(r *http.Request) {
 	default:
 		name += ":" + tag
 	}
-	p.noteMade(r.Context(), append(q["t"], name)...)
+	p.noteBeforeTagging(r.Context(), append(q["t"], name)...)
 }
 
-// noteLoaded has the answer to a load read along.
+// noteLoaded records the image names in a load response as the client reads it.
 func (p *Proxy) noteLoaded(resp *http.Response) error {
 	if loadPath.MatchString(resp.Request.URL.Path) {
 		resp.Body = &messages{ReadCloser: resp.Body, each: func(message []byte) {
@@ -129,11 +127,11 @@ func (p *Proxy) noteLoaded(resp *http.Response) error {
 	return nil
 }
 
-// messages passes an answer on unchanged, and calls each with the beginning of every line.
+// messages passes a response on unchanged, and calls each with the beginning of every line.
 type messages struct {
 	io.ReadCloser
 	each    func([]byte)
-	message []byte // its beginning; one a line
+	message []byte // the start of the current line; each line is one message
 }
 
 // Read implements io.Reader.

@@ -46,7 +46,7 @@ func TestImages(t *testing.T) {
 	}
 }
 
-// What a container is made of is used, whether or not the step has made the image before.
+// A container's image counts as used, whether or not the step built it.
 func TestImageOfAContainer(t *testing.T) {
 	t.Parallel()
 	b, _ := faked(t, Config{})
@@ -63,7 +63,7 @@ func TestImageOfAContainer(t *testing.T) {
 	}
 }
 
-// The names of what is loaded stand in the answer alone, which passes as it is.
+// The names of loaded images appear only in the response, which is relayed unchanged.
 func TestImagesLoaded(t *testing.T) {
 	t.Parallel()
 	b, f := faked(t, Config{})

@@ -109,7 +109,7 @@ func (p *Proxy) patchJobContainer(ctx context.Context, o, host *object, version 
 			Networks map[string]struct{ IPAddress string }
 		}
 	}
-	err := p.ask(ctx, http.MethodGet, version+"/containers/"+job.Container+"/json", nil, &runner)
+	err := p.callEngine(ctx, http.MethodGet, version+"/containers/"+job.Container+"/json", nil, &runner)
 	if err != nil {
 		return err
 	}

@@ -92,7 +92,7 @@ func setBody(res *http.Response, body []byte) {
 func (p *Proxy) useUnconfirmed(ctx context.Context, tag reference.NamedTagged, platform string) (string, error) {
 	var offered struct{ Descriptor struct{ Digest string } }
 	lookup := mirrorref.HubFallbackAddress + "/" + mirrorref.LookupPrefix + reference.Path(tag) + ":" + tag.Tag()
-	err := p.ask(ctx, http.MethodGet, "/distribution/"+lookup+"/json", nil, &offered)
+	err := p.callEngine(ctx, http.MethodGet, "/distribution/"+lookup+"/json", nil, &offered)
 	if err != nil {
 		return "", err
 	}
@@ -121,8 +121,8 @@ func (p *Proxy) pulledDigest(ctx context.Context, tag reference.NamedTagged, pla
 		RepoDigests  []string
 		Architecture string
 	}
-	err := p.ask(ctx, http.MethodGet, "/images/"+tag.String()+"/json", nil, &own)
-	answer, ok := asAnswered(err)
+	err := p.callEngine(ctx, http.MethodGet, "/images/"+tag.String()+"/json", nil, &own)
+	answer, ok := asEngineError(err)
 	if ok && answer.status == http.StatusNotFound {
 		return "", nil
 	}

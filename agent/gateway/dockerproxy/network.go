@@ -27,8 +27,8 @@ func (p *Proxy) patchNetwork(ctx context.Context, o *object, version string) err
 		return err
 	}
 	var standard struct{ Options map[string]string }
-	err = p.ask(ctx, http.MethodGet, version+"/networks/bridge", nil, &standard)
-	if _, refused := asAnswered(err); refused {
+	err = p.callEngine(ctx, http.MethodGet, version+"/networks/bridge", nil, &standard)
+	if _, refused := asEngineError(err); refused {
 		return nil // the engine has no default bridge
 	}
 	mtu := standard.Options[bridge.MTUOption]

@@ -8,13 +8,11 @@ import (
 	"strings"
 )
 
-// object is a JSON object whose members keep their order and their bytes, so
-// that fields and numbers that we do not know reach the engine as they came.
+// object is a JSON object that preserves the order and bytes of its members, so that unknown fields and large numbers
+// reach the engine unchanged.
 //
-// The engine decodes into Go structs: it takes a field's name in any case, and
-// of several members for one field the later ones, merged as Go does. What reads
-// an object here folds such members into one and writes that alone, so that the
-// engine sees what we saw.
+// The engine decodes into Go structs, so it matches field names case-insensitively and merges duplicates. The
+// accessors merge duplicates the same way, and set writes a single member, so the engine sees what the proxy saw.
 type object []member
 
 type member struct {
@@ -22,8 +20,7 @@ type member struct {
 	value json.RawMessage
 }
 
-// parseObject reads the first value of raw, and returns what is behind it. Null
-// is an object without members.
+// parseObject reads the first value of raw, and returns the remaining bytes. Null is an object without members.
 func parseObject(raw []byte) (o object, rest []byte, err error) {
 	d := json.NewDecoder(bytes.NewReader(raw))
 	t, err := d.Token()
@@ -39,7 +36,7 @@ func parseObject(raw []byte) (o object, rest []byte, err error) {
 	for d.More() {
 		var m member
 		if t, err = d.Token(); err == nil {
-			m.key, _ = t.(string) // the decoder takes nothing else for a key
+			m.key, _ = t.(string) // the decoder accepts only strings as keys
 			err = d.Decode(&m.value)
 		}
 		if err != nil {
@@ -60,7 +57,7 @@ func (o object) encode() json.RawMessage {
 		if i > 0 {
 			b.WriteByte(',')
 		}
-		key, _ := json.Marshal(m.key) // a string always has a form
+		key, _ := json.Marshal(m.key) // strings always encode
 		b.Write(key)
 		b.WriteByte(':')
 		b.Write(m.value)
@@ -71,7 +68,7 @@ func (o object) encode() json.RawMessage {
 
 func isNull(v json.RawMessage) bool { return string(v) == "null" }
 
-// values returns what the members for a field hold, in order.
+// values returns the values of all members that match field, in order.
 func (o object) values(field string) []json.RawMessage {
 	var out []json.RawMessage
 	for _, m := range o {
@@ -82,7 +79,7 @@ func (o object) values(field string) []json.RawMessage {
 	return out
 }
 
-// set makes a member the only one for its field.
+// set replaces all members that match field with a single one.
 func (o *object) set(field string, v json.RawMessage) {
 	*o = slices.DeleteFunc(*o, func(m member) bool { return strings.EqualFold(m.key, field) })
 	*o = append(*o, member{field, v})
@@ -124,7 +121,7 @@ func (o object) text(field string) (string, error) {
 func list[T any](o object, field string) ([]T, error) {
 	var out []T
 	for _, v := range o.values(field) {
-		// A list of its own each time: Go would merge the old elements' fields.
+		// Decode into a new slice each time, or encoding/json would merge the old elements' fields.
 		var l []T
 		if err := json.Unmarshal(v, &l); err != nil {
 			return nil, fmt.Errorf("%s: %w", field, err)
@@ -134,7 +131,7 @@ func list[T any](o object, field string) ([]T, error) {
 	return out, nil
 }
 
-// setAny is set for what certainly has a JSON form.
+// setAny is like set, but first encodes v as JSON.
 func (o *object) setAny(field string, v any) error {
 	raw, err := json.Marshal(v)
 	if err != nil {

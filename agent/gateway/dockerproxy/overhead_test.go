@@ -43,7 +43,7 @@ func BenchmarkCreate(b *testing.B) {
 	b.ReportMetric(float64(through.Microseconds())/float64(b.N), "proxied-us/op")
 }
 
-func createAndRemove(b *testing.B, bed *bed) time.Duration {
+func createAndRemove(b *testing.B, bed *fixture) time.Duration {
 	b.Helper()
 	begin := time.Now()
 	status, answer := bed.send("POST", "/v1.41/containers/create", `{"Image":"`+testImage+`","Cmd":["true"],"HostConfig":{}}`)
@@ -58,13 +58,13 @@ func createAndRemove(b *testing.B, bed *bed) time.Duration {
 	return took
 }
 
-// BenchmarkRequest leaves the engine's own work out: the requests of a `docker run`
-// to one that answers at once, directly and through the proxy.
+// BenchmarkRequest leaves the engine's own work out: the requests of a `docker run` to a fake that responds
+// immediately, directly and through the proxy.
 func BenchmarkRequest(b *testing.B) {
 	proxied, f := faked(b, Config{})
 	direct := *proxied
 	direct.Socket = strings.TrimPrefix(proxied.Proxy.address, "unix://")
-	series := func(to *bed) time.Duration {
+	series := func(to *fixture) time.Duration {
 		begin := time.Now()
 		for _, target := range []string{"/_ping", "/containers/create", "/containers/x/attach", "/containers/x/wait", "/containers/x/start", "/containers/x"} {
 			to.send("POST", target, `{"Image":"a","HostConfig":{}}`)

@@ -11,7 +11,7 @@ import (
 )
 
 // In the tables L stands for our labels, and $S for the step's socket.
-func (b *bed) fill(s string) string {
+func (b *fixture) fill(s string) string {
 	labels, err := json.Marshal(b.Labels)
 	if err != nil {
 		b.t.Fatal(err)
@@ -180,7 +180,8 @@ func TestPatchService(t *testing.T) {
 	}
 }
 
-// A second `docker stack deploy` sends specs without our labels. What others made stays theirs.
+// A second `docker stack deploy` sends specs without our labels. Objects that the attempt did not create are not
+// relabeled.
 func TestUpdateKeepsLabels(t *testing.T) {
 	t.Parallel()
 	b, f := faked(t, Config{})
@@ -207,7 +208,7 @@ func TestUpdateKeepsLabels(t *testing.T) {
 	}
 }
 
-// What creates nothing reaches the engine byte by byte.
+// Requests that create nothing reach the engine unchanged.
 func TestUntouched(t *testing.T) {
 	t.Parallel()
 	b, f := faked(t, Config{CgroupParent: "/p"})

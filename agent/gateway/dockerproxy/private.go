@@ -108,7 +108,7 @@ func (p *Proxy) syncPorts(res *http.Response) error {
 	if err == nil || !strings.HasSuffix(m[3], "start") {
 		return nil // the forwarder also checks the ports periodically
 	}
-	return &answered{http.StatusInternalServerError, "slipway: " + err.Error()}
+	return &engineError{http.StatusInternalServerError, "slipway: " + err.Error()}
 }
 
 // askForwarder calls the process that forwards the step's ports: its engine's keeper, or a job's runner.

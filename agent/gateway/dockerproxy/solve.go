@@ -13,41 +13,41 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// solvePath is where buildx, the `docker build` of newer clients, speaks gRPC to BuildKit:
-// the names of images, which others put into the URL, are in its calls.
+// solvePath matches the gRPC tunnel from buildx (`docker build` in newer clients) to BuildKit. Image names are in the
+// gRPC calls instead of the URL.
 var solvePath = regexp.MustCompile(`^(/v[0-9.]+)?/grpc$`)
 
 const (
-	maxFrame = 1 << 20   // bytes; the engine takes no longer ones
-	maxCall  = 256 << 10 // bytes; a call to build has a few thousand
+	maxFrame = 1 << 20   // bytes; the engine's own limit
+	maxCall  = 256 << 10 // bytes; a Solve call has a few thousand
 )
 
-// sendCalls is oneWay to BuildKit.
+// sendCalls is like copyStream, but also records the image names in calls to BuildKit.
 func (p *Proxy) sendCalls(ctx context.Context, to io.Writer, ahead *bufio.Reader, from io.Reader) error {
 	calls, copied := io.Pipe()
 	var g errgroup.Group
 	g.Go(func() error { p.noteSolves(ctx, calls); return nil })
-	err := oneWay(io.MultiWriter(noted{copied}, to), ahead, from)
+	err := copyStream(io.MultiWriter(syncWriter{copied}, to), ahead, from)
 	return errors.Join(err, copied.Close(), g.Wait())
 }
 
-// noted writes to a pipe, and waits until its reader has done with it: a build may begin
-// only then.
-type noted struct{ *io.PipeWriter }
+// syncWriter blocks each write until the pipe's reader has processed it, so that names are recorded before a build
+// starts.
+type syncWriter struct{ *io.PipeWriter }
 
 // Write implements io.Writer.
-func (w noted) Write(b []byte) (int, error) {
+func (w syncWriter) Write(b []byte) (int, error) {
 	n, err := w.PipeWriter.Write(b)
 	if err == nil {
-		_, err = w.PipeWriter.Write(nil) // is taken by the next read
+		_, err = w.PipeWriter.Write(nil) // returns when the reader reads again
 	}
 	return n, err
 }
 
-// noteSolves notes the names that builds shall give to images, from all that a client sends
-// to BuildKit. What it cannot read costs only that an image stays longer.
+// noteSolves records the names of the images to build from a client's HTTP/2 stream to BuildKit. Parse errors are
+// ignored: the image is only kept longer.
 func (p *Proxy) noteSolves(ctx context.Context, from io.Reader) {
-	defer func() { _, _ = io.Copy(io.Discard, from) }() // who writes must not wait
+	defer func() { _, _ = io.Copy(io.Discard, from) }() // never block the writer
 	if _, err := io.CopyN(io.Discard, from, int64(len(http2.ClientPreface))); err != nil {
 		return
 	}
@@ -71,15 +71,15 @@ func (p *Proxy) noteSolves(ctx context.Context, from io.Reader) {
 			call = append(call, data.Data()...)
 		}
 		if data.StreamEnded() {
-			p.noteMade(ctx, solveNames(call)...)
+			p.noteBeforeTagging(ctx, solveNames(call)...)
 		}
 	}
 }
 
-// solveNames returns the names in a call to build: the attribute `name` of what becomes of
-// it, field 4 of a SolveRequest. No other call has such a field.
+// solveNames returns the image names in a Solve call: the exporter attribute `name`, in field 4 of SolveRequest. No
+// other call has such a field.
 func solveNames(call []byte) (names []string) {
-	const prefix = 5 // of a message in gRPC
+	const prefix = 5 // the length of a gRPC message header
 	for _, attr := range fields(call[min(prefix, len(call)):], 4) {
 		key, value := fields(attr, 1), fields(attr, 2)
 		if len(key) == 1 && len(value) == 1 && string(key[0]) == "name" {
@@ -89,7 +89,7 @@ func solveNames(call []byte) (names []string) {
 	return names
 }
 
-// fields returns what a message has in a field of strings or messages.
+// fields returns the values of a length-delimited field of a protobuf message.
 func fields(message []byte, want protowire.Number) (found [][]byte) {
 	for len(message) > 0 {
 		number, kind, n := protowire.ConsumeField(message)

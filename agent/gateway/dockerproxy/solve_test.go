@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// solve is a call to build, in gRPC.
+// solve returns a gRPC Solve call.
 func solve(ref string, exporter map[string]string) []byte {
 	str := func(b []byte, n protowire.Number, s string) []byte {
 		return protowire.AppendString(protowire.AppendTag(b, n, protowire.BytesType), s)
@@ -89,7 +89,7 @@ func TestImagesOfBuildx(t *testing.T) {
 		_ = res.Body.Close()
 	}
 	client.CloseIdleConnections()
-	b.Proxy.running.Lock() // what was sent has been read then
+	b.Proxy.running.Lock() // waits until the proxy has read everything
 	defer b.Proxy.running.Unlock()
 	if diff := cmp.Diff(Images{"app:2": "", "app:3": "", "docker.io/library/app:1": "", "r.example/app:1": ""}, b.Proxy.Images()); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)

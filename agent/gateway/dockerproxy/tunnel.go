@@ -17,11 +17,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// tunnel passes a request after whose answer both sides speak as they like: an
-// attach, an exec, a session of BuildKit.
+// tunnel relays a request that becomes a bidirectional stream: an attach, an exec or a BuildKit session.
 //
 //	request --> 101, or 200 with a raw stream --> bytes both ways --> half-closed --> closed
-//	        \-> any other answer: relayed as it is
+//	        \-> any other response: relayed unchanged
 func (p *Proxy) tunnel(w http.ResponseWriter, r *http.Request) {
 	body, err := readBody(r)
 	if err != nil {
@@ -30,11 +29,11 @@ func (p *Proxy) tunnel(w http.ResponseWriter, r *http.Request) {
 	}
 	up, err := p.dial(r.Context())
 	if err != nil {
-		p.failed(w, r, err)
+		p.handleEngineError(w, r, err)
 		return
 	}
 	defer up.Close()
-	// Ends the wait for an answer, and the tunnel too.
+	// Cancellation interrupts both the wait for the response and the tunnel.
 	stop := context.AfterFunc(r.Context(), func() { _ = up.Close() })
 	defer stop()
 	out := r.Clone(r.Context())
@@ -49,17 +48,17 @@ func (p *Proxy) tunnel(w http.ResponseWriter, r *http.Request) {
 		out.Header["User-Agent"] = nil // else Go adds its own
 	}
 	if err := out.Write(up); err != nil {
-		p.failed(w, r, err)
+		p.handleEngineError(w, r, err)
 		return
 	}
 	from := bufio.NewReader(up)
 	resp, err := http.ReadResponse(from, out)
 	if err != nil {
-		p.failed(w, r, err)
+		p.handleEngineError(w, r, err)
 		return
 	}
 	if !isStream(resp) {
-		p.pass(w, resp)
+		p.relayResponse(w, resp)
 		return
 	}
 	if err := p.join(w, r, resp, up, from); err != nil {
@@ -67,8 +66,8 @@ func (p *Proxy) tunnel(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// isStream tells whether the connection is no longer HTTP behind the answer.
-// Clients that ask for no upgrade get a 200 for it.
+// isStream reports whether the connection carries a raw stream after resp. The status is 200 if the client did not
+// request an upgrade.
 func isStream(resp *http.Response) bool {
 	if resp.StatusCode == http.StatusSwitchingProtocols {
 		return true
@@ -78,20 +77,20 @@ func isStream(resp *http.Response) bool {
 		strings.HasPrefix(kind, "application/vnd.docker.") && strings.HasSuffix(kind, "-stream")
 }
 
-// pass relays an answer that opens no tunnel.
-func (p *Proxy) pass(w http.ResponseWriter, resp *http.Response) {
+// relayResponse relays a response that opens no tunnel.
+func (p *Proxy) relayResponse(w http.ResponseWriter, resp *http.Response) {
 	defer resp.Body.Close()
 	maps.Copy(w.Header(), resp.Header)
 	w.Header().Del("Connection")
 	w.WriteHeader(resp.StatusCode)
 	if _, err := io.Copy(w, resp.Body); err != nil {
-		// Too late for a status: a cut connection is the only honest end.
+		// The status is already sent, so only an aborted connection can signal the failure.
 		panic(http.ErrAbortHandler)
 	}
 }
 
-// join hands the client the answer's head and copies both ways until the engine
-// has ended its side and the client its own, or Serve ends.
+// join sends the response header to the client, then copies in both directions until both sides have closed or Serve
+// ends.
 func (p *Proxy) join(w http.ResponseWriter, r *http.Request, resp *http.Response, up net.Conn, from *bufio.Reader) error {
 	down, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
@@ -113,29 +112,29 @@ func (p *Proxy) join(w http.ResponseWriter, r *http.Request, resp *http.Response
 	}
 	var input errgroup.Group
 	input.Go(func() error {
-		// An engine that takes no more may still have something to say: that this
-		// way is over, for whatever reason, must not cut the other. Closing a
-		// connection with unread input would, too.
+		// An engine that has stopped reading may still send output, so the end of the input must not interrupt the
+		// other direction. The input is drained, because closing a connection with unread input would lose output
+		// too.
 		var err error
 		if solvePath.MatchString(r.URL.Path) {
 			err = p.sendCalls(r.Context(), up, buffered.Reader, down)
 		} else {
-			err = oneWay(up, buffered.Reader, down)
+			err = copyStream(up, buffered.Reader, down)
 		}
-		endWriting(up)
+		closeWrite(up)
 		_, _ = io.Copy(io.Discard, down)
 		return err
 	})
-	err = oneWay(down, from, up)
+	err = copyStream(down, from, up)
 	if err != nil {
 		_, _ = up.Close(), down.Close()
 	}
-	endWriting(down)
+	closeWrite(down)
 	return errors.Join(err, input.Wait())
 }
 
-// oneWay copies what was read ahead, then the rest.
-func oneWay(to io.Writer, ahead *bufio.Reader, from io.Reader) error {
+// copyStream copies the bytes buffered in ahead, then the rest of from.
+func copyStream(to io.Writer, ahead *bufio.Reader, from io.Reader) error {
 	if n := ahead.Buffered(); n > 0 {
 		if _, err := io.CopyN(to, ahead, int64(n)); err != nil {
 			return err
@@ -145,9 +144,8 @@ func oneWay(to io.Writer, ahead *bufio.Reader, from io.Reader) error {
 	return err
 }
 
-// endWriting tells the other side that nothing more comes. A side that has gone
-// needs no telling.
-func endWriting(c net.Conn) {
+// closeWrite half-closes c, or closes it if that is unsupported. It ignores errors, which mean that the peer is gone.
+func closeWrite(c net.Conn) {
 	if half, ok := c.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite()
 		return

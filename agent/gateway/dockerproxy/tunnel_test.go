@@ -40,8 +40,8 @@ const (
 	plain    = "HTTP/1.1 200 OK\r\nContent-Type: application/vnd.docker.raw-stream\r\n\r\n"
 )
 
-// attach sends a request, with what may come behind it, and reads the answer's head.
-func (b *bed) attach(target, header, behind string) (*net.UnixConn, *bufio.Reader, string) {
+// attach sends a request and any stream data after it, and reads the response header.
+func (b *fixture) attach(target, header, behind string) (*net.UnixConn, *bufio.Reader, string) {
 	b.t.Helper()
 	c, err := b.dial(b.t.Context())
 	if err != nil {
@@ -77,7 +77,7 @@ func TestHalfClose(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			// The engine speaks at once, reads to the end, and only then answers.
+			// The engine writes immediately, reads to EOF, and only then replies.
 			engine := hijacked(t, tt.head+"early;", func(from io.Reader, c *net.UnixConn) error {
 				got, err := io.ReadAll(from)
 				if err != nil {
@@ -104,7 +104,7 @@ func TestHalfClose(t *testing.T) {
 	}
 }
 
-// The other half: an engine that has said all still reads.
+// The other direction: an engine that has finished writing can still read.
 func TestEngineClosesFirst(t *testing.T) {
 	t.Parallel()
 	got := make(chan string, 1)
@@ -145,7 +145,7 @@ func TestEngineTakesNoInput(t *testing.T) {
 	c, r, _ := b.attach("/containers/x/attach", upgrade, "")
 	var input errgroup.Group
 	input.Go(func() error {
-		_, _ = io.Copy(c, io.LimitReader(endless{}, size)) // fails when the other side is fed up
+		_, _ = io.Copy(c, io.LimitReader(endless{}, size)) // fails when the peer closes
 		return nil
 	})
 	n, err := io.Copy(io.Discard, r)
@@ -180,7 +180,7 @@ func TestTunnelRefused(t *testing.T) {
 	}
 }
 
-// Serve's end cuts what streams, tunnels and answers alike.
+// Stopping Serve closes both tunnels and streaming responses.
 func TestServeEnds(t *testing.T) {
 	t.Parallel()
 	b := open(t, Config{Host: serveFake(t, hijacked(t, upgraded, func(from io.Reader, _ *net.UnixConn) error {
@@ -228,7 +228,7 @@ func TestDisconnectCancels(t *testing.T) {
 				if err != nil {
 					return nil
 				}
-				// Its head came at once, though nothing else did.
+				// The header arrived immediately, without any of the body.
 				_, _ = io.Copy(io.Discard, resp.Body)
 				return resp.Body.Close()
 			})
@@ -244,7 +244,7 @@ func TestDisconnectCancels(t *testing.T) {
 	}
 }
 
-// An engine that is away is said so, and met again when it is back.
+// The proxy reports an unavailable engine, and reconnects when it returns.
 func TestEngineRestarts(t *testing.T) {
 	t.Parallel()
 	socket := shortDir(t) + "/engine.sock"

@@ -14,7 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// watchWait bounds the questions to the engine after a watched request.
+// watchWait bounds the queries to the engine after a watched request.
 const watchWait = 30 * time.Second
 
 var (

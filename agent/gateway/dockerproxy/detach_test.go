@@ -14,8 +14,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// askInVain asks for something to be created, and gets no answer before ctx ends.
-func (b *bed) askInVain(ctx context.Context, path, body string) {
+// abandonCreate sends a create request that gets no response before ctx ends.
+func (b *fixture) abandonCreate(ctx context.Context, path, body string) {
 	b.t.Helper()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://docker"+path, strings.NewReader(body))
 	if err != nil {
@@ -27,7 +27,7 @@ func (b *bed) askInVain(ctx context.Context, path, body string) {
 	}
 }
 
-// tracked is a connection that tells when it is closed.
+// tracked is a connection that reports when it is closed.
 type tracked struct {
 	net.Conn
 	closed func()
@@ -38,9 +38,9 @@ func (c *tracked) Close() error {
 	return c.Conn.Close()
 }
 
-// An engine goes on creating when its client has gone: the socket is closed only after that,
-// so that whoever removes what was made through it finds everything.
-func TestCreateOutlastsItsClient(t *testing.T) {
+// The engine completes a create request after its client disconnects. Serve waits for that, so that cleanup finds
+// every object.
+func TestCreateContinuesAfterDisconnect(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct{ path, body string }{
 		"container":                         {"/v1.41/containers/create", "{}"},
@@ -61,14 +61,14 @@ func TestCreateOutlastsItsClient(t *testing.T) {
 					t.Errorf("%s: the proxy has hung up", r.URL.Path)
 				case <-stopped:
 					t.Errorf("%s: the proxy has not waited", r.URL.Path)
-				case <-time.After(200 * time.Millisecond): // as long as it takes
+				case <-time.After(200 * time.Millisecond): // Serve keeps waiting
 					w.WriteHeader(http.StatusCreated)
 					_, _ = w.Write([]byte("{}"))
 				}
 			}
 			var open sync.WaitGroup
-			reach := b.Proxy.reach
-			b.Proxy.reach = func(ctx context.Context) (net.Conn, error) {
+			reach := b.Proxy.dialEngine
+			b.Proxy.dialEngine = func(ctx context.Context) (net.Conn, error) {
 				c, err := reach(ctx)
 				if err == nil {
 					open.Add(1)
@@ -76,7 +76,7 @@ func TestCreateOutlastsItsClient(t *testing.T) {
 				}
 				return c, err
 			}
-			b.askInVain(ctx, tt.path, tt.body)
+			b.abandonCreate(ctx, tt.path, tt.body)
 			b.stop()
 			close(stopped)
 			open.Wait() // no connection to the engine is left
@@ -84,8 +84,7 @@ func TestCreateOutlastsItsClient(t *testing.T) {
 	}
 }
 
-// An engine that comes to no end holds up nobody for long, and who closes the socket hears
-// that something may appear later.
+// A hung engine delays Serve only briefly, and Serve reports that an object may appear later.
 func TestCreateWithoutEnd(t *testing.T) {
 	t.Parallel()
 	ctx, gone := context.WithCancel(t.Context())
@@ -98,13 +97,13 @@ func TestCreateWithoutEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.patience = time.Millisecond
-	b := &bed{t: t, Socket: shortDir(t) + "/docker.sock"}
+	p.createGrace = time.Millisecond
+	b := &fixture{t: t, Socket: shortDir(t) + "/docker.sock"}
 	l := listen(t, b.Socket)
 	serving, stop := context.WithCancel(t.Context())
 	var g errgroup.Group
 	g.Go(func() error { return p.Serve(serving, l) })
-	b.askInVain(ctx, "/containers/create", "{}")
+	b.abandonCreate(ctx, "/containers/create", "{}")
 	stop()
 	if err := g.Wait(); ci.KindOf(err) != ci.Unavailable || !strings.Contains(err.Error(), "may appear later") {
 		t.Errorf("Serve = %v", err)

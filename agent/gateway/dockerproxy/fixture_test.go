@@ -17,8 +17,8 @@ import (
 
 const testImage = "slipway-test/busybox:latest"
 
-// bed is a proxy that serves a socket until the test ends.
-type bed struct {
+// fixture is a proxy that serves a socket until the test ends.
+type fixture struct {
 	t       testing.TB
 	Attempt string
 	Socket  string
@@ -29,16 +29,16 @@ type bed struct {
 }
 
 // open serves cfg on a socket of its own; Socket and Labels are filled in.
-func open(t testing.TB, cfg Config) *bed {
+func open(t testing.TB, cfg Config) *fixture {
 	t.Helper()
-	b := &bed{t: t, Attempt: id.New(), Socket: filepath.Join(shortDir(t), "docker.sock")}
+	b := &fixture{t: t, Attempt: id.New(), Socket: filepath.Join(shortDir(t), "docker.sock")}
 	b.Labels = map[string]string{"io.slipway.attempt": b.Attempt, "io.slipway.cluster": "test-dockerproxy"}
 	cfg.Labels, cfg.Socket = b.Labels, b.Socket
 	var err error
 	if b.Proxy, err = New(cfg); err != nil {
 		t.Fatal(err)
 	}
-	b.Proxy.restart = time.Minute // a machine that is busy is no engine that is away
+	b.Proxy.restart = time.Minute // a busy machine must not look like a lost engine
 	l := listen(t, b.Socket)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	tasks := lifecycle.NewTasks(ctx)
@@ -61,14 +61,14 @@ func open(t testing.TB, cfg Config) *bed {
 	return b
 }
 
-// with is the same bed in a test of its own.
-func (b *bed) with(t testing.TB) *bed {
+// with returns a copy of the fixture for a subtest.
+func (b *fixture) with(t testing.TB) *fixture {
 	other := *b
 	other.t = t
 	return &other
 }
 
-// shortDir is a folder with a short path: that of a socket has 107 bytes at most.
+// shortDir returns a directory with a short path, because socket paths are limited to 107 bytes.
 func shortDir(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "dp")
@@ -89,32 +89,32 @@ func listen(t testing.TB, socket string) net.Listener {
 }
 
 // client speaks HTTP to the proxy, each request on a connection of its own.
-func (b *bed) client() *http.Client {
+func (b *fixture) client() *http.Client {
 	return &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return b.dial(ctx) },
 	}}
 }
 
-func (b *bed) dial(ctx context.Context) (net.Conn, error) {
+func (b *fixture) dial(ctx context.Context) (net.Conn, error) {
 	var d net.Dialer
 	return d.DialContext(ctx, "unix", b.Socket)
 }
 
-// command is one that finds the engine behind the proxy.
-func (b *bed) command(name string, args ...string) *exec.Cmd {
+// command returns a command that reaches the engine through the proxy.
+func (b *fixture) command(name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(b.t.Context(), name, args...)
 	cmd.Env = append(os.Environ(), "DOCKER_HOST=unix://"+b.Socket)
 	return cmd
 }
 
-// docker runs the stock command line through the proxy and returns what it says.
-func (b *bed) docker(args ...string) string {
+// docker runs the Docker CLI through the proxy and returns its output.
+func (b *fixture) docker(args ...string) string {
 	b.t.Helper()
 	return b.output(b.command("docker", args...))
 }
 
-func (b *bed) output(cmd *exec.Cmd) string {
+func (b *fixture) output(cmd *exec.Cmd) string {
 	b.t.Helper()
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -123,9 +123,8 @@ func (b *bed) output(cmd *exec.Cmd) string {
 	return strings.TrimSpace(string(out))
 }
 
-// sweep removes what the attempt made, past the proxy, and fails the test for
-// each name: nothing is made without a label, so nothing else is left.
-func (b *bed) sweep() {
+// sweep removes the attempt's objects, bypassing the proxy. Every object is labeled, so nothing is left.
+func (b *fixture) sweep() {
 	filter := "label=io.slipway.attempt=" + b.Attempt
 	for _, kind := range [][]string{
 		{"ps", "-aq", "--filter", filter}, {"network", "ls", "-q", "--filter", filter}, {"volume", "ls", "-q", "--filter", filter},

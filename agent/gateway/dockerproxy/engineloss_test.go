@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// What a request meets is the engine's end only if the engine has ended.
+// A failed request counts as a lost engine only if the engine has exited.
 func TestEngineLost(t *testing.T) {
 	t.Parallel()
 	streams := func(end <-chan struct{}) http.Handler {
@@ -60,12 +60,12 @@ func TestEngineLost(t *testing.T) {
 	}
 }
 
-// Who leaves in the middle of an answer has not lost the engine.
-func TestEngineKeptByWhoLeaves(t *testing.T) {
+// A client that disconnects during a response has not lost the engine.
+func TestClientDisconnectIsNotEngineLoss(t *testing.T) {
 	t.Parallel()
 	left := make(chan struct{})
 	b := open(t, Config{Host: serveFake(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body) // else nobody looks whether the client is there
+		_, _ = io.Copy(io.Discard, r.Body) // otherwise the server does not detect the disconnect
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
 		close(left)
@@ -79,7 +79,7 @@ func TestEngineKeptByWhoLeaves(t *testing.T) {
 	}
 }
 
-func TestEngineAway(t *testing.T) {
+func TestEngineUnavailable(t *testing.T) {
 	t.Parallel()
 	b := open(t, Config{Host: "unix://" + shortDir(t) + "/engine.sock"})
 	if b.Proxy.EngineLost(t.Context()) {
@@ -91,8 +91,8 @@ func TestEngineAway(t *testing.T) {
 	}
 }
 
-// An engine that was told to end answers on the connections that it has, while it kills its
-// containers: the end of one of them is its doing. One loss long ago counts no more.
+// An engine that is shutting down still responds on open connections while it kills its containers, so their exits
+// count as a lost engine. An old loss no longer counts.
 func TestEngineLeaves(t *testing.T) {
 	t.Parallel()
 	engine := startFake(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "137") }))

@@ -1,0 +1,134 @@
+package dockerproxy
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// engineError is an error response with the status that the client should receive, usually the engine's own.
+type engineError struct {
+	status  int
+	message string
+}
+
+func (a *engineError) Error() string { return a.message }
+
+func asEngineError(err error) (*engineError, bool) {
+	var a *engineError
+	return a, errors.As(err, &a)
+}
+
+// callEngine sends one of the proxy's own requests and decodes the response into out. Callers prefix path with the
+// step's API version where it matters. An error response is returned as an *engineError.
+func (p *Proxy) callEngine(ctx context.Context, method, path string, in, out any) error {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return err
+	}
+	u := url.URL{Scheme: "http", Host: "docker", Path: path}
+	req, err := http.NewRequestWithContext(ctx, method, u.String(), nil)
+	if err != nil {
+		return err
+	}
+	if in != nil {
+		req.Body, req.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+		req.Header.Set("Content-Type", "application/json")
+	}
+	resp, err := p.engine.RoundTrip(req)
+	if err != nil {
+		return ci.Errorf(ci.Unavailable, "slipway: cannot reach the Docker engine at %s: %w", p.address, err)
+	}
+	defer resp.Body.Close()
+	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
+	if err != nil {
+		return ci.Errorf(ci.Unavailable, "slipway: cannot read the response of the Docker engine at %s: %w", p.address, err)
+	}
+	if resp.StatusCode/100 == 2 {
+		if err := json.Unmarshal(answer, out); err != nil {
+			return ci.Errorf(ci.Unavailable, "slipway: cannot read the response of the Docker engine at %s: %w", p.address, err)
+		}
+		return nil
+	}
+	var failure struct{ Message string }
+	if json.Unmarshal(answer, &failure) != nil || failure.Message == "" {
+		failure.Message = string(answer)
+	}
+	return &engineError{resp.StatusCode, failure.Message}
+}
+
+// owns reports whether this attempt created a service, secret or config. It returns false if the engine refuses to
+// inspect the object, because the engine will refuse the step's request too.
+func (p *Proxy) owns(ctx context.Context, path string) (bool, error) {
+	var found struct {
+		Spec struct{ Labels map[string]string }
+	}
+	err := p.callEngine(ctx, http.MethodGet, path, nil, &found)
+	if _, ok := asEngineError(err); ok {
+		return false, nil
+	}
+	for k, v := range p.cfg.Labels {
+		if found.Spec.Labels[k] != v {
+			return false, err
+		}
+	}
+	return true, err
+}
+
+// createVolume creates a volume with the attempt's labels, unless it already exists.
+func (p *Proxy) createVolume(ctx context.Context, version string, v volume) error {
+	in := map[string]any{"Name": v.name, "Driver": v.driver, "Labels": p.cfg.Labels}
+	return p.callEngine(ctx, http.MethodPost, version+"/volumes/create", in, &struct{}{})
+}
+
+// imageVolumes returns the directories that an image declares as volumes. It returns none for a missing image,
+// because creating the container will fail anyway.
+func (p *Proxy) imageVolumes(ctx context.Context, version, image string) (map[string]struct{}, error) {
+	if image == "" {
+		return nil, nil
+	}
+	var img struct {
+		Config struct{ Volumes map[string]struct{} }
+	}
+	err := p.callEngine(ctx, http.MethodGet, version+"/images/"+image+"/json", nil, &img)
+	if _, ok := asEngineError(err); ok {
+		return nil, nil
+	}
+	return img.Config.Volumes, err
+}
+
+// imageID returns the ID of the named image, or "" if there is none.
+func (p *Proxy) imageID(ctx context.Context, name string) (string, error) {
+	var img struct{ ID string }
+	err := p.callEngine(ctx, http.MethodGet, "/images/"+name+"/json", nil, &img)
+	if a, ok := asEngineError(err); ok && a.status == http.StatusNotFound {
+		return "", nil
+	}
+	return img.ID, err
+}
+
+// addInheritedMounts adds to used the mount points inherited through VolumesFrom (NAME[:MODE]), which take precedence
+// over declared volumes. It ignores a missing container, because the engine will then refuse the create request.
+func (p *Proxy) addInheritedMounts(ctx context.Context, version string, from []string, used targets) error {
+	for _, f := range from {
+		name, _, _ := strings.Cut(f, ":")
+		var source struct {
+			Mounts []struct{ Destination string }
+		}
+		err := p.callEngine(ctx, http.MethodGet, version+"/containers/"+name+"/json", nil, &source)
+		if _, ok := asEngineError(err); err != nil && !ok {
+			return err
+		}
+		for _, m := range source.Mounts {
+			used.add(m.Destination)
+		}
+	}
+	return nil
+}
