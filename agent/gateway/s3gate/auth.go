@@ -17,17 +17,17 @@ const (
 	unsigned    = "UNSIGNED-PAYLOAD"
 )
 
-// caller is a request whose signature holds.
+// caller is the authenticated sender of a request.
 type caller struct {
 	*grant
 	payload   string // x-amz-content-sha256, or unsigned
-	signature string // the first of a chain, if the body has one
+	signature string // seeds the chain of chunk signatures, if any
 	scope     scope
 	when      string
 	key       []byte
 }
 
-// claim is what a request says of its signature, in a header or in its query.
+// claim holds a request's unverified signature parameters, from its header or query.
 type claim struct {
 	accessKey string
 	scope     scope
@@ -38,8 +38,7 @@ type claim struct {
 	lifetime  time.Duration // of a presigned URL; 0 for a header
 }
 
-// authenticate finds out who sends a request, and checks that nobody changed
-// it and that it is fresh.
+// authenticate identifies a request's sender and verifies the signature and timestamp.
 func (g *Gate) authenticate(r *http.Request, query url.Values) (*caller, error) {
 	if query.Has("Signature") && !query.Has("X-Amz-Algorithm") && r.Header.Get("Authorization") == "" {
 		return g.authenticateV2(r, query)
@@ -63,10 +62,10 @@ func (g *Gate) authenticate(r *http.Request, query url.Values) (*caller, error) 
 		return nil, err
 	}
 	key := c.scope.signingKey(grant.SecretKey)
-	if !c.holds(r, query, key) {
+	if !c.verify(r, query, key) {
 		return nil, wrongSignature()
 	}
-	// Only now: an answer about time is for who holds the secret.
+	// Check the time last, so that only a holder of the secret gets an error about it.
 	if err := c.checkTime(when, g.cfg.Now()); err != nil {
 		return nil, err
 	}
@@ -162,7 +161,7 @@ func (c *claim) parse(credential, signed string) error {
 	return nil
 }
 
-// checkSigned insists that the host and everything S3 acts upon is signed.
+// checkSigned requires that the host and everything S3 acts upon is signed.
 func (c *claim) checkSigned(r *http.Request) error {
 	if !slices.Contains(c.signed, "host") {
 		return denied("The Host header must be signed.")
@@ -181,9 +180,9 @@ func (c *claim) checkSigned(r *http.Request) error {
 	return nil
 }
 
-// holds compares signatures. Clients disagree on how much of a path is encoded
-// to be signed: S3's own spelling comes first, then the path as it was sent.
-func (c *claim) holds(r *http.Request, query url.Values, key []byte) bool {
+// verify reports whether the signature is valid. Clients differ in how they encode the path for signing, so it tries
+// S3's canonical encoding and then the path as sent.
+func (c *claim) verify(r *http.Request, query url.Values, key []byte) bool {
 	raw, _, _ := strings.Cut(r.RequestURI, "?")
 	for _, path := range []string{escape(r.URL.Path, true), raw} {
 		text := stringToSign(c.when, c.scope, canonicalRequest(r, path, query, c.signed, c.payload))

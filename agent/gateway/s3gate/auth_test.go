@@ -50,19 +50,19 @@ func (f *fakeStore) take() []string {
 	return seen
 }
 
-func fakeStage(t *testing.T) (*stage, *fakeStore) {
+func fakeFixture(t *testing.T) (*fixture, *fakeStore) {
 	t.Helper()
 	store := &fakeStore{}
-	s := &stage{bucket: "bucket"}
+	s := &fixture{bucket: "bucket"}
 	s.serve(t, store)
 	return s, store
 }
 
-func (s *stage) at(path string) string { return s.endpoint + "/" + s.bucket + "/" + path }
+func (s *fixture) at(path string) string { return s.endpoint + "/" + s.bucket + "/" + path }
 
-func TestWhoMayCome(t *testing.T) {
+func TestAuthentication(t *testing.T) {
 	t.Parallel()
-	s, store := fakeStage(t)
+	s, store := fakeFixture(t)
 	url := s.at(prefix + "/file")
 	signed := func(by signer, change func(*http.Request)) *http.Request {
 		r := request(t, http.MethodGet, url, "", "X-Amz-Meta-A", "b")
@@ -130,7 +130,7 @@ func TestWhoMayCome(t *testing.T) {
 
 func TestGrants(t *testing.T) {
 	t.Parallel()
-	s, _ := fakeStage(t)
+	s, _ := fakeFixture(t)
 	grant := s3gate.Grant{AttemptID: "two", AccessKey: "TWO", SecretKey: "two", Bucket: "bucket", Prefix: "other/1-8"}
 	change := func(edit func(*s3gate.Grant)) s3gate.Grant {
 		g := grant
@@ -181,7 +181,7 @@ func TestGrants(t *testing.T) {
 
 func TestOperations(t *testing.T) {
 	t.Parallel()
-	s, store := fakeStage(t)
+	s, store := fakeFixture(t)
 	in := "/bucket/" + prefix
 	const denied, bad = "AccessDenied", "InvalidArgument"
 	for _, tt := range []struct{ method, target, want string }{
@@ -242,7 +242,7 @@ func TestOperations(t *testing.T) {
 		{"GET", "/bucket/?prefix=" + prefix + "/../", bad},
 		{"GET", "/bucket/?prefix=" + prefix + "/&prefix=", bad},
 		{"GET", "/bucket/?prefix=" + prefix + "/&versions", denied},
-		// Ways around.
+		// Attempts to escape the prefix.
 		{"PUT", in + "/../1-8/a", bad},
 		{"PUT", in + "/./a", bad},
 		{"PUT", in + "//a", bad},
@@ -301,7 +301,7 @@ func TestOperations(t *testing.T) {
 func TestListWithoutATrailingSlash(t *testing.T) {
 	t.Parallel()
 	var asked string
-	s := &stage{bucket: "bucket"}
+	s := &fixture{bucket: "bucket"}
 	s.serve(t, &fakeStore{answer: func(r *http.Request) *http.Response {
 		asked = r.URL.Query().Get("prefix")
 		return response(http.StatusOK, "")
@@ -316,7 +316,7 @@ func TestListWithoutATrailingSlash(t *testing.T) {
 
 func TestAnsweredByTheGate(t *testing.T) {
 	t.Parallel()
-	s, store := fakeStage(t)
+	s, store := fakeFixture(t)
 	r := request(t, http.MethodGet, s.endpoint+"/bucket?location", "")
 	theStep().sign(r, hashOf(""))
 	if status, body := do(t, r); status != http.StatusOK || !strings.Contains(body, "<LocationConstraint") {
@@ -334,10 +334,10 @@ func TestAnsweredByTheGate(t *testing.T) {
 	}
 }
 
-// With the last call of an upload in parts comes the checksum of the whole, not of the call.
+// The checksum of CompleteMultipartUpload covers the object, not the request body.
 func TestChecksumOfAWholeUpload(t *testing.T) {
 	t.Parallel()
-	s, store := fakeStage(t)
+	s, store := fakeFixture(t)
 	body := "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>e</ETag></Part></CompleteMultipartUpload>"
 	r := request(t, http.MethodPost, s.at(prefix+"/a?uploadId=u"), body, "X-Amz-Checksum-Crc32", "AAAAAQ==", "X-Amz-Checksum-Type", "FULL_OBJECT")
 	theStep().sign(r, hashOf(body))
@@ -349,7 +349,7 @@ func TestChecksumOfAWholeUpload(t *testing.T) {
 
 func TestHeadersAndSpelling(t *testing.T) {
 	t.Parallel()
-	s, store := fakeStage(t)
+	s, store := fakeFixture(t)
 	const denied, bad = "AccessDenied", "InvalidArgument"
 	source := "/bucket/" + prefix + "/a b"
 	for name, tt := range map[string]struct{ header, value, want, sent string }{

@@ -22,7 +22,7 @@ import (
 func TestAWSCLI(t *testing.T) {
 	t.Parallel()
 	needs.Program(t, "aws")
-	s := newStage(t)
+	s := newFixture(t)
 	file, object := filepath.Join(t.TempDir(), "file"), "s3://"+s.bucket+"/"+prefix+"/a ü+b"
 	if err := os.WriteFile(file, []byte("content"), 0o600); err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func TestAWSCLI(t *testing.T) {
 
 func TestPresignedV2(t *testing.T) {
 	t.Parallel()
-	s, _ := fakeStage(t)
+	s, _ := fakeFixture(t)
 	// presign signs a PUT as boto3 does, with the headers as parameters.
 	presign := func(key string, lifetime time.Duration) string {
 		expires := time.Now().Add(lifetime).Unix()
@@ -92,7 +92,7 @@ func TestStoreThatRequiresAChecksum(t *testing.T) {
 			}
 			return response(http.StatusOK, "")
 		}}
-		s := &stage{bucket: "bucket", patience: time.Minute, spool: t.TempDir()}
+		s := &fixture{bucket: "bucket", retryTimeout: time.Minute, spool: t.TempDir()}
 		s.serve(t, store)
 		for _, want := range []int{2, 1} { // the gate remembers
 			r := request(t, http.MethodPut, s.at(prefix+"/a"), content)

@@ -40,17 +40,14 @@ var checksums = map[string]func() hash.Hash{
 
 const checksumPrefix = "x-amz-checksum-"
 
-// source is where a body's plain bytes come from. finish is called once all
-// of them are read and returns the trailers behind them.
+// source supplies a body's decoded bytes. finish is called after the last byte and returns the trailers.
 type source interface {
 	io.Reader
 	finish() (trailers map[string]string, err error)
 }
 
-// body hands out the plain bytes of a request and checks everything its client
-// promised about them: chunk signatures, the payload's hash, checksums. It
-// keeps the last bytes back until all of it holds, so a store that was told
-// the length never completes an object that does not.
+// body reads a request's decoded bytes and verifies its chunk signatures, payload hash and checksums. It withholds
+// the last bytes until all checks pass, so the store, which knows the length, never completes an invalid object.
 type body struct {
 	src    source
 	left   int64
@@ -61,7 +58,7 @@ type body struct {
 	failed atomic.Pointer[error]
 }
 
-// newBody opens a request's body and tells how many plain bytes it has.
+// newBody opens a request's body and returns it with its decoded length.
 func newBody(r *http.Request, c *caller, op *call) (*body, int64, error) {
 	b := &body{sums: map[string]hash.Hash{}, header: map[string]string{}}
 	for name := range r.Header {
@@ -71,7 +68,7 @@ func newBody(r *http.Request, c *caller, op *call) (*body, int64, error) {
 			continue
 		}
 		if op.name == "CompleteMultipartUpload" {
-			continue // that of the object, whose parts were checked as they came
+			continue // the checksum covers the object, whose parts were verified on upload
 		}
 		if err := b.addSum(sum); err != nil {
 			return nil, 0, err
@@ -89,7 +86,7 @@ func newBody(r *http.Request, c *caller, op *call) (*body, int64, error) {
 	}
 	length := b.left
 	if length == 0 {
-		// Nobody reads a body of no bytes: check it now.
+		// An empty body is never read, so verify it now.
 		err = b.check()
 	}
 	return b, length, err
@@ -167,8 +164,7 @@ func (b *body) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// failure is what a Read has returned, for whoever called the reader: it may
-// be lost or dressed up on the way through a transport.
+// failure returns the first error of Read, which an HTTP transport may have dropped or wrapped.
 func (b *body) failure() error {
 	if err := b.failed.Load(); err != nil {
 		return *err
@@ -176,7 +172,7 @@ func (b *body) failure() error {
 	return nil
 }
 
-// check is called when every byte has been read.
+// check verifies the hash and checksums after the last byte has been read.
 func (b *body) check() error {
 	trailers, err := b.src.finish()
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 )
 
 func TestBodies(t *testing.T) {
-	s := newStage(t)
+	s := newFixture(t)
 	text := strings.Repeat("0123456789abcdef", 5000)
 	wrong := hashOf("something else")
 	const crc = "kulhQw==" // CRC32C of "trailer text"
@@ -87,7 +87,7 @@ func TestBodies(t *testing.T) {
 	}
 }
 
-// streamStore tells of the first bytes of a body and hashes all of it.
+// streamStore signals the first bytes of a body and hashes all of it.
 type streamStore struct {
 	first chan struct{}
 	sum   chan string
@@ -115,7 +115,7 @@ func (s *streamStore) Do(_ context.Context, r *http.Request) (*http.Response, er
 func TestUploadsStream(t *testing.T) {
 	t.Parallel()
 	store := &streamStore{first: make(chan struct{}), sum: make(chan string, 1)}
-	s := &stage{bucket: "bucket"}
+	s := &fixture{bucket: "bucket"}
 	s.serve(t, store)
 	const pieces, size = 64, 1 << 20
 	piece := strings.Repeat("x", size)
@@ -173,7 +173,7 @@ func (g *gated) Write(p []byte) (int, error) {
 
 func TestDownloadsStream(t *testing.T) {
 	t.Parallel()
-	s, store := fakeStage(t)
+	s, store := fakeFixture(t)
 	pr, pw := io.Pipe()
 	store.answer = func(*http.Request) *http.Response {
 		return &http.Response{StatusCode: http.StatusPartialContent, Header: http.Header{"Etag": {`"e"`}, "Connection": {"close"}}, Body: pr}
@@ -185,7 +185,7 @@ func TestDownloadsStream(t *testing.T) {
 	group.Go(func() error {
 		_, err := pw.Write(bytes.Repeat([]byte("a"), 100_000))
 		<-half
-		// The store breaks off: the client must not take it for the end.
+		// The store's connection breaks, which the client must not mistake for EOF.
 		return errors.Join(err, pw.CloseWithError(errors.New("broken")))
 	})
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
@@ -221,7 +221,7 @@ func (h hangingStore) Do(ctx context.Context, r *http.Request) (*http.Response, 
 func TestRemoveCutsRequests(t *testing.T) {
 	t.Parallel()
 	store := hangingStore{make(chan struct{})}
-	s := &stage{bucket: "bucket"}
+	s := &fixture{bucket: "bucket"}
 	s.serve(t, store)
 	var group errgroup.Group
 	group.Go(func() error {
@@ -235,7 +235,7 @@ func TestRemoveCutsRequests(t *testing.T) {
 	if err := group.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	if told := s.told(); told != nil {
+	if told := s.reportedPuts(); told != nil {
 		t.Errorf("told of %q", told)
 	}
 }
@@ -246,9 +246,9 @@ func (brokenStore) Do(context.Context, *http.Request) (*http.Response, error) {
 	return nil, ci.Errorf(ci.Unavailable, "nobody there")
 }
 
-func TestStoreAway(t *testing.T) {
+func TestStoreUnavailable(t *testing.T) {
 	t.Parallel()
-	s := &stage{bucket: "bucket"}
+	s := &fixture{bucket: "bucket"}
 	s.serve(t, brokenStore{})
 	r := request(t, http.MethodPut, s.at(prefix+"/a"), "text")
 	theStep().sign(r, "UNSIGNED-PAYLOAD")
@@ -260,7 +260,7 @@ func TestStoreAway(t *testing.T) {
 }
 
 func TestTellsOfObjects(t *testing.T) {
-	s := newStage(t)
+	s := newFixture(t)
 	client := s.client(t, access, secret)
 	put := func(key string, size int) error {
 		_, err := client.Put(t.Context(), key, strings.NewReader(strings.Repeat("x", size)), int64(size), objectstore.PutOptions{})
@@ -269,20 +269,20 @@ func TestTellsOfObjects(t *testing.T) {
 	if err := put(prefix+"/complete", 7); err != nil {
 		t.Fatal(err)
 	}
-	s.waitTold(t, "one complete")
+	s.waitForPuts(t, "one complete")
 	if err := put(prefix+"/artifacts/large", 20<<20); err != nil {
 		t.Fatal(err)
 	}
-	s.waitTold(t, "one artifacts/large")
+	s.waitForPuts(t, "one artifacts/large")
 
 	r := request(t, http.MethodPut, s.at(prefix+"/copy"), "", "X-Amz-Copy-Source", "/"+s.bucket+"/"+prefix+"/complete")
 	theStep().sign(r, hashOf(""))
 	wantCode(t, "copy", r, "")
-	s.waitTold(t, "one copy")
+	s.waitForPuts(t, "one copy")
 	if err := put(prefix+"/empty", 0); err != nil {
 		t.Fatal(err)
 	}
-	s.waitTold(t, "one empty")
+	s.waitForPuts(t, "one empty")
 	if want := []string{`"xxxxxxx" true`, `"" false`, `"" false`, `"" true`}; !slices.Equal(s.contents, want) {
 		t.Errorf("told of the contents %q, want %q", s.contents, want)
 	}
@@ -293,18 +293,18 @@ func TestTellsOfObjects(t *testing.T) {
 	if err := put(prefix+"0/complete", 3); ci.KindOf(err) != ci.Forbidden {
 		t.Errorf("outside: %v", err)
 	}
-	// The real store's names are the client's: the object lies where it said.
+	// The object is stored under the key that the client named.
 	if o, err := s.real.Stat(t.Context(), prefix+"/copy"); err != nil || o.Size != 7 {
 		t.Errorf("%+v, %v", o, err)
 	}
-	if told := s.told(); told != nil {
+	if told := s.reportedPuts(); told != nil {
 		t.Errorf("told of %q", told)
 	}
 }
 
 func TestDoesNotTellOfFailures(t *testing.T) {
 	t.Parallel()
-	s, store := fakeStage(t)
+	s, store := fakeFixture(t)
 	for name, answer := range map[string]*http.Response{
 		"refused":        response(http.StatusPreconditionFailed, ""),
 		"fails later":    response(http.StatusOK, "<?xml?>\n<Error><Code>InternalError</Code></Error>"),
@@ -319,7 +319,7 @@ func TestDoesNotTellOfFailures(t *testing.T) {
 		r := request(t, method, target, body)
 		theStep().sign(r, hashOf(body))
 		do(t, r)
-		if told := s.told(); told != nil {
+		if told := s.reportedPuts(); told != nil {
 			t.Errorf("%s: told of %q", name, told)
 		}
 	}
@@ -327,7 +327,7 @@ func TestDoesNotTellOfFailures(t *testing.T) {
 
 func TestServeEndsWithItsListener(t *testing.T) {
 	t.Parallel()
-	s, _ := fakeStage(t)
+	s, _ := fakeFixture(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	err := s.gate.Serve(ctx, closedListener(t))

@@ -27,12 +27,12 @@ func (g *Gate) sendUpload(ctx context.Context, req *http.Request, data *body, c 
 	}
 	req = req.Clone(ctx) // the transport may still be using the first request
 	sum := md5.New()
-	err := again(req)
+	err := rewindBody(req)
 	if err == nil {
 		_, err = io.Copy(sum, req.Body)
 	}
 	if err == nil {
-		err = again(req)
+		err = rewindBody(req)
 	}
 	if err != nil {
 		return nil, refuse(http.StatusBadRequest, "InvalidRequest",

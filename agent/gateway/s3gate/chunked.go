@@ -36,8 +36,8 @@ type chunks struct {
 	src   *bufio.Reader
 	mode  streamMode
 	by    *caller
-	names []string // trailers that must come
-	left  int64    // plain bytes not yet seen
+	names []string // required trailers
+	left  int64    // decoded bytes remaining
 
 	previous  string // signature
 	signature string // of the current chunk
@@ -52,8 +52,7 @@ func newChunks(r io.Reader, by *caller, mode streamMode, length int64, names []s
 	}
 }
 
-// Read implements io.Reader. A chunk's last bytes are handed out only when its
-// signature holds.
+// Read implements io.Reader. The read that completes a chunk fails if the chunk's signature is invalid.
 func (c *chunks) Read(p []byte) (int, error) {
 	if c.left == 0 {
 		return 0, io.EOF
@@ -79,7 +78,7 @@ func (c *chunks) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// begin reads a chunk's head.
+// begin reads a chunk's header.
 func (c *chunks) begin() error {
 	line, err := c.line()
 	if err != nil {
@@ -111,11 +110,11 @@ func (c *chunks) verify() error {
 	if !c.mode.signed {
 		return nil
 	}
-	return c.sign(algorithm+"-PAYLOAD", hexHash(nil)+"\n"+hexOf(c.sum.Sum(nil)), c.signature)
+	return c.verifyNext(algorithm+"-PAYLOAD", hexHash(nil)+"\n"+hexOf(c.sum.Sum(nil)), c.signature)
 }
 
-// sign compares a signature with what it must be, and makes it the previous one.
-func (c *chunks) sign(kind, hashes, signature string) error {
+// verifyNext verifies the next signature in the chain and advances the chain.
+func (c *chunks) verifyNext(kind, hashes, signature string) error {
 	text := kind + "\n" + c.by.when + "\n" + c.by.scope.String() + "\n" + c.previous + "\n" + hashes
 	if !hmac.Equal([]byte(hexOf(hmac256(c.by.key, text))), []byte(signature)) {
 		return refuse(http.StatusForbidden, "SignatureDoesNotMatch", "A signature in the body does not match the one we calculated.")
@@ -124,7 +123,7 @@ func (c *chunks) sign(kind, hashes, signature string) error {
 	return nil
 }
 
-// finish implements source: the chunk of no bytes, and the trailers.
+// finish implements source. It reads the final empty chunk and the trailers.
 func (c *chunks) finish() (map[string]string, error) {
 	if err := c.begin(); err != nil {
 		return nil, err
@@ -180,7 +179,7 @@ func (c *chunks) trailers() (map[string]string, error) {
 		return nil, malformed("an announced trailer is missing")
 	}
 	if mustSign {
-		if err := c.sign(algorithm+"-TRAILER", hexHash([]byte(signed)), signature); err != nil {
+		if err := c.verifyNext(algorithm+"-TRAILER", hexHash([]byte(signed)), signature); err != nil {
 			return nil, err
 		}
 	}

@@ -15,7 +15,7 @@ import (
 // `aws s3 cp` and `aws s3 mv` from key to key copy by parts from 8 MiB on, ask for tags
 // before, and send headers about what to take along.
 func TestCopyByParts(t *testing.T) {
-	s := newStage(t)
+	s := newFixture(t)
 	c := s.client(t, access, secret)
 	data := make([]byte, 11<<20)
 	if _, err := rand.Read(data); err != nil {

@@ -63,6 +63,6 @@ func writeXML(w http.ResponseWriter, req *http.Request, status int, body []byte)
 	if req.Method == http.MethodHead {
 		return
 	}
-	// A client that is gone is not told.
+	// A write error only means that the client disconnected.
 	_, _ = w.Write(append([]byte(xml.Header), body...))
 }

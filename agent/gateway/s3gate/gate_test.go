@@ -28,23 +28,23 @@ const (
 	secret = "attempt-one-secret/with+odd=characters"
 )
 
-// stage is a gate before the embedded server, with one grant.
-type stage struct {
-	gate     *s3gate.Gate
-	endpoint string
-	bucket   string
-	real     *objectstore.S3
-	patience time.Duration // for a store that is away
-	spool    string
-	most     int64 // of one body that is kept
+// fixture is a gate in front of the embedded server, with one grant.
+type fixture struct {
+	gate         *s3gate.Gate
+	endpoint     string
+	bucket       string
+	real         *objectstore.S3
+	retryTimeout time.Duration // Config.Patience
+	spool        string
+	spoolLimit   int64 // Config.SpoolLimit
 
 	mu   sync.Mutex
 	puts []string
-	// contents are of all objects that were told of, in their order.
+	// contents holds the content of each OnPut call, in order.
 	contents []string
 }
 
-func newStage(t *testing.T) *stage {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	cfg := s3devtest.Start(t)
 	store, err := objectstore.Open(t.Context(), cfg)
@@ -52,16 +52,16 @@ func newStage(t *testing.T) *stage {
 		t.Fatal(err)
 	}
 	t.Cleanup(store.Close)
-	s := &stage{bucket: cfg.Bucket, real: store}
+	s := &fixture{bucket: cfg.Bucket, real: store}
 	s.serve(t, store)
 	return s
 }
 
-// serve puts a gate before an upstream, and a grant into it.
-func (s *stage) serve(t *testing.T, upstream s3gate.Upstream) {
+// serve starts a gate with one grant in front of an upstream.
+func (s *fixture) serve(t *testing.T, upstream s3gate.Upstream) {
 	t.Helper()
 	s.gate = s3gate.New(s3gate.Config{
-		Upstream: upstream, Patience: s.patience, Spool: s.spool, SpoolLimit: s.most,
+		Upstream: upstream, Patience: s.retryTimeout, Spool: s.spool, SpoolLimit: s.spoolLimit,
 		Log: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug})),
 		OnPut: func(attempt, name string, content []byte) {
 			s.mu.Lock()
@@ -81,7 +81,7 @@ func (s *stage) serve(t *testing.T, upstream s3gate.Upstream) {
 	s.endpoint = "http://" + l.Addr().String()
 	ctx, cancel := context.WithCancel(context.Background())
 	var group errgroup.Group
-	gate := s.gate // a stage may be served again, through another
+	gate := s.gate // a later call of serve replaces s.gate
 	group.Go(func() error { return gate.Serve(ctx, l) })
 	t.Cleanup(func() {
 		cancel()
@@ -91,7 +91,7 @@ func (s *stage) serve(t *testing.T, upstream s3gate.Upstream) {
 	})
 }
 
-func (s *stage) told() []string {
+func (s *fixture) reportedPuts() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	told := s.puts
@@ -99,14 +99,14 @@ func (s *stage) told() []string {
 	return told
 }
 
-// waitTold waits for OnPut, which comes after the client's answer.
-func (s *stage) waitTold(t *testing.T, want string) {
+// waitForPuts waits for OnPut, which may run after the client has its response.
+func (s *fixture) waitForPuts(t *testing.T, want string) {
 	t.Helper()
 	deadline := time.After(30 * time.Second)
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		if told := s.told(); len(told) > 0 {
+		if told := s.reportedPuts(); len(told) > 0 {
 			if got := strings.Join(told, ","); got != want {
 				t.Fatalf("told of %q, want %q", got, want)
 			}
@@ -121,7 +121,7 @@ func (s *stage) waitTold(t *testing.T, want string) {
 }
 
 // client is an AWS client with the step's credentials.
-func (s *stage) client(t *testing.T, accessKey, secretKey string) *objectstore.S3 {
+func (s *fixture) client(t *testing.T, accessKey, secretKey string) *objectstore.S3 {
 	t.Helper()
 	c, err := objectstore.Open(t.Context(), objectstore.Config{
 		Endpoint: s.endpoint, Bucket: s.bucket, AccessKey: accessKey, SecretKey: secretKey, PathStyle: true,
@@ -133,17 +133,17 @@ func (s *stage) client(t *testing.T, accessKey, secretKey string) *objectstore.S
 	return c
 }
 
-// below is a bucket whose keys lie below a prefix.
-type below struct {
+// prefixedBucket is a bucket that adds a prefix to every key.
+type prefixedBucket struct {
 	*objectstore.S3
 	at string
 }
 
 //test:suite integration
 func TestSuiteThroughTheGate(t *testing.T) {
-	s := newStage(t)
+	s := newFixture(t)
 	objectstoretest.Run(t, func(t *testing.T) objectstore.Bucket {
-		return below{s.client(t, access, secret), prefix + "/" + filepath.Base(t.Name()) + "/"}
+		return prefixedBucket{s.client(t, access, secret), prefix + "/" + filepath.Base(t.Name()) + "/"}
 	})
 }
 

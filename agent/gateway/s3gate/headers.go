@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// passedHeaders go on to the store as they are.
+// passedHeaders are forwarded to the store unchanged.
 var passedHeaders = []string{
 	"cache-control", "content-disposition", "content-language", "content-md5", "content-type", "expires",
 	"if-match", "if-modified-since", "if-none-match", "if-unmodified-since", "range",
@@ -15,27 +15,27 @@ var passedHeaders = []string{
 	"x-amz-copy-source-if-unmodified-since", "x-amz-copy-source-range", "x-amz-metadata-directive",
 }
 
-// spentHeaders are about the way from the client to here and end here.
-var spentHeaders = []string{
+// consumedHeaders apply only between the client and the gate, and are not forwarded.
+var consumedHeaders = []string{
 	"x-amz-checksum-mode", "x-amz-content-sha256", "x-amz-date", "x-amz-decoded-content-length",
 	"x-amz-mp-object-size", "x-amz-sdk-checksum-algorithm", "x-amz-security-token", "x-amz-te",
 	"x-amz-trailer", "x-amz-user-agent",
-	// Checksums are verified here: the store gets plain bytes, so they could
-	// not follow a body whose checksum comes at its end.
+	// The gate verifies checksums itself. The store receives the decoded body, which cannot carry a trailing
+	// checksum.
 	"x-amz-checksum-algorithm", "x-amz-checksum-type",
 }
 
-// harmless are headers that say only what is so anyway.
-var harmless = map[string][]string{
+// noopHeaders lists header values that only restate the default. They are accepted and dropped.
+var noopHeaders = map[string][]string{
 	"x-amz-acl":           {"private", "bucket-owner-full-control"},
 	"x-amz-storage-class": {"STANDARD"},
-	// Of a copy: there are no tags and no annotations to take along.
+	// A copy has no tags or annotations to carry over.
 	"x-amz-tagging-directive":           {"COPY", "REPLACE"},
 	"x-amz-object-annotation-directive": {"EXCLUDE"},
 }
 
-// forwardHeaders picks what goes on to the store. A header that would make the
-// store do more than keep the object is refused, not dropped in silence.
+// forwardHeaders selects the headers for the store. A header that requests more than storing the object is refused
+// instead of silently dropped.
 func forwardHeaders(r *http.Request, c *call, g *grant) (http.Header, error) {
 	out := http.Header{}
 	for name, values := range r.Header {
@@ -43,7 +43,7 @@ func forwardHeaders(r *http.Request, c *call, g *grant) (http.Header, error) {
 		switch {
 		case slices.Contains(passedHeaders, lower), strings.HasPrefix(lower, "x-amz-meta-"):
 			out[name] = slices.Clone(values)
-		case slices.Contains(spentHeaders, lower), strings.HasPrefix(lower, "x-amz-checksum-"):
+		case slices.Contains(consumedHeaders, lower), strings.HasPrefix(lower, "x-amz-checksum-"):
 		case lower == "content-encoding":
 			if plain := withoutChunked(values); plain != "" {
 				out.Set(name, plain)
@@ -56,7 +56,7 @@ func forwardHeaders(r *http.Request, c *call, g *grant) (http.Header, error) {
 			out.Set(name, source)
 		case lower == "x-amz-server-side-encryption" && slices.Equal(values, []string{"AES256"}):
 			out.Set(name, "AES256") // unlike KMS, it uses none of the host's keys
-		case slices.Contains(harmless[lower], r.Header.Get(name)) && len(values) == 1:
+		case slices.Contains(noopHeaders[lower], r.Header.Get(name)) && len(values) == 1:
 		case strings.HasPrefix(lower, "x-amz-"):
 			return nil, denied("The header %s: %s is not available to a step.", lower, r.Header.Get(name))
 		}
@@ -64,7 +64,7 @@ func forwardHeaders(r *http.Request, c *call, g *grant) (http.Header, error) {
 	return out, nil
 }
 
-// withoutChunked takes the transfer's own encoding off the object's.
+// withoutChunked removes aws-chunked from a Content-Encoding header.
 func withoutChunked(values []string) string {
 	var keep []string
 	for coding := range strings.SplitSeq(strings.Join(values, ","), ",") {
@@ -76,8 +76,8 @@ func withoutChunked(values []string) string {
 	return strings.Join(keep, ",")
 }
 
-// copySource checks that a copy reads below the prefix too, and spells the
-// source anew, so that what was checked is what the store reads.
+// copySource checks that a copy's source is under the prefix. It re-encodes the source, so that the store reads the
+// key that was checked.
 func copySource(values []string, c *call, g *grant) (string, error) {
 	if len(values) != 1 || c.name != "PutObject" && c.name != "UploadPart" {
 		return "", invalid("x-amz-copy-source must be given once, on a PUT.")
@@ -94,7 +94,7 @@ func copySource(values []string, c *call, g *grant) (string, error) {
 	if err := checkKey(key); err != nil {
 		return "", err
 	}
-	if bucket != g.Bucket || !g.holds(key) {
+	if bucket != g.Bucket || !g.covers(key) {
 		return "", denied("This access key copies only from keys below %s/.", g.Prefix)
 	}
 	return "/" + escape(bucket+"/"+key, true), nil
@@ -106,7 +106,7 @@ var hopHeaders = []string{
 	"Transfer-Encoding", "Upgrade",
 }
 
-// returnHeaders copies the store's headers into the answer.
+// returnHeaders copies the store's headers into the response.
 func returnHeaders(to, from http.Header) {
 	for name, values := range from {
 		if !slices.Contains(hopHeaders, name) {

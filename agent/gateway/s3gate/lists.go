@@ -30,8 +30,7 @@ type objectID struct {
 	VersionID string `xml:"VersionId,omitempty"`
 }
 
-// rewriteList reads the XML of a call that has a list for a body, checks it,
-// and writes it anew from what was understood of it.
+// rewriteList validates the XML body of DeleteObjects or CompleteMultipartUpload, and re-encodes its known fields.
 func rewriteList(data *body, length int64, c *call, g *grant) ([]byte, error) {
 	if length > maxList {
 		return nil, refuse(http.StatusBadRequest, "MaxMessageLengthExceeded", "Your request was too big.")
@@ -52,7 +51,7 @@ func rewriteList(data *body, length int64, c *call, g *grant) ([]byte, error) {
 	return xml.Marshal(list)
 }
 
-// rewriteDelete refuses the whole list for one key that is out of reach.
+// rewriteDelete refuses the entire request if the grant does not allow one of its keys.
 func rewriteDelete(raw []byte, g *grant) ([]byte, error) {
 	var list deleteObjects
 	if err := xml.Unmarshal(raw, &list); err != nil || len(list.Objects) > 1000 {
@@ -62,7 +61,7 @@ func rewriteDelete(raw []byte, g *grant) ([]byte, error) {
 		if err := checkKey(o.Key); err != nil {
 			return nil, err
 		}
-		if !g.holds(o.Key) || o.VersionID != "" {
+		if !g.covers(o.Key) || o.VersionID != "" {
 			return nil, denied("This access key deletes only objects below %s/, not their versions.", g.Prefix)
 		}
 		if err := g.checkFleetObject(o.Key); err != nil {

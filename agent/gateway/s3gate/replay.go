@@ -16,16 +16,15 @@ import (
 )
 
 const (
-	// What a client has sent is kept in memory up to here, then in a file, then,
-	// when its attempt has no more room, not at all: such a request is not sent a
-	// second time.
+	// keepInMemory is how much of a body is buffered in memory. A larger body moves to a file. If the attempt's spool
+	// quota runs out, the buffer is dropped and the request cannot be retried.
 	keepInMemory = 64 << 10
 	firstPause   = 20 * time.Millisecond
 	longestPause = time.Second
 )
 
-// send asks the store, again and again while it does not answer: it may be
-// about to come back, and few clients wait as long.
+// send sends a request and retries for up to Config.Patience while the store is unavailable. The store may be
+// restarting, and few clients retry for that long.
 func (g *Gate) send(ctx context.Context, req *http.Request, data *body, c *call) (*http.Response, error) {
 	delays := retry.Backoff{Initial: firstPause, Max: longestPause}
 	var until time.Time
@@ -41,7 +40,7 @@ func (g *Gate) send(ctx context.Context, req *http.Request, data *body, c *call)
 		if time.Now().Add(pause).After(until) {
 			return nil, err
 		}
-		if lost := again(req); lost != nil {
+		if lost := rewindBody(req); lost != nil {
 			return nil, errors.Join(refuse(http.StatusServiceUnavailable, "ServiceUnavailable",
 				"The object store became unavailable during this upload. Only %d MiB of a step's concurrent uploads are buffered for a retry, and this upload exceeded that: send it again. A multipart upload repeats only the failed part.", g.cfg.SpoolLimit>>20), lost, err)
 		}
@@ -52,8 +51,8 @@ func (g *Gate) send(ctx context.Context, req *http.Request, data *body, c *call)
 	}
 }
 
-// again gives a request its body once more, where that is possible.
-func again(req *http.Request) error {
+// rewindBody resets a request's body for a retry. It fails if the body was not buffered.
+func rewindBody(req *http.Request) error {
 	if req.Body == nil || req.Body == http.NoBody {
 		return nil
 	}
@@ -73,25 +72,24 @@ var (
 	errNotKept = errors.New("the request body cannot be replayed, because its start was not buffered")
 )
 
-// replay hands out a body any number of times while it still arrives: what was
-// read once is kept. A transport may go on to read for a request that it has
-// given up, so each reader has a turn, and only the last one counts.
+// replay buffers a body as it arrives, so that it can be read again. A transport may keep reading the body of an
+// abandoned request, so each reader has a generation and only the latest is valid.
 type replay struct {
-	dir    string
-	room   *atomic.Int64 // for what is kept of all bodies of the attempt
-	over   atomic.Bool
-	mu     sync.Mutex
-	src    io.Reader
-	length int64
-	turn   int
-	memory bytes.Buffer
-	file   *os.File
-	kept   int64 // bytes that can be read again
-	taken  int64 // bytes read from src
+	dir        string
+	quota      *atomic.Int64 // remaining spool bytes, shared by the attempt's requests
+	closed     atomic.Bool
+	mu         sync.Mutex
+	src        io.Reader
+	length     int64
+	generation int
+	memory     bytes.Buffer
+	file       *os.File
+	kept       int64 // bytes that can be read again
+	taken      int64 // bytes read from src
 }
 
-func newReplay(src io.Reader, length int64, dir string, room *atomic.Int64) *replay {
-	return &replay{dir: dir, room: room, src: src, length: length}
+func newReplay(src io.Reader, length int64, dir string, quota *atomic.Int64) *replay {
+	return &replay{dir: dir, quota: quota, src: src, length: length}
 }
 
 // next returns a reader from the beginning, in place of all earlier ones.
@@ -101,19 +99,19 @@ func (r *replay) next() (io.ReadCloser, error) {
 	if r.kept < r.taken {
 		return nil, errNotKept
 	}
-	r.turn++
-	return io.NopCloser(&replayed{r: r, turn: r.turn}), nil
+	r.generation++
+	return io.NopCloser(&replayReader{r: r, generation: r.generation}), nil
 }
 
-// keep takes what was just read. Where it cannot, the request goes on all the same.
+// keep buffers the bytes just read. If that fails, the request continues but cannot be retried.
 func (r *replay) keep(p []byte) {
 	n := int64(len(p))
 	if r.kept < r.taken-n {
 		return
 	}
 	err := errNotKept
-	switch left := r.room.Add(-n); {
-	case r.over.Load() || left < 0:
+	switch left := r.quota.Add(-n); {
+	case r.closed.Load() || left < 0:
 	case r.file == nil && r.kept+n <= keepInMemory:
 		r.memory.Write(p)
 		err = nil
@@ -123,14 +121,14 @@ func (r *replay) keep(p []byte) {
 		}
 	}
 	if err != nil {
-		r.room.Add(n)
+		r.quota.Add(n)
 		r.free()
 		return
 	}
 	r.kept += n
 }
 
-// spill goes over from memory to a file without a name.
+// spill moves the buffer from memory to an unlinked file.
 func (r *replay) spill() error {
 	if r.file != nil {
 		return nil
@@ -150,38 +148,38 @@ func (r *replay) spill() error {
 
 func (r *replay) free() {
 	if r.file != nil {
-		_ = r.file.Close() // it has no name any more
+		_ = r.file.Close() // already unlinked
 		r.file = nil
 	}
-	r.room.Add(r.kept)
+	r.quota.Add(r.kept)
 	r.memory, r.kept = bytes.Buffer{}, 0
 }
 
-// close frees what is kept. It does not wait for a reader, which may stand
-// still as long as the client does; such a one frees it later.
+// close frees the buffer. It does not wait for an active reader, which a stalled client can block. That reader frees
+// the buffer when it returns.
 func (r *replay) close() {
-	r.over.Store(true)
+	r.closed.Store(true)
 	if r.mu.TryLock() {
 		r.free()
 		r.mu.Unlock()
 	}
 }
 
-// replayed reads from the beginning.
-type replayed struct {
-	r    *replay
-	turn int
-	at   int64
+// replayReader reads a replay from the beginning.
+type replayReader struct {
+	r          *replay
+	generation int
+	at         int64
 }
 
 // Read implements io.Reader.
-func (d *replayed) Read(p []byte) (int, error) {
+func (d *replayReader) Read(p []byte) (int, error) {
 	r := d.r
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case r.turn != d.turn || r.over.Load():
-		r.freeIfOver()
+	case r.generation != d.generation || r.closed.Load():
+		r.freeIfClosed()
 		return 0, errStale
 	case d.at == r.length:
 		return 0, io.EOF
@@ -198,7 +196,7 @@ func (d *replayed) Read(p []byte) (int, error) {
 	if n > 0 {
 		r.keep(p[:n])
 	}
-	r.freeIfOver()
+	r.freeIfClosed()
 	return n, err
 }
 
@@ -209,8 +207,8 @@ func (r *replay) readKept(p []byte, at int64) (int, error) {
 	return r.file.ReadAt(p, at)
 }
 
-func (r *replay) freeIfOver() {
-	if r.over.Load() {
+func (r *replay) freeIfClosed() {
+	if r.closed.Load() {
 		r.free()
 	}
 }

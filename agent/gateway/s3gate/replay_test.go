@@ -14,16 +14,15 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// dyingStore goes away in the middle of the first requests, having read that many
-// bytes of their bodies. It returns from them before it has stopped reading, as a
-// transport may.
+// dyingStore fails in the middle of the first requests, having read that many bytes of their bodies. It returns from
+// them before it has stopped reading, as a transport may.
 type dyingStore struct {
 	reads []int64
 
 	mu     sync.Mutex
 	tries  int
 	late   sync.WaitGroup
-	bodies []string // of requests that arrived whole
+	bodies []string // of complete requests
 }
 
 func (s *dyingStore) Do(_ context.Context, req *http.Request) (*http.Response, error) {
@@ -52,8 +51,7 @@ func (s *dyingStore) Do(_ context.Context, req *http.Request) (*http.Response, e
 	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: http.NoBody}, nil
 }
 
-// A store that goes away in the middle of a request, and comes back, has the
-// whole of it.
+// A store that fails during a request and recovers receives the complete body.
 func TestStoreComesBack(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -69,7 +67,7 @@ func TestStoreComesBack(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			store := &dyingStore{reads: tt.reads}
-			s := &stage{bucket: "bucket", patience: 30 * time.Second, spool: t.TempDir()}
+			s := &fixture{bucket: "bucket", retryTimeout: 30 * time.Second, spool: t.TempDir()}
 			s.serve(t, store)
 			text := strings.Repeat("0123456789abcdef", tt.size/16+1)[:tt.size]
 			r := request(t, http.MethodPut, s.at(prefix+"/report.json"), text)
@@ -79,7 +77,7 @@ func TestStoreComesBack(t *testing.T) {
 			if store.tries != len(tt.reads)+1 || len(store.bodies) != 1 || store.bodies[0] != text {
 				t.Errorf("%d tries, %d whole bodies; the last is the client's: %v", store.tries, len(store.bodies), len(store.bodies) == 1 && store.bodies[0] == text)
 			}
-			if told := s.told(); len(told) != 1 {
+			if told := s.reportedPuts(); len(told) != 1 {
 				t.Errorf("told %q after the answer, want one put", told)
 			}
 			if left, err := os.ReadDir(s.spool); err != nil || len(left) > 0 {
@@ -89,13 +87,12 @@ func TestStoreComesBack(t *testing.T) {
 	}
 }
 
-// What does not hold is not put by a second try either, and a store that stays
-// away is told in the end.
-func TestStoreStaysAway(t *testing.T) {
+// A retry does not store an invalid body either, and a lasting outage is eventually reported.
+func TestStoreStaysUnavailable(t *testing.T) {
 	t.Parallel()
 	text := strings.Repeat("x", 1<<20)
 	store := &dyingStore{reads: []int64{10, 10}}
-	s := &stage{bucket: "bucket", patience: 30 * time.Second, spool: t.TempDir()}
+	s := &fixture{bucket: "bucket", retryTimeout: 30 * time.Second, spool: t.TempDir()}
 	s.serve(t, store)
 	r := request(t, http.MethodPut, s.at(prefix+"/x"), text)
 	theStep().sign(r, hashOf("another text"))
@@ -105,7 +102,7 @@ func TestStoreStaysAway(t *testing.T) {
 		t.Error("a body that does not hold is in the store")
 	}
 	away := &dyingStore{reads: make([]int64, 1000)}
-	s = &stage{bucket: "bucket", patience: 50 * time.Millisecond, spool: t.TempDir()}
+	s = &fixture{bucket: "bucket", retryTimeout: 50 * time.Millisecond, spool: t.TempDir()}
 	s.serve(t, away)
 	r = request(t, http.MethodPut, s.at(prefix+"/x"), text)
 	theStep().sign(r, hashOf(text))

@@ -9,13 +9,11 @@ import (
 	"time"
 )
 
-// download is the body of a GET. Where the store breaks off, the rest is asked
-// for by range, of the same version of the object: a client that has seen the
-// headers cannot be told to try again.
+// download is the body of a GetObject response. If the store's connection breaks, it requests the remaining range of
+// the same object version, because a client that has received the headers cannot be asked to retry.
 //
-//	read --broken--> ask (Range, If-Match) --206, same place--> read
-//	                   |  ^---pause---+ away
-//	                   +--anything else, or Patience is over--> broken
+// The download fails if the store stays unavailable for Config.Patience, or responds with anything but 206 at the
+// same offset and ETag.
 type download struct {
 	g    *Gate
 	ctx  context.Context
@@ -23,13 +21,13 @@ type download struct {
 	c    *call
 	body io.ReadCloser
 	etag string
-	at   int64 // of the next byte in the object
-	end  int64 // behind the last
-	// last is when a byte came; a store that only accepts and breaks is left in time.
+	at   int64 // offset of the next byte in the object
+	end  int64 // offset after the last byte
+	// last is when a byte last arrived. It bounds retries against a store that accepts requests and then drops them.
 	last time.Time
 }
 
-// newDownload returns nil where a broken answer cannot be resumed.
+// newDownload wraps the body of resp. It returns nil if the response cannot be resumed.
 func (g *Gate) newDownload(ctx context.Context, req *http.Request, resp *http.Response, c *call) *download {
 	etag := resp.Header.Get("Etag")
 	if g.cfg.Patience <= 0 || c.name != "GetObject" || etag == "" || resp.ContentLength <= 0 || c.query.Has("partNumber") {
@@ -50,7 +48,7 @@ func (g *Gate) newDownload(ctx context.Context, req *http.Request, resp *http.Re
 	return d
 }
 
-// contentRange is the first byte of a partial answer.
+// contentRange returns the starting offset of a partial response.
 func contentRange(resp *http.Response) (first int64, ok bool) {
 	var last int64
 	n, err := fmt.Sscanf(resp.Header.Get("Content-Range"), "bytes %d-%d/", &first, &last)
@@ -66,7 +64,7 @@ func (d *download) Read(p []byte) (int, error) {
 		n, err := d.body.Read(p)
 		if n > 0 {
 			d.at, d.last = d.at+int64(n), time.Now()
-			return n, nil // an error comes again, or does not matter
+			return n, nil // an error that matters recurs on the next read
 		}
 		if err == nil {
 			continue
@@ -80,19 +78,19 @@ func (d *download) Read(p []byte) (int, error) {
 	}
 }
 
-// resume asks for what is missing.
-func (d *download) resume(why error) error {
+// resume requests the rest of the object.
+func (d *download) resume(cause error) error {
 	if d.ctx.Err() != nil || time.Since(d.last) > d.g.cfg.Patience {
-		return why
+		return cause
 	}
-	d.g.cfg.Log.Debug("a step's download is resumed", "key", d.c.key, "at", d.at, "error", why)
+	d.g.cfg.Log.Debug("a step's download is resumed", "key", d.c.key, "at", d.at, "error", cause)
 	_ = d.body.Close()
 	timer := time.NewTimer(firstPause)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 	case <-d.ctx.Done():
-		return why
+		return cause
 	}
 	req := d.req.Clone(d.ctx)
 	for _, name := range []string{"If-None-Match", "If-Modified-Since", "If-Unmodified-Since"} {
@@ -102,15 +100,15 @@ func (d *download) resume(why error) error {
 	req.Header.Set("If-Match", d.etag)
 	resp, err := d.g.send(d.ctx, req, &body{}, d.c)
 	if err != nil {
-		return errors.Join(why, err)
+		return errors.Join(cause, err)
 	}
 	d.body = resp.Body
 	first, ok := contentRange(resp)
 	if resp.StatusCode != http.StatusPartialContent || !ok || first != d.at || resp.Header.Get("Etag") != d.etag {
-		return fmt.Errorf("cannot resume a download at byte %d: the store answers %s: %w", d.at, resp.Status, why)
+		return fmt.Errorf("cannot resume a download at byte %d: the store answers %s: %w", d.at, resp.Status, cause)
 	}
 	return nil
 }
 
-// Close ends the answer that is read now.
+// Close closes the current response body.
 func (d *download) Close() error { return d.body.Close() }

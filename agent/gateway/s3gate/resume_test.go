@@ -16,8 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
-// breakingStore breaks off its answers to GETs after so many bytes each, and
-// then is away for a try.
+// breakingStore truncates its GET responses after the given byte counts, and is then unavailable for one request.
 type breakingStore struct {
 	real  *objectstore.S3
 	after []int64
@@ -70,8 +69,7 @@ func (b *cutBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// A download that the store breaks off is whole for the client all the same, but
-// never of two versions of the object.
+// An interrupted download reaches the client complete, and never mixes two versions of the object.
 func TestDownloadsAreResumed(t *testing.T) {
 	t.Parallel()
 	noise := make([]byte, 300_000)
@@ -93,9 +91,9 @@ func TestDownloadsAreResumed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newStage(t)
+			s := newFixture(t)
 			store := &breakingStore{real: s.real, after: tt.after}
-			s.patience = 20 * time.Second
+			s.retryTimeout = 20 * time.Second
 			s.serve(t, store)
 			put := func(data []byte) {
 				if _, err := s.real.Put(t.Context(), prefix+"/big", bytes.NewReader(data), int64(len(data)), objectstore.PutOptions{}); err != nil {
@@ -134,12 +132,12 @@ func TestDownloadsAreResumed(t *testing.T) {
 	}
 }
 
-// An upload that is too large to be kept is sent once; when the store goes away in
-// its middle, the client gets an error that S3 clients repeat, and which says why.
+// An upload that is too large to buffer is sent once. If the store fails during it, the client gets a retryable error
+// that explains why.
 func TestLargeUploadIsTheClientsToRepeat(t *testing.T) {
 	t.Parallel()
 	store := &dyingStore{reads: []int64{2 << 20}}
-	s := &stage{bucket: "bucket", patience: 30 * time.Second, spool: t.TempDir(), most: 1 << 20}
+	s := &fixture{bucket: "bucket", retryTimeout: 30 * time.Second, spool: t.TempDir(), spoolLimit: 1 << 20}
 	s.serve(t, store)
 	text := strings.Repeat("0123456789abcdef", 3<<20/16)
 	put := func() (int, string) {
@@ -152,7 +150,7 @@ func TestLargeUploadIsTheClientsToRepeat(t *testing.T) {
 	if status != http.StatusServiceUnavailable || !strings.Contains(answer, "<Code>ServiceUnavailable</Code>") || !strings.Contains(answer, "Only 1 MiB of") {
 		t.Errorf("the client gets %d %s", status, answer)
 	}
-	if told := s.told(); len(told) != 0 || len(store.bodies) != 0 {
+	if told := s.reportedPuts(); len(told) != 0 || len(store.bodies) != 0 {
 		t.Errorf("told %q, %d objects in the store", told, len(store.bodies))
 	}
 	if status, answer := put(); status != http.StatusOK || len(store.bodies) != 1 || store.bodies[0] != text {

@@ -9,43 +9,42 @@ import (
 	"unicode/utf8"
 )
 
-// operation is one of the few things a step may do. A request is that
-// operation whose method, level and query parameters it has; whatever fits
-// none is denied, so an S3 feature unknown here is denied too.
+// operation is an S3 operation that steps may use. Requests are matched by method, level and query parameters. A
+// request that matches none is denied, which covers S3 features that the gate does not know.
 type operation struct {
-	name   string
-	method string
-	object bool     // on a key, or on the bucket
-	need   []string // query parameters that make it this operation
-	may    []string // those it may have besides
-	writes bool
+	name     string
+	method   string
+	object   bool     // on a key, or on the bucket
+	required []string // required query parameters
+	optional []string // optional query parameters
+	writes   bool
 }
 
 var operations = []operation{
 	{name: "HeadBucket", method: http.MethodHead},
-	{name: "GetBucketLocation", method: http.MethodGet, need: []string{"location"}},
+	{name: "GetBucketLocation", method: http.MethodGet, required: []string{"location"}},
 	{
-		name: "ListObjectsV2", method: http.MethodGet, need: []string{"list-type"},
-		may: []string{"prefix", "delimiter", "start-after", "continuation-token", "max-keys", "encoding-type", "fetch-owner"},
+		name: "ListObjectsV2", method: http.MethodGet, required: []string{"list-type"},
+		optional: []string{"prefix", "delimiter", "start-after", "continuation-token", "max-keys", "encoding-type", "fetch-owner"},
 	},
 	{
 		name: "ListObjects", method: http.MethodGet,
-		may: []string{"prefix", "delimiter", "marker", "max-keys", "encoding-type"},
+		optional: []string{"prefix", "delimiter", "marker", "max-keys", "encoding-type"},
 	},
-	{name: "DeleteObjects", method: http.MethodPost, need: []string{"delete"}, writes: true},
-	{name: "HeadObject", method: http.MethodHead, object: true, may: objectReads},
-	{name: "GetObject", method: http.MethodGet, object: true, may: objectReads},
+	{name: "DeleteObjects", method: http.MethodPost, required: []string{"delete"}, writes: true},
+	{name: "HeadObject", method: http.MethodHead, object: true, optional: objectReads},
+	{name: "GetObject", method: http.MethodGet, object: true, optional: objectReads},
 	{
-		name: "ListParts", method: http.MethodGet, object: true, need: []string{"uploadId"},
-		may: []string{"max-parts", "part-number-marker", "encoding-type"},
+		name: "ListParts", method: http.MethodGet, object: true, required: []string{"uploadId"},
+		optional: []string{"max-parts", "part-number-marker", "encoding-type"},
 	},
-	{name: "GetObjectAcl", method: http.MethodGet, object: true, need: []string{"acl"}},
-	{name: "GetObjectTagging", method: http.MethodGet, object: true, need: []string{"tagging"}},
+	{name: "GetObjectAcl", method: http.MethodGet, object: true, required: []string{"acl"}},
+	{name: "GetObjectTagging", method: http.MethodGet, object: true, required: []string{"tagging"}},
 	{name: "PutObject", method: http.MethodPut, object: true, writes: true},
-	{name: "UploadPart", method: http.MethodPut, object: true, need: []string{"partNumber", "uploadId"}, writes: true},
-	{name: "CreateMultipartUpload", method: http.MethodPost, object: true, need: []string{"uploads"}, writes: true},
-	{name: "CompleteMultipartUpload", method: http.MethodPost, object: true, need: []string{"uploadId"}, writes: true},
-	{name: "AbortMultipartUpload", method: http.MethodDelete, object: true, need: []string{"uploadId"}, writes: true},
+	{name: "UploadPart", method: http.MethodPut, object: true, required: []string{"partNumber", "uploadId"}, writes: true},
+	{name: "CreateMultipartUpload", method: http.MethodPost, object: true, required: []string{"uploads"}, writes: true},
+	{name: "CompleteMultipartUpload", method: http.MethodPost, object: true, required: []string{"uploadId"}, writes: true},
+	{name: "AbortMultipartUpload", method: http.MethodDelete, object: true, required: []string{"uploadId"}, writes: true},
 	{name: "DeleteObject", method: http.MethodDelete, object: true, writes: true},
 }
 
@@ -64,11 +63,11 @@ var fleetObject = regexp.MustCompile(`^(?:(?:status\.json|state\.json|artifacts\
 type call struct {
 	operation
 	bucket, key string
-	query       url.Values // what goes on to the store
-	small       []byte     // the body that does; nil for one that is not small
+	query       url.Values // forwarded to the store
+	small       []byte     // the forwarded body, or nil if it exceeds smallBody
 }
 
-// route decides what a request asks for and whether the caller may.
+// route identifies a request's operation and checks that the grant allows it.
 func route(r *http.Request, query url.Values, g *grant) (*call, error) {
 	bucket, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	if bucket != g.Bucket {
@@ -77,7 +76,7 @@ func route(r *http.Request, query url.Values, g *grant) (*call, error) {
 	c := &call{bucket: bucket, key: key, query: url.Values{}}
 	names := []string{}
 	for name, values := range query {
-		// The first two say nothing that the rest of the request does not.
+		// These parameters are redundant or belong to the signature.
 		if name == "x-id" || strings.HasPrefix(name, "X-Amz-") {
 			continue
 		}
@@ -98,7 +97,7 @@ func route(r *http.Request, query url.Values, g *grant) (*call, error) {
 	if err := checkKey(key); err != nil {
 		return nil, err
 	}
-	if !g.holds(key) {
+	if !g.covers(key) {
 		return nil, denied("This access key reaches only keys below %s/.", g.Prefix)
 	}
 	if c.writes {
@@ -113,21 +112,21 @@ func (op operation) fits(method string, object bool, names []string) bool {
 	if op.method != method || op.object != object {
 		return false
 	}
-	for _, name := range op.need {
+	for _, name := range op.required {
 		if !slices.Contains(names, name) {
 			return false
 		}
 	}
 	for _, name := range names {
-		if !slices.Contains(op.need, name) && !slices.Contains(op.may, name) {
+		if !slices.Contains(op.required, name) && !slices.Contains(op.optional, name) {
 			return false
 		}
 	}
 	return true
 }
 
-// checkList keeps a listing below the prefix. The prefix itself without its
-// slash would list its neighbours: 1-7 is the beginning of 1-70. It gets one.
+// checkList confines a listing to the grant's prefix. It appends a slash to the bare prefix, because 1-7 would also
+// match 1-70.
 func (c *call) checkList(g *grant) error {
 	if c.name != "ListObjects" && c.name != "ListObjectsV2" {
 		return nil
@@ -142,12 +141,12 @@ func (c *call) checkList(g *grant) error {
 	return checkKey(prefix)
 }
 
-// holds says whether a key lies below the prefix.
-func (g *grant) holds(key string) bool {
+// covers reports whether key is under the grant's prefix.
+func (g *grant) covers(key string) bool {
 	return strings.HasPrefix(key, g.Prefix+"/") && len(key) > len(g.Prefix)+1
 }
 
-// name is a key's name below the prefix.
+// name returns key relative to the grant's prefix.
 func (g *grant) name(key string) string { return strings.TrimPrefix(key, g.Prefix+"/") }
 
 func (g *grant) checkFleetObject(key string) error {
@@ -162,7 +161,7 @@ func checkKey(key string) error {
 	if key == "" || len(key) > 1024 || !utf8.ValidString(key) {
 		return invalid("The key must be 1 to 1024 bytes of UTF-8.")
 	}
-	// One slash at the end is a folder's marker, as some clients make them.
+	// Some clients create directory markers, which end in one slash.
 	for part := range strings.SplitSeq(strings.TrimSuffix(key, "/"), "/") {
 		if part == "" || part == "." || part == ".." {
 			return invalid("The key has an empty, . or .. path segment.")

@@ -17,7 +17,7 @@ import (
 //test:suite integration
 func TestS3cmd(t *testing.T) {
 	needs.Program(t, "s3cmd")
-	s := newStage(t)
+	s := newFixture(t)
 	dir := t.TempDir()
 	root := "s3://" + s.bucket + "/" + prefix
 	large := make([]byte, 17<<20)
@@ -48,7 +48,7 @@ func TestS3cmd(t *testing.T) {
 		return out
 	}
 	must("put", "complete", root+"/complete")
-	s.waitTold(t, "one complete")
+	s.waitForPuts(t, "one complete")
 	must("put", "a ü+b", root+"/artifacts/")
 	must("put", "--multipart-chunk-size-mb=5", "large", root+"/artifacts/large")
 	if out := must("ls", root+"/artifacts/"); !strings.Contains(out, root+"/artifacts/large") || !strings.Contains(out, "a ü+b") {

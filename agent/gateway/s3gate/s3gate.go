@@ -1,6 +1,5 @@
-// Package s3gate is the S3 endpoint that steps see. It verifies signatures
-// with credentials that are good for one attempt's prefix, refuses everything
-// outside it, and sends the rest on to the real store under the agent's own.
+// Package s3gate is the S3 endpoint for steps. It verifies signatures against credentials scoped to one attempt's
+// prefix, refuses requests outside it, and forwards the rest to the object store with the agent's credentials.
 package s3gate
 
 import (
@@ -24,25 +23,22 @@ type Upstream interface {
 	Do(ctx context.Context, req *http.Request) (*http.Response, error)
 }
 
-// Config is what a Gate needs.
+// Config configures a Gate.
 type Config struct {
 	Upstream Upstream
-	// Region is what GetBucketLocation answers; default us-east-1. Signatures
-	// are taken for any region.
+	// Region is what GetBucketLocation returns; default us-east-1. Signatures are accepted for any region.
 	Region string
-	// OnPut is told of every object that an attempt has written, by its name
-	// below the attempt's prefix: of one that was put whole before the client has
-	// its answer, of others after. Of the former it gets the content, where a report
-	// may be as long; else that is nil. It must return soon. Nil is allowed.
+	// OnPut, if set, is called for each object that an attempt writes, with the name relative to its prefix. For a
+	// single PUT it runs before the client gets the response, and content is the body if that fits logpath.MaxReport.
+	// For copies and multipart uploads it runs afterwards. In all other cases content is nil. OnPut must not block.
 	OnPut func(attempt, name string, content []byte)
-	// Patience is how long a store that does not answer is asked again. What a
-	// client sends is kept meanwhile. Zero: it is asked once.
+	// Patience is the retry timeout for an unavailable store. Request bodies are buffered for retries. Zero disables
+	// retries.
 	Patience time.Duration
-	// Spool is a folder for bodies that are kept, of which nothing stays; default
-	// the system's for temporary files.
+	// Spool is the directory for buffered bodies, whose files are unlinked immediately. It defaults to os.TempDir.
 	Spool string
-	// SpoolLimit is how much of all bodies of an attempt is kept at once, in bytes. One
-	// that has no room cannot be sent a second time: its client is asked to. Default 1 GiB.
+	// SpoolLimit is the maximum number of bytes buffered for one attempt at a time. The gate cannot retry a body that
+	// does not fit, and asks the client to resend it. The default is 1 GiB.
 	SpoolLimit int64
 	// Log gets one line per failure of the store and per refusal; nil is silent.
 	Log *slog.Logger
@@ -53,7 +49,7 @@ type Config struct {
 // Grant lets one attempt use one prefix.
 type Grant struct {
 	AttemptID string
-	AccessKey string // made for this attempt alone
+	AccessKey string // unique to this attempt
 	SecretKey string
 	Bucket    string
 	Prefix    string // of keys, without slashes at its ends
@@ -69,16 +65,16 @@ type Gate struct {
 	needsMD5 atomic.Bool // the store has refused an upload without a checksum
 }
 
-// grant is a Grant in use; over ends when it is removed.
+// grant is an active Grant. Its lifetime context is canceled when it is removed or replaced.
 type grant struct {
 	Grant
-	over   context.Context
-	revoke context.CancelFunc
-	lists  chan struct{} // one for each list that is read now
-	room   atomic.Int64  // for bodies that are kept
+	lifetime context.Context
+	revoke   context.CancelFunc
+	lists    chan struct{} // semaphore of size maxLists
+	quota    atomic.Int64  // remaining spool bytes
 }
 
-// maxLists is how many lists one attempt may have read at once.
+// maxLists limits an attempt's concurrent DeleteObjects and CompleteMultipartUpload requests.
 const maxLists = 4
 
 // New returns a gate without grants.
@@ -101,9 +97,8 @@ func New(cfg Config) *Gate {
 	return &Gate{cfg: cfg, keys: map[string]*grant{}, attempts: map[string]*grant{}}
 }
 
-// Add lets an attempt in. Adding the same grant again is no error; other keys
-// for the same attempt take the place of its old ones. Another prefix, or a key
-// that another attempt uses, is a ci.Conflict.
+// Add grants an attempt access. It is idempotent, and new keys for the same attempt replace the old ones. It returns
+// ci.Conflict if the bucket or prefix changes, or if another attempt uses the access key.
 func (g *Gate) Add(add Grant) error {
 	switch {
 	case add.AttemptID == "" || add.AccessKey == "" || add.SecretKey == "" || add.Bucket == "":
@@ -126,9 +121,9 @@ func (g *Gate) Add(add Grant) error {
 		old.revoke()
 		delete(g.keys, old.AccessKey)
 	}
-	over, revoke := context.WithCancel(context.Background()) //nolint:forbidigo // a grant lives until Remove, beyond the call that gives it
-	granted := &grant{Grant: add, over: over, revoke: revoke, lists: make(chan struct{}, maxLists)}
-	granted.room.Store(g.cfg.SpoolLimit)
+	lifetime, revoke := context.WithCancel(context.Background()) //nolint:forbidigo // a grant lives until Remove, beyond the call that gives it
+	granted := &grant{Grant: add, lifetime: lifetime, revoke: revoke, lists: make(chan struct{}, maxLists)}
+	granted.quota.Store(g.cfg.SpoolLimit)
 	g.keys[add.AccessKey], g.attempts[add.AttemptID] = granted, granted
 	return nil
 }
@@ -152,7 +147,7 @@ func (g *Gate) lookup(accessKey string) *grant {
 }
 
 const (
-	// Clients send their headers at once; bodies may take as long as they like.
+	// Headers must arrive promptly. Bodies have no timeout.
 	headerTimeout = 30 * time.Second
 	idleTimeout   = 2 * time.Minute
 	maxHeader     = 64 << 10
@@ -175,7 +170,7 @@ func (g *Gate) Serve(ctx context.Context, l net.Listener) error {
 		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopGrace)
 		defer cancel()
 		if err := server.Shutdown(grace); err != nil {
-			_ = server.Close() // cuts what did not end in time
+			_ = server.Close() // aborts the remaining requests
 		}
 	})
 	err := server.Serve(l)

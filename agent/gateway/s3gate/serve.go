@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// A refused upload is read up to here, so that clients which look for an
-	// answer only after the last byte see it instead of a broken connection.
+	// drainLimit is how much of a refused upload is read. Clients that read the response only after sending
+	// everything then see the error instead of a broken connection.
 	drainLimit = 16 << 20
 	drainTime  = 10 * time.Second
 	smallBody  = logpath.MaxReport
-	// An answer to a write is a few hundred bytes; more is not looked at.
+	// maxAnswer limits how much of the response to a write is inspected. It is normally a few hundred bytes.
 	maxAnswer = 64 << 10
 )
 
@@ -31,7 +31,7 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer := asRefusal(err)
 		g.cfg.Log.Debug("refused a step's S3 request", "method", r.Method, "path", r.URL.Path, "code", answer.code, "reason", err)
 		if r.Header.Get("Expect") == "" {
-			// Best effort, as said above: a client may be gone, or stand still.
+			// Best effort (see drainLimit): the client may have disconnected or stalled.
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(drainTime))
 			_, _ = io.CopyN(io.Discard, r.Body, drainLimit)
 		}
@@ -39,7 +39,7 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// serve answers a request, or returns why not before anything is written.
+// serve handles a request. If it returns an error, it has written nothing.
 func (g *Gate) serve(w http.ResponseWriter, r *http.Request) error {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
@@ -62,10 +62,10 @@ func (g *Gate) serve(w http.ResponseWriter, r *http.Request) error {
 		g.writeLocation(w, r)
 		return nil
 	case "GetObjectAcl":
-		// s3cmd asks before it copies, and goes on only after this answer.
+		// s3cmd requests the ACL before a copy, and continues only after this error.
 		return refuse(http.StatusNotImplemented, "NotImplemented", "Objects have no access control lists here.")
 	case "GetObjectTagging":
-		// The AWS command line asks before it copies by parts. A step cannot give tags.
+		// The AWS CLI requests the tags before a multipart copy. Steps cannot set tags.
 		writeXML(w, r, http.StatusOK, []byte(`<Tagging xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><TagSet/></Tagging>`))
 		return nil
 	}
@@ -75,20 +75,20 @@ func (g *Gate) serve(w http.ResponseWriter, r *http.Request) error {
 func (g *Gate) writeLocation(w http.ResponseWriter, r *http.Request) {
 	region := g.cfg.Region
 	if region == "us-east-1" {
-		region = "" // S3 has no name for its first region here
+		region = "" // S3 reports us-east-1 as an empty location
 	}
 	var text bytes.Buffer
-	_ = xml.EscapeText(&text, []byte(region)) // a Buffer takes everything
+	_ = xml.EscapeText(&text, []byte(region)) // writes to a Buffer cannot fail
 	writeXML(w, r, http.StatusOK, []byte(`<LocationConstraint xmlns="http://s3.amazonaws.com/doc/2006-03-01/">`+text.String()+`</LocationConstraint>`))
 }
 
-// forward sends an allowed request to the store and its answer back.
+// forward sends an allowed request to the store and relays the response.
 func (g *Gate) forward(w http.ResponseWriter, r *http.Request, by *caller, c *call) error {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	defer context.AfterFunc(by.over, cancel)()
+	defer context.AfterFunc(by.lifetime, cancel)()
 	if c.name == "CompleteMultipartUpload" || c.name == "DeleteObjects" {
-		// These are read whole, and take many times their length meanwhile.
+		// These bodies are parsed in memory, which takes many times their size.
 		select {
 		case by.lists <- struct{}{}:
 			defer func() { <-by.lists }()
@@ -101,7 +101,7 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, by *caller, c *ca
 		return err
 	}
 	if req.ContentLength > smallBody && g.cfg.Patience > 0 {
-		kept := newReplay(data, req.ContentLength, g.cfg.Spool, &by.room)
+		kept := newReplay(data, req.ContentLength, g.cfg.Spool, &by.quota)
 		defer kept.close()
 		req.GetBody = kept.next
 		if req.Body, err = kept.next(); err != nil {
@@ -115,7 +115,7 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, by *caller, c *ca
 		}
 		return broken
 	}
-	if by.over.Err() != nil {
+	if by.lifetime.Err() != nil {
 		if err == nil {
 			_ = resp.Body.Close()
 		}
@@ -131,15 +131,15 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, by *caller, c *ca
 		resp.Body = d
 	}
 	defer func() { _ = resp.Body.Close() }()
-	g.answer(w, resp, by, c)
+	g.relayResponse(w, resp, by, c)
 	return nil
 }
 
-// answer copies the store's response, and tells of an object that was written.
-func (g *Gate) answer(w http.ResponseWriter, resp *http.Response, by *caller, c *call) {
+// relayResponse copies the store's response to the client, and calls OnPut if an object was written.
+func (g *Gate) relayResponse(w http.ResponseWriter, resp *http.Response, by *caller, c *call) {
 	returnHeaders(w.Header(), resp.Header)
 	if resp.StatusCode == http.StatusOK && c.name == "PutObject" && resp.ContentLength == 0 {
-		// Who has its answer may end at once, and is then asked what it has put.
+		// Call OnPut first: the step may exit as soon as it has the response, and the agent then asks what it wrote.
 		g.cfg.OnPut(by.AttemptID, by.name(c.key), c.small)
 		w.WriteHeader(resp.StatusCode)
 		return
@@ -148,7 +148,7 @@ func (g *Gate) answer(w http.ResponseWriter, resp *http.Response, by *caller, c 
 	wrote := resp.StatusCode == http.StatusOK && (c.name == "PutObject" || c.name == "CompleteMultipartUpload")
 	if !wrote {
 		if _, err := io.Copy(w, resp.Body); err != nil {
-			// Too late for a status: a cut connection is the only honest end.
+			// The status is already sent, so only an aborted connection can signal the failure.
 			panic(http.ErrAbortHandler)
 		}
 		return
@@ -170,19 +170,19 @@ func (g *Gate) answer(w http.ResponseWriter, resp *http.Response, by *caller, c 
 
 // limited keeps the first bytes written to it.
 type limited struct {
-	to   *bytes.Buffer
-	room int
+	to        *bytes.Buffer
+	remaining int
 }
 
 func (l *limited) Write(p []byte) (int, error) {
-	n := min(len(p), l.room)
-	l.room -= n
+	n := min(len(p), l.remaining)
+	l.remaining -= n
 	l.to.Write(p[:n])
 	return len(p), nil
 }
 
-// newRequest spells a call anew, so that nothing of the client's own spelling
-// reaches the store.
+// newRequest builds the upstream request from the validated call, so that none of the client's encoding reaches the
+// store.
 func newRequest(ctx context.Context, r *http.Request, by *caller, c *call) (*http.Request, *body, error) {
 	header, err := forwardHeaders(r, c, by.grant)
 	if err != nil {
@@ -225,9 +225,8 @@ func newRequest(ctx context.Context, r *http.Request, by *caller, c *call) (*htt
 	return req.WithContext(ctx), data, nil
 }
 
-// setBody streams a body, but a small one is read first, and returned: then one that
-// does not hold never reaches the store, and a connection that the store has just
-// closed costs a retry instead of an error.
+// setBody streams a large body, but buffers and returns a small one. An invalid small body thus never reaches the
+// store, and a connection that the store has just closed causes a retry instead of an error.
 func setBody(req *http.Request, data *body, length int64) ([]byte, error) {
 	if length > smallBody {
 		req.Body = io.NopCloser(data)

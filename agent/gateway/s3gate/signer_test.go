@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// signer signs as a client does, written apart from what it tests.
+// signer signs as a client does, independently of the code under test.
 type signer struct {
 	access, secret string
 	now            time.Time
@@ -86,7 +86,7 @@ func (s signer) presign(r *http.Request, expires string) {
 	r.URL.RawQuery += "&X-Amz-Signature=" + s.signature(s.canonical(r, []string{"host"}, "UNSIGNED-PAYLOAD"))
 }
 
-// chunked writes a body in signed chunks behind the seed signature.
+// chunked writes a body in signed chunks after the seed signature.
 func (s signer) chunked(w io.Writer, seed string, pieces ...string) error {
 	for _, piece := range append(pieces, "") {
 		text := "AWS4-HMAC-SHA256-PAYLOAD\n" + s.stamp() + "\n" + s.scope() + "\n" + seed + "\n" + hashOf("") + "\n" + hashOf(piece)

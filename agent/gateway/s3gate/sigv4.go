@@ -31,7 +31,7 @@ func hexHash(data []byte) string {
 	return hexOf(sum[:])
 }
 
-// scope is the part of a credential behind the access key.
+// scope is the part of a credential after the access key.
 type scope struct{ date, region, service string }
 
 func (s scope) String() string { return s.date + "/" + s.region + "/" + s.service + "/aws4_request" }
@@ -49,7 +49,7 @@ func stringToSign(when string, sc scope, canonical string) string {
 	return algorithm + "\n" + when + "\n" + sc.String() + "\n" + hexHash([]byte(canonical))
 }
 
-// canonicalRequest spells a request the way its client did to sign it.
+// canonicalRequest returns the SigV4 canonical form of a request.
 func canonicalRequest(r *http.Request, path string, query url.Values, signed []string, payload string) string {
 	var b strings.Builder
 	b.WriteString(r.Method + "\n" + path + "\n" + canonicalQuery(query) + "\n")
@@ -78,7 +78,7 @@ func headerValue(r *http.Request, name string) string {
 	return strings.Join(values, ",")
 }
 
-// canonicalQuery spells a query in S3's encoding, without its signature.
+// canonicalQuery returns a query in S3's encoding, without its signature.
 func canonicalQuery(query url.Values) string {
 	var pairs []string
 	for name, values := range query {
@@ -93,7 +93,7 @@ func canonicalQuery(query url.Values) string {
 	return strings.Join(pairs, "&")
 }
 
-// escape encodes all but unreserved characters, and the slash if it may stay.
+// escape percent-encodes all but unreserved characters. It keeps slashes if slash is true.
 func escape(s string, slash bool) string {
 	const upper = "0123456789ABCDEF"
 	var b strings.Builder

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// The examples of the S3 manual, which every client library was made after.
+// The examples of the S3 manual, which every client library follows.
 const (
 	exampleKey    = "AKIAIOSFODNN7EXAMPLE"
 	exampleSecret = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"
@@ -103,8 +103,7 @@ func trailedOf(body string) *http.Request {
 		"106e2a8a18243abcf37539882f36619c00e2dfc72633413f02d3b74544bfeb8e", body, "x-amz-trailer", "x-amz-checksum-crc32c")
 }
 
-// decode returns what a store would have got, and the error that would have
-// kept it from being an object.
+// decode returns the bytes that a store would receive, and the error that would abort the upload.
 func decode(t *testing.T, r *http.Request) (string, error) {
 	t.Helper()
 	by, err := exampleGate(t).authenticate(r, r.URL.Query())

@@ -8,14 +8,14 @@ import (
 	"testing"
 )
 
-// However many bodies an attempt sends at once, it takes only so much of the host's disk.
-func TestBodiesOfAnAttemptShareTheirRoom(t *testing.T) {
+// An attempt's concurrent uploads share one disk quota.
+func TestBodiesOfAnAttemptShareTheSpoolLimit(t *testing.T) {
 	t.Parallel()
 	const size = 3 * keepInMemory
-	var room atomic.Int64
-	room.Store(size + size/2)
+	var quota atomic.Int64
+	quota.Store(size + size/2)
 	send := func() *replay {
-		r := newReplay(strings.NewReader(strings.Repeat("x", size)), size, t.TempDir(), &room)
+		r := newReplay(strings.NewReader(strings.Repeat("x", size)), size, t.TempDir(), &quota)
 		t.Cleanup(r.close)
 		body, err := r.next()
 		if err != nil {
