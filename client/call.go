@@ -25,28 +25,27 @@ const (
 	firstPause, lastPause = 100 * time.Millisecond, 2 * time.Second
 	// jitter keeps clients from retrying at the same time.
 	jitter = 0.5
-	// callTimeout is how long one member may take for a call, beyond what the call
-	// itself asks it to wait.
+	// callTimeout is the timeout of a call to one member. A long poll gets its wait time plus pollGrace instead.
 	callTimeout = 30 * time.Second
 	pollGrace   = 5 * time.Second
-	// firstLimit is how long the first member has, where another may be asked the
-	// same: one that hangs, or that the network has swallowed, says nothing.
+	// firstLimit is the timeout of the first try if the call can be retried on another member. A hung or partitioned
+	// member returns no error.
 	firstLimit = time.Second
 )
 
-type patientKey struct{}
+type retryForeverKey struct{}
 
-// Patiently returns a context whose calls wait for as long as it lasts when no
-// member answers. away, unless nil, is told once for each call that has to wait.
+// Patiently returns a context whose calls retry until it ends while no member is available. If away is not nil, it is
+// called once for each call that has to wait.
 func Patiently(ctx context.Context, away func(error)) context.Context {
 	if away == nil {
 		away = func(error) {}
 	}
-	return context.WithValue(ctx, patientKey{}, away)
+	return context.WithValue(ctx, retryForeverKey{}, away)
 }
 
-// seen is the newest state that the client has read, <epoch>.<index>: members
-// wait until they have it before they answer.
+// seen is the newest state that the client has read, as <epoch>.<index>. Members catch up to it before they respond,
+// which makes reads monotonic.
 type seen struct {
 	mu           sync.Mutex
 	epoch, index uint64
@@ -67,7 +66,7 @@ func (s *seen) text() string {
 	return strconv.FormatUint(s.epoch, 10) + "." + strconv.FormatUint(s.index, 10)
 }
 
-func (s *seen) saw(text string) {
+func (s *seen) observe(text string) {
 	e, i, ok := strings.Cut(text, ".")
 	epoch, err := strconv.ParseUint(e, 10, 64)
 	index, ierr := strconv.ParseUint(i, 10, 64)
@@ -81,48 +80,47 @@ func (s *seen) saw(text string) {
 	}
 }
 
-// calls is what every call goes through: token, what was seen, and the next
-// member when one is away.
-type calls struct{ c *Client }
+// interceptor adds the token and the last seen index to every call, and fails unary calls over to other members.
+type interceptor struct{ c *Client }
 
 // WrapUnary implements connect.Interceptor.
-func (i calls) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+func (i interceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
-		undo := giveKey(req.Any())
+		undo := setIdempotencyKey(req.Any())
 		defer undo()
-		return i.c.repeat(ctx, req, i.c.sender(req.Any(), next))
+		return i.c.callWithRetry(ctx, req, i.c.sender(req.Any(), next))
 	}
 }
 
 // WrapStreamingClient implements connect.Interceptor.
-func (i calls) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+func (i interceptor) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
 	return func(ctx context.Context, spec connect.Spec) connect.StreamingClientConn {
 		conn := next(ctx, spec)
-		i.c.sign(conn.RequestHeader())
+		i.c.setHeaders(conn.RequestHeader())
 		return conn
 	}
 }
 
-// WrapStreamingHandler implements connect.Interceptor; handlers are not its matter.
-func (calls) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+// WrapStreamingHandler implements connect.Interceptor; it leaves handlers unchanged.
+func (interceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return next
 }
 
-func (c *Client) sign(h interface{ Set(key, value string) }) {
+func (c *Client) setHeaders(h interface{ Set(key, value string) }) {
 	if c.cfg.Token != "" {
 		h.Set("Authorization", "Bearer "+c.cfg.Token)
 	}
 	if s := c.seen.text(); s != "" {
 		h.Set(headerSeen, s)
 	} else {
-		// Of two programs that run one after the other the second sees what the first saw.
+		// A new client asks for current state, so that it sees everything that an earlier process saw.
 		h.Set(headerFresh, "true")
 	}
 }
 
-// repeat makes a call, on one member after the other if need be.
-func (c *Client) repeat(ctx context.Context, req connect.AnyRequest, next connect.UnaryFunc) (connect.AnyResponse, error) {
-	away, patient := ctx.Value(patientKey{}).(func(error))
+// callWithRetry sends a call, and fails over to other members as long as that is safe.
+func (c *Client) callWithRetry(ctx context.Context, req connect.AnyRequest, next connect.UnaryFunc) (connect.AnyResponse, error) {
+	away, retryForever := ctx.Value(retryForeverKey{}).(func(error))
 	safe := repeatable(req)
 	method := rpc.Lookup(req.Spec().Procedure)
 	begun := time.Now()
@@ -132,45 +130,45 @@ func (c *Client) repeat(ctx context.Context, req connect.AnyRequest, next connec
 		if tried == 1 && safe && !method.Slow && len(c.members.list()) > 1 {
 			limit = firstLimit
 		}
-		res, err := c.once(context.WithValue(ctx, memberKey{}, server), limit, req, next)
+		res, err := c.callOnce(context.WithValue(ctx, memberKey{}, server), limit, req, next)
 		if err == nil {
-			c.members.good(server)
+			c.members.succeed(server)
 			return res, nil
 		}
 		if old := tooOld(server, req.Spec().Procedure, err); old != nil {
 			return nil, old
 		}
-		ours := fromServer(c.cfg.Origin, server, err)
-		unreached := refused(err)
-		if late(ctx, ours) {
+		converted := fromServer(c.cfg.Origin, server, err)
+		unreached := dialFailed(err)
+		if contextDone(ctx, converted) {
 			return nil, ctx.Err()
 		}
-		// It was refused for its caller's haste alone, with nothing done.
-		if wait := wire.RetryAfter(err); wait > 0 && (patient || time.Since(begun)+wait <= c.cfg.Patience) {
+		// A rate-limited call had no effect, so it is always safe to retry.
+		if wait := wire.RetryAfter(err); wait > 0 && (retryForever || time.Since(begun)+wait <= c.cfg.Patience) {
 			if !retry.Pause(ctx, retry.Jitter(wait, jitter)) {
 				return nil, ctx.Err()
 			}
 			tried--
 			continue
 		}
-		if ci.KindOf(ours) == ci.Canceled { // not by the caller, so by the time that a member has
-			ours = ci.Errorf(ci.Unavailable, "the server at %s does not answer in time: %w", server, err)
+		if ci.KindOf(converted) == ci.Canceled { // the per-member timeout expired, not the caller's context
+			converted = ci.Errorf(ci.Unavailable, "the server at %s does not answer in time: %w", server, err)
 		}
 		mayRepeat := safe || unreached
 		agentFailed := method.WaitsForAgent && connect.IsWireError(err)
-		if ci.KindOf(ours) != ci.Unavailable || !mayRepeat || agentFailed {
-			return nil, ours
+		if ci.KindOf(converted) != ci.Unavailable || !mayRepeat || agentFailed {
+			return nil, converted
 		}
 		c.members.fail(server)
 		known := len(c.members.list())
 		if tried%known != 0 {
-			continue // the next one first
+			continue // try every member before backing off
 		}
-		if !patient && (known == 1 && unreached || time.Since(begun) > c.cfg.Patience) {
-			return nil, ours
+		if !retryForever && (known == 1 && unreached || time.Since(begun) > c.cfg.Patience) {
+			return nil, converted
 		}
-		if patient && tried == known {
-			away(ours)
+		if retryForever && tried == known {
+			away(converted)
 		}
 		if !retry.Pause(ctx, delays.Next()) {
 			return nil, ctx.Err()
@@ -178,9 +176,9 @@ func (c *Client) repeat(ctx context.Context, req connect.AnyRequest, next connec
 	}
 }
 
-// late reports whether the caller's time is over. A member knows the deadline too,
-// and may have ended the call a moment before it is over here.
-func late(ctx context.Context, err error) bool {
+// contextDone reports whether the caller's context has ended. The member knows the deadline too and may cancel the
+// call slightly early, so contextDone then waits for the local deadline.
+func contextDone(ctx context.Context, err error) bool {
 	end, limited := ctx.Deadline()
 	if limited && time.Until(end) < time.Second && ci.KindOf(err) == ci.Canceled {
 		<-ctx.Done()
@@ -188,9 +186,9 @@ func late(ctx context.Context, err error) bool {
 	return ctx.Err() != nil
 }
 
-// once makes a call on the member that ctx names, which has so much time for it
-// beyond what the call asks it to wait.
-func (c *Client) once(ctx context.Context, limit time.Duration, req connect.AnyRequest, next connect.UnaryFunc) (connect.AnyResponse, error) {
+// callOnce sends a call to the member that ctx names. The timeout is limit, or the wait time plus pollGrace for a
+// long poll. Calls that wait for an agent have none.
+func (c *Client) callOnce(ctx context.Context, limit time.Duration, req connect.AnyRequest, next connect.UnaryFunc) (connect.AnyResponse, error) {
 	if !rpc.Lookup(req.Spec().Procedure).WaitsForAgent {
 		if w, ok := req.Any().(interface{ GetWaitSeconds() float64 }); ok && (w.GetWaitSeconds() > 0 || limit > pollGrace) {
 			limit = time.Duration(w.GetWaitSeconds()*float64(time.Second)) + pollGrace
@@ -199,20 +197,20 @@ func (c *Client) once(ctx context.Context, limit time.Duration, req connect.AnyR
 		ctx, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
-	c.sign(req.Header())
+	c.setHeaders(req.Header())
 	res, err := next(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	c.seen.saw(res.Header().Get(headerIndex))
+	c.seen.observe(res.Header().Get(headerIndex))
 	return res, nil
 }
 
 const keyField protoreflect.Name = "idempotency_key"
 
-// giveKey gives a message that may have an idempotency key one, until undo: the
-// next call with the same message is another one.
-func giveKey(msg any) (undo func()) {
+// setIdempotencyKey fills in the message's idempotency key if it is empty. undo clears it, so that reusing the
+// message makes a distinct call.
+func setIdempotencyKey(msg any) (undo func()) {
 	m, field := keyOf(msg)
 	if field == nil || m.Get(field).String() != "" {
 		return func() {}
@@ -230,7 +228,7 @@ func keyOf(msg any) (protoreflect.Message, protoreflect.FieldDescriptor) {
 	return m, m.Descriptor().Fields().ByName(keyField)
 }
 
-// repeatable reports whether a call does the same when it is made again.
+// repeatable reports whether a call is idempotent.
 func repeatable(req connect.AnyRequest) bool {
 	if req.Spec().IdempotencyLevel != connect.IdempotencyUnknown {
 		return true
@@ -239,27 +237,27 @@ func repeatable(req connect.AnyRequest) bool {
 	return field != nil && m.Get(field).String() != ""
 }
 
-// refused reports whether nobody can have got the call.
-func refused(err error) bool {
+// dialFailed reports whether no connection was established, so that no server can have received the call.
+func dialFailed(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial"
 }
 
-// fromServer turns what came back into an error that the caller knows.
+// fromServer converts an RPC or transport error to a *ci.Error.
 func fromServer(origin, server string, err error) error {
 	out := wire.FromConnect(err)
-	var distrust *tls.CertificateVerificationError
-	if errors.As(err, &distrust) {
-		return ci.Errorf(ci.Unauthenticated, "cannot trust the server at %s: %w; name the file with the cluster's CA certificate", server, distrust)
+	var certErr *tls.CertificateVerificationError
+	if errors.As(err, &certErr) {
+		return ci.Errorf(ci.Unauthenticated, "cannot trust the server at %s: %w; name the file with the cluster's CA certificate", server, certErr)
 	}
 	if origin != "" {
 		server += " (from " + origin + ")"
 	}
-	if refused(err) {
+	if dialFailed(err) {
 		return ci.Errorf(ci.Unavailable, "no server answers at %s: %w", server, out)
 	}
 	if kind := ci.KindOf(out); kind != ci.Canceled && !connect.IsWireError(err) {
-		// Another service, or another of the coordinator's ports, or it broke off.
+		// The URL names another service or the wrong coordinator port, or the connection broke.
 		return ci.Errorf(kind, "the server at %s is not a Slipway API, or closed the connection: %w", server, out)
 	}
 	return out

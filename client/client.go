@@ -18,28 +18,26 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Config says which cluster a Client speaks to, and as whom.
+// Config holds a Client's servers and credentials.
 type Config struct {
 	// Servers are URLs of members, http://HOST:PORT or https://HOST:PORT, of which
 	// one must be up. The first is asked first.
 	Servers []string
 	Token   string
-	// CAFile holds the certificates in PEM of who vouches for the members' own;
-	// empty: the system's.
+	// CAFile is a PEM file of CA certificates used to verify the members. If empty, the system's are used.
 	CAFile string
-	// OnlyServers keeps the client to Servers: it does not go to members that it
-	// learns of, where they cannot be reached from here.
+	// OnlyServers restricts the client to Servers. Set it if the members' advertised URLs are unreachable.
 	OnlyServers bool
-	// Members are more of them that are known from earlier, see [Client.Members].
+	// Members are additional URLs that an earlier client discovered; see [Client.Members].
 	Members []string
 	// Origin says where Servers come from, for the text of errors; may be empty.
 	Origin string
-	// Patience is how long a call goes on when no member answers as it should;
-	// default 5 s. A single server that nobody listens at ends a call at once.
+	// Patience is the retry timeout of a call while no member is available. The default is 5 s. If only one server is
+	// known and it cannot be dialed, the call fails immediately.
 	Patience time.Duration
 }
 
-// Client speaks to one cluster.
+// Client calls the API of one cluster.
 type Client struct {
 	cfg       Config
 	transport *http.Transport
@@ -51,8 +49,8 @@ type Client struct {
 }
 
 const (
-	defaultPatience = 5 * time.Second
-	maxResponse     = 64 << 20
+	defaultRetryTimeout = 5 * time.Second
+	maxResponse         = 64 << 20
 	// memberURL is a placeholder, which router replaces.
 	memberURL = "http://member"
 )
@@ -74,7 +72,7 @@ func New(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	if cfg.Patience <= 0 {
-		cfg.Patience = defaultPatience
+		cfg.Patience = defaultRetryTimeout
 	}
 	c := &Client{cfg: cfg, members: newMembers(cfg.Servers)}
 	c.transport = &http.Transport{
@@ -84,7 +82,7 @@ func New(cfg Config) (*Client, error) {
 		TLSHandshakeTimeout: 3 * time.Second,
 		ForceAttemptHTTP2:   true,
 		IdleConnTimeout:     90 * time.Second,
-		// A second connection to a member is one more that may break.
+		// Keep few idle connections, because each one can go stale.
 		MaxIdleConnsPerHost: 4,
 		HTTP2:               &http.HTTP2Config{SendPingTimeout: 2 * time.Second, PingTimeout: 2 * time.Second},
 	}
@@ -95,9 +93,8 @@ func New(cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// dial makes a connection. A member that vanished without a word is noticed within
-// five seconds, also where nothing is to be sent; one that does not take the
-// connection within a second stands back for another.
+// dial connects to a member. Keep-alives detect a dead member within five seconds, even on an idle connection. If
+// other members are known, the dial times out after one second.
 func (c *Client) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	d := net.Dialer{
 		Timeout:         3 * time.Second,
@@ -109,35 +106,34 @@ func (c *Client) dial(ctx context.Context, network, addr string) (net.Conn, erro
 	return d.DialContext(ctx, network, addr)
 }
 
-// Close gives back idle connections. Calls under way go on.
+// Close closes idle connections. Calls in progress continue.
 func (c *Client) Close() { c.transport.CloseIdleConnections() }
 
 // Members returns the URLs of all members that the client knows, those of its
 // Config first.
 func (c *Client) Members() []string { return c.members.list() }
 
-// Runs returns the calls of RunService, with all that a Client does for its own.
+// Runs returns a RunService client with c's authentication, retries and failover.
 func (c *Client) Runs() slipwayv1connect.RunServiceClient { return c.runs }
 
-// Admin returns the calls of AdminService, as Runs does.
+// Admin is like Runs, for AdminService.
 func (c *Client) Admin() slipwayv1connect.AdminServiceClient { return c.admin }
 
-// Service makes a generated client of any other service, to go to the members as
-// c does. A call whose message has an empty idempotency_key is given one for the
-// time of the call.
+// Service returns a generated client for any service, with c's authentication, retries and failover. An empty
+// idempotency_key is filled in for the duration of each call.
 func Service[T any](c *Client, make func(connect.HTTPClient, string, ...connect.ClientOption) T) T {
 	opts := []connect.ClientOption{
-		connect.WithInterceptors(calls{c}),
+		connect.WithInterceptors(interceptor{c}),
 		connect.WithReadMaxBytes(maxResponse),
 	}
 	if c.members.local() {
-		// Packing costs more than it saves where nothing crosses a wire.
+		// Compression costs more than it saves on loopback.
 		opts = append(opts, connect.WithAcceptCompression("gzip", nil, nil))
 	}
 	return make(router{c}, memberURL, opts...)
 }
 
-// CheckURL refuses what is no server's URL.
+// CheckURL returns an error unless server is an HTTP or HTTPS URL with a host.
 func CheckURL(server string) error {
 	u, err := url.Parse(server)
 	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {

@@ -26,8 +26,7 @@ import (
 
 func TestMain(m *testing.M) { needs.NoLeaks(m) }
 
-// member is a server under test. Each call is told to heard, and answered by the
-// function of its method, if there is one.
+// member is a fake server. It records each call, and answers it with the method's function if that is set.
 type member struct {
 	slipwayv1connect.UnimplementedRunServiceHandler
 	slipwayv1connect.UnimplementedAdminServiceHandler
@@ -44,7 +43,7 @@ type member struct {
 	mu      sync.Mutex
 	headers []http.Header
 	index   string // for Slipway-Index
-	lose    bool   // the answer of the next call that changes something
+	lose    bool   // drop the response to the next write
 }
 
 func newMember(t *testing.T) *member {
@@ -111,8 +110,8 @@ func (m *member) calls() int {
 	return len(m.headers)
 }
 
-// nobody is the URL of a server that is not there.
-func nobody(t *testing.T) string {
+// deadURL returns a URL at which nothing listens.
+func deadURL(t *testing.T) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -143,7 +142,7 @@ func TestReadsGoToTheNextMember(t *testing.T) {
 		return nil, ci.Errorf(ci.Unavailable, "the cluster has no leader")
 	}
 	good.get = passed
-	c := newClient(t, nobody(t), leaderless.URL, good.URL)
+	c := newClient(t, deadURL(t), leaderless.URL, good.URL)
 	for range 3 {
 		if r, err := c.Get(t.Context(), "r1"); err != nil || r.GetState() != "passed" {
 			t.Fatalf("got %v, %v", r, err)
@@ -157,19 +156,19 @@ func TestReadsGoToTheNextMember(t *testing.T) {
 	}
 }
 
-// What a server means is not asked again.
+// A definite error from the server is not retried.
 func TestRefusalsStand(t *testing.T) {
 	t.Parallel()
 	m := newMember(t)
 	m.get = func(*pb.GetRunRequest) (*pb.GetRunResponse, error) {
 		return nil, ci.Errorf(ci.NotFound, "there is no run")
 	}
-	_, err := newClient(t, m.URL, nobody(t)).Get(t.Context(), "r1")
+	_, err := newClient(t, m.URL, deadURL(t)).Get(t.Context(), "r1")
 	if ci.KindOf(err) != ci.NotFound || m.calls() != 1 {
 		t.Errorf("%d calls: %v", m.calls(), err)
 	}
 	// A single server that is down is not waited for: the context would expire first.
-	down := newClient(t, nobody(t))
+	down := newClient(t, deadURL(t))
 	down.cfg.Patience = time.Hour
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -181,7 +180,7 @@ func TestRefusalsStand(t *testing.T) {
 	}
 }
 
-// A write whose answer was lost is made again under the same key.
+// A write whose response was lost is retried with the same key.
 func TestWritesAreRepeatedUnderTheirKey(t *testing.T) {
 	t.Parallel()
 	var mu sync.Mutex
@@ -226,14 +225,14 @@ func TestSlowReadsGetTheFullTimeout(t *testing.T) {
 	}
 	server := httptest.NewServer(connect.NewUnaryHandlerSimple(slipwayv1connect.ClusterServiceGetClusterProcedure, handler))
 	t.Cleanup(server.Close)
-	cluster := Service(newClient(t, server.URL, nobody(t)), slipwayv1connect.NewClusterServiceClient)
+	cluster := Service(newClient(t, server.URL, deadURL(t)), slipwayv1connect.NewClusterServiceClient)
 	_, err := cluster.GetCluster(t.Context(), &pb.GetClusterRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-// A member that hangs costs a second, not the caller's patience.
+// A member that hangs costs a second, not the caller's entire retry timeout.
 func TestAMemberThatHangs(t *testing.T) {
 	t.Parallel()
 	a, b := newMember(t), newMember(t)
@@ -254,12 +253,12 @@ func TestAMemberThatHangs(t *testing.T) {
 	}
 }
 
-// A write without a key is made again only where nobody can have got it.
+// A write without a key is retried only if no server can have received it.
 func TestWritesWithoutAKey(t *testing.T) {
 	t.Parallel()
 	a, b := newMember(t), newMember(t)
 	a.lose = true
-	_, err := newClient(t, nobody(t), a.URL, b.URL).Runs().CreateUpload(t.Context(), &pb.CreateUploadRequest{})
+	_, err := newClient(t, deadURL(t), a.URL, b.URL).Runs().CreateUpload(t.Context(), &pb.CreateUploadRequest{})
 	// The first refused; which of the others was next, and whether it lost the answer, is chance.
 	if got := a.calls() + b.calls(); got != 1 || err == nil {
 		t.Errorf("%d calls: %v", got, err)
@@ -294,7 +293,7 @@ func TestWhatWasSeenTravels(t *testing.T) {
 	}
 	s := &seen{}
 	for _, step := range [][2]string{{"", ""}, {"x", ""}, {"1.5", "1.5"}, {"1.3", "1.5"}, {"2.1", "2.1"}, {"1.9", "2.1"}} {
-		if s.saw(step[0]); s.text() != step[1] {
+		if s.observe(step[0]); s.text() != step[1] {
 			t.Errorf("after %q: %q", step[0], s.text())
 		}
 	}
@@ -340,8 +339,8 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 }
 
-// A server whose certificate nobody vouches for is no server that is away.
-// Whoever has the wrong port is told which one, and not just "404 Not Found".
+// An untrusted certificate does not count as an unavailable server. The error for a wrong port names the address
+// instead of only "404 Not Found".
 func TestAnotherService(t *testing.T) {
 	t.Parallel()
 	other := httptest.NewServer(http.NotFoundHandler())
@@ -374,7 +373,7 @@ func TestCAFile(t *testing.T) {
 	}
 }
 
-// Who is patient is told once, and waits.
+// With Patiently, a call notifies the caller once and keeps retrying.
 func TestPatience(t *testing.T) {
 	t.Parallel()
 	m := newMember(t)
@@ -385,24 +384,23 @@ func TestPatience(t *testing.T) {
 		}
 		return passed(r)
 	}
-	told := 0
+	notified := 0
 	ctx := Patiently(t.Context(), func(err error) {
-		if told++; ci.KindOf(err) != ci.Unavailable {
+		if notified++; ci.KindOf(err) != ci.Unavailable {
 			t.Errorf("told %v", err)
 		}
 	})
-	if _, err := newClient(t, m.URL).Get(ctx, "r1"); err != nil || told != 1 {
-		t.Errorf("told %d times: %v", told, err)
+	if _, err := newClient(t, m.URL).Get(ctx, "r1"); err != nil || notified != 1 {
+		t.Errorf("told %d times: %v", notified, err)
 	}
 	short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()
-	if _, err := newClient(t, nobody(t)).Get(short, "r1"); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := newClient(t, deadURL(t)).Get(short, "r1"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("the end of the context: %v", err)
 	}
 }
 
-// Who calls too fast is held back and gets its answer, also of a call that must not be
-// made twice: nothing had been done.
+// A rate-limited call waits and succeeds. That includes non-idempotent calls, because the refused try had no effect.
 func TestRefusedForHaste(t *testing.T) {
 	t.Parallel()
 	m := newMember(t)

@@ -16,55 +16,53 @@ import (
 
 const (
 	keepAlive = 2 * time.Second
-	// silence is how long a stream may say nothing before it counts as dead.
-	silence = 7 * time.Second
-	// streamFirstPause is shorter than that of calls: whoever watches waits for it.
+	// idleTimeout is how long a stream may be silent before it counts as dead.
+	idleTimeout = 7 * time.Second
+	// streamFirstPause is shorter than firstPause, because it delays a watcher's events.
 	streamFirstPause = 50 * time.Millisecond
 )
 
-// EventsOptions say which events are wanted, and from where on.
+// EventsOptions selects events and the position to start from.
 type EventsOptions struct {
-	From   string   // cursor to go on behind; empty is now, "0" before the oldest that is kept
-	Run    string   // only of this run: id, or a unique beginning or end of it
+	From   string   // cursor to resume after; empty means now, and "0" the oldest retained event
+	Run    string   // only of this run: id, or a unique prefix or suffix of it
 	Tenant string   // only of this tenant
 	Kinds  []string // only these: a kind like run.finished, or a noun like run
 	// Service and Environment select the events of hosted services.
 	Service, Environment string
-	// At, unless nil, is called with the cursor to go on from behind each message,
-	// also where it held no event: keep it to resume after a restart.
+	// At, if set, is called with the cursor after each message, even one without events. Save it to resume after a
+	// restart.
 	At func(cursor string) error
-	// Away, unless nil, is told each time that the stream broke and no member could
-	// be reached at once.
+	// Away, if set, is called once per outage, when the stream has broken and every member is unavailable.
 	Away func(error)
 }
 
-// GoneError says that the events behind a cursor are not kept any more. Begin
-// again with From "0" or "", and read anew what is followed.
+// GoneError reports that the events after a cursor are no longer retained. Restart with From "0" or "", and reload
+// any state derived from events.
 type GoneError struct {
 	Cursor string
 	err    error
 }
 
-// Error says which is the oldest that is kept.
+// Error returns the server's message, which names the oldest retained event.
 func (e *GoneError) Error() string { return e.err.Error() }
 
 // Unwrap returns the server's error.
 func (e *GoneError) Unwrap() error { return e.err }
 
-// Events calls emit with each event, in order, none missed and none repeated,
-// until ctx ends or emit returns an error, which it then returns. It goes on
-// behind the last event when its member is lost, for as long as ctx lasts.
+// Events calls emit with each event, in order, none missed and none repeated, until ctx ends or emit returns an
+// error, which it then returns. It resumes after the last event when its member is lost, for as long as ctx lasts.
 func (c *Client) Events(ctx context.Context, opt EventsOptions, emit func(*Event) error) error {
 	c.learn(ctx)
 	delays := retry.Backoff{Initial: streamFirstPause, Max: lastPause, Jitter: jitter}
-	tried, told := 0, false
+	tried, notified := 0, false
 	for {
 		server := c.members.pick()
-		heard, err := c.stream(context.WithValue(ctx, memberKey{}, server), &opt, emit)
-		var mine *callbackError
+		received, err := c.stream(context.WithValue(ctx, memberKey{}, server), &opt, emit)
+		var callback *callbackError
 		switch {
-		case errors.As(err, &mine):
-			return mine.err
+		case errors.As(err, &callback):
+			return callback.err
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case connect.CodeOf(err) == connect.CodeOutOfRange:
@@ -76,21 +74,21 @@ func (c *Client) Events(ctx context.Context, opt EventsOptions, emit func(*Event
 			}
 			continue
 		}
-		ours := fromServer(c.cfg.Origin, server, err)
-		if !passing(err, ours) {
-			return ours
+		converted := fromServer(c.cfg.Origin, server, err)
+		if !isTransient(err, converted) {
+			return converted
 		}
 		c.members.fail(server)
-		if heard {
+		if received {
 			delays.Reset()
-			tried, told = 0, false
+			tried, notified = 0, false
 		}
 		if tried++; tried%len(c.members.list()) != 0 {
 			continue
 		}
-		if opt.Away != nil && !told {
-			opt.Away(ours)
-			told = true
+		if opt.Away != nil && !notified {
+			opt.Away(converted)
+			notified = true
 		}
 		if !retry.Pause(ctx, delays.Next()) {
 			return ctx.Err()
@@ -98,15 +96,14 @@ func (c *Client) Events(ctx context.Context, opt EventsOptions, emit func(*Event
 	}
 }
 
-// passing reports whether another try may go better.
-func passing(err, ours error) bool {
-	switch ci.KindOf(ours) {
-	case ci.Unavailable, ci.Canceled: // Canceled by silence, not by the caller
+// isTransient reports whether a retry may succeed.
+func isTransient(err, converted error) bool {
+	switch ci.KindOf(converted) {
+	case ci.Unavailable, ci.Canceled: // canceled by idleTimeout, not by the caller
 		return true
 	default:
-		// A stream whose connection breaks ends in many ways; what a server said is
-		// meant.
-		return !connect.IsWireError(err) && ci.KindOf(ours) == ci.Internal
+		// A broken connection causes many different errors. Only those that the server sent are final.
+		return !connect.IsWireError(err) && ci.KindOf(converted) == ci.Internal
 	}
 }
 
@@ -115,12 +112,11 @@ type callbackError struct{ err error }
 
 func (e *callbackError) Error() string { return e.err.Error() }
 
-// stream is one stream of events; opt.From moves on with it. heard reports
-// whether anything came.
-func (c *Client) stream(ctx context.Context, opt *EventsOptions, emit func(*Event) error) (heard bool, err error) {
+// stream reads one event stream and advances opt.From. received reports whether any message arrived.
+func (c *Client) stream(ctx context.Context, opt *EventsOptions, emit func(*Event) error) (received bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	dead := time.AfterFunc(silence, cancel)
+	dead := time.AfterFunc(idleTimeout, cancel)
 	defer dead.Stop()
 	stream, err := c.events.WatchEvents(ctx, &pb.WatchEventsRequest{
 		From: opt.From, Run: opt.Run, Tenant: opt.Tenant, Kinds: opt.Kinds, KeepAliveSeconds: keepAlive.Seconds(),
@@ -129,11 +125,11 @@ func (c *Client) stream(ctx context.Context, opt *EventsOptions, emit func(*Even
 	if err != nil {
 		return false, err
 	}
-	defer func() { _ = stream.Close() }() // it has ended, or nobody wants the rest
-	c.seen.saw(stream.ResponseHeader().Get(headerIndex))
+	defer func() { _ = stream.Close() }() // the stream has ended or is no longer needed
+	c.seen.observe(stream.ResponseHeader().Get(headerIndex))
 	for stream.Receive() {
-		heard = true
-		dead.Stop() // the caller may take its time
+		received = true
+		dead.Stop() // time spent in callbacks does not count
 		msg := stream.Msg()
 		for _, e := range msg.GetEvents() {
 			if err := emit(e); err != nil {
@@ -147,10 +143,10 @@ func (c *Client) stream(ctx context.Context, opt *EventsOptions, emit func(*Even
 				return true, &callbackError{err}
 			}
 		}
-		dead.Reset(silence)
+		dead.Reset(idleTimeout)
 	}
 	if err := stream.Err(); err != nil {
-		return heard, err
+		return received, err
 	}
-	return heard, ci.Errorf(ci.Unavailable, "the stream of events ended")
+	return received, ci.Errorf(ci.Unavailable, "the stream of events ended")
 }

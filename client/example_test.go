@@ -38,8 +38,7 @@ func Example() {
 	os.Exit(int(run.GetExitCode()))
 }
 
-// Hear of the end of every run, also of those that ended while this program was
-// not there: it keeps the cursor.
+// Receive an event for every finished run. Saving the cursor covers runs that finish while the program is stopped.
 func ExampleClient_Events() {
 	ctx := context.Background()
 	c, err := client.New(client.Config{Servers: []string{"http://127.0.0.1:7070"}, Token: os.Getenv("SLIPWAY_TOKEN")})
@@ -61,7 +60,7 @@ func ExampleClient_Events() {
 		if !errors.As(err, &gone) {
 			log.Fatal(err)
 		}
-		opt.From = "0" // away for too long: begin with the oldest that is kept
+		opt.From = "0" // the cursor expired: start from the oldest retained event
 	}
 }
 

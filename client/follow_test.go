@@ -26,8 +26,7 @@ func pemOf(c *x509.Certificate) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})
 }
 
-// A run is followed over two members of which one dies, and the other knows less
-// than what was seen already.
+// Watch fails over from a member that dies to one that lags.
 func TestWatchNeverGoesBack(t *testing.T) {
 	t.Parallel()
 	a, b := newMember(t), newMember(t)
@@ -61,7 +60,7 @@ func TestWatchNeverGoesBack(t *testing.T) {
 	}
 }
 
-// Who awaits the end asks for nothing else, also after a wait that was too short.
+// Await requests only the final state, even after a poll times out.
 func TestAwait(t *testing.T) {
 	t.Parallel()
 	m := newMember(t)
@@ -121,7 +120,7 @@ func TestLogsOfRetries(t *testing.T) {
 	}
 }
 
-// A log comes once, over two members.
+// A log has no duplicates after a failover.
 func TestLogsOverTwoMembers(t *testing.T) {
 	t.Parallel()
 	const lines = 40
@@ -160,7 +159,7 @@ func TestLogsOverTwoMembers(t *testing.T) {
 	}
 }
 
-// A log that lacks lines while the store is away is shown to its end, but is not whole.
+// A log with lines missing during a store outage is read to its end, and then reported as incomplete.
 func TestLogThatLacksLines(t *testing.T) {
 	t.Parallel()
 	m := newMember(t)
@@ -182,9 +181,8 @@ func TestLogThatLacksLines(t *testing.T) {
 	}
 }
 
-// Events go on behind the last one, through members that die in the middle of a
-// stream, stop, or say nothing any more.
-func TestEventsGoOn(t *testing.T) {
+// Events resumes after the last event when members die mid-stream, stop or go silent.
+func TestEventsResume(t *testing.T) {
 	t.Parallel()
 	const events = 30
 	a, b := newMember(t), newMember(t)
@@ -241,7 +239,7 @@ func TestEventsThatAreGone(t *testing.T) {
 	}
 }
 
-// A stream that says nothing is given up, one that says that it lives is not.
+// A silent stream is abandoned, but one that sends keep-alives is not.
 func TestSilentStreams(t *testing.T) {
 	t.Parallel()
 	a, b := newMember(t), newMember(t)

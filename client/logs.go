@@ -12,30 +12,29 @@ import (
 // pageRecords is how many records of a log one call asks for.
 const pageRecords = 5000
 
-// Log says which log is read, and how.
+// Log selects a log and how to read it.
 type Log struct {
 	Run, Step string
 	Attempt   int32 // number; 0 is the latest
-	// Cursor is behind which record to begin; empty is the beginning. It is one that
-	// Page received, or the number n for the n-th record.
+	// Cursor names the record to resume after; empty is the beginning. It is one that Page received, or the number n
+	// for the n-th record.
 	Cursor string
 	Tail   int32 // with an empty Cursor: begin this many lines before the end
-	Follow bool  // go on until the log is over
-	// Page, unless nil, is called behind each piece of the log with the cursor to go
-	// on from.
+	Follow bool  // keep reading until the log ends
+	// Page, if set, is called after each page with the cursor to resume from.
 	Page func(cursor string) error
 	// Retried, unless nil, makes Logs continue with the step's later attempts if Attempt
 	// is 0. It is called with the number of each one, before that attempt's records.
 	Retried func(attempt int32) error
 }
 
-// Logs hands every record of an attempt's log to emit, once and in order. With
-// Follow it waits for members that are away for as long as ctx lasts; see
-// [Patiently]. What the agent of a running step has no more is left out while the store
-// is away, and a record of the stream system says so: Logs goes on to the end, and then
-// its error is of kind unavailable.
+// Logs calls emit with each record of an attempt's log, once and in order. With Follow, it retries unavailable
+// members until ctx ends; see [Patiently].
+//
+// While the object store is unavailable, records that a running step's agent no longer holds are skipped, and a
+// record on the system stream reports the gap. Logs then reads to the end and returns a ci.Unavailable error.
 func (c *Client) Logs(ctx context.Context, l Log, emit func(*LogRecord) error) error {
-	if _, ok := ctx.Value(patientKey{}).(func(error)); l.Follow && !ok {
+	if _, ok := ctx.Value(retryForeverKey{}).(func(error)); l.Follow && !ok {
 		ctx = Patiently(ctx, nil)
 	}
 	req := &pb.ReadLogRequest{Run: l.Run, Step: l.Step, Attempt: l.Attempt, Cursor: l.Cursor, Tail: l.Tail, Limit: pageRecords}
@@ -70,9 +69,9 @@ func (c *Client) Logs(ctx context.Context, l Log, emit func(*LogRecord) error) e
 		}
 		missing += res.GetMissing()
 		if res.GetEnd() || !l.Follow && len(res.GetRecords()) == 0 {
-			return whole(missing)
+			return missingLinesError(missing)
 		}
-		if len(res.GetRecords()) > 0 || retried || !behind(res.GetCursor(), req.GetCursor()) {
+		if len(res.GetRecords()) > 0 || retried || !cursorBefore(res.GetCursor(), req.GetCursor()) {
 			req.Cursor = res.GetCursor()
 			if l.Retried == nil || !namesAttempt(req.GetCursor()) {
 				req.Attempt = res.GetAttempt()
@@ -85,17 +84,16 @@ func (c *Client) Logs(ctx context.Context, l Log, emit func(*LogRecord) error) e
 // The cursors of older coordinators have none.
 func namesAttempt(cursor string) bool { return len(cursor) > 1 && cursor[0] == '0' }
 
-// whole is the error of a log that was read to its end without so many lines.
-func whole(missing float64) error {
+// missingLinesError returns the error for a log with missing lines, or nil if there are none.
+func missingLinesError(missing float64) error {
 	if missing == 0 {
 		return nil
 	}
 	return ci.Errorf(ci.Unavailable, "%.0f lines of the log are missing because the object store was unavailable: read the log again once the store is back", missing)
 }
 
-// behind reports whether a cursor is before another: a member that knows less than
-// the one before must not make lines come twice.
-func behind(a, b string) bool {
+// cursorBefore reports whether cursor a precedes b. A lagging member must not rewind the cursor and duplicate lines.
+func cursorBefore(a, b string) bool {
 	x, _ := strconv.ParseInt(a, 10, 64)
 	y, _ := strconv.ParseInt(b, 10, 64)
 	return x < y

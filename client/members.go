@@ -10,17 +10,16 @@ import (
 	"time"
 )
 
-// shunned is how long a member that failed is asked only after the others.
-const shunned = 5 * time.Second
+// failureCooldown is how long other members are preferred to one that failed.
+const failureCooldown = 5 * time.Second
 
-// members are those that the client knows, and which one it asks now. It stays
-// with one until that fails, and then takes any other: clients of a member that
-// is lost must not all go to the same.
+// members tracks the known members and the current one. The client keeps a member until it fails, then picks another
+// at random, so that a lost member's clients spread out.
 type members struct {
 	mu      sync.Mutex
 	given   []string // by the caller
 	learned []string // from a member
-	now     string
+	current string
 	failed  map[string]time.Time
 	asked   time.Time // when a member was last asked for the others
 }
@@ -32,7 +31,7 @@ func newMembers(servers []string) *members {
 			m.given = append(m.given, s)
 		}
 	}
-	m.now = m.given[0]
+	m.current = m.given[0]
 	return m
 }
 
@@ -47,16 +46,15 @@ func (m *members) list() []string {
 func (m *members) pick() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.now
+	return m.current
 }
 
-// fail notes that a member did not answer as it should; the next pick is another,
-// if there is one.
+// fail records a member's failure; the next pick is another, if there is one.
 func (m *members) fail(server string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.failed[server] = time.Now()
-	if m.now != server {
+	if m.current != server {
 		return // another call has moved on already
 	}
 	var fresh, others []string
@@ -65,27 +63,27 @@ func (m *members) fail(server string) {
 			continue
 		}
 		others = append(others, s)
-		if time.Since(m.failed[s]) > shunned {
+		if time.Since(m.failed[s]) > failureCooldown {
 			fresh = append(fresh, s)
 		}
 	}
 	switch {
 	case len(fresh) > 0:
-		m.now = fresh[rand.IntN(len(fresh))]
+		m.current = fresh[rand.IntN(len(fresh))]
 	case len(others) > 0:
-		m.now = slices.MinFunc(others, func(a, b string) int { return m.failed[a].Compare(m.failed[b]) })
+		m.current = slices.MinFunc(others, func(a, b string) int { return m.failed[a].Compare(m.failed[b]) })
 	}
 }
 
-// good notes that a member answered.
-func (m *members) good(server string) {
+// succeed clears a member's recorded failure.
+func (m *members) succeed(server string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.failed, server)
 }
 
-// learn takes the members that one of them has named. Who is spoken to over TLS
-// cannot name any that are not: the token would go there in the clear.
+// learn replaces the discovered members. If all configured servers use TLS, it ignores members that do not, because
+// they would receive the token in cleartext.
 func (m *members) learn(servers []string, only bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -103,11 +101,11 @@ func (m *members) learn(servers []string, only bool) {
 		learned = append(learned, s)
 	}
 	if len(learned) == 0 && len(servers) == 0 {
-		return // a member that does not know the others does not undo what one that does has said
+		return // an empty list does not erase the members discovered earlier
 	}
 	m.learned = learned
-	if all := m.all(); !slices.Contains(all, m.now) {
-		m.now = all[0]
+	if all := m.all(); !slices.Contains(all, m.current) {
+		m.current = all[0]
 	}
 }
 

@@ -22,20 +22,20 @@ type (
 	Event = pb.Event
 	// LogRecord is a line of a log, or a part of a long one.
 	LogRecord = pb.LogRecord
-	// Info is what a cluster says of itself and of the caller.
+	// Info describes the cluster and the caller.
 	Info = pb.GetInfoResponse
 	// SubmitRequest is what to run.
 	SubmitRequest = pb.SubmitRunRequest
 	// SubmitResponse is the run that was started, and warnings.
 	SubmitResponse = pb.SubmitRunResponse
-	// RetryRequest is which steps to open again, and with what.
+	// RetryRequest selects the steps to retry and their options.
 	RetryRequest = pb.RetryRunRequest
 )
 
 const (
 	// pollSeconds is how long a member may hold a call while nothing happens.
 	pollSeconds = 20
-	// learnEvery is the pause between two questions for the other members.
+	// learnEvery is the interval of member discovery.
 	learnEvery = time.Minute
 )
 
@@ -44,8 +44,7 @@ func (c *Client) Submit(ctx context.Context, req *SubmitRequest) (*SubmitRespons
 	return c.runs.SubmitRun(ctx, proto.CloneOf(req))
 }
 
-// Get returns a run by its id, or by any beginning or end of it that no other
-// run has.
+// Get returns a run by its ID, or by a unique prefix or suffix of it.
 func (c *Client) Get(ctx context.Context, run string) (*Run, error) {
 	res, err := c.runs.GetRun(ctx, &pb.GetRunRequest{Run: run})
 	return res.GetRun(), err
@@ -58,21 +57,19 @@ func (c *Client) Cancel(ctx context.Context, run, reason string, hard bool) (*Ru
 	return res.GetRun(), err
 }
 
-// Retry opens steps of a run again and returns it with their ids.
+// Retry reopens steps of a run, and returns the run and the IDs of those steps.
 func (c *Client) Retry(ctx context.Context, req *RetryRequest) (run *Run, steps []string, err error) {
 	res, err := c.runs.RetryRun(ctx, proto.CloneOf(req))
 	return res.GetRun(), res.GetSteps(), err
 }
 
-// Skip lets a waiting or failed step stand as passed without outputs. A reason is
-// needed.
+// Skip treats a waiting or failed step as passed, without outputs. reason is required.
 func (c *Client) Skip(ctx context.Context, run, step, reason string) (*Run, error) {
 	res, err := c.runs.SkipStep(ctx, &pb.SkipStepRequest{Run: run, Step: step, Reason: reason})
 	return res.GetRun(), err
 }
 
-// Info tells of the cluster and of the caller. The members that it names are
-// known to the client from then on.
+// Info describes the cluster and the caller. It also updates the client's list of members.
 func (c *Client) Info(ctx context.Context) (*Info, error) {
 	info, err := c.admin.GetInfo(ctx, &pb.GetInfoRequest{})
 	if err == nil {
@@ -81,30 +78,28 @@ func (c *Client) Info(ctx context.Context) (*Info, error) {
 	return info, err
 }
 
-// learn asks for the other members from time to time. Without an answer those that
-// are known will do.
+// learn refreshes the list of members, at most once per learnEvery. On failure, the known members stay in use.
 func (c *Client) learn(ctx context.Context) {
 	if !c.cfg.OnlyServers && c.members.due(learnEvery) {
 		_, _ = c.Info(ctx)
 	}
 }
 
-// Watch calls show with the run as it is now, and then after each change, until
-// the run is final: over, with its logs, artifacts and status in the bucket. It
-// returns the run as last shown. It waits for members that are away for as long
-// as ctx lasts; see [Patiently].
+// Watch calls show with the run as it is now, and then after each change, until the run is final: finished, with its
+// logs, artifacts and status in the bucket. It returns the run as last shown. It retries unavailable members until
+// ctx ends; see [Patiently].
 func (c *Client) Watch(ctx context.Context, run string, show func(*Run) error) (*Run, error) {
 	return c.watch(ctx, &pb.WatchRunRequest{Run: run}, show)
 }
 
-// Await returns the run once it is final. It is Watch for who does not want to see what
-// happens until then, which costs a coordinator much for a large run.
+// Await returns the run once it is final. Unlike Watch, it skips the intermediate states, which are expensive for a
+// coordinator to send for a large run.
 func (c *Client) Await(ctx context.Context, run string) (*Run, error) {
 	return c.watch(ctx, &pb.WatchRunRequest{Run: run, WaitSeconds: pollSeconds, Final: true}, func(*Run) error { return nil })
 }
 
 func (c *Client) watch(ctx context.Context, req *pb.WatchRunRequest, show func(*Run) error) (*Run, error) {
-	if _, ok := ctx.Value(patientKey{}).(func(error)); !ok {
+	if _, ok := ctx.Value(retryForeverKey{}).(func(error)); !ok {
 		ctx = Patiently(ctx, nil)
 	}
 	c.learn(ctx)
@@ -114,7 +109,7 @@ func (c *Client) watch(ctx context.Context, req *pb.WatchRunRequest, show func(*
 		if err != nil {
 			return last, err
 		}
-		index, _ := strconv.ParseUint(res.GetIndex(), 10, 64) // 0, which shows it, where it cannot be read
+		index, _ := strconv.ParseUint(res.GetIndex(), 10, 64) // 0 if malformed
 		if res.GetRun() != nil && (last == nil || index > known) {
 			last, known = res.GetRun(), index
 			if err := show(last); err != nil {

@@ -56,7 +56,7 @@ func sendJSON[Response, Request any](c *Client, msg *Request) connect.UnaryFunc 
 		url := memberURL + original.Spec().Procedure
 		client := connect.NewClient[Request, Response](router{c}, url, connect.WithProtoJSON(), connect.WithReadMaxBytes(maxResponse))
 		req := connect.NewRequest(msg)
-		c.sign(req.Header())
+		c.setHeaders(req.Header())
 		res, err := client.CallUnary(ctx, req)
 		if err != nil {
 			return nil, err
