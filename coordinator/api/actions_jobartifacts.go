@@ -12,7 +12,7 @@ import (
 
 // markDeleted finds the artifacts of GitHub Actions jobs that a later job has deleted or overwritten.
 // Their attempts still list them.
-func (a *API) markDeleted(ctx context.Context, r *ci.Run, all []kept) error {
+func (a *API) markDeleted(ctx context.Context, r *ci.Run, all []storedArtifact) error {
 	if r.Actions == nil {
 		return nil
 	}
@@ -36,13 +36,13 @@ func (a *API) markDeleted(ctx context.Context, r *ci.Run, all []kept) error {
 }
 
 // withoutOverwritten leaves out the deleted artifacts at a path at which a later job has stored another.
-func (a *API) withoutOverwritten(ctx context.Context, r *ci.Run, all []kept, path string) ([]kept, error) {
-	same := slices.DeleteFunc(slices.Clone(all), func(k kept) bool { return k.file.Path != path })
+func (a *API) withoutOverwritten(ctx context.Context, r *ci.Run, all []storedArtifact, path string) ([]storedArtifact, error) {
+	same := slices.DeleteFunc(slices.Clone(all), func(k storedArtifact) bool { return k.file.Path != path })
 	if len(same) < 2 {
 		return all, nil
 	}
 	err := a.markDeleted(ctx, r, same)
-	if same = slices.DeleteFunc(same, func(k kept) bool { return k.deleted }); len(same) == 0 {
+	if same = slices.DeleteFunc(same, func(k storedArtifact) bool { return k.deleted }); len(same) == 0 {
 		return all, err
 	}
 	return same, err

@@ -11,7 +11,7 @@ import (
 func TestActionsSettings(t *testing.T) {
 	t.Parallel()
 	const get, set = "ActionsService/GetActionsSettings", "ActionsService/SetActionsSettings"
-	b := newBed(t)
+	b := newFixture(t)
 	b.as("sue", ci.RoleAdmin, "shop")
 	b.answer("sue", get, `{}`, `"host":"https://github.com"`)
 	settings := state.ActionsSettings{Host: "https://git.example", Token: &ci.Sealed{Data: []byte("sealed")}, Shared: []string{"acme/*"}}

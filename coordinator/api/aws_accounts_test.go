@@ -70,7 +70,7 @@ func TestEnvironmentAccountSettings(t *testing.T) {
 
 func TestTenantAdminCannotNameARegistryRole(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.as("bo", ci.RoleAdmin, "shop")
 	code, answer := b.post("/slipway.v1.SecretService/SetSecret", "secret-bo",
 		`{"name":"ecr","registry":{"registry":"210987654321.dkr.ecr.eu-west-1.amazonaws.com"},"registry_role":"`+accountRole+`"}`)

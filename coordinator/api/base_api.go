@@ -1,5 +1,7 @@
-// Package api serves the API: what people and their tools ask of a coordinator.
-// docs/reference/api.md shows it by example.
+// Package api serves a coordinator's public API. docs/reference/api.md has examples.
+//
+// Handlers read a state.View, and change the state only by proposing commands. A follower forwards to the leader
+// every call that is not marked AnyCoordinator.
 package api
 
 import (
@@ -40,7 +42,7 @@ type Store interface {
 	Watch() *state.Watcher
 }
 
-// Caller is who a call came from.
+// Caller is the authenticated sender of a call.
 type Caller struct {
 	Actor  ci.Actor
 	Role   ci.Role
@@ -58,7 +60,7 @@ type LogQuery struct {
 	Tail    int   // begin this many records before the end instead
 	Limit   int   // records
 	Wait    time.Duration
-	// Over is as logs.Log has it.
+	// Over reports whether the attempt has finished; see logs.Log.
 	Over func() (whole ci.LogManifest, over bool)
 }
 
@@ -67,23 +69,22 @@ type LogPage struct {
 	Records []logpath.Record
 	Next    int64
 	End     bool
-	Missing int64 // as logs.Page has it
+	Missing int64 // see logs.Page
 }
 
-// Logs reads what attempts leave behind.
+// Logs reads the logs and artifacts of attempts.
 type Logs interface {
 	Read(ctx context.Context, q LogQuery) (LogPage, error)
 	ArtifactURL(ctx context.Context, p logpath.Path, name string, ttl time.Duration) (string, error)
 }
 
-// Uploads is where source archives go.
+// Uploads stores source archives.
 type Uploads interface {
 	Stat(ctx context.Context, key string) (objectstore.Object, error)
 	PutURL(ctx context.Context, key string, ttl time.Duration) (string, error)
 }
 
-// Proposer puts commands through the log, of which several travel together and in
-// their order.
+// Proposer commits commands to the replicated log. ProposeAll submits several together, in order.
 type Proposer interface {
 	state.Proposer
 	ProposeAll(ctx context.Context, cmds []state.Command) []error
@@ -91,35 +92,35 @@ type Proposer interface {
 
 // Explainer says why steps wait.
 type Explainer interface {
-	// Why is the scheduler's word on a queued step; false when it has none.
+	// Why returns the scheduler's wait reason for a queued step, or false if it has none.
 	Why(run ci.RunID, step string) (ci.WaitReason, bool)
-	// Pending answers which steps a pending step of the run waits for.
+	// Pending returns a function that lists the steps that a pending step of r waits for.
 	Pending(r *ci.Run) func(step string) []string
 }
 
-// Orders reaches agents over their sessions.
+// Orders sends requests to agents over their sessions.
 type Orders interface {
 	// Order returns the agent's answer, or its refusal as an error.
 	Order(ctx context.Context, agent ci.AgentID, o *pb.AgentOrder, wait time.Duration) (*pb.AnswerRequest, error)
 }
 
-// OldEvents are those that the state has no room for.
+// OldEvents reads the events that were moved from the state to the bucket.
 type OldEvents interface {
-	// Behind returns some events that follow a cursor, at least one, or ci.NotFound.
+	// Behind returns one or more events after a cursor, or ci.NotFound.
 	Behind(ctx context.Context, epoch uint64, c state.EventCursor) ([]state.PastEvent, error)
 }
 
-// Info is what GetInfo says of this node.
+// Info describes this node for GetInfo.
 type Info struct {
 	Node       string // id
 	S3Endpoint string
 	Registry   string
 }
 
-// Config is what an API needs.
+// Config holds the dependencies of an API.
 type Config struct {
-	// First tells what a new run needs at once, for the entry of the log that makes it;
-	// nil leaves that to the engine.
+	// First returns a new run's initial ops, which are committed with the op that creates it. If First is nil, the
+	// engine proposes them later.
 	First     func(*ci.Run) []state.Op
 	Store     Store
 	Proposer  Proposer
@@ -128,7 +129,7 @@ type Config struct {
 	Uploads   Uploads
 	Explainer Explainer
 	Orders    Orders
-	Joins     Joins // nil: nobody can join
+	Joins     Joins // nil disables joining
 	Vault     Vault
 	Results   *results.Reader
 	TestLists shardplan.Lists
@@ -137,22 +138,22 @@ type Config struct {
 	// Install serves InstallPaths: what hosts need to become agents. It needs no token.
 	Install      http.Handler
 	InstallPaths []string
-	// Cluster is the other members.
+	// Cluster connects this node to the other coordinators.
 	Cluster Cluster
-	// Coordinators is what operators see and do of the cluster.
+	// Coordinators implements cluster administration.
 	Coordinators Coordinators
 	// SnapshotSaved is called when a client has been sent a complete snapshot. Optional.
 	SnapshotSaved func()
 	// AuditVault encrypts the audit signing key.
 	AuditVault auditkey.Vault
-	// NewKeys makes the change that begins to replace a secret of the cluster.
+	// NewKeys returns the op that starts rotating the gossip key or the CA.
 	NewKeys func(what string) (*state.RotateKeys, error)
-	// Leader names the leader's node address; false without one.
+	// Leader returns the leader's node address, or false if there is no leader.
 	Leader  func() (addr string, ok bool)
 	Old     OldEvents
 	Archive Archive
 	Audit   AuditExporter // nil: AuditService is not served
-	// Members names the URLs of the API of all members that are up; nil for none.
+	// Members returns the API URLs of the available members. Optional.
 	Members func() []string
 	// ImplicitEnvironment names an environment that no user asked for. CreateEnvironment may replace it while it is unused.
 	ImplicitEnvironment string
@@ -168,12 +169,12 @@ type Config struct {
 	// Ready returns why the node cannot serve yet, or nil.
 	Ready func() error
 	Root  string // s3://bucket/prefix/<cluster id>
-	// Fencing is what lost_after of a workflow's steps must fit.
+	// Fencing holds the lease timings against which a step's lost_after is validated.
 	Fencing ci.Fencing
 	Info    Info
 	SignIn  SignIn              // nil: no browser sessions
-	Auth    connect.Interceptor // who calls and may; Caller then knows
-	// Known returns why a call has no good token, before it is read.
+	Auth    connect.Interceptor // authenticates and authorizes calls, and provides Caller's result
+	// Known returns an error if a request lacks a valid token. It runs before the body is read.
 	Known func(*http.Request) error
 	Log   *slog.Logger
 	// Submitter creates runs. If it is nil, New builds one from the fields above.
@@ -213,7 +214,7 @@ type Config struct {
 	Web http.Handler
 }
 
-// API serves RunService, AdminService, EventService and ClusterService. Its long polls wake while Run runs.
+// API implements the public services. Run must be running for long polls to wake.
 type API struct {
 	cfg     Config
 	changes *changes
@@ -222,9 +223,9 @@ type API struct {
 	history historyCache
 	// revoking keeps the last two admin tokens from being revoked concurrently.
 	revoking sync.Mutex
-	// readerPatience is how long a reader of a stream may take for one message.
-	// After that its stream is cut, and it goes on from the last cursor it has read.
-	readerPatience time.Duration
+	// sendTimeout is how long a stream's client may take to read one message. The stream is then closed, and the
+	// client resumes from its last cursor.
+	sendTimeout time.Duration
 }
 
 var (
@@ -243,10 +244,10 @@ func New(cfg Config) *API {
 	if cfg.Pipelines == nil {
 		cfg.Pipelines = pipeline.New(pipeline.Config{Store: cfg.Store, Proposer: cfg.Proposer, Log: cfg.Log})
 	}
-	return &API{cfg: cfg, changes: newChanges(), search: search.New(cfg.Store), readerPatience: 20 * time.Second}
+	return &API{cfg: cfg, changes: newChanges(), search: search.New(cfg.Store), sendTimeout: 20 * time.Second}
 }
 
-// Run wakes long polls until ctx ends; then it ends them, each with what it has.
+// Run wakes long polls until ctx ends, and then makes them return their current results.
 func (a *API) Run(ctx context.Context) error {
 	defer a.changes.stop()
 	defer a.search.Close()
@@ -257,13 +258,12 @@ func (a *API) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-w.C():
-			a.changes.tell(w.Changed())
+			a.changes.notify(w.Changed())
 		}
 	}
 }
 
-// propose puts a caller's op through the log. When it returns, the state here
-// shows it.
+// propose commits op on behalf of the caller. On success, the local state includes the change.
 func (a *API) propose(ctx context.Context, key string, op state.Op) error {
 	c, err := command(key, a.cfg.Caller(ctx).Actor, op)
 	if err == nil {
@@ -296,7 +296,7 @@ func (a *API) render(ctx context.Context, v *state.View, r *ci.Run) *pb.Run {
 }
 
 func (a *API) runContext(ctx context.Context, v *state.View) wire.RunContext {
-	return a.explainedContext(v, a.whys(ctx))
+	return a.explainedContext(v, a.waitReasons(ctx))
 }
 
 func (a *API) explainedContext(v *state.View, why func(ci.RunID, string) (ci.WaitReason, bool)) wire.RunContext {
@@ -317,7 +317,7 @@ func (a *API) explainedContext(v *state.View, why func(ci.RunID, string) (ci.Wai
 	}
 }
 
-// path is where an assigned attempt's files lie.
+// path returns the location of an assigned attempt's files in the bucket.
 func (a *API) path(r *ci.Run, step string, at *ci.Attempt) logpath.Path {
 	return logpath.Of(a.cfg.Root, r, step, at)
 }

@@ -10,12 +10,11 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// jsonCodec is JSON for people with curl: fields are called what docs/reference/api.md
-// and the command line call them, and one that does not exist is an error, or a
-// mistyped idempotency key would be none.
+// jsonCodec encodes JSON with the field names that docs/reference/api.md and the CLI use. It rejects unknown fields,
+// so that a misspelled idempotency_key is not silently ignored.
 type jsonCodec struct{ name string }
 
-// jsonCodecs take the place of the library's own, which has both names.
+// jsonCodecs replaces Connect's JSON codec under both of its names.
 func jsonCodecs() []connect.HandlerOption {
 	return []connect.HandlerOption{
 		connect.WithCodec(jsonCodec{"json"}),
@@ -36,7 +35,7 @@ func (jsonCodec) Marshal(v any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The library adds spaces at random, to spite those who read it with sed.
+	// protojson adds random whitespace, which would break scripts that use sed.
 	var out bytes.Buffer
 	err = json.Compact(&out, text)
 	out.WriteByte('\n') // for prompts, and tools that read lines

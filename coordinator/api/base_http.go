@@ -19,32 +19,32 @@ import (
 
 const (
 	maxBody = 4 << 20 // bytes of a request
-	// smallBody is how much of a request is read without a look at its token. This member
-	// may be a moment behind the leader, who knows that of a small one.
+	// smallBody is the largest request that is read before its token is checked. This member may lag and not yet know
+	// a token that the leader accepts.
 	smallBody  = 64 << 10
 	maxHeaders = 64 << 10
 	// maxWait bounds long polls; the write timeout must leave room for it.
 	maxWait      = 30 * time.Second
 	writeTimeout = 2 * time.Minute
-	// drain is how long calls in flight may take when the server stops.
-	drain = time.Second
+	// shutdownGrace is how long calls in flight may take when the server stops.
+	shutdownGrace = time.Second
 )
 
-// Handler serves people and their tools, on any member. See services.
+// Handler returns the handler of the public API, which works on any member. See services.
 func (a *API) Handler() http.Handler {
 	// Tokens travel in a header that no form can set; this also keeps other
 	// sites' scripts out, whatever headers they manage to send.
-	return a.withRegistry(http.NewCrossOriginProtection().Handler(a.withWebhooks(withWriter(unhurried(limitBody(
-		a.stamped(a.fresh(a.withSignIn(a.awaitCredential(a.known(a.routed(a.services()))))))))))))
+	return a.withRegistry(http.NewCrossOriginProtection().Handler(a.withWebhooks(withWriter(withAgentDeadlines(limitBody(
+		a.withIndexHeaders(a.withConsistency(a.withSignIn(a.awaitCredential(a.requireTokenForLargeBody(a.routeToLeader(a.services()))))))))))))
 }
 
-// unhurried gives calls that an agent answers the time that it may take, on the member
-// that is asked as on the one that leads.
-func unhurried(next http.Handler) http.Handler {
+// withAgentDeadlines extends the deadlines of calls that wait for an agent, whether this member handles or forwards
+// them.
+func withAgentDeadlines(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if rpc.Lookup(r.URL.Path).WaitsForAgent {
-			late := time.Now().Add(measureWait + time.Minute)
-			if err := deadlines(r.Context(), late, late); err != nil {
+			deadline := time.Now().Add(measureWait + time.Minute)
+			if err := setDeadlines(r.Context(), deadline, deadline); err != nil {
 				http.Error(w, err.Error(), http.StatusInternalServerError)
 				return
 			}
@@ -112,19 +112,18 @@ func (a *API) services() http.Handler {
 		mux.Handle(pattern, h)
 	}
 	mux.HandleFunc("GET /openapi.json", serveOpenAPI)
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { sayOK(w) })
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeOK(w) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if err := a.cfg.Ready(); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
 		}
-		sayOK(w)
+		writeOK(w)
 	})
 	return a.withJSONErrors(mux)
 }
 
-// limitBody limits the body of a request, but for the one call that takes a whole
-// state; each of its messages is limited all the same.
+// limitBody limits the size of request bodies. RestoreSnapshot is exempt, but each of its messages is still limited.
 func limitBody(next http.Handler) http.Handler {
 	limited := http.MaxBytesHandler(next, maxBody)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -136,8 +135,9 @@ func limitBody(next http.Handler) http.Handler {
 	})
 }
 
-// known refuses what is not small and comes without a good token, before it is read.
-func (a *API) known(next http.Handler) http.Handler {
+// requireTokenForLargeBody refuses a request of large or unknown size without reading it, unless it has a valid
+// token.
+func (a *API) requireTokenForLargeBody(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength < 0 || r.ContentLength > smallBody {
 			if err := a.cfg.Known(r); err != nil {
@@ -149,10 +149,10 @@ func (a *API) known(next http.Handler) http.Handler {
 	})
 }
 
-func sayOK(w http.ResponseWriter) { _, _ = w.Write([]byte("ok\n")) } // the client may be gone
+func writeOK(w http.ResponseWriter) { _, _ = w.Write([]byte("ok\n")) } // the client may be gone
 
-// Serve answers on ln, HTTP/1.1 and h2c, until ctx ends. Calls in flight then
-// have a few seconds; long polls end at once if Run has ended before.
+// Serve serves the API on ln, over HTTP/1.1 and HTTP/2, until ctx ends. Calls in flight then have one second to
+// finish. Long polls return immediately if Run has already stopped.
 func (a *API) Serve(ctx context.Context, ln net.Listener) error {
 	srv := &http.Server{
 		Handler:           a.Handler(),
@@ -164,9 +164,9 @@ func (a *API) Serve(ctx context.Context, ln net.Listener) error {
 		Protocols:         new(http.Protocols),
 	}
 	srv.Protocols.SetHTTP1(true)
-	srv.Protocols.SetHTTP2(true) // where ln is one of TLS
+	srv.Protocols.SetHTTP2(true) // if ln is a TLS listener
 	srv.Protocols.SetUnencryptedHTTP2(true)
-	if err := lifecycle.Serve(ctx, srv, ln, drain); err != nil {
+	if err := lifecycle.Serve(ctx, srv, ln, shutdownGrace); err != nil {
 		return ci.Errorf(ci.Unavailable, "cannot serve the API on %s: %w", ln.Addr(), err)
 	}
 	return nil

@@ -16,10 +16,10 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// What curl sends and gets, on HTTP/1.1.
+// Plain JSON over HTTP/1.1, as curl uses it.
 func TestPlainJSON(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	const get = "/slipway.v1.RunService/GetRun"
 	if code, body := b.post(get, "secret-ada", `{"run":"`+run+`"}`); code != 200 || !strings.Contains(body, `"id":"`+run+`"`) {
@@ -52,7 +52,7 @@ func TestPlainJSON(t *testing.T) {
 
 func TestHealth(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	get := func(path string) (int, string) {
 		t.Helper()
 		res, err := b.client.Get(b.url + path)
@@ -78,10 +78,10 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-// gRPC over h2c, and what is behind the API's URL, for tools.
+// gRPC over h2c, and service discovery for tools.
 func TestGRPCAndReflection(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	h2 := &http.Transport{Protocols: new(http.Protocols)}
 	h2.Protocols.SetUnencryptedHTTP2(true)
 	client := &http.Client{Transport: h2}

@@ -20,7 +20,7 @@ import (
 )
 
 // listRows returns the rows of all pages as JSON texts. A size of 0 makes one call without paging.
-func (b *bed) listRows(method, filters string, size int) (rows []string) {
+func (b *fixture) listRows(method, filters string, size int) (rows []string) {
 	b.t.Helper()
 	list := rpc.Lookup("/slipway.v1." + method).Paging
 	request := map[string]any{}
@@ -49,7 +49,7 @@ func (b *bed) listRows(method, filters string, size int) (rows []string) {
 
 func TestPagesAddUpToTheList(t *testing.T) {
 	t.Parallel()
-	b, _ := ofShop(t)
+	b, _ := seedShop(t)
 	b.serve("shop", "web", service.Config{})
 	b.reported("")
 	run := fmt.Sprintf(`{"run":%q}`, b.reported("<failure/>").ID)
@@ -79,7 +79,7 @@ func TestPagesAddUpToTheList(t *testing.T) {
 func TestPagesPassTheReleasedLimit(t *testing.T) {
 	t.Parallel()
 	const method, total = "PromotionService/ListPromotions", defaultPromotions + 10
-	b, _ := ofShop(t)
+	b, _ := seedShop(t)
 	for i := 1; i < total; i++ {
 		key := service.Key{Environment: "beta", Service: fmt.Sprint("s", i)}
 		b.do(&state.CreateRelease{Release: service.Release{ID: key.Service, Tenant: "shop", Image: "api:1", File: service.File{Service: key.Service}}})
@@ -95,7 +95,7 @@ func TestPagesPassTheReleasedLimit(t *testing.T) {
 
 func TestOpenAPIHasTheMethodsForUsers(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, b.url+"/openapi.json", nil)
 	res, err := b.client.Do(req)
 	if err != nil {
@@ -121,7 +121,7 @@ func TestOpenAPIHasTheMethodsForUsers(t *testing.T) {
 
 func TestEveryJSONErrorHasDetails(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	for name, c := range map[string]struct {
 		method, body string
 		status       int

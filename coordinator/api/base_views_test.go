@@ -29,7 +29,7 @@ func callerContext(t testing.TB, name string, tenant ci.TenantID) context.Contex
 }
 
 // runWithLog returns a run whose step build has finished with these lines.
-func (b *bed) runWithLog(lines ...string) string {
+func (b *fixture) runWithLog(lines ...string) string {
 	b.t.Helper()
 	run := b.submit().GetId()
 	at := b.attempt(run, "build")
@@ -49,7 +49,7 @@ func (b *bed) runWithLog(lines ...string) string {
 
 func TestSearchLog(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	lines := []string{"ok", "\x1b[31mEr\x1b[1mror\x1b[0m: a.b", "error: axb", strings.Repeat("é", 999) + " error \xff" + strings.Repeat("x", 999)}
 	lines = append(append(lines, slices.Repeat([]string{"filler"}, 2*maxRecords)...), "last error")
 	run, logs := b.runWithLog(lines...), logService{b.api}
@@ -100,7 +100,7 @@ func TestSearchLog(t *testing.T) {
 
 func TestLogDownload(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	lines := append([]string{`<script>\`, "alert(1)"}, slices.Repeat([]string{"x"}, maxRecords)...)
 	run, logs := b.runWithLog(lines...), logService{b.api}
 	link := func(timestamps bool) string {
@@ -152,7 +152,7 @@ func TestLogDownload(t *testing.T) {
 
 func TestWorkflowService(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	ctx, workflows := callerContext(t, "bob", ""), workflowService{b.api}
 	run := b.submit(func(r *pb.SubmitRunRequest) { r.Params, r.Skip = map[string]string{"suite": "full"}, []string{"test"} }).GetId()
 
@@ -188,7 +188,7 @@ func TestWorkflowService(t *testing.T) {
 }
 
 // like creates a run with the workflow of another, bypassing the API.
-func (b *bed) like(run string, edit func(*ci.Run)) ci.RunID {
+func (b *fixture) like(run string, edit func(*ci.Run)) ci.RunID {
 	r := ci.Run{ID: ci.RunID(id.New()), Tenant: ci.DefaultTenant, WorkflowHash: b.store.View().Run(ci.RunID(run)).WorkflowHash}
 	edit(&r)
 	b.do(&state.CreateRun{Run: r})
@@ -197,7 +197,7 @@ func (b *bed) like(run string, edit func(*ci.Run)) ci.RunID {
 
 func TestRepeatRunNeverRaisesTrust(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	ctx, workflows, first := callerContext(t, "bob", ""), workflowService{b.api}, b.submit().GetId()
 	protected := b.like(first, func(r *ci.Run) { r.Trust = ci.TrustProtected })
 	if res, err := workflows.RepeatRun(ctx, &pb.RepeatRunRequest{Run: string(protected)}); err != nil || res.GetRun().GetTrust() != "member" {
@@ -209,7 +209,7 @@ func TestRepeatRunNeverRaisesTrust(t *testing.T) {
 }
 
 // result creates a finished run of a workflow on a branch.
-func (b *bed) result(workflow, branch string, exit int) string {
+func (b *fixture) result(workflow, branch string, exit int) string {
 	run := b.submit(func(r *pb.SubmitRunRequest) {
 		r.WorkflowYaml = fmt.Sprintf("name: %s\nsteps: [{id: build, executor: process, run: x, timeout: 1m}]", workflow)
 		r.Repo, r.Sha, r.Branch = "https://example.com/r.git", someSHA, branch
@@ -225,7 +225,7 @@ func (b *bed) result(workflow, branch string, exit int) string {
 
 func TestHomeAndStats(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.result("fixed", "main", 1)
 	b.result("fixed", "main", 0)
 	b.result("broken", "main", 1)
@@ -276,7 +276,7 @@ func TestRunTallyPercentiles(t *testing.T) {
 
 func TestListQueue(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.why.why["at-once"] = ci.WaitReason{Code: ci.WaitNoAgent, Message: "no agent has the tag gpu"}
 	queued := func(r *pb.SubmitRunRequest) {
 		r.WorkflowYaml = strings.Replace(twoSteps, "id: build", "id: at-once", 1)
@@ -295,8 +295,8 @@ func TestListQueue(t *testing.T) {
 
 func TestListRunsWithoutTheArchive(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	old := b.over()
+	b := newFixture(t)
+	old := b.failedRun()
 	b.archive(0)
 	bob, _ := b.as("bob", ci.RoleMember, "")
 	if _, err := bob.SubmitRun(t.Context(), &pb.SubmitRunRequest{WorkflowYaml: twoSteps}); err != nil {
@@ -312,7 +312,7 @@ func TestListRunsWithoutTheArchive(t *testing.T) {
 
 func TestAuditFilters(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	bob, _ := b.as("bob", ci.RoleMember, "")
 	if _, err := bob.CancelRun(t.Context(), &pb.CancelRunRequest{Run: run}); err != nil {

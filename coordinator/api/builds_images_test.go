@@ -21,7 +21,7 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-func (b *bed) pushImage(token, image string, size int64) error {
+func (b *fixture) pushImage(token, image string, size int64) error {
 	b.t.Helper()
 	ref, err := name.ParseReference(strings.TrimPrefix(b.url, "http://") + "/" + image)
 	if err != nil {
@@ -34,7 +34,7 @@ func (b *bed) pushImage(token, image string, size int64) error {
 	return remote.Write(ref, img, remote.WithAuth(&authn.Basic{Username: "any", Password: token}), remote.WithTransport(b.client.Transport))
 }
 
-func (b *bed) callImages(method, token, body string, status int, text string) string {
+func (b *fixture) callImages(method, token, body string, status int, text string) string {
 	b.t.Helper()
 	got, answer := b.post("/slipway.v1."+method, token, body)
 	if got != status || !strings.Contains(answer, text) {
@@ -45,7 +45,7 @@ func (b *bed) callImages(method, token, body string, status int, text string) st
 
 func TestImagesAreListedAndDeleted(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.as("bo", ci.RoleMember, "shop")
 	for _, push := range []struct {
 		token, image string
@@ -83,7 +83,7 @@ func TestImagesAreListedAndDeleted(t *testing.T) {
 
 func TestImageQuotaSurvivesOtherLimits(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.callImages("ImageService/SetImageQuota", "secret-ada", `{"tenant":"shop","quota_bytes":-1}`, 400, "negative")
 	b.callImages("ImageService/SetImageQuota", "secret-ada", `{"tenant":"shop","quota_bytes":5000}`, 200, `"5000"`)
 	b.callImages("TenantService/SetQuota", "secret-ada", `{"tenant":"shop","limit":{"running_steps":2}}`, 200, "")
@@ -100,8 +100,8 @@ func TestImageQuotaSurvivesOtherLimits(t *testing.T) {
 
 func TestRegistryRefusesARevokedToken(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	address, _ := url.Parse(b.url + "/v2/") // the bed's own
+	b := newFixture(t)
+	address, _ := url.Parse(b.url + "/v2/") // the fixture's own
 	address.User = url.UserPassword("any", "secret-ada")
 	for _, want := range []int{http.StatusOK, http.StatusUnauthorized} {
 		res, err := b.client.Get(address.String())

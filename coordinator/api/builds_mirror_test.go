@@ -5,7 +5,7 @@ import "testing"
 func TestImageMirrorSettings(t *testing.T) {
 	t.Parallel()
 	const get, update = "ImageMirrorService/GetImageMirror", "ImageMirrorService/UpdateImageMirror"
-	b := newBed(t)
+	b := newFixture(t)
 	b.answer("ada", get, `{}`, `"enabled":true`, `"name":"docker.io"`, `"url":"https://registry-1.docker.io"`)
 	for request, want := range map[string]string{
 		`{}`:                                 "no setting",

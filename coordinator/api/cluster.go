@@ -14,25 +14,23 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// Cluster is this node's place among the coordinators. The zero value is one
-// that is alone, and leads.
+// Cluster connects the API to the other coordinators. The zero value is a single node that is the leader.
 type Cluster struct {
-	// Leader names the leader that this node knows of, which may be this node.
+	// Leader returns the leader known to this node, which may be the node itself.
 	Leader func() (node string, ok bool)
-	// Leads reports whether this node is in a term of its own.
+	// Leads reports whether this node is the active leader.
 	Leads func() bool
-	// WhileLeads bounds a call by the time that a member leads.
+	// WhileLeads returns a context that ends when the given member stops being the leader.
 	WhileLeads func(ctx context.Context, leader string) (context.Context, func())
-	// Patiently makes a call until it is taken, for as long as the cluster may be
-	// without a leader after it has lost one.
+	// Patiently retries call until it returns true, for as long as a leader election may take.
 	Patiently func(ctx context.Context, call func() (taken bool))
-	// Transport carries calls to members, https://<node id>/; Unsent reports
-	// whether one of its errors came before the member can have seen the call.
+	// Transport carries calls to members at https://<node id>/. Unsent reports whether one of its errors occurred
+	// before the member could have received the call.
 	Transport http.RoundTripper
 	Unsent    func(error) bool
 	// Applied waits until an entry of the log is applied here.
 	Applied func(ctx context.Context, index uint64) error
-	// CatchUp waits until the state here is as far as the leader's is now.
+	// CatchUp waits until the local state reaches the leader's current index.
 	CatchUp func(ctx context.Context) error
 	// Verify is CatchUp with proof: it commits an entry to the log.
 	Verify func(ctx context.Context) error
@@ -40,9 +38,8 @@ type Cluster struct {
 	HeardLeader func() time.Time
 }
 
-// elsewhere returns the leader when it is another member. It is ci.Unavailable
-// when nobody is known to lead.
-func (a *API) elsewhere() (leader string, yes bool, err error) {
+// remoteLeader returns the leader and whether it is another member. It returns ci.Unavailable if no leader is known.
+func (a *API) remoteLeader() (leader string, remote bool, err error) {
 	c := a.cfg.Cluster
 	if c.Leader == nil {
 		return "", false, nil
@@ -54,16 +51,15 @@ func (a *API) elsewhere() (leader string, yes bool, err error) {
 	return leader, leader != a.cfg.Info.Node, nil
 }
 
-// waitingWithin bounds how long a page waits for the leader's reasons.
-const waitingWithin = time.Second
+// waitReasonsTimeout limits a request for the leader's wait reasons.
+const waitReasonsTimeout = time.Second
 
-// PeerHandler serves the other coordinators: the API itself, for calls that they
-// hand on, and what only the leader knows. Who else could call must be kept out
-// before it.
+// PeerHandler serves the other coordinators: their forwarded API calls, and their queries for the leader's wait
+// reasons. The caller must ensure that only coordinators can reach it.
 func (a *API) PeerHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle(slipwayv1connect.NewPeerExplainServiceHandler(peerExplain{a}, wire.HandlerOptions(a.cfg.Log)...))
-	mux.Handle("/", a.stamped(a.fresh(a.forwarded(a.services()))))
+	mux.Handle("/", a.withIndexHeaders(a.withConsistency(a.acceptForwarded(a.services()))))
 	return withWriter(http.MaxBytesHandler(mux, maxBody))
 }
 
@@ -88,11 +84,11 @@ func (p peerExplain) Waiting(_ context.Context, req *pb.PeerWaitingRequest) (*pb
 	return res, nil
 }
 
-// whys answers why queued steps wait. Where another member leads, it is asked once
-// for each run of a page.
-func (a *API) whys(ctx context.Context) func(ci.RunID, string) (ci.WaitReason, bool) {
-	leader, elsewhere, err := a.elsewhere()
-	if err == nil && !elsewhere {
+// waitReasons returns a function that explains why a queued step waits. On a follower, it asks the leader once per
+// run.
+func (a *API) waitReasons(ctx context.Context) func(ci.RunID, string) (ci.WaitReason, bool) {
+	leader, remote, err := a.remoteLeader()
+	if err == nil && !remote {
 		return a.cfg.Explainer.Why
 	}
 	asked := map[ci.RunID]map[string]*pb.WaitReason{}
@@ -111,7 +107,7 @@ func (a *API) whys(ctx context.Context) func(ci.RunID, string) (ci.WaitReason, b
 }
 
 func (a *API) askWaiting(ctx context.Context, leader string, run ci.RunID) (map[string]*pb.WaitReason, error) {
-	ctx, cancel := context.WithTimeout(ctx, waitingWithin)
+	ctx, cancel := context.WithTimeout(ctx, waitReasonsTimeout)
 	defer cancel()
 	client := slipwayv1connect.NewPeerExplainServiceClient(&http.Client{Transport: a.cfg.Cluster.Transport}, "https://"+leader,
 		connect.WithInterceptors(wire.ClientErrors()))

@@ -19,39 +19,38 @@ const (
 	maxLogEntries     = 1000
 	defaultLogEntries = 100
 	snapshotPart      = 256 << 10 // bytes of a message
-	// A whole state takes as long as the line to the caller needs: so long for a part of
-	// one that is saved, and for all of one that is restored.
-	savePart    = time.Minute
-	restoreMost = 2 * time.Hour
+	// A snapshot can take long on a slow connection. savePartTimeout applies to each message of a save, and
+	// restoreTimeout to an entire restore.
+	savePartTimeout = time.Minute
+	restoreTimeout  = 2 * time.Hour
 )
 
-// Coordinators is what operators can see and do of the coordinators' cluster. It works
-// on any member.
+// Coordinators inspects and administers the cluster of coordinators. It works on any member.
 type Coordinators interface {
 	Status(ctx context.Context) *pb.GetClusterResponse
 	Transfer(ctx context.Context, ref string) (leader string, err error)
-	// Resign makes a member that is about to be removed let another one lead, and
-	// returns its id; an error says why it cannot be spared.
+	// Resign moves leadership away from a member that is about to be removed, and returns that member's ID. It fails
+	// if the cluster cannot spare the member.
 	Resign(ctx context.Context, ref string, force bool) (node string, err error)
-	// AwaitGone returns once a removed node is no member any more.
+	// AwaitGone returns once a removed node is no longer a member.
 	AwaitGone(ctx context.Context, node string) error
 	Entries(from uint64, limit int) (*pb.ListLogResponse, error)
 	Save(ctx context.Context) (state.Snapshot, error)
 	Restore(ctx context.Context, r io.Reader, by ci.Actor) (state.Rebased, error)
 }
 
-// clusterService is apart from API: its names would mix with those of the others.
+// clusterService serves ClusterService. It is a separate type so that its method names do not clash with API's.
 type clusterService struct{ a *API }
 
-// operator refuses whose token is of one tenant: the cluster is all tenants'.
-func (s clusterService) operator(ctx context.Context) error {
+// requireOperator refuses a caller that is limited to a tenant, because all tenants share the cluster.
+func (s clusterService) requireOperator(ctx context.Context) error {
 	if who := s.a.cfg.Caller(ctx); who.Tenant != "" {
 		return ci.Errorf(ci.Forbidden, "the token of %s is limited to tenant %s, and this call affects the entire cluster", who.Actor.Name, who.Tenant)
 	}
 	return nil
 }
 
-// GetCluster shows the members.
+// GetCluster returns the members and the cluster's warnings.
 func (s clusterService) GetCluster(ctx context.Context, _ *pb.GetClusterRequest) (*pb.GetClusterResponse, error) {
 	res := s.a.cfg.Coordinators.Status(ctx)
 	if s.a.cfg.Caller(ctx).Tenant != "" && res.GetRotation() != nil {
@@ -84,7 +83,7 @@ func (s clusterService) GetCluster(ctx context.Context, _ *pb.GetClusterRequest)
 
 // TransferLeader makes another voter the leader.
 func (s clusterService) TransferLeader(ctx context.Context, req *pb.TransferLeaderRequest) (*pb.TransferLeaderResponse, error) {
-	if err := s.operator(ctx); err != nil {
+	if err := s.requireOperator(ctx); err != nil {
 		return nil, err
 	}
 	leader, err := s.a.cfg.Coordinators.Transfer(ctx, req.GetNode())
@@ -94,10 +93,10 @@ func (s clusterService) TransferLeader(ctx context.Context, req *pb.TransferLead
 	return &pb.TransferLeaderResponse{Leader: leader}, nil
 }
 
-// RemoveMember takes a member out for good. What is committed is that it may not
-// call any more; the leader takes it out of the members then.
+// RemoveMember permanently removes a coordinator. It commits the revocation of the node's access, and the leader then
+// removes the node from the Raft configuration.
 func (s clusterService) RemoveMember(ctx context.Context, req *pb.RemoveMemberRequest) (*pb.RemoveMemberResponse, error) {
-	if err := s.operator(ctx); err != nil {
+	if err := s.requireOperator(ctx); err != nil {
 		return nil, err
 	}
 	node, err := s.a.cfg.Coordinators.Resign(ctx, req.GetNode(), req.GetForce())
@@ -117,10 +116,9 @@ func (s clusterService) RemoveMember(ctx context.Context, req *pb.RemoveMemberRe
 	return &pb.RemoveMemberResponse{Node: node}, nil
 }
 
-// RotateKeys begins to replace a secret of the cluster; with force it begins the next
-// phase of what is replaced already.
+// RotateKeys starts rotating a cluster key. With force, it advances a rotation in progress to its next phase.
 func (s clusterService) RotateKeys(ctx context.Context, req *pb.RotateKeysRequest) (*pb.RotateKeysResponse, error) {
-	if err := s.operator(ctx); err != nil {
+	if err := s.requireOperator(ctx); err != nil {
 		return nil, err
 	}
 	if req.GetWhat() == "audit" {
@@ -147,9 +145,9 @@ func (s clusterService) RotateKeys(ctx context.Context, req *pb.RotateKeysReques
 	return &pb.RotateKeysResponse{}, s.a.propose(ctx, "", op)
 }
 
-// ListLog shows entries of the log.
+// ListLog returns entries of the replicated log.
 func (s clusterService) ListLog(ctx context.Context, req *pb.ListLogRequest) (*pb.ListLogResponse, error) {
-	if err := s.operator(ctx); err != nil {
+	if err := s.requireOperator(ctx); err != nil {
 		return nil, err
 	}
 	limit := int(req.GetLimit())
@@ -164,10 +162,10 @@ func (s clusterService) ListLog(ctx context.Context, req *pb.ListLogRequest) (*p
 
 // SaveSnapshot streams the whole state.
 func (s clusterService) SaveSnapshot(ctx context.Context, _ *pb.SaveSnapshotRequest, stream *connect.ServerStream[pb.SaveSnapshotResponse]) error {
-	if err := s.operator(ctx); err != nil {
+	if err := s.requireOperator(ctx); err != nil {
 		return err
 	}
-	if err := patiently(ctx, savePart); err != nil {
+	if err := extendDeadline(ctx, savePartTimeout); err != nil {
 		return err
 	}
 	snap, err := s.a.cfg.Coordinators.Save(ctx)
@@ -175,8 +173,8 @@ func (s clusterService) SaveSnapshot(ctx context.Context, _ *pb.SaveSnapshotRequ
 		return err
 	}
 	cluster := snap.Cluster()
-	patient := func() error { return patiently(ctx, savePart) }
-	w := &sender{patient: patient, stream: stream, next: &pb.SaveSnapshotResponse{Cluster: cluster.ID, Epoch: cluster.Epoch, Index: snap.Index()}}
+	extend := func() error { return extendDeadline(ctx, savePartTimeout) }
+	w := &snapshotWriter{extend: extend, stream: stream, next: &pb.SaveSnapshotResponse{Cluster: cluster.ID, Epoch: cluster.Epoch, Index: snap.Index()}}
 	if err := snap.Persist(w); err != nil {
 		return err
 	}
@@ -189,15 +187,15 @@ func (s clusterService) SaveSnapshot(ctx context.Context, _ *pb.SaveSnapshotRequ
 	return nil
 }
 
-// sender writes into the messages of a stream.
-type sender struct {
-	patient func() error // gives the next message its time
-	stream  *connect.ServerStream[pb.SaveSnapshotResponse]
-	next    *pb.SaveSnapshotResponse
+// snapshotWriter splits a snapshot into stream messages.
+type snapshotWriter struct {
+	extend func() error // extends the deadline for the next message
+	stream *connect.ServerStream[pb.SaveSnapshotResponse]
+	next   *pb.SaveSnapshotResponse
 }
 
 // Write implements io.Writer.
-func (s *sender) Write(p []byte) (int, error) {
+func (s *snapshotWriter) Write(p []byte) (int, error) {
 	s.next.Data = append(s.next.Data, p...)
 	if len(s.next.GetData()) < snapshotPart {
 		return len(p), nil
@@ -205,8 +203,8 @@ func (s *sender) Write(p []byte) (int, error) {
 	return len(p), s.flush()
 }
 
-func (s *sender) flush() error {
-	if err := s.patient(); err != nil {
+func (s *snapshotWriter) flush() error {
+	if err := s.extend(); err != nil {
 		return err
 	}
 	err := s.stream.Send(s.next)
@@ -214,29 +212,29 @@ func (s *sender) flush() error {
 	return err
 }
 
-// RestoreSnapshot puts a saved state in place of the present one.
+// RestoreSnapshot replaces the state with a saved snapshot.
 func (s clusterService) RestoreSnapshot(ctx context.Context, stream *connect.ClientStream[pb.RestoreSnapshotRequest]) (*pb.RestoreSnapshotResponse, error) {
-	if err := s.operator(ctx); err != nil {
+	if err := s.requireOperator(ctx); err != nil {
 		return nil, err
 	}
-	if err := patiently(ctx, restoreMost); err != nil {
+	if err := extendDeadline(ctx, restoreTimeout); err != nil {
 		return nil, err
 	}
-	info, err := s.a.cfg.Coordinators.Restore(ctx, &received{stream: stream}, s.a.cfg.Caller(ctx).Actor)
+	info, err := s.a.cfg.Coordinators.Restore(ctx, &snapshotReader{stream: stream}, s.a.cfg.Caller(ctx).Actor)
 	if err != nil {
 		return nil, err
 	}
 	return &pb.RestoreSnapshotResponse{Epoch: info.Epoch, Index: info.Index, Lost: int32(info.Lost)}, nil
 }
 
-// received reads the messages of a stream as one.
-type received struct {
+// snapshotReader concatenates the data of a stream's messages.
+type snapshotReader struct {
 	stream *connect.ClientStream[pb.RestoreSnapshotRequest]
 	left   []byte
 }
 
 // Read implements io.Reader.
-func (r *received) Read(p []byte) (int, error) {
+func (r *snapshotReader) Read(p []byte) (int, error) {
 	for len(r.left) == 0 {
 		if !r.stream.Receive() {
 			if err := r.stream.Err(); err != nil {

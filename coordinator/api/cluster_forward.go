@@ -21,41 +21,40 @@ import (
 
 const (
 	ourServices = "/slipway.v1."
-	// headerForwarded marks a call that a member handed on; it is handed on once.
+	// headerForwarded marks a forwarded call. A call is forwarded at most once.
 	headerForwarded = "Slipway-Forwarded"
-	// headerUntaken marks the answer of a member that does not lead, and has not looked
-	// at the call.
-	headerUntaken = "Slipway-Untaken"
-	// headerFrom is the address that such a call came from.
+	// headerNotLeader marks the response of a member that is not the leader and has not processed the call.
+	headerNotLeader = "Slipway-Untaken"
+	// headerFrom is the address of a forwarded call's original client.
 	headerFrom = "Slipway-From"
-	// showWithin is how long a member waits to show what the leader has answered.
-	showWithin = 5 * time.Second
+	// applyTimeout is how long a follower waits to apply the index of the leader's response.
+	applyTimeout = 5 * time.Second
 )
 
-// routed hands the leader's calls to it. Where there is none it waits a moment for the
-// next, who may be this member.
-func (a *API) routed(next http.Handler) http.Handler {
+// routeToLeader forwards the calls that only the leader handles. Without a leader, it waits for the election, which
+// this member may win.
+func (a *API) routeToLeader(next http.Handler) http.Handler {
 	proxy := a.proxy()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.Header.Del(headerForwarded) // only members may say so
+		r.Header.Del(headerForwarded) // only members may set it
 		if !strings.HasPrefix(r.URL.Path, ourServices) || rpc.Lookup(r.URL.Path).AnyCoordinator {
 			next.ServeHTTP(w, r)
 			return
 		}
-		leader, elsewhere, err := a.elsewhere()
-		if err == nil && !elsewhere {
+		leader, remote, err := a.remoteLeader()
+		if err == nil && !remote {
 			next.ServeHTTP(w, r)
 			return
 		}
-		body, rerr := io.ReadAll(r.Body) // to have it again for the next leader
+		body, rerr := io.ReadAll(r.Body) // buffered for a retry on the next leader
 		if rerr != nil {
 			a.refuse(w, r, a.proxyFailed(r, rerr))
 			return
 		}
 		a.cfg.Cluster.Patiently(r.Context(), func() bool {
 			r.Body = io.NopCloser(bytes.NewReader(body))
-			if leader, elsewhere, err = a.elsewhere(); err == nil && elsewhere {
-				err = a.hand(proxy, w, r, leader)
+			if leader, remote, err = a.remoteLeader(); err == nil && remote {
+				err = a.forward(proxy, w, r, leader)
 			} else if err == nil {
 				next.ServeHTTP(w, r)
 			}
@@ -67,37 +66,36 @@ func (a *API) routed(next http.Handler) http.Handler {
 	})
 }
 
-// hand gives a call to the leader. An error says why the leader has not taken it; nobody
-// was answered then.
-func (a *API) hand(proxy http.Handler, w http.ResponseWriter, r *http.Request, leader string) (untaken error) {
-	while, done := a.cfg.Cluster.WhileLeads(r.Context(), leader)
+// forward proxies a call to the leader. An error means that the leader did not process it and no response was
+// written, so the call can be retried.
+func (a *API) forward(proxy http.Handler, w http.ResponseWriter, r *http.Request, leader string) (undelivered error) {
+	leaderCtx, done := a.cfg.Cluster.WhileLeads(r.Context(), leader)
 	defer done()
-	if while.Err() != nil && r.Context().Err() == nil {
-		return errUntaken // the leader has just changed
+	if leaderCtx.Err() != nil && r.Context().Err() == nil {
+		return errNotLeader // the leader has just changed
 	}
-	h := &handed{leader: leader}
-	proxy.ServeHTTP(w, r.WithContext(context.WithValue(while, handedKey{}, h)))
-	return h.untaken
+	h := &forwardedCall{leader: leader}
+	proxy.ServeHTTP(w, r.WithContext(context.WithValue(leaderCtx, forwardedCallKey{}, h)))
+	return h.undelivered
 }
 
-// handed is a call on its way to the leader.
-type handed struct {
-	leader  string
-	untaken error
+// forwardedCall is a call on its way to the leader.
+type forwardedCall struct {
+	leader      string
+	undelivered error
 }
 
-type handedKey struct{}
+type forwardedCallKey struct{}
 
-var errUntaken = ci.Errorf(ci.Unavailable, "this coordinator is not the leader; nothing was changed, try again")
+var errNotLeader = ci.Errorf(ci.Unavailable, "this coordinator is not the leader; nothing was changed, try again")
 
-// forwarded answers calls that other members have handed on. A member that does not
-// lead refuses them: two that each take the other for the leader would hand them
-// to and fro for ever.
-func (a *API) forwarded(next http.Handler) http.Handler {
+// acceptForwarded serves calls that other members have forwarded. A follower refuses them, or two members that each
+// consider the other the leader would forward in a loop.
+func (a *API) acceptForwarded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get(headerForwarded) == "" || !a.cfg.Cluster.Leads() {
-			w.Header().Set(headerUntaken, "true")
-			a.refuse(w, r, errUntaken)
+			w.Header().Set(headerNotLeader, "true")
+			a.refuse(w, r, errNotLeader)
 			return
 		}
 		from := *r
@@ -110,22 +108,22 @@ func (a *API) proxy() *httputil.ReverseProxy {
 	return &httputil.ReverseProxy{
 		Transport: a.cfg.Cluster.Transport,
 		Rewrite: func(p *httputil.ProxyRequest) {
-			h, _ := p.In.Context().Value(handedKey{}).(*handed)
+			h, _ := p.In.Context().Value(forwardedCallKey{}).(*forwardedCall)
 			p.Out.URL.Scheme, p.Out.URL.Host, p.Out.Host = "https", h.leader, h.leader
 			p.Out.Header.Set(headerForwarded, a.cfg.Info.Node)
 			p.Out.Header.Set(headerFrom, p.In.RemoteAddr)
 		},
 		ModifyResponse: func(res *http.Response) error {
-			if res.Header.Get(headerUntaken) != "" {
-				return errUntaken
+			if res.Header.Get(headerNotLeader) != "" {
+				return errNotLeader
 			}
-			a.show(res)
+			a.awaitApplied(res)
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-			h, ok := r.Context().Value(handedKey{}).(*handed)
-			if ok && (errors.Is(err, errUntaken) || a.cfg.Cluster.Unsent(err)) {
-				h.untaken = a.proxyFailed(r, err)
+			h, ok := r.Context().Value(forwardedCallKey{}).(*forwardedCall)
+			if ok && (errors.Is(err, errNotLeader) || a.cfg.Cluster.Unsent(err)) {
+				h.undelivered = a.proxyFailed(r, err)
 				return
 			}
 			a.refuse(w, r, a.proxyFailed(r, err))
@@ -134,27 +132,28 @@ func (a *API) proxy() *httputil.ReverseProxy {
 	}
 }
 
-// show waits until this member shows what the leader's answer tells of. It is no
-// error when it cannot: what was done is done, and the answer's index says so.
-func (a *API) show(res *http.Response) {
+// awaitApplied waits until this member has applied the index of the leader's response, so that callers read their own
+// writes. A timeout is only logged: the change is committed, and the response carries its index.
+func (a *API) awaitApplied(res *http.Response) {
 	seen, err := parseSeen(res.Header.Get(headerIndex))
 	if err != nil || seen.index == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(res.Request.Context(), showWithin)
+	ctx, cancel := context.WithTimeout(res.Request.Context(), applyTimeout)
 	defer cancel()
 	if err := a.catchUp(ctx, seen); err != nil {
 		a.cfg.Log.InfoContext(ctx, "this coordinator has not applied the index of the leader's response yet", "error", err)
 	}
 }
 
-// proxyFailed says what a call may have done that got no answer.
+// proxyFailed returns the error for a forwarded call that got no response, which says whether it may have taken
+// effect.
 func (a *API) proxyFailed(r *http.Request, err error) error {
 	var big *http.MaxBytesError
 	switch {
 	case errors.As(err, &big):
 		return ci.Errorf(ci.Exhausted, "the request has more than %d bytes", big.Limit)
-	case errors.Is(err, errUntaken):
+	case errors.Is(err, errNotLeader):
 		return err
 	case a.cfg.Cluster.Unsent(err):
 		return ci.Errorf(ci.Unavailable, "cannot reach the leader; nothing was changed, try again: %w", err)
@@ -165,14 +164,14 @@ func (a *API) proxyFailed(r *http.Request, err error) error {
 	return ci.Errorf(ci.Unavailable, "the leader's response was lost; outcome unknown: repeat with the same idempotency key: %w", err)
 }
 
-// refuse answers with an error in whatever protocol the caller speaks.
+// refuse writes an error in the caller's RPC protocol.
 func (a *API) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	say := connect.NewErrorWriter()
-	if !say.IsSupported(r) {
+	errorWriter := connect.NewErrorWriter()
+	if !errorWriter.IsSupported(r) {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
-	if werr := say.Write(w, r, wire.ToConnect(err)); werr != nil {
+	if werr := errorWriter.Write(w, r, wire.ToConnect(err)); werr != nil {
 		a.cfg.Log.DebugContext(r.Context(), "the caller disconnected", "error", werr)
 	}
 }

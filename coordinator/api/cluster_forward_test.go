@@ -27,7 +27,7 @@ func TestParseSeen(t *testing.T) {
 	}
 }
 
-// Who asks for all that there is gets it, and gets what is here where no leader answers.
+// A caller that asks for fresh state gets it, or the local state if no leader responds.
 func TestFresh(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -39,26 +39,25 @@ func TestFresh(t *testing.T) {
 		a := &API{cfg: Config{Store: state.New(), Cluster: Cluster{CatchUp: func(context.Context) error { did += "caught up, "; return c.err }}}}
 		r := httptest.NewRequest("POST", "/", nil)
 		r.Header.Set(headerFresh, c.header)
-		a.fresh(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { did += "served" })).ServeHTTP(httptest.NewRecorder(), r)
+		a.withConsistency(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { did += "served" })).ServeHTTP(httptest.NewRecorder(), r)
 		if did != c.want {
 			t.Errorf("%q with %v: %s, want %s", c.header, c.err, did, c.want)
 		}
 	}
 }
 
-// A change whose answer is empty has an index too: who looks after it must see it.
+// An empty response to a write carries an index too, so that later reads see the write.
 func TestEmptyAnswersAreStamped(t *testing.T) {
 	t.Parallel()
 	a := &API{cfg: Config{Store: state.New()}}
 	w := httptest.NewRecorder()
-	a.stamped(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, httptest.NewRequest("POST", "/", nil))
+	a.withIndexHeaders(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, httptest.NewRequest("POST", "/", nil))
 	if got := w.Header().Get(headerIndex); got != "0.0" {
 		t.Errorf("%s is %q", headerIndex, got)
 	}
 }
 
-// deadLeader is the way to a leader that nobody reaches, and then to one that does not
-// lead yet.
+// deadLeader is a transport whose leader is first unreachable, and then not leading yet.
 type deadLeader struct{ asked int }
 
 var errNoWay = errors.New("connection refused")
@@ -68,11 +67,11 @@ func (d *deadLeader) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, errNoWay
 	}
 	w := httptest.NewRecorder()
-	(&API{cfg: Config{Cluster: Cluster{Leads: func() bool { return false }}}}).forwarded(nil).ServeHTTP(w, r)
+	(&API{cfg: Config{Cluster: Cluster{Leads: func() bool { return false }}}}).acceptForwarded(nil).ServeHTTP(w, r)
 	return w.Result(), nil
 }
 
-// A call that comes while there is no leader is taken by the next one, whole.
+// A call that arrives during an election reaches the next leader with its complete body.
 func TestCallsWaitForTheNextLeader(t *testing.T) {
 	t.Parallel()
 	leaders, way := []string{"", "n2", "n2", "n1"}, &deadLeader{}
@@ -90,7 +89,7 @@ func TestCallsWaitForTheNextLeader(t *testing.T) {
 	call := func() *httptest.ResponseRecorder {
 		w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "/slipway.v1.RunService/SubmitRun", strings.NewReader("{}"))
 		r.Header.Set("Content-Type", "application/json")
-		a.routed(here).ServeHTTP(w, r)
+		a.routeToLeader(here).ServeHTTP(w, r)
 		return w
 	}
 	if w := call(); w.Code != http.StatusOK || w.Body.String() != "{}" || way.asked != 2 {
@@ -101,18 +100,17 @@ func TestCallsWaitForTheNextLeader(t *testing.T) {
 		t.Errorf("without a leader: %d %s", w.Code, w.Body)
 	}
 	leaders = []string{"n2"}
-	if w := call(); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "nothing was changed") || w.Header().Get(headerUntaken) != "" {
+	if w := call(); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "nothing was changed") || w.Header().Get(headerNotLeader) != "" {
 		t.Errorf("with one that does not lead: %d %s", w.Code, w.Body)
 	}
 }
 
-// Who is refused at the leader is audited, and slowed down, by the address that it has,
-// not by that of the member that handed the call on.
+// The leader audits and rate-limits a refused caller by its own address, not by that of the forwarding member.
 func TestHandedCallsKeepTheirAddress(t *testing.T) {
 	t.Parallel()
 	a := &API{cfg: Config{Cluster: Cluster{Leads: func() bool { return true }}}}
 	from := ""
-	h := a.forwarded(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { from = r.RemoteAddr }))
+	h := a.acceptForwarded(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { from = r.RemoteAddr }))
 	req := httptest.NewRequest("POST", "/", nil)
 	req.Header.Set(headerForwarded, "n2")
 	req.Header.Set(headerFrom, "192.0.2.7:99")

@@ -11,27 +11,26 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Headers of every answer, and two of requests.
+// Headers for read consistency. The first three are set on responses, the last two on requests.
 const (
-	// headerIndex is how far the state was that the answer shows: <epoch>.<entry>.
+	// headerIndex is the position of the state that the response reflects, as <epoch>.<entry>.
 	headerIndex = "Slipway-Index"
-	// headerAge is, of a member that does not lead, the seconds since it last heard
-	// from a leader.
+	// headerAge is set by a follower to the seconds since it last heard from a leader.
 	headerAge = "Slipway-Age"
-	// headerStale is there when no leader is known, or catching up with it failed: what is shown may be old.
+	// headerStale marks a response that may be outdated, because no leader is known or catching up failed.
 	headerStale = "Slipway-Stale"
-	// headerSeen asks for nothing older than an earlier answer's index.
+	// headerSeen requires state at least as new as the headerIndex of an earlier response.
 	headerSeen = "Slipway-Seen"
-	// headerFresh, with any value, asks for all that the leader has by now: of a caller
-	// who has seen nothing himself, and may come from another who has.
+	// headerFresh, with any value, asks the member to catch up with the leader. A new client sends it, because it has
+	// no index yet but may depend on what another client saw.
 	headerFresh = "Slipway-Fresh"
 )
 
 const (
-	// seenWithin is how long a member that is behind what a caller has seen may take.
-	seenWithin = 5 * time.Second
-	// freshWithin is the same for a caller who only hopes so: then he gets what is here.
-	freshWithin = 500 * time.Millisecond
+	// seenTimeout limits the wait for the index in headerSeen. The call then fails.
+	seenTimeout = 5 * time.Second
+	// freshTimeout limits the wait for headerFresh. The call then uses the local state.
+	freshTimeout = 500 * time.Millisecond
 )
 
 type seenIndex struct{ epoch, index uint64 }
@@ -53,51 +52,51 @@ func parseSeen(text string) (s seenIndex, err error) {
 	return s, nil
 }
 
-func (a *API) at() seenIndex {
+func (a *API) position() seenIndex {
 	v := a.cfg.Store.View()
 	return seenIndex{v.Cluster().Epoch, v.Index()}
 }
 
-// catchUp waits until the state here is as far as seen. A restored cluster begins
-// another epoch, and what was seen before it is no measure any more.
+// catchUp waits until the local state reaches seen. A restore starts a new epoch, which satisfies any index of an
+// earlier one.
 func (a *API) catchUp(ctx context.Context, seen seenIndex) error {
-	// Epochs change without a word; entries are waited for.
-	look := time.NewTicker(50 * time.Millisecond)
-	defer look.Stop()
+	// An epoch change sends no notification, so poll for it.
+	poll := time.NewTicker(50 * time.Millisecond)
+	defer poll.Stop()
 	for {
-		have := a.at()
+		have := a.position()
 		if have.epoch > seen.epoch || have.epoch == seen.epoch && have.index >= seen.index {
 			return nil
 		}
 		if have.epoch == seen.epoch && a.cfg.Cluster.Applied != nil {
 			if err := a.cfg.Cluster.Applied(ctx, seen.index); err != nil {
-				return behind(have, seen)
+				return lagError(have, seen)
 			}
 			continue
 		}
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-ctx.Done():
-			return behind(have, seen)
+			return lagError(have, seen)
 		}
 	}
 }
 
-func behind(have, seen seenIndex) error {
+func lagError(have, seen seenIndex) error {
 	return ci.Errorf(ci.Unavailable, "this coordinator's log is at %s, behind %s, which the caller has seen; retry, or use another coordinator", have, seen)
 }
 
-// fresh holds calls until the state here is as far as the caller has seen, or asks. It
-// comes before anything looks at the state: a token may be as new.
-func (a *API) fresh(next http.Handler) http.Handler {
+// withConsistency delays a call until the local state satisfies headerSeen or headerFresh. It must precede
+// authentication, because the token may be new too.
+func (a *API) withConsistency(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		seen, err := parseSeen(r.Header.Get(headerSeen))
 		if err == nil && seen != (seenIndex{}) {
-			ctx, cancel := context.WithTimeout(r.Context(), seenWithin)
+			ctx, cancel := context.WithTimeout(r.Context(), seenTimeout)
 			err = a.catchUp(ctx, seen)
 			cancel()
 		} else if err == nil && r.Header.Get(headerFresh) != "" && a.cfg.Cluster.CatchUp != nil {
-			ctx, cancel := context.WithTimeout(r.Context(), freshWithin)
+			ctx, cancel := context.WithTimeout(r.Context(), freshTimeout)
 			if lag := a.cfg.Cluster.CatchUp(ctx); lag != nil {
 				w.Header().Set(headerStale, "true")
 				r = r.WithContext(context.WithValue(r.Context(), staleKey{}, lag))
@@ -112,16 +111,16 @@ func (a *API) fresh(next http.Handler) http.Handler {
 	})
 }
 
-// stamped puts into every answer how far the state was when it was made.
-func (a *API) stamped(next http.Handler) http.Handler {
+// withIndexHeaders adds headerIndex, headerAge and headerStale to responses.
+func (a *API) withIndexHeaders(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		out := &stampWriter{ResponseWriter: w, api: a}
 		next.ServeHTTP(out, r)
-		out.stamp() // an empty answer was never begun
+		out.stamp() // the handler may have written nothing
 	})
 }
 
-// stampWriter sets the headers as late as can be: when the answer begins.
+// stampWriter sets the headers as late as possible, just before the response starts.
 type stampWriter struct {
 	http.ResponseWriter
 	api  *API
@@ -136,9 +135,9 @@ func (w *stampWriter) stamp() {
 	h := w.Header()
 	if h.Get(headerIndex) != "" {
 		h.Del(headerStale)
-		return // the leader's own answer
+		return // a forwarded response keeps the leader's headers
 	}
-	h.Set(headerIndex, w.api.at().String())
+	h.Set(headerIndex, w.api.position().String())
 	c := w.api.cfg.Cluster
 	if c.Leads == nil || c.Leads() {
 		return
@@ -166,7 +165,7 @@ func (w *stampWriter) Write(p []byte) (int, error) {
 // Flush implements http.Flusher, which streams look for.
 func (w *stampWriter) Flush() {
 	w.stamp()
-	_ = http.NewResponseController(w.ResponseWriter).Flush() // every writer of the server can
+	_ = http.NewResponseController(w.ResponseWriter).Flush() // all of the server's writers support it
 }
 
 // Unwrap lets http.ResponseController find the writer.

@@ -61,7 +61,7 @@ func (staleGuard) WrapStreamingHandler(next connect.StreamingHandlerFunc) connec
 	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
 		began := time.Now()
 		err := next(ctx, conn)
-		if time.Since(began) > seenWithin {
+		if time.Since(began) > seenTimeout {
 			return err // a failure to catch up at the start says nothing about it
 		}
 		return unlessStale(ctx, conn.RequestHeader(), err)

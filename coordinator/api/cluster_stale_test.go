@@ -25,13 +25,13 @@ func TestStaleMemberDoesNotReportNotFound(t *testing.T) {
 		"current leader":         {method: read, token: "ada", leads: true, want: 404},
 		"current follower":       {method: read, token: "ada", want: 404},
 		"lagging follower":       {method: read, token: "ada", arrives: true, want: 200},
-		"deposed leader":         {method: read, token: "ada", leads: true, verify: errUntaken, want: 503},
+		"deposed leader":         {method: read, token: "ada", leads: true, verify: errNotLeader, want: 503},
 		"write, current leader":  {method: write, token: "ada", leads: true, want: 404},
 		"write, deposed leader":  {method: write, token: "ada", want: 503},
 		"unknown token":          {method: read, token: "new", want: 401},
-		"unknown token, lagging": {method: read, token: "new", catchUp: errUntaken, want: 503},
+		"unknown token, lagging": {method: read, token: "new", catchUp: errNotLeader, want: 503},
 	} {
-		b := newBed(t)
+		b := newFixture(t)
 		a := New(b.api.cfg)
 		a.cfg.Cluster = Cluster{
 			Leads: func() bool { return c.leads }, HeardLeader: time.Now, Leader: func() (string, bool) { return "n1", true },
@@ -56,7 +56,7 @@ func TestStaleMemberDoesNotReportNotFound(t *testing.T) {
 
 func TestFollowerWaitsForANewCredential(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	a, catchUps := New(b.api.cfg), 0
 	a.cfg.Cluster = Cluster{
 		Leads: func() bool { return false }, HeardLeader: time.Now, Leader: func() (string, bool) { return "n1", true },

@@ -32,7 +32,7 @@ func (b backupService) DownloadBackup(
 		return err
 	}
 	out := bufio.NewWriterSize(chunkWriter(func(data []byte) error {
-		if err := patiently(ctx, b.a.readerPatience); err != nil {
+		if err := extendDeadline(ctx, b.a.sendTimeout); err != nil {
 			return err
 		}
 		return stream.Send(&pb.DownloadBackupResponse{Data: data})

@@ -17,7 +17,7 @@ import (
 )
 
 // protectedRun starts a run as a push to a protected ref would, in an upgraded cluster that has the member max.
-func (b *bed) protectedRun(text string) ci.RunID {
+func (b *fixture) protectedRun(text string) ci.RunID {
 	b.t.Helper()
 	b.do(&state.RaiseLevel{Level: state.Level})
 	if !slices.ContainsFunc(b.store.View().Tokens(), func(t *ci.Token) bool { return t.User == "max" }) {
@@ -37,21 +37,21 @@ func (b *bed) protectedRun(text string) ci.RunID {
 }
 
 // expectCall calls a method as a user, and checks the status and a part of the answer.
-func (b *bed) expectCall(user, method, body string, code int, want string) {
+func (b *fixture) expectCall(user, method, body string, code int, want string) {
 	b.t.Helper()
 	if status, got := b.post("/slipway.v1."+method, "secret-"+user, body); status != code || !strings.Contains(got, want) {
 		b.t.Errorf("%s %s by %s: %d %s, want %d with %q", method, body, user, status, got, code, want)
 	}
 }
 
-func (b *bed) endStep(run ci.RunID, step string, end ci.StepState) {
+func (b *fixture) endStep(run ci.RunID, step string, end ci.StepState) {
 	b.t.Helper()
 	b.do(&state.EndStep{Run: run, Step: step, Generation: b.store.View().Run(run).Step(step).Generation, State: end})
 }
 
 func TestRetriesAppendToTheRecordAndTheAuditLog(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.protectedRun("steps: [{ id: a, run: x }, { id: b, run: x }]")
 	b.endStep(run, "a", ci.StepFailed)
 	for _, more := range []string{`,"params":{"v":"other"},"env":{"FAST":"hunter2"}`, ""} {
@@ -74,7 +74,7 @@ func TestRetriesAppendToTheRecordAndTheAuditLog(t *testing.T) {
 
 func TestMembersFreeTextInAnImageEndsProtection(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	for user, want := range map[string]ci.Trust{"max": ci.TrustMember, "ada": ci.TrustProtected} {
 		retried := b.protectedRun("steps: [{ id: a, run: x, image: '${{ params.v }}' }]")
 		b.endStep(retried, "a", ci.StepFailed)
@@ -94,7 +94,7 @@ func TestMembersFreeTextInAnImageEndsProtection(t *testing.T) {
 
 func TestParametersCannotChangeAroundAnApproval(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.protectedRun("steps: [{ id: plan, run: x }, { id: ok, block: { allow: [ops] } }, { id: ship, run: x }]")
 	b.endStep(run, "plan", ci.StepSkipped)
 	b.do(&state.OpenStep{Run: run, Step: "ok", Generation: 1})
@@ -108,7 +108,7 @@ func TestParametersCannotChangeAroundAnApproval(t *testing.T) {
 
 func TestParentRecordsItsChildsInput(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	parent, child := b.protectedRun("steps: [{ id: tests, trigger: { workflow: tests } }]"), b.protectedRun("steps: [{ id: a, run: x }]")
 	b.do(&state.OpenStep{Run: parent, Step: "tests", Generation: 1})
 	b.expectCall("max", "RunService/SkipStep", fmt.Sprintf(`{"run":%q,"step":"a","reason":"slow"}`, child), http.StatusOK, "")
@@ -130,7 +130,7 @@ func TestDeploymentWorkflowCannotBeSkipped(t *testing.T) {
 
 func TestGuardedServices(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.hostShop()
 	b.as("max", ci.RoleMember, "shop")
 	key := service.Key{Environment: "beta", Service: "tool"}
@@ -152,7 +152,7 @@ func TestGuardedServices(t *testing.T) {
 
 func TestBindService(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.hostShop()
 	b.as("max", ci.RoleMember, "shop")
 	b.as("mia", ci.RoleAdmin, "shop")

@@ -13,7 +13,7 @@ import (
 
 func TestMergeQueueControls(t *testing.T) {
 	t.Parallel()
-	b, key := newBed(t), ci.Sealed{Key: "queue-key", Data: []byte("d")}
+	b, key := newFixture(t), ci.Sealed{Key: "queue-key", Data: []byte("d")}
 	b.do(&state.CreateTenant{Tenant: ci.Tenant{ID: "mine"}})
 	b.do(&state.PutDataKeys{Keys: []ci.DataKey{{ID: key.Key, WrappedBy: "wk", Wrapped: []byte("w")}}})
 	b.do(&state.PutForge{Forge: ci.Forge{Name: "forge", Kind: "gitea", URL: "https://forge.test", Credential: key, WebhookSecret: key}})

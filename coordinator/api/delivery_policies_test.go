@@ -11,7 +11,7 @@ import (
 
 func TestPolicyOwnership(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.do(&state.CreateTenant{Tenant: ci.Tenant{ID: "mine"}})
 	b.as("boss", ci.RoleAdmin, "")
 	b.as("mia", ci.RoleAdmin, "mine")

@@ -37,21 +37,21 @@ func wantEffects(t *testing.T, effects []*pb.Dependent, want ...string) {
 	}
 }
 
-func (b *bed) policyEffects(text string, dryRun bool) []*pb.Dependent {
+func (b *fixture) policyEffects(text string, dryRun bool) []*pb.Dependent {
 	b.t.Helper()
 	return ask(b, "PolicyService/ApplyPolicy", fmt.Sprintf(`{"text":%q,"dry_run":%t}`, text, dryRun), &pb.ApplyPolicyResponse{}).GetEffects()
 }
 
 // deployAPI completes a deployment of api to the environment test, with more keys in its service file.
-func (b *bed) deployAPI(keys string) {
+func (b *fixture) deployAPI(keys string) {
 	b.t.Helper()
 	request := fmt.Sprintf(`{"environment":"test","image":"api:1","service_yaml":%q}`, "{service: api, deploy: {port: 80}, "+keys+"}")
 	ask(b, "DeployService/Deploy", request, &pb.DeployResponse{})
 	b.do(&state.ReconcileService{Key: testAPI, Version: b.store.View().Service(testAPI).Version, Phase: service.PhaseSucceeded})
 }
 
-// previewBed has test/api with a secret and a certificate, and beta/shop-api with a promotion that waits for an approval.
-func previewBed(t *testing.T) *bed {
+// previewFixture has test/api with a secret and a certificate, and beta/shop-api with a promotion that waits for an approval.
+func previewFixture(t *testing.T) *fixture {
 	b := hostingBed(t)
 	b.do(&state.RaiseLevel{Level: state.Level})
 	b.hostShop()
@@ -142,7 +142,7 @@ func TestPreviewListsEffectsAndChangesNothing(t *testing.T) {
 	for _, tc := range previewCases {
 		tested += tc.change
 		t.Run(tc.name, func(t *testing.T) {
-			b := previewBed(t)
+			b := previewFixture(t)
 			if tc.prepare != nil {
 				b.do(tc.prepare)
 				b.finishRemovals()
@@ -167,7 +167,7 @@ func TestPreviewListsEffectsAndChangesNothing(t *testing.T) {
 
 func TestPreviewIsRefusedLikeItsChange(t *testing.T) {
 	t.Parallel()
-	b := previewBed(t)
+	b := previewFixture(t)
 	b.refuses(previewMethod, `{}`, "has no change")
 	b.refuses(previewMethod, `{"remove_environment":{"name":"beta"}}`, "is deployed there")
 	mixed := b.user("mia", roles{ci.DefaultTenant: ci.RoleAdmin, "shop": ci.RoleViewer})
@@ -178,7 +178,7 @@ func TestPreviewIsRefusedLikeItsChange(t *testing.T) {
 
 func TestPreviewOnlyCountsOtherTenants(t *testing.T) {
 	t.Parallel()
-	b := previewBed(t)
+	b := previewFixture(t)
 	trial := b.api.copyState()
 	_, err := trial.Propose(t.Context(), state.Command{Actor: ci.System, Op: &state.RemovePolicy{Policy: "gate"}})
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 )
 
 // promoteShop adds a pending promotion to hostShop's service.
-func (b *bed) promoteShop() {
+func (b *fixture) promoteShop() {
 	b.t.Helper()
 	b.do(&state.RequestPromotion{Request: promotion.Request{
 		ID: "p-shop", Key: service.Key{Environment: "beta", Service: "shop-api"}, Via: promotion.ViaPromote, Release: "rel",

@@ -14,7 +14,7 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// GetInfo tells about the server and the caller.
+// GetInfo describes the server and the caller.
 func (a *API) GetInfo(ctx context.Context, _ *pb.GetInfoRequest) (*pb.GetInfoResponse, error) {
 	v := a.cfg.Store.View()
 	who := a.cfg.Caller(ctx)
@@ -54,8 +54,8 @@ func (a *API) GetAgent(ctx context.Context, req *pb.GetAgentRequest) (*pb.GetAge
 	return &pb.GetAgentResponse{Agent: a.history.of(v).describeAgent(v, who, ag)}, nil
 }
 
-// agentMessage names only those attempts whose tenant the caller sees; how much
-// is in use, everybody may know.
+// agentMessage renders an agent. It names only the attempts of tenants that the caller sees, but shows the total
+// load.
 func agentMessage(v *state.View, who Caller, ag *ci.Agent) *pb.Agent {
 	refs := v.AttemptsOf(ag.ID)
 	var names []string

@@ -11,12 +11,12 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// zoned returns a bed with three shared agents, and the agent "own" in a pool of tenant shop, whose admin is sue.
-func zoned(t *testing.T) *bed {
+// zoned returns a fixture with three shared agents, and the agent "own" in a pool of tenant shop, whose admin is sue.
+func zoned(t *testing.T) *fixture {
 	t.Helper()
-	b := newBed(t)
+	b := newFixture(t)
 	b.as("sue", ci.RoleAdmin, "shop")
-	b.keep("own", "own", "shop")
+	b.dedicatedAgent("own", "own", "shop")
 	for name, tags := range map[string]map[string]string{
 		"west-gpu": {"zone": "west", "gpu": "yes"}, "west": {"zone": "west"}, "east-gpu": {"zone": "east", "gpu": "yes"}, "own": {"zone": "west"},
 	} {
@@ -25,7 +25,7 @@ func zoned(t *testing.T) *bed {
 	return b
 }
 
-func (b *bed) drainedAgents() string {
+func (b *fixture) drainedAgents() string {
 	var drained []string
 	for _, ag := range b.store.View().Agents() {
 		if ag.Drain != nil {
@@ -36,7 +36,7 @@ func (b *bed) drainedAgents() string {
 	return strings.Join(drained, " ")
 }
 
-func (b *bed) auditEntries(action string) int {
+func (b *fixture) auditEntries(action string) int {
 	b.t.Helper()
 	res, err := b.admin.ListAudit(b.t.Context(), &pb.ListAuditRequest{Action: action})
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 )
 
 // fleet returns a client with the token that b.as has created for a user.
-func (b *bed) fleet(user string) slipwayv1connect.FleetServiceClient {
+func (b *fixture) fleet(user string) slipwayv1connect.FleetServiceClient {
 	sign := connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {
 		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 			req.Header().Set("Authorization", "Bearer secret-"+user)
@@ -30,7 +30,7 @@ func (b *bed) fleet(user string) slipwayv1connect.FleetServiceClient {
 }
 
 // buildOn submits a run whose first step ends on an agent with an exit code.
-func (b *bed) buildOn(agent ci.AgentID, exit int) {
+func (b *fixture) buildOn(agent ci.AgentID, exit int) {
 	b.t.Helper()
 	run := ci.RunID(b.submit().GetId())
 	attempt := ci.AttemptID(id.New())
@@ -50,7 +50,7 @@ func (b *bed) buildOn(agent ci.AgentID, exit int) {
 
 func TestInspectAgentOnlyCountsTheWorkOfOtherTenants(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.as("sue", ci.RoleViewer, "shop")
 	own := b.submit(func(r *pb.SubmitRunRequest) { r.Tenant = "shop" }).GetId()
 	b.finish(own, "build", b.attempt(own, "build"), 0)
@@ -87,14 +87,14 @@ func describePlan(plan *pb.DrainPlan) []string {
 func TestAgentUsageExplainsAMissingAnswer(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		orders  *obedient
+		orders  *fakeOrders
 		problem string
 	}{
-		"an answer":    {&obedient{answer: &pb.AnswerRequest{Console: []byte(`{"Memory":8}`)}}, ""},
-		"an old agent": {&obedient{err: ci.Errorf(ci.Unsupported, "unknown order")}, "too old"},
-		"a hung agent": {&obedient{err: ci.Errorf(ci.Unavailable, "late")}, "does not answer"},
+		"an answer":    {&fakeOrders{answer: &pb.AnswerRequest{Console: []byte(`{"Memory":8}`)}}, ""},
+		"an old agent": {&fakeOrders{err: ci.Errorf(ci.Unsupported, "unknown order")}, "too old"},
+		"a hung agent": {&fakeOrders{err: ci.Errorf(ci.Unavailable, "late")}, "does not answer"},
 	} {
-		b := newBed(t)
+		b := newFixture(t)
 		b.api.cfg.Orders = c.orders
 		b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "a1", Name: "builder", BootID: "b"}})
 		res, err := b.fleet("ada").GetAgentUsage(t.Context(), &pb.GetAgentUsageRequest{Agent: "builder"})
@@ -107,7 +107,7 @@ func TestAgentUsageExplainsAMissingAnswer(t *testing.T) {
 
 func TestHostOnWhichCommandsFailIsPointedOutButNotWithdrawn(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "a1", Name: "good", BootID: "b", Slots: 9}})
 	b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "a2", Name: "bad", BootID: "b", Slots: 9}})
 	for range 8 {
@@ -131,14 +131,14 @@ func TestHostOnWhichCommandsFailIsPointedOutButNotWithdrawn(t *testing.T) {
 
 func TestRunsOfAnAgentThatHasLeft(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "a2", Name: "other", BootID: "b", Slots: 9}})
 	b.buildOn("a2", 0)
 	b.do(&state.CreateJoinToken{Token: ci.JoinToken{ID: "j", Hash: "jh", Role: ci.NodeAgent, Uses: 1, Tags: map[string]string{"zone": "west"}}, TTL: patience})
 	b.do(&state.AdmitNode{Node: ci.Node{ID: "a1", Name: "builder", Role: ci.NodeAgent, Key: "k"}, Hash: "jh"})
-	archived := b.over()
+	archived := b.failedRun()
 	b.archive(0)
-	recent := b.over()
+	recent := b.failedRun()
 	b.do(&state.LeaveAgent{ID: "a1", Incarnation: b.store.View().Agent("a1").Incarnation})
 	if b.store.View().Agent("a1") != nil {
 		t.Fatal("the agent is still listed")

@@ -13,7 +13,7 @@ import (
 const (
 	// orderWait is how long an agent may take to answer.
 	orderWait = 15 * time.Second
-	// measureWait is that for what walks through folders and deletes.
+	// measureWait replaces orderWait for orders that walk directories or delete files.
 	measureWait = 5 * time.Minute
 	maxDrain    = 365 * 24 * time.Hour
 )
@@ -56,8 +56,7 @@ func findAgent(v *state.View, who Caller, name string) (*ci.Agent, error) {
 	}
 }
 
-// manage finds the agent that the caller wants to change. One that all tenants
-// share is not a single tenant's to touch.
+// manage finds an agent and checks that the caller may change it. A shared agent requires a cluster administrator.
 func (a *API) manage(ctx context.Context, name string) (*ci.Agent, error) {
 	who := a.cfg.Caller(ctx)
 	ag, err := findAgent(a.cfg.Store.View(), who, name)
@@ -73,7 +72,7 @@ func (a *API) manage(ctx context.Context, name string) (*ci.Agent, error) {
 	return ag, nil
 }
 
-// changeAgent proposes an op on an agent and returns the agent as it is then.
+// changeAgent proposes an op on an agent and returns the updated agent.
 func (a *API) changeAgent(ctx context.Context, key string, id ci.AgentID, op state.Op) (*pb.Agent, error) {
 	if err := a.propose(ctx, key, op); err != nil {
 		return nil, err
@@ -86,7 +85,7 @@ func (a *API) changeAgent(ctx context.Context, key string, id ci.AgentID, op sta
 	return agentMessage(v, a.cfg.Caller(ctx), ag), nil
 }
 
-// DrainAgent keeps new steps from an agent.
+// DrainAgent stops scheduling new steps on an agent.
 func (a *API) DrainAgent(ctx context.Context, req *pb.DrainAgentRequest) (*pb.DrainAgentResponse, error) {
 	ag, err := a.manage(ctx, req.GetAgent())
 	if err != nil {
@@ -114,7 +113,7 @@ func drainDeadline(agents string, seconds float64) (time.Duration, error) {
 	return time.Duration(seconds * float64(time.Second)), nil
 }
 
-// ResumeAgent gives a drained agent steps again.
+// ResumeAgent makes a drained agent schedulable again.
 func (a *API) ResumeAgent(ctx context.Context, req *pb.ResumeAgentRequest) (*pb.ResumeAgentResponse, error) {
 	ag, err := a.manage(ctx, req.GetAgent())
 	if err != nil {
@@ -127,8 +126,8 @@ func (a *API) ResumeAgent(ctx context.Context, req *pb.ResumeAgentRequest) (*pb.
 	return &pb.ResumeAgentResponse{Agent: m}, err
 }
 
-// StopAgent ends an agent's process. The agent is asked first: it may be part of
-// something that ends in another way.
+// StopAgent stops an agent's process. It asks the agent first, which may refuse because it is embedded in another
+// process.
 func (a *API) StopAgent(ctx context.Context, req *pb.StopAgentRequest) (*pb.StopAgentResponse, error) {
 	ag, err := a.manage(ctx, req.GetAgent())
 	if err != nil {
@@ -146,7 +145,7 @@ func (a *API) StopAgent(ctx context.Context, req *pb.StopAgentRequest) (*pb.Stop
 	return &pb.StopAgentResponse{Agent: m}, err
 }
 
-// GetAgentDisk asks an agent what takes room.
+// GetAgentDisk returns an agent's disk usage.
 func (a *API) GetAgentDisk(ctx context.Context, req *pb.GetAgentDiskRequest) (*pb.GetAgentDiskResponse, error) {
 	ag, err := a.manage(ctx, req.GetAgent())
 	if err != nil {
@@ -156,7 +155,7 @@ func (a *API) GetAgentDisk(ctx context.Context, req *pb.GetAgentDiskRequest) (*p
 	return &pb.GetAgentDiskResponse{Agent: ag.Name, Disk: got.GetDisk()}, err
 }
 
-// CollectAgent has an agent make room.
+// CollectAgent asks an agent to free disk space.
 func (a *API) CollectAgent(ctx context.Context, req *pb.CollectAgentRequest) (*pb.CollectAgentResponse, error) {
 	ag, err := a.manage(ctx, req.GetAgent())
 	if err != nil {
@@ -166,7 +165,7 @@ func (a *API) CollectAgent(ctx context.Context, req *pb.CollectAgentRequest) (*p
 	return &pb.CollectAgentResponse{Agent: ag.Name, Evicted: got.GetEvicted(), Disk: got.GetDisk()}, err
 }
 
-// order sends an order; an agent that cannot be reached is named.
+// order sends a request to an agent, and adds the agent's name to any error.
 func (a *API) order(ctx context.Context, ag *ci.Agent, o *pb.AgentOrder, wait time.Duration) (*pb.AnswerRequest, error) {
 	got, err := a.cfg.Orders.Order(ctx, ag.ID, o, wait)
 	if err != nil {

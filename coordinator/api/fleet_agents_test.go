@@ -11,22 +11,22 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// obedient answers orders as it is told to.
-type obedient struct {
+// fakeOrders answers orders with a preset response.
+type fakeOrders struct {
 	got    []*pb.AgentOrder
 	answer *pb.AnswerRequest
 	err    error
 }
 
-func (o *obedient) Order(_ context.Context, _ ci.AgentID, order *pb.AgentOrder, _ time.Duration) (*pb.AnswerRequest, error) {
+func (o *fakeOrders) Order(_ context.Context, _ ci.AgentID, order *pb.AgentOrder, _ time.Duration) (*pb.AnswerRequest, error) {
 	o.got = append(o.got, order)
 	return o.answer, o.err
 }
 
 func TestDrainResumeStop(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	orders := &obedient{answer: &pb.AnswerRequest{}}
+	b := newFixture(t)
+	orders := &fakeOrders{answer: &pb.AnswerRequest{}}
 	b.api.cfg.Orders = orders
 	b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "a1", Name: "builder", BootID: "b", Slots: 9}})
 	res, err := b.admin.DrainAgent(t.Context(), &pb.DrainAgentRequest{Agent: "builder", Reason: "new kernel", DeadlineSeconds: 60})
@@ -65,8 +65,8 @@ func TestDrainResumeStop(t *testing.T) {
 
 func TestAgentDisk(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	orders := &obedient{answer: &pb.AnswerRequest{
+	b := newFixture(t)
+	orders := &fakeOrders{answer: &pb.AnswerRequest{
 		Disk:    &pb.DiskReport{Kinds: []*pb.DiskKind{{Kind: "cache", Items: 2}}},
 		Evicted: []*pb.DiskEviction{{Kind: "cache", Name: "x"}},
 	}}
@@ -85,11 +85,11 @@ func TestAgentDisk(t *testing.T) {
 	}
 }
 
-// The fleet itself is an admin's, and what all tenants share no single one's.
+// Only admins manage agents, and a tenant's admin cannot change shared ones.
 func TestManageNeedsAdmin(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.api.cfg.Orders = &obedient{answer: &pb.AnswerRequest{}}
+	b := newFixture(t)
+	b.api.cfg.Orders = &fakeOrders{answer: &pb.AnswerRequest{}}
 	b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "a1", Name: "builder", BootID: "b", Slots: 9}})
 	_, member := b.as("mike", ci.RoleMember, "")
 	_, err := member.DrainAgent(t.Context(), &pb.DrainAgentRequest{Agent: "a1"})

@@ -14,8 +14,7 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// wait says why a step has not begun; nil when it has, or is over. A step that
-// waits always has an answer.
+// wait returns why a step has not started, or nil if it has started or finished. A waiting step always gets a reason.
 func (a *API) wait(r *ci.Run, s *ci.StepRun, pending func(step string) []string,
 	why func(ci.RunID, string) (ci.WaitReason, bool),
 ) *ci.WaitReason {
@@ -45,7 +44,7 @@ func (a *API) wait(r *ci.Run, s *ci.StepRun, pending func(step string) []string,
 		if ok && w.Code != ci.WaitBackoff {
 			return &w
 		}
-		if w := a.backoff(s); w != nil { // it knows how long
+		if w := a.backoff(s); w != nil { // includes the remaining time
 			return w
 		}
 		if ok {
@@ -68,7 +67,7 @@ func (a *API) wait(r *ci.Run, s *ci.StepRun, pending func(step string) []string,
 // waiting for all before it.
 const maxDetail = 100
 
-// backoff is the pause before an automatic retry.
+// backoff returns the wait reason of a step whose automatic retry is not due yet, or nil.
 func (a *API) backoff(s *ci.StepRun) *ci.WaitReason {
 	at := s.Last()
 	if at == nil {

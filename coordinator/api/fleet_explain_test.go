@@ -19,7 +19,7 @@ func (healthyCoordinators) Status(context.Context) *pb.GetClusterResponse {
 
 func TestBucketOutageIsReported(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run, err := b.runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{Tenant: "shop", WorkflowYaml: "name: w\nsteps:\n  - id: build\n    image: alpine\n    run: 'true'\n"})
 	if err != nil {
 		t.Fatal(err)

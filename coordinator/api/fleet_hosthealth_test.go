@@ -11,7 +11,7 @@ import (
 
 func TestBrokenHostBeyondTheLimitGetsAWarning(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	for _, id := range []ci.AgentID{"first", "second", "good"} {
 		b.do(&state.RegisterAgent{Agent: ci.Agent{ID: id, Name: string(id), BootID: "b"}})
 	}
@@ -38,7 +38,7 @@ func TestBrokenHostBeyondTheLimitGetsAWarning(t *testing.T) {
 
 func TestOnlyTheTenantSeesTheErrorOfAWithdrawal(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	for _, id := range []ci.AgentID{"bad", "good"} {
 		b.do(&state.RegisterAgent{Agent: ci.Agent{ID: id, Name: string(id), BootID: "b"}})
 	}
@@ -65,7 +65,7 @@ func TestOnlyAFaultyRefusalIsAWarning(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newBed(t)
+			b := newFixture(t)
 			b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "host", Name: "host", BootID: "b"}})
 			before := b.store.View().EventsEnd()
 			b.do(&state.AgentRefuses{ID: "host", Incarnation: 1, Why: c.refusal})

@@ -21,18 +21,17 @@ const (
 	maxTags        = 64
 )
 
-// Joins is what join tokens need of this node.
+// Joins provides the details of this node that go with a join token.
 type Joins interface {
-	// Pin names the cluster's authority in join tokens.
+	// Pin returns the fingerprint of the cluster's CA, which join tokens contain.
 	Pin() string
 	// NodePorts are the addresses that hosts may join at.
 	NodePorts() []string
-	// InstallScript is where hosts without the program get it, and the hex sha256 by
-	// which they know it.
+	// InstallScript returns the URL of the script that installs Slipway on a host, and its SHA-256 in hex.
 	InstallScript() (url, sha256 string, err error)
 }
 
-// CreateJoinToken makes a join token.
+// CreateJoinToken creates a join token.
 func (a *API) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenRequest) (*pb.CreateJoinTokenResponse, error) {
 	if !a.cfg.Caller(ctx).managesAnyPool(a.cfg.Store.View()) {
 		return nil, errNotOwnPool
@@ -53,7 +52,7 @@ func (a *API) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReques
 	ttl := defaultJoinTTL
 	if req.GetTtlSeconds() != 0 {
 		var err error
-		if ttl, err = within("ttl_seconds", req.GetTtlSeconds(), minJoinTTL, maxJoinTTL); err != nil {
+		if ttl, err = durationInRange("ttl_seconds", req.GetTtlSeconds(), minJoinTTL, maxJoinTTL); err != nil {
 			return nil, err
 		}
 	}
@@ -68,15 +67,15 @@ func (a *API) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReques
 	if err := a.propose(ctx, "", &state.CreateJoinToken{Token: t, TTL: ttl}); err != nil {
 		return nil, err
 	}
-	made := a.cfg.Store.View().JoinToken(t.ID)
-	if made == nil {
+	created := a.cfg.Store.View().JoinToken(t.ID)
+	if created == nil {
 		return nil, ci.Errorf(ci.Conflict, "join token %s was revoked as soon as it was created", t.ID)
 	}
 	res := &pb.CreateJoinTokenResponse{
-		JoinToken: wire.JoinToken(made, a.cfg.Now()), Secret: secret.String(), Addresses: a.cfg.Joins.NodePorts(),
+		JoinToken: wire.JoinToken(created, a.cfg.Now()), Secret: secret.String(), Addresses: a.cfg.Joins.NodePorts(),
 	}
 	url, sum, err := a.cfg.Joins.InstallScript()
-	if err != nil { // the token is good all the same
+	if err != nil { // the token is still valid
 		a.cfg.Log.WarnContext(ctx, "cannot add an install command to a join token", "error", err)
 		return res, nil
 	}
@@ -110,7 +109,7 @@ func (a *API) ListJoinTokens(ctx context.Context, _ *pb.ListJoinTokensRequest) (
 	return res, nil
 }
 
-// RevokeJoinToken ends a join token. Who joined with it stays.
+// RevokeJoinToken revokes a join token. Nodes that joined with it keep their access.
 func (a *API) RevokeJoinToken(ctx context.Context, req *pb.RevokeJoinTokenRequest) (*pb.RevokeJoinTokenResponse, error) {
 	id := ci.TokenID(strings.ToLower(req.GetJoinToken()))
 	v, who := a.cfg.Store.View(), a.cfg.Caller(ctx)
@@ -123,8 +122,8 @@ func (a *API) RevokeJoinToken(ctx context.Context, req *pb.RevokeJoinTokenReques
 	return &pb.RevokeJoinTokenResponse{}, a.propose(ctx, "", &state.RevokeJoinToken{ID: id})
 }
 
-// RemoveAgent closes the door to an agent. One that joined and never came is
-// found by its id.
+// RemoveAgent permanently removes an agent and revokes its access. An agent that joined but never connected must be
+// named by its ID.
 func (a *API) RemoveAgent(ctx context.Context, req *pb.RemoveAgentRequest) (*pb.RemoveAgentResponse, error) {
 	v, who := a.cfg.Store.View(), a.cfg.Caller(ctx)
 	if !who.managesAnyPool(v) {

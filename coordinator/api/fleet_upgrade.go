@@ -15,10 +15,10 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// defaultParallel is the part of a fleet that is upgraded at once.
+// defaultParallel is the share of agents that are upgraded concurrently.
 const defaultParallel = "10%"
 
-// UpgradeAgents rolls this node's program, which is the leader's, through agents.
+// UpgradeAgents starts a rolling upgrade of agents to the binary of this node, the leader.
 func (a *API) UpgradeAgents(ctx context.Context, req *pb.UpgradeAgentsRequest) (*pb.UpgradeAgentsResponse, error) {
 	if to := req.GetVersion(); to != "" && to != version.Version {
 		return nil, ci.FieldErrorf(ci.Conflict, "version", "cannot upgrade agents to %s: they get the leader's binary, which is %s; upgrade the coordinators first", to, version.Version)
@@ -27,7 +27,7 @@ func (a *API) UpgradeAgents(ctx context.Context, req *pb.UpgradeAgentsRequest) (
 	if err != nil {
 		return nil, err
 	}
-	most, err := parallel(req.GetMaxParallel(), len(agents))
+	limit, err := parallel(req.GetMaxParallel(), len(agents))
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (a *API) UpgradeAgents(ctx context.Context, req *pb.UpgradeAgentsRequest) (
 		return nil, err
 	}
 	u := ci.Upgrade{
-		ID: id.New(), Version: version.Version, Program: sum, MaxParallel: most, MaxFailures: int(req.GetMaxFailures()), Agents: agents,
+		ID: id.New(), Version: version.Version, Program: sum, MaxParallel: limit, MaxFailures: int(req.GetMaxFailures()), Agents: agents,
 	}
 	if u.MaxFailures == 0 {
 		u.MaxFailures = 1
@@ -47,7 +47,7 @@ func (a *API) UpgradeAgents(ctx context.Context, req *pb.UpgradeAgentsRequest) (
 	return &pb.UpgradeAgentsResponse{Upgrade: wire.Upgrade(a.cfg.Store.View().Upgrade())}, nil
 }
 
-// upgradable are the agents that a request means, by name.
+// upgradable returns the agents that a request selects.
 func (a *API) upgradable(ctx context.Context, req *pb.UpgradeAgentsRequest) ([]ci.AgentUpgrade, error) {
 	v := a.cfg.Store.View()
 	all := v.Agents()
@@ -80,20 +80,20 @@ func (a *API) upgradable(ctx context.Context, req *pb.UpgradeAgentsRequest) ([]c
 	return out, nil
 }
 
-// parallel reads how many of n may be upgraded at once.
+// parallel parses max_parallel, a count or a percentage of n agents.
 func parallel(text string, n int) (int, error) {
 	if text == "" {
 		text = defaultParallel
 	}
 	number, share := strings.CutSuffix(text, "%")
-	most, err := strconv.Atoi(number)
-	if err != nil || most < 1 || share && most > 100 {
+	limit, err := strconv.Atoi(number)
+	if err != nil || limit < 1 || share && limit > 100 {
 		return 0, ci.FieldErrorf(ci.Invalid, "max_parallel", "cannot upgrade %q agents concurrently: use a number such as 5, or a percentage such as 10%%", text)
 	}
 	if share {
-		most = max(1, n*most/100)
+		limit = max(1, n*limit/100)
 	}
-	return most, nil
+	return limit, nil
 }
 
 // GetUpgrade returns the last upgrade.
@@ -105,7 +105,7 @@ func (a *API) GetUpgrade(context.Context, *pb.GetUpgradeRequest) (*pb.GetUpgrade
 	return &pb.GetUpgradeResponse{Upgrade: wire.Upgrade(u)}, nil
 }
 
-// CancelUpgrade begins with no further agents.
+// CancelUpgrade keeps an upgrade from starting on more agents.
 func (a *API) CancelUpgrade(ctx context.Context, req *pb.CancelUpgradeRequest) (*pb.CancelUpgradeResponse, error) {
 	u := a.cfg.Store.View().Upgrade()
 	if u == nil || u.State != ci.UpgradeRunning {

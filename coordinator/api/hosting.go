@@ -159,7 +159,7 @@ func pollView[T proto.Message](ctx context.Context, a *API, req pollRequest, ren
 		}
 		raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(res)
 		version = id.Hash(string(raw))[:16]
-		if err != nil || version != req.GetVersion() || waiting.Err() != nil || a.changes.over() {
+		if err != nil || version != req.GetVersion() || waiting.Err() != nil || a.changes.isStopped() {
 			return res, version, err
 		}
 		// Other services change too. The pause bounds the CPU that one waiting caller uses.

@@ -38,8 +38,8 @@ func (f consoleAgents) Order(ctx context.Context, agent ci.AgentID, o *pb.AgentO
 	return &pb.AnswerRequest{Console: data}, err
 }
 
-// consoleBed has api in the environments test and live, on the hosts a1 and a2.
-func consoleBed(t *testing.T, agents consoleAgents) *bed {
+// consoleFixture has api in the environments test and live, on the hosts a1 and a2.
+func consoleFixture(t *testing.T, agents consoleAgents) *fixture {
 	t.Helper()
 	b := hostingBed(t)
 	b.api.cfg.Orders = agents
@@ -52,7 +52,7 @@ func consoleBed(t *testing.T, agents consoleAgents) *bed {
 	return b
 }
 
-func (b *bed) serviceLogs(ctx context.Context, user string, req *pb.StreamServiceLogsRequest, each func(*pb.StreamServiceLogsResponse) bool) error {
+func (b *fixture) serviceLogs(ctx context.Context, user string, req *pb.StreamServiceLogsRequest, each func(*pb.StreamServiceLogsResponse) bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ctx, call := connect.NewClientContext(ctx)
@@ -69,9 +69,9 @@ func (b *bed) serviceLogs(ctx context.Context, user string, req *pb.StreamServic
 
 func TestConsoleRoles(t *testing.T) {
 	t.Parallel()
-	var b *bed
+	var b *fixture
 	var started atomic.Int64
-	b = consoleBed(t, func(_ context.Context, _ ci.AgentID, req *service.ConsoleRequest) (*service.ConsoleResponse, error) {
+	b = consoleFixture(t, func(_ context.Context, _ ci.AgentID, req *service.ConsoleRequest) (*service.ConsoleResponse, error) {
 		if req.Exec != nil && started.Add(1) != int64(b.log.Count("service.exec")) {
 			t.Error("a command started before its audit entry")
 		}
@@ -116,7 +116,7 @@ func TestServiceLogsMergeAndResume(t *testing.T) {
 	line := func(second int64) service.LogLine {
 		return service.LogLine{At: time.Unix(second, 0), Text: fmt.Sprint(second)}
 	}
-	b := consoleBed(t, func(ctx context.Context, agent ci.AgentID, req *service.ConsoleRequest) (*service.ConsoleResponse, error) {
+	b := consoleFixture(t, func(ctx context.Context, agent ci.AgentID, req *service.ConsoleRequest) (*service.ConsoleResponse, error) {
 		switch {
 		case req.Logs != nil && agent == "a2":
 			return &service.ConsoleResponse{Lines: []service.LogLine{line(2)}}, nil

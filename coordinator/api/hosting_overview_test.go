@@ -17,7 +17,7 @@ import (
 )
 
 // serve gives a tenant a service in beta that has no healthy instance.
-func (b *bed) serve(tenant ci.TenantID, name string, config service.Config) {
+func (b *fixture) serve(tenant ci.TenantID, name string, config service.Config) {
 	b.t.Helper()
 	key := service.Key{Environment: "beta", Service: name}
 	config.Replicas = 1
@@ -29,7 +29,7 @@ func (b *bed) serve(tenant ci.TenantID, name string, config service.Config) {
 
 func TestPeersHideOtherTenants(t *testing.T) {
 	t.Parallel()
-	b, _ := ofShop(t)
+	b, _ := seedShop(t)
 	b.serve("shop", "open", service.Config{Allow: []string{"mine/web"}})
 	b.serve("shop", "closed", service.Config{})
 	b.serve("mine", "web", service.Config{Allow: []string{"shop/lurker"}, Peers: []service.Peer{
@@ -59,7 +59,7 @@ func TestPeersHideOtherTenants(t *testing.T) {
 
 func TestDefaultReleaseThatFailedIsWarnedOf(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.hostShop()
 	key := service.Key{Environment: "beta", Service: "shop-api"}
 	b.do(&state.VerifyDeployment{Key: key, Number: 1, Outcome: service.VerificationFailed})
@@ -75,7 +75,7 @@ func TestDefaultReleaseThatFailedIsWarnedOf(t *testing.T) {
 
 func TestAttentionSaysWhyAnActionIsRefused(t *testing.T) {
 	t.Parallel()
-	b, _ := ofShop(t)
+	b, _ := seedShop(t)
 	b.as("vic", ci.RoleViewer, "mine")
 	b.serve("shop", "other", service.Config{})
 	b.serve("mine", "web", service.Config{})

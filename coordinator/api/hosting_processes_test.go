@@ -11,7 +11,7 @@ import (
 
 func TestOneOffFollowsTheRulesOfExec(t *testing.T) {
 	t.Parallel()
-	b := consoleBed(t, func(context.Context, ci.AgentID, *service.ConsoleRequest) (*service.ConsoleResponse, error) {
+	b := consoleFixture(t, func(context.Context, ci.AgentID, *service.ConsoleRequest) (*service.ConsoleResponse, error) {
 		t.Error("a command without a container was attached")
 		return &service.ConsoleResponse{}, nil
 	})

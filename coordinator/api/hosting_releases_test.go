@@ -11,7 +11,7 @@ import (
 func TestDeleteReleases(t *testing.T) {
 	t.Parallel()
 	const method = "ReleaseService/DeleteReleases"
-	b := newBed(t)
+	b := newFixture(t)
 	b.as("bo", ci.RoleMember, "shop")
 	b.as("cy", ci.RoleAdmin, "shop")
 	for _, id := range []string{"one", "two", "three"} {

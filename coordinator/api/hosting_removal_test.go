@@ -17,7 +17,7 @@ import (
 )
 
 // wantPlan checks that a plan has each row, given as "EFFECT KIND NAME", and none of those that start with "!".
-func (b *bed) wantPlan(method, body string, rows ...string) {
+func (b *fixture) wantPlan(method, body string, rows ...string) {
 	b.t.Helper()
 	var got []string
 	for _, d := range ask(b, "RemovalService/"+method, body, &pb.RemovalPlan{}).GetDependents() {
@@ -32,7 +32,7 @@ func (b *bed) wantPlan(method, body string, rows ...string) {
 }
 
 // finishRemovals does what the planner does once the instances have stopped.
-func (b *bed) finishRemovals() {
+func (b *fixture) finishRemovals() {
 	for _, s := range b.store.View().Services() {
 		if s.Removing {
 			b.do(&state.ReconcileService{Key: s.Key, Version: s.Version, Delete: true})
@@ -43,7 +43,7 @@ func (b *bed) finishRemovals() {
 func TestRetireService(t *testing.T) {
 	t.Parallel()
 	const retire, api = "RemovalService/RetireService", `{"service":"shop-api"}`
-	b, _ := ofShop(t)
+	b, _ := seedShop(t)
 	b.as("cy", ci.RoleAdmin, "shop")
 	b.serve("shop", "orders", service.Config{Peers: []service.Peer{{Name: "shop-api"}}})
 	b.serve("mine", "refused", service.Config{Peers: []service.Peer{{Name: "shop-api", Tenant: "shop"}}})
@@ -80,7 +80,7 @@ func TestRetireService(t *testing.T) {
 
 func TestRemoveUserWithDependents(t *testing.T) {
 	t.Parallel()
-	b, _ := ofShop(t)
+	b, _ := seedShop(t)
 	session := b.user("lee", roles{"shop": ci.RoleAdmin, "mine": ci.RoleAdmin})
 	b.user("kim", roles{"mine": ci.RoleAdmin})
 	created := b.call(200, session, "IdentityService/CreateToken", `{"user":"deployer","tenant":"shop"}`)
@@ -105,7 +105,7 @@ func TestRemoveUserWithDependents(t *testing.T) {
 
 func TestInvitationOfARemovedUserNeverReturns(t *testing.T) {
 	t.Parallel()
-	b, _ := ofShop(t)
+	b, _ := seedShop(t)
 	sessions := []string{b.user("lee", roles{"shop": ci.RoleAdmin}), b.user("kim", roles{"shop": ci.RoleAdmin}), b.user("max", roles{"shop": ci.RoleAdmin})}
 	for _, session := range sessions {
 		b.call(200, session, "InvitationService/CreateInvitation", `{"tenant":"shop","role":"admin"}`)
@@ -125,7 +125,7 @@ func TestInvitationOfARemovedUserNeverReturns(t *testing.T) {
 func TestDeleteTenant(t *testing.T) {
 	t.Parallel()
 	const remove, shop = "RemovalService/DeleteTenant", `{"tenant":"shop","confirm":"shop"}`
-	b, fill := ofShop(t)
+	b, fill := seedShop(t)
 	run := fill.Replace("RUN")
 	member := b.user("lee", roles{"shop": ci.RoleAdmin, "mine": ci.RoleViewer})
 	b.do(&state.SetVariable{Tenant: "shop", Key: "region", Value: "eu"})
@@ -183,7 +183,7 @@ func TestDeleteTenant(t *testing.T) {
 
 func TestListTokensOfATenant(t *testing.T) {
 	t.Parallel()
-	b, _ := ofShop(t)
+	b, _ := seedShop(t)
 	tokens := ask(b, "IdentityService/ListTokens", `{"tenant":"mine"}`, &pb.ListTokensResponse{}).GetTokens()
 	if len(tokens) != 1 || tokens[0].GetUser() != "mia" {
 		t.Errorf("got %v, want the token of mia", tokens)

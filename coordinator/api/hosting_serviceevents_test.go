@@ -12,7 +12,7 @@ import (
 
 func TestServiceEventsStayWithTheirTenant(t *testing.T) {
 	t.Parallel()
-	b, _ := ofShop(t)
+	b, _ := seedShop(t)
 	b.do(&state.RaiseLevel{Level: state.Level})
 	b.serve("shop", "other", service.Config{})
 	b.serve("mine", "web", service.Config{})
@@ -40,7 +40,7 @@ func TestServiceEventsStayWithTheirTenant(t *testing.T) {
 
 func TestARemovedPeerNeedsAttention(t *testing.T) {
 	t.Parallel()
-	b, _ := ofShop(t)
+	b, _ := seedShop(t)
 	b.serve("shop", "other", service.Config{Port: 80, Allow: []string{"mine/web"}})
 	b.serve("mine", "web", service.Config{Peers: []service.Peer{{Tenant: "shop", Name: "other"}}})
 	needsAttention := func() bool {

@@ -275,7 +275,7 @@ func (l *serviceLogs) send(ctx context.Context, res *service.ConsoleResponse) er
 			Process: line.Process,
 		})
 	}
-	if err := patiently(ctx, l.a.readerPatience); err != nil {
+	if err := extendDeadline(ctx, l.a.sendTimeout); err != nil {
 		return err
 	}
 	return l.stream.Send(out)

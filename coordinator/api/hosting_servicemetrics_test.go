@@ -34,7 +34,7 @@ func (metricHosts) Order(_ context.Context, agent ci.AgentID, o *pb.AgentOrder, 
 
 func TestServiceMetricsMergeHostsAndNameMissingOnes(t *testing.T) {
 	t.Parallel()
-	b := consoleBed(t, nil) // its two hosts lack the capability
+	b := consoleFixture(t, nil) // its two hosts lack the capability
 	b.api.cfg.Orders = metricHosts{}
 	for _, agent := range []ci.AgentID{"one", "two", "down"} {
 		b.do(&state.RegisterAgent{Agent: ci.Agent{ID: agent, Name: string(agent), BootID: "b", Slots: 1, Capabilities: ci.Capabilities()}})

@@ -14,7 +14,7 @@ import (
 
 var testAPI = service.Key{Environment: "test", Service: "api"}
 
-func (b *bed) showAPI() *pb.Service {
+func (b *fixture) showAPI() *pb.Service {
 	b.t.Helper()
 	return ask(b, "HostingService/GetService", `{"environment":"test"}`, &pb.GetServiceResponse{}).GetService()
 }
@@ -32,7 +32,7 @@ func wantWarnings(t *testing.T, what string, got []string, want ...string) {
 }
 
 // reportAPI reports on the only instance of api as its host.
-func (b *bed) reportAPI(status service.Status) {
+func (b *fixture) reportAPI(status service.Status) {
 	b.t.Helper()
 	report := service.InstanceReport{ID: b.store.View().Service(testAPI).Instances[0].ID, Key: testAPI, Status: status}
 	b.do(&state.ReportHost{Agent: "a1", Incarnation: 1, Report: service.Report{Partial: true, Instances: []service.InstanceReport{report}}})

@@ -26,7 +26,7 @@ import (
 )
 
 // hostShop gives tenant shop the service shop-api in beta, with a volume and an IAM role.
-func (b *bed) hostShop() {
+func (b *fixture) hostShop() {
 	b.t.Helper()
 	key := service.Key{Environment: "beta", Service: "shop-api"}
 	b.do(&state.PutEnvironment{Create: true, Environment: service.Environment{Name: "beta", Roles: map[ci.TenantID]string{"shop": "arn:aws:iam::1:role/shop"}}})
@@ -39,7 +39,7 @@ func (b *bed) hostShop() {
 }
 
 // ask calls a method as the cluster's administrator and decodes the response into res.
-func ask[T proto.Message](b *bed, method, body string, res T) T {
+func ask[T proto.Message](b *fixture, method, body string, res T) T {
 	b.t.Helper()
 	code, got := b.post("/slipway.v1."+method, "secret-ada", body)
 	if err := protojson.Unmarshal([]byte(got), res); code != http.StatusOK || err != nil {
@@ -48,7 +48,7 @@ func ask[T proto.Message](b *bed, method, body string, res T) T {
 	return res
 }
 
-func (b *bed) refuses(method, body, want string) {
+func (b *fixture) refuses(method, body, want string) {
 	b.t.Helper()
 	if code, got := b.post("/slipway.v1."+method, "secret-ada", body); code == http.StatusOK || !strings.Contains(got, want) {
 		b.t.Errorf("%s %s: %d %s, want an error with %q", method, body, code, got, want)
@@ -56,7 +56,7 @@ func (b *bed) refuses(method, body, want string) {
 }
 
 // rollOut deploys api with the given keys, and ends the rollout with so many healthy instances.
-func (b *bed) rollOut(environment, keys string, healthy int) {
+func (b *fixture) rollOut(environment, keys string, healthy int) {
 	b.t.Helper()
 	ask(b, "DeployService/Deploy", fmt.Sprintf(`{"environment":%q,"image":"api:1","service_yaml":"service: api\ndeploy: {%s}"}`, environment, keys), &pb.DeployResponse{})
 	s := b.store.View().Service(service.Key{Environment: environment, Service: "api"})
@@ -69,9 +69,9 @@ func (b *bed) rollOut(environment, keys string, healthy int) {
 	b.do(op)
 }
 
-func hostingBed(t *testing.T) *bed {
+func hostingBed(t *testing.T) *fixture {
 	t.Helper()
-	b := newBed(t)
+	b := newFixture(t)
 	b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "a1", Name: "host", BootID: "b", Slots: 1}})
 	ask(b, "EnvironmentService/CreateEnvironment", `{"name":"live","settings":{"tier":"production"}}`, &pb.CreateEnvironmentResponse{})
 	ask(b, "EnvironmentService/CreateEnvironment", `{"name":"test"}`, &pb.CreateEnvironmentResponse{})

@@ -46,7 +46,7 @@ func (s invitationService) CreateInvitation(ctx context.Context, req *pb.CreateI
 	if err != nil {
 		return nil, err
 	}
-	ttl, err := within("ttl_seconds", cmp.Or(req.GetTtlSeconds(), defaultInvitationTTL.Seconds()), time.Minute, maxInvitationTTL)
+	ttl, err := durationInRange("ttl_seconds", cmp.Or(req.GetTtlSeconds(), defaultInvitationTTL.Seconds()), time.Minute, maxInvitationTTL)
 	public, note := s.a.cfg.SignIn.PublicURL(), strings.TrimSpace(req.GetNote())
 	switch {
 	case err != nil:

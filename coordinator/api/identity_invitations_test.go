@@ -15,19 +15,19 @@ import (
 )
 
 // redeem exchanges the hash of a sign-in link for a session, and returns its secret.
-func (b *bed) redeem(hash string) string {
+func (b *fixture) redeem(hash string) string {
 	secret := ci.SessionPrefix + id.New()
 	b.do(&state.ExchangeSession{From: hash, Session: ci.Session{ID: "s", Hash: id.Hash(secret), Kind: ci.SessionBrowser}, TTL: time.Hour})
 	return secret
 }
 
-func (b *bed) localAdmin(name string) string {
+func (b *fixture) localAdmin(name string) string {
 	b.do(&state.CreateSignInLink{Link: ci.Session{ID: "l", Hash: name, User: name}, TTL: time.Hour, ClusterAdmin: true})
 	return b.redeem(name)
 }
 
 // guest invites an admin of tenant shop with a credential, accepts as a guest and returns the guest's session.
-func (b *bed) guest(inviter, name string) string {
+func (b *fixture) guest(inviter, name string) string {
 	b.t.Helper()
 	var answer struct {
 		URL        string
@@ -54,7 +54,7 @@ func (b *bed) guest(inviter, name string) string {
 
 func TestLastClusterAdminKeepsTheRole(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	ann, leave := b.localAdmin("ann"), `{"all_tenants":true,"user":"ann"}`
 	if code, got := b.post("/slipway.v1.MemberService/RemoveRoleBinding", ann, leave); !strings.Contains(got, "last cluster administrator") {
 		t.Errorf("got %d %s", code, got)
@@ -65,7 +65,7 @@ func TestLastClusterAdminKeepsTheRole(t *testing.T) {
 
 func TestOnlyASecondPersonConfirmsAGuest(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	ann, bob := b.localAdmin("ann"), b.localAdmin("bob")
 	token := b.call(http.StatusOK, ann, "IdentityService/CreateToken", `{"user":"robot","role":"admin","all_tenants":true}`)
 	first := b.guest(token, "first")

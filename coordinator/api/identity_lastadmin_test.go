@@ -11,13 +11,13 @@ import (
 
 func TestLastAdminTokenNeedsForce(t *testing.T) {
 	t.Parallel()
-	token := func(role ci.Role, tenant ci.TenantID, ttl time.Duration) func(*bed) {
-		return func(b *bed) {
+	token := func(role ci.Role, tenant ci.TenantID, ttl time.Duration) func(*fixture) {
+		return func(b *fixture) {
 			b.do(&state.CreateToken{Token: ci.Token{ID: "other", Hash: "other", Role: role, Tenant: tenant}, TTL: ttl})
 		}
 	}
 	for name, c := range map[string]struct {
-		add  func(*bed)
+		add  func(*fixture)
 		last bool
 	}{
 		"a member's token":       {token(ci.RoleMember, "", 0), true},
@@ -25,15 +25,15 @@ func TestLastAdminTokenNeedsForce(t *testing.T) {
 		"a token for an hour":    {token(ci.RoleAdmin, "", time.Hour), true},
 		"a token for a month":    {token(ci.RoleAdmin, "", 720*time.Hour), false},
 		"a permanent token":      {token(ci.RoleAdmin, "", 0), false},
-		"a local admin":          {func(b *bed) { b.localAdmin("ann") }, true},
-		"a local admin's token": {func(b *bed) {
+		"a local admin":          {func(b *fixture) { b.localAdmin("ann") }, true},
+		"a local admin's token": {func(b *fixture) {
 			b.localAdmin("ann")
 			b.do(&state.CreateToken{Token: ci.Token{ID: "other", Hash: "other", Role: ci.RoleAdmin, Owner: "ann"}})
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newBed(t)
+			b := newFixture(t)
 			initial := b.store.View().Tokens()
 			c.add(b)
 			for _, old := range initial {

@@ -48,7 +48,7 @@ func (s personalTokenService) CreatePersonalToken(ctx context.Context, req *pb.C
 	}
 	ttl := defaultPersonalTTL
 	if req.GetTtlSeconds() != 0 {
-		if ttl, err = within("ttl_seconds", req.GetTtlSeconds(), time.Second, maxPersonalTTL); err != nil {
+		if ttl, err = durationInRange("ttl_seconds", req.GetTtlSeconds(), time.Second, maxPersonalTTL); err != nil {
 			return nil, err
 		}
 	}
@@ -63,11 +63,11 @@ func (s personalTokenService) CreatePersonalToken(ctx context.Context, req *pb.C
 	if err := s.a.propose(ctx, "", &state.CreateSession{Session: token, TTL: ttl}); err != nil {
 		return nil, err
 	}
-	made, err := s.a.storedSession(token.Hash)
+	created, err := s.a.storedSession(token.Hash)
 	if err != nil {
 		return nil, err
 	}
-	return &pb.CreatePersonalTokenResponse{Token: wire.PersonalToken(made), Secret: secret}, nil
+	return &pb.CreatePersonalTokenResponse{Token: wire.PersonalToken(created), Secret: secret}, nil
 }
 
 func (s personalTokenService) own(ctx context.Context) ([]*ci.Session, error) {

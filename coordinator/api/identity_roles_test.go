@@ -22,7 +22,7 @@ import (
 type roles = map[ci.TenantID]ci.Role
 
 // user signs a user in, binds the roles and returns the session's secret.
-func (b *bed) user(name string, has roles) string {
+func (b *fixture) user(name string, has roles) string {
 	b.t.Helper()
 	secret := ci.SessionPrefix + id.New()
 	b.do(&state.SetProvider{Provider: ci.Provider{Name: "sso", URL: "https://sso.example"}})
@@ -37,7 +37,7 @@ func (b *bed) user(name string, has roles) string {
 }
 
 // call expects a status, and returns the secret in the answer if there is one.
-func (b *bed) call(want int, token, method, body string) (secret string) {
+func (b *fixture) call(want int, token, method, body string) (secret string) {
 	b.t.Helper()
 	code, got := b.post("/slipway.v1."+method, token, body)
 	if code != want {
@@ -64,7 +64,7 @@ func TestRolesElsewhereCountForNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b, fill := ofShop(t)
+			b, fill := seedShop(t)
 			token := "secret-mia"
 			if c.like != "" {
 				b.as("like", c.like, "shop")
@@ -102,7 +102,7 @@ func TestRolesElsewhereCountForNothing(t *testing.T) {
 // their own account. Without credentials, only signing in works.
 func TestCallersWithoutARole(t *testing.T) {
 	t.Parallel()
-	b, fill := ofShop(t)
+	b, fill := seedShop(t)
 	for _, method := range append(everyMethod(), "ClusterService/GetCluster") {
 		if rpc.Lookup("/slipway.v1." + method).Streams {
 			continue // they take another content type; the interceptor treats them alike
@@ -128,14 +128,14 @@ func TestCallersWithoutARole(t *testing.T) {
 
 func TestUserOfSeveralTenantsNamesOne(t *testing.T) {
 	t.Parallel()
-	b, _ := ofShop(t)
+	b, _ := seedShop(t)
 	b.call(http.StatusOK, b.user("uma", roles{"mine": ci.RoleAdmin}), "TenantService/GetQuota", `{}`)
 	b.call(http.StatusBadRequest, b.user("uma", roles{"shop": ci.RoleViewer}), "TenantService/GetQuota", `{}`)
 }
 
 func TestPersonalTokens(t *testing.T) {
 	t.Parallel()
-	b, fill := ofShop(t)
+	b, fill := seedShop(t)
 	const create, members = "PersonalTokenService/CreatePersonalToken", "MemberService/SetRoleBinding"
 	session := b.user("uma", roles{"mine": ci.RoleAdmin, "shop": ci.RoleViewer})
 	b.call(http.StatusNotFound, session, create, `{"name":"n","tenant":"default"}`)
@@ -171,7 +171,7 @@ func TestPersonalTokens(t *testing.T) {
 
 func TestOnlySessionsAndPersonalTokensAuthenticate(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.do(&state.CreateSignInLink{Link: ci.Session{ID: "l", Hash: id.Hash("link"), User: "root"}, TTL: time.Hour, ClusterAdmin: true})
 	b.do(&state.CreateSession{Session: ci.Session{ID: "a", Hash: approvalHash("CODE"), Kind: ci.SessionApproval, User: "root"}, TTL: time.Hour})
 	b.call(http.StatusUnauthorized, "link", "SessionService/GetCurrentUser", `{}`)
@@ -184,7 +184,7 @@ func TestStreamsEndWithAccess(t *testing.T) {
 		connect.CodeUnauthenticated: &state.RemoveUser{User: "uma"},
 		connect.CodeUnavailable:     &state.SetRoleBinding{Binding: ci.RoleBinding{Tenant: "shop", User: "uma"}},
 	} {
-		b, _ := ofShop(t)
+		b, _ := seedShop(t)
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		ctx, info := connect.NewClientContext(ctx)
 		info.RequestHeader().Set("Authorization", "Bearer "+b.user("uma", roles{"mine": ci.RoleViewer, "shop": ci.RoleViewer}))
@@ -209,7 +209,7 @@ func (anyJoins) InstallScript() (url, sum string, _ error) { return "", "", nil 
 
 func TestOwnAgents(t *testing.T) {
 	t.Parallel()
-	b, _ := ofShop(t)
+	b, _ := seedShop(t)
 	b.api.cfg.Joins = anyJoins{}
 	const create = "IdentityService/CreateJoinToken"
 	uma, vic := b.user("uma", roles{"shop": ci.RoleAdmin}), b.user("vic", nil)

@@ -128,11 +128,11 @@ func (s sessionService) RedeemLogin(ctx context.Context, req *pb.RedeemLoginRequ
 	if _, err := s.a.cfg.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: op}); err != nil {
 		return nil, err
 	}
-	made, err := s.a.storedSession(token.Hash)
+	created, err := s.a.storedSession(token.Hash)
 	if err != nil {
 		return nil, err
 	}
-	return &pb.RedeemLoginResponse{Secret: secret, User: made.User, ExpiresAt: timestamppb.New(made.ExpiresAt)}, nil
+	return &pb.RedeemLoginResponse{Secret: secret, User: created.User, ExpiresAt: timestamppb.New(created.ExpiresAt)}, nil
 }
 
 // storedSession returns a session that this call has just created.

@@ -15,11 +15,11 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// What a call of another tenant's admin gets that names things of tenant shop.
+// The expected results when another tenant's admin names objects of tenant shop.
 const (
 	notFound = "not found" // as for a wrong name
-	governs  = "governs"   // refused before anything is looked at, whatever it names
-	noObject = "no object" // it names nothing; what it lists is another test's
+	governs  = "governs"   // refused before any lookup
+	noObject = "no object" // the request names no object; another test checks lists
 )
 
 type crossing struct {
@@ -313,9 +313,8 @@ var crossings = map[string]crossing{
 	"IdentityService/RemoveAgent":     {`{"agent":"AGENT"}`, governs},
 }
 
-// forPeople leaves out the services of the node port, and the cluster's, which
-// names members alone.
-func forPeople(s protoreflect.Name) bool {
+// isPublicService excludes the services of the node port, and ClusterService, which names only members.
+func isPublicService(s protoreflect.Name) bool {
 	return s != "AgentService" && s != "AgentBatchService" && s != "InstanceService" && s != "CredentialService" && s != "StoreCredentialService" && s != "KeyringService" && s != "StepUploadService" && s != "JoinService" && s != "RejoinService" && s != "ClusterPeerService" && s != "ClusterService" && !strings.HasPrefix(string(s), "Peer")
 }
 
@@ -324,7 +323,7 @@ func everyMethod() (out []string) {
 		for i := range file.Services().Len() {
 			s := file.Services().Get(i)
 			for j := range s.Methods().Len() {
-				if forPeople(s.Name()) {
+				if isPublicService(s.Name()) {
 					out = append(out, string(s.Name())+"/"+string(s.Methods().Get(j).Name()))
 				}
 			}
@@ -334,8 +333,8 @@ func everyMethod() (out []string) {
 	return out
 }
 
-// keep makes an agent of a pool that is the tenant's alone.
-func (b *bed) keep(id, name string, tenant ci.TenantID) {
+// dedicatedAgent creates an agent in a pool that belongs to the tenant.
+func (b *fixture) dedicatedAgent(id, name string, tenant ci.TenantID) {
 	b.t.Helper()
 	pool := string(tenant) + "-hosts"
 	b.do(&state.CreatePool{Pool: ci.Pool{Name: pool, Tenant: tenant}})
@@ -344,13 +343,13 @@ func (b *bed) keep(id, name string, tenant ci.TenantID) {
 	b.do(&state.RegisterAgent{Agent: ci.Agent{ID: ci.AgentID(id), Name: name, BootID: "b", Slots: 9}})
 }
 
-// ofShop makes one of everything for tenant shop, and an admin of another tenant.
-func ofShop(t *testing.T) (b *bed, fill *strings.Replacer) {
+// seedShop creates one object of each kind for tenant shop, and an admin of another tenant.
+func seedShop(t *testing.T) (b *fixture, fill *strings.Replacer) {
 	t.Helper()
-	b = newBed(t)
+	b = newFixture(t)
 	b.do(&state.CreateTenant{Tenant: ci.Tenant{ID: "mine"}})
 	b.as("mia", ci.RoleAdmin, "mine")
-	b.keep("n1", "shopper", "shop")
+	b.dedicatedAgent("n1", "shopper", "shop")
 	b.do(&state.LinkRepo{Repo: ci.Repo{ID: "r1", Tenant: "shop", Name: "https://git.example/a", URL: "https://git.example/a"}})
 	b.do(&state.CreateToken{Token: ci.Token{ID: "tok1", Hash: "h", User: "otto", Tenant: "shop"}})
 	b.hostShop()
@@ -363,11 +362,10 @@ func ofShop(t *testing.T) (b *bed, fill *strings.Replacer) {
 	return b, strings.NewReplacer("RUN", run, "AGENT", "shopper", "TOKEN", "tok1", "SUM", someSum)
 }
 
-// A thing of another tenant does not exist, in any method and in every detail: the
-// answer is the one for a name that was never given.
+// In every method, another tenant's object gets exactly the response of a name that does not exist.
 func TestOtherTenantsAreNotThere(t *testing.T) {
 	t.Parallel()
-	b, fill := ofShop(t)
+	b, fill := seedShop(t)
 	nobody := strings.NewReplacer("RUN", "01j00000000000000000000000", "AGENT", "nosuch1", "TOKEN", "tok9", "SUM", someSum, "shop", "nosuch")
 	for _, method := range everyMethod() {
 		c, ok := crossings[method]
@@ -399,11 +397,11 @@ func TestOtherTenantsAreNotThere(t *testing.T) {
 	}
 }
 
-// Lists hold nothing of another tenant either; an admin of everything sees it.
-// The words looked for have letters that identifiers never have: i, l, o or u.
+// Lists hold nothing of another tenant either; a cluster administrator sees it. The words looked for have letters
+// that identifiers never have: i, l, o or u.
 func TestListsOfOtherTenants(t *testing.T) {
 	t.Parallel()
-	b, _ := ofShop(t)
+	b, _ := seedShop(t)
 	for path, name := range map[string]string{
 		"RunService/ListRuns": "sue", "AdminService/ListAgents": "shopper", "AdminService/ListAudit": "sue", "EventService/ListEvents": "otto",
 		"IdentityService/ListTokens": "otto", "IdentityService/ListTenants": "shop", "IdentityService/ListPools": "shop-hosts",
@@ -423,11 +421,10 @@ func TestListsOfOtherTenants(t *testing.T) {
 	}
 }
 
-// Runs of others neither hide a run that its owner names by a part, nor make it
-// ambiguous.
+// Other tenants' runs neither hide a run that is named by a partial ID nor make that ID ambiguous.
 func TestPartOfAnIDAmongOtherTenants(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	for range 12 {
 		b.submit()
 	}

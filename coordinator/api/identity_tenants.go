@@ -11,7 +11,7 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// nameForm is that of tenants and pools: they stand in paths and labels.
+// nameForm matches the names of tenants and pools, which appear in paths and labels.
 var nameForm = lazyregexp.New(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 func checkName(field, name string) error {
@@ -21,8 +21,7 @@ func checkName(field, name string) error {
 	return nil
 }
 
-// CreateTenant makes a tenant. One that is there already with the same grants and
-// quota is no error.
+// CreateTenant creates a tenant. It succeeds if the tenant already exists with the same grants and quota.
 func (a *API) CreateTenant(ctx context.Context, req *pb.CreateTenantRequest) (*pb.CreateTenantResponse, error) {
 	if err := checkName("id", req.GetId()); err != nil {
 		return nil, err
@@ -72,7 +71,7 @@ func (a *API) SetTenantQuota(ctx context.Context, req *pb.SetTenantQuotaRequest)
 	return &pb.SetTenantQuotaResponse{Tenant: a.tenantMessage(id)}, nil
 }
 
-// CreatePool makes a pool.
+// CreatePool creates a pool.
 func (a *API) CreatePool(ctx context.Context, req *pb.CreatePoolRequest) (*pb.CreatePoolResponse, error) {
 	if err := checkName("name", req.GetName()); err != nil {
 		return nil, err
@@ -106,7 +105,7 @@ func (a *API) ListPools(ctx context.Context, _ *pb.ListPoolsRequest) (*pb.ListPo
 	return res, nil
 }
 
-// RemovePool removes a pool that nobody is in.
+// RemovePool removes an empty pool.
 func (a *API) RemovePool(ctx context.Context, req *pb.RemovePoolRequest) (*pb.RemovePoolResponse, error) {
 	return &pb.RemovePoolResponse{}, a.propose(ctx, "", &state.RemovePool{Pool: req.GetName()})
 }

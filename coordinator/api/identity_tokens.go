@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// tokenMark lets scanners for leaked secrets find ours.
-	tokenMark  = "swt_"
-	tokenBytes = 32
-	maxTTL     = 10 * 365 * 24 * time.Hour
-	maxLabel   = 256 // bytes of names for people
+	// tokenPrefix lets secret scanners recognize leaked tokens.
+	tokenPrefix = "swt_"
+	tokenBytes  = 32
+	maxTTL      = 10 * 365 * 24 * time.Hour
+	maxLabel    = 256 // bytes of a display name
 )
 
-// CreateToken makes an API token. There is no idempotency key: a secret is shown
-// once, so a repeat makes another token, and the first can be revoked.
+// CreateToken creates an API token. It takes no idempotency key, because the secret is shown only once. A retry
+// creates another token, and the first can be revoked.
 func (a *API) CreateToken(ctx context.Context, req *pb.CreateTokenRequest) (*pb.CreateTokenResponse, error) {
 	who := a.cfg.Caller(ctx)
 	t := ci.Token{ID: ci.TokenID(id.New()), User: strings.TrimSpace(req.GetUser()), Team: strings.TrimSpace(req.GetTeam()), Role: ci.Role(req.GetRole()), Owner: who.owner()}
@@ -40,7 +40,7 @@ func (a *API) CreateToken(ctx context.Context, req *pb.CreateTokenRequest) (*pb.
 	case req.GetAllTenants() && who.Tenant != "":
 		return nil, ci.FieldErrorf(ci.Forbidden, "all_tenants", "cannot create a token for all tenants with one of tenant %s", who.Tenant)
 	}
-	ttl, err := within("ttl_seconds", req.GetTtlSeconds(), 0, maxTTL)
+	ttl, err := durationInRange("ttl_seconds", req.GetTtlSeconds(), 0, maxTTL)
 	if err != nil {
 		return nil, err
 	}
@@ -51,20 +51,20 @@ func (a *API) CreateToken(ctx context.Context, req *pb.CreateTokenRequest) (*pb.
 		}
 		t.Tenant = tenant.ID
 	}
-	secret := tokenMark + id.Secret(tokenBytes)
+	secret := tokenPrefix + id.Secret(tokenBytes)
 	t.Hash = id.Hash(secret)
 	if err := a.propose(ctx, "", &state.CreateToken{Token: t, TTL: ttl}); err != nil {
 		return nil, err
 	}
-	made := a.cfg.Store.View().Token(t.ID)
-	if made == nil {
+	created := a.cfg.Store.View().Token(t.ID)
+	if created == nil {
 		return nil, ci.Errorf(ci.Conflict, "token %s was revoked as soon as it was created", t.ID)
 	}
-	return &pb.CreateTokenResponse{Token: wire.Token(made, a.cfg.Now()), Secret: secret}, nil
+	return &pb.CreateTokenResponse{Token: wire.Token(created, a.cfg.Now()), Secret: secret}, nil
 }
 
-// within turns a duration of a request into one that can be reckoned with.
-func within(field string, s float64, low, high time.Duration) (time.Duration, error) {
+// durationInRange converts a request's seconds to a duration, which must be between low and high.
+func durationInRange(field string, s float64, low, high time.Duration) (time.Duration, error) {
 	if math.IsNaN(s) || s < low.Seconds() || s > high.Seconds() {
 		return 0, ci.FieldErrorf(ci.Invalid, field, "%s is %.0f, it must be %.0f to %.0f, which is %s", field, s, low.Seconds(), high.Seconds(), high)
 	}
@@ -88,7 +88,7 @@ func (a *API) ListTokens(ctx context.Context, req *pb.ListTokensRequest) (*pb.Li
 	return res, nil
 }
 
-// RevokeToken ends a token.
+// RevokeToken revokes a token.
 func (a *API) RevokeToken(ctx context.Context, req *pb.RevokeTokenRequest) (*pb.RevokeTokenResponse, error) {
 	who := a.cfg.Caller(ctx)
 	a.revoking.Lock()

@@ -16,7 +16,7 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-func (b *bed) trace(user, request string) (*pb.TraceCommitResponse, []string) {
+func (b *fixture) trace(user, request string) (*pb.TraceCommitResponse, []string) {
 	b.t.Helper()
 	var res pb.TraceCommitResponse
 	if _, body := b.post("/slipway.v1.AuditService/TraceCommit", "secret-"+user, request); protojson.Unmarshal([]byte(body), &res) != nil {
@@ -30,7 +30,7 @@ func (b *bed) trace(user, request string) (*pb.TraceCommitResponse, []string) {
 }
 
 // archiveAudit fills the log until its first entries are archived, together with all runs.
-func (b *bed) archiveAudit() {
+func (b *fixture) archiveAudit() {
 	for range 1000 {
 		b.do(&state.RecordRefusal{Action: "filler"})
 	}
@@ -39,9 +39,9 @@ func (b *bed) archiveAudit() {
 
 func TestTraceOutlivesArchiving(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.reported(`<failure/>`)
-	b.over(func(r *pb.SubmitRunRequest) { r.Repo, r.Sha = "https://git.example/a", "abab"+strings.Repeat("0", 36) })
+	b.failedRun(func(r *pb.SubmitRunRequest) { r.Repo, r.Sha = "https://git.example/a", "abab"+strings.Repeat("0", 36) })
 	request := `{"sha":"ABABAB"}`
 	before, lines := b.trace("ada", request)
 	slices.Sort(lines)
@@ -80,7 +80,7 @@ func (o oldEntries) AuditDesc(_ context.Context, _ uint64, _ state.AuditKey, fn 
 	return state.AuditKey{}, nil
 }
 
-func (b *bed) withOldEntries(entries []*ci.AuditEntry) {
+func (b *fixture) withOldEntries(entries []*ci.AuditEntry) {
 	for i, e := range entries {
 		e.At, e.Tenant = time.Date(2020, 1, 1, 0, 0, i, 0, time.UTC), ci.DefaultTenant
 	}
@@ -90,7 +90,7 @@ func (b *bed) withOldEntries(entries []*ci.AuditEntry) {
 
 func TestTraceFollowsMergesAndMentions(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	head, merged, next := strings.Repeat("a", 40), strings.Repeat("b", 40), strings.Repeat("c", 40)
 	b.withOldEntries([]*ci.AuditEntry{
 		{Action: "sandbox.create", SHA: head},
@@ -115,7 +115,7 @@ func TestTraceFollowsMergesAndMentions(t *testing.T) {
 
 func TestLongTraceContinues(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	var entries []*ci.AuditEntry
 	for range maxTraceEntries + 5 {
 		entries = append(entries, &ci.AuditEntry{Action: "policy.deny", SHA: someSHA})

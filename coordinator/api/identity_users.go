@@ -117,7 +117,7 @@ func (s userService) CreateSignInLink(ctx context.Context, req *pb.CreateSignInL
 	ttl := defaultLinkTTL
 	if req.GetTtlSeconds() != 0 {
 		var err error
-		if ttl, err = within("ttl_seconds", req.GetTtlSeconds(), time.Second, maxLinkTTL); err != nil {
+		if ttl, err = durationInRange("ttl_seconds", req.GetTtlSeconds(), time.Second, maxLinkTTL); err != nil {
 			return nil, err
 		}
 	}
@@ -126,11 +126,11 @@ func (s userService) CreateSignInLink(ctx context.Context, req *pb.CreateSignInL
 	if err := s.a.propose(ctx, "", &state.CreateSignInLink{Link: link, TTL: ttl, ClusterAdmin: req.GetClusterAdmin()}); err != nil {
 		return nil, err
 	}
-	made, err := s.a.storedSession(link.Hash)
+	created, err := s.a.storedSession(link.Hash)
 	if err != nil {
 		return nil, err
 	}
-	return &pb.CreateSignInLinkResponse{Url: s.a.cfg.SignIn.PublicURL() + "/auth/link?code=" + code, ExpiresAt: timestamppb.New(made.ExpiresAt)}, nil
+	return &pb.CreateSignInLinkResponse{Url: s.a.cfg.SignIn.PublicURL() + "/auth/link?code=" + code, ExpiresAt: timestamppb.New(created.ExpiresAt)}, nil
 }
 
 type providerService struct{ a *API }

@@ -9,7 +9,7 @@ import (
 
 func TestReservedDomains(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.as("sue", ci.RoleAdmin, "shop")
 	b.answer("ada", "DomainService/ReserveDomain", `{"tenant":"shop","domain":"Shop.Test."}`, `"domain":"shop.test"`)
 	b.answer("ada", "DomainService/ReserveDomain", `{"tenant":"default","domain":"other.test"}`, "other.test")

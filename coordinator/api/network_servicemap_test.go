@@ -15,7 +15,7 @@ import (
 
 func TestServiceMapShowsOnlyVisibleTenants(t *testing.T) {
 	t.Parallel()
-	b, _ := ofShop(t)
+	b, _ := seedShop(t)
 	b.serve("shop", "open", service.Config{Allow: []string{"mine/web"}, Peers: []service.Peer{{Name: "vault"}}})
 	b.serve("mine", "web", service.Config{Peers: []service.Peer{{Name: "open", Tenant: "shop"}, {Name: "cron"}}})
 	b.serve("mine", "cron", service.Config{Peers: []service.Peer{{Name: "web"}}})

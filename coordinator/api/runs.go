@@ -45,40 +45,38 @@ func (a *API) WatchRun(ctx context.Context, req *pb.WatchRunRequest) (*pb.WatchR
 	if req.GetFinal() {
 		enough = wire.Final
 	}
-	r, err = a.until(ctx, r, wait, enough)
+	r, err = a.awaitRun(ctx, r, wait, enough)
 	if err != nil {
 		return nil, err
 	}
-	if pace := min(pace(r), wait); !req.GetFinal() && pace > 0 && r.Index > after && after > 0 {
-		if r, err = a.until(ctx, r, pace, over); err != nil {
+	if delay := min(coalesceDelay(r), wait); !req.GetFinal() && delay > 0 && r.Index > after && after > 0 {
+		if r, err = a.awaitRun(ctx, r, delay, isTerminal); err != nil {
 			return nil, err
 		}
 	}
 	return &pb.WatchRunResponse{Run: a.render(ctx, a.cfg.Store.View(), r), Index: index(r), Changed: r.Index > after}, nil
 }
 
-// pace is how long a change of a large run may wait for others that come with
-// it: an answer has all steps, so one for each change would cost a run the
-// square of its steps. A run of ordinary size is answered for at once.
-func pace(r *ci.Run) time.Duration {
-	const ordinary, most = 20, 200 * time.Millisecond
+// coalesceDelay returns how long WatchRun collects further changes of a large run. A response contains every step, so
+// one response per change would have quadratic cost. Small runs have no delay.
+func coalesceDelay(r *ci.Run) time.Duration {
+	const ordinary, limit = 20, 200 * time.Millisecond
 	if len(r.Steps) <= ordinary {
 		return 0
 	}
-	return min(time.Duration(len(r.Steps))*time.Millisecond, most)
+	return min(time.Duration(len(r.Steps))*time.Millisecond, limit)
 }
 
-func over(r *ci.Run) bool { return r.State.Terminal() }
+func isTerminal(r *ci.Run) bool { return r.State.Terminal() }
 
-// until waits until a run meets a condition, at most for wait, and returns the
-// run as it is then.
-func (a *API) until(ctx context.Context, r *ci.Run, wait time.Duration, met func(*ci.Run) bool) (*ci.Run, error) {
-	late := time.NewTimer(wait)
-	defer late.Stop()
-	for over := wait <= 0; ; {
+// awaitRun waits until met is true of a run or wait has elapsed, and returns the run's latest version.
+func (a *API) awaitRun(ctx context.Context, r *ci.Run, wait time.Duration, met func(*ci.Run) bool) (*ci.Run, error) {
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	for expired := wait <= 0; ; {
 		changed, release := a.changes.of(r.ID)
-		now, err := a.again(ctx, r)
-		if err != nil || over || met(now) || a.changes.over() {
+		now, err := a.reloadRun(ctx, r)
+		if err != nil || expired || met(now) || a.changes.isStopped() {
 			release()
 			return now, err
 		}
@@ -86,8 +84,8 @@ func (a *API) until(ctx context.Context, r *ci.Run, wait time.Duration, met func
 		select {
 		case <-ctx.Done():
 			err = ci.Errorf(ci.Canceled, "stopped waiting for run %s: %w", r.ID, ctx.Err())
-		case <-late.C:
-			over = true
+		case <-timer.C:
+			expired = true
 		case <-changed:
 		}
 		release()
@@ -97,7 +95,7 @@ func (a *API) until(ctx context.Context, r *ci.Run, wait time.Duration, met func
 	}
 }
 
-// seconds turns a wait of a request into a duration within what is allowed.
+// seconds converts a request's wait to a duration of at most maxWait.
 func seconds(s float64) time.Duration {
 	return time.Duration(min(max(s, 0), maxWait.Seconds()) * float64(time.Second))
 }
@@ -114,13 +112,13 @@ func number(text, field string) (uint64, error) {
 	return n, nil
 }
 
-// bounded reads a limit; 0 is the default.
-func bounded(n int32, preset, most int) (int, error) {
+// bounded validates a request's limit, and returns preset for 0.
+func bounded(n int32, preset, limit int) (int, error) {
 	switch {
 	case n == 0:
 		return preset, nil
-	case n < 0 || int(n) > most:
-		return 0, ci.FieldErrorf(ci.Invalid, "limit", "the limit %d is not between 1 and %d", n, most)
+	case n < 0 || int(n) > limit:
+		return 0, ci.FieldErrorf(ci.Invalid, "limit", "the limit %d is not between 1 and %d", n, limit)
 	}
 	return int(n), nil
 }

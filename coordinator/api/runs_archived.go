@@ -13,29 +13,28 @@ import (
 	"github.com/slipway-ci/slipway/shared/id"
 )
 
-// Archive has the finished runs and audit entries that the state keeps no more.
+// Archive reads the finished runs and audit entries that were moved from the state to the bucket.
 type Archive interface {
-	// Run returns a run as it left the state, or ci.NotFound.
+	// Run returns an archived run, or ci.NotFound.
 	Run(ctx context.Context, t ci.TenantID, run ci.RunID) (*ci.Run, error)
-	// Runs lists runs, the newest first. With a rest it has not looked at all: the next
-	// call goes on from there.
+	// Runs lists runs, newest first. If rest is set, the search is incomplete and the next call should resume there.
 	Runs(ctx context.Context, q ArchiveQuery) (found []*ci.Run, rest ci.RunID, err error)
-	// AuditDesc calls fn for each entry before a key, from the newest, until it returns
-	// false. A rest other than zero is as that of Runs.
+	// AuditDesc calls fn for each entry before a key, newest first, until it returns false. If rest is not zero, the
+	// next call should resume there.
 	AuditDesc(ctx context.Context, epoch uint64, before state.AuditKey, fn func(state.AuditKey, *ci.AuditEntry) bool) (rest state.AuditKey, err error)
 }
 
 // ArchiveQuery says which archived runs to list.
 type ArchiveQuery struct {
-	Tenants map[ci.TenantID]state.Span // whose runs, and between which ids they are
+	Tenants map[ci.TenantID]state.Span // the tenants to search, with the ID range of their archived runs
 	Before  ci.RunID                   // only older ones; empty for all
 	After   ci.RunID                   // only newer ones; empty for all
 	Want    func(*ci.Run) bool
 	Limit   int
 }
 
-// archived returns a run that has left the state, or nil. It takes whole ids, and
-// asks the bucket only for runs that may be there.
+// archived returns an archived run by its full ID, or nil. It reads the bucket only for tenants whose ID range
+// includes the run.
 func (a *API) archived(ctx context.Context, v *state.View, run ci.RunID) (*ci.Run, error) {
 	if !id.Valid(string(run)) {
 		return nil, nil
@@ -43,7 +42,7 @@ func (a *API) archived(ctx context.Context, v *state.View, run ci.RunID) (*ci.Ru
 	who := a.cfg.Caller(ctx)
 	var found atomic.Pointer[ci.Run]
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(tenantsAtOnce)
+	g.SetLimit(tenantConcurrency)
 	for _, t := range v.Tenants() {
 		span, any := v.Archived(t.ID)
 		if !any || run < span.Oldest || run > span.Newest || !who.knows(t.ID) {
@@ -66,19 +65,18 @@ func (a *API) archived(ctx context.Context, v *state.View, run ci.RunID) (*ci.Ru
 	return nil, err
 }
 
-// tenantsAtOnce is in how many tenants' records a run is looked for at a time, by who
-// sees all tenants and does not say whose it is.
-const tenantsAtOnce = 32
+// tenantConcurrency is how many tenants' archives are searched concurrently for a run.
+const tenantConcurrency = 32
 
-// again returns a run as it is now: that of the state, or, where it has left or never
-// was there, the one that the caller has. An archived run changes only once it is back.
-func (a *API) again(ctx context.Context, r *ci.Run) (*ci.Run, error) {
+// reloadRun returns the latest version of r. A finished run that is not in the state is returned unchanged, because
+// an archived run cannot change until it is unarchived.
+func (a *API) reloadRun(ctx context.Context, r *ci.Run) (*ci.Run, error) {
 	v := a.cfg.Store.View()
 	now := v.Run(r.ID)
 	if now == nil && r.State.Terminal() {
 		return r, nil
 	}
-	if now == nil { // it has ended and left since the caller looked
+	if now == nil { // it finished and was archived since the caller read it
 		var err error
 		if now, err = a.archived(ctx, v, r.ID); err != nil {
 			return nil, err
@@ -90,11 +88,11 @@ func (a *API) again(ctx context.Context, r *ci.Run) (*ci.Run, error) {
 	return now, nil
 }
 
-// maxReturns bounds how often an op is tried on a run that leaves again meanwhile.
-const maxReturns = 3
+// maxUnarchiveTries limits the tries of an op on a run that is concurrently archived again.
+const maxUnarchiveTries = 3
 
-// proposeOn puts a caller's op on a run through the log. An archived run is brought
-// back first, in the same breath, so that the op finds it as if it had never left.
+// proposeOn commits a caller's op on a run. An archived run is first unarchived in the same proposal, so that the op
+// finds it in the state.
 func (a *API) proposeOn(ctx context.Context, key string, r *ci.Run, op state.Op) error {
 	actor := a.cfg.Caller(ctx).Actor
 	last, err := command(key, actor, op)
@@ -117,9 +115,9 @@ func (a *API) proposeOn(ctx context.Context, key string, r *ci.Run, op state.Op)
 		if err := errs[len(errs)-1]; err == nil || v.Run(r.ID) != nil {
 			return err
 		}
-		// It has left since we looked, or our record is an old one; or it cannot come back.
+		// The run was archived after the check above, r is outdated, or the run cannot be unarchived.
 		why := errs[slices.IndexFunc(errs, func(err error) bool { return err != nil })]
-		if k := ci.KindOf(why); tries == maxReturns || k != ci.NotFound && k != ci.Conflict {
+		if k := ci.KindOf(why); tries == maxUnarchiveTries || k != ci.NotFound && k != ci.Conflict {
 			return why
 		}
 		now, err := a.archived(ctx, v, r.ID)

@@ -17,8 +17,8 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// archive lets all finished runs but the newest few leave the state.
-func (b *bed) archive(keep int) {
+// archive archives all finished runs except the newest few.
+func (b *fixture) archive(keep int) {
 	b.t.Helper()
 	k := archive.Keeper{
 		Archive: archive.New(b.bucket, "s3://bucket/p/c1", b.seed), Source: b.store, Proposer: b.log, Log: slog.New(slog.DiscardHandler),
@@ -35,8 +35,8 @@ func (b *bed) archive(keep int) {
 	_ = tasks.Stop()
 }
 
-// over submits a run whose second step fails.
-func (b *bed) over(edit ...func(*pb.SubmitRunRequest)) string {
+// failedRun submits a run whose second step fails.
+func (b *fixture) failedRun(edit ...func(*pb.SubmitRunRequest)) string {
 	b.t.Helper()
 	run := b.submit(edit...).GetId()
 	at := b.attempt(run, "build")
@@ -48,11 +48,11 @@ func (b *bed) over(edit ...func(*pb.SubmitRunRequest)) string {
 	return run
 }
 
-// An archived run answers as it did before, to those who could see it.
+// An archived run gives the same responses, to the same callers, as before.
 func TestArchivedRunIsShown(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	run := b.over()
+	b := newFixture(t)
+	run := b.failedRun()
 	before := b.get(run)
 	b.archive(0)
 	if b.store.View().Run(ci.RunID(run)) != nil {
@@ -97,12 +97,12 @@ func TestArchivedRunIsShown(t *testing.T) {
 	wantErr(t, "without the bucket", err, ci.Unavailable, "")
 }
 
-// A retry finds the run as if it had never left, and whoever watches it sees that.
+// An archived run can be retried, and watchers see the retry.
 func TestArchivedRunIsRetried(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	key := func(r *pb.SubmitRunRequest) { r.IdempotencyKey = "once" }
-	run := b.over(key)
+	run := b.failedRun(key)
 	b.archive(0)
 	if again, err := b.runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{WorkflowYaml: twoSteps, IdempotencyKey: "once"}); err != nil || !again.GetExisted() || again.GetRun().GetId() != run {
 		t.Errorf("submitted again: %v, %v", again, err)
@@ -121,7 +121,7 @@ func TestArchivedRunIsRetried(t *testing.T) {
 		}
 		changed <- res
 	})
-	for range 2 { // the second answers what the first did, though the run has left again
+	for range 2 { // the second call repeats the first result, although the run was archived again
 		res, err := b.runs.RetryRun(t.Context(), &pb.RetryRunRequest{Run: run, Failed: true, IdempotencyKey: "retry"})
 		if err != nil || res.GetRun().GetSteps()[0].GetState() != "passed" {
 			t.Fatalf("retry: %v, %v", res, err)
@@ -142,17 +142,17 @@ func TestArchivedRunIsRetried(t *testing.T) {
 	wantErr(t, "cancel", err, ci.Conflict, "it has finished")
 }
 
-// Pages go through the runs of the state and the archived ones as through one list.
+// Paging treats the runs in the state and in the archive as one list.
 func TestArchivedRunsAreListed(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	old := b.submit().GetId() // never ends, and so stays among those that leave
+	b := newFixture(t)
+	old := b.submit().GetId() // never finishes, so it stays in the state among archived runs
 	all := []string{old}
 	for i := range 12 {
-		all = append(all, b.over(func(r *pb.SubmitRunRequest) { r.Branch, r.Repo, r.Sha = fmt.Sprint("b", i%3), "/r", someSHA }))
+		all = append(all, b.failedRun(func(r *pb.SubmitRunRequest) { r.Branch, r.Repo, r.Sha = fmt.Sprint("b", i%3), "/r", someSHA }))
 	}
 	b.archive(4)
-	if _, err := b.runs.RetryRun(t.Context(), &pb.RetryRunRequest{Run: all[3]}); err != nil { // is back
+	if _, err := b.runs.RetryRun(t.Context(), &pb.RetryRunRequest{Run: all[3]}); err != nil { // unarchives it
 		t.Fatal(err)
 	}
 	list := func(req *pb.ListRunsRequest) (got []int) {
@@ -203,7 +203,7 @@ func TestArchivedRunsAreListed(t *testing.T) {
 
 func TestOldAuditIsListed(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	for i := range 2500 {
 		b.do(&state.RecordRefusal{Action: "token.use", Principal: fmt.Sprint("p", i), Reason: "r"})
 	}

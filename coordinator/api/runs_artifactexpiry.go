@@ -15,13 +15,13 @@ const manifestReaders = 16
 
 // setExpiry fills in when files expire. It reads only the manifests of steps that set expire.
 // Files count as expired before the leader has deleted them.
-func (a *API) setExpiry(ctx context.Context, r *ci.Run, all []kept) error {
+func (a *API) setExpiry(ctx context.Context, r *ci.Run, all []storedArtifact) error {
 	expiring := map[string]bool{}
 	for i := range r.Workflow.Steps {
 		def := &r.Workflow.Steps[i]
 		expiring[def.ID] = def.Actions != nil || slices.ContainsFunc(def.Artifacts, func(s ci.ArtifactSpec) bool { return s.Expire > 0 })
 	}
-	byAttempt := map[*ci.Attempt][]*kept{}
+	byAttempt := map[*ci.Attempt][]*storedArtifact{}
 	for i := range all {
 		if k := &all[i]; expiring[k.step.ID] {
 			byAttempt[k.at] = append(byAttempt[k.at], k)
@@ -60,14 +60,14 @@ func (a *API) setExpiry(ctx context.Context, r *ci.Run, all []kept) error {
 }
 
 // unexpired drops the expired files of a download. It fails if no others remain.
-func unexpired(all []kept) ([]kept, error) {
-	if len(all) > 0 && !slices.ContainsFunc(all, func(k kept) bool { return !k.expired }) {
+func unexpired(all []storedArtifact) ([]storedArtifact, error) {
+	if len(all) > 0 && !slices.ContainsFunc(all, func(k storedArtifact) bool { return !k.expired }) {
 		return nil, all[0].expiredError()
 	}
-	return slices.DeleteFunc(all, func(k kept) bool { return k.expired }), nil
+	return slices.DeleteFunc(all, func(k storedArtifact) bool { return k.expired }), nil
 }
 
-func (k kept) expiredError() error {
+func (k storedArtifact) expiredError() error {
 	if k.deleted {
 		return ci.Errorf(ci.NotFound, "artifact %s of step %s was deleted or overwritten by a later job", k.file.Path, k.step.ID)
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // artifactLinks returns the symbolic links that point to listed files or their directories.
-func (a *API) artifactLinks(ctx context.Context, r *ci.Run, listed []kept) (links []*pb.ArtifactLink, _ error) {
+func (a *API) artifactLinks(ctx context.Context, r *ci.Run, listed []storedArtifact) (links []*pb.ArtifactLink, _ error) {
 	for len(listed) > 0 {
 		count := 1
 		for count < len(listed) && listed[count].at == listed[0].at {
@@ -31,7 +31,7 @@ func (a *API) artifactLinks(ctx context.Context, r *ci.Run, listed []kept) (link
 }
 
 // linksTo translates a manifest's links, which have workspace paths, to the paths of artifacts, which may begin with a name.
-func linksTo(m *logpath.Manifest, files []kept) (links []*pb.ArtifactLink) {
+func linksTo(m *logpath.Manifest, files []storedArtifact) (links []*pb.ArtifactLink) {
 	byTarget := map[string][]string{}
 	for _, l := range m.Links {
 		byTarget[l.Target] = append(byTarget[l.Target], l.Path)

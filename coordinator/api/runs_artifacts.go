@@ -20,7 +20,7 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// artifactTTL is how long an artifact's URL is good.
+// artifactTTL is how long an artifact's URL is valid.
 const artifactTTL = 10 * time.Minute
 
 // A page of URLs must be small enough to download before they expire.
@@ -39,8 +39,8 @@ type ArtifactLogs interface {
 	PresignArtifact(ctx context.Context, p logpath.Path, name string, ttl time.Duration) (string, error)
 }
 
-// kept is an artifact and the attempt that kept it.
-type kept struct {
+// storedArtifact is an artifact and the attempt that stored it.
+type storedArtifact struct {
 	step *ci.StepRun
 	at   *ci.Attempt
 	file ci.Artifact
@@ -55,7 +55,7 @@ type kept struct {
 	hidden bool
 }
 
-func (k kept) proto() *pb.Artifact {
+func (k storedArtifact) proto() *pb.Artifact {
 	file := wire.Artifact(k.step.ID, k.at.Number, k.file)
 	if !k.expires.IsZero() {
 		file.ExpiresAt, file.Expired = timestamppb.New(k.expires), k.expired
@@ -63,9 +63,9 @@ func (k kept) proto() *pb.Artifact {
 	return file
 }
 
-// artifacts lists what steps kept: of each step the latest attempt that kept
-// anything, or the one with the given number.
-func (a *API) artifacts(ctx context.Context, r *ci.Run, step string, number int) ([]kept, error) {
+// artifacts lists the artifacts of each step's attempt with the given number or, for 0, of its latest attempt that
+// has any.
+func (a *API) artifacts(ctx context.Context, r *ci.Run, step string, number int) ([]storedArtifact, error) {
 	steps := r.Steps
 	if step != "" {
 		s, err := findStep(r, step)
@@ -74,9 +74,9 @@ func (a *API) artifacts(ctx context.Context, r *ci.Run, step string, number int)
 		}
 		steps = []*ci.StepRun{s}
 	}
-	var out []kept
+	var out []storedArtifact
 	for _, s := range steps {
-		at, err := keeper(r, s, number)
+		at, err := attemptWithArtifacts(r, s, number)
 		if err != nil && step != "" {
 			return nil, err
 		}
@@ -95,7 +95,7 @@ func (a *API) artifacts(ctx context.Context, r *ci.Run, step string, number int)
 			return nil, ci.FieldErrorf(ci.Invalid, "step", "run %s kept more than %d files: name a step", r.ID, maxListedArtifacts)
 		}
 		for i, f := range files {
-			out = append(out, kept{step: s, at: at, file: f, index: i})
+			out = append(out, storedArtifact{step: s, at: at, file: f, index: i})
 		}
 	}
 	return out, nil
@@ -111,7 +111,7 @@ func (a *API) manifest(ctx context.Context, r *ci.Run, s *ci.StepRun, at *ci.Att
 
 // hideReports marks the files that a viewer may not download: the unmasked reports of steps
 // with secrets, and their copies under other names. all has every file of its attempts.
-func (a *API) hideReports(ctx context.Context, r *ci.Run, all []kept) error {
+func (a *API) hideReports(ctx context.Context, r *ci.Run, all []storedArtifact) error {
 	if a.cfg.Caller(ctx).roleIn(r.Tenant) != ci.RoleViewer {
 		return nil
 	}
@@ -140,7 +140,7 @@ func (a *API) hideReports(ctx context.Context, r *ci.Run, all []kept) error {
 }
 
 // withMode renders an artifact for a download. Older agents recorded no modes.
-func (a *API) withMode(ctx context.Context, r *ci.Run, k kept, manifests map[*ci.Attempt]*logpath.Manifest) (*pb.Artifact, error) {
+func (a *API) withMode(ctx context.Context, r *ci.Run, k storedArtifact, manifests map[*ci.Attempt]*logpath.Manifest) (*pb.Artifact, error) {
 	m, ok := manifests[k.at]
 	if !ok {
 		var err error
@@ -156,7 +156,7 @@ func (a *API) withMode(ctx context.Context, r *ci.Run, k kept, manifests map[*ci
 	return file, nil
 }
 
-func keeper(r *ci.Run, s *ci.StepRun, number int) (*ci.Attempt, error) {
+func attemptWithArtifacts(r *ci.Run, s *ci.StepRun, number int) (*ci.Attempt, error) {
 	if number != 0 {
 		return findAttempt(r, s, number)
 	}
@@ -168,7 +168,7 @@ func keeper(r *ci.Run, s *ci.StepRun, number int) (*ci.Attempt, error) {
 	return nil, nil
 }
 
-// ListArtifacts lists what a run's steps kept.
+// ListArtifacts lists a run's artifacts.
 func (a *API) ListArtifacts(ctx context.Context, req *pb.ListArtifactsRequest) (*pb.ListArtifactsResponse, error) {
 	r, err := a.find(ctx, a.cfg.Store.View(), req.GetRun())
 	if err != nil {
@@ -184,9 +184,9 @@ func (a *API) ListArtifacts(ctx context.Context, req *pb.ListArtifactsRequest) (
 	if err := a.hideReports(ctx, r, all); err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(k kept) bool { return k.hidden && req.GetWithUrls() })
+	all = slices.DeleteFunc(all, func(k storedArtifact) bool { return k.hidden && req.GetWithUrls() })
 	if dir := path.Clean(req.GetDirectory()); dir != "." {
-		all = slices.DeleteFunc(all, func(k kept) bool { return !strings.HasPrefix(k.file.Path, dir+"/") })
+		all = slices.DeleteFunc(all, func(k storedArtifact) bool { return !strings.HasPrefix(k.file.Path, dir+"/") })
 	}
 	if err := a.setExpiry(ctx, r, all); err != nil {
 		return nil, err
@@ -209,11 +209,11 @@ func (a *API) ListArtifacts(ctx context.Context, req *pb.ListArtifactsRequest) (
 }
 
 // downloads returns the page of all that starts at offset, with modes and URLs.
-func (a *API) downloads(ctx context.Context, r *ci.Run, all []kept, offset int) (*pb.ListArtifactsResponse, error) {
+func (a *API) downloads(ctx context.Context, r *ci.Run, all []storedArtifact, offset int) (*pb.ListArtifactsResponse, error) {
 	if offset < 0 || offset > len(all) {
 		return nil, ci.FieldErrorf(ci.Invalid, "offset", "offset %d is outside of the list of %d artifacts", offset, len(all))
 	}
-	first := make(map[string]kept, len(all))
+	first := make(map[string]storedArtifact, len(all))
 	for _, k := range all {
 		if other, ok := first[k.file.Path]; ok && other.file != k.file {
 			return nil, ci.FieldErrorf(ci.Invalid, "step", "steps %s and %s kept different files at %q: name one of them", other.step.ID, k.step.ID, k.file.Path)
@@ -226,7 +226,7 @@ func (a *API) downloads(ctx context.Context, r *ci.Run, all []kept, offset int) 
 	}
 	res, manifests := &pb.ListArtifactsResponse{Total: int32(len(all))}, map[*ci.Attempt]*logpath.Manifest{}
 	var size int64
-	for _, k := range paging.Select(ctx, all[offset:], len(all), func(k kept) proto.Message { return k.proto() }) {
+	for _, k := range paging.Select(ctx, all[offset:], len(all), func(k storedArtifact) proto.Message { return k.proto() }) {
 		file, err := a.withMode(ctx, r, k, manifests)
 		if err != nil {
 			return nil, err
@@ -269,7 +269,7 @@ func (a *API) GetArtifact(ctx context.Context, req *pb.GetArtifactRequest) (*pb.
 	if found.hidden {
 		return nil, ci.Errorf(ci.Forbidden, "step %s: %s, so downloading them needs the role member", found.step.ID, unmaskedReports)
 	}
-	one := []kept{found}
+	one := []storedArtifact{found}
 	if err := a.setExpiry(ctx, r, one); err != nil {
 		return nil, err
 	}
@@ -288,8 +288,8 @@ func (a *API) GetArtifact(ctx context.Context, req *pb.GetArtifactRequest) (*pb.
 	return &pb.GetArtifactResponse{Url: url, Artifact: file, ExpiresAt: timestamppb.New(expires)}, nil
 }
 
-func pick(r *ci.Run, all []kept, path string) (kept, error) {
-	var found []kept
+func pick(r *ci.Run, all []storedArtifact, path string) (storedArtifact, error) {
+	var found []storedArtifact
 	var have, steps []string
 	for _, k := range all {
 		have = append(have, k.file.Path)
@@ -300,10 +300,10 @@ func pick(r *ci.Run, all []kept, path string) (kept, error) {
 	}
 	switch len(found) {
 	case 0:
-		return kept{}, ci.FieldErrorf(ci.NotFound, "path", "run %s kept no artifact %q; it has %s", r.ID, path, names(have))
+		return storedArtifact{}, ci.FieldErrorf(ci.NotFound, "path", "run %s kept no artifact %q; it has %s", r.ID, path, names(have))
 	case 1:
 		return found[0], nil
 	default:
-		return kept{}, ci.FieldErrorf(ci.Invalid, "step", "several steps of run %s kept %q: name one of %s", r.ID, path, names(steps))
+		return storedArtifact{}, ci.FieldErrorf(ci.Invalid, "step", "several steps of run %s kept %q: name one of %s", r.ID, path, names(steps))
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 func TestBadges(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	const name, file = `"><script>](x)&`, ".slipway/ci.yaml"
 	b.do(&state.LinkRepo{Repo: ci.Repo{ID: "link", Tenant: "shop", Name: "shop", URL: "https://git.test/acme/shop", DefaultBranch: "main"}})
 	b.do(&state.AdvanceRepo{ID: "link", Automation: &state.Automation{Workflows: []ci.RepoWorkflow{{File: file, Name: name}}}})

@@ -18,8 +18,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
-// labelsAtOnce is how many labels are read concurrently.
-const labelsAtOnce = 32
+// labelConcurrency is how many labels are read concurrently.
+const labelConcurrency = 32
 
 // cacheRepos names the repositories of a tenant's caches, and selects those of one repository.
 type cacheRepos struct {
@@ -69,7 +69,7 @@ func readCacheLabels(ctx context.Context, bucket objectstore.Bucket, prefix stri
 	repos := map[string]caches.Repo{}
 	var mu sync.Mutex
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(labelsAtOnce)
+	g.SetLimit(labelConcurrency)
 	for _, name := range names {
 		g.Go(func() error {
 			repo, err := readCacheLabel(ctx, bucket, prefix+name)

@@ -30,8 +30,8 @@ const (
 	// cacheListWait and cacheRemoveWait are how long a host or the bucket may take.
 	cacheListWait   = 5 * time.Second
 	cacheRemoveWait = time.Minute
-	// cacheHostsAtOnce is how many hosts are asked concurrently.
-	cacheHostsAtOnce = 256
+	// cacheHostConcurrency is how many hosts are asked concurrently.
+	cacheHostConcurrency = 256
 	// maxCacheKey is the limit of a key in a request, in bytes.
 	maxCacheKey = 1024
 )
@@ -89,7 +89,7 @@ func (a *API) searchCaches(ctx context.Context, tenantName, repo string, match c
 func (s *cacheSearch) everywhere(ctx context.Context, bucket func(context.Context) *pb.CacheGap, host func(context.Context, *ci.Agent) *pb.CacheGap) {
 	gaps := make([]*pb.CacheGap, len(s.hosts)+1)
 	var g errgroup.Group
-	g.SetLimit(cacheHostsAtOnce)
+	g.SetLimit(cacheHostConcurrency)
 	g.Go(func() error {
 		gaps[0] = bucket(ctx)
 		return nil

@@ -46,14 +46,14 @@ func (h *cacheHosts) Order(_ context.Context, agent ci.AgentID, order *pb.AgentO
 	return &pb.AnswerRequest{Console: answer}, err
 }
 
-func cacheBed(t *testing.T) (*bed, *cacheHosts) {
+func cacheBed(t *testing.T) (*fixture, *cacheHosts) {
 	t.Helper()
-	b := newBed(t)
+	b := newFixture(t)
 	hosts := &cacheHosts{}
 	b.api.cfg.Orders = hosts
 	b.as("sue", ci.RoleMember, "shop")
 	b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "a1", Name: "builder", BootID: "b"}})
-	b.keep("foreign", "foreign", ci.DefaultTenant)
+	b.dedicatedAgent("foreign", "foreign", ci.DefaultTenant)
 	for _, name := range []string{
 		"shop/cache/member-0a-k__0b.tar.zst", "shop/cache/protected-0a-k__0b.tar.zst", "shop/cache/member-0a-k2__0b.tar.zst",
 		"shop/cache/member-actions.0a-0c-k__0b", "shop/cache/member-actions.0a-0c-k__0b.used", "default/cache/member-0d-k__0b.tar.zst",
@@ -63,7 +63,7 @@ func cacheBed(t *testing.T) (*bed, *cacheHosts) {
 	return b, hosts
 }
 
-func (b *bed) cacheObjects() []string {
+func (b *fixture) cacheObjects() []string {
 	b.t.Helper()
 	objects, err := b.bucket.List(b.t.Context(), "p/c1/t/", "")
 	if err != nil {

@@ -8,20 +8,20 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// changes wakes those who wait for a run to change. One watcher serves them
-// all, so that an entry costs the same however many people look on.
+// changes wakes long polls and streams when the state changes. They share one state.Watcher, so the cost of applying
+// an entry does not depend on their number.
 type changes struct {
 	mu      sync.Mutex
 	waiting map[ci.RunID]*waiters
-	calls   map[*context.CancelFunc]struct{} // to end with the server
+	calls   map[*context.CancelFunc]struct{} // canceled when the server stops
 	events  chan struct{}                    // closed at the next event
 	tables  chan struct{}                    // closed when a service, an agent or a watched table changes
-	watched int                              // streams of events
+	watched int                              // number of event streams
 	stopped bool
 }
 
 type waiters struct {
-	n       int           // how many look at changed
+	n       int           // number of callers waiting on changed
 	changed chan struct{} // closed at the next change
 }
 
@@ -50,7 +50,7 @@ func (c *changes) wakeTables() {
 	c.tables = make(chan struct{})
 }
 
-// enter counts a stream of events until leave.
+// enter counts an event stream until leave is called.
 func (c *changes) enter() (leave func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -86,8 +86,8 @@ func (c *changes) whileOpen(ctx context.Context) (open context.Context, done fun
 	}
 }
 
-// of returns a channel that is closed at the run's next change. Take it before
-// looking at the run, or the change in between is missed; and release it.
+// of returns a channel that is closed at the run's next change. Call it before reading the run, or a change in
+// between is missed. The caller must call release.
 func (c *changes) of(id ci.RunID) (changed <-chan struct{}, release func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -106,7 +106,7 @@ func (c *changes) of(id ci.RunID) (changed <-chan struct{}, release func()) {
 	}
 }
 
-func (c *changes) tell(what state.Changes) {
+func (c *changes) notify(what state.Changes) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if what.All {
@@ -141,8 +141,8 @@ func (c *changes) wakeAll() {
 	}
 }
 
-// over reports whether nobody will be woken any more.
-func (c *changes) over() bool {
+// isStopped reports whether the server has stopped waking waiters.
+func (c *changes) isStopped() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.stopped

@@ -14,7 +14,7 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// change proposes an op on a run and returns the run as it is then.
+// change proposes an op on a run and returns the updated run.
 func (a *API) change(ctx context.Context, key string, r *ci.Run, op state.Op) (*pb.Run, error) {
 	if ref, v := r.Promotion(), a.cfg.Store.View(); ref != nil && ref.Rollback {
 		if err := pipeline.CheckCancel(v, v.Promotion(ref.ID), a.cfg.Caller(ctx).roleIn(r.Tenant)); err != nil {
@@ -24,7 +24,7 @@ func (a *API) change(ctx context.Context, key string, r *ci.Run, op state.Op) (*
 	if err := a.proposeOn(ctx, key, r, op); err != nil {
 		return nil, err
 	}
-	r, err := a.again(ctx, r)
+	r, err := a.reloadRun(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (a *API) CancelRun(ctx context.Context, req *pb.CancelRunRequest) (*pb.Canc
 	return &pb.CancelRunResponse{Run: run}, nil
 }
 
-// RetryRun opens steps again.
+// RetryRun reopens steps of a run.
 func (a *API) RetryRun(ctx context.Context, req *pb.RetryRunRequest) (*pb.RetryRunResponse, error) {
 	r, err := a.find(ctx, a.cfg.Store.View(), req.GetRun())
 	if err != nil {
@@ -129,8 +129,7 @@ func retryOp(r *ci.Run, req *pb.RetryRunRequest) (*state.RetryRun, error) {
 	return op, err
 }
 
-// retryParams checks changed parameters as a submit would, and keeps those
-// alone: the others stay as they were.
+// retryParams validates the changed parameters as a submission would, and returns only those.
 func retryParams(r *ci.Run, given map[string]string) (map[string]string, error) {
 	if len(given) == 0 {
 		return nil, nil
@@ -151,7 +150,7 @@ func retryParams(r *ci.Run, given map[string]string) (map[string]string, error) 
 	return out, nil
 }
 
-// SkipStep lets a step stand aside.
+// SkipStep skips a step, so that its dependents can run.
 func (a *API) SkipStep(ctx context.Context, req *pb.SkipStepRequest) (*pb.SkipStepResponse, error) {
 	r, note, err := a.stepAndReason(ctx, req.GetRun(), req.GetStep(), req.GetReason())
 	if err != nil {

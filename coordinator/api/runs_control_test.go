@@ -13,7 +13,7 @@ import (
 
 func TestCancel(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	req := &pb.CancelRunRequest{Run: run, Reason: " superseded by hand ", IdempotencyKey: "c1"}
 	for range 2 {
@@ -28,7 +28,7 @@ func TestCancel(t *testing.T) {
 
 func TestSkipAndCancelStep(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	_, err := b.runs.SkipStep(t.Context(), &pb.SkipStepRequest{Run: run, Step: "build", Reason: "  "})
 	wantErr(t, "no reason", err, ci.Invalid, "without a reason")
@@ -51,7 +51,7 @@ func TestSkipAndCancelStep(t *testing.T) {
 	if got := b.store.View().Run(ci.RunID(run)).Step("test").Attempt(at.ID); got.Want != ci.WantCancel {
 		t.Errorf("attempt: %+v", got)
 	}
-	// All of it is on record.
+	// Every action is audited.
 	audit, err := b.admin.ListAudit(t.Context(), &pb.ListAuditRequest{Run: run})
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestSkipAndCancelStep(t *testing.T) {
 
 func TestRetry(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	b.finish(run, "build", b.attempt(run, "build"), 0)
 	b.finish(run, "test", b.attempt(run, "test"), 2)
@@ -106,7 +106,7 @@ func TestRetry(t *testing.T) {
 	if len(over.Params) != 1 || over.Params["suite"] != "full" || over.Env["DEBUG"] != "1" {
 		t.Errorf("override: %+v", over)
 	}
-	// The same key once more opens nothing, and is refused for other steps.
+	// Repeating the key reopens nothing, and reusing it for other steps is refused.
 	res, err = b.runs.RetryRun(t.Context(), req)
 	if err != nil || len(res.GetSteps()) != 0 {
 		t.Errorf("again: %v, %v", res, err)
@@ -117,7 +117,7 @@ func TestRetry(t *testing.T) {
 
 func TestWaitReasons(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	wait := func(step int) *pb.WaitReason { t.Helper(); return b.get(run).GetSteps()[step].GetWaitReason() }
 	if w := wait(1); w.GetCode() != "waiting_for" || w.GetMessage() != "waits for build" || w.GetDetail() != "build" {
@@ -148,7 +148,7 @@ func TestWaitReasons(t *testing.T) {
 
 func TestExplain(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	b.finish(run, "build", b.attempt(run, "build"), 7)
 	explain := func(step string) string {

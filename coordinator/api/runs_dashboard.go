@@ -251,7 +251,7 @@ func (s dashboardService) ListQueue(ctx context.Context, req *pb.ListQueueReques
 		}
 		visible = onlyTenant(tenant.ID)
 	}
-	res, why := &pb.ListQueueResponse{Reasons: map[string]int32{}}, s.a.whys(ctx)
+	res, why := &pb.ListQueueResponse{Reasons: map[string]int32{}}, s.a.waitReasons(ctx)
 	v := s.a.cfg.Store.View()
 	res.Waits, err = queueWaits(v, visible, req.GetWaitHours())
 	if err != nil {

@@ -152,7 +152,7 @@ func promotionWait(v *state.View, id string) *critical.Promotion {
 
 // explainRows says why the runs of a list that make no progress are waiting.
 func (a *API) explainRows(ctx context.Context, v *state.View, rows []*pb.Run) {
-	why, explained := a.whys(ctx), 0
+	why, explained := a.waitReasons(ctx), 0
 	for _, row := range rows {
 		s := stalledStep(v.Run(ci.RunID(row.GetId())))
 		if s == nil || explained == maxExplainedRows {

@@ -10,8 +10,8 @@ import (
 
 func TestDiagnosisOfAnArchivedRun(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	run := b.over()
+	b := newFixture(t)
+	run := b.failedRun()
 	diagnose := func() *pb.Run {
 		res, err := b.runs.GetRun(t.Context(), &pb.GetRunRequest{Run: run, Excerpts: true, CriticalPath: true})
 		if err != nil {
@@ -39,8 +39,8 @@ func TestDiagnosisOfAnArchivedRun(t *testing.T) {
 
 func TestChildIsQuotedOnlyToItsReaders(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	child := b.over()
+	b := newFixture(t)
+	child := b.failedRun()
 	parent := &ci.Run{Tenant: "other", Steps: []*ci.StepRun{{ID: "unit", State: ci.StepFailed, Child: ci.RunID(child)}}}
 	excerptFor := func(tenant ci.TenantID) *pb.LogExcerpt {
 		m := &pb.Run{Steps: []*pb.Step{{}}}

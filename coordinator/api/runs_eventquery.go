@@ -15,21 +15,21 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// catchUp is how long a call may wait for this member to apply what the caller
-// has seen on another one, and catchUpLook the pause between two looks.
+// cursorTimeout is how long a call waits for this member to reach a cursor from another member. cursorPoll is the
+// interval between checks.
 const (
-	catchUp     = 2 * time.Second
-	catchUpLook = 20 * time.Millisecond
-	// searchFor is how long a call looks for wanted events in the bucket, which may have
-	// years of others, before it says how far it is: clients wait no longer than that.
-	searchFor = 500 * time.Millisecond
+	cursorTimeout = 2 * time.Second
+	cursorPoll    = 20 * time.Millisecond
+	// searchBudget is how long a call scans archived events before it returns its progress. The bucket may hold years
+	// of events that do not match, and the client would time out.
+	searchBudget = 500 * time.Millisecond
 )
 
-// maxKinds is more than there are: each event is compared with all that a call names.
+// maxKinds exceeds the number of event kinds. It bounds the cost of filtering an event.
 const maxKinds = 100
 
-// eventAsk is what both calls have in common.
-type eventAsk interface {
+// eventRequest is what the requests of ListEvents and WatchEvents have in common.
+type eventRequest interface {
 	GetFrom() string
 	GetRun() string
 	GetTenant() string
@@ -38,7 +38,7 @@ type eventAsk interface {
 	GetEnvironment() string
 }
 
-// eventQuery is which events a caller wants, and may see.
+// eventQuery selects the events that a caller requested and may see.
 type eventQuery struct {
 	who    Caller
 	run    ci.RunID
@@ -49,8 +49,8 @@ type eventQuery struct {
 	service, environment string
 }
 
-// eventQuery reads a request; the query begins at its from.
-func (a *API) eventQuery(ctx context.Context, req eventAsk) (*eventQuery, error) {
+// eventQuery validates a request and returns a query positioned at its cursor.
+func (a *API) eventQuery(ctx context.Context, req eventRequest) (*eventQuery, error) {
 	q := &eventQuery{who: a.cfg.Caller(ctx), kinds: req.GetKinds(), service: req.GetService(), environment: req.GetEnvironment()}
 	if len(q.kinds) > maxKinds {
 		return nil, ci.FieldErrorf(ci.Invalid, "kinds", "%d kinds are too many, the limit is %d", len(q.kinds), maxKinds)
@@ -76,7 +76,7 @@ func (a *API) eventQuery(ctx context.Context, req eventAsk) (*eventQuery, error)
 		if q.after, err = state.ParseEventCursor(req.GetFrom()); err != nil {
 			return nil, ci.FieldErrorf(ci.Invalid, "from", "cannot list events: %w", err)
 		}
-		if v, err = a.reach(ctx, q.after); err != nil {
+		if v, err = a.awaitCursor(ctx, q.after); err != nil {
 			return nil, err
 		}
 	}
@@ -98,12 +98,12 @@ func kindNames() string {
 	return strings.Join(names, ", ")
 }
 
-// reach waits until this member has applied the entry of a cursor: the caller
+// awaitCursor waits until this member has applied the entry of a cursor: the caller
 // may have it from a member that is ahead.
-func (a *API) reach(ctx context.Context, c state.EventCursor) (*state.View, error) {
-	tick := time.NewTicker(catchUpLook)
+func (a *API) awaitCursor(ctx context.Context, c state.EventCursor) (*state.View, error) {
+	tick := time.NewTicker(cursorPoll)
 	defer tick.Stop()
-	for deadline := time.Now().Add(catchUp); ; {
+	for deadline := time.Now().Add(cursorTimeout); ; {
 		v := a.cfg.Store.View()
 		switch {
 		case v.Index() >= c.Index:
@@ -126,7 +126,7 @@ func (q *eventQuery) wants(e *ci.Event) bool {
 	case e.Tenant != "" && !q.who.sees(e.Tenant):
 		return false
 	case e.Tenant == "" && q.who.Tenant != "" && !strings.HasPrefix(string(e.Kind), "agent."):
-		return false // what all share is seen by who sees all; but for shared agents, as in ListAgents
+		return false // cluster events need access to all tenants, except those of shared agents (as in ListAgents)
 	case q.run != "" && e.Run != q.run, q.tenant != "" && e.Tenant != q.tenant:
 		return false
 	case q.service != "" && (e.Service == nil || e.Service.Name != q.service):
@@ -140,9 +140,8 @@ func (q *eventQuery) wants(e *ci.Event) bool {
 	return slices.Contains(q.kinds, string(e.Kind)) || slices.Contains(q.kinds, noun)
 }
 
-// page returns the next events, at most limit, and moves the query behind them. There
-// may be more also where it has found none yet. An error says that the query's place is
-// not kept any more.
+// page returns up to limit events and advances the query past them. more can be true even if it returns none. It
+// fails if the events after the cursor are no longer retained.
 func (a *API) page(ctx context.Context, q *eventQuery, limit int) (events []*pb.Event, more bool, err error) {
 	began := time.Now()
 	v := a.cfg.Store.View()
@@ -163,7 +162,7 @@ func (a *API) page(ctx context.Context, q *eventQuery, limit int) (events []*pb.
 			}
 			q.after = old[i].Cursor
 		}
-		if len(events) > 0 || time.Since(began) > searchFor {
+		if len(events) > 0 || time.Since(began) > searchBudget {
 			return events, true, nil
 		}
 		v = a.cfg.Store.View()
@@ -172,7 +171,7 @@ func (a *API) page(ctx context.Context, q *eventQuery, limit int) (events []*pb.
 	return events, more, nil
 }
 
-// page is that of the events which the state has.
+// page is like API.page, but reads only the events in the state.
 func (q *eventQuery) page(v *state.View, limit int) (events []*pb.Event, more bool) {
 	at := q.after
 	v.Events(q.after, func(c state.EventCursor, t time.Time, e *ci.Event) bool {
@@ -192,8 +191,8 @@ func (q *eventQuery) page(v *state.View, limit int) (events []*pb.Event, more bo
 	return events, more
 }
 
-// tooOld has a code of its own, so that programs can tell it from a cursor that
-// never was one.
+// tooOld returns the error for an expired cursor. Its code, OutOfRange, lets clients distinguish it from a malformed
+// one.
 func tooOld(v *state.View, c state.EventCursor) error {
 	oldest := "none is kept yet"
 	v.Events(state.EventCursor{}, func(c state.EventCursor, at time.Time, _ *ci.Event) bool {

@@ -16,21 +16,21 @@ import (
 const (
 	defaultEvents = 500
 	maxEvents     = 5000
-	// streamEvents is how many events one message of a stream has at most. A
-	// stream holds no more than that: it reads the state by its cursor.
+	// streamEvents is the maximum number of events in one stream message. A stream buffers no more, because it reads
+	// the state by cursor.
 	streamEvents = 500
 
 	minKeepAlive, defaultKeepAlive, maxKeepAlive = time.Second, 10 * time.Second, 30 * time.Second
 
-	// cutOff is how long a member without a leader goes on with its streams: what
-	// it has is old by then, and another may have newer.
-	cutOff = 5 * time.Second
-	// perStream is what each stream adds to the pause between two messages of one:
-	// an entry would else wake a thousand of them, many times a second.
+	// leaderlessTimeout is how long a member without a leader keeps its streams open. By then, another member may
+	// have newer events.
+	leaderlessTimeout = 5 * time.Second
+	// perStream is how much each open stream adds to the delay between a stream's messages. Without the delay, a
+	// thousand streams would each wake many times a second.
 	perStream = 50 * time.Microsecond
 )
 
-// ListEvents returns events behind a cursor.
+// ListEvents returns events after a cursor.
 func (a *API) ListEvents(ctx context.Context, req *pb.ListEventsRequest) (*pb.ListEventsResponse, error) {
 	limit, err := bounded(req.GetLimit(), defaultEvents, maxEvents)
 	if err != nil {
@@ -41,22 +41,22 @@ func (a *API) ListEvents(ctx context.Context, req *pb.ListEventsRequest) (*pb.Li
 		return nil, err
 	}
 	wait := seconds(req.GetWaitSeconds())
-	late := time.NewTimer(wait)
-	defer late.Stop()
-	for over := wait <= 0; ; {
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	for expired := wait <= 0; ; {
 		woken := a.changes.ofEvents()
 		events, more, err := a.page(ctx, q, limit)
 		if err != nil {
 			return nil, err
 		}
-		if len(events) > 0 || more || over || a.changes.over() {
+		if len(events) > 0 || more || expired || a.changes.isStopped() {
 			return &pb.ListEventsResponse{Events: events, Cursor: q.after.String(), More: more}, nil
 		}
 		select {
 		case <-ctx.Done():
 			return nil, ci.Errorf(ci.Canceled, "stopped waiting for events: %w", ctx.Err())
-		case <-late.C:
-			over = true
+		case <-timer.C:
+			expired = true
 		case <-woken:
 		}
 	}
@@ -98,7 +98,7 @@ type eventStream struct {
 }
 
 func (s *eventStream) run(ctx context.Context) error {
-	silent := time.NewTimer(0) // the first message comes at once and tells the cursor
+	silent := time.NewTimer(0) // send the first message immediately, to report the cursor
 	defer silent.Stop()
 	for due := false; ; {
 		woken := s.changes.ofEvents()
@@ -106,7 +106,7 @@ func (s *eventStream) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if len(events) > 0 || due || more { // a long search says how far it is
+		if len(events) > 0 || due || more { // a long search reports its progress
 			if err := s.send(ctx, events); err != nil {
 				return err
 			}
@@ -116,7 +116,7 @@ func (s *eventStream) run(ctx context.Context) error {
 		if more {
 			continue
 		}
-		if err := s.alone(); err != nil {
+		if err := s.checkLeader(); err != nil {
 			return err
 		}
 		select {
@@ -133,17 +133,17 @@ func (s *eventStream) run(ctx context.Context) error {
 }
 
 func (s *eventStream) send(ctx context.Context, events []*pb.Event) error {
-	if err := patiently(ctx, s.readerPatience); err != nil {
+	if err := extendDeadline(ctx, s.sendTimeout); err != nil {
 		return err
 	}
 	if err := s.stream.Send(&pb.WatchEventsResponse{Events: events, Cursor: s.q.after.String()}); err != nil {
 		return err
 	}
-	// The trap: HTTP/2 ends a stream at its deadline, also where nothing is to be written.
-	return patiently(ctx, s.keepAlive+s.readerPatience)
+	// HTTP/2 resets a stream at its write deadline even while it is idle, so cover the next keep-alive.
+	return extendDeadline(ctx, s.keepAlive+s.sendTimeout)
 }
 
-// pause lets more events come, the longer the more streams there are.
+// pause waits for more events to accumulate, in proportion to the number of streams.
 func (s *eventStream) pause(ctx context.Context) error {
 	d := time.Duration(s.changes.streams()) * perStream
 	if d < time.Millisecond {
@@ -159,14 +159,13 @@ func (s *eventStream) pause(ctx context.Context) error {
 	}
 }
 
-// alone ends the stream of a member that has had no leader for some time: its
-// client goes to another.
-func (s *eventStream) alone() error {
+// checkLeader returns an error once the member has been without a leader for too long, so that the client fails over.
+func (s *eventStream) checkLeader() error {
 	err := s.cfg.Ready()
 	if err == nil {
 		s.led = time.Now()
 	}
-	if time.Since(s.led) < max(cutOff, 2*s.keepAlive) {
+	if time.Since(s.led) < max(leaderlessTimeout, 2*s.keepAlive) {
 		return nil
 	}
 	return err
@@ -181,8 +180,7 @@ func (s *eventStream) ended(ctx context.Context) error {
 
 type writerKey struct{}
 
-// withWriter lets streams set deadlines of their own: the server's are for calls
-// that end.
+// withWriter lets handlers override the server's deadlines, which suit only short calls.
 func withWriter(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx := context.WithValue(r.Context(), writerKey{}, http.NewResponseController(w))
@@ -190,14 +188,14 @@ func withWriter(next http.Handler) http.Handler {
 	})
 }
 
-// patiently lets the next message take so long, however old the call is.
-func patiently(ctx context.Context, d time.Duration) error {
-	// Without the first one the server's read timeout would end the request's context.
-	return deadlines(ctx, time.Time{}, time.Now().Add(d))
+// extendDeadline gives a stream's next write the timeout d, regardless of the call's age.
+func extendDeadline(ctx context.Context, d time.Duration) error {
+	// Clear the read deadline, or the server's read timeout would cancel the request's context.
+	return setDeadlines(ctx, time.Time{}, time.Now().Add(d))
 }
 
-// deadlines sets until when a call may be read and answered; zero is for ever.
-func deadlines(ctx context.Context, read, write time.Time) error {
+// setDeadlines sets a call's read and write deadlines. The zero time means none.
+func setDeadlines(ctx context.Context, read, write time.Time) error {
 	w, ok := ctx.Value(writerKey{}).(*http.ResponseController)
 	if !ok {
 		return ci.Errorf(ci.Internal, "the request has no response writer")

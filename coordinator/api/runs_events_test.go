@@ -27,8 +27,8 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// events returns a client with the token of a user that as has made.
-func (b *bed) events(user string, opts ...connect.ClientOption) slipwayv1connect.EventServiceClient {
+// events returns a client with the token of a user that b.as created.
+func (b *fixture) events(user string, opts ...connect.ClientOption) slipwayv1connect.EventServiceClient {
 	return slipwayv1connect.NewEventServiceClient(b.client, b.url, append(opts, connect.WithInterceptors(wire.ClientErrors(), bearer("secret-"+user)))...)
 }
 
@@ -64,7 +64,7 @@ func kindsOf(events []*pb.Event) string {
 
 func TestListEvents(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	ev := b.events("ada")
 	list := func(req *pb.ListEventsRequest) *pb.ListEventsResponse {
 		t.Helper()
@@ -129,11 +129,11 @@ func TestListEvents(t *testing.T) {
 // A long poll ends with the first event that is for the caller.
 func TestListEventsWaits(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.as("sue", ci.RoleViewer, "shop")
 	cursor := b.store.View().EventsEnd().String()
 	got := make(chan string, 1)
-	b.waits(func() {
+	b.background(func() {
 		res, err := b.events("sue").ListEvents(t.Context(), &pb.ListEventsRequest{From: cursor, WaitSeconds: 30})
 		got <- fmt.Sprint(kindsOf(res.GetEvents()), err)
 	})
@@ -144,17 +144,17 @@ func TestListEventsWaits(t *testing.T) {
 	}
 }
 
-// waits runs fn beside the test, which waits for it at its end.
-func (b *bed) waits(fn func()) {
+// background runs fn in a goroutine, which the test's cleanup waits for.
+func (b *fixture) background(fn func()) {
 	done := make(chan struct{})
 	b.t.Cleanup(func() { <-done })
 	go func() { defer close(done); fn() }()
 }
 
-// A tenant's token sees its own, and what all tenants share of the fleet.
+// A tenant's token sees its own events and those of shared agents.
 func TestEventsStayWithTheirTenant(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.as("sue", ci.RoleAdmin, "shop")
 	mine := b.submit(func(r *pb.SubmitRunRequest) { r.Tenant = "shop" }).GetId()
 	theirs := b.submit().GetId()
@@ -186,11 +186,10 @@ func TestEventsStayWithTheirTenant(t *testing.T) {
 	wantErr(t, "a stranger", err, ci.Unauthenticated, "")
 }
 
-// The stream over HTTP/1.1 and HTTP/2: from the beginning on, live, and behind
-// its cursor again.
+// A stream replays old events, follows new ones and resumes from its cursor, over HTTP/1.1 and HTTP/2.
 func TestWatchEvents(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	h2 := &http.Transport{Protocols: new(http.Protocols)}
 	h2.Protocols.SetUnencryptedHTTP2(true)
 	t.Cleanup(h2.CloseIdleConnections)
@@ -239,11 +238,10 @@ func TestWatchEvents(t *testing.T) {
 	}
 }
 
-// The stream ends with the server, and with a member that is cut off, so that
-// its client goes to another.
+// A stream ends when the server stops or the member is partitioned, so that its client fails over.
 func TestWatchEventsEnds(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	stream, err := b.events("ada").WatchEvents(t.Context(), &pb.WatchEventsRequest{})
 	if err != nil || !stream.Receive() {
 		t.Fatal(err, stream.Err())
@@ -265,12 +263,12 @@ func TestWatchEventsEnds(t *testing.T) {
 	_ = stream.Close()
 }
 
-// A cursor whose events are gone has a clear error of its own code.
+// An expired cursor gets a clear error with a distinct code.
 //
 //test:suite integration
 func TestEventsThatAreGone(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.flood(101_000, "")
 	for from, text := range map[string]string{"2.0": "the oldest that is kept is "} {
 		client := slipwayv1connect.NewEventServiceClient(b.client, b.url, connect.WithInterceptors(bearer("secret-ada")))
@@ -289,24 +287,23 @@ func TestEventsThatAreGone(t *testing.T) {
 	}
 }
 
-// Events that the state has let go of come out of the bucket, in order and once,
-// and go over into those that it has.
+// Archived events come from the bucket, once and in order, followed by those in the state.
 //
 //test:suite integration
 //test:long
 func TestEventsFromTheBucket(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	keeper := events.Keeper{Archive: events.New(b.bucket, "p/c1/events"), Source: b.store, Log: slog.New(slog.DiscardHandler)}
 	kept := lifecycle.NewTasks(t.Context())
 	kept.Go("keeper", func(ctx context.Context) { _ = keeper.Run(ctx) })
 	defer func() { _ = kept.Stop() }()
 	first := b.store.View().EventsEnd()
 	b.flood(60_000, "")
-	look := time.NewTicker(5 * time.Millisecond)
-	defer look.Stop()
+	poll := time.NewTicker(5 * time.Millisecond)
+	defer poll.Stop()
 	for len(b.bucket.Keys()) < 50 {
-		<-look.C // the test's own deadline ends a keeper that keeps nothing
+		<-poll.C // the test's deadline ends the wait if nothing is archived
 	}
 	b.flood(60_000, "")
 	if gone := b.store.View().EventsGone(); !first.Before(gone) {
@@ -333,8 +330,8 @@ func TestEventsFromTheBucket(t *testing.T) {
 	}
 }
 
-// flood makes events with a note each, a thousand an entry.
-func (b *bed) flood(events int, note string) {
+// flood creates events with notes, a thousand per entry.
+func (b *fixture) flood(events int, note string) {
 	b.t.Helper()
 	for n := 0; n < events; n += 1000 {
 		var cmds []state.Command
@@ -350,7 +347,7 @@ func (b *bed) flood(events int, note string) {
 }
 
 // readAfterCutOff watches all events, reads nothing until the server ends the stream, and returns what had arrived.
-func readAfterCutOff(t *testing.T, b *bed) []byte {
+func readAfterCutOff(t *testing.T, b *fixture) []byte {
 	t.Helper()
 	conn, err := net.Dial("tcp", strings.TrimPrefix(b.url, "http://"))
 	if err != nil {
@@ -389,14 +386,13 @@ func readAfterCutOff(t *testing.T, b *bed) []byte {
 	return got
 }
 
-// A reader that does not read is cut off; one that asks again goes on from the
-// last cursor that it had.
+// A stalled reader is disconnected, and can resume from its last cursor.
 //
 //test:suite integration
 func TestSlowReaderOfEvents(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.api.readerPatience = 500 * time.Millisecond
+	b := newFixture(t)
+	b.api.sendTimeout = 500 * time.Millisecond
 	b.flood(50_000, strings.Repeat("long name ", 50))
 	// The write deadline includes encoding, so on a busy machine it can pass before the first message.
 	var got []byte
@@ -429,13 +425,12 @@ func (endless) Behind(_ context.Context, _ uint64, c state.EventCursor) ([]state
 	return []state.PastEvent{{Cursor: state.EventCursor{Index: c.Index, N: c.N + 1}, Event: ci.Event{Kind: "run.queued"}}}, nil
 }
 
-// A search among old events ends before its caller gives up, and says how far it is: the
-// next one goes on from there.
+// A search of archived events returns its progress before the caller times out, and the next call resumes there.
 //
 //test:suite integration
 func TestLongSearchSaysHowFarItIs(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.api.cfg.Old = endless{}
 	b.flood(101_000, "")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -458,11 +453,11 @@ func TestLongSearchSaysHowFarItIs(t *testing.T) {
 	_ = stream.Close()
 }
 
-// A stream that has nothing to say for longer than a reader may take for a message stays.
+// An idle stream outlives sendTimeout.
 func TestQuietStreamStays(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.api.readerPatience = 800 * time.Millisecond
+	b := newFixture(t)
+	b.api.sendTimeout = 800 * time.Millisecond
 	h2 := &http.Transport{Protocols: new(http.Protocols)}
 	h2.Protocols.SetUnencryptedHTTP2(true)
 	t.Cleanup(h2.CloseIdleConnections)

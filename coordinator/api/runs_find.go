@@ -9,8 +9,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// find returns the run that a caller names: its id, a name such as ci#12, or a unique
-// beginning or end of its id. An archived run needs its name, its id or the last 8 characters of it.
+// find returns the run that a caller names: its id, a name such as ci#12, or a unique prefix or suffix of its id. An
+// archived run needs its name, its id or the last 8 characters of it.
 func (a *API) find(ctx context.Context, v *state.View, name string) (*ci.Run, error) {
 	name, err := a.runNamed(ctx, v, strings.TrimSpace(name))
 	if err != nil {

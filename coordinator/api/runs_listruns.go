@@ -19,12 +19,11 @@ import (
 const (
 	defaultRuns = 20
 	maxRuns     = 500
-	// maxRunBytes is where a page ends before its limit: a run may have parameters of
-	// hundreds of kilobytes.
+	// maxRunBytes limits the size of a page: a run may have parameters of hundreds of kilobytes.
 	maxRunBytes = 4 << 20
 )
 
-// runQuery is which runs a caller wants, and may see.
+// runQuery selects the runs that a caller requested and may see.
 type runQuery struct {
 	who              Caller
 	tenant           ci.TenantID
@@ -63,7 +62,7 @@ func (a *API) runQuery(ctx context.Context, req *pb.ListRunsRequest) (*runQuery,
 	if q.before != "" && !id.Valid(string(q.before)) {
 		return nil, ci.FieldErrorf(ci.Invalid, "before", "before %q is not a full run id", req.GetBefore())
 	}
-	if q.tenant != "" { // a tenant that is mistyped is not one without runs
+	if q.tenant != "" { // report a misspelled tenant instead of an empty list
 		if _, err := a.tenant(ctx, req.GetTenant()); err != nil {
 			return nil, err
 		}
@@ -161,7 +160,7 @@ func servicesByLink(v *state.View) map[ci.RepoID]string {
 func archiveQuery(v *state.View, q *runQuery, runs []*ci.Run) (old ArchiveQuery, newest ci.RunID) {
 	old = ArchiveQuery{
 		Tenants: map[ci.TenantID]state.Span{}, Before: q.before, Limit: q.limit + 1,
-		// What is back in the state counts as it is there.
+		// For an unarchived run, the version in the state takes precedence.
 		Want: func(r *ci.Run) bool { return v.Run(r.ID) == nil && q.wants(r) },
 	}
 	if len(runs) > q.limit {
@@ -175,8 +174,8 @@ func archiveQuery(v *state.View, q *runQuery, runs []*ci.Run) (old ArchiveQuery,
 	return old, newest
 }
 
-// withArchived adds archived runs to a page of those that the state has. With a rest
-// the page ends there, though there may be more.
+// withArchived merges archived runs into a page of runs from the state. If rest is set, the page ends there and more
+// runs may follow.
 func (a *API) withArchived(ctx context.Context, v *state.View, q *runQuery, runs []*ci.Run) (all []*ci.Run, rest ci.RunID, err error) {
 	old, newest := archiveQuery(v, q, runs)
 	if len(old.Tenants) == 0 {
@@ -184,7 +183,7 @@ func (a *API) withArchived(ctx context.Context, v *state.View, q *runQuery, runs
 	}
 	found, rest, err := a.cfg.Archive.Runs(ctx, old)
 	if err != nil {
-		// What is newer than all archived ones is sure without the bucket.
+		// Runs newer than every archived one can be listed without the bucket.
 		sure := upTo(runs, newest)
 		if len(sure) == 0 {
 			return nil, "", err

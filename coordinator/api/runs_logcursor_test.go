@@ -13,7 +13,7 @@ import (
 )
 
 // endAttempt ends an attempt of the step "build", which stays open for a retry.
-func (b *bed) endAttempt(run string, at *ci.Attempt, phase string, outcome ci.AttemptState) {
+func (b *fixture) endAttempt(run string, at *ci.Attempt, phase string, outcome ci.AttemptState) {
 	b.t.Helper()
 	b.do(&state.ReportAttempt{
 		Run: ci.RunID(run), Step: "build", Attempt: at.ID, Fence: at.Fence, Agent: "a1", Phase: phase, Outcome: outcome, Reason: ci.ReasonExitCode,
@@ -22,7 +22,7 @@ func (b *bed) endAttempt(run string, at *ci.Attempt, phase string, outcome ci.At
 
 // logFollower passes each cursor on, and records the lines as "ATTEMPT/TEXT".
 type logFollower struct {
-	b     *bed
+	b     *fixture
 	req   *pb.ReadLogRequest
 	lines []string
 }
@@ -54,7 +54,7 @@ func (f *logFollower) drain() bool {
 
 func TestLogCursorAcrossAttempts(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	follow := func(attempt int32) *logFollower {
 		return &logFollower{b: b, req: &pb.ReadLogRequest{Run: run, Step: "build", Attempt: attempt, Limit: 2}}
@@ -103,7 +103,7 @@ func TestLogCursorAcrossAttempts(t *testing.T) {
 
 func TestSearchCursorStaysInItsAttempt(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	first := b.attempt(run, "build")
 	b.ship(run, "build", first, 3)

@@ -103,7 +103,7 @@ func (s logService) download(w http.ResponseWriter, r *http.Request) {
 	for len(page.Records) > 0 {
 		// The server's timeouts apply to each page, since a large log takes longer.
 		late := time.Now().Add(writeTimeout)
-		if err = deadlines(ctx, late, late); err == nil {
+		if err = setDeadlines(ctx, late, late); err == nil {
 			_, err = w.Write(text.render(page.Records))
 		}
 		if err == nil && page.End {

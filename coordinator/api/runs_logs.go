@@ -47,7 +47,7 @@ func (a *API) ReadLog(ctx context.Context, req *pb.ReadLogRequest) (*pb.ReadLogR
 		if hasRecords {
 			wait = 0
 		}
-		read.run, err = a.until(ctx, read.run, wait, func(r *ci.Run) bool {
+		read.run, err = a.awaitRun(ctx, read.run, wait, func(r *ci.Run) bool {
 			s := r.Step(read.step)
 			return s.State.Terminal() || attemptAfter(s, int(res.GetAttempt())) != nil
 		})
@@ -103,7 +103,7 @@ func (a *API) beginLogRead(ctx context.Context, req *pb.ReadLogRequest) (*logRea
 
 // readAttempt reads one page at the cursor. Its End concerns only the cursor's attempt.
 func (a *API) readAttempt(ctx context.Context, read *logRead) (*pb.ReadLogResponse, error) {
-	at, err := a.begun(ctx, read)
+	at, err := a.awaitAssigned(ctx, read)
 	if err != nil {
 		return nil, err
 	}
@@ -115,13 +115,13 @@ func (a *API) readAttempt(ctx context.Context, read *logRead) (*pb.ReadLogRespon
 	}
 	res.Attempt = int32(at.Number)
 	if at.Fence == 0 {
-		// Nothing was ever written, and nothing will be if it is over.
+		// The attempt was never assigned, so it has no log, and will get none if it has finished.
 		res.End = !at.Live()
 		return res, nil
 	}
 	q := LogQuery{
 		Path: a.path(r, read.step, at), Attempt: at.ID,
-		Over: func() (ci.LogManifest, bool) { return a.over(r.ID, read.step, at) },
+		Over: func() (ci.LogManifest, bool) { return a.attemptFinished(r.ID, read.step, at) },
 		From: read.cursor.records, Tail: read.tail, Limit: read.limit, Wait: max(0, time.Until(read.deadline)),
 	}
 	reading, done := a.changes.whileOpen(ctx)
@@ -129,9 +129,9 @@ func (a *API) readAttempt(ctx context.Context, read *logRead) (*pb.ReadLogRespon
 	page, err := a.cfg.Logs.Read(reading, q)
 	if err != nil && ctx.Err() == nil && reading.Err() != nil {
 		if read.waits {
-			return res, nil // the server stops: the caller asks the next one
+			return res, nil // the server is stopping, and the caller's next poll fails over
 		}
-		// Who does not wait would take a page without lines for the end of the log.
+		// A caller that does not follow the log would mistake an empty page for its end.
 		return nil, ci.Errorf(ci.Unavailable, "the server is stopping; resume from cursor %s", res.GetCursor())
 	}
 	if err != nil {
@@ -145,10 +145,10 @@ func (a *API) readAttempt(ctx context.Context, read *logRead) (*pb.ReadLogRespon
 	return res, nil
 }
 
-// begun returns the attempt to read, waiting for it to be assigned: before that
-// it has no place for a log. It is nil when there is none.
-func (a *API) begun(ctx context.Context, read *logRead) (*ci.Attempt, error) {
-	r, err := a.until(ctx, read.run, time.Until(read.deadline), func(r *ci.Run) bool {
+// awaitAssigned returns the attempt to read, or nil if there is none. It waits for the assignment, before which an
+// attempt has no log path.
+func (a *API) awaitAssigned(ctx context.Context, read *logRead) (*ci.Attempt, error) {
+	r, err := a.awaitRun(ctx, read.run, time.Until(read.deadline), func(r *ci.Run) bool {
 		at, err := read.attempt(r)
 		assigned := at != nil && (at.Fence != 0 || !at.Live())
 		return err != nil || assigned || r.Step(read.step).State.Terminal()
@@ -170,8 +170,9 @@ func (read *logRead) attempt(r *ci.Run) (*ci.Attempt, error) {
 	return at, err
 }
 
-// over tells whether an attempt is over by now, and what its log is if that is whole.
-func (a *API) over(run ci.RunID, step string, at *ci.Attempt) (whole ci.LogManifest, over bool) {
+// attemptFinished reports whether an attempt has finished, and returns the manifest of its log if that is fully
+// uploaded.
+func (a *API) attemptFinished(run ci.RunID, step string, at *ci.Attempt) (complete ci.LogManifest, finished bool) {
 	if r := a.cfg.Store.View().Run(run); r != nil && r.Step(step) != nil { // else it is archived
 		if now := r.Step(step).Attempt(at.ID); now != nil {
 			return now.WholeLog(), !now.Live()

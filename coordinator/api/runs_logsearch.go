@@ -91,7 +91,7 @@ func (s logService) locate(r *ci.Run, step string, number int) (LogQuery, *ci.At
 	}
 	return LogQuery{
 		Path: s.a.path(r, step, at), Attempt: at.ID, Limit: maxRecords,
-		Over: func() (ci.LogManifest, bool) { return s.a.over(r.ID, step, at) },
+		Over: func() (ci.LogManifest, bool) { return s.a.attemptFinished(r.ID, step, at) },
 	}, at, nil
 }
 

@@ -19,7 +19,7 @@ import (
 )
 
 // ship puts a log of n lines into the bucket.
-func (b *bed) ship(run, step string, at *ci.Attempt, n int) {
+func (b *fixture) ship(run, step string, at *ci.Attempt, n int) {
 	b.t.Helper()
 	path := logpath.New("s3://bucket/p/c1", ci.DefaultTenant, ci.RunID(run), step, at.Number, at.Fence)
 	var text []byte
@@ -35,7 +35,7 @@ func (b *bed) ship(run, step string, at *ci.Attempt, n int) {
 
 func TestReadLog(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	read := func(req *pb.ReadLogRequest) *pb.ReadLogResponse {
 		t.Helper()
@@ -92,10 +92,10 @@ func TestReadLog(t *testing.T) {
 	}
 }
 
-// Somebody who follows a quiet log does not hold up a stop.
+// Following an idle log does not delay shutdown.
 func TestReadLogEndsWithTheServer(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	b.attempt(run, "build")
 	var g errgroup.Group
@@ -117,7 +117,7 @@ func TestReadLogEndsWithTheServer(t *testing.T) {
 
 func TestArtifacts(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	build := b.attempt(run, "build")
 	b.finish(run, "build", build, 0, ci.Artifact{Path: "bin/app", Size: 3, SHA256: "s1"}, ci.Artifact{Path: "both"})
@@ -150,7 +150,7 @@ func TestArtifacts(t *testing.T) {
 
 func TestAdmin(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	info, err := b.admin.GetInfo(t.Context(), &pb.GetInfoRequest{})
 	if err != nil || info.GetCluster() != "c1" || info.GetUser() != "ada" || info.GetRole() != "admin" || info.GetLeader() == "" ||
 		info.GetBucket() != "s3://bucket/p/c1" || info.GetS3Endpoint() != "http://s3" || info.GetRegistry() != "localhost:5000" || info.GetNode() != "n1" || info.GetVersion() == "" {
@@ -182,7 +182,7 @@ func TestAdmin(t *testing.T) {
 
 func TestAuditPages(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	for i := range 5 {
 		b.submit(func(r *pb.SubmitRunRequest) { r.Repo, r.Sha = "/r", strings.Repeat(string(rune('a'+i)), 40) })
 	}
@@ -210,7 +210,7 @@ func TestAuditPages(t *testing.T) {
 	wantErr(t, "odd cursor", err, ci.Invalid, "before")
 }
 
-// stuck is a log that takes longer than the server has.
+// stuck is a log whose read outlasts the server.
 type stuck struct {
 	Logs
 	begun chan struct{}
@@ -222,10 +222,10 @@ func (s stuck) Read(ctx context.Context, _ LogQuery) (LogPage, error) {
 	return LogPage{}, ci.Errorf(ci.Canceled, "stopped reading: %w", ctx.Err())
 }
 
-// Whoever reads a log to its end as it is now must not take the end of the server for it.
+// A reader that does not follow a log must not mistake a shutdown for the log's end.
 func TestReadingIsNotCutShort(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	b.attempt(run, "build")
 	begun := make(chan struct{})

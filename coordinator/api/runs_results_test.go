@@ -23,7 +23,7 @@ notify: { webhook: "https://hooks.example.com/private-path" }
 `
 
 // reported finishes a run of someSHA in which the test "racy" has the given child element.
-func (b *bed) reported(racy string) *ci.Run {
+func (b *fixture) reported(racy string) *ci.Run {
 	b.t.Helper()
 	id := b.submit(func(r *pb.SubmitRunRequest) {
 		r.WorkflowYaml, r.Repo, r.Sha = reportingStep, "https://git.example/a", someSHA
@@ -45,7 +45,7 @@ func (b *bed) reported(racy string) *ci.Run {
 }
 
 // answer calls a method as a user, checks the body for texts, and returns it without spaces.
-func (b *bed) answer(user, method, request string, wants ...string) string {
+func (b *fixture) answer(user, method, request string, wants ...string) string {
 	b.t.Helper()
 	_, body := b.post("/slipway.v1."+method, "secret-"+user, request)
 	body = strings.ReplaceAll(body, " ", "")
@@ -59,7 +59,7 @@ func (b *bed) answer(user, method, request string, wants ...string) string {
 
 func TestListTestsOfACommit(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	first, second := b.reported(`<failure message="hush"/>`), b.reported("")
 	b.answer("ada", "ResultService/ListTests", fmt.Sprintf(`{"run":%q}`, second.ID),
 		`"passed":2`, `"flaky":1`, "no file matches more.xml", "out/huge.xml: the file exceeds", "out/gone.xml: the file is no longer")
@@ -80,7 +80,7 @@ func TestListTestsOfACommit(t *testing.T) {
 
 func TestViewersDoNotReadReportsOfStepsWithSecrets(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	id := b.reported(`<failure message="hush">hush</failure>`).ID
 	b.as("vic", ci.RoleViewer, ci.DefaultTenant)
 	b.as("max", ci.RoleMember, ci.DefaultTenant)
@@ -105,7 +105,7 @@ func TestViewersDoNotReadReportsOfStepsWithSecrets(t *testing.T) {
 
 func TestViewersReadMaskedReports(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.reported(`<failure message="login with *** failed"/>`)
 	at, m := run.Steps[0].Last(), logpath.Manifest{}
 	for _, f := range at.Artifacts {
@@ -125,7 +125,7 @@ func TestViewersReadMaskedReports(t *testing.T) {
 
 func TestRetryNotificationStaysInItsTenant(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.reported("").ID
 	id := b.store.View().Notifications(run)[0].ID
 	b.do(&state.RecordNotification{ID: id, State: ci.NotificationFailed, Status: 404})

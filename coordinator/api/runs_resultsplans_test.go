@@ -16,7 +16,7 @@ import (
 
 func TestPlansOfAnArchivedRun(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	id := b.submit(func(r *pb.SubmitRunRequest) {
 		r.WorkflowYaml = "name: main\nsteps: [{ id: unit, shards: 2, run: x, executor: process, id_tokens: { TOKEN: aud } }]"
 	}).GetId()

@@ -16,7 +16,7 @@ import (
 )
 
 // ask calls a method that must succeed.
-func (b *bed) ask(token, method string, req, res proto.Message) {
+func (b *fixture) ask(token, method string, req, res proto.Message) {
 	b.t.Helper()
 	code, body := b.post("/slipway.v1."+method, token, protojson.Format(req))
 	if err := protojson.Unmarshal([]byte(body), res); code != http.StatusOK || err != nil {
@@ -24,7 +24,7 @@ func (b *bed) ask(token, method string, req, res proto.Message) {
 	}
 }
 
-func (b *bed) wantFound(token, query, want string) {
+func (b *fixture) wantFound(token, query, want string) {
 	b.t.Helper()
 	var res pb.SearchResponse
 	b.ask(token, "SearchService/Search", &pb.SearchRequest{Query: query}, &res)
@@ -48,12 +48,12 @@ func described(tenant, repo, branch, subject string) func(*pb.SubmitRunRequest) 
 
 func TestSearchAndNamesReachArchivedRuns(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	const admin = "secret-ada"
 	b.do(&state.RaiseLevel{Level: 4})
-	first := b.over(described("default", "acme/api", "main", "Round refunds\n\nThe body."))
+	first := b.failedRun(described("default", "acme/api", "main", "Round refunds\n\nThe body."))
 	b.wantFound(admin, "refund", "default:main#1")
-	b.over(described("default", "acme/web", "cents", "Show refunds")) // it is archived before the index sees it
+	b.failedRun(described("default", "acme/web", "cents", "Show refunds")) // it is archived before the index sees it
 	b.archive(0)
 	b.submit(described("default", "acme/api", "main", "Tax"))
 	check := func() {
@@ -95,7 +95,7 @@ func TestSearchAndNamesReachArchivedRuns(t *testing.T) {
 
 func TestSearchAndNamesStayInTheCallersTenants(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.do(&state.CreateTenant{Tenant: ci.Tenant{ID: "bank"}})
 	ours, theirs := b.submit(described("default", "acme/api", "", "Round refunds")), b.submit(described("bank", "acme/secret", "", "Refund"))
 	b.submit(described("bank", "acme/secret", "", "Merger"))

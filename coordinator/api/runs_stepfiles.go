@@ -21,8 +21,8 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// stepsAtOnce is the number of steps whose LOG_PATH is searched concurrently.
-const stepsAtOnce = 8
+// stepConcurrency is the number of steps whose LOG_PATH is searched concurrently.
+const stepConcurrency = 8
 
 // agentObject matches what the agent writes below LOG_PATH. Logs and artifacts have their own
 // calls, which apply expiry and hide unmasked reports.
@@ -178,7 +178,7 @@ func (a *API) searchSteps(ctx context.Context, r *ci.Run, step string, number in
 		steps = []*ci.StepRun{s}
 	}
 	var all []stepFile
-	for batch := range slices.Chunk(steps, stepsAtOnce) {
+	for batch := range slices.Chunk(steps, stepConcurrency) {
 		found := make([][]stepFile, len(batch))
 		g, ctx := errgroup.WithContext(ctx)
 		for i, s := range batch {

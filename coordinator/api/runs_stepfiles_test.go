@@ -14,7 +14,7 @@ import (
 )
 
 // writeFiles puts objects below an attempt's LOG_PATH.
-func (b *bed) writeFiles(run, step string, at *ci.Attempt, names ...string) {
+func (b *fixture) writeFiles(run, step string, at *ci.Attempt, names ...string) {
 	b.t.Helper()
 	location := b.api.path(b.store.View().Run(ci.RunID(run)), step, at)
 	for _, name := range names {
@@ -24,7 +24,7 @@ func (b *bed) writeFiles(run, step string, at *ci.Attempt, names ...string) {
 
 func TestStepFiles(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	first := b.attempt(run, "build")
 	b.writeFiles(run, "build", first, "first.txt")
@@ -80,7 +80,7 @@ func TestStepFiles(t *testing.T) {
 
 func TestStepFilesArePaged(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	at := b.attempt(run, "build")
 	const count = objectstore.ListPage + 5
@@ -106,7 +106,7 @@ func TestStepFilesArePaged(t *testing.T) {
 
 func TestStepFilesOfAStepWithSecrets(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	r := b.reported("")
 	run := string(r.ID)
 	b.writeFiles(run, "unit", r.Step("unit").Attempts[0], "report.json")

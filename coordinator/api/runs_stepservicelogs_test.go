@@ -11,8 +11,8 @@ import (
 
 func TestServiceLogRefusesTheCountOfAnEarlierAttempt(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.api.cfg.Orders = &obedient{answer: &pb.AnswerRequest{Console: []byte(`{"Total":2}`)}}
+	b := newFixture(t)
+	b.api.cfg.Orders = &fakeOrders{answer: &pb.AnswerRequest{Console: []byte(`{"Total":2}`)}}
 	run := b.submit(func(r *pb.SubmitRunRequest) {
 		r.WorkflowYaml = "steps: [{ id: build, run: x, image: busybox, timeout: 1m, services: [{ id: db, image: redis }] }]"
 	}).GetId()

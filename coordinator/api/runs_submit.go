@@ -61,15 +61,15 @@ func (a *API) submit(ctx context.Context, file string, problems spec.Problems, r
 	} else if err != nil {
 		return nil, err
 	}
-	v, made := a.cfg.Store.View(), res.Run
-	r := v.Run(made)
+	v, created := a.cfg.Store.View(), res.Run
+	r := v.Run(created)
 	if r == nil {
-		if r, err = a.archived(ctx, v, made); err != nil {
+		if r, err = a.archived(ctx, v, created); err != nil {
 			return nil, err
 		}
 	}
 	if r == nil {
-		return nil, ci.Errorf(ci.NotFound, "the idempotency key %q belongs to run %s, which no longer exists", req.Key, made)
+		return nil, ci.Errorf(ci.NotFound, "the idempotency key %q belongs to run %s, which no longer exists", req.Key, created)
 	}
 	if r.Actions != nil {
 		problems = actions.ClusterProblems(problems, r.Actions.Runners)
@@ -82,7 +82,7 @@ func (a *API) submit(ctx context.Context, file string, problems spec.Problems, r
 			})
 		}
 	}
-	explain := a.whys(ctx)
+	explain := a.waitReasons(ctx)
 	if !res.Existed {
 		// The scheduler has rarely seen a new run yet, and an explanation searches the fleet.
 		explain = func(ci.RunID, string) (ci.WaitReason, bool) { return ci.WaitReason{}, false }
@@ -128,7 +128,7 @@ func (a *API) reusable(ctx context.Context, tenant ci.TenantID, include spec.Inc
 	return actions.FromIncludes(include, a.cfg.RemoteWorkflows(ctx, tenant, ci.TrustMember, ""))
 }
 
-// parse reads the workflow file; what is wrong with it travels in the error.
+// parse parses the workflow file. If it is invalid, the error's details list the problems.
 func (a *API) parse(req *pb.SubmitRunRequest, include spec.IncludeFunc, read actions.Reader) (*ci.Workflow, spec.Problems, error) {
 	src := req.GetWorkflowYaml()
 	if strings.TrimSpace(src) == "" {

@@ -20,7 +20,7 @@ import (
 
 func TestSubmit(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit(func(r *pb.SubmitRunRequest) {
 		r.Repo, r.Sha, r.Ref, r.Branch = "https://host/shop.git", strings.ToUpper(someSHA), "refs/heads/main", "main"
 		r.Params = map[string]string{"suite": "full"}
@@ -48,7 +48,7 @@ func TestSubmit(t *testing.T) {
 
 func TestSubmitWithKey(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	req := &pb.SubmitRunRequest{WorkflowYaml: twoSteps, IdempotencyKey: "k1"}
 	first, err := b.runs.SubmitRun(t.Context(), req)
 	if err != nil || first.GetExisted() {
@@ -58,7 +58,7 @@ func TestSubmitWithKey(t *testing.T) {
 	if err != nil || !second.GetExisted() || second.GetRun().GetId() != first.GetRun().GetId() {
 		t.Errorf("second: %v, %v", second, err)
 	}
-	// Another tenant's keys are its own.
+	// Idempotency keys are scoped to a tenant.
 	req.Tenant = "shop"
 	third, err := b.runs.SubmitRun(t.Context(), req)
 	if err != nil || third.GetExisted() {
@@ -68,10 +68,10 @@ func TestSubmitWithKey(t *testing.T) {
 	wantErr(t, "long key", err, ci.Invalid, "300 bytes")
 }
 
-// What waits for nothing is queued with the run, once, however often the call comes.
+// A step without dependencies is queued with the run, and only once if the call is repeated.
 func TestSubmitQueuesWhatIsFirst(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	for range 2 {
 		run := b.submit(func(r *pb.SubmitRunRequest) {
 			r.WorkflowYaml, r.IdempotencyKey = "name: w\nsteps: [{id: at-once, executor: process, run: make, timeout: 1m}]\n", "k"
@@ -84,7 +84,7 @@ func TestSubmitQueuesWhatIsFirst(t *testing.T) {
 
 func TestSubmitRefusals(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	for name, c := range map[string]struct {
 		edit func(*pb.SubmitRunRequest)
 		kind ci.Kind
@@ -140,7 +140,7 @@ steps: [{ id: a, run: a }, { id: b, run: b }, { id: c, run: c }, { id: d, run: d
 
 func TestProblemsTravel(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	_, err := b.runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{
 		File: "ci.yaml", WorkflowYaml: "steps:\n  - id: a\n    rn: x\n    executor: process\n  - id: a\n    run: y\n    executor: process\n",
 	})
@@ -149,7 +149,7 @@ func TestProblemsTravel(t *testing.T) {
 	if len(got) < 2 || got[0].GetFile() != "ci.yaml" || got[0].GetLine() == 0 || got[0].GetColumn() == 0 || got[0].GetMessage() == "" || !strings.Contains(got[0].GetExcerpt(), "^") {
 		t.Errorf("problems: %v", got)
 	}
-	// However many there are, the message fits into a header.
+	// However many problems there are, the message fits into a header.
 	var many strings.Builder
 	many.WriteString("steps:\n")
 	for range 300 {
@@ -167,7 +167,7 @@ func TestProblemsTravel(t *testing.T) {
 
 func TestWarningsTravel(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	res, err := b.runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{WorkflowYaml: "steps: [{ id: a, run: x, executor: process }]"})
 	if err != nil {
 		t.Fatal(err)
@@ -179,7 +179,7 @@ func TestWarningsTravel(t *testing.T) {
 
 func TestUploads(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	res, err := b.runs.CreateUpload(t.Context(), &pb.CreateUploadRequest{Sha256: someSum, Size: 5})
 	if err != nil || res.GetExists() || !strings.Contains(res.GetUrl(), "p/c1/t/default/src/"+someSum+".tar.zst") {
 		t.Fatalf("got %v, %v", res, err)
@@ -201,11 +201,11 @@ func TestUploads(t *testing.T) {
 	wantErr(t, "bucket down", err, ci.Unavailable, "")
 }
 
-// A path on the build hosts may be another tenant's mirror; whoever has all tenants may
-// name one, as `slipway dev` does.
+// A path on the build hosts may be another tenant's mirror; a caller with access to all tenants may name one, as
+// `slipway dev` does.
 func TestRepositoriesOfTheHost(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	shop, _ := b.as("sue", ci.RoleAdmin, "shop")
 	for repo, path := range map[string]bool{
 		"/var/lib/slipway/agent/mirrors/x.git": true, "file:///srv/x.git": true, "../x": true, "x": true, "a/b:c": true,
@@ -224,18 +224,18 @@ func TestRepositoriesOfTheHost(t *testing.T) {
 	wantErr(t, "a program", err, ci.Invalid, "names a program")
 }
 
-// The name of the file stands in each of its problems.
+// The name of the file appears in each of its problems.
 func TestNameOfTheFileIsBounded(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	_, err := b.runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{File: strings.Repeat("x", 1<<20), WorkflowYaml: strings.Repeat("x: 1\n", 200)})
 	wantErr(t, "long name", err, ci.Invalid, "1048576 bytes")
 }
 
-// A tenant whose queue has no room for a run is told when to come again, and leaves nothing behind.
+// A submission to a full queue gets Retry-After and changes nothing.
 func TestFullQueue(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	runs := slipwayv1connect.NewRunServiceClient(b.client, b.url, connect.WithInterceptors(bearer("secret-ada")))
 	req := &pb.SubmitRunRequest{WorkflowYaml: twoSteps, Tenant: "shop", IdempotencyKey: "k1"}
 	if _, err := runs.SubmitRun(t.Context(), req); err != nil {
@@ -254,7 +254,7 @@ func TestFullQueue(t *testing.T) {
 // A file that is not parsed again gives the same run, and a change to its name or text is noticed.
 func TestSubmitOfAnUnchangedFile(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	const text = "steps: [{id: a, executor: process, run: make}]\n"
 	submit := func(file, text, key string) *pb.SubmitRunResponse {
 		t.Helper()
@@ -295,7 +295,7 @@ func (p afterCommit) ProposeAll(ctx context.Context, cmds []state.Command) []err
 // A step can upload more steps before its own submit has been answered.
 func TestUploadedStepsAreNotCachedWithTheFile(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	upload := func(run ci.RunID) {
 		r, at := b.store.View().Run(run), b.attempt(string(run), "a")
 		grown := *r.Workflow

@@ -16,7 +16,7 @@ import (
 
 func TestFindRun(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	one, two := b.submit().GetId(), b.submit().GetId()
 	for _, name := range []string{one, strings.ToUpper(one), one[len(one)-8:], " " + one} {
 		if got := b.get(name).GetId(); got != one {
@@ -33,7 +33,7 @@ func TestFindRun(t *testing.T) {
 
 func TestTenantsDoNotSeeEachOther(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	mine := b.submit(func(r *pb.SubmitRunRequest) { r.Tenant = "shop" }).GetId()
 	other := b.submit().GetId()
 	runs, admin := b.as("sam", ci.RoleMember, "shop")
@@ -75,7 +75,7 @@ func TestTenantsDoNotSeeEachOther(t *testing.T) {
 
 func TestListRuns(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	var ids []string
 	for i := range 5 {
 		ids = append(ids, b.submit(func(r *pb.SubmitRunRequest) {
@@ -133,10 +133,10 @@ func TestListRuns(t *testing.T) {
 	wantErr(t, "limit", err, ci.Invalid, "500")
 }
 
-// Who wants the end alone is not answered before.
+// A caller that waits for the final state gets no earlier response.
 func TestWatchRunToItsEnd(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	if w, err := b.runs.WatchRun(t.Context(), &pb.WatchRunRequest{Run: run, Final: true, WaitSeconds: 0.01}); err != nil || w.GetRun().GetFinal() {
 		t.Errorf("after the wait: %v, %v", w, err)
@@ -160,7 +160,7 @@ func TestWatchRunToItsEnd(t *testing.T) {
 
 func TestWatchRun(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	got, err := b.runs.GetRun(t.Context(), &pb.GetRunRequest{Run: run})
 	if err != nil {
@@ -189,11 +189,11 @@ func TestWatchRun(t *testing.T) {
 	}
 	_, err = b.runs.WatchRun(t.Context(), &pb.WatchRunRequest{Run: run, Index: "x"})
 	wantErr(t, "odd index", err, ci.Invalid, "index")
-	// Polls end when the server stops, so that stopping takes no half minute.
+	// Polls end when the server stops, so that they do not delay shutdown.
 	g.Go(func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
 		defer cancel()
-		_, err := b.api.until(ctx, &ci.Run{ID: ci.RunID(run)}, time.Hour, func(*ci.Run) bool { return false })
+		_, err := b.api.awaitRun(ctx, &ci.Run{ID: ci.RunID(run)}, time.Hour, func(*ci.Run) bool { return false })
 		return err
 	})
 	deadline := time.Now().Add(patience)
@@ -211,10 +211,10 @@ func TestWatchRun(t *testing.T) {
 	}
 }
 
-// A page of runs with long parameters ends early, and the next one goes on behind it.
+// A page of runs with long parameters ends early, and the next one continues after it.
 func TestPagesOfLargeRuns(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	const count = 70
 	for range count {
 		b.submit(func(r *pb.SubmitRunRequest) {

@@ -19,7 +19,7 @@ const (
 	uploadTTL = 15 * time.Minute
 )
 
-// CreateUpload says where to put a source archive.
+// CreateUpload returns a URL to upload a source archive to, unless the archive already exists.
 func (a *API) CreateUpload(ctx context.Context, req *pb.CreateUploadRequest) (*pb.CreateUploadResponse, error) {
 	t, err := a.tenant(ctx, req.GetTenant())
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 func TestUsageAndFlakyTests(t *testing.T) {
 	t.Parallel()
 	const get, rank = "UsageService/GetUsage", "UsageService/RankFlakyTests"
-	b := newBed(t)
+	b := newFixture(t)
 	lacks := func(body, text string) {
 		t.Helper()
 		if strings.Contains(body, text) {

@@ -32,7 +32,7 @@ func skippedSteps(r *pb.Run) string {
 
 func TestSubmitSelectsSteps(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	changed := func(paths ...string) *pb.ChangedFiles { return &pb.ChangedFiles{Paths: paths} }
 	for _, c := range []struct {
 		req  *pb.SubmitRunRequest
@@ -58,7 +58,7 @@ func TestSubmitSelectsSteps(t *testing.T) {
 
 func TestEnvironmentSetsParamsAndCannotBeOverridden(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit(func(r *pb.SubmitRunRequest) { r.WorkflowYaml, r.Environment = grouped, "prod" })
 	if run.GetEnvironment() != "prod" || run.GetParams()["replicas"] != "6" || run.GetTrust() != "member" {
 		t.Errorf("run: %v", run)
@@ -77,7 +77,7 @@ func TestEnvironmentSetsParamsAndCannotBeOverridden(t *testing.T) {
 
 func TestGroupIDsInControlCalls(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit(func(r *pb.SubmitRunRequest) { r.WorkflowYaml, r.Changes = grouped, &pb.ChangedFiles{} }).GetId()
 	b.finish(run, "unit-pg", b.attempt(run, "unit-pg"), 0)
 	if s := b.get(run).GetSteps()[1]; s.GetGroup() != "unit" || s.GetMatrix()["db"] != "my" || s.GetWaitReason().GetCode() != "max_parallel" {
@@ -97,7 +97,7 @@ func TestGroupIDsInControlCalls(t *testing.T) {
 
 func TestSubmitTakesIncludesFromTheRequest(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	req := &pb.SubmitRunRequest{WorkflowYaml: "include: {repo: example.com/ci, ref: v1, file: a.yaml}\nsteps: [uses: a]"}
 	_, err := b.runs.SubmitRun(t.Context(), req)
 	wantErr(t, "missing", err, ci.Invalid, "the request does not contain it")
@@ -109,7 +109,7 @@ func TestSubmitTakesIncludesFromTheRequest(t *testing.T) {
 
 func TestRepeatRunKeepsTheEnvironment(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit(func(r *pb.SubmitRunRequest) { r.WorkflowYaml, r.Environment = grouped, "prod" })
 	res, err := workflowService{b.api}.RepeatRun(callerContext(t, "bob", ""), &pb.RepeatRunRequest{Run: run.GetId()})
 	if err != nil || res.GetRun().GetEnvironment() != "prod" || skippedSteps(res.GetRun()) != skippedSteps(run) {

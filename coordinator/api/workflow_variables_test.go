@@ -15,7 +15,7 @@ import (
 
 func TestVariables(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	set := func(want int, token, tenant, name, value string) {
 		t.Helper()
 		b.call(want, token, "VariableService/SetVariable", fmt.Sprintf(`{"tenant":%q,"name":%q,"value":%q}`, tenant, name, value))
@@ -58,7 +58,7 @@ func TestVariables(t *testing.T) {
 
 func TestVariableQuota(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	set := func(want int, tenant, name, value string) {
 		t.Helper()
 		b.call(want, "secret-ada", "VariableService/SetVariable", fmt.Sprintf(`{"tenant":%q,"name":%q,"value":%q}`, tenant, name, value))

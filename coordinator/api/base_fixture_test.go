@@ -66,7 +66,7 @@ func (quietAgents) Order(context.Context, ci.AgentID, *pb.AgentOrder, time.Durat
 	return nil, ci.Errorf(ci.Unavailable, "no agent")
 }
 
-// adapter is what the root does: logs.Reader as the API knows it.
+// adapter adapts logs.Reader to Logs, as package coordinator does.
 type adapter struct{ *logs.Reader }
 
 func (a adapter) Read(ctx context.Context, q LogQuery) (LogPage, error) {
@@ -75,9 +75,9 @@ func (a adapter) Read(ctx context.Context, q LogQuery) (LogPage, error) {
 	return LogPage(p), err
 }
 
-func (b *bed) seed() []byte { return b.store.View().Cluster().Seed }
+func (b *fixture) seed() []byte { return b.store.View().Cluster().Seed }
 
-// oldRuns is what the root does: archive.Archive as the API knows it.
+// oldRuns adapts archive.Archive to Archive, as package coordinator does.
 type oldRuns struct{ *archive.Archive }
 
 func (a oldRuns) Runs(ctx context.Context, q ArchiveQuery) ([]*ci.Run, ci.RunID, error) {
@@ -93,8 +93,8 @@ func (e explainer) Why(_ ci.RunID, step string) (ci.WaitReason, bool) {
 
 func (explainer) Pending(r *ci.Run) func(string) []string { return engine.Pending(r) }
 
-// bed is an API with a store, a bucket and a real server.
-type bed struct {
+// fixture is an API with a store, a bucket and a real server.
+type fixture struct {
 	t       *testing.T
 	log     *statetest.Proposer
 	store   *state.Store
@@ -112,15 +112,15 @@ type bed struct {
 	admin slipwayv1connect.AdminServiceClient
 }
 
-func newBed(t *testing.T) *bed {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := &bed{t: t, store: state.New(), bucket: objectstoretest.Memory(), leader: true, client: &http.Client{Transport: &http.Transport{}}}
+	b := &fixture{t: t, store: state.New(), bucket: objectstoretest.Memory(), leader: true, client: &http.Client{Transport: &http.Transport{}}}
 	b.why.why = map[string]ci.WaitReason{}
 	b.log = newLog(b.store)
 	quiet := slog.New(slog.DiscardHandler)
 	guard := auth.New(auth.Config{Token: func(h string) *ci.Token { return b.store.View().TokenByHash(h) }, Users: b.store.View, Log: quiet})
 	b.api = New(Config{
-		First: atOnce, Results: results.New(b.bucket, "s3://bucket/p/c1"), TestLists: shardplan.Lists{Bucket: b.bucket, Root: "s3://bucket/p/c1"},
+		First: queueImmediately, Results: results.New(b.bucket, "s3://bucket/p/c1"), TestLists: shardplan.Lists{Bucket: b.bucket, Root: "s3://bucket/p/c1"},
 		Links: links.New(links.Config{Store: b.store, Proposer: b.log}),
 		Store: b.store, Proposer: b.log, Orders: quietAgents{}, Caches: b.bucket,
 		Caller: func(ctx context.Context) Caller { return Caller(auth.From(ctx)) },
@@ -168,27 +168,27 @@ func newBed(t *testing.T) *bed {
 	return b
 }
 
-// atOnce queues a step of that name, as the engine would any that waits for nothing.
-func atOnce(r *ci.Run) []state.Op {
+// queueImmediately is Config.First. It queues one step by name, as the engine does for steps without dependencies.
+func queueImmediately(r *ci.Run) []state.Op {
 	if r.Step("at-once") == nil {
 		return nil
 	}
 	return []state.Op{&state.QueueAttempt{Run: r.ID, Step: "at-once", Attempt: ci.AttemptID(id.New()), Generation: r.Step("at-once").Generation}}
 }
 
-// ready is what the API is told of the node.
-func (b *bed) ready() error {
+// ready is Config.Ready.
+func (b *fixture) ready() error {
 	if err := b.readyIs.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
-// notReady makes the node one that cannot serve.
-func (b *bed) notReady(err error) { b.readyIs.Store(&err) }
+// notReady makes the node report that it cannot serve.
+func (b *fixture) notReady(err error) { b.readyIs.Store(&err) }
 
 // as returns clients with a new token.
-func (b *bed) as(user string, role ci.Role, tenant ci.TenantID) (slipwayv1connect.RunServiceClient, slipwayv1connect.AdminServiceClient) {
+func (b *fixture) as(user string, role ci.Role, tenant ci.TenantID) (slipwayv1connect.RunServiceClient, slipwayv1connect.AdminServiceClient) {
 	b.t.Helper()
 	secret := "secret-" + user
 	b.do(&state.CreateToken{Token: ci.Token{ID: ci.TokenID(id.New()), Hash: auth.Hash(secret), User: user, Role: role, Tenant: tenant}})
@@ -202,7 +202,7 @@ func (b *bed) as(user string, role ci.Role, tenant ci.TenantID) (slipwayv1connec
 	return slipwayv1connect.NewRunServiceClient(b.client, b.url, opts), slipwayv1connect.NewAdminServiceClient(b.client, b.url, opts)
 }
 
-func (b *bed) do(op state.Op) {
+func (b *fixture) do(op state.Op) {
 	b.t.Helper()
 	if _, err := b.log.Propose(b.t.Context(), state.Command{Actor: ci.System, Op: op}); err != nil {
 		b.t.Fatalf("%s: %v", op.Name(), err)
@@ -224,7 +224,7 @@ steps:
 `
 
 // submit starts a run of twoSteps.
-func (b *bed) submit(edit ...func(*pb.SubmitRunRequest)) *pb.Run {
+func (b *fixture) submit(edit ...func(*pb.SubmitRunRequest)) *pb.Run {
 	b.t.Helper()
 	req := &pb.SubmitRunRequest{WorkflowYaml: twoSteps, File: "main.yaml"}
 	for _, e := range edit {
@@ -237,7 +237,7 @@ func (b *bed) submit(edit ...func(*pb.SubmitRunRequest)) *pb.Run {
 	return res.GetRun()
 }
 
-func (b *bed) get(run string) *pb.Run {
+func (b *fixture) get(run string) *pb.Run {
 	b.t.Helper()
 	res, err := b.runs.GetRun(b.t.Context(), &pb.GetRunRequest{Run: run})
 	if err != nil {
@@ -247,7 +247,7 @@ func (b *bed) get(run string) *pb.Run {
 }
 
 // attempt gives a step an attempt that an agent has accepted.
-func (b *bed) attempt(run, step string) *ci.Attempt {
+func (b *fixture) attempt(run, step string) *ci.Attempt {
 	b.t.Helper()
 	if b.store.View().Agent("a1") == nil {
 		b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "a1", Name: "builder", BootID: "b", Slots: 9}})
@@ -261,7 +261,7 @@ func (b *bed) attempt(run, step string) *ci.Attempt {
 }
 
 // finish ends an attempt and its step.
-func (b *bed) finish(run, step string, at *ci.Attempt, exit int, artifacts ...ci.Artifact) {
+func (b *fixture) finish(run, step string, at *ci.Attempt, exit int, artifacts ...ci.Artifact) {
 	b.t.Helper()
 	outcome, end, why := ci.AttemptSucceeded, ci.StepPassed, ci.ReasonNone
 	if exit != 0 {
@@ -276,15 +276,15 @@ func (b *bed) finish(run, step string, at *ci.Attempt, exit int, artifacts ...ci
 }
 
 // put writes an object.
-func (b *bed) put(key string, data []byte) {
+func (b *fixture) put(key string, data []byte) {
 	b.t.Helper()
 	if _, err := b.bucket.Put(b.t.Context(), key, bytes.NewReader(data), int64(len(data)), objectstore.PutOptions{}); err != nil {
 		b.t.Fatal(err)
 	}
 }
 
-// post is what curl does.
-func (b *bed) post(path, token, body string, header ...string) (int, string) {
+// post sends a JSON request, as curl would.
+func (b *fixture) post(path, token, body string, header ...string) (int, string) {
 	b.t.Helper()
 	req, err := http.NewRequestWithContext(b.t.Context(), http.MethodPost, b.url+path, strings.NewReader(body))
 	if err != nil {

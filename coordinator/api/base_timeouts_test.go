@@ -22,18 +22,18 @@ import (
 )
 
 const (
-	hurry = 3 * time.Second // the server's time-outs
-	slow  = hurry + time.Second
+	serverTimeout = 3 * time.Second // the server's timeouts
+	slow          = serverTimeout + time.Second
 )
 
-// slowly is an agent that measures its disks, and a cluster of which the state is large.
-type slowly struct {
+// slowBackend simulates an agent that measures its disks and a cluster with a large state.
+type slowBackend struct {
 	Coordinators
 	*state.Store
 	restored []byte
 }
 
-func (*slowly) Order(ctx context.Context, _ ci.AgentID, _ *pb.AgentOrder, _ time.Duration) (*pb.AnswerRequest, error) {
+func (*slowBackend) Order(ctx context.Context, _ ci.AgentID, _ *pb.AgentOrder, _ time.Duration) (*pb.AnswerRequest, error) {
 	select {
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -42,13 +42,13 @@ func (*slowly) Order(ctx context.Context, _ ci.AgentID, _ *pb.AgentOrder, _ time
 	}
 }
 
-func (s *slowly) Restore(_ context.Context, r io.Reader, _ ci.Actor) (state.Rebased, error) {
+func (s *slowBackend) Restore(_ context.Context, r io.Reader, _ ci.Actor) (state.Rebased, error) {
 	all, err := io.ReadAll(r)
 	s.restored = all
 	return state.Rebased{Epoch: 2}, err
 }
 
-func (s *slowly) Save(ctx context.Context) (state.Snapshot, error) {
+func (s *slowBackend) Save(ctx context.Context) (state.Snapshot, error) {
 	select {
 	case <-ctx.Done():
 		return state.Snapshot{}, ctx.Err()
@@ -57,16 +57,16 @@ func (s *slowly) Save(ctx context.Context) (state.Snapshot, error) {
 	}
 }
 
-// The server's time-outs are for calls that end soon; these take what they take.
+// Slow calls are exempt from the server's timeouts.
 func TestSlowCallsAreNotCutOff(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "a1", Name: "builder", BootID: "b", Slots: 1}})
-	is := &slowly{Store: b.store}
+	is := &slowBackend{Store: b.store}
 	cfg := b.api.cfg
 	cfg.Orders, cfg.Coordinators = is, is
 	srv := httptest.NewUnstartedServer(New(cfg).Handler())
-	srv.Config.ReadTimeout, srv.Config.WriteTimeout = hurry, hurry
+	srv.Config.ReadTimeout, srv.Config.WriteTimeout = serverTimeout, serverTimeout
 	srv.Start()
 	t.Cleanup(srv.Close)
 	opts := connect.WithInterceptors(wire.ClientErrors(), bearer("secret-ada"))

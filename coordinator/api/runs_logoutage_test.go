@@ -39,7 +39,7 @@ func (silent) Get(ctx context.Context, key string, _, _ int64) (io.ReadCloser, e
 // another member, and shows what the agent has.
 func TestClientSeesLiveLinesWhileTheBucketHangs(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	run := b.submit().GetId()
 	b.attempt(run, "build")
 	b.do(&state.CreateToken{Token: ci.Token{ID: "cli", Hash: auth.Hash("secret"), User: "cli", Role: ci.RoleAdmin}})
