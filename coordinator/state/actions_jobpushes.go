@@ -39,7 +39,7 @@ var jobPushTable = register(tableSpec[string, *jobPush]{
 	less: cmp.Less[string], key: (*jobPush).key,
 	indexes: indexed(func(p *jobPush, emit func(string)) { emit(join(sortable(p.At), p.key())) }),
 	sweep: func(t *tables, now ci.ClusterTime, limit int) {
-		for _, s := range firstOf(t.jobPushes.indexes[jobPushesByAge], now, jobPushLife, limit) {
+		for _, s := range expiredKeys(t.jobPushes.indexes[jobPushesByAge], now, jobPushLife, limit) {
 			t.jobPushes.delete(afterTime(s))
 		}
 	},
@@ -83,7 +83,7 @@ func (o *RecordJobPush) apply(x *tx) error {
 	}
 	if strings.HasPrefix(o.Ref, branchPrefix) {
 		p.Commit = o.Object
-		// Whoever controls the job's code must not be able to approve what it pushes.
+		// A user who controls the job's code must not be able to approve what it pushes.
 		v, logins := x.view(), []string{trigger.Login}
 		if trigger.PullRequest != 0 {
 			logins = append(logins, v.PullContributors(repo, trigger.PullRequest)...)

@@ -13,8 +13,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/id"
 )
 
-// BenchmarkApply measures an entry of one command among n runs of 50 steps,
-// view and all: it must not grow with n.
+// BenchmarkApply measures an entry of one command among n runs of 50 steps, including publishing the view: it must
+// not grow with n.
 func BenchmarkApply(b *testing.B) {
 	for _, n := range []int{100, 10_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -54,15 +54,15 @@ func BenchmarkApply(b *testing.B) {
 	}
 }
 
-// BenchmarkEvents measures what events add to an entry, and what a full log of
-// them takes: the same lives of attempts with the recorder and without it.
+// BenchmarkEvents measures what events add to an entry, and what a full log of them takes: the same attempt
+// lifecycles with the recorder and without it.
 func BenchmarkEvents(b *testing.B) {
 	perOp := map[bool]float64{}
 	for _, events := range []bool{false, true} {
 		b.Run(fmt.Sprint("events=", events), func(b *testing.B) {
 			s, heapBefore := New(), heap()
 			if !events {
-				s.t.runs.heed, s.t.agents.heed, s.t.tenants.heed, s.t.tokens.heed = nil, nil, nil, nil
+				s.t.runs.onChange, s.t.agents.onChange, s.t.tenants.onChange, s.t.tokens.onChange = nil, nil, nil, nil
 			}
 			hash, parts, err := PackWorkflow(&ci.Workflow{Name: "w", Steps: []ci.Step{def("a"), def("b"), def("c")}})
 			if err != nil {
@@ -135,7 +135,7 @@ func BenchmarkFinishedRun(b *testing.B) {
 		var ids []ArchivedRun
 		for i := range n {
 			id := ci.RunID(fmt.Sprintf("01kcrun%019d", i))
-			w.life(id)
+			w.completeRun(id)
 			ids = append(ids, ArchivedRun{ID: id, Index: w.s.View().Run(id).Index})
 		}
 		full, packed := heap(), w.snapshot()
@@ -164,7 +164,7 @@ type quick struct {
 
 func newQuick(b *testing.B) *quick {
 	w := &quick{b: b, s: New(), wall: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
-	w.s.t.runs.heed = nil // events have a log of their own, of a fixed size
+	w.s.t.runs.onChange = nil // events have a log of their own, of a fixed size
 	var steps []ci.Step
 	for i := range 5 {
 		steps = append(steps, def(fmt.Sprintf("step-%d", i)))
@@ -180,7 +180,7 @@ func newQuick(b *testing.B) *quick {
 	return w
 }
 
-// do applies an op as it comes out of the log.
+// do applies an op after a round trip through the codec.
 func (w *quick) do(op Op) {
 	w.b.Helper()
 	data, err := EncodeEntry(Entry{Stamp: Stamp{Wall: w.wall, Cluster: w.now}, Commands: []Command{{Actor: ci.System, Op: op}}})
@@ -200,8 +200,8 @@ func (w *quick) snapshot() int {
 	return out.Len()
 }
 
-// life takes a run through all that a run of processes leaves in the state.
-func (w *quick) life(id ci.RunID) {
+// completeRun takes a run of process steps through its entire lifecycle.
+func (w *quick) completeRun(id ci.RunID) {
 	sha := fmt.Sprintf("%x", sha256.Sum256([]byte(id)))
 	w.do(&CreateRun{Run: ci.Run{
 		ID: id, Tenant: "default", WorkflowHash: w.hash, Params: map[string]string{"suite": "fast"},

@@ -9,12 +9,11 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// codecCBOR is the first byte of an entry in CBOR. Another encoding gets
-// another byte; this one must stay readable for ever.
+// codecCBOR is the first byte of a CBOR-encoded entry. A new encoding needs a new byte, and this one must always stay
+// readable.
 const codecCBOR = 1
 
-// maxCommands bounds the commands of one entry, so that a command's place fits
-// beside the index in an audit key.
+// maxCommands limits the commands of one entry, so that a command's position fits beside the index in an audit key.
 const maxCommands = 1 << 16
 
 var (
@@ -35,11 +34,10 @@ func mustEnc() cbor.EncMode {
 func mustDec() cbor.DecMode {
 	m, err := cbor.DecOptions{
 		DupMapKey: cbor.DupMapKeyEnforcedAPF,
-		// Encoding takes any text: what it wrote must be readable, or no node could
-		// start from that log or snapshot again.
+		// The encoder accepts invalid UTF-8, so the decoder must too, or no node could start from that log or
+		// snapshot.
 		UTF8: cbor.UTF8DecodeInvalid,
-		// An unknown field is a newer version's meaning: going on without it
-		// would fork the state.
+		// An unknown field comes from a newer version. Ignoring it would make this member's state diverge.
 		ExtraReturnErrors: cbor.ExtraDecErrorUnknownField,
 		MaxArrayElements:  1 << 20,
 		MaxMapPairs:       1 << 20,
@@ -67,10 +65,10 @@ type wireCommand struct {
 	Data  cbor.RawMessage
 }
 
-// Packed is a command as it lies in an entry.
+// Packed is an encoded command, as stored in an entry.
 type Packed = cbor.RawMessage
 
-// Pack renders a command for PackEntry.
+// Pack encodes a command for PackEntry.
 func Pack(c Command) (Packed, error) {
 	if c.Op == nil {
 		return nil, errors.New("cannot encode a command without an op")
@@ -85,8 +83,8 @@ func Pack(c Command) (Packed, error) {
 	return data, nil
 }
 
-// Readable returns nil if an entry with this command can be read again. Not all that
-// can be written can: a time may lie beyond what its text can say.
+// Readable returns an error if a packed command cannot be decoded. Some values encode but do not decode, such as a
+// time outside the range of RFC 3339.
 func Readable(p Packed) error {
 	_, err := Unpack(p)
 	return err
@@ -114,8 +112,7 @@ func SplitEntry(data []byte) ([]Packed, error) {
 	return e.Commands, nil
 }
 
-// EncodeEntry renders an entry for the log. The same entry always gives the
-// same bytes.
+// EncodeEntry encodes an entry for the log. The same entry always gives the same bytes.
 func EncodeEntry(e Entry) ([]byte, error) {
 	packed := make([]Packed, len(e.Commands))
 	for i, c := range e.Commands {
@@ -127,7 +124,7 @@ func EncodeEntry(e Entry) ([]byte, error) {
 	return PackEntry(e.Stamp, packed)
 }
 
-// PackEntry is EncodeEntry of commands that were packed before.
+// PackEntry is like EncodeEntry, for commands that are already packed.
 func PackEntry(s Stamp, cmds []Packed) ([]byte, error) {
 	if len(cmds) > maxCommands {
 		return nil, fmt.Errorf("cannot encode an entry of %d commands, the limit is %d", len(cmds), maxCommands)
@@ -139,13 +136,12 @@ func PackEntry(s Stamp, cmds []Packed) ([]byte, error) {
 	return append([]byte{codecCBOR}, body...), nil
 }
 
-// unreadable is the error of an entry that another program wrote.
+// unreadable returns the error for an entry that a newer version wrote.
 func unreadable(format string, args ...any) error {
 	return ci.Errorf(ci.Unsupported, "cannot read an entry of the log: %w; a newer slipway wrote it: start that version, or a later one, here", fmt.Errorf(format, args...))
 }
 
-// DecodeEntry reads what EncodeEntry wrote. An unknown codec, op or field is
-// an error, after which a node must not go on.
+// DecodeEntry reads what EncodeEntry wrote. An unknown codec, op or field is an error, after which a node must halt.
 func DecodeEntry(data []byte) (Entry, error) {
 	if len(data) == 0 || data[0] != codecCBOR {
 		return Entry{}, unreadable("it does not begin with a codec that this binary supports")

@@ -48,7 +48,7 @@ func FuzzApply(f *testing.F) {
 
 // FuzzDecodeEntry decodes garbage: an error or an entry, never a panic.
 func FuzzDecodeEntry(f *testing.F) {
-	for _, mk := range makers {
+	for _, mk := range opFactories {
 		data, err := EncodeEntry(Entry{Commands: []Command{{Op: mk()}}})
 		if err != nil {
 			f.Fatal(err)
@@ -74,7 +74,7 @@ func FuzzDecodeEntry(f *testing.F) {
 type garbage struct {
 	data []byte
 	w    *world
-	left map[ci.RunID]*ci.Run // records of those that may have left
+	left map[ci.RunID]*ci.Run // records of the runs that may be archived
 }
 
 func (g *garbage) below(n int) int {
@@ -136,7 +136,7 @@ func (g *garbage) personOp() Op {
 	case 6, 7:
 		return g.archiveOp(run)
 	case 0:
-		if g.left[run] != nil { // no id is drawn twice
+		if g.left[run] != nil { // IDs are never reused
 			return &Tick{}
 		}
 		hash := ""
@@ -159,7 +159,7 @@ func (g *garbage) personOp() Op {
 	}
 }
 
-// archiveOp lets a run go, or brings it back by its last record.
+// archiveOp archives a run, or unarchives it from its latest record.
 func (g *garbage) archiveOp(run ci.RunID) Op {
 	if r := g.w.s.View().Run(run); r != nil {
 		g.left[run] = r
@@ -196,7 +196,7 @@ func (g *garbage) fleetOp() Op {
 			&RemoveCaches{Tenant: pick[ci.TenantID](g, "default", "none"), Key: pick(g, "", "k"), Prefix: g.below(2) == 0}, &RecordPreflight{Token: string(id)})
 	case 0:
 		a := agentOf(id, 1+g.below(3))
-		// What an agent holds may not shrink under it: capacity is as it was.
+		// Keep the capacity, which must not fall below the agent's load.
 		if old := g.w.s.View().Agent(id); old != nil {
 			a.Slots = old.Slots
 		}

@@ -43,7 +43,7 @@ func TestGoldenLog(t *testing.T) {
 			}
 		}
 	}
-	for name := range makers {
+	for name := range opFactories {
 		if !seen[name] {
 			t.Errorf("no entry of %s in %s; add one to goldenEntries and run with SLIPWAY_GOLDEN=1", name, goldenLog)
 		}
@@ -119,7 +119,7 @@ func extendGolden(t *testing.T) {
 	}
 }
 
-// goldenEntries is the life of a small cluster, every op in it, every field set.
+// goldenEntries returns the log of a small cluster that uses every op and sets every field.
 func goldenEntries(t *testing.T) [][]Op {
 	wall := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	w := &ci.Workflow{Name: "w", Version: 1, Params: []ci.Param{{Name: "p", Type: ci.ParamString}}, Steps: []ci.Step{
@@ -202,8 +202,8 @@ func goldenEntries(t *testing.T) [][]Op {
 			&AdmitNode{Node: ci.Node{ID: "n2", Role: ci.NodeAgent, Name: "host3", Key: "key2"}, Hash: "jh1"},
 			&RemoveNode{ID: "n2", Role: ci.NodeAgent, Note: "n"}, &RecordRefusal{Action: "node.admit", Principal: "p", Reason: "r"},
 		},
-		// The run comes back in the 29th entry, and so has that index when it leaves again.
-		append(returned(t, w), &ArchiveRuns{Runs: []ArchivedRun{{ID: "01old", Index: 29}}}, &ArchiveAudit{To: AuditKey{Index: 1}}),
+		// The run is unarchived in entry 29, so it has that index when it is archived again.
+		append(goldenUnarchiveOps(t, w), &ArchiveRuns{Runs: []ArchivedRun{{ID: "01old", Index: 29}}}, &ArchiveAudit{To: AuditKey{Index: 1}}),
 
 		{&RaiseLevel{Level: 1, Version: "v1"}},
 		{&RotateKeys{What: KeyGossip, Have: 1, Old: []byte("old"), New: []byte("new"), Final: []byte("new")}, &AdvanceKeys{Revision: 2, Phase: KeyInstall}},
@@ -305,8 +305,8 @@ func goldenEntries(t *testing.T) [][]Op {
 	}
 }
 
-// returned brings back a run of a workflow that has left.
-func returned(t *testing.T, w *ci.Workflow) []Op {
+// goldenUnarchiveOps returns the ops that restore an archived run of a workflow.
+func goldenUnarchiveOps(t *testing.T, w *ci.Workflow) []Op {
 	old := &ci.Run{ID: "01old", Tenant: "default", Workflow: w, State: ci.RunPassed, Round: 1, Index: 7}
 	for _, s := range w.Steps {
 		old.Steps = append(old.Steps, &ci.StepRun{ID: s.ID, State: ci.StepSkipped, Generation: 1})

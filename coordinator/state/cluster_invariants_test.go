@@ -10,7 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// pastViews remembers what may never change again.
+// pastViews records the views and results that must never change.
 type pastViews struct {
 	views    []*View
 	hashes   [][32]byte
@@ -31,8 +31,7 @@ func newPastViews() *pastViews {
 	}
 }
 
-// check checks every invariant of a view, and that some earlier views are what
-// they were.
+// check checks every invariant of a view, and that some earlier views are unchanged.
 func (h *pastViews) check(v *View) error {
 	h.step++
 	if h.step%16 == 0 || len(h.views) < 4 {
@@ -62,8 +61,8 @@ func (h *pastViews) check(v *View) error {
 	return checkDerived(v)
 }
 
-// checkNodes: a removal is final, no token admits more than it may, and an agent
-// is where its node is.
+// checkNodes checks that removals are final, that no token exceeds its uses, and that each agent is in its node's
+// pool.
 func (h *pastViews) checkNodes(v *View) error {
 	admitted := make(map[ci.TokenID]int)
 	for _, n := range v.Nodes() {
@@ -170,7 +169,7 @@ func (h *pastViews) checkStep(r *ci.Run, s *ci.StepRun) error {
 	return nil
 }
 
-// checkDerived recomputes what is kept beside the rows.
+// checkDerived recomputes the derived data from the rows and compares it.
 func checkDerived(v *View) error {
 	shares := make(map[ci.TenantID]share)
 	load := make(map[ci.AgentID]Load)
@@ -185,7 +184,7 @@ func checkDerived(v *View) error {
 			}
 		}
 		shares[r.Tenant] = share{s.waiting + waitingSteps(r), s.bytes + v.Weight(r), s.held}
-		if !quiet(r) {
+		if !settled(r) {
 			active = append(active, string(r.ID))
 		}
 		liveKeys(r, nil, func(s string) { liveRefs = append(liveRefs, s) })

@@ -6,46 +6,44 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// KeyPhase is how far the replacement of a key has come. Each phase begins when all
-// nodes have done what the one before asked of them.
+// KeyPhase is the phase of a key rotation. Each phase begins when all nodes have completed the previous one.
 type KeyPhase string
 
-// The phases. At rest there is nothing to do.
+// The phases. KeyRest means that no rotation is in progress.
 const (
 	KeyRest    KeyPhase = ""
 	KeyInstall KeyPhase = "install" // all nodes accept the new key, and use the old one
-	KeyUse     KeyPhase = "use"     // all use the new one, and accept the old
-	KeyRemove  KeyPhase = "remove"  // all forget the old one
+	KeyUse     KeyPhase = "use"     // all nodes use the new key, and accept the old one
+	KeyRemove  KeyPhase = "remove"  // all nodes discard the old key
 )
 
-// What is replaced.
+// The keys that can be rotated.
 const (
 	KeyGossip    = "gossip key"
 	KeyAuthority = "certificate authority"
 )
 
-// Keys are the secrets of the cluster, once a part of one was ever replaced: its
-// authority and the key of its gossip. They are sealed: who holds the authority that
-// nodes have in the phase before can open them, and nobody else.
+// Keys holds the cluster's CA and gossip key, from their first rotation on. They are encrypted so that only a holder
+// of the previous phase's CA can decrypt them.
 type Keys struct {
-	Revision uint64 // grows with every change of what nodes have to know
+	Revision uint64 // increases with every change that nodes must pick up
 	What     string
 	Phase    KeyPhase
 	Since    ci.ClusterTime // when the phase began
 	Now      []byte         // in use
 	Other    []byte         // also accepted; nil for none
-	Final    []byte         // Now of the last phase, sealed for those who have the new authority; nil from then on
+	Final    []byte         // Now for the last phase, encrypted for holders of the new CA; nil once that phase begins
 }
 
-// RotateKeys begins to replace a secret. Have is the revision of who proposes it.
+// RotateKeys starts a key rotation. Have is the revision of the proposer's keys.
 type RotateKeys struct {
 	What            string
 	Have            uint64
 	Old, New, Final []byte // sealed; see Keys
 }
 
-// AdvanceKeys begins the next phase, once all nodes have the keys of a revision.
-// Another phase than the present one changes nothing.
+// AdvanceKeys begins the next phase, once all nodes have the keys of a revision. It does nothing unless Revision and
+// Phase are the current ones.
 type AdvanceKeys struct {
 	Revision uint64
 	Phase    KeyPhase
@@ -106,12 +104,11 @@ func (x *tx) setKeys(k Keys) {
 	x.changes.all = true
 }
 
-// Keys returns the secrets of the cluster; their revision is 0 while nodes have those
-// that they began with.
+// Keys returns the cluster's keys. Their revision is 0 until the first rotation.
 func (v *View) Keys() Keys { return v.t.clusterKeys }
 
-// AbsentAgents names the agents that do not answer while the present phase waits for
-// them, too: a certificate of the old authority is all that they have.
+// AbsentAgents returns the names of the unreachable agents that hold up a CA rotation, because they have only a
+// certificate from the old CA.
 func (v *View) AbsentAgents() (names []string) {
 	if v.t.clusterKeys.What != KeyAuthority || v.t.clusterKeys.Phase != KeyUse {
 		return nil

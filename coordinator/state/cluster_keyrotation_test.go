@@ -40,7 +40,7 @@ func TestKeysAreReplacedInPhases(t *testing.T) {
 		if err := again.Restore(saved(t, w.s)); err != nil || again.Hash() != w.s.Hash() {
 			t.Fatalf("%s: a snapshot has other keys (%v)", k.Phase, err)
 		}
-		w.must(&AdvanceKeys{Revision: k.Revision - 1, Phase: k.Phase}) // a leader of before
+		w.must(&AdvanceKeys{Revision: k.Revision - 1, Phase: k.Phase}) // from a deposed leader
 		w.must(&AdvanceKeys{Revision: k.Revision, Phase: k.Phase})
 	}
 	w.must(rotation(7)) // the state was restored from before some rotations

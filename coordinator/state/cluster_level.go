@@ -10,7 +10,7 @@ import (
 // snapshots. The first change to the stored schema after a release raises it.
 const Level = 7
 
-// levels has the ops that not every release can read.
+// levels maps an op's name to the level that introduced it. Ops of level 0 are omitted.
 var levels = map[string]int{
 	"agent.leave":    1,
 	"audit.archive":  1,
@@ -31,10 +31,10 @@ func addOp[T any, P interface {
 	Op
 }](level int) {
 	name := P(new(T)).Name()
-	if makers[name] != nil {
+	if opFactories[name] != nil {
 		panic("op " + name + " is registered twice")
 	}
-	makers[name] = func() Op { return P(new(T)) }
+	opFactories[name] = func() Op { return P(new(T)) }
 	levels[name] = level
 }
 
@@ -51,9 +51,9 @@ func Needs(op Op) int {
 	return need
 }
 
-// RaiseLevel lets ops of a level into the log; it never goes down. Whoever proposes
-// it has asked every member. Version is the release to name to a program that is
-// too old.
+// RaiseLevel raises the cluster's log level, which admits that level's ops and fields to the log. The level never
+// decreases. The proposer must have checked that every member supports it. Version is the release that an outdated
+// binary tells its operator to install.
 type RaiseLevel struct {
 	Level   int
 	Version string
@@ -69,7 +69,7 @@ func (o *RaiseLevel) apply(x *tx) error {
 	return nil
 }
 
-// readable refuses what a program of this level cannot read.
+// readable returns an error if the level is newer than this binary supports.
 func (o *RaiseLevel) readable() error {
 	if o.Level <= Level {
 		return nil
@@ -78,5 +78,5 @@ func (o *RaiseLevel) readable() error {
 		"the cluster uses features of slipway %s (level %d), and this binary is older (level %d): start slipway %s or a later one here", o.Version, o.Level, Level, o.Version)
 }
 
-// Level returns the level that the cluster has.
+// Level returns the cluster's log level.
 func (v *View) Level() int { return v.t.level.Level }

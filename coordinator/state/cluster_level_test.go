@@ -13,8 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// TestLevel: what a newer program has written is refused with the version to start,
-// out of the log and out of a snapshot.
+// A log or snapshot from a newer version is refused, with an error that names the required version.
 func TestLevel(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -57,14 +56,14 @@ func TestLevel(t *testing.T) {
 	refused("a codec", err, "codec")
 }
 
-// An op that came after levels did is kept out of the log until all members can read it.
+// An op with a level is kept out of the log until all members can read it.
 func TestNewOpsHaveALevel(t *testing.T) {
 	t.Parallel()
 	first, err := os.ReadFile("testdata/level0.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name := range makers {
+	for name := range opFactories {
 		if old := slices.Contains(strings.Fields(string(first)), name); old == (levels[name] > 0) && name != "cluster.level" {
 			t.Errorf("op %s has level %d: one of level0.txt has none, and all later ones have one", name, levels[name])
 		}
@@ -78,7 +77,7 @@ const releasedOps = "testdata/released-ops.txt"
 func TestStoredSchemaOnlyGrowsInOps(t *testing.T) {
 	t.Parallel()
 	current := map[string]int{}
-	for name := range makers {
+	for name := range opFactories {
 		current[fmt.Sprintf("%s %d\n", name, levels[name])] = levels[name]
 	}
 	if recordsRelease() {

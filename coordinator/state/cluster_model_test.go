@@ -10,8 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// model is a run as the rules in words have it, kept without the code under
-// test: for each step its state and generation.
+// model is an independent implementation of the retry and skip rules. It holds each step's state and generation.
 type model struct {
 	defs  []ci.Step
 	state map[string]ci.StepState
@@ -36,9 +35,8 @@ func (m *model) needs(id string) []string {
 	return nil
 }
 
-// becauseOf reports whether a step stayed undone because of one of the seeds:
-// there is a way down to one on which every step between was not run either,
-// or stands aside.
+// becauseOf reports whether a seed kept a step from running: on some dependency path to it, every step was not run or
+// was skipped.
 func (m *model) becauseOf(id string, seeds []string) bool {
 	for _, n := range m.needs(id) {
 		if slices.Contains(seeds, n) {
@@ -96,7 +94,7 @@ func (m *model) opened(mode, step string) ([]string, bool) {
 	return out, true
 }
 
-// TestGenerations plays random lives of random graphs against the model.
+// TestGenerations compares random histories of random graphs with the model.
 func TestGenerations(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {

@@ -75,7 +75,7 @@ func TestEveryChangeOfAServiceIsAnEvent(t *testing.T) {
 			for _, part := range changedParts(before, after, func(service.Key) bool { return true }) {
 				changes[part] = true
 			}
-			unannounced := func(k service.Key) bool { return !announced(s.rec.got, k) }
+			unannounced := func(k service.Key) bool { return !announced(s.rec.events, k) }
 			for _, part := range changedParts(before, after, unannounced) {
 				silent[entry.Commands[0].Op.Name()+" "+part] = true
 			}

@@ -1,8 +1,8 @@
 package state
 
-// makers gives a new, empty op for each name. Names are on disk for ever: rows
-// are only ever added, and testdata/log.golden holds one entry of each.
-var makers = map[string]func() Op{
+// opFactories maps each op's name to a constructor, for decoding. addOp registers further ops. Names are stored in
+// the log, so none may be changed or removed. testdata/log.golden has an entry for each.
+var opFactories = map[string]func() Op{
 	"cluster.init":     func() Op { return new(InitCluster) },
 	"cluster.level":    func() Op { return new(RaiseLevel) },
 	"tick":             func() Op { return new(Tick) },
@@ -54,7 +54,7 @@ var makers = map[string]func() Op{
 }
 
 func newOp(name string) Op {
-	if mk := makers[name]; mk != nil {
+	if mk := opFactories[name]; mk != nil {
 		return mk()
 	}
 	return nil

@@ -2,12 +2,12 @@ package state
 
 import "github.com/klauspost/compress/zstd"
 
-// maxPart is how many bytes one command of the log carries of something large.
+// maxPart is the maximum number of bytes of a packed workflow or run in one command.
 const maxPart = 128 << 10
 
-// pack compresses what is too large for one command and cuts it into parts.
+// pack compresses data and splits it into parts that each fit in a command.
 func pack(plain []byte) (parts [][]byte, err error) {
-	// The usual level and window take up to 17 MiB, for the smallest workflow one.
+	// The default level and window allocate up to 17 MiB, and 1 MiB even for the smallest workflow.
 	enc, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest),
 		zstd.WithWindowSize(512<<10), zstd.WithLowerEncoderMem(true))
 	if err != nil {
@@ -20,13 +20,13 @@ func pack(plain []byte) (parts [][]byte, err error) {
 	return parts, nil
 }
 
-// unpack is the inverse of pack, for what has at most so many bytes.
-func unpack(parts [][]byte, most uint64) ([]byte, error) {
+// unpack is the inverse of pack. It fails if the result exceeds limit bytes.
+func unpack(parts [][]byte, limit uint64) ([]byte, error) {
 	var packed []byte
 	for _, p := range parts {
 		packed = append(packed, p...)
 	}
-	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(most))
+	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(limit))
 	if err != nil {
 		return nil, err
 	}
@@ -34,8 +34,8 @@ func unpack(parts [][]byte, most uint64) ([]byte, error) {
 	return dec.DecodeAll(packed, nil)
 }
 
-// whole reports whether no part is missing.
-func whole(parts [][]byte) bool {
+// hasAllParts reports whether no part is missing.
+func hasAllParts(parts [][]byte) bool {
 	for _, p := range parts {
 		if p == nil {
 			return false

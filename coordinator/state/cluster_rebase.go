@@ -8,23 +8,22 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// restoredFences is what the fence grows by at a restore, so that none that was
-// given out after the snapshot is ever given out again.
+// restoredFences is added to the fence counter at a restore, so that no fence issued after the snapshot is reused.
 const restoredFences = 1 << 32
 
-// Rebased says what a snapshot was, and what became of it.
+// Rebased describes a snapshot and the result of restoring it.
 type Rebased struct {
 	Cluster string
-	Index   uint64 // that it was taken at
+	Index   uint64 // at which the snapshot was taken
 	Epoch   uint64 // the new one
-	Lost    int    // attempts that agents held in it
+	Lost    int    // attempts that agents held in the snapshot
 }
 
-// Rebase reads a snapshot of this cluster, taken earlier, and returns it as the
-// state that comes after that of v: epoch, fence and index go on from the higher
-// of both, and what is known of nodes and their pools stays. Attempts that agents held
-// are lost: they may have ended since, and the state that knew is gone, so nobody may
-// take them up again. Errors are ci.Invalid.
+// Rebase reads an earlier snapshot of this cluster, and returns it as the state that follows v. The epoch, fence and
+// index continue from the higher of the two values, and the current nodes and pools are kept.
+//
+// Attempts that agents held in the snapshot are marked lost. They may have finished since and that record is gone, so
+// they must not be resumed. An unreadable snapshot, or one of another cluster, is ci.Invalid.
 func (v *View) Rebase(r io.Reader, by ci.Actor, stamp Stamp) (Snapshot, Rebased, error) {
 	s := New()
 	if err := s.Restore(r); err != nil {
@@ -38,14 +37,14 @@ func (v *View) Rebase(r io.Reader, by ci.Actor, stamp Stamp) (Snapshot, Rebased,
 	}
 	old.Cluster.Epoch = info.Epoch
 	old.Fence = max(now.Fence, old.Fence) + restoredFences
-	s.t.clusterKeys = v.t.clusterKeys // nodes have the keys of now
-	old.Upgrade = now.Upgrade         // and run the program of now
+	s.t.clusterKeys = v.t.clusterKeys // nodes hold the current keys
+	old.Upgrade = now.Upgrade         // and run the current version
 	if v.t.level.Level > s.t.level.Level {
 		s.t.level = v.t.level
 	}
-	// Cluster time goes on from the snapshot's: deadlines in it are measured in it.
+	// Cluster time continues from the snapshot's, because the snapshot's deadlines refer to it.
 	e := Entry{Stamp: Stamp{Wall: stamp.Wall, Cluster: old.Stamp.Cluster}}
-	s.View().runsHeld(func(ref AttemptRef, fence uint64) {
+	s.View().eachHeldAttempt(func(ref AttemptRef, fence uint64) {
 		e.Commands = append(e.Commands, Command{Actor: ci.System, Op: &LoseAttempt{
 			Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Fence: fence,
 			Reason: ci.ReasonAgentLost, Message: "the state was restored from a snapshot by " + by.Name + ": what has become of this attempt since is not known",
@@ -66,8 +65,8 @@ func (v *View) Rebase(r io.Reader, by ci.Actor, stamp Stamp) (Snapshot, Rebased,
 	return s.Snapshot(), info, nil
 }
 
-// runsHeld calls f for each attempt that an agent holds.
-func (v *View) runsHeld(f func(ref AttemptRef, fence uint64)) {
+// eachHeldAttempt calls f for each attempt that an agent holds.
+func (v *View) eachHeldAttempt(f func(ref AttemptRef, fence uint64)) {
 	v.t.runs.scan(func(_ ci.RunID, r *ci.Run) bool {
 		for _, s := range r.Steps {
 			for _, a := range s.Attempts {
@@ -80,8 +79,8 @@ func (v *View) runsHeld(f func(ref AttemptRef, fence uint64)) {
 	})
 }
 
-// rebased is the part of a restore that is applied like an op. It is never in the
-// log: the snapshot holds what it did.
+// rebased is the part of a restore that is applied like an op. It never enters the log: the resulting snapshot
+// carries its effects.
 type rebased struct {
 	before, after string
 	from          *View
@@ -90,8 +89,8 @@ type rebased struct {
 // Name returns "cluster.restore".
 func (*rebased) Name() string { return "cluster.restore" }
 
-// apply keeps what is known of nodes now, and says who restored. An agent that joined
-// since belongs to its pool alone, and one that was removed stays out.
+// apply carries over the state that must survive a restore, and audits the restore. An agent that joined after the
+// snapshot stays confined to its pool, and a removed one stays removed.
 func (o *rebased) apply(x *tx) error {
 	for _, r := range tableSpecs {
 		r.carryOver(x.t, &o.from.t)

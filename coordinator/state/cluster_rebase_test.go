@@ -18,18 +18,18 @@ func saved(t *testing.T, s *Store) *bytes.Buffer {
 	return &b
 }
 
-// TestRebase: a state of yesterday comes after that of today.
+// A restored snapshot becomes the successor of the current state.
 func TestRebase(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.create("r1", def("runs"), def("waits"))
-	w.bring("r1", "runs", ci.AttemptRunning)
+	w.drive("r1", "runs", ci.AttemptRunning)
 	w.queue("r1", "waits")
 	then := w.s.View()
 	old := saved(t, w.s)
 	w.must(w.report("r1", "runs", "exited", ci.AttemptSucceeded))
 	w.create("r2", def("s"))
-	w.bring("r2", "s", ci.AttemptAssigned)
+	w.drive("r2", "s", ci.AttemptAssigned)
 	w.must(&RemoveNode{ID: "c9", Role: ci.NodeCoordinator, Note: "stolen"})
 	w.must(&CreateTenant{Tenant: ci.Tenant{ID: "young"}})
 	w.must(&CreatePool{Pool: ci.Pool{Name: "theirs", Tenant: "young"}})
@@ -97,14 +97,14 @@ func TestRebase(t *testing.T) {
 	if err := checkDerived(v); err != nil {
 		t.Error(err)
 	}
-	// A snapshot of a later epoch, restored again, goes on from there.
+	// A snapshot of a later epoch, restored again, continues from there.
 	if _, info, err := now.Rebase(saved(t, after), user, Stamp{}); err != nil || info.Epoch != 3 {
 		t.Errorf("again: %+v, %v", info, err)
 	}
 }
 
-// TestRebaseKeepsPools: an agent that joined after the snapshot serves its tenant alone
-// also after the restore, and where nobody knows it any more it serves nobody.
+// An agent that joined after the snapshot still serves only its tenant after the restore. A cluster that does not
+// know the agent refuses it.
 func TestRebaseKeepsPools(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -142,9 +142,9 @@ func TestRebaseKeepsPools(t *testing.T) {
 
 	fresh := New()
 	fresh.Apply(1, Entry{Commands: []Command{{Actor: ci.System, Op: &InitCluster{ID: "c1", Seed: []byte("seed")}}}})
-	anew := restored(fresh)
-	anew.fails(&RegisterAgent{Agent: agentOf("late", 1)}, ci.Forbidden)
-	anew.must(&RegisterAgent{Agent: agentOf("a1", 1)}) // which the snapshot knows
+	rebuilt := restored(fresh)
+	rebuilt.fails(&RegisterAgent{Agent: agentOf("late", 1)}, ci.Forbidden)
+	rebuilt.must(&RegisterAgent{Agent: agentOf("a1", 1)}) // which the snapshot knows
 }
 
 func TestRebaseRefuses(t *testing.T) {

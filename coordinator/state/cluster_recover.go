@@ -6,10 +6,9 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Recover makes the state that of a cluster whose other coordinators are lost for
-// good: they may never come back, and epoch and fence go on above all that they may
-// have given out after the last entry that is here. What agents run stays theirs. It
-// is applied like the entry of the given index, and not in the log.
+// Recover adapts the state to the permanent loss of the given coordinators. It removes them, and raises the epoch and
+// fence above any that they may have issued after the last local entry. Agents keep their attempts. The change is
+// applied as the entry at index, but is not written to the log.
 func (s *Store) Recover(index uint64, lost []string, stamp Stamp) error {
 	m := &s.t.meta
 	before := fmt.Sprintf("epoch %d, index %d", m.Cluster.Epoch, m.Index)
@@ -24,7 +23,7 @@ func (s *Store) Recover(index uint64, lost []string, stamp Stamp) error {
 	e.Commands = append(e.Commands, Command{Actor: ci.System, Op: &recovered{
 		before: before, after: fmt.Sprintf("epoch %d", m.Cluster.Epoch),
 	}})
-	s.publish() // what a panic within an op would go back to
+	s.publish() // the state to roll back to if an op panics
 	for _, err := range s.Apply(index, e) {
 		if err != nil {
 			return ci.Errorf(ci.Internal, "cannot recover the state: %w", err)
@@ -33,7 +32,7 @@ func (s *Store) Recover(index uint64, lost []string, stamp Stamp) error {
 	return nil
 }
 
-// recovered is the part of a recovery that only the audit knows.
+// recovered writes the audit entry of a recovery.
 type recovered struct{ before, after string }
 
 // Name returns "cluster.recover".

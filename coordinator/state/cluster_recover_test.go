@@ -6,13 +6,12 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// TestRecover: the others can never come back, nothing that they may have given out
-// is given out again, and what runs runs on.
+// After a recovery, lost members cannot return, no epoch or fence is reused, and running attempts continue.
 func TestRecover(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.create("r1", def("runs"))
-	w.bring("r1", "runs", ci.AttemptRunning)
+	w.drive("r1", "runs", ci.AttemptRunning)
 	before := w.s.View()
 	if err := w.s.Recover(before.Index()+5, []string{"c2", "c3"}, w.stamp()); err != nil {
 		t.Fatal(err)

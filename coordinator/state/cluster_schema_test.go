@@ -42,7 +42,7 @@ func storedTypes() []reflect.Type {
 		reflect.TypeFor[wireEntry](), reflect.TypeFor[meta](), reflect.TypeFor[Keys](), reflect.TypeFor[AuditRow](),
 		reflect.TypeFor[eventsRow](), reflect.TypeFor[eventBatch](), reflect.TypeFor[ci.Workflow](),
 	}
-	for _, mk := range makers {
+	for _, mk := range opFactories {
 		types = append(types, reflect.TypeOf(mk()))
 	}
 	for _, r := range tableSpecs {

@@ -30,7 +30,7 @@ func (s *Store) Snapshot() Snapshot { return Snapshot{v: s.View()} }
 // Index returns the index of the last entry that the snapshot holds.
 func (s Snapshot) Index() uint64 { return s.v.Index() }
 
-// Cluster returns whose state it is.
+// Cluster returns the identity of the snapshot's cluster.
 func (s Snapshot) Cluster() Cluster { return s.v.Cluster() }
 
 // Persist writes the snapshot.
@@ -59,7 +59,7 @@ func (s *Store) Hash() [32]byte { return s.View().Hash() }
 func (v *View) Hash() [32]byte {
 	h := sha256.New()
 	if err := v.write(h); err != nil {
-		panic(err) // what was decoded can be encoded
+		panic(err) // decoded data always encodes
 	}
 	return [32]byte(h.Sum(nil))
 }
@@ -83,7 +83,7 @@ func (v *View) write(w io.Writer) error {
 	}
 	t := &v.t
 	if t.level.Level > 0 {
-		put("level", t.level) // first, so that a program that is too old says so, whatever else it cannot read
+		put("level", t.level) // first, so that an older binary reports the required version before it fails on another row
 	}
 	put("meta", t.meta)
 	if t.clusterKeys.Revision > 0 {
@@ -101,8 +101,8 @@ func (v *View) write(w io.Writer) error {
 	return b.Flush()
 }
 
-// Restore replaces the whole state by a snapshot; on an error it is as it was.
-// Watchers are told All.
+// Restore replaces the entire state with a snapshot, and notifies watchers with Changes.All. On error, the state is
+// unchanged.
 func (s *Store) Restore(r io.Reader) error {
 	head := make([]byte, len(snapshotMagic)+1)
 	if _, err := io.ReadFull(r, head); err != nil {
@@ -128,13 +128,13 @@ func (s *Store) Restore(r io.Reader) error {
 	s.replace(t)
 	all := newChangeSet()
 	all.all = true
-	s.tell(&all)
+	s.notifyWatchers(&all)
 	return nil
 }
 
 func (t *tables) read(r io.Reader) error {
 	dec := decMode.NewDecoder(r)
-	known := false // whether the snapshot tells of events: older ones do not
+	hasEvents := false // older snapshots have no events
 	var it snapItem[cbor.RawMessage]
 	for {
 		it.Table = ""
@@ -146,12 +146,12 @@ func (t *tables) read(r io.Reader) error {
 			return err
 		}
 		if it.Table == "end" {
-			if !known {
+			if !hasEvents {
 				t.events.gone = endOf(t.meta.Index)
 			}
 			return nil
 		}
-		known = known || it.Table == "events"
+		hasEvents = hasEvents || it.Table == "events"
 		if err := t.readRow(it); err != nil {
 			return fmt.Errorf("a row of %q: %w", it.Table, err)
 		}
@@ -196,7 +196,7 @@ func (t *tables) readWorkflow(raw []byte) error {
 	if err := decMode.Unmarshal(raw, row); err != nil {
 		return err
 	}
-	if whole(row.Parts) {
+	if hasAllParts(row.Parts) {
 		var err error
 		if row.Workflow, row.size, err = unpackWorkflow(row.Hash, row.Parts); err != nil {
 			return err
@@ -221,6 +221,6 @@ func (t *tables) readRun(raw []byte) error {
 		r.Tenant = tenant.ID
 	}
 	t.runs.put(r.ID, r)
-	t.sum(nil, r)
+	t.accountRun(nil, r)
 	return nil
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Store holds the state. One goroutine applies entries, any number read views.
+// Store holds the state. One goroutine applies entries, while any number read views concurrently.
 type Store struct {
-	t    tables // the writer's own; readers have views
+	t    tables // used only by the applying goroutine; readers use view
 	view atomic.Pointer[View]
 	rec  recorder
 	sums *sums
 
-	unreadable error // of what lay packed in an op
+	unreadable error // see Unreadable
 
 	watchMu  sync.Mutex
 	watchers map[*Watcher]struct{}
@@ -35,22 +35,23 @@ func New() *Store {
 // View returns the state after the last entry applied.
 func (s *Store) View() *View { return s.view.Load() }
 
-// tx is what an op may see and change while it is applied.
+// tx is the transaction of one log entry, which all its commands share. Ops read and write the store's tables through
+// t, and note in changes what watchers must hear about. actor and op describe the current command.
 type tx struct {
 	t       *tables
 	index   uint64
 	stamp   Stamp
 	actor   ci.Actor
 	op      string
-	audits  int // entries recorded by this log entry so far
+	audits  int // audit entries that this log entry has recorded so far
 	changes changeSet
 	rec     *recorder
 
 	unreadable error // see Store.Unreadable
 }
 
-// ApplyEntry is Apply for an entry as it stands in the log. It panics on one that
-// cannot be decoded: going on would fork the state.
+// ApplyEntry decodes an entry and calls Apply. It panics if the entry cannot be decoded, because skipping it would
+// make this member's state diverge.
 func (s *Store) ApplyEntry(index uint64, data []byte) []error {
 	e, err := DecodeEntry(data)
 	if err != nil {
@@ -59,21 +60,28 @@ func (s *Store) ApplyEntry(index uint64, data []byte) []error {
 	return s.Apply(index, e)
 }
 
-// Apply applies one entry of the log and returns, for each of its commands, nil or
-// a ci.Error. Indexes must rise. A panic within an op undoes the whole entry, which
-// is then quarantined; see View.Quarantined.
+// Apply applies one committed log entry, and returns nil or a *ci.Error for each of its commands. Only one goroutine
+// may call it, and it panics unless index exceeds that of the previous entry.
+//
+// The commands run in order, and each sees the writes of those before it. A refused command does not affect the
+// others. Readers see none of the writes until the entire entry is published as a new View.
+//
+// If an op panics, the entire entry is rolled back and all its commands fail with ci.Internal. The same bug occurs on
+// every member, so they stay consistent; see View.Quarantined.
 func (s *Store) Apply(index uint64, e Entry) []error {
 	if index <= s.t.meta.Index {
 		panic(fmt.Sprintf("entry %d after entry %d: the log index decreased", index, s.t.meta.Index))
 	}
 	x := &tx{t: &s.t, index: index, stamp: e.Stamp, changes: newChangeSet()}
+	// Cluster time never decreases, even across a change of leader.
 	x.stamp.Cluster = max(x.stamp.Cluster, s.t.meta.Stamp.Cluster)
 	s.rec.begin(x)
 	errs, cause := s.applyAll(x, e.Commands)
 	s.unreadable = x.unreadable
 	if cause != nil {
+		// Roll back to the last published view, and discard the entry's events and checksum changes.
 		s.t = s.view.Load().fork()
-		s.t.heed(&s.rec, s.sums)
+		s.t.observe(&s.rec, s.sums)
 		s.rec.begin(x)
 		s.sums.entry = nil
 		m := &s.t.meta
@@ -86,30 +94,33 @@ func (s *Store) Apply(index uint64, e Entry) []error {
 			errs[i] = ci.Errorf(ci.Internal, "cannot apply the log's entry %d, which is skipped: %w", index, cause)
 		}
 	}
-	ends := index/SumEvery != s.t.meta.Index/SumEvery
+	// Advance the index and sweep expired rows, even if the entry was rolled back.
+	checkpoint := index/SumEvery != s.t.meta.Index/SumEvery
 	s.t.meta.Index, s.t.meta.Stamp = index, x.stamp
-	x.actor = ci.System // nobody asked for what is swept
+	x.actor = ci.System // events of the sweep belong to no command's actor
 	s.t.sweep(x.stamp.Cluster, len(e.Commands))
-	x.changes.events = s.t.events.add(index, x.stamp.Wall, s.rec.got)
+	// Store the events and publish before notifying, so that a woken watcher finds the changes in View.
+	x.changes.events = s.t.events.add(index, x.stamp.Wall, s.rec.events)
 	s.publish()
-	s.sums.commit(s.view.Load(), ends)
-	s.tell(&x.changes)
+	s.sums.commit(s.view.Load(), checkpoint)
+	s.notifyWatchers(&x.changes)
 	return errs
 }
 
-// Unreadable returns why the last entry applied could not be read to its end: a newer
-// program has packed something into it. A node must not go on then, as after an error of
-// DecodeEntry. Only who applies may ask.
+// Unreadable returns an error if the last applied entry contained a packed workflow or run with a field that this
+// version does not know. The node must then halt, as after an error of DecodeEntry. Only the goroutine that calls
+// Apply may call it.
 func (s *Store) Unreadable() error { return s.unreadable }
 
-// decoded takes the error of reading what was packed into an op.
-func (x *tx) decoded(err error) {
+// noteDecodeError marks the entry as unreadable if err, from decoding an op's packed data, reports an unknown field.
+func (x *tx) noteDecodeError(err error) {
 	if unknown := (*cbor.UnknownFieldError)(nil); errors.As(err, &unknown) {
 		x.unreadable = unreadable("op %s: %w", x.op, err)
 	}
 }
 
-// applyAll applies the commands; cause is the panic of one of them.
+// applyAll applies the commands in order and returns their results. If one panics, it stops and returns the panic as
+// cause.
 func (s *Store) applyAll(x *tx, cmds []Command) (errs []error, cause error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -119,13 +130,16 @@ func (s *Store) applyAll(x *tx, cmds []Command) (errs []error, cause error) {
 	errs = make([]error, len(cmds))
 	for i, c := range cmds {
 		x.actor, x.op = c.Actor, c.Op.Name()
-		errs[i] = x.do(c)
+		errs[i] = x.applyCommand(c)
 	}
 	return errs, nil
 }
 
-// do applies one command, once for each idempotency key.
-func (x *tx) do(c Command) error {
+// applyCommand applies one command, at most once per idempotency key.
+//
+// A repeat of a successful command returns nil and changes nothing. Reusing its key for a different request is a
+// ci.Conflict. The key is stored only on success, so a refused command can be retried with the same key.
+func (x *tx) applyCommand(c Command) error {
 	k, isKeyed := c.Op.(keyed)
 	if c.Key == "" || !isKeyed {
 		return c.Op.apply(x)
@@ -137,13 +151,13 @@ func (x *tx) do(c Command) error {
 	if !ok {
 		return c.Op.apply(x)
 	}
-	words := said(c.Op)
+	digest := fingerprint(c.Op)
 	if prev, ok := x.t.keys.get(keyID{tenant, c.Key}); ok {
 		switch {
 		case prev.Op != x.op:
 			return ci.FieldErrorf(ci.Conflict, "idempotency_key",
 				"cannot use the idempotency key %q for %s: it was used for %s", c.Key, x.op, prev.Op)
-		case prev.Said != "" && prev.Said != words:
+		case prev.Said != "" && prev.Said != digest:
 			return ci.FieldErrorf(ci.Conflict, "idempotency_key",
 				"cannot use the idempotency key %q for this %s: it was used for a different request, of %s; use a new key", c.Key, x.op, prev.Object)
 		}
@@ -152,28 +166,29 @@ func (x *tx) do(c Command) error {
 	if err := c.Op.apply(x); err != nil {
 		return err
 	}
-	x.t.keys.put(keyID{tenant, c.Key}, keyRow{Tenant: tenant, Key: c.Key, Op: x.op, Object: object, At: x.stamp.Cluster, Said: words})
+	x.t.keys.put(keyID{tenant, c.Key}, keyRow{Tenant: tenant, Key: c.Key, Op: x.op, Object: object, At: x.stamp.Cluster, Said: digest})
 	return nil
 }
 
-// replace makes t the whole state.
+// replace makes t the store's state, publishes it and restarts the checksum.
 func (s *Store) replace(t tables) {
 	s.t = t
-	s.t.heed(&s.rec, s.sums)
+	s.t.observe(&s.rec, s.sums)
 	s.view.Store(&View{t: t.copy()})
 	s.sums.begin(s.view.Load())
 }
 
-// publish makes the state as it is now the one that readers see.
+// publish atomically replaces the readers' view with a frozen copy of the tables.
 func (s *Store) publish() { s.view.Store(s.t.view(s.view.Load())) }
 
-func (s *Store) tell(c *changeSet) {
+// notifyWatchers adds c to the pending changes of every watcher and wakes it.
+func (s *Store) notifyWatchers(c *changeSet) {
 	if c.empty() {
 		return
 	}
 	s.watchMu.Lock()
 	defer s.watchMu.Unlock()
 	for w := range s.watchers {
-		w.tell(c)
+		w.notify(c)
 	}
 }

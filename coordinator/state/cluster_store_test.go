@@ -105,8 +105,7 @@ func TestKeys(t *testing.T) {
 	if err := w.apply(Command{Key: "k", Actor: user, Op: &CancelRun{Run: "r1"}})[0]; ci.KindOf(err) != ci.Conflict {
 		t.Errorf("the same key for something else: %v", err)
 	}
-	// A repeat does nothing, and whatever else has its key is refused, or nobody would know
-	// that it was not done.
+	// A repeat does nothing. A different request with the same key is refused instead of silently dropped.
 	w.create("r6", def("a"), def("b"))
 	cancel := func(run ci.RunID, step string) error {
 		return w.apply(Command{Key: "c", Actor: user, Op: &CancelStep{Run: run, Step: step, Note: "x"}})[0]
@@ -259,7 +258,7 @@ func TestSnapshot(t *testing.T) {
 	t.Parallel()
 	w := finishedDiamond(t)
 	w.create("r2", def("s"))
-	w.bring("r2", "s", ci.AttemptRunning)
+	w.drive("r2", "s", ci.AttemptRunning)
 	w.must(&CreateToken{Token: ci.Token{ID: "t1", Hash: "abc", User: "ann", Role: ci.RoleAdmin}})
 	w.apply(Command{Key: "k", Actor: user, Op: &CancelRun{Run: "r2", Note: "stop"}})
 	_, parts, err := PackWorkflow(&ci.Workflow{Name: "unfinished", Steps: []ci.Step{def("s")}})
@@ -295,7 +294,7 @@ func TestSnapshot(t *testing.T) {
 	if tok := v.TokenByHash("abc"); tok == nil || tok.ID != "t1" || v.TokenByHash("ab") != nil {
 		t.Error("tokens are not found by their hash")
 	}
-	// Both go on alike.
+	// Both stores stay identical.
 	w.must(&RetryRun{Run: "r1", Mode: RetryFailed})
 	data, err := EncodeEntry(Entry{Stamp: w.stamp(), Commands: []Command{{Actor: user, Op: &RetryRun{Run: "r1", Mode: RetryFailed}}}})
 	if err != nil {
@@ -342,7 +341,7 @@ type broken struct{}
 
 func (*broken) Read([]byte) (int, error) { return 0, errBroken }
 
-// A busy cluster sweeps as much as it makes.
+// A busy cluster sweeps rows as fast as it creates them.
 func TestSweepKeepsUp(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

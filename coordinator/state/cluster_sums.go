@@ -6,54 +6,53 @@ import (
 	"sync"
 )
 
-// SumEvery is how many entries of the log lie between two sums of the state.
+// SumEvery is the number of log entries between two checksums of the state.
 const SumEvery = 1000
 
-// Sum is a hash of the state as it was after one entry: equal on all members, or one
-// of them has gone astray. It leaves out the events, which follow from the rest.
+// Sum is a checksum of the state after one entry. Members with different sums for the same index have diverged. It
+// excludes events, which are derived from the rows.
 type Sum struct {
 	Index uint64
 	Hash  [sha256.Size]byte
 }
 
-// sums keeps what a sum takes. To hash everything each time would cost what a
-// snapshot costs; so the hashes of all rows are added up, and only rows that came or
-// went since the last sum are hashed again. Apply notes which those are, and someone
-// else does the hashing: rows never change, so they may be hashed late.
+// sums computes checksums incrementally, because hashing every row would cost as much as a snapshot. A checksum adds
+// up the hashes of all rows, so only those added or removed since the last checkpoint need hashing. Apply records
+// which rows they are, and the caller of Store.Sum hashes them later, which is safe because rows are immutable.
 type sums struct {
-	entry []swap // of the entry that is being applied; a panic takes it back
+	entry []rowChange // changes of the entry being applied; discarded if it panics
 
-	mu    sync.Mutex
-	base  *View       // all rows of it count anew; nil for none
-	since map[any]int // rows that came (+) and went (-) since the last mark
-	till  map[any]int // the same up to the last mark, until somebody hashes them
-	at    *View       // what the last mark is of
-	due   chan struct{}
+	mu       sync.Mutex
+	base     *View       // if set, the total restarts from all rows of this view
+	since    map[any]int // rows added (+) and removed (-) since the last checkpoint
+	unhashed map[any]int // the same up to the last checkpoint, not yet hashed
+	at       *View       // the state at the last checkpoint
+	due      chan struct{}
 
-	total lanes // of Store.Sum's caller alone
+	total lanes // used only by the caller of Store.Sum
 }
 
-type swap struct{ old, now any }
+type rowChange struct{ old, now any }
 
 func newSums() *sums { return &sums{since: map[any]int{}, due: make(chan struct{}, 1)} }
 
-// begin makes v the state that all else comes after.
+// begin restarts the checksum from v.
 func (s *sums) begin(v *View) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.entry, s.base, s.since, s.till, s.at = nil, v, map[any]int{}, nil, nil
+	s.entry, s.base, s.since, s.unhashed, s.at = nil, v, map[any]int{}, nil, nil
 	s.wake()
 }
 
 func (s *sums) wake() {
 	select {
 	case s.due <- struct{}{}:
-	default: // it is known
+	default: // already signaled
 	}
 }
 
-// commit takes the entry's rows for good. At the end of a stretch v is marked.
-func (s *sums) commit(v *View, end bool) {
+// commit accepts the row changes of the entry just applied. If checkpoint is set, a checksum of v becomes due.
+func (s *sums) commit(v *View, checkpoint bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, w := range s.entry {
@@ -62,14 +61,14 @@ func (s *sums) commit(v *View, end bool) {
 	}
 	clear(s.entry) // the rows must not stay in memory
 	s.entry = s.entry[:0]
-	if !end {
+	if !checkpoint {
 		return
 	}
-	if s.till == nil {
-		s.till, s.since = s.since, map[any]int{}
+	if s.unhashed == nil {
+		s.unhashed, s.since = s.since, map[any]int{}
 	} else {
 		for row, n := range s.since {
-			count(s.till, row, n)
+			count(s.unhashed, row, n)
 		}
 		clear(s.since)
 	}
@@ -88,16 +87,16 @@ func count(rows map[any]int, row any, n int) {
 	rows[row] = n
 }
 
-// SumDue receives when there is something for Sum to do.
+// SumDue returns a channel that receives a value when Sum has work to do.
 func (s *Store) SumDue() <-chan struct{} { return s.sums.due }
 
-// Sum returns the hash of the state after the last entry that one is due of; false
-// while there is none. It is slow, and for one caller at a time.
+// Sum returns the checksum at the latest checkpoint, or false if there has been none since the last call. It is slow,
+// and not safe for concurrent use.
 func (s *Store) Sum() (Sum, bool) {
 	m := s.sums
 	m.mu.Lock()
-	base, rows, at := m.base, m.till, m.at
-	m.base, m.till, m.at = nil, nil, nil
+	base, rows, at := m.base, m.unhashed, m.at
+	m.base, m.unhashed, m.at = nil, nil, nil
 	m.mu.Unlock()
 	if base != nil {
 		m.total = lanes{}
@@ -116,7 +115,7 @@ func (s *Store) Sum() (Sum, bool) {
 	return Sum{Index: at.Index(), Hash: sha256.Sum256(meta)}, true
 }
 
-// lanes is a sum of hashes in which the order of rows plays no part.
+// lanes is an order-independent sum of row hashes.
 type lanes [4]uint64
 
 func (l *lanes) add(row any, times int) {
@@ -129,13 +128,13 @@ func (l *lanes) add(row any, times int) {
 func encoded(row any) []byte {
 	data, err := encMode.Marshal(row)
 	if err != nil {
-		panic(err) // what was decoded can be encoded
+		panic(err) // decoded data always encodes
 	}
 	return data
 }
 
-// noted makes sums hear of each row that comes or goes, beside whoever else does.
-func noted[V comparable](s *sums, also func(old, now V)) func(old, now V) {
+// trackInSums returns a table.onChange hook that records each change in s, and then calls next if that is set.
+func trackInSums[V comparable](s *sums, next func(old, now V)) func(old, now V) {
 	boxed := func(v V) any {
 		var none V
 		if v == none {
@@ -144,9 +143,9 @@ func noted[V comparable](s *sums, also func(old, now V)) func(old, now V) {
 		return v
 	}
 	return func(old, now V) {
-		s.entry = append(s.entry, swap{boxed(old), boxed(now)})
-		if also != nil {
-			also(old, now)
+		s.entry = append(s.entry, rowChange{boxed(old), boxed(now)})
+		if next != nil {
+			next(old, now)
 		}
 	}
 }

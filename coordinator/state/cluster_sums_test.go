@@ -6,8 +6,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// TestSums: who applied the log, and who began with a snapshot in the middle of it,
-// have the same sums, whenever they are asked for; who has one row otherwise has not.
+// A store that applied the entire log and one that started from a snapshot have equal sums, whenever they compute
+// them. A store with one different row does not.
 func TestSums(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -15,7 +15,7 @@ func TestSums(t *testing.T) {
 		t.Fatalf("a sum before the first is due: %+v", s)
 	}
 	w.create("r1", def("a"), def("b"))
-	w.bring("r1", "a", ci.AttemptRunning)
+	w.drive("r1", "a", ci.AttemptRunning)
 	late, astray := New(), New()
 	for _, s := range []*Store{late, astray} {
 		if err := s.Restore(saved(t, w.s)); err != nil {

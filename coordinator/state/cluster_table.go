@@ -23,9 +23,9 @@ type table[K, V any] struct {
 	indexes []index
 	keys    []indexKeys[V] // one for each index
 	changed bool           // since the last frozen copy
-	// heed, on the writer's own table, is told of each row that was put or
-	// deleted; the zero value stands for no row. Copies have none.
-	heed func(old, now V)
+	// onChange, if set, is called after each put or delete. A zero value means that the row did not or does not
+	// exist. Copies of a table do not inherit the hook.
+	onChange func(old, now V)
 }
 
 // tableRows implements the operations of a table.
@@ -58,9 +58,8 @@ type row[K any] struct {
 	val any
 }
 
-// index is a set of strings that are computed from the rows of a table; a row
-// may stand in it any number of times. Keys must hold enough of the row's own
-// key to be unique.
+// index is a set of strings that are computed from the rows of a table; a row may appear in it any number of times.
+// Keys must hold enough of the row's own key to be unique.
 type index struct {
 	set     tree[string]
 	changed bool // since the last frozen copy
@@ -92,8 +91,8 @@ func newIndexes(n int) []index {
 	return indexes
 }
 
-// copyTable returns a table that shares all nodes with t. Either may then be
-// written without the other's seeing it, but each by one writer only.
+// copyTable returns a table that shares all nodes with t. Writes to one are invisible to the other. Each allows only
+// one writer.
 func copyTable[K, V any](t *table[K, V]) *table[K, V] {
 	return bindTable(copyTree(t.tree.(tree[row[K]])), copyIndexes(t.indexes), t.keys)
 }
@@ -106,8 +105,7 @@ func copyIndexes(indexes []index) []index {
 	return copies
 }
 
-// frozen returns a copy of t for readers: prev, the last one, when nothing changed
-// since.
+// frozen returns a read-only copy of t. It reuses prev, the previous copy, if t has not changed since.
 func frozen[K, V any](t, prev *table[K, V]) *table[K, V] {
 	if prev != nil && !t.changed {
 		return prev
@@ -140,7 +138,7 @@ func (t *tableRows[K, V]) get(k K) (V, bool) {
 	return v, ok
 }
 
-// put stores v under k, in the place of what was there.
+// put inserts or replaces the row with key k, updates the indexes and calls onChange.
 func (t *tableRows[K, V]) put(k K, v V) {
 	t.changed = true
 	r, _ := t.rows.Set(row[K]{key: k, val: v})
@@ -153,8 +151,8 @@ func (t *tableRows[K, V]) put(k K, v V) {
 		}
 		t.indexes[i].replace(stale, fresh)
 	}
-	if t.heed != nil {
-		t.heed(old, v)
+	if t.onChange != nil {
+		t.onChange(old, v)
 	}
 }
 
@@ -169,8 +167,8 @@ func (t *tableRows[K, V]) delete(k K) {
 	for i, keys := range t.keys {
 		t.indexes[i].replace(emitted(keys, old, none), nil)
 	}
-	if t.heed != nil {
-		t.heed(old, none)
+	if t.onChange != nil {
+		t.onChange(old, none)
 	}
 }
 
@@ -199,12 +197,12 @@ func buildIndexes[K, V any](t *table[K, V], keys []indexKeys[V]) {
 // scan calls fn for each row in order until it returns false.
 func (t *tableRows[K, V]) scan(fn func(k K, v V) bool) { t.rows.Scan(visit(fn)) }
 
-// ascend is scan from k on.
+// ascend is like scan, but starts at k.
 func (t *tableRows[K, V]) ascend(k K, fn func(k K, v V) bool) {
 	t.rows.Ascend(row[K]{key: k}, visit(fn))
 }
 
-// descend calls fn for each row below k in falling order until it returns false.
+// descend calls fn for each row below k in descending order until it returns false.
 func (t *tableRows[K, V]) descend(k K, fn func(k K, v V) bool) {
 	first := true
 	t.rows.Descend(row[K]{key: k}, func(r row[K]) bool {
@@ -218,7 +216,7 @@ func (t *tableRows[K, V]) descend(k K, fn func(k K, v V) bool) {
 	})
 }
 
-// reverse calls fn for each row in falling order until it returns false.
+// reverse calls fn for each row in descending order until it returns false.
 func (t *tableRows[K, V]) reverse(fn func(k K, v V) bool) { t.rows.Reverse(visit(fn)) }
 
 // visit adapts fn to the rows of a tree.
@@ -241,7 +239,7 @@ func (x *index) replace(stale, fresh []string) {
 		}
 	}
 	for _, s := range fresh {
-		// Setting what is there would copy its way down for nothing.
+		// Setting an existing key would needlessly copy the tree nodes on its path.
 		if !slices.Contains(stale, s) {
 			x.set.Set(s)
 			x.changed = true

@@ -10,8 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestTable plays random changes against a map, and checks that frozen copies
-// stay what they were.
+// TestTable plays random changes against a map, and checks that frozen copies never change.
 func TestTable(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {

@@ -8,22 +8,22 @@ import (
 	"github.com/slipway-ci/slipway/shared/policy"
 )
 
-// meta is the one row of things that there is one of. It is replaced like any
-// other row.
+// meta holds the state's singleton values. Views copy it by value, so its maps, slices and pointers must be replaced,
+// never edited.
 type meta struct {
 	Cluster     Cluster
-	Fence       uint64 // the last one given out
+	Fence       uint64 // the last one issued
 	Index       uint64 // of the last entry applied
-	Stamp       Stamp  // of that entry; Cluster never goes back
+	Stamp       Stamp  // of that entry; its cluster time never decreases
 	Quarantined []uint64
-	QuarantineN uint64               // how many there were, also those that Quarantined forgot
+	QuarantineN uint64               // total count, including entries dropped from Quarantined
 	Archived    map[ci.TenantID]Span `cbor:",omitempty"` // replaced, never edited
-	AuditGone   uint64               `cbor:",omitempty"` // entries that have left
-	// Upgrade is the last roll of a program through agents. It is replaced whole.
+	AuditGone   uint64               `cbor:",omitempty"` // number of archived audit entries
+	// Upgrade is the latest rolling upgrade of agents.
 	Upgrade *ci.Upgrade `cbor:",omitempty"`
 	// AuditChain is the end of the audit log's hash chain, or nil before StartAuditChain.
 	AuditChain *ci.AuditLink `json:",omitempty" level:"3"`
-	// Deliveries is the last ci.Delivery.Seq that was given out.
+	// Deliveries is the last ci.Delivery.Seq that was issued.
 	Deliveries uint64 `json:",omitempty" level:"3"`
 	// AuditSigningKey is nil before SetAuditSigningKey.
 	AuditSigningKey *AuditSigningKey `json:",omitempty" level:"4"`
@@ -31,8 +31,8 @@ type meta struct {
 	Exported EventCursor `json:",omitzero" level:"5"`
 }
 
-// tables is everything there is. What stands under "derived" is computed from
-// the rest and is not part of a snapshot.
+// tables is the entire state. The fields under "derived" are computed from the others and are not stored in
+// snapshots.
 type tables struct {
 	meta           meta
 	level          RaiseLevel // the last one
@@ -95,11 +95,11 @@ type tables struct {
 	summaryCounts *table[string, int] // by tenant
 }
 
-// The places of the indexes within their tables.
+// The positions of the indexes within their tables.
 const (
-	runsActive   = 0 // run id, of runs with anything left to do
-	runsReversed = 1 // the run id backwards, to find runs by the end of it
-	runsLive     = 2 // agent, run, step, attempt of what an agent holds
+	runsActive   = 0 // run id, of runs that are not settled
+	runsReversed = 1 // reversed run id, to find runs by suffix
+	runsLive     = 2 // agent, run, step, attempt; of attempts that an agent holds
 	runsByGroup  = 3 // see groupKeys
 	runsByCommit = 4 // link, commit, run of those with a commit status
 	runsListed   = 5 // filter, value, run; see runs_runlist.go
@@ -107,7 +107,7 @@ const (
 	runsReusing  = 7 // see reuseKeys
 
 	tokensByHash = 0
-	tokensByEnd  = 1 // of those that end
+	tokensByEnd  = 1 // by expiry, of tokens that expire
 	joinsByHash  = 0
 	joinsByEnd   = 1
 	nodesByKey   = 0 // token, key
@@ -189,7 +189,7 @@ var tableSpecs = []registeredTable{
 		less: cmp.Less[ci.RunID], decode: (*tables).readRun,
 		indexes: []indexKeys[*ci.Run]{
 			allKeys(func(r *ci.Run, emit func(string)) {
-				if !quiet(r) {
+				if !settled(r) {
 					emit(string(r.ID))
 				}
 			}),
@@ -289,8 +289,8 @@ var tableSpecs = []registeredTable{
 	summaryCountTable,
 }
 
-// liveKeys emits agent, run, step and attempt of each attempt that an agent
-// holds, but for steps that are the same in the other run.
+// liveKeys emits agent, run, step and attempt of each attempt that an agent holds, except for steps that are the same
+// in the other run.
 func liveKeys(r, other *ci.Run, emit func(string)) {
 	for i, s := range r.Steps {
 		if other != nil && i < len(other.Steps) && other.Steps[i] == s {
@@ -320,12 +320,11 @@ func linkKeys(r, other *ci.Run, emit func(string)) {
 	}
 }
 
-// held reports whether an agent has the attempt: from its assignment to its end.
+// held reports whether an agent holds the attempt, which it does from the assignment until the attempt finishes.
 func held(a *ci.Attempt) bool { return a.State >= ci.AttemptAssigned && a.Live() }
 
-// quiet reports whether nothing is left to do for the run: it is over and every
-// attempt of it is.
-func quiet(r *ci.Run) bool {
+// settled reports whether a run and all its attempts have finished.
+func settled(r *ci.Run) bool {
 	if !r.State.Terminal() {
 		return false
 	}
@@ -345,7 +344,7 @@ func join(parts ...string) string { return strings.Join(parts, sep) }
 
 func split(s string) []string { return strings.Split(s, sep) }
 
-// sortable renders a time so that text order is the order of time.
+// sortable formats a time so that lexical order is chronological order.
 func sortable(t ci.ClusterTime) string {
 	const digits = "0123456789abcdef"
 	var b [16]byte

@@ -84,7 +84,7 @@ func (s *tableSpec[K, V]) observe(t *tables, r *recorder, sums *sums) {
 	if !s.summed() {
 		return
 	}
-	(*s.field(t)).heed = noted(sums, func(old, now V) {
+	(*s.field(t)).onChange = trackInSums(sums, func(old, now V) {
 		if s.events != nil {
 			s.events(r, old, now)
 		}
@@ -169,8 +169,8 @@ func (t *tables) view(prev *View) *View {
 	return v
 }
 
-// heed makes the tables report changed rows to the recorder and the sums.
-func (t *tables) heed(rec *recorder, s *sums) {
+// observe installs the onChange hooks that report changed rows to the event recorder and the checksum.
+func (t *tables) observe(rec *recorder, s *sums) {
 	for _, r := range tableSpecs {
 		r.observe(t, rec, s)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// A text that is cut keeps whole characters: pages and snapshots hold it.
+// Truncation keeps characters intact, because pages and snapshots contain the text.
 func TestTextIsCutBetweenCharacters(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -40,7 +40,7 @@ func TestTextIsCutBetweenCharacters(t *testing.T) {
 	}
 }
 
-// What can be written can be read: else no node could start again.
+// Everything that is encoded must decode, or no node could restart.
 func TestBrokenTextIsReadable(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

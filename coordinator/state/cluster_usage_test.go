@@ -7,12 +7,12 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// What an attempt has used only grows, whatever comes late or again.
+// An attempt's usage never decreases, even with late or repeated reports.
 func TestUsageOnlyGrows(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.create("r1", def("s"))
-	w.bring("r1", "s", ci.AttemptRunning)
+	w.drive("r1", "s", ci.AttemptRunning)
 	tell := func(u ci.Usage) {
 		t.Helper()
 		p := w.progress("r1", "s", ci.AttemptRunning)

@@ -7,9 +7,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// View is the whole state as it was after one entry. It is immutable and may
-// be read by any number of goroutines for as long as they like; the rows it
-// hands out must not be changed.
+// View is the entire state after one entry. It is immutable, so any number of goroutines may read it for any length
+// of time. Callers must not modify the rows that it returns.
 type View struct{ t tables }
 
 // AttemptRef names an attempt.
@@ -19,8 +18,8 @@ type AttemptRef struct {
 	Attempt ci.AttemptID
 }
 
-// Load is what the attempts of an agent hold. Slots, cpu and memory are free
-// again when an attempt's process has exited, before its upload is done.
+// Load is the capacity reserved on an agent. An attempt frees its slot, CPU and memory when its process exits, before
+// its uploads finish.
 type Load struct {
 	Slots     int
 	Resources ci.Resources
@@ -35,11 +34,11 @@ func (v *View) Stamp() Stamp { return v.t.meta.Stamp }
 // Cluster returns the cluster's identity; its ID is empty before cluster.init.
 func (v *View) Cluster() Cluster { return v.t.meta.Cluster }
 
-// Fence returns the last fence that was given out.
+// Fence returns the last fence issued.
 func (v *View) Fence() uint64 { return v.t.meta.Fence }
 
-// Quarantined returns how many entries panicked and were left out, and the
-// indexes of the last hundred. Anything but zero is an alarm.
+// Quarantined returns how many entries panicked and were rolled back, and the indexes of the last hundred. A nonzero
+// count indicates a bug.
 func (v *View) Quarantined() (n uint64, last []uint64) {
 	return v.t.meta.QuarantineN, v.t.meta.Quarantined
 }
@@ -53,8 +52,7 @@ func (v *View) Run(id ci.RunID) *ci.Run {
 // Runs returns how many runs there are.
 func (v *View) Runs() int { return v.t.runs.len() }
 
-// RunsDesc calls fn for each run from the newest to the oldest until it returns
-// false; with a before, only for those older than it.
+// RunsDesc calls fn for each run, newest first, until fn returns false. If before is set, it visits only older runs.
 func (v *View) RunsDesc(before ci.RunID, fn func(*ci.Run) bool) {
 	each := func(_ ci.RunID, r *ci.Run) bool { return fn(r) }
 	if before == "" {
@@ -64,8 +62,7 @@ func (v *View) RunsDesc(before ci.RunID, fn func(*ci.Run) bool) {
 	v.t.runs.descend(before, each)
 }
 
-// ActiveRuns calls fn for each run that is not over, or whose attempts are not,
-// from the oldest, until it returns false.
+// ActiveRuns calls fn for each run that is unfinished or has a live attempt, oldest first, until fn returns false.
 func (v *View) ActiveRuns(fn func(*ci.Run) bool) {
 	v.t.runs.indexes[runsActive].ascend("", func(id string) bool {
 		return fn(v.Run(ci.RunID(id)))
@@ -101,22 +98,21 @@ func runsIn(x index, field int) (ids []ci.RunID) {
 	return slices.Compact(ids)
 }
 
-// maxFound bounds the answers of FindRun: more than one is ambiguous anyway.
+// maxFound bounds the results of FindRun: more than one is ambiguous anyway.
 const maxFound = 10
 
-// FindRun returns the runs whose id begins or ends with part, at most ten of those that
-// the caller may know of: what others have must not crowd them out. The exact id is the
-// only answer to itself.
-func (v *View) FindRun(part string, may func(*ci.Run) bool) []*ci.Run {
+// FindRun returns up to ten runs whose ID begins or ends with part. Only runs that pass visible count, so that other
+// tenants' runs cannot crowd out the caller's. An exact match is returned alone.
+func (v *View) FindRun(part string, visible func(*ci.Run) bool) []*ci.Run {
 	if part == "" {
 		return nil
 	}
-	if r := v.Run(ci.RunID(part)); r != nil && may(r) {
+	if r := v.Run(ci.RunID(part)); r != nil && visible(r) {
 		return []*ci.Run{r}
 	}
 	var out []*ci.Run
 	add := func(r *ci.Run) bool {
-		if may(r) && !slices.Contains(out, r) {
+		if visible(r) && !slices.Contains(out, r) {
 			out = append(out, r)
 		}
 		return len(out) < maxFound
@@ -130,8 +126,7 @@ func (v *View) FindRun(part string, may func(*ci.Run) bool) []*ci.Run {
 	return out
 }
 
-// Workflow returns a stored workflow, or nil when it is unknown or not all of
-// its parts are there.
+// Workflow returns a stored workflow, or nil when it is unknown or incomplete.
 func (v *View) Workflow(hash string) *ci.Workflow {
 	if w, ok := v.t.workflows.get(hash); ok {
 		return w.Workflow
@@ -161,8 +156,7 @@ func (v *View) Load(id ci.AgentID) Load {
 	return l
 }
 
-// AttemptsOf returns what an agent holds: every attempt from its assignment to
-// its end.
+// AttemptsOf returns the unfinished attempts that are assigned to an agent.
 func (v *View) AttemptsOf(id ci.AgentID) []AttemptRef {
 	var out []AttemptRef
 	v.t.runs.indexes[runsLive].ascend(string(id)+sep, func(s string) bool {
@@ -216,15 +210,15 @@ func (v *View) Tokens() []*ci.Token {
 	return out
 }
 
-// Key returns the object that a command with this idempotency key made or
-// changed within the last 24 h of cluster time.
+// Key returns the object that a command with this idempotency key created or changed within the last 24 h of cluster
+// time.
 func (v *View) Key(tenant ci.TenantID, key string) (object string, ok bool) {
 	k, ok := v.t.keys.get(keyID{tenant, key})
 	return k.Object, ok
 }
 
-// AuditDesc calls fn for each audit entry from the newest until it returns
-// false; with a before other than zero, only for those older than it.
+// AuditDesc calls fn for each audit entry, newest first, until fn returns false. If before is not zero, it visits
+// only older entries.
 func (v *View) AuditDesc(before AuditKey, fn func(AuditKey, *ci.AuditEntry) bool) {
 	if before == (AuditKey{}) {
 		v.t.audit.reverse(fn)

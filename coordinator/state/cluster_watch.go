@@ -10,31 +10,31 @@ import (
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
-// maxChanges is how many changed ids a watcher collects before it says All.
+// maxChanges is how many changed ids a watcher collects before it falls back to Changes.All.
 const maxChanges = 1 << 16
 
-// Changes is what changed since a watcher last asked. With All the rest is
-// empty: everything may have changed.
+// Changes lists what changed since the last call of Watcher.Changed. If All is set, anything may have changed and the
+// other fields are empty.
 type Changes struct {
 	All     bool
 	Runs    []ci.RunID
 	Agents  []ci.AgentID
 	Tenants []ci.TenantID
-	Events  bool     // there are new ones; see View.Events
-	Nodes   []string // removed ones
+	Events  bool     // there are new events; see View.Events
+	Nodes   []string // removed nodes
 	Tables  []string // snapshot names of the watched tables in which a row changed
 	// Services are the keys whose service, deployments or volumes changed.
 	Services []service.Key
 }
 
-// Watcher tells one reader that the state changed. It only wakes: the reader
-// then takes Changed, and after it the newest View, and decides by that.
+// Watcher notifies one reader of state changes. Notifications are coalesced, so a slow reader never blocks Apply.
+// After receiving from C, the reader calls Changed, and then reads the latest View.
 type Watcher struct {
 	store *Store
 	wake  chan struct{}
 
-	mu  sync.Mutex
-	got changeSet
+	mu      sync.Mutex
+	pending changeSet
 }
 
 type changeSet struct {
@@ -101,11 +101,10 @@ func (c *changeSet) add(o *changeSet) {
 	c.all = len(c.runs)+len(c.agents)+len(c.tenants)+len(c.services) > maxChanges
 }
 
-// Watch returns a watcher that is awake at once and says All the first time.
-// The caller must Close it.
+// Watch returns a watcher that fires immediately, with Changes.All. The caller must Close it.
 func (s *Store) Watch() *Watcher {
-	w := &Watcher{store: s, wake: make(chan struct{}, 1), got: newChangeSet()}
-	w.got.all = true
+	w := &Watcher{store: s, wake: make(chan struct{}, 1), pending: newChangeSet()}
+	w.pending.all = true
 	w.wake <- struct{}{}
 	s.watchMu.Lock()
 	defer s.watchMu.Unlock()
@@ -113,24 +112,23 @@ func (s *Store) Watch() *Watcher {
 	return w
 }
 
-// C returns the channel that holds a value whenever Changed has something to
-// tell.
+// C returns a channel that receives a value when there are changes to collect with Changed.
 func (w *Watcher) C() <-chan struct{} { return w.wake }
 
 // Changed returns what changed since it was last called, each id once, in
 // order. A View taken after the call shows all of it.
 func (w *Watcher) Changed() Changes {
 	w.mu.Lock()
-	got := w.got
-	w.got = newChangeSet()
+	pending := w.pending
+	w.pending = newChangeSet()
 	w.mu.Unlock()
-	if got.all {
+	if pending.all {
 		return Changes{All: true}
 	}
 	return Changes{
-		Runs: sorted(got.runs), Agents: sorted(got.agents), Tenants: sorted(got.tenants),
-		Nodes: sorted(got.nodes), Events: got.events, Tables: sorted(got.tables),
-		Services: slices.SortedFunc(maps.Keys(got.services), service.Key.Compare),
+		Runs: sorted(pending.runs), Agents: sorted(pending.agents), Tenants: sorted(pending.tenants),
+		Nodes: sorted(pending.nodes), Events: pending.events, Tables: sorted(pending.tables),
+		Services: slices.SortedFunc(maps.Keys(pending.services), service.Key.Compare),
 	}
 }
 
@@ -141,9 +139,9 @@ func (w *Watcher) Close() {
 	delete(w.store.watchers, w)
 }
 
-func (w *Watcher) tell(c *changeSet) {
+func (w *Watcher) notify(c *changeSet) {
 	w.mu.Lock()
-	w.got.add(c)
+	w.pending.add(c)
 	w.mu.Unlock()
 	select {
 	case w.wake <- struct{}{}:

@@ -25,7 +25,7 @@ func TestWatch(t *testing.T) {
 	}
 	w.create("r2", def("s"))
 	w.create("r1", def("s"))
-	w.bring("r1", "s", ci.AttemptRunning)
+	w.drive("r1", "s", ci.AttemptRunning)
 	<-watch.C()
 	c := watch.Changed()
 	if c.All || !slices.Equal(c.Runs, []ci.RunID{"r1", "r2"}) || !slices.Equal(c.Agents, []ci.AgentID{"a1"}) || !slices.Equal(c.Tenants, []ci.TenantID{"default"}) {
@@ -50,7 +50,7 @@ func TestWatchOverflow(t *testing.T) {
 	for i := range maxChanges + 1 {
 		c := newChangeSet()
 		c.runs[ci.RunID(fmt.Sprint(i))] = struct{}{}
-		s.tell(&c)
+		s.notifyWatchers(&c)
 	}
 	if !watch.Changed().All {
 		t.Error("an overflow is not told as All")

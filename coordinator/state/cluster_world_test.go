@@ -8,9 +8,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// world is a store under test: every entry goes through the codec, and after
-// each one the invariants are checked and the earlier views are still what they
-// were.
+// world is a store under test. Every entry passes through the codec. After each one, it checks the invariants and
+// that earlier views are unchanged.
 type world struct {
 	t     testing.TB
 	s     *Store
@@ -79,7 +78,7 @@ func (w *world) must(op Op) {
 	}
 }
 
-// fails wants op to be refused with the given kind and to change nothing.
+// fails expects op to be refused with the given kind and to change nothing.
 func (w *world) fails(op Op, kind ci.Kind) {
 	w.t.Helper()
 	before := w.s.View().t.runs
@@ -96,8 +95,8 @@ func (w *world) fails(op Op, kind ci.Kind) {
 	})
 }
 
-// nothing wants op to be taken without an error and without a change.
-func (w *world) nothing(op Op) {
+// mustNotChange expects op to succeed and change nothing.
+func (w *world) mustNotChange(op Op) {
 	w.t.Helper()
 	before := w.s.View()
 	w.must(op)
@@ -146,9 +145,9 @@ func (w *world) queue(run ci.RunID, id string) ci.AttemptID {
 	return a
 }
 
-// bring brings a new attempt of a step to the given state; the outcome of a
-// terminal one is decided by its exit and then the final report.
-func (w *world) bring(run ci.RunID, id string, to ci.AttemptState) *ci.Attempt {
+// drive takes a new attempt of a step to the given state. A terminal state is reached through the exit report and
+// then the final report.
+func (w *world) drive(run ci.RunID, id string, to ci.AttemptState) *ci.Attempt {
 	w.t.Helper()
 	a := w.queue(run, id)
 	if to >= ci.AttemptAssigned {
@@ -220,13 +219,13 @@ func (w *world) end(run ci.RunID, id string, s ci.StepState, reason ci.Reason) {
 // pass and fail take a step to its end.
 func (w *world) pass(run ci.RunID, id string) {
 	w.t.Helper()
-	w.bring(run, id, ci.AttemptSucceeded)
+	w.drive(run, id, ci.AttemptSucceeded)
 	w.end(run, id, ci.StepPassed, "")
 }
 
 func (w *world) fail(run ci.RunID, id string) {
 	w.t.Helper()
-	w.bring(run, id, ci.AttemptFailed)
+	w.drive(run, id, ci.AttemptFailed)
 	w.end(run, id, ci.StepFailed, ci.ReasonExitCode)
 }
 

@@ -227,7 +227,9 @@ func checkRetry(r *ci.Run, set steps) error {
 
 // Dependents returns the indexes of the steps that wait for step i, directly or
 // through others, in order.
-func Dependents(r *ci.Run, i int) []int { return slices.Sorted(maps.Keys(behind(r, steps{i: true}))) }
+func Dependents(r *ci.Run, i int) []int {
+	return slices.Sorted(maps.Keys(allDependents(r, steps{i: true})))
+}
 
 // ran reports whether a step has started anything.
 func ran(s *ci.StepRun) bool {

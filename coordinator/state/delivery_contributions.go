@@ -43,7 +43,7 @@ var contributionTable = register(tableSpec[string, *Contribution]{
 		}
 	}),
 	sweep: func(t *tables, now ci.ClusterTime, limit int) {
-		for _, s := range firstOf(t.contributions.indexes[contributionsByAge], now, contributionLife, limit) {
+		for _, s := range expiredKeys(t.contributions.indexes[contributionsByAge], now, contributionLife, limit) {
 			t.contributions.delete(afterTime(s))
 		}
 	},

@@ -74,7 +74,7 @@ var dependencyTable = register(tableSpec[string, *DependentPull]{
 		}
 	}),
 	sweep: func(t *tables, now ci.ClusterTime, limit int) {
-		for _, s := range firstOf(t.dependents.indexes[dependenciesByAge], now, dependencyLife, limit) {
+		for _, s := range expiredKeys(t.dependents.indexes[dependenciesByAge], now, dependencyLife, limit) {
 			t.dependents.delete(afterTime(s))
 		}
 	},

@@ -21,8 +21,8 @@ type Supplier struct {
 	Unprotect bool `json:",omitempty"`
 }
 
-// roomForInput refuses manual input that the run's record cannot hold.
-func (x *tx) roomForInput(r *ci.Run, inputs []ci.ManualInput) error {
+// checkInputLimit refuses manual input that the run's record cannot hold.
+func (x *tx) checkInputLimit(r *ci.Run, inputs []ci.ManualInput) error {
 	if x.t.level.Level >= 4 && len(inputs) > 0 && len(r.Manual)+len(inputs) > maxManualInputs {
 		return ci.Errorf(ci.Conflict, "run %s has reached the limit of %d manual inputs; start a new run", r.ID, maxManualInputs)
 	}
@@ -65,7 +65,7 @@ func auditInputs(inputs []ci.ManualInput) string {
 
 // retryInputs returns the manual input of a retry that opens the steps in set.
 func (o *RetryRun) retryInputs(r *ci.Run, by ci.Actor, set steps) (inputs []ci.ManualInput) {
-	named, after := o.named(r), behind(r, set)
+	named, after := o.named(r), allDependents(r, set)
 	override := ci.Override{Params: o.Params, Env: o.Env, By: by}
 	for i, s := range r.Steps {
 		if set[i] {
@@ -82,7 +82,7 @@ func (o *RetryRun) checkApproved(r *ci.Run, set steps) error {
 	if o.Supplier == nil || o.Supplier.Admin || len(o.Params) == 0 || r.Trust != ci.TrustProtected {
 		return nil
 	}
-	after := behind(r, set)
+	after := allDependents(r, set)
 	for i, s := range r.Steps {
 		if !r.Workflow.Steps[i].Guarded() || s.State != ci.StepPassed || set[i] {
 			continue

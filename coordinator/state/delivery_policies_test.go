@@ -52,7 +52,7 @@ func TestPolicyVersions(t *testing.T) {
 		}
 	}
 	w.must(apply("", "p", "1"))
-	w.nothing(apply("", "p", "1"))
+	w.mustNotChange(apply("", "p", "1"))
 	w.must(apply("", "p", "2"))
 	w.must(apply("shop", "p", "1"))
 	w.fails(apply("absent", "p", "1"), ci.NotFound)
@@ -95,7 +95,7 @@ func TestPullQueueIsSerialAndAudited(t *testing.T) {
 	w.fails(&RequestMerge{Link: "l2", Number: 1, Head: "older", Base: "main"}, ci.Conflict)
 	request := &RequestMerge{Link: "l2", Number: 1, Head: "h", Base: "main", Comment: 5}
 	w.must(request)
-	w.nothing(request)
+	w.mustNotChange(request)
 	w.fails(stale, ci.Conflict)
 	w.must(put(1, policy.PullQueued))
 	w.must(put(1, policy.PullTesting))

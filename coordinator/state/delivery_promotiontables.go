@@ -62,7 +62,7 @@ var promotionTable = register(tableSpec[string, *promotion.Promotion]{
 	}),
 	events: (*recorder).promotion,
 	sweep: func(t *tables, now ci.ClusterTime, limit int) {
-		for _, s := range firstOf(t.promotions.indexes[promotionsByEnd], now, promotionLife, limit) {
+		for _, s := range expiredKeys(t.promotions.indexes[promotionsByEnd], now, promotionLife, limit) {
 			t.promotions.delete(afterTime(s))
 		}
 	},
@@ -86,7 +86,7 @@ var dayTable = register(tableSpec[string, *promotion.Day]{
 	less: cmp.Less[string], key: dayKey, survivesRestore: true,
 	indexes: indexed(func(d *promotion.Day, emit func(string)) { emit(join(sortable(d.Created), dayKey(d))) }),
 	sweep: func(t *tables, now ci.ClusterTime, limit int) {
-		for _, s := range firstOf(t.days.indexes[0], now, promotion.MetricsDays*24*time.Hour, limit) {
+		for _, s := range expiredKeys(t.days.indexes[0], now, promotion.MetricsDays*24*time.Hour, limit) {
 			t.days.delete(afterTime(s))
 		}
 	},
@@ -97,7 +97,7 @@ var buildTable = register(tableSpec[ci.RunID, *promotion.Build]{
 	less: cmp.Less[ci.RunID], key: func(b *promotion.Build) ci.RunID { return b.Run }, watched: true,
 	indexes: indexed(func(b *promotion.Build, emit func(string)) { emit(join(sortable(b.Queued), string(b.Run))) }),
 	sweep: func(t *tables, now ci.ClusterTime, limit int) {
-		for _, s := range firstOf(t.builds.indexes[0], now, buildLife, limit) {
+		for _, s := range expiredKeys(t.builds.indexes[0], now, buildLife, limit) {
 			t.builds.delete(ci.RunID(afterTime(s)))
 		}
 	},

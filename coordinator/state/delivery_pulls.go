@@ -31,7 +31,7 @@ var pullTable = register(tableSpec[string, *policy.Pull]{
 		}
 	}),
 	sweep: func(t *tables, now ci.ClusterTime, limit int) {
-		for _, s := range firstOf(t.pulls.indexes[0], now, endedPullLife, limit) {
+		for _, s := range expiredKeys(t.pulls.indexes[0], now, endedPullLife, limit) {
 			t.pulls.delete(afterTime(s))
 		}
 	},

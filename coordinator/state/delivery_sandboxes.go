@@ -98,7 +98,7 @@ var sandboxTable = register(tableSpec[string, *Sandbox]{
 		}
 	}),
 	sweep: func(t *tables, now ci.ClusterTime, limit int) {
-		for _, s := range firstOf(t.sandboxes.indexes[sandboxesByEnd], now, endedHeadLife, limit) {
+		for _, s := range expiredKeys(t.sandboxes.indexes[sandboxesByEnd], now, endedHeadLife, limit) {
 			t.sandboxes.delete(afterTime(s))
 		}
 	},

@@ -51,7 +51,7 @@ func (o *CreateTenant) apply(x *tx) error {
 	return nil
 }
 
-// sameTenant lets a repeated creation pass, and no other.
+// sameTenant returns a ci.Conflict unless t repeats the creation of old.
 func sameTenant(old, t *ci.Tenant) error {
 	if slices.Equal(old.Grants, t.Grants) && old.MaxQueued == t.MaxQueued && old.Restricted == t.Restricted {
 		return nil
@@ -106,10 +106,10 @@ func (o *RegisterAgent) apply(x *tx) error {
 	if err := x.checkScaled(&a); err != nil {
 		return err
 	}
-	if err := x.nameFree(&a); err != nil {
+	if err := x.checkNameFree(&a); err != nil {
 		return err
 	}
-	if err := x.place(&a); err != nil {
+	if err := x.assignPool(&a); err != nil {
 		return err
 	}
 	a.JoinedAt, a.Incarnation, a.Refuses, a.Drain = x.stamp.Wall, 1, "", nil
@@ -117,13 +117,13 @@ func (o *RegisterAgent) apply(x *tx) error {
 	if old, ok := x.t.agents.get(a.ID); ok {
 		a.JoinedAt, a.Incarnation = old.JoinedAt, old.Incarnation+1
 		if a.Instance != "" && a.Instance == old.Instance {
-			a.Incarnation = old.Incarnation // the same process once more: an answer was lost
+			a.Incarnation = old.Incarnation // the same process is retrying after a lost response
 		}
 		a.Drain, a.Refuses = old.Drain, old.Refuses
 		a.Withdrawal = old.Withdrawal
 		a.Failing = old.Failing
 		if o.Started && a.Drain != nil && a.Drain.Stop {
-			a.Drain = nil // whoever started it again wants it to work
+			a.Drain = nil // restarting a stopped agent puts it back into service
 		}
 		rebooted = old.BootID != a.BootID
 	}
@@ -136,19 +136,19 @@ func (o *RegisterAgent) apply(x *tx) error {
 	return nil
 }
 
-// putAgent stores a as heard just now.
+// putAgent stores a, and sets its last-seen time to now.
 func (x *tx) putAgent(a *ci.Agent) {
 	a.SeenAt, a.Seen = x.stamp.Wall, x.stamp.Cluster
 	x.t.agents.put(a.ID, a)
 	x.changes.agents[a.ID] = struct{}{}
 }
 
-// loseAll gives up all that an agent holds.
+// loseAll marks all attempts of an agent as lost.
 func (x *tx) loseAll(id ci.AgentID, reason ci.Reason, message string) {
 	for _, ref := range (&View{t: *x.t}).AttemptsOf(id) {
 		r, i, j, err := x.attempt(ref.Run, ref.Step, ref.Attempt)
 		if err != nil {
-			panic(err) // the index names what is not there
+			panic(err) // the index is inconsistent with the table
 		}
 		e := x.edit(r)
 		e.lose(i, j, reason, message)
@@ -163,8 +163,8 @@ func (o *CheckpointAgents) apply(x *tx) error {
 			continue
 		}
 		a := *old
-		// Not a change that anyone has to wake for. The wall clock may have gone back, as
-		// with another leader; the order of the log counts.
+		// Watchers are not notified of this. A new leader's wall clock may be behind, so the log's order decides
+		// which time is the latest.
 		a.SeenAt, a.Seen = s.Wall, x.stamp.Cluster
 		x.t.agents.put(a.ID, &a)
 	}

@@ -2,13 +2,13 @@ package state
 
 import "github.com/slipway-ci/slipway/shared/ci"
 
-// An agent's state follows from two things that do not know of each other:
+// An agent's state follows from two independent conditions:
 //
-//	             heard            not heard for suspect_after
-//	no drain     ready    <--->   silent
-//	drain        draining <--->   silent   (the drain stays)
+//	           responding       no heartbeat for suspect_after
+//	no drain   ready     <--->  silent
+//	drain      draining  <--->  silent (the drain stays)
 
-// MaxRefusal is how much is kept of what an agent says of itself, in bytes.
+// MaxRefusal is the maximum stored length of a refusal or failure reason, in bytes.
 const MaxRefusal = 512
 
 func (o *DrainAgent) apply(x *tx) error {
@@ -28,7 +28,7 @@ func (o *DrainAgent) apply(x *tx) error {
 		d.Deadline, d.Until = x.stamp.Cluster.Add(o.Deadline), x.stamp.Wall.Add(o.Deadline)
 	}
 	a.Drain = &d
-	x.wake(&a)
+	x.putDrainChange(&a)
 	x.record(ci.AuditEntry{Tenant: a.Tenant, Reason: o.Note, Before: drainText(old), After: drainText(&a)}, false)
 	return nil
 }
@@ -44,13 +44,13 @@ func (o *ResumeAgent) apply(x *tx) error {
 	a := *old
 	a.Drain = nil
 	a.Withdrawal = nil
-	x.wake(&a)
+	x.putDrainChange(&a)
 	x.record(ci.AuditEntry{Tenant: a.Tenant, Before: drainText(old), After: drainText(&a)}, false)
 	return nil
 }
 
-// wake stores an agent whose drain has changed.
-func (x *tx) wake(a *ci.Agent) {
+// putDrainChange stores an agent whose drain has changed.
+func (x *tx) putDrainChange(a *ci.Agent) {
 	if a.State == ci.AgentReady || a.State == ci.AgentDraining {
 		a.State = a.Awake()
 	}

@@ -54,7 +54,7 @@ func TestDrainStays(t *testing.T) {
 	}
 }
 
-// A stop is done when a new process comes, not when the old one registers again.
+// A stop completes when a new process registers, not when the old one registers again.
 func TestStopEndsWithProcess(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -6,9 +6,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// leftLife is how long it stays known which pool an agent belonged to that left. It
-// must be longer than any certificate lasts: one without a row is let in as one of the
-// cluster's own.
+// leftLife is how long the node row, and thus the pool, of a departed agent is kept. It must exceed the lifetime of
+// any certificate, because an agent without a row is admitted to the default pool.
 const leftLife = 7 * 24 * time.Hour
 
 func (o *LeaveAgent) apply(x *tx) error {
@@ -17,9 +16,9 @@ func (o *LeaveAgent) apply(x *tx) error {
 	case !ok || a.State == ci.AgentGone:
 		return nil
 	case o.Incarnation == 0 && a.State != ci.AgentSilent:
-		return nil // heard meanwhile
+		return nil // the agent has reconnected
 	case o.Incarnation != 0 && o.Incarnation != a.Incarnation:
-		return nil // another process has its place
+		return nil // a newer process has registered
 	}
 	if n := len((&View{t: *x.t}).AttemptsOf(o.ID)); n > 0 {
 		return ci.Errorf(ci.Conflict, "agent %s (%s) cannot leave: it still holds %d attempts", o.ID, a.Name, n)
@@ -35,12 +34,12 @@ func (o *LeaveAgent) apply(x *tx) error {
 	return nil
 }
 
-// back lists a node again that had left.
-func (x *tx) back(n *ci.Node) {
+// clearLeft marks a node that had left as present again.
+func (x *tx) clearLeft(n *ci.Node) {
 	if n.Left == 0 {
 		return
 	}
-	again := *n
-	again.Left = 0
-	x.t.nodes.put(n.ID, &again)
+	updated := *n
+	updated.Left = 0
+	x.t.nodes.put(n.ID, &updated)
 }

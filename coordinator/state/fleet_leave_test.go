@@ -7,8 +7,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// An agent that leaves is listed no more, but for as long as its certificate may be good
-// it is known where it belongs.
+// An agent that leaves is no longer listed, but its pool is remembered while its certificate may be valid.
 func TestAgentLeaves(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -26,13 +25,13 @@ func TestAgentLeaves(t *testing.T) {
 	w.refused(&LeaveAgent{ID: "n1", Incarnation: 1}, ci.Conflict, "still holds 1")
 	w.must(&LoseAttempt{Run: "r1", Step: "s", Attempt: id, Fence: 1, Reason: ci.ReasonAgentLost})
 
-	w.nothing(&LeaveAgent{ID: "n1", Incarnation: 2}) // of another process
-	w.nothing(&LeaveAgent{ID: "n1"})                 // it is not silent
+	w.mustNotChange(&LeaveAgent{ID: "n1", Incarnation: 2}) // of another process
+	w.mustNotChange(&LeaveAgent{ID: "n1"})                 // it is not silent
 	w.must(&LeaveAgent{ID: "n1", Incarnation: 1})
 	if w.s.View().Agent("n1") != nil {
 		t.Error("an agent that left is still listed")
 	}
-	w.nothing(&LeaveAgent{ID: "n1", Incarnation: 1})
+	w.mustNotChange(&LeaveAgent{ID: "n1", Incarnation: 1})
 
 	w.must(&RegisterAgent{Agent: agentOf("n1", 2)})
 	if a := w.s.View().Agent("n1"); a == nil || a.Pool != "own" || a.Tenant != "default" {

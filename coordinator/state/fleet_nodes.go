@@ -7,18 +7,18 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// A node, by what the state knows of it:
+// The lifecycle of a node's row:
 //
-//	(none) --AdmitNode, a good token--> admitted --RemoveNode--> removed, for ever
-//	(none) --RemoveNode----------------------------------------> removed, for ever
+//	(none) --AdmitNode, valid token--> admitted --RemoveNode--> removed (permanent)
+//	(none) --RemoveNode---------------------------------------> removed (permanent)
 //
-// One that the authority vouches for and that has no row is let in: the first
-// coordinator, and the agent of `slipway dev`.
+// A node without a row is accepted if the cluster's CA signed its certificate. That covers the first coordinator and
+// the agent of `slipway dev`.
 
 const (
-	// maxUses bounds what one join token lets in.
+	// maxUses is the maximum number of nodes that one join token admits.
 	maxUses = 10_000
-	// maxName bounds names and notes for people, in bytes.
+	// maxName limits display names and notes, in bytes.
 	maxName = 256
 )
 
@@ -108,7 +108,7 @@ func (o *AdmitNode) apply(x *tx) error {
 	if t.Left == 0 {
 		return ci.FieldErrorf(ci.Forbidden, "token", "this join token is used up: it was for %d; create another", t.Uses)
 	}
-	if x.t.known(n.ID) {
+	if x.t.nodeIDTaken(n.ID) {
 		return ci.FieldErrorf(ci.Conflict, "node_id", "node %s already exists: every node needs its own ID, even on a copied disk", n.ID)
 	}
 	n.Token, n.Pool, n.Tags, n.JoinedAt, n.Removed = t.ID, t.Pool, maps.Clone(t.Tags), x.stamp.Wall, nil
@@ -123,9 +123,8 @@ func (o *AdmitNode) apply(x *tx) error {
 	return nil
 }
 
-// joinToken returns the token for which somebody showed the secret, or why it is
-// of no use. Whoever has a secret may know what became of it; nobody else learns
-// anything.
+// joinToken returns the token whose secret has the given hash, or why it cannot be used. Only a holder of the secret
+// learns anything from the error.
 func (t *tables) joinToken(hash string, role ci.NodeRole, now ci.ClusterTime) (*ci.JoinToken, error) {
 	var found *ci.JoinToken
 	if hash != "" {
@@ -155,8 +154,8 @@ func (t *tables) nodeByKey(token ci.TokenID, key string) (found *ci.Node) {
 	return found
 }
 
-// known reports whether the id is anybody's.
-func (t *tables) known(id string) bool {
+// nodeIDTaken reports whether a node or agent has the ID.
+func (t *tables) nodeIDTaken(id string) bool {
 	if _, ok := t.nodes.get(id); ok {
 		return true
 	}
@@ -190,7 +189,7 @@ func (o *RemoveNode) apply(x *tx) error {
 	if isAgent {
 		gone := *agent
 		gone.State, n.Name, tenant = ci.AgentGone, agent.Name, agent.Tenant
-		x.putAgent(&gone) // heard just now: what it holds may run on for lost_after
+		x.putAgent(&gone) // counts as seen now, because its attempts may keep running for lost_after
 	}
 	x.t.nodes.put(n.ID, &n)
 	x.changes.nodes[n.ID] = struct{}{}
@@ -198,18 +197,17 @@ func (o *RemoveNode) apply(x *tx) error {
 	return nil
 }
 
-// place gives an agent that registers what only the state knows: its pool, and
-// the tags of the token that let it in.
-func (x *tx) place(a *ci.Agent) error {
+// assignPool gives a registering agent the pool and tags of its join token. It refuses a removed agent.
+func (x *tx) assignPool(a *ci.Agent) error {
 	n, ok := x.t.nodes.get(string(a.ID))
 	a.Pool, a.Tenant = ci.DefaultPool, ""
 	if !ok {
-		return x.begun(a)
+		return x.checkBootstrapAgent(a)
 	}
 	if n.Removed != nil {
 		return ci.FieldErrorf(ci.Forbidden, FieldRemoved, "agent %s was removed from the cluster, by %s", a.ID, n.Removed.By.Name)
 	}
-	x.back(n)
+	x.clearLeft(n)
 	a.Pool, a.Tenant = n.Pool, x.t.pool(n.Pool).owner()
 	if len(n.Tags) > 0 {
 		tags := maps.Clone(a.Tags)
@@ -222,10 +220,10 @@ func (x *tx) place(a *ci.Agent) error {
 	return nil
 }
 
-// begun lets in an agent that no token let in, as the cluster's own first one. A state
-// that was restored or recovered may have forgotten who joined last: such an agent may
-// be one tenant's alone, and must not run the steps of all.
-func (x *tx) begun(a *ci.Agent) error {
+// checkBootstrapAgent accepts an agent without a node row as the cluster's initial agent. After a restore or recovery
+// it refuses unknown agents, because the state may have forgotten recent joins: such an agent may belong to one
+// tenant, and must not run the steps of others.
+func (x *tx) checkBootstrapAgent(a *ci.Agent) error {
 	if _, known := x.t.agents.get(a.ID); known || x.t.meta.Cluster.Epoch <= 1 {
 		return nil
 	}

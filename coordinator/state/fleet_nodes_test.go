@@ -19,7 +19,7 @@ func admit(id, key, hash string) *AdmitNode {
 	return &AdmitNode{Node: ci.Node{ID: id, Role: ci.NodeAgent, Name: "host-" + id, Key: key}, Hash: hash}
 }
 
-// refused wants a refusal with a text.
+// refused expects an error that contains a text.
 func (w *world) refused(op Op, kind ci.Kind, text string) {
 	w.t.Helper()
 	if err := w.try(op); ci.KindOf(err) != kind || !strings.Contains(err.Error(), text) {
@@ -39,7 +39,7 @@ func TestAdmit(t *testing.T) {
 	w.refused(&AdmitNode{Node: ci.Node{ID: "n1", Role: ci.NodeCoordinator, Key: "k1"}, Hash: "h1"}, ci.Forbidden, "is for agents, not coordinators")
 	w.refused(admit("a1", "k1", "h1"), ci.Conflict, "node a1 already exists")
 	w.must(admit("n1", "k1", "h1"))
-	// An answer that was lost is asked for again, under whatever id: the node is the first one.
+	// A retry after a lost response yields the first node, even with another ID.
 	w.must(admit("n2", "k1", "h1"))
 	if n := w.s.View().NodeByKey("t1", "k1"); n == nil || n.ID != "n1" || n.Pool != "shop-hosts" || n.Tags["disk"] != "nvme" || w.s.View().Node("n2") != nil {
 		t.Errorf("node %+v", n)
@@ -51,7 +51,7 @@ func TestAdmit(t *testing.T) {
 		t.Errorf("%d uses left", got)
 	}
 
-	// What an agent says of itself stands below what its token says.
+	// The token's pool and tags override those that the agent reports.
 	a := agentOf("n1", 2)
 	a.Tags, a.Pool, a.Tenant = map[string]string{"disk": "tape", "os": "linux"}, "default", "other"
 	w.must(&RegisterAgent{Agent: a})
@@ -78,7 +78,7 @@ func TestJoinTokenEnds(t *testing.T) {
 	w.now += time.Minute
 	w.refused(admit("n2", "k2", "h1"), ci.Forbidden, "expired")
 	w.refused(admit("n1", "k1", "h1"), ci.Forbidden, "expired")
-	w.now += endedLife + time.Hour
+	w.now += expiredTokenLife + time.Hour
 	w.must(&Tick{})
 	if left := w.s.View().JoinTokens(); len(left) != 0 {
 		t.Errorf("still there: %+v", left[0])
@@ -97,8 +97,7 @@ func TestJoinTokenEnds(t *testing.T) {
 	w.refused(&CreateJoinToken{Token: ci.JoinToken{ID: "x", Hash: "x", Role: ci.NodeAgent, Uses: 1, Pool: "none"}, TTL: time.Hour}, ci.NotFound, "no pool")
 }
 
-// A removed agent gets nothing more and never comes back; what it had stays its
-// own until it is given up.
+// A removed agent gets no more work and cannot return. It keeps its attempts until they are lost.
 func TestRemoveAgent(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -129,7 +128,7 @@ func TestRemoveAgent(t *testing.T) {
 	}
 	w.refused(&RegisterAgent{Agent: agentOf("n1", 2)}, ci.Forbidden, "was removed")
 	w.refused(admit("n1", "k1", "h1"), ci.Forbidden, "was removed")
-	w.nothing(&AgentHeard{ID: "n1"})
+	w.mustNotChange(&AgentHeard{ID: "n1"})
 	next := w.queue("r1", "u")
 	w.refused(&AssignAttempt{Run: "r1", Step: "u", Attempt: next, Agent: "n1"}, ci.Conflict, "it is gone")
 	w.must(&LoseAttempt{Run: "r1", Step: "s", Attempt: id, Fence: 1, Reason: ci.ReasonAgentLost})
@@ -195,7 +194,7 @@ func TestTenantsAndTokens(t *testing.T) {
 	if tok.Expired(now) || !tok.Expired(now.Add(time.Hour)) || tok.CreatedBy != user || tok.ExpiresAt.IsZero() {
 		t.Errorf("token %+v", tok)
 	}
-	w.now += time.Hour + endedLife
+	w.now += time.Hour + expiredTokenLife
 	w.must(&Tick{})
 	if w.s.View().TokenByHash("h1") != nil {
 		t.Error("a token is kept for ever after its end")
@@ -208,10 +207,9 @@ func TestTenantsAndTokens(t *testing.T) {
 	}
 }
 
-// A snapshot of before there were pools and nodes is still read.
-// A leader whose wall clock is behind that of the one before still notes who is heard:
-// else agents would be lost as soon as it is gone.
-func TestCheckpointHeedsNoWallClock(t *testing.T) {
+// A leader whose wall clock is behind its predecessor's still records heartbeats. Otherwise agents would be declared
+// lost at the next change of leader.
+func TestCheckpointIgnoresWallClock(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.must(&CheckpointAgents{Seen: []AgentSeen{{ID: "a1", Wall: w.stamp().Wall.Add(time.Hour)}}})

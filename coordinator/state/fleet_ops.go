@@ -6,48 +6,46 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// InitCluster names a new cluster; later ones with the same id change nothing.
+// InitCluster sets a new cluster's identity. Repeating it with the same ID changes nothing.
 type InitCluster struct {
 	ID   string
 	Seed []byte
 }
 
-// Tick only advances cluster time, when nothing else does.
+// Tick advances cluster time while no other command does.
 type Tick struct{}
 
 // CreateTenant adds a tenant, or replaces the grants and quota of one.
 type CreateTenant struct {
 	Tenant ci.Tenant
-	New    bool // refuse to replace another
+	New    bool // refuse to replace an existing tenant
 }
 
 // CreateToken adds an API token.
 type CreateToken struct {
 	Token ci.Token
-	TTL   time.Duration // of cluster time; 0 is for ever
+	TTL   time.Duration // in cluster time; 0 never expires
 }
 
 // RevokeToken removes an API token.
 type RevokeToken struct{ ID ci.TokenID }
 
-// RegisterAgent opens an agent's session: it raises the incarnation, which the
-// caller then reads from View.Agent, unless the same process has it already. The
-// name of another agent that is alive is refused. Another boot id than before makes the
-// live attempts of the earlier boot lost.
+// RegisterAgent opens an agent's session. It raises the incarnation, unless the same process is already registered,
+// and the caller reads the result from View.Agent. It refuses the name of another live agent. If the boot ID has
+// changed, the attempts of the earlier boot are lost.
 type RegisterAgent struct {
 	Agent   ci.Agent
-	Started bool // a new process, whose predecessor's stop is done
+	Started bool // the process is new, so a pending stop is complete
 }
 
-// AgentClash records that two processes, or two agents, want to be one: who was
-// refused, where, and who has the place. It changes nothing else.
+// AgentClash audits an identity conflict between two processes or agents: which one was refused, on what host, and
+// which one stays. It changes nothing else.
 type AgentClash struct {
 	ID      ci.AgentID
 	Message string
 }
 
-// CheckpointAgents records when agents were last heard. Unknown agents are
-// dropped.
+// CheckpointAgents records the last heartbeats of agents. It ignores unknown agents.
 type CheckpointAgents struct{ Seen []AgentSeen }
 
 // AgentSeen is the last heartbeat of an agent.
@@ -59,23 +57,23 @@ type AgentSeen struct {
 // AgentSilent flags an agent that stopped answering: it gets no new work.
 type AgentSilent struct {
 	ID    ci.AgentID
-	Heard ci.ClusterTime `cbor:",omitempty"` // when it was last heard, if that is known; its silence counts from there
+	Heard ci.ClusterTime `cbor:",omitempty"` // time of the last heartbeat, if known, from which the silence counts
 }
 
-// DrainAgent keeps new steps from an agent, or changes how long and why.
+// DrainAgent stops scheduling new steps on an agent, or changes the deadline and note of its drain.
 type DrainAgent struct {
 	ID       ci.AgentID
 	Note     string
-	Deadline time.Duration // from now on, until what runs is canceled; 0: never
-	Stop     bool          // the agent ends once nothing runs
+	Deadline time.Duration // time until running steps are canceled; 0 is never
+	Stop     bool          // the agent exits once it is idle
 	MoveData bool          `json:",omitempty" level:"5"`
 }
 
-// ResumeAgent gives a drained or withdrawn agent steps again. Any other stays as it is.
+// ResumeAgent makes a drained or withdrawn agent schedulable again. It does nothing to other agents.
 type ResumeAgent struct{ ID ci.AgentID }
 
-// AgentRefuses records why an agent takes no new steps by itself, or with an
-// empty Why that it does. It is dropped when the session is over.
+// AgentRefuses records why an agent declines new steps. An empty Why clears the refusal. The op is ignored if the
+// session has ended.
 type AgentRefuses struct {
 	ID          ci.AgentID
 	Incarnation uint64
@@ -86,13 +84,12 @@ type AgentRefuses struct {
 	Stopping bool `json:",omitempty" level:"6" optional:"true"`
 }
 
-// LeaveAgent takes an agent off the list that is not coming back: it has ended for
-// good, or was silent for too long. It must hold nothing. Its identity stays good for
-// as long as its certificate is: should it start again, it is listed anew.
+// LeaveAgent deregisters an agent that has shut down permanently or has been silent for too long. The agent must hold
+// no attempts. It can register again while its certificate is valid.
 type LeaveAgent struct {
 	ID          ci.AgentID
 	Incarnation uint64 // of the session that ends; 0 means that of a silent agent
 }
 
-// AgentHeard takes the flag of AgentSilent away.
+// AgentHeard reverses AgentSilent when the agent responds again.
 type AgentHeard struct{ ID ci.AgentID }

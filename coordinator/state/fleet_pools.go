@@ -7,10 +7,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// pool is a pool that may not be there.
+// pool is a ci.Pool with methods that accept nil.
 type pool ci.Pool
 
-// owner returns whose pool it is; nobody's when it is shared or not there.
+// owner returns the pool's tenant, or "" if the pool is shared or nil.
 func (p *pool) owner() ci.TenantID {
 	if p == nil {
 		return ""
@@ -18,8 +18,8 @@ func (p *pool) owner() ci.TenantID {
 	return p.Tenant
 }
 
-// pool returns a pool, or nil. The default one is always there; an empty name is
-// that of agents from before there were pools.
+// pool returns a pool, or nil. The default pool always exists. An empty name means the default pool, for agents that
+// predate pools.
 func (t *tables) pool(name string) *pool {
 	if name == ci.DefaultPool || name == "" {
 		return &pool{Name: ci.DefaultPool, Shared: true}
@@ -31,8 +31,7 @@ func (t *tables) pool(name string) *pool {
 	return (*pool)(p)
 }
 
-// Pool returns a pool, or nil. DefaultPool is always there, and an empty name is
-// it.
+// Pool returns a pool, or nil. DefaultPool always exists, and an empty name refers to it.
 func (v *View) Pool(name string) *ci.Pool { return (*ci.Pool)(v.t.pool(name)) }
 
 // Pools returns all pools by name.
@@ -61,8 +60,8 @@ func (v *View) JoinToken(id ci.TokenID) *ci.JoinToken {
 	return t
 }
 
-// JoinTokenFor returns the join token whose secret has this hash, or why it lets
-// no node of the role in now. AdmitNode has the last word.
+// JoinTokenFor returns the join token whose secret has this hash, or why it cannot admit a node of the role now.
+// AdmitNode makes the final decision.
 func (v *View) JoinTokenFor(hash string, role ci.NodeRole) (*ci.JoinToken, error) {
 	return v.t.joinToken(hash, role, v.Stamp().Cluster)
 }

@@ -155,7 +155,7 @@ func (e *groupEdit) attach(h scale.Host, machine string) {
 		if old.State != ci.AgentGone && s.HostOf(old.ID) == nil && s.claimedBy(old) == s.Host(h.ID) {
 			a := *old
 			e.join(*s.Host(h.ID), &a)
-			e.wake(&a)
+			e.putDrainChange(&a)
 		}
 	}
 }
@@ -266,7 +266,7 @@ func (e *groupEdit) drain(h scale.Host, c scale.Change) {
 		if old != nil && old.Drain == nil {
 			a := *old
 			a.Drain = &ci.Drain{By: ci.System, Note: h.Reason, Since: e.stamp.Wall}
-			e.wake(&a)
+			e.putDrainChange(&a)
 		}
 	}
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// StartUpgrade begins a roll of a new program through agents; there is one at a time.
+// StartUpgrade starts a rolling upgrade of agents. Only one can run at a time.
 type StartUpgrade struct{ Upgrade ci.Upgrade }
 
-// UpgradeAgent moves one agent of an upgrade on. News of another upgrade, or of an
-// agent that is through, changes nothing.
+// UpgradeAgent advances one agent's upgrade state. It is ignored for another upgrade, and for an agent that has
+// finished.
 type UpgradeAgent struct {
 	Upgrade string
 	Agent   ci.AgentID
@@ -19,7 +19,7 @@ type UpgradeAgent struct {
 	Reason  string
 }
 
-// CancelUpgrade begins with no further agents.
+// CancelUpgrade keeps an upgrade from starting on more agents.
 type CancelUpgrade struct{ Upgrade string }
 
 // Name returns "upgrade.start".
@@ -64,7 +64,7 @@ func (o *UpgradeAgent) apply(x *tx) error {
 		return nil
 	}
 	i := slices.IndexFunc(old.Agents, func(a ci.AgentUpgrade) bool { return a.ID == o.Agent })
-	if i < 0 || !ahead(old.Agents[i].State, o.State) {
+	if i < 0 || !validUpgradeTransition(old.Agents[i].State, o.State) {
 		return nil
 	}
 	u := *old
@@ -79,8 +79,8 @@ func (o *UpgradeAgent) apply(x *tx) error {
 	return nil
 }
 
-// ahead reports whether an agent may go from one state to the other.
-func ahead(from, to ci.AgentUpgradeState) bool {
+// validUpgradeTransition reports whether an agent's upgrade may move between two states.
+func validUpgradeTransition(from, to ci.AgentUpgradeState) bool {
 	switch from {
 	case ci.AgentWaiting:
 		return to == ci.AgentUpgrading || to == ci.AgentAway
@@ -103,7 +103,7 @@ func (o *CancelUpgrade) apply(x *tx) error {
 	return nil
 }
 
-// putUpgrade stores an upgrade and wakes who follows agents.
+// putUpgrade stores an upgrade and wakes the watchers of agents.
 func (x *tx) putUpgrade(u *ci.Upgrade) {
 	x.t.meta.Upgrade = u
 	x.changes.agents[u.Agents[0].ID] = struct{}{}

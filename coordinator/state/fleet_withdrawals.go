@@ -92,7 +92,7 @@ func (o *ReadmitAgent) apply(x *tx) error {
 	}
 	a := *old
 	a.Withdrawal = nil
-	x.wake(&a)
+	x.putDrainChange(&a)
 	x.record(ci.AuditEntry{Tenant: a.Tenant, Reason: o.Why, Before: a.Name + " is withdrawn", After: drainText(&a)}, true)
 	return nil
 }

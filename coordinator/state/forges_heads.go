@@ -29,7 +29,7 @@ var headTable = register(tableSpec[string, *ci.Head]{
 		}
 	}),
 	sweep: func(t *tables, now ci.ClusterTime, limit int) {
-		for _, s := range firstOf(t.heads.indexes[0], now, endedHeadLife, limit) {
+		for _, s := range expiredKeys(t.heads.indexes[0], now, endedHeadLife, limit) {
 			t.heads.delete(afterTime(s))
 		}
 	},

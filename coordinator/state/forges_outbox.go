@@ -53,7 +53,7 @@ var reportTable = register(tableSpec[string, *Report]{
 	less: cmp.Less[string], key: (*Report).Key, watched: true,
 	indexes: indexed(func(r *Report, emit func(string)) { emit(join(sortable(r.Changed), r.Key())) }),
 	sweep: func(t *tables, now ci.ClusterTime, limit int) {
-		for _, s := range firstOf(t.reports.indexes[0], now, reportLife, limit) {
+		for _, s := range expiredKeys(t.reports.indexes[0], now, reportLife, limit) {
 			t.reports.delete(afterTime(s))
 		}
 	},

@@ -162,8 +162,8 @@ func (l *dependents) addData(v *View, tenant ci.TenantID, effect Effect, of func
 	}
 }
 
-// NamedTokens returns the API tokens that somebody else created in a user's name. It leaves out
-// the cluster's initial token, which may be the only access of its administrators.
+// NamedTokens returns the API tokens that another actor created in a user's name. It leaves out the cluster's initial
+// token, which may be the only access of its administrators.
 func NamedTokens(v *View, user string) []*ci.Token {
 	return slices.DeleteFunc(v.Tokens(), func(t *ci.Token) bool { return t.User != user || t.Owner == user || !t.CreatedBy.Person() })
 }

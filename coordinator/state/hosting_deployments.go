@@ -89,13 +89,13 @@ func (o *StartDeployment) apply(x *tx) error {
 
 func (x *tx) deploymentEntry(d *service.Deployment, outcome string) ci.AuditEntry {
 	r, _ := x.t.releases.get(d.Release)
-	place := d.Key.Environment
+	indexOf := d.Key.Environment
 	if d.Key.Sandbox != "" {
-		place += " (" + d.Key.Sandbox + ")"
+		indexOf += " (" + d.Key.Sandbox + ")"
 	}
 	return ci.AuditEntry{
 		Tenant: d.Tenant, SHA: r.Source.SHA,
-		After: fmt.Sprintf("%s %s in %s, deployment %d: %s", d.Key.Service, r.Name(), place, d.Number, outcome),
+		After: fmt.Sprintf("%s %s in %s, deployment %d: %s", d.Key.Service, r.Name(), indexOf, d.Number, outcome),
 	}
 }
 

@@ -109,16 +109,16 @@ func useByService(v *View, s *service.Service, r *service.Release) *ReleaseUse {
 	}
 	hasInstance := slices.ContainsFunc(s.Instances, func(in service.Instance) bool { return deploys(in.Deployment) })
 	hasAdopted := slices.ContainsFunc(s.Newer(), func(in service.NewerInstance) bool { return in.Running.Release == r.Name() })
-	place := strings.TrimSuffix(s.Key.Environment+"/"+s.Key.Sandbox, "/")
+	indexOf := strings.TrimSuffix(s.Key.Environment+"/"+s.Key.Sandbox, "/")
 	switch {
 	case deploys(s.Current):
-		return &ReleaseUse{"runs in " + place, "deploy another release there, or remove the service with `slipway service rm`"}
+		return &ReleaseUse{"runs in " + indexOf, "deploy another release there, or remove the service with `slipway service rm`"}
 	case deploys(s.Target):
-		return &ReleaseUse{"is rolling out in " + place, "stop the rollout with `slipway service cancel`"}
+		return &ReleaseUse{"is rolling out in " + indexOf, "stop the rollout with `slipway service cancel`"}
 	case deploys(s.Verified), deploys(fallbackOf(v, s)):
-		return &ReleaseUse{"is the last verified release in " + place, "try again when a newer one is verified there"}
+		return &ReleaseUse{"is the last verified release in " + indexOf, "try again when a newer one is verified there"}
 	case hasInstance, hasAdopted:
-		return &ReleaseUse{"still has an instance in " + place, "try again when that has stopped"}
+		return &ReleaseUse{"still has an instance in " + indexOf, "try again when that has stopped"}
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ func (x *tx) announce(e serviceEvent) {
 	if r == nil {
 		return
 	}
-	cursor := EventCursor{Index: x.index, N: len(x.rec.got)}
+	cursor := EventCursor{Index: x.index, N: len(x.rec.events)}
 	x.rec.emit(ci.Event{
 		Kind: ci.EventKind(e.kind), Tenant: r.Tenant, Run: e.run, Object: ci.Cut(e.subject, maxName), State: e.state, Message: e.message,
 		Service: &ci.EventService{
@@ -55,7 +55,7 @@ func (x *tx) announce(e serviceEvent) {
 			Release: r.Name(), Commit: r.Source.SHA, Promotion: e.promotion,
 		},
 	})
-	x.queueNotices(cursor, x.rec.got[cursor.N], r)
+	x.queueNotices(cursor, x.rec.events[cursor.N], r)
 }
 
 func (r *recorder) release(old, now *service.Release) {

@@ -2,8 +2,8 @@ package state
 
 import "github.com/slipway-ci/slipway/shared/ci"
 
-// AuditKey is the place of an audit entry: the index of the log entry that made
-// it and a count within that, from 0.
+// AuditKey is the position of an audit entry: the index of the log entry that created it, and a sequence number
+// within that, from 0.
 type AuditKey struct {
 	Index uint64
 	N     int
@@ -20,8 +20,7 @@ func (k AuditKey) Before(o AuditKey) bool {
 // maxAudited bounds each text of an audit entry, in bytes: a retry may name 2,000 steps.
 const maxAudited = 4 << 10
 
-// record adds an audit entry when the command's actor is a person, or always
-// with force: some things are worth a record whoever did them.
+// record adds an audit entry if the command's actor is a user or an API token. With force, it does so for any actor.
 func (x *tx) record(e ci.AuditEntry, force bool) {
 	if !force && !x.actor.Person() {
 		return

@@ -21,7 +21,7 @@ func TestAuditChainStartsOnlyWithItsOp(t *testing.T) {
 	w.fails(&StartAuditChain{Gone: auditPiece}, ci.Conflict)
 	link := ci.AuditLink{Seq: 7, Hash: "archived"}
 	w.must(&StartAuditChain{Archived: link})
-	w.nothing(&StartAuditChain{})
+	w.mustNotChange(&StartAuditChain{})
 	w.must(&RecordRefusal{Action: "after"})
 	for _, e := range before {
 		if e.Seq != 0 || e.Prev != "" || e.Hash != "" {

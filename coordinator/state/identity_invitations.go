@@ -37,7 +37,7 @@ var invitationTable = register(tableSpec[string, *ci.Invitation]{
 		func(i *ci.Invitation, emit func(string)) { emit(join(sortable(sinceEpoch(i.ExpiresAt)), i.Hash)) },
 	),
 	sweep: func(t *tables, _ ci.ClusterTime, limit int) {
-		for _, s := range firstOf(t.invitations.indexes[invitationsByEnd], sinceEpoch(t.meta.Stamp.Wall), 0, limit) {
+		for _, s := range expiredKeys(t.invitations.indexes[invitationsByEnd], sinceEpoch(t.meta.Stamp.Wall), 0, limit) {
 			t.invitations.delete(split(s)[1])
 		}
 	},

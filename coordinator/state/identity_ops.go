@@ -9,14 +9,13 @@ import (
 // SetQuota replaces a tenant's quota.
 type SetQuota struct {
 	Tenant    ci.TenantID
-	MaxQueued int // steps that may wait at once; 0 is the cluster's default
+	MaxQueued int // maximum number of waiting steps; 0 is the cluster's default
 }
 
-// CreatePool adds a pool. Whose it is never changes, so that an agent may keep it
-// on its disk.
+// CreatePool adds a pool. Its tenant never changes, so agents may cache that on disk.
 type CreatePool struct{ Pool ci.Pool }
 
-// RemovePool removes a pool that no agent and no join token is in.
+// RemovePool removes a pool that no agent, join token, environment or scaling group uses.
 type RemovePool struct{ Pool string }
 
 // CreateJoinToken adds a join token that lasts for TTL of cluster time.
@@ -25,32 +24,29 @@ type CreateJoinToken struct {
 	TTL   time.Duration
 }
 
-// RevokeJoinToken removes a join token. Who joined with it stays.
+// RevokeJoinToken removes a join token. Nodes that joined with it keep their access.
 type RevokeJoinToken struct{ ID ci.TokenID }
 
-// AdmitNode lets a node in that showed a join token. The caller fills the node's
-// ID, Role, Name and Key, the token gives the rest. The same key with the same
-// token again changes nothing: the caller finds the node by View.NodeByKey, for
-// its ID may be an earlier one.
+// AdmitNode admits a node that presented a join token. The caller sets the node's ID, Role, Name and Key, and the
+// token supplies the rest. Repeating it with the same key and token changes nothing. The caller must look the node up
+// with View.NodeByKey, because it may have the ID of an earlier try.
 type AdmitNode struct {
 	Node ci.Node
 	Hash string // of the token's secret
 }
 
-// RemoveNode closes the door to a node for ever. An agent gets no steps from then
-// on; those that it has are lost after their lost_after, for nobody can ask the
-// agent whether they have ended.
+// RemoveNode permanently revokes a node's access. A removed agent gets no more steps. Its attempts are lost after
+// their lost_after, because the agent can no longer report whether they have finished.
 type RemoveNode struct {
 	ID   string
 	Role ci.NodeRole
 	Note string
 }
 
-// RecordRefusal audits that somebody was refused. Who proposes it sees to it that
-// there are not many.
+// RecordRefusal audits a refused request. The proposer must rate-limit it.
 type RecordRefusal struct {
 	Action    string // what was tried: node.admit, token.use
-	Principal string // who tried, as far as that is known
+	Principal string // the caller, if known
 	Reason    string
 }
 

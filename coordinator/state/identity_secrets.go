@@ -52,7 +52,7 @@ type SetSecret struct {
 	Protected *bool
 	// IfAbsent leaves a current version in place.
 	IfAbsent bool
-	// Repo names the link of a ci.LinkSecret for people.
+	// Repo names the link of a ci.LinkSecret for display.
 	Repo string `json:",omitempty" level:"5"`
 	// Role is the IAM role of a registry credential.
 	Role string `json:",omitempty" level:"5"`

@@ -33,7 +33,7 @@ var sessionTable = register(tableSpec[string, *ci.Session]{
 		func(s *ci.Session, emit func(string)) { emit(join(sortable(sinceEpoch(s.ExpiresAt)), s.Hash)) },
 	),
 	sweep: func(t *tables, _ ci.ClusterTime, limit int) {
-		for _, s := range firstOf(t.sessions.indexes[sessionsByEnd], sinceEpoch(t.meta.Stamp.Wall), 0, limit) {
+		for _, s := range expiredKeys(t.sessions.indexes[sessionsByEnd], sinceEpoch(t.meta.Stamp.Wall), 0, limit) {
 			t.sessions.delete(split(s)[1])
 		}
 	},

@@ -32,7 +32,7 @@ func (t *tables) keepSignIn(now *tables) {
 	replaceRows(t.templates, now.templates)
 	replaceRows(t.bindings, now.bindings)
 	for _, b := range rowsOf(t.bindings) {
-		// Somebody else may create a tenant with the name of one that the restore drops.
+		// Another user may create a tenant with the name of one that the restore drops.
 		if _, exists := t.tenants.get(b.Tenant); !exists && b.Tenant != "" {
 			t.bindings.delete(keyOfBinding(b))
 		}

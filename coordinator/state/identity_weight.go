@@ -2,22 +2,21 @@ package state
 
 import "github.com/slipway-ci/slipway/shared/ci"
 
-// share is what a tenant has of the state. The state lies in the memory of every
-// coordinator, so nobody may have all of it.
+// share is a tenant's usage. It is tracked because every coordinator holds the state in memory, which no tenant may
+// exhaust.
 type share struct {
 	waiting int      // steps
-	bytes   int      // of its runs, about
+	bytes   int      // estimated memory of its runs
 	held    ci.Quota // by its attempts, from their assignment to their end
 }
 
-// rowBytes is about what a step takes without its texts, and so does an attempt.
+// rowBytes is the estimated size of a step or attempt, excluding its strings.
 const rowBytes = 600
 
 // partBytes is the size of a ci.PreparationPart without its name.
 const partBytes = 80
 
-// weight is about how many bytes a run takes, with its workflow: others may use that, but
-// need not.
+// weight estimates a run's memory in bytes. It includes the workflow, which other runs may or may not share.
 func (t *tables) weight(r *ci.Run) int {
 	n := rowBytes + textBytes(r.Params) + textBytes(r.Vars)
 	if r.Actions != nil {
@@ -60,10 +59,10 @@ func textBytes(m map[string]string) (n int) {
 	return n
 }
 
-// Weight returns about how many bytes of memory a run takes.
+// Weight estimates the memory of a run, in bytes.
 func (v *View) Weight(r *ci.Run) int { return v.t.weight(r) }
 
-// TenantBytes returns about how many bytes of memory the runs of a tenant take.
+// TenantBytes estimates the memory of a tenant's runs, in bytes.
 func (v *View) TenantBytes(id ci.TenantID) int {
 	s, _ := v.t.shares.get(id)
 	return s.bytes

@@ -126,12 +126,12 @@ func (v *View) onlyService(tenant ci.TenantID, t *ci.Target) (string, error) {
 // deployedBefore returns what the last passed deploy step upstream of def has deployed, or nil.
 // If name is given, the deploy steps of that service take precedence.
 func deployedBefore(r *ci.Run, def *ci.Step, name string) (*ci.Target, error) {
-	place := make(map[string]int, len(r.Steps))
+	indexOf := make(map[string]int, len(r.Steps))
 	for i, s := range r.Steps {
-		place[s.ID] = i
+		indexOf[s.ID] = i
 	}
 	var passed []int
-	for i, is := range upstream(r, place, place[def.ID]) {
+	for i, is := range upstream(r, indexOf, indexOf[def.ID]) {
 		if is && r.Workflow.Steps[i].Deploy != nil && r.Steps[i].State == ci.StepPassed {
 			passed = append(passed, i)
 		}
@@ -139,7 +139,7 @@ func deployedBefore(r *ci.Run, def *ci.Step, name string) (*ci.Target, error) {
 	if own := slices.DeleteFunc(slices.Clone(passed), func(i int) bool { return r.Steps[i].Outputs["service"] != name }); len(own) > 0 {
 		passed, name = own, ""
 	}
-	earlier := upstream(r, place, passed...)
+	earlier := upstream(r, indexOf, passed...)
 	var found *ci.Target
 	for _, i := range slices.DeleteFunc(passed, func(i int) bool { return earlier[i] }) {
 		out := r.Steps[i].Outputs
@@ -154,14 +154,14 @@ func deployedBefore(r *ci.Run, def *ci.Step, name string) (*ci.Target, error) {
 }
 
 // upstream marks the steps that any of the given ones waits for, directly or not.
-func upstream(r *ci.Run, place map[string]int, of ...int) []bool {
+func upstream(r *ci.Run, indexOf map[string]int, of ...int) []bool {
 	marked, todo, afterMain := make([]bool, len(r.Steps)), slices.Clone(of), false
 	for len(todo) > 0 {
 		def := &r.Workflow.Steps[todo[0]]
 		todo = todo[1:]
 		afterMain = afterMain || def.Finally
 		for _, id := range def.Needs {
-			if i := place[id]; !marked[i] {
+			if i := indexOf[id]; !marked[i] {
 				marked[i], todo = true, append(todo, i)
 			}
 		}

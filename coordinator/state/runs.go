@@ -39,7 +39,7 @@ func (o *CreateRun) apply(x *tx) error {
 	}
 	r := x.newRun(&o.Run, w.Workflow)
 	r.Tenant, r.WorkflowHash = tenant.ID, w.Hash // equal strings, but shared by all runs
-	if err := x.room(r.Tenant, waitingSteps(r)); err != nil {
+	if err := x.checkQueueCapacity(r.Tenant, waitingSteps(r)); err != nil {
 		return err
 	}
 	if err := x.checkPromotionRun(r); err != nil {
@@ -59,11 +59,14 @@ func (o *CreateRun) apply(x *tx) error {
 	return nil
 }
 
-// Room returns why a tenant's queue has none for a new run; see NewRun.
-func (v *View) Room(r *ci.Run) error { return (&tx{t: &v.t}).room(r.Tenant, waitingSteps(r)) }
+// Room checks queue capacity: it returns an error if the new run r would exceed its tenant's limit of waiting steps.
+// See NewRun.
+func (v *View) Room(r *ci.Run) error {
+	return (&tx{t: &v.t}).checkQueueCapacity(r.Tenant, waitingSteps(r))
+}
 
-// room refuses steps for which a tenant's queue has none.
-func (x *tx) room(id ci.TenantID, more int) error {
+// checkQueueCapacity returns an error if more waiting steps would exceed a tenant's limit.
+func (x *tx) checkQueueCapacity(id ci.TenantID, more int) error {
 	limit := ci.DefaultMaxQueued
 	if t, ok := x.t.tenants.get(id); ok && t.MaxQueued > 0 {
 		limit = t.MaxQueued
@@ -86,8 +89,8 @@ func (x *tx) newRun(in *ci.Run, w *ci.Workflow) *ci.Run {
 	return r
 }
 
-// NewRun is the run that a CreateRun of in makes, but for its Index: for who wants
-// to know what comes next before the log has it.
+// NewRun returns the run that CreateRun would store for in, except for its Index. Callers use it to plan the next ops
+// before the run is committed.
 func NewRun(in *ci.Run, w *ci.Workflow, by ci.Actor, at Stamp) *ci.Run {
 	r := &ci.Run{
 		ID: in.ID, Tenant: in.Tenant, WorkflowHash: in.WorkflowHash, Workflow: w,
@@ -123,22 +126,22 @@ func NewRun(in *ci.Run, w *ci.Workflow, by ci.Actor, at Stamp) *ci.Run {
 	return r
 }
 
-// open begins a new generation of a step. One that the file or the caller left
-// out stands aside at once.
+// open begins a new generation of a step. A step that the workflow file or the caller excluded is skipped
+// immediately.
 func open(r *ci.Run, def *ci.Step, s *ci.StepRun, wall time.Time) {
 	*s = ci.StepRun{
 		ID: s.ID, State: ci.StepPending, Generation: s.Generation + 1,
 		Attempts: s.Attempts, Outputs: s.Outputs, Split: s.Split,
 	}
-	reason, message := leftOut(r, def)
+	reason, message := exclusionReason(r, def)
 	if reason == ci.ReasonNone {
 		return
 	}
 	s.State, s.Reason, s.Message, s.Outputs, s.FinishedAt = ci.StepSkipped, reason, message, nil, wall
 }
 
-// leftOut says why a step does not take part in the run; no reason when it does.
-func leftOut(r *ci.Run, def *ci.Step) (ci.Reason, string) {
+// exclusionReason returns why a step is excluded from the run, or ci.ReasonNone.
+func exclusionReason(r *ci.Run, def *ci.Step) (ci.Reason, string) {
 	switch {
 	case slices.Contains(r.Skip, def.ID):
 		return ci.ReasonSkippedByUser, "left out at submit"
@@ -177,7 +180,7 @@ func (o *CancelRun) apply(x *tx) error {
 	if c.Reason == ci.ReasonNone {
 		c.Reason = ci.ReasonCanceledUser
 	}
-	if r.Cancel != nil { // only harder: who came first says why
+	if r.Cancel != nil { // escalation to a hard cancel keeps the original actor and reason
 		c.By, c.Reason, c.Note = r.Cancel.By, r.Cancel.Reason, r.Cancel.Note
 	}
 	e := x.edit(r)

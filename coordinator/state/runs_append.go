@@ -89,13 +89,13 @@ func (x *tx) grow(r *ci.Run, from, to string) (*ci.Run, []string, error) {
 		grown.Steps = append(grown.Steps, s)
 	}
 	more := share{waiting: waitingSteps(grown) - waitingSteps(r), bytes: x.t.weight(grown) - x.t.weight(r)}
-	if err := x.room(r.Tenant, more.waiting); err != nil {
+	if err := x.checkQueueCapacity(r.Tenant, more.waiting); err != nil {
 		return nil, nil, err
 	}
 	// putRun pairs the steps of two rows by index. No attempt has changed here, so
 	// only the tenant's share needs adjusting.
 	x.t.runs.put(r.ID, grown)
-	x.t.give(r.Tenant, more)
+	x.t.addShare(r.Tenant, more)
 	x.t.useWorkflow(to, 1, x.stamp.Cluster)
 	x.t.useWorkflow(from, -1, x.stamp.Cluster)
 	x.changes.runs[r.ID], x.changes.tenants[r.Tenant] = struct{}{}, struct{}{}

@@ -12,23 +12,24 @@ import (
 )
 
 const (
-	// awayLife is how long it is known by which record a run has left, in cluster
-	// time: longer than any call holds a record that it has read.
+	// awayLife is how long an awayRow is kept, in cluster time. It exceeds the time for which any call holds an
+	// archive record.
 	awayLife = 10 * time.Minute
-	// maxRunParts and maxRun bound what can come back: parts, and bytes unpacked.
+	// maxRunParts and maxRun limit a run that is unarchived: its parts, and its unpacked bytes.
 	maxRunParts = 128
 	maxRun      = 128 << 20
-	// auditPiece is how many audit entries leave together.
+	// auditPiece is the number of audit entries that are archived as one segment.
 	auditPiece = 1000
 )
 
-// Span is from the oldest to the newest of a tenant's archived runs.
+// Span is the ID range of a tenant's archived runs.
 type Span struct{ Oldest, Newest ci.RunID }
 
-// awayRow is a run that has left a short time ago, and what has come back of it.
+// awayRow is a row of the "away" table of recently archived runs. It identifies a run's latest archive record, and
+// collects the parts of RestoreRun.
 type awayRow struct {
 	Run   ci.RunID
-	Index uint64 // of its record
+	Index uint64 // ci.Run.Index of the archive record
 	Parts [][]byte
 	At    ci.ClusterTime
 }
@@ -40,12 +41,12 @@ func (o *ArchiveRuns) apply(x *tx) error {
 	}
 	for _, a := range o.Runs {
 		r, ok := x.t.runs.get(a.ID)
-		if !ok || r.Index != a.Index || !quiet(r) {
+		if !ok || r.Index != a.Index || !settled(r) {
 			continue
 		}
 		x.t.runs.delete(r.ID)
 		x.t.keepSummary(r, historylimit.Rows(MaxSummaries))
-		x.t.give(r.Tenant, share{bytes: -x.t.weight(r)})
+		x.t.addShare(r.Tenant, share{bytes: -x.t.weight(r)})
 		x.t.useWorkflow(r.WorkflowHash, -1, x.stamp.Cluster)
 		x.t.away.put(r.ID, &awayRow{Run: r.ID, Index: r.Index, At: x.stamp.Cluster})
 		x.changes.runs[r.ID] = struct{}{}
@@ -61,17 +62,16 @@ func (o *ArchiveRuns) apply(x *tx) error {
 	return nil
 }
 
-// ReturnRun makes the ops that bring back a run as its record has it, with its
-// workflow, to be proposed in this order.
+// ReturnRun returns the ops that unarchive a run and its workflow. They must be proposed in order.
 func ReturnRun(r *ci.Run) ([]Op, error) {
 	// A later version may write the same workflow differently.
 	hash, workflow, err := PackWorkflow(r.Workflow)
 	if err != nil {
 		return nil, err
 	}
-	back := *r
-	back.WorkflowHash = hash
-	plain, err := encMode.Marshal(&back)
+	restored := *r
+	restored.WorkflowHash = hash
+	plain, err := encMode.Marshal(&restored)
 	if err != nil {
 		return nil, fmt.Errorf("cannot encode run %s: %w", r.ID, err)
 	}
@@ -113,11 +113,11 @@ func (o *RestoreRun) apply(x *tx) error {
 		}
 	}
 	row.Parts[o.Part] = o.Data
-	if !whole(row.Parts) {
+	if !hasAllParts(row.Parts) {
 		x.t.away.put(o.Run, &row)
 		return nil
 	}
-	r, err := x.returned(&row)
+	r, err := x.unpackRun(&row)
 	if err != nil {
 		return err
 	}
@@ -129,15 +129,15 @@ func (o *RestoreRun) apply(x *tx) error {
 	return nil
 }
 
-// returned reads a run out of its parts, and refuses one that could not have left.
-func (x *tx) returned(row *awayRow) (*ci.Run, error) {
+// unpackRun decodes a run from its parts, and refuses one that could not have been archived.
+func (x *tx) unpackRun(row *awayRow) (*ci.Run, error) {
 	plain, err := unpack(row.Parts, maxRun)
 	if err != nil {
 		return nil, ci.Errorf(ci.Invalid, "cannot unpack run %s: %w", row.Run, err)
 	}
 	r := new(ci.Run)
 	if err := decMode.Unmarshal(plain, r); err != nil {
-		x.decoded(err)
+		x.noteDecodeError(err)
 		return nil, ci.Errorf(ci.Invalid, "cannot decode run %s: %w", row.Run, err)
 	}
 	if _, ok := x.t.tenants.get(r.Tenant); !ok || r.ID != row.Run || r.Index != row.Index {
@@ -148,14 +148,14 @@ func (x *tx) returned(row *awayRow) (*ci.Run, error) {
 		return nil, ci.Errorf(ci.NotFound, "cannot restore archived run %s: its workflow %s is not stored; send the workflow again", r.ID, r.WorkflowHash)
 	}
 	r.Workflow = w.Workflow
-	if !finished(r) {
+	if !validArchivedRun(r) {
 		return nil, ci.Errorf(ci.Invalid, "cannot restore archived run %s: its record is not that of a finished run of its workflow", r.ID)
 	}
 	return r, nil
 }
 
-// finished reports whether a run that comes from outside is one that is over.
-func finished(r *ci.Run) bool {
+// validArchivedRun reports whether a decoded run matches its workflow and has finished.
+func validArchivedRun(r *ci.Run) bool {
 	if len(r.Steps) != len(r.Workflow.Steps) {
 		return false
 	}
@@ -164,15 +164,14 @@ func finished(r *ci.Run) bool {
 			return false
 		}
 	}
-	return quiet(r)
+	return settled(r)
 }
 
-// FinishedRuns calls fn for each run of which nothing is left to do, from the
-// oldest, until it returns false.
+// FinishedRuns calls fn for each finished run without live attempts, oldest first, until fn returns false.
 func (v *View) FinishedRuns(fn func(*ci.Run) bool) {
 	left := v.Finished() // a long queue usually follows the last one
 	v.t.runs.scan(func(_ ci.RunID, r *ci.Run) bool {
-		if !quiet(r) {
+		if !settled(r) {
 			return left > 0
 		}
 		left--
@@ -180,11 +179,10 @@ func (v *View) FinishedRuns(fn func(*ci.Run) bool) {
 	})
 }
 
-// Finished returns how many runs FinishedRuns has.
+// Finished returns how many runs FinishedRuns visits.
 func (v *View) Finished() int { return v.t.runs.len() - v.t.runs.indexes[runsActive].set.Len() }
 
-// Archived returns between which ids the archived runs of a tenant are; false when
-// it has none.
+// Archived returns the ID range of a tenant's archived runs, or false if it has none.
 func (v *View) Archived(t ci.TenantID) (Span, bool) {
 	s, ok := v.t.meta.Archived[t]
 	return s, ok
@@ -205,18 +203,17 @@ func (o *ArchiveAudit) apply(x *tx) error {
 	case len(piece) > 0 && !o.To.Before(piece[0].Key):
 		return ci.Errorf(ci.Conflict, "cannot prune the audit log up to %d.%d: its oldest segment ends with another entry", o.To.Index, o.To.N)
 	}
-	return nil // it has left already
+	return nil // already archived
 }
 
-// AuditRow is an audit entry with its place.
+// AuditRow is an audit entry with its key.
 type AuditRow struct {
 	Key   AuditKey
 	Entry *ci.AuditEntry
 }
 
-// AuditPiece returns the oldest entries that would leave together, or none while
-// they are too few. Entries are only ever added behind the others, so every member
-// has the same piece for as long as it is there.
+// AuditPiece returns the oldest segment of the audit log, which is archived as a unit, or nil if it is not full yet.
+// The log is append-only, so every member returns the same segment until it is archived.
 func (v *View) AuditPiece() []AuditRow {
 	size := historylimit.Rows(auditPiece)
 	if v.t.audit.len() < size {
@@ -230,6 +227,5 @@ func (v *View) AuditPiece() []AuditRow {
 	return piece
 }
 
-// AuditEntries returns how many audit entries there are here, and how many have
-// left.
+// AuditEntries returns the number of audit entries in the state and in the archive.
 func (v *View) AuditEntries() (here int, gone uint64) { return v.t.audit.len(), v.t.meta.AuditGone }

@@ -10,7 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// archive lets a run go as the leader does, and returns its record.
+// archive archives a run as the leader does, and returns its record.
 func (w *world) archive(id ci.RunID) *ci.Run {
 	w.t.Helper()
 	r := w.s.View().Run(id)
@@ -21,8 +21,8 @@ func (w *world) archive(id ci.RunID) *ci.Run {
 	return r
 }
 
-// back returns the ops that bring a record back.
-func (w *world) back(r *ci.Run) []Op {
+// unarchiveOps returns the ops that restore a record.
+func (w *world) unarchiveOps(r *ci.Run) []Op {
 	w.t.Helper()
 	ops, err := ReturnRun(r)
 	if err != nil {
@@ -31,7 +31,7 @@ func (w *world) back(r *ci.Run) []Op {
 	return ops
 }
 
-// An archived run is retried as if it had never left.
+// An archived run is retried as if it had never been archived.
 func TestArchivedRunComesBack(t *testing.T) {
 	t.Parallel()
 	w, stayed := finishedDiamond(t), finishedDiamond(t)
@@ -47,7 +47,7 @@ func TestArchivedRunComesBack(t *testing.T) {
 		t.Fatal("nobody uses the workflow, and it is still here")
 	}
 	events := w.s.View().EventCount()
-	for _, op := range w.back(record) {
+	for _, op := range w.unarchiveOps(record) {
 		w.must(op)
 	}
 	if n := w.s.View().EventCount() - events; n != 0 {
@@ -61,7 +61,7 @@ func TestArchivedRunComesBack(t *testing.T) {
 	if a, b := encoded(&got), encoded(record); !bytes.Equal(a, b) {
 		t.Errorf("it came back as\n%x, and left as\n%x", a, b)
 	}
-	w.nothing(w.back(record)[1]) // somebody else wanted it, too
+	w.mustNotChange(w.unarchiveOps(record)[1]) // a concurrent request unarchives it too
 	for _, each := range []*world{w, stayed} {
 		each.must(&RetryRun{Run: "r1", Mode: RetryFailed})
 		each.pass("r1", "unit")
@@ -77,23 +77,22 @@ func TestArchiveLeavesWhatHasChanged(t *testing.T) {
 	w := finishedDiamond(t)
 	old := w.s.View().Run("r1")
 	w.create("r2", def("a"))
-	w.nothing(&ArchiveRuns{Runs: []ArchivedRun{
+	w.mustNotChange(&ArchiveRuns{Runs: []ArchivedRun{
 		{ID: "r1", Index: old.Index - 1}, {ID: "r2", Index: w.s.View().Run("r2").Index}, {ID: "nobody"},
 	}})
 	w.must(&RetryRun{Run: "r1", Mode: RetryFailed})
-	w.nothing(&ArchiveRuns{Runs: []ArchivedRun{{ID: "r1", Index: old.Index}}})
+	w.mustNotChange(&ArchiveRuns{Runs: []ArchivedRun{{ID: "r1", Index: old.Index}}})
 	if _, any := w.s.View().Archived("default"); any {
 		t.Error("nothing has left, and there is something archived")
 	}
 }
 
-// Who has read a record just before the run came back, went on and left again must
-// not bring back what it was before.
+// A record is stale, and refused, once its run has been unarchived, changed and archived again.
 func TestOldRecordIsRefused(t *testing.T) {
 	t.Parallel()
 	w := finishedDiamond(t)
 	old := w.archive("r1")
-	for _, op := range w.back(old) {
+	for _, op := range w.unarchiveOps(old) {
 		w.must(op)
 	}
 	w.must(&SkipStep{Run: "r1", Step: "unit", Note: "why"})
@@ -101,15 +100,15 @@ func TestOldRecordIsRefused(t *testing.T) {
 	w.pass("r1", "report")
 	w.must(&SetRun{Run: "r1", State: ci.RunPassed})
 	now := w.archive("r1")
-	w.fails(w.back(old)[1], ci.Conflict)
-	for _, op := range w.back(now) {
+	w.fails(w.unarchiveOps(old)[1], ci.Conflict)
+	for _, op := range w.unarchiveOps(now) {
 		w.must(op)
 	}
 	w.want("r1", "passed build:passed@1 unit:skipped@1 lint:passed@1 ship:passed@2 report:passed@2")
 }
 
-// A run that is too large for one command comes back in parts, in any order and
-// also when some come twice; a snapshot in between has them, too.
+// A large run is unarchived in parts, which may arrive in any order or twice. A snapshot taken in between includes
+// them.
 func TestRestoreInParts(t *testing.T) {
 	t.Parallel()
 	w := finishedDiamond(t)
@@ -118,7 +117,7 @@ func TestRestoreInParts(t *testing.T) {
 	for i := range 20_000 { // does not pack well
 		big.Params[fmt.Sprint(i)] = fmt.Sprintf("%x", sha256.Sum256([]byte{byte(i), byte(i >> 8)}))
 	}
-	ops := w.back(&big)
+	ops := w.unarchiveOps(&big)
 	if len(ops) < 4 {
 		t.Fatalf("only %d ops", len(ops))
 	}
@@ -159,7 +158,7 @@ func TestRestoreRefusesWhatNeverWasARun(t *testing.T) {
 	} {
 		bad := *good
 		edit(&bad)
-		ops := w.back(&bad)
+		ops := w.unarchiveOps(&bad)
 		w.must(ops[0])
 		if err := w.try(ops[1]); ci.KindOf(err) != ci.Invalid {
 			t.Errorf("%s: %v", name, err)

@@ -51,7 +51,7 @@ func (o *QueueAttempt) apply(x *tx) error {
 		State: ci.AttemptQueued, Resources: o.Resources, PreferOther: o.PreferOther, Target: target, Placement: o.Placement,
 		NotBefore: o.NotBefore, QueuedSince: x.stamp.Cluster, QueuedAt: x.stamp.Wall,
 	})
-	show(t)
+	syncStepState(t)
 	e.save()
 	return nil
 }
@@ -72,7 +72,7 @@ func (o *AssignAttempt) apply(x *tx) error {
 	if res == (ci.Resources{}) {
 		res = a.Resources
 	}
-	if err := x.fits(o.Agent, r.Tenant, res); err != nil {
+	if err := x.checkAssignable(o.Agent, r.Tenant, res); err != nil {
 		return err
 	}
 	missing := MissingSecrets(x.view(), r, &r.Workflow.Steps[i], x.stamp.Cluster)
@@ -89,14 +89,14 @@ func (o *AssignAttempt) apply(x *tx) error {
 	if len(r.Workflow.Steps[i].IDTokens) > 0 {
 		b.IssuedAt = x.stamp.Wall.Unix()
 	}
-	show(e.step(i))
+	syncStepState(e.step(i))
 	e.begin()
 	e.save()
 	return nil
 }
 
-// fits refuses an assignment that an agent cannot carry.
-func (x *tx) fits(id ci.AgentID, tenant ci.TenantID, res ci.Resources) error {
+// checkAssignable returns an error if an agent may not take an attempt or lacks the capacity.
+func (x *tx) checkAssignable(id ci.AgentID, tenant ci.TenantID, res ci.Resources) error {
 	ag, ok := x.t.agents.get(id)
 	if !ok {
 		return ci.Errorf(ci.NotFound, "there is no agent %s", id)
@@ -115,7 +115,7 @@ func (x *tx) fits(id ci.AgentID, tenant ci.TenantID, res ci.Resources) error {
 		return ci.Errorf(ci.Invalid, "cannot assign to agent %s: the resources asked for are negative", id)
 	}
 	l, _ := x.t.load.get(id)
-	// What asks for nothing fits an agent, too, that came back smaller than what it holds.
+	// A zero request always fits, even if the agent has reconnected with less capacity than it has reserved.
 	fits := func(ask, held, all int64) bool { return ask == 0 || ask <= all-held }
 	if l.Slots+1 > ag.Slots || !fits(res.MilliCPU, l.Resources.MilliCPU, ag.Capacity.MilliCPU) || !fits(res.Memory, l.Resources.Memory, ag.Capacity.Memory) {
 		return ci.Errorf(ci.Conflict, "cannot assign to agent %s: it is full", id)
@@ -129,7 +129,7 @@ func (o *AcceptAttempt) apply(x *tx) error {
 		return err
 	}
 	a := r.Steps[i].Attempts[j]
-	if err := x.owns(a, o.Fence, o.Agent, o.Incarnation); err != nil {
+	if err := x.checkHolder(a, o.Fence, o.Agent, o.Incarnation); err != nil {
 		return err
 	}
 	switch {
@@ -141,14 +141,14 @@ func (o *AcceptAttempt) apply(x *tx) error {
 	e := x.edit(r)
 	b := e.attempt(i, j)
 	b.State, b.AcceptedTime = ci.AttemptAccepted, x.stamp.Cluster
-	show(e.step(i))
+	syncStepState(e.step(i))
 	e.save()
 	return nil
 }
 
-// owns refuses news from anyone but the session that holds the attempt. An
-// incarnation of 0 is the coordinator's own word.
-func (x *tx) owns(a *ci.Attempt, fence uint64, agent ci.AgentID, incarnation uint64) error {
+// checkHolder refuses a report unless it comes from the agent session that holds the attempt. Incarnation 0 marks the
+// coordinator's own report, and skips the session check.
+func (x *tx) checkHolder(a *ci.Attempt, fence uint64, agent ci.AgentID, incarnation uint64) error {
 	if a.Fence != fence || a.Agent != agent || agent == "" {
 		return ci.Errorf(ci.Conflict, "attempt %s belongs to agent %q with fence %d, not to %q with %d", a.ID, a.Agent, a.Fence, agent, fence)
 	}
@@ -180,7 +180,7 @@ func (o *WantAttempt) apply(x *tx) error {
 		closeAttempt(b, o.Reason, "", x.stamp.Wall)
 	}
 	b.Want, b.WantReason, b.WantTime = o.Want, o.Reason, x.stamp.Cluster
-	show(e.step(i))
+	syncStepState(e.step(i))
 	e.save()
 	return nil
 }
@@ -203,8 +203,8 @@ func (o *LoseAttempt) apply(x *tx) error {
 	return nil
 }
 
-// lose gives up an attempt that its agent holds. What the exit has decided
-// stands, unless the step still waited for files that will not come now.
+// lose marks a held attempt as lost. An outcome committed at the exit is kept instead, unless the step was still
+// waiting for artifacts, which will now never arrive.
 func (e *edit) lose(i, j int, reason ci.Reason, message string) {
 	a := e.attempt(i, j)
 	a.FinishedAt = e.x.stamp.Wall
@@ -214,7 +214,7 @@ func (e *edit) lose(i, j int, reason ci.Reason, message string) {
 	} else {
 		a.State, a.Reason, a.Message = ci.AttemptLost, reason, message
 	}
-	show(e.step(i))
+	syncStepState(e.step(i))
 }
 
 func (o *UnacceptAttempt) apply(x *tx) error {
@@ -233,7 +233,7 @@ func (o *UnacceptAttempt) apply(x *tx) error {
 	b := e.attempt(i, j)
 	b.State, b.FinishedAt = ci.AttemptUnaccepted, x.stamp.Wall
 	b.Message = "the agent did not accept in time"
-	show(e.step(i))
+	syncStepState(e.step(i))
 	e.save()
 	return nil
 }

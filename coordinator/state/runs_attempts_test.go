@@ -7,15 +7,15 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// TestAttemptMachine puts an attempt into every state and every op to it. The
-// outcome has to be the state that ci's own rule allows, or a refusal.
+// TestAttemptMachine applies every op to an attempt in every state. The result must be a state that package ci
+// allows, or a refusal.
 func TestAttemptMachine(t *testing.T) {
 	t.Parallel()
 	const keep = ci.AttemptState(0)
 	refuse := ci.AttemptState(-1)
 	type row map[ci.AttemptState]ci.AttemptState
-	// For each op: the state after it, by the state before it; keep is a
-	// replay or late news. What is not there is refused.
+	// For each op, the resulting state by initial state. keep marks a replay or a stale report. Unlisted states are
+	// refused.
 	live := func(to ci.AttemptState, from ...ci.AttemptState) row {
 		r := row{}
 		for _, f := range from {
@@ -60,7 +60,7 @@ func TestAttemptMachine(t *testing.T) {
 		},
 		"failed": {
 			func(w *world) Op { return w.report("r1", "s", PhaseFinal, ci.AttemptFailed) },
-			// The exit committed success: that stands.
+			// The success committed at the exit is final.
 			with(with(live(ci.AttemptFailed, started...), ci.AttemptSucceeded, ci.AttemptReporting), keep, ci.AttemptFailed),
 		},
 		"canceled": {
@@ -93,7 +93,7 @@ func TestAttemptMachine(t *testing.T) {
 				t.Parallel()
 				w := newWorld(t)
 				w.create("r1", def("s"))
-				w.bring("r1", "s", from)
+				w.drive("r1", "s", from)
 				checkMove(t, w, c.op(w), from, to)
 			})
 		}
@@ -117,16 +117,16 @@ func checkMove(t *testing.T, w *world, op Op, from, to ci.AttemptState) {
 		t.Fatalf("attempt went from %s to %s, want %s", from, got, to)
 	}
 	if from == ci.AttemptReporting && to == ci.AttemptSucceeded {
-		return // some of these ops asked for another end, and are late from now on
+		return // some of these ops requested another outcome, so a replay would be a late result
 	}
-	w.nothing(op) // a replay
+	w.mustNotChange(op) // a replay
 }
 
 func TestFences(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.create("r1", def("s"))
-	a := w.bring("r1", "s", ci.AttemptRunning)
+	a := w.drive("r1", "s", ci.AttemptRunning)
 	for name, op := range map[string]Op{
 		"another fence":       &ReportAttempt{Fence: a.Fence + 1, Agent: "a1", Incarnation: 1},
 		"another agent":       &ReportAttempt{Fence: a.Fence, Agent: "a2", Incarnation: 1},
@@ -146,8 +146,8 @@ func TestFenceRises(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.create("r1", def("s"))
-	first := w.bring("r1", "s", ci.AttemptUnaccepted)
-	second := w.bring("r1", "s", ci.AttemptRunning)
+	first := w.drive("r1", "s", ci.AttemptUnaccepted)
+	second := w.drive("r1", "s", ci.AttemptRunning)
 	if second.Fence <= first.Fence || second.Number != 2 {
 		t.Fatalf("attempt %d has fence %d after %d", second.Number, second.Fence, first.Fence)
 	}
@@ -157,9 +157,9 @@ func TestReboot(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.create("r1", def("s"), def("u"), def("v"))
-	w.bring("r1", "s", ci.AttemptRunning)
-	w.bring("r1", "u", ci.AttemptReporting)
-	w.bring("r1", "v", ci.AttemptQueued)
+	w.drive("r1", "s", ci.AttemptRunning)
+	w.drive("r1", "u", ci.AttemptReporting)
+	w.drive("r1", "v", ci.AttemptQueued)
 	again := agentOf("a1", 4)
 	w.must(&RegisterAgent{Agent: again})
 	if got := w.last("r1", "s").State; got != ci.AttemptRunning {
@@ -193,7 +193,7 @@ func TestCapacity(t *testing.T) {
 	assignB := &AssignAttempt{Run: "r1", Step: "u", Attempt: b, Agent: "a1", Resources: ci.Resources{MilliCPU: 1000}}
 	w.fails(assignB, ci.Conflict)
 	w.must(&AcceptAttempt{Run: "r1", Step: "s", Attempt: a, Fence: 1, Agent: "a1", Incarnation: 1})
-	// The exit gives cpu, memory and slot back, before the upload is done.
+	// The exit frees the CPU, memory and slot before the upload finishes.
 	w.must(w.report("r1", "s", PhaseExited, ci.AttemptSucceeded))
 	w.must(assignB)
 	w.must(&AgentSilent{ID: "a1"})
@@ -208,7 +208,7 @@ func TestLateResult(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.create("r1", def("s"))
-	w.bring("r1", "s", ci.AttemptLost)
+	w.drive("r1", "s", ci.AttemptLost)
 	w.actor = ci.Actor{Kind: ci.ActorAgent, Name: "a1"}
 	w.fails(w.report("r1", "s", PhaseFinal, ci.AttemptSucceeded), ci.Conflict)
 	found := false
@@ -230,7 +230,7 @@ func TestDecidedAtFinal(t *testing.T) {
 	kept.Artifacts = []ci.ArtifactSpec{{Paths: []string{"x"}}}
 	w.create("r1", kept, def("plain"))
 	for step, want := range map[string]ci.AttemptState{"kept": ci.AttemptFailed, "plain": ci.AttemptSucceeded} {
-		w.bring("r1", step, ci.AttemptReporting)
+		w.drive("r1", step, ci.AttemptReporting)
 		o := w.report("r1", step, PhaseFinal, ci.AttemptFailed)
 		o.Reason = ci.ReasonArtifactUpload
 		w.must(o)

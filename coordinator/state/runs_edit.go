@@ -6,8 +6,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// edit is a run under change. Rows are shared with every view there is, so it
-// copies the run at once and a step or attempt when it is first touched.
+// edit is a copy-on-write change to a run. Published views share the stored row, so it copies the run immediately,
+// and each step or attempt on first access. Nothing is stored until save.
 type edit struct {
 	x   *tx
 	old *ci.Run // as stored; nil for a new run
@@ -21,7 +21,7 @@ func (x *tx) edit(r *ci.Run) *edit {
 	return &edit{x: x, old: r, run: &c}
 }
 
-// step returns the i-th step, ready to be changed.
+// step returns a writable copy of step i.
 func (e *edit) step(i int) *ci.StepRun {
 	if e.old == nil || e.run.Steps[i] != e.old.Steps[i] {
 		return e.run.Steps[i]
@@ -32,7 +32,7 @@ func (e *edit) step(i int) *ci.StepRun {
 	return &c
 }
 
-// attempt returns the j-th attempt of the i-th step, ready to be changed.
+// attempt returns a writable copy of attempt j of step i.
 func (e *edit) attempt(i, j int) *ci.Attempt {
 	s := e.step(i)
 	if e.old == nil || j >= len(e.old.Steps[i].Attempts) || s.Attempts[j] != e.old.Steps[i].Attempts[j] {
@@ -43,14 +43,15 @@ func (e *edit) attempt(i, j int) *ci.Attempt {
 	return &c
 }
 
-// save stores the run and what follows from it.
+// save stores the edited run; see putRun.
 func (e *edit) save() {
 	e.run.Index = e.x.index
 	e.x.putRun(e.old, e.run)
 }
 
-// putRun stores a run in the place of old, which is nil for a new one, and
-// keeps the sums in step.
+// putRun stores r in place of old, which is nil for a new or unarchived run. It updates agent load and tenant usage,
+// and marks the changes for watchers. It also applies the side effects in the same entry: concurrency groups, commit
+// statuses, promotions, notifications and badges.
 func (x *tx) putRun(old, r *ci.Run) {
 	x.enterGroup(old, r)
 	if r.State.Terminal() {
@@ -58,7 +59,7 @@ func (x *tx) putRun(old, r *ci.Run) {
 	}
 	x.t.runs.put(r.ID, r)
 	x.changes.runs[r.ID] = struct{}{}
-	if d := x.t.sum(old, r); d.waiting != 0 {
+	if d := x.t.accountRun(old, r); d.waiting != 0 {
 		x.changes.tenants[r.Tenant] = struct{}{}
 	}
 	for i, s := range r.Steps {
@@ -75,7 +76,7 @@ func (x *tx) putRun(old, r *ci.Run) {
 		}
 	}
 	if r.Debug != nil {
-		return // nothing follows from a debug run
+		return // a debug run has no side effects
 	}
 	x.triggeredRunChanged(old, r)
 	x.deliveryRunChanged(old, r)
@@ -85,10 +86,9 @@ func (x *tx) putRun(old, r *ci.Run) {
 	x.releaseLocks(old, r)
 }
 
-// sum adjusts the derived sums for a run that takes the place of old, and returns what
-// its tenant has more by that.
-func (t *tables) sum(old, r *ci.Run) share {
-	d := share{waiting: moreWaiting(old, r)}
+// accountRun updates agent load and tenant usage when r replaces old, and returns the change in the tenant's usage.
+func (t *tables) accountRun(old, r *ci.Run) share {
+	d := share{waiting: waitingDelta(old, r)}
 	if old == nil {
 		d.bytes = t.weight(r)
 	}
@@ -104,12 +104,12 @@ func (t *tables) sum(old, r *ci.Run) share {
 		t.reserve(s, 1)
 		d.hold(s, 1)
 	}
-	t.give(r.Tenant, d)
+	t.addShare(r.Tenant, d)
 	return d
 }
 
-// give adds to what a tenant has.
-func (t *tables) give(id ci.TenantID, d share) {
+// addShare adds d to a tenant's usage.
+func (t *tables) addShare(id ci.TenantID, d share) {
 	if d == (share{}) {
 		return
 	}
@@ -130,7 +130,7 @@ func (d *share) hold(s *ci.StepRun, sign int) {
 	}
 }
 
-// reserve adds what a step's attempts hold to their agents, or takes it away.
+// reserve adds the reservations of a step's attempts to their agents' load, or subtracts them if sign is -1.
 func (t *tables) reserve(s *ci.StepRun, sign int) {
 	for _, a := range s.Attempts {
 		if !reserving(a) {
@@ -165,9 +165,9 @@ func waitingSteps(r *ci.Run) int {
 	return n
 }
 
-// moreWaiting is how many more of them a run has than old, whose place it takes. Nearly
-// all of a large run is as it was.
-func moreWaiting(old, r *ci.Run) int {
+// waitingDelta returns the change in waitingSteps from old to r. It skips unchanged steps, which are most of a large
+// run.
+func waitingDelta(old, r *ci.Run) int {
 	if old == nil || old.State.Terminal() || r.State.Terminal() {
 		return waitingSteps(r) - waitingSteps(old)
 	}

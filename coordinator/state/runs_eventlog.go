@@ -11,16 +11,15 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// maxEvents is how many events are kept at most. The oldest go a chunk at a time,
-// so that there may be as many fewer as that had.
+// maxEvents is the number of events to retain. The oldest are dropped a chunk at a time, so the actual count can
+// differ by about one chunk.
 const (
 	maxEvents   = 100_000
-	chunkEvents = 1000 // a chunk is full with so many
+	chunkEvents = 1000 // events in a full chunk
 )
 
-// EventCursor is the place of an event: the index of the log entry that made it
-// and a count within that, from 0. Whoever holds one goes on behind it, on any
-// member. The zero cursor is before the oldest event that is kept.
+// EventCursor is the position of an event: the index of the log entry that created it, and a sequence number within
+// that, from 0. A reader can resume after it on any member. The zero cursor precedes the oldest retained event.
 type EventCursor struct {
 	Index uint64
 	N     int
@@ -53,7 +52,7 @@ func ParseEventCursor(text string) (EventCursor, error) {
 	return EventCursor{Index: i, N: int(count)}, nil
 }
 
-// endOf is behind every event that an entry can have.
+// endOf returns a cursor after every possible event of an entry.
 func endOf(index uint64) EventCursor { return EventCursor{Index: index, N: 1<<31 - 1} }
 
 // eventBatch is the events of one log entry, which share its time.
@@ -63,30 +62,28 @@ type eventBatch struct {
 	Events []ci.Event
 }
 
-// eventChunk is a full piece of the log, which never changes again.
+// eventChunk is a full, immutable segment of the event log.
 type eventChunk struct {
 	batches []*eventBatch
 	count   int // of events
 }
 
-// eventLog is the last events. Unlike a table it only grows at its end, and so
-// needs no tree: a view has the slices as they were, and appending never touches
-// what a view can see.
+// eventLog holds the most recent events. It is append-only, so unlike a table it needs no tree: a view copies the
+// slice headers, and an append never changes the elements that a view can see.
 //
 //	chunks: [oldest 1000] [1000] ... [1000]   tail: batch, batch, ...  <- add
 type eventLog struct {
 	chunks []*eventChunk // replaced, never edited
-	tail   []*eventBatch // appended to; by the one writer alone
+	tail   []*eventBatch // only the applying goroutine appends
 	tailN  int           // events in tail
-	count  int           // of events in all
+	count  int           // total number of events
 	gone   EventCursor   // the last one that was dropped
 }
 
-// eventsRow stands before the batches in a snapshot.
+// eventsRow precedes the batches in a snapshot.
 type eventsRow struct{ Gone EventCursor }
 
-// add appends what an entry brought and reports whether that is anything. The
-// slice is the caller's again afterwards.
+// add appends a copy of an entry's events, and reports whether there were any.
 func (l *eventLog) add(index uint64, at time.Time, events []ci.Event) bool {
 	if len(events) == 0 {
 		return false
@@ -95,8 +92,8 @@ func (l *eventLog) add(index uint64, at time.Time, events []ci.Event) bool {
 	return true
 }
 
-// put appends a batch. Where chunks end follows from the batches alone, so that
-// a log that came out of a snapshot drops its oldest when all others do.
+// put appends a batch. Chunk boundaries depend only on the batches, so a member that started from a snapshot drops
+// the same events as the others.
 func (l *eventLog) put(b *eventBatch) {
 	l.tail = append(l.tail, b)
 	l.tailN += len(b.Events)
@@ -114,7 +111,7 @@ func (l *eventLog) put(b *eventBatch) {
 	}
 }
 
-// from calls fn for each batch from an index on until it returns false.
+// from calls fn for each batch at or after index, until fn returns false.
 func (l *eventLog) from(index uint64, fn func(*eventBatch) bool) {
 	at, _ := slices.BinarySearchFunc(l.chunks, index, func(c *eventChunk, index uint64) int {
 		return cmp.Compare(c.batches[len(c.batches)-1].Index, index)
@@ -137,9 +134,8 @@ func batchesFrom(all []*eventBatch, index uint64, fn func(*eventBatch) bool) boo
 	return true
 }
 
-// Events calls fn for each event behind a cursor, from the oldest, until it
-// returns false. Events before EventsGone are not there any more. fn must not
-// change the event.
+// Events calls fn for each retained event after a cursor, oldest first, until fn returns false; see EventsGone. fn
+// must not modify the event.
 func (v *View) Events(after EventCursor, fn func(c EventCursor, at time.Time, e *ci.Event) bool) {
 	v.t.events.from(after.Index, func(b *eventBatch) bool {
 		n := 0
@@ -158,11 +154,10 @@ func (v *View) Events(after EventCursor, fn func(c EventCursor, at time.Time, e 
 // EventCount returns how many events are kept.
 func (v *View) EventCount() int { return v.t.events.count }
 
-// EventsGone returns the last event that is not kept any more; the zero cursor
-// when all are.
+// EventsGone returns the cursor of the last dropped event, or the zero cursor if none was dropped.
 func (v *View) EventsGone() EventCursor { return v.t.events.gone }
 
-// EventsEnd returns a cursor behind every event up to now.
+// EventsEnd returns the cursor from which only future events follow.
 func (v *View) EventsEnd() EventCursor {
 	end := EventCursor{Index: v.Index()}
 	v.t.events.from(end.Index, func(b *eventBatch) bool {

@@ -6,15 +6,15 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// EventPiece is a full piece of the log of events, which never changes again.
-// Every member has the same ones, so that whoever leads can keep them elsewhere.
+// EventPiece is a full, immutable segment of the event log. All members have the same segments, so any leader can
+// archive them.
 type EventPiece struct {
 	After EventCursor // the event before its first; the zero cursor where there is none
 	Last  EventCursor
 	chunk *eventChunk
 }
 
-// PastEvent is an event as it is kept outside the state.
+// PastEvent is an archived event.
 type PastEvent struct {
 	Cursor EventCursor
 	At     time.Time
@@ -30,7 +30,7 @@ func (p EventPiece) Each(fn func(c EventCursor, at time.Time, e *ci.Event)) {
 	}
 }
 
-// EventPieces returns the full pieces that end behind a cursor, the oldest first.
+// EventPieces returns the full pieces that end after a cursor, oldest first.
 func (v *View) EventPieces(after EventCursor) []EventPiece {
 	var out []EventPiece
 	before := v.t.events.gone

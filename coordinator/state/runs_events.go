@@ -8,20 +8,19 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// recorder makes the events of an entry out of the rows that it replaces. It
-// stands below every op, so that no change is without its event and each member
-// makes the same ones. What is no change to anybody who looks on, like an
-// agent's last heartbeat or a step's own progress, makes none.
+// recorder derives an entry's events from the rows that it changes. The tables call it through onChange, so no op can
+// forget an event, and all members derive the same ones. Changes of no interest to observers, such as heartbeats and
+// a step's progress, produce none.
 type recorder struct {
-	x     *tx
-	got   []ci.Event
-	actor ci.Actor
-	by    string // actor as text; one string serves all its events
+	x      *tx
+	events []ci.Event
+	actor  ci.Actor
+	by     string // actor as text; one string serves all its events
 }
 
-// begin forgets the events of the entry before.
+// begin starts recording for x, and discards the events recorded so far.
 func (r *recorder) begin(x *tx) {
-	r.x, r.got = x, r.got[:0]
+	r.x, r.events = x, r.events[:0]
 	x.rec = r
 }
 
@@ -29,27 +28,26 @@ func (r *recorder) emit(e ci.Event) {
 	if a := r.x.actor; a != r.actor {
 		r.actor, r.by = a, ""
 		if a != ci.System {
-			r.by = brief(a.String())
+			r.by = truncateEventText(a.String())
 		}
 	}
-	e.Actor, e.Name, e.Message = r.by, brief(e.Name), brief(e.Message)
-	r.got = append(r.got, e)
+	e.Actor, e.Name, e.Message = r.by, truncateEventText(e.Name), truncateEventText(e.Message)
+	r.events = append(r.events, e)
 }
 
-// brief cuts a text to what an event holds: there are a hundred thousand of them.
-func brief(s string) string {
+// truncateEventText shortens s to ci.MaxEventMessage, because up to maxEvents events stay in memory.
+func truncateEventText(s string) string {
 	if len(s) <= ci.MaxEventMessage {
 		return s
 	}
-	// Cloned: the rest must not stay in memory with it.
+	// Clone it, so that the original string can be freed.
 	return strings.Clone(ci.Cut(s, ci.MaxEventMessage))
 }
 
-// run tells of a run, its steps and their attempts: a run's beginning before
-// theirs, its end after.
+// run emits the events of a run, its steps and their attempts. The run's start precedes theirs, and its end follows
+// theirs.
 //
-// One that leaves for the archive is no news, nor is one that comes back from there:
-// only such a run is over when it appears.
+// Archiving and unarchiving emit nothing. A new row that has already finished can only be an unarchived run.
 func (r *recorder) run(old, now *ci.Run) {
 	if now == nil || old == nil && now.State.Terminal() {
 		return
@@ -79,7 +77,7 @@ func runEvent(run *ci.Run) ci.Event {
 	}
 }
 
-// step tells of a step; a new run's pending ones go without saying.
+// step emits the events of a step and its attempts. The pending steps of a new run emit none.
 func (r *recorder) step(run *ci.Run, was, s *ci.StepRun) {
 	for j, a := range s.Attempts {
 		if was == nil || j >= len(was.Attempts) {
@@ -148,7 +146,7 @@ func (r *recorder) agent(old, now *ci.Agent) {
 			was.Withdrawal = now.Withdrawal // a failed check is not an event
 		}
 		if reflect.DeepEqual(was, *now) {
-			return // only heard
+			return // only a heartbeat
 		}
 		e.Kind = ci.EventAgentChanged
 	}
@@ -166,7 +164,7 @@ func (r *recorder) tenant(old, now *ci.Tenant) {
 	}
 }
 
-// token never tells the hash: who can see events need not know it.
+// token emits the event of an API token. It omits the hash, which readers of events do not need.
 func (r *recorder) token(old, now *ci.Token) {
 	kind, t := ci.EventTokenChanged, now
 	switch {
@@ -180,7 +178,7 @@ func (r *recorder) token(old, now *ci.Token) {
 	r.emit(ci.Event{Kind: kind, Tenant: t.Tenant, Object: string(t.ID), Name: t.User, State: string(t.Role)})
 }
 
-// member tells of a node, coordinator or agent, that was let in or shut out.
+// member emits the event of a coordinator or agent that joined, changed or was removed.
 func (r *recorder) member(old, now *ci.Node) {
 	kind, n := ci.EventMemberChanged, now
 	switch {
@@ -204,7 +202,7 @@ func (r *recorder) member(old, now *ci.Node) {
 	r.emit(e)
 }
 
-// kinds are the kinds of a noun by state, made once: 100,000 events share them.
+// kinds maps the states of one noun to event kinds. The strings are built once and shared by all events.
 type kinds struct {
 	noun     string
 	finished ci.EventKind
@@ -250,7 +248,7 @@ func attemptNames() []string {
 	return names
 }
 
-// EventKinds returns every kind that the state can tell of, in order.
+// EventKinds returns every kind that the state can emit, in order.
 func EventKinds() []ci.EventKind {
 	out := []ci.EventKind{
 		ci.EventAgentJoined, ci.EventAgentBack, ci.EventAgentChanged, ci.EventAgentRemoved,

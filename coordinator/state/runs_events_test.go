@@ -15,7 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// eventLines renders the events behind a cursor, a line each.
+// eventLines renders the events after a cursor, a line each.
 func eventLines(v *View, after EventCursor) []string {
 	var out []string
 	v.Events(after, func(c EventCursor, _ time.Time, e *ci.Event) bool {
@@ -45,8 +45,8 @@ func applyGolden(t *testing.T, s *Store, i int, line string) {
 
 const goldenEvents = "testdata/events.golden"
 
-// TestGoldenEvents holds the events of the golden log to what they were: kinds
-// and cursors are promises. Like that log the file only grows.
+// TestGoldenEvents pins the events of the golden log, because clients rely on their kinds and cursors. Like that log,
+// the file only grows.
 func TestGoldenEvents(t *testing.T) {
 	t.Parallel()
 	s := New()
@@ -104,7 +104,7 @@ func TestEventsAreTheSameOnEveryMember(t *testing.T) {
 		if diff := cmp.Diff(eventLines(a.View(), EventCursor{}), eventLines(b.View(), EventCursor{})); diff != "" {
 			t.Fatalf("restored at %d: %s", middle, diff)
 		}
-		// Who goes on behind a cursor on the other member misses and repeats nothing.
+		// A reader that resumes on the other member sees no gaps or duplicates.
 		all := eventLines(a.View(), EventCursor{})
 		rest := eventLines(b.View(), cursor)
 		if len(rest) > len(all) || !slices.Equal(all[len(all)-len(rest):], rest) || len(rest) > 0 && strings.HasPrefix(rest[0], cursor.String()+" ") {
@@ -116,7 +116,7 @@ func TestEventsAreTheSameOnEveryMember(t *testing.T) {
 	}
 }
 
-// TestEventsOfOldSnapshots loads one that knows no events: they begin behind it.
+// TestEventsOfOldSnapshots loads a snapshot without events. Events then start after its index.
 func TestEventsOfOldSnapshots(t *testing.T) {
 	t.Parallel()
 	old, err := os.ReadFile("testdata/before-events.snapshot")
@@ -138,7 +138,7 @@ func TestEventsOfOldSnapshots(t *testing.T) {
 	}
 }
 
-// TestEventsOfARun is the life of a small run, with a second round.
+// TestEventsOfARun covers the lifecycle of a small run, with a second round.
 func TestEventsOfARun(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -195,7 +195,7 @@ func TestEventsAreOfWhatChanged(t *testing.T) {
 	}
 }
 
-// An entry that is left out leaves no events, and those of the next are told.
+// A quarantined entry emits no events, and the next entry emits its own.
 func TestEventsOfAQuarantinedEntry(t *testing.T) {
 	t.Parallel()
 	s := New()
@@ -212,7 +212,7 @@ type panics struct{}
 func (panics) Name() string    { return "panics" }
 func (panics) apply(*tx) error { panic("a bug") }
 
-// TestEventsAreBounded fills the log twice over, and tells what one event costs.
+// TestEventsAreBounded fills the log twice over, and reports what one event costs.
 //
 //test:norace // a long simulation without goroutines
 //test:suite integration

@@ -11,7 +11,7 @@ func (x *tx) run(id ci.RunID) (*ci.Run, error) {
 	return r, nil
 }
 
-// step returns the run and the place of the step in it, or ci.NotFound.
+// step returns the run and the index of the step in it, or ci.NotFound.
 func (x *tx) step(id ci.RunID, step string) (*ci.Run, int, error) {
 	r, err := x.run(id)
 	if err != nil {
@@ -24,7 +24,7 @@ func (x *tx) step(id ci.RunID, step string) (*ci.Run, int, error) {
 	return r, i, nil
 }
 
-// attempt returns the run and the places of step and attempt, or ci.NotFound.
+// attempt returns the run and the indexes of step and attempt, or ci.NotFound.
 func (x *tx) attempt(id ci.RunID, step string, attempt ci.AttemptID) (r *ci.Run, i, j int, err error) {
 	r, i, err = x.step(id, step)
 	if err != nil {
@@ -50,7 +50,7 @@ func stepIndex(r *ci.Run, step string) int {
 // maxID bounds identifiers, in bytes.
 const maxID = 128
 
-// checkID refuses ids that could not stand in an index key or a path.
+// checkID refuses ids that are not safe in an index key or a path.
 func checkID(what, id string) error {
 	if id == "" || len(id) > maxID {
 		return ci.FieldErrorf(ci.Invalid, what, "cannot use %q as the id of a %s: it must have 1 to %d characters", id, what, maxID)

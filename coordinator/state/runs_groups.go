@@ -32,7 +32,7 @@ func withGroups(r *ci.Run, ids []string) (steps []string) {
 	return steps
 }
 
-// members returns the places of a group's steps.
+// members returns the indexes of a group's steps.
 func members(r *ci.Run, group string) (places []int) {
 	for i := range r.Workflow.Steps {
 		if group != "" && r.Workflow.Steps[i].Group() == group {

@@ -13,11 +13,11 @@ import (
 // keyLife is how long an idempotency key is kept, in cluster time.
 const keyLife = 24 * time.Hour
 
-// idleLife is how long a workflow is kept that no run uses, in cluster time.
+// idleLife is how long an unused workflow is kept, in cluster time.
 const idleLife = time.Hour
 
-// maxSweep bounds what one entry sweeps away, so that none takes long. To that comes as
-// much as its own commands may have made, or a busy cluster would never be swept.
+// maxSweep limits the expired rows that one entry deletes from a table, which keeps Apply fast. sweep adds an
+// allowance per command, or a busy cluster would create rows faster than it deletes them.
 const maxSweep = 100
 
 type keyID struct {
@@ -32,20 +32,20 @@ func (k keyID) less(o keyID) bool {
 	return k.Key < o.Key
 }
 
-// keyRow remembers what a command with a key did.
+// keyRow records a successful command under its idempotency key.
 type keyRow struct {
 	Tenant ci.TenantID
 	Key    string
 	Op     string
 	Object string
 	At     ci.ClusterTime
-	Said   string `cbor:",omitempty"` // see said
+	Said   string `cbor:",omitempty"` // the request's fingerprint
 }
 
 // maxKey bounds an idempotency key, in bytes.
 const maxKey = 256
 
-// checkKey refuses keys that could not stand in an index.
+// checkKey refuses keys that are not safe in an index.
 func checkKey(key string) error {
 	if len(key) > maxKey || strings.Contains(key, sep) {
 		return ci.FieldErrorf(ci.Invalid, "idempotency_key", "cannot use this idempotency key: it must have at most %d bytes and no zero byte", maxKey)
@@ -53,59 +53,60 @@ func checkKey(key string) error {
 	return nil
 }
 
-// keyed is an op that may come with an idempotency key.
+// keyed is implemented by ops that honor Command.Key.
 type keyed interface {
-	// subject returns the tenant that the key belongs to and the object that
-	// View.Key shall answer; ok is false when there is no such thing.
+	// subject returns the tenant that scopes the key, and the object ID for View.Key. If the object does not exist,
+	// ok is false and the op is applied without the key.
 	subject(*tables) (tenant ci.TenantID, object string, ok bool)
 }
 
-// said tells a repeat from another command under its key, of which nobody would notice
-// that nothing was done. What makes something new has another id in each repeat: there
-// the key alone counts, and who asks gets what was made first.
-func said(op Op) string {
+// fingerprint returns a short hash of op. It distinguishes a retry from a different request with the same key, which
+// would otherwise be dropped silently. It is empty for ops that carry a new ID on every try: there the key alone
+// decides, and the caller gets the object that was created first.
+func fingerprint(op Op) string {
 	switch op.(type) {
 	case *CreateRun, *StartUpgrade:
 		return ""
 	}
 	data, err := encMode.Marshal(op)
 	if err != nil {
-		panic(err) // it has come out of the log
+		panic(err) // an op from the log always encodes
 	}
 	sum := sha256.Sum256(data)
 	return hex.EncodeToString(sum[:8])
 }
 
-// endedLife is how long a token is shown after its end, in cluster time.
-const endedLife = 24 * time.Hour
+// expiredTokenLife is how long an expired token stays listed, in cluster time.
+const expiredTokenLife = 24 * time.Hour
 
-// sweep drops what is too old: keys, what is known of runs that left, workflows that nobody uses, tokens that
-// ended long ago; and agents that were removed once they hold nothing more.
+// sweep runs after every entry and deletes expired rows: idempotency keys, awayRows, unused workflows, long-expired
+// tokens, departed nodes, removed agents without attempts, and those of each tableSpec.sweep. commands is the number
+// of commands in the entry; see maxSweep.
 func (t *tables) sweep(now ci.ClusterTime, commands int) {
-	most := maxSweep + 2*commands
-	old := firstOf(t.keys.indexes[keysByAge], now, historylimit.Age(keyLife), most)
+	maxRows := maxSweep + 2*commands
+	old := expiredKeys(t.keys.indexes[keysByAge], now, historylimit.Age(keyLife), maxRows)
 	for _, s := range old {
 		p := split(s)
 		t.keys.delete(keyID{ci.TenantID(p[1]), p[2]})
 	}
-	for _, s := range firstOf(t.away.indexes[awayByAge], now, historylimit.Age(awayLife), most) {
+	for _, s := range expiredKeys(t.away.indexes[awayByAge], now, historylimit.Age(awayLife), maxRows) {
 		t.away.delete(ci.RunID(split(s)[1]))
 	}
-	for _, s := range firstOf(t.workflows.indexes[idleByAge], now, historylimit.Age(idleLife), most) {
+	for _, s := range expiredKeys(t.workflows.indexes[idleByAge], now, historylimit.Age(idleLife), maxRows) {
 		t.workflows.delete(split(s)[1])
 	}
-	for _, s := range firstOf(t.tokens.indexes[tokensByEnd], now, historylimit.Age(endedLife), most) {
+	for _, s := range expiredKeys(t.tokens.indexes[tokensByEnd], now, historylimit.Age(expiredTokenLife), maxRows) {
 		t.tokens.delete(ci.TokenID(split(s)[1]))
 	}
-	for _, s := range firstOf(t.joins.indexes[joinsByEnd], now, historylimit.Age(endedLife), most) {
+	for _, s := range expiredKeys(t.joins.indexes[joinsByEnd], now, historylimit.Age(expiredTokenLife), maxRows) {
 		t.joins.delete(ci.TokenID(split(s)[1]))
 	}
-	for _, s := range firstOf(t.nodes.indexes[nodesByLeft], now, leftLife, most) {
+	for _, s := range expiredKeys(t.nodes.indexes[nodesByLeft], now, leftLife, maxRows) {
 		t.nodes.delete(split(s)[1])
 	}
 	t.sweepAgents()
 	for _, r := range tableSpecs {
-		r.sweepExpired(t, now, most)
+		r.sweepExpired(t, now, maxRows)
 	}
 }
 
@@ -123,14 +124,15 @@ func (t *tables) sweepAgents() {
 	}
 }
 
-func firstOf(x index, now ci.ClusterTime, life time.Duration, most int) []string {
+// expiredKeys returns up to maxRows keys that are older than life, from an index whose keys begin with a sortable time.
+func expiredKeys(x index, now ci.ClusterTime, life time.Duration, maxRows int) []string {
 	if now < ci.ClusterTime(life) {
 		return nil
 	}
 	limit := sortable(now.Add(-life))
 	var out []string
 	x.ascend("", func(s string) bool {
-		if s[:len(limit)] >= limit || len(out) == most {
+		if s[:len(limit)] >= limit || len(out) == maxRows {
 			return false
 		}
 		out = append(out, s)

@@ -50,7 +50,7 @@ var notificationTable = register(tableSpec[string, *ci.Notification]{
 		if excess := finished.set.Len() - maxFinishedNotifications; excess > 0 {
 			life, limit = 0, min(limit, excess)
 		}
-		for _, s := range firstOf(finished, now, life, limit) {
+		for _, s := range expiredKeys(finished, now, life, limit) {
 			t.notifications.delete(afterTime(s))
 		}
 	},
@@ -72,7 +72,7 @@ var failureTable = register(tableSpec[string, *failureRow]{
 	less: cmp.Less[string], key: func(f *failureRow) string { return f.Key },
 	indexes: indexed(func(f *failureRow, emit func(string)) { emit(join(sortable(f.At), f.Key)) }),
 	sweep: func(t *tables, now ci.ClusterTime, limit int) {
-		for _, s := range firstOf(t.failures.indexes[0], now, failureLife, limit) {
+		for _, s := range expiredKeys(t.failures.indexes[0], now, failureLife, limit) {
 			t.failures.delete(afterTime(s))
 		}
 	},

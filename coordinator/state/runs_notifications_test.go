@@ -45,7 +45,7 @@ func TestNotificationsFollowTheRun(t *testing.T) {
 	w.must(&SetRun{Run: "r", State: ci.RunRunning})
 	w.fail("r", "s1")
 	w.must(&SetRun{Run: "r", State: ci.RunFailed})
-	for _, op := range w.back(w.archive("r")) { // the return from the archive is not an event
+	for _, op := range w.unarchiveOps(w.archive("r")) { // the return from the archive is not an event
 		w.must(op)
 	}
 	w.must(&RetryRun{Run: "r", Mode: RetryFailed})
@@ -63,7 +63,7 @@ func TestNotificationsFollowTheRun(t *testing.T) {
 	id := w.s.View().Notifications("r")[0].ID
 	failure := &RecordNotification{ID: id, State: ci.NotificationPending}
 	w.must(failure)
-	w.nothing(failure)
+	w.mustNotChange(failure)
 	w.must(&RecordNotification{ID: id, Attempts: 1, State: ci.NotificationDelivered})
 	w.fails(&RetryNotification{ID: id}, ci.Conflict)
 }

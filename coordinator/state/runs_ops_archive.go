@@ -2,20 +2,19 @@ package state
 
 import "github.com/slipway-ci/slipway/shared/ci"
 
-// ArchiveRuns drops runs that are over and whose records lie in the bucket. One
-// that has changed since its record was made stays.
+// ArchiveRuns deletes finished runs whose records are in the bucket. It skips a run that has changed since its record
+// was written.
 type ArchiveRuns struct{ Runs []ArchivedRun }
 
-// ArchivedRun is a run as its record has it.
+// ArchivedRun identifies the version of a run that its archive record holds.
 type ArchivedRun struct {
 	ID    ci.RunID
 	Index uint64 // ci.Run.Index
 }
 
-// RestoreRun brings one part of an archived run's record back; with the last one
-// the run is there again. ReturnRun makes the ops. Where the run never left, or is
-// back already, nothing is done. A record that is older than the one by which the
-// run left is refused: what came after it would be forgotten.
+// RestoreRun carries one part of an archived run's record, and unarchives the run once all parts have arrived.
+// ReturnRun creates these ops. It does nothing if the run is in the state. It refuses a record older than the run's
+// latest one, which would lose the later changes.
 type RestoreRun struct {
 	Run         ci.RunID
 	Index       uint64 // of the run in its record
@@ -25,12 +24,11 @@ type RestoreRun struct {
 	Level int `cbor:"-"`
 }
 
-// ArchiveAudit drops the oldest piece of the audit, which ends with To and lies in
-// the bucket. See View.AuditPiece.
+// ArchiveAudit deletes the oldest segment of the audit log, which ends with To and is in the bucket. See
+// View.AuditPiece.
 type ArchiveAudit struct{ To AuditKey }
 
-// DropWorkflows drops workflows that no run uses, before their hour is over. See
-// View.IdleWorkflows.
+// DropWorkflows deletes unused workflows before they expire. See View.IdleWorkflows.
 type DropWorkflows struct{ Hashes []string }
 
 // Name returns "workflow.drop".

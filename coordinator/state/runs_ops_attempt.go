@@ -11,10 +11,10 @@ type QueueAttempt struct {
 	Run         ci.RunID
 	Step        string
 	Attempt     ci.AttemptID
-	Generation  int // refused when the step has moved on; 0 is not checked
+	Generation  int // must match the step's generation, unless it is 0
 	NotBefore   ci.ClusterTime
 	Resources   ci.Resources
-	PreferOther bool // another agent than the earlier attempts', when there is one
+	PreferOther bool // prefer an agent that ran none of the earlier attempts
 
 	// Service and Sandbox are the rendered choices of a step with runs_in.
 	Service string `json:",omitempty" level:"3"`
@@ -37,8 +37,7 @@ type AssignAttempt struct {
 	Zone      string `json:",omitempty" level:"6" optional:"true"`
 }
 
-// AcceptAttempt commits that the agent takes the attempt. Only after it may
-// user code start.
+// AcceptAttempt records that the agent has accepted the attempt. User code may start only after it is committed.
 type AcceptAttempt struct {
 	Run         ci.RunID
 	Step        string
@@ -48,11 +47,11 @@ type AcceptAttempt struct {
 	Incarnation uint64
 }
 
-// Progress is a batch of news that decide nothing. Items that are late or name
-// what is not there are dropped, for newer ones follow.
+// Progress is a batch of status updates that decide no outcome. Items that are stale or name an unknown attempt are
+// ignored, because newer ones follow.
 type Progress struct{ Items []ProgressItem }
 
-// ProgressItem is how one attempt goes.
+// ProgressItem is the status update of one attempt.
 type ProgressItem struct {
 	Run         ci.RunID
 	Step        string
@@ -71,12 +70,12 @@ type ProgressItem struct {
 // The phases of ReportAttempt.
 const (
 	PhaseRejected = "rejected" // infrastructure failed before the user's process
-	PhaseExited   = "exited"   // the outcome is known, logs and artifacts are on their way
+	PhaseExited   = "exited"   // the outcome is known; logs and artifacts are still uploading
 	PhaseFinal    = "final"    // everything is in the bucket
 )
 
-// ReportAttempt is an agent's word on how an attempt ended. An identical
-// replay is no error; any other report of a decided attempt is a ci.Conflict.
+// ReportAttempt is an agent's report of how an attempt ended. An identical replay is no error; any other report of a
+// decided attempt is a ci.Conflict.
 type ReportAttempt struct {
 	Run         ci.RunID
 	Step        string
@@ -103,8 +102,8 @@ type ReportAttempt struct {
 	Preparation    []ci.PreparationPart `json:",omitempty" level:"7" optional:"true"`
 }
 
-// WantAttempt tells an attempt's agent to stop it. One that is not accepted
-// yet ends at once.
+// WantAttempt sets an attempt's desired state, which tells its agent to stop it. An attempt that is not accepted yet
+// ends immediately.
 type WantAttempt struct {
 	Run     ci.RunID
 	Step    string
@@ -113,8 +112,8 @@ type WantAttempt struct {
 	Reason  ci.Reason
 }
 
-// LoseAttempt gives an attempt up whose agent cannot be asked any more. An
-// outcome that is committed already stands.
+// LoseAttempt marks an attempt as lost because its agent is unreachable. A committed outcome is kept, unless the
+// step's artifacts are still missing.
 type LoseAttempt struct {
 	Run     ci.RunID
 	Step    string
@@ -124,7 +123,7 @@ type LoseAttempt struct {
 	Message string
 }
 
-// UnacceptAttempt takes an attempt back that its agent did not accept in time.
+// UnacceptAttempt revokes an assignment that the agent did not accept in time.
 type UnacceptAttempt struct {
 	Run     ci.RunID
 	Step    string

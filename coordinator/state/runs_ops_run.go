@@ -34,18 +34,16 @@ type CancelRun struct {
 
 // The modes of RetryRun.
 const (
-	// RetryFailed opens every step that did not pass: failed, timed out,
-	// expired, lost, canceled, not run.
+	// RetryFailed reopens every step that did not pass: failed, timed out, expired, lost, canceled, not run.
 	RetryFailed = "failed"
-	// RetryFrom opens the step From and all that follows it.
+	// RetryFrom reopens the step From and all its dependents.
 	RetryFrom = "from"
-	// RetrySteps opens Steps, and what did not run because of them.
+	// RetrySteps reopens Steps, and the steps that did not run because of them.
 	RetrySteps = "steps"
 )
 
-// RetryRun opens steps of a run again in a new generation. Params and Env are
-// laid over the run's for the opened steps. The finally steps of a finished
-// run open again with them.
+// RetryRun reopens steps of a run in a new generation. Params and Env override the run's values for those steps. The
+// finally steps of a finished run are reopened too.
 type RetryRun struct {
 	Run      ci.RunID
 	Mode     string
@@ -56,8 +54,8 @@ type RetryRun struct {
 	Supplier *Supplier `json:",omitempty" level:"4" optional:"true"`
 }
 
-// SkipStep lets a waiting or failed step stand as passed without outputs. A
-// running one is canceled first. Note is required.
+// SkipStep treats a waiting or failed step as passed, without outputs. A running one is canceled first. Note is
+// required.
 type SkipStep struct {
 	Run      ci.RunID
 	Step     string

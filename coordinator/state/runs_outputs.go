@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// maxOutputs bounds what the steps of a run hand on in all, in bytes. Each step gets
-	// it as its environment, which Linux bounds, and every coordinator keeps it.
+	// maxOutputs limits the total bytes of a run's outputs. Steps receive them as environment variables, whose size
+	// Linux limits, and every coordinator keeps them in memory.
 	maxOutputs = 1 << 20
 	// maxArtifacts bounds how many artifacts a run lists: coordinators keep the list.
 	maxArtifacts = 10_000
@@ -16,9 +16,9 @@ const (
 	maxOverrides = 4 << 20
 )
 
-// bounded returns the report as it counts. Outputs and artifacts for which the run has no
-// room fail a step that passed: what follows would run without them.
-func (o *ReportAttempt) bounded(r *ci.Run, a *ci.Attempt) *ReportAttempt {
+// withinLimits returns the report without the outputs or artifacts that would exceed the run's limits. Dropping them
+// fails a successful attempt, because its dependents would otherwise run without them.
+func (o *ReportAttempt) withinLimits(r *ci.Run, a *ci.Attempt) *ReportAttempt {
 	if len(o.Outputs) == 0 && len(o.Artifacts) == 0 {
 		return o
 	}
@@ -37,16 +37,16 @@ func (o *ReportAttempt) bounded(r *ci.Run, a *ci.Attempt) *ReportAttempt {
 	c := *o
 	if size > maxOutputs && len(o.Outputs) > 0 {
 		c.Outputs = map[string]string{}
-		c.lacks(ci.ReasonReportedFailure, fmt.Sprintf("cannot store the outputs: this run's steps would have %d KiB, and the limit is %d KiB; pass large values as artifacts", size>>10, maxOutputs>>10))
+		c.failOverLimit(ci.ReasonReportedFailure, fmt.Sprintf("cannot store the outputs: this run's steps would have %d KiB, and the limit is %d KiB; pass large values as artifacts", size>>10, maxOutputs>>10))
 	}
 	if count > maxArtifacts && len(o.Artifacts) > 0 {
 		c.Artifacts = []ci.Artifact{}
-		c.lacks(ci.ReasonArtifactUpload, fmt.Sprintf("cannot list the artifacts: the steps of this run would have %d, and the limit is %d; pack them into archives", count, maxArtifacts))
+		c.failOverLimit(ci.ReasonArtifactUpload, fmt.Sprintf("cannot list the artifacts: the steps of this run would have %d, and the limit is %d; pack them into archives", count, maxArtifacts))
 	}
 	return &c
 }
 
-func (o *ReportAttempt) lacks(reason ci.Reason, what string) {
+func (o *ReportAttempt) failOverLimit(reason ci.Reason, what string) {
 	if o.Outcome == ci.AttemptSucceeded {
 		o.Outcome, o.Reason, o.Message = ci.AttemptFailed, reason, what
 		return

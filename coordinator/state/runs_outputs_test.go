@@ -8,8 +8,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// The outputs of all steps of a run have a bound together; a step beyond it fails and
-// says so, and the others keep theirs.
+// A run's steps share one limit on outputs. The step that exceeds it fails with an explanation, and the others keep
+// theirs.
 func TestOutputsOfARunAreBounded(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -29,7 +29,7 @@ func TestOutputsOfARunAreBounded(t *testing.T) {
 		o := w.report("r1", id, PhaseExited, ci.AttemptSucceeded)
 		o.Incarnation, o.Outputs = 2, map[string]string{"k": strings.Repeat("x", 60<<10)}
 		w.must(o)
-		w.nothing(o) // its answer was lost
+		w.mustNotChange(o) // a retry after a lost response
 		switch got := w.last("r1", id); {
 		case got.Outcome == ci.AttemptSucceeded && len(got.Outputs["k"]) == 60<<10:
 			passed++
@@ -50,7 +50,7 @@ func TestOutputsOfARunAreBounded(t *testing.T) {
 	w.must(&RetryRun{Run: "r1", Mode: RetrySteps, Steps: []string{"s19"}, Env: large})
 }
 
-// So are the lists of its artifacts.
+// A run's steps also share one limit on artifacts.
 func TestArtifactsOfARunAreBounded(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -61,7 +61,7 @@ func TestArtifactsOfARunAreBounded(t *testing.T) {
 	}
 	w.create("r1", kept("a"), kept("b"))
 	keep := func(id string, n int) *ci.Attempt {
-		w.bring("r1", id, ci.AttemptRunning)
+		w.drive("r1", id, ci.AttemptRunning)
 		o := w.report("r1", id, PhaseFinal, ci.AttemptSucceeded)
 		o.Artifacts = make([]ci.Artifact, n)
 		w.must(o)

@@ -10,7 +10,7 @@ import (
 func (o *Progress) apply(x *tx) error {
 	for _, it := range o.Items {
 		r, i, j, err := x.attempt(it.Run, it.Step, it.Attempt)
-		if err != nil || x.owns(r.Steps[i].Attempts[j], it.Fence, it.Agent, it.Incarnation) != nil {
+		if err != nil || x.checkHolder(r.Steps[i].Attempts[j], it.Fence, it.Agent, it.Incarnation) != nil {
 			continue
 		}
 		e := x.edit(r)
@@ -21,7 +21,7 @@ func (o *Progress) apply(x *tx) error {
 	return nil
 }
 
-// write reports whether the item told anything new.
+// write applies the item to attempt j of step i, and reports whether that changed anything.
 func (it *ProgressItem) write(e *edit, i, j int) bool {
 	a := e.run.Steps[i].Attempts[j]
 	if !held(a) || a.State < ci.AttemptAccepted {
@@ -51,7 +51,7 @@ func (it *ProgressItem) write(e *edit, i, j int) bool {
 		return false
 	}
 	*e.attempt(i, j) = b
-	show(e.step(i))
+	syncStepState(e.step(i))
 	return true
 }
 
@@ -61,19 +61,19 @@ func (o *ReportAttempt) apply(x *tx) error {
 		return err
 	}
 	a := r.Steps[i].Attempts[j]
-	if err := x.owns(a, o.Fence, o.Agent, o.Incarnation); err != nil {
+	if err := x.checkHolder(a, o.Fence, o.Agent, o.Incarnation); err != nil {
 		return err
 	}
 	if err := o.check(); err != nil {
 		return err
 	}
-	o = o.bounded(r, a)
+	o = o.withinLimits(r, a)
 	if a.State.Terminal() {
 		if a.State == o.Outcome && a.Exited == o.Exited && a.ExitCode == o.ExitCode {
 			return nil
 		}
-		// Never a change of the run, but worth knowing: the work was done twice,
-		// or after it was given up.
+		// A late result never changes the run. It is audited because the work ran twice, or after it was declared
+		// lost.
 		x.record(ci.AuditEntry{
 			Action: "late_result", Tenant: r.Tenant, Run: r.ID, Step: o.Step, SHA: r.Source.SHA,
 			Reason: string(o.Reason), Before: a.State.String(), After: o.Outcome.String(),
@@ -89,22 +89,22 @@ func (o *ReportAttempt) apply(x *tx) error {
 	final := r.Workflow.Steps[i].DecidesAtFinal()
 	to := o.target(a, final)
 	_, ok := a.State.Next(to)
-	// Nothing can exit before its accept is committed; and one that is known to
-	// be reporting may well say so again.
+	// An attempt cannot exit before its acceptance is committed. One that is already reporting may report that state
+	// again.
 	ok = ok && (o.Phase != PhaseExited || a.State >= ci.AttemptAccepted) || a.State == to
 	if !ok {
 		return ci.Errorf(ci.Conflict, "cannot set attempt %s to %s: it is %s", a.ID, to, a.State)
 	}
 	e := x.edit(r)
 	o.write(x, e.attempt(i, j), to, final)
-	show(e.step(i))
+	syncStepState(e.step(i))
 	e.save()
 	x.proveScaled(o)
 	return nil
 }
 
-// Foresee returns the run r as a report will leave it by which an attempt succeeds: for who
-// wants to know what comes next before the log has it. It is nil for any other report.
+// Foresee predicts the run after this report of a successful attempt, so that callers can plan the next ops before
+// the report is committed. It returns nil for any other report, and does not change r.
 func (o *ReportAttempt) Foresee(r *ci.Run, at Stamp) *ci.Run {
 	i := slices.IndexFunc(r.Steps, func(s *ci.StepRun) bool { return s.ID == o.Step })
 	if i < 0 {
@@ -115,14 +115,14 @@ func (o *ReportAttempt) Foresee(r *ci.Run, at Stamp) *ci.Run {
 		return nil
 	}
 	a, final := r.Steps[i].Attempts[last], r.Workflow.Steps[i].DecidesAtFinal()
-	o = o.bounded(r, a)
+	o = o.withinLimits(r, a)
 	to := o.target(a, final)
 	if _, ok := a.State.Next(to); !ok || o.Outcome != ci.AttemptSucceeded {
 		return nil
 	}
 	e := (&tx{stamp: at}).edit(r)
 	o.write(e.x, e.attempt(i, last), to, final)
-	show(e.step(i))
+	syncStepState(e.step(i))
 	return e.run
 }
 
@@ -135,7 +135,7 @@ func (o *ReportAttempt) check() error {
 		switch o.Outcome {
 		case ci.AttemptSucceeded, ci.AttemptFailed, ci.AttemptCanceled, ci.AttemptTimedOut, ci.AttemptLost:
 			ok = true
-		default: // not an end that an agent may tell
+		default: // not an outcome that an agent may report
 		}
 	}
 	if !ok {
@@ -152,7 +152,7 @@ func (o *ReportAttempt) target(a *ci.Attempt, decidesAtFinal bool) ci.AttemptSta
 	case o.Phase == PhaseRejected:
 		return ci.AttemptRejected
 	case a.Outcome != 0 && !decidesAtFinal:
-		return a.Outcome // committed at the exit; others have built on it
+		return a.Outcome // committed at the exit; dependents may have started
 	default:
 		return o.Outcome
 	}

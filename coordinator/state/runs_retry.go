@@ -44,12 +44,12 @@ func (o *RetryRun) apply(x *tx) error {
 		return err
 	}
 	inputs := o.retryInputs(r, x.actor, set)
-	if err := x.roomForInput(r, inputs); err != nil {
+	if err := x.checkInputLimit(r, inputs); err != nil {
 		return err
 	}
 	e := x.edit(r)
 	supplied := e.recordInput(r, o.Supplier, inputs...)
-	// A step that is asked for by name takes part from now on.
+	// A step that is retried by name is no longer excluded from the run.
 	named := o.named(r)
 	if o.Mode != RetryFailed {
 		e.run.Unchanged = slices.DeleteFunc(slices.Clone(r.Unchanged), func(id string) bool { return slices.Contains(named, id) })
@@ -68,7 +68,7 @@ func (o *RetryRun) apply(x *tx) error {
 		e.run.Trust = ci.TrustMember
 	}
 	override := ci.Override{Params: maps.Clone(o.Params), Env: maps.Clone(o.Env), By: x.actor}
-	after := behind(r, set)
+	after := allDependents(r, set)
 	var opened []string
 	for i, s := range r.Steps {
 		if !set[i] {
@@ -82,7 +82,7 @@ func (o *RetryRun) apply(x *tx) error {
 		opened = append(opened, s.ID)
 	}
 	e.resume()
-	if err := x.room(r.Tenant, waitingSteps(e.run)-waitingSteps(r)); err != nil {
+	if err := x.checkQueueCapacity(r.Tenant, waitingSteps(e.run)-waitingSteps(r)); err != nil {
 		return err
 	}
 	e.save()
@@ -118,7 +118,7 @@ func (e *edit) resume() {
 	e.run.FinishedAt = noTime
 }
 
-// steps is a set of places within a run.
+// steps is a set of step indexes within a run.
 type steps map[int]bool
 
 // choose returns the steps that the retry opens.
@@ -130,7 +130,7 @@ func (o *RetryRun) choose(r *ci.Run) (steps, error) {
 	set := maps.Clone(seeds)
 	// As on GitHub, all dependents of a job run again: their conditions read its result.
 	all := o.Mode == RetryFrom || r.Workflow.Actions != nil
-	for i := range reach(r, seeds, all) {
+	for i := range downstream(r, seeds, all) {
 		s := r.Steps[i]
 		switch {
 		case s.State == ci.StepPending:
@@ -154,7 +154,7 @@ func addAllowFailure(r *ci.Run, set steps) error {
 	for i := range set {
 		retried[r.Steps[i].ID] = true
 	}
-	for i := range reach(r, set, false) {
+	for i := range downstream(r, set, false) {
 		retried[r.Steps[i].ID] = set[i] || r.Steps[i].State == ci.StepSkipped
 	}
 	stale := steps{}
@@ -163,7 +163,7 @@ func addAllowFailure(r *ci.Run, set steps) error {
 			stale[i] = true
 		}
 	}
-	maps.Copy(stale, reach(r, stale, true))
+	maps.Copy(stale, downstream(r, stale, true))
 	for i, s := range r.Steps {
 		switch {
 		case !stale[i] || s.State == ci.StepPending || s.SkipNote != "":
@@ -219,15 +219,14 @@ func (o *RetryRun) seeds(r *ci.Run) (steps, error) {
 	return set, nil
 }
 
-// reach returns what follows the seeds. Unless through, it does not go past a
-// step that ran by itself: what follows that did not stay undone because of the
-// seeds.
-func reach(r *ci.Run, seeds steps, through bool) steps {
+// downstream returns the dependents of the seeds, except finally steps. Unless through is set, it continues only past
+// steps that were not run, canceled or skipped: the seeds did not hold back the dependents of a step that ran.
+func downstream(r *ci.Run, seeds steps, through bool) steps {
 	from := maps.Clone(seeds)
 	out := make(steps)
-	place := make(map[string]int, len(r.Steps))
+	indexOf := make(map[string]int, len(r.Steps))
 	for i, s := range r.Steps {
-		place[s.ID] = i
+		indexOf[s.ID] = i
 	}
 	for grown := true; grown; {
 		grown = false
@@ -236,7 +235,7 @@ func reach(r *ci.Run, seeds steps, through bool) steps {
 			if from[i] || out[i] || def.Finally {
 				continue
 			}
-			follows := slices.ContainsFunc(def.Needs, func(n string) bool { return from[place[n]] })
+			follows := slices.ContainsFunc(def.Needs, func(n string) bool { return from[indexOf[n]] })
 			if !follows {
 				continue
 			}
@@ -249,12 +248,12 @@ func reach(r *ci.Run, seeds steps, through bool) steps {
 	return out
 }
 
-// behind returns the steps that wait for one of the set, through whatever steps.
-func behind(r *ci.Run, set steps) steps {
+// allDependents returns the steps that depend on a step in set, directly or not.
+func allDependents(r *ci.Run, set steps) steps {
 	out := make(steps)
-	place := make(map[string]int, len(r.Steps))
+	indexOf := make(map[string]int, len(r.Steps))
 	for i, s := range r.Steps {
-		place[s.ID] = i
+		indexOf[s.ID] = i
 	}
 	for grown := true; grown; {
 		grown = false
@@ -262,7 +261,7 @@ func behind(r *ci.Run, set steps) steps {
 			if out[i] {
 				continue
 			}
-			if slices.ContainsFunc(r.Workflow.Steps[i].Needs, func(n string) bool { return set[place[n]] || out[place[n]] }) {
+			if slices.ContainsFunc(r.Workflow.Steps[i].Needs, func(n string) bool { return set[indexOf[n]] || out[indexOf[n]] }) {
 				out[i], grown = true, true
 			}
 		}
@@ -270,8 +269,7 @@ func behind(r *ci.Run, set steps) steps {
 	return out
 }
 
-// addFailFast adds the steps that were given up because another had failed,
-// when the seeds are all that had.
+// addFailFast adds to set the steps that fail_fast canceled, if a seed has failed and set contains every failed step.
 func addFailFast(r *ci.Run, seeds, set steps) {
 	failed := false
 	for i, s := range r.Steps {
@@ -283,21 +281,20 @@ func addFailFast(r *ci.Run, seeds, set steps) {
 	if !failed {
 		return
 	}
-	given := make(steps)
+	canceled := make(steps)
 	for i, s := range r.Steps {
 		if s.State == ci.StepCanceled && s.Reason == ci.ReasonFailFast {
-			given[i], set[i] = true, true
+			canceled[i], set[i] = true, true
 		}
 	}
-	for i := range reach(r, given, false) {
+	for i := range downstream(r, canceled, false) {
 		if r.Steps[i].State == ci.StepNotRun {
 			set[i] = true
 		}
 	}
 }
 
-// addFinally adds the finally steps that ran already: they run at the end, and
-// the end is to come again.
+// addFinally adds to set the finally steps that have already run, because the run will finish again.
 func addFinally(r *ci.Run, set steps) error {
 	main := false
 	for i := range set {
@@ -314,7 +311,7 @@ func addFinally(r *ci.Run, set steps) error {
 		case s.State == ci.StepPending:
 		case !s.State.Terminal():
 			return ci.Errorf(ci.Conflict, "cannot open steps of run %s again: it is finishing (%s is %s); try again when it has finished", r.ID, s.ID, s.State)
-		case s.State == ci.StepSkipped && s.SkipNote != "": // somebody does not want it
+		case s.State == ci.StepSkipped && s.SkipNote != "": // a user skipped it
 		case r.Workflow.Steps[i].NoManualRetry != "" && ran(s):
 		default:
 			set[i] = true
@@ -362,13 +359,13 @@ func (o *SkipStep) apply(x *tx) error {
 }
 
 func (o *SkipStep) write(e *edit, i int) error {
-	over := e.run.Steps[i].State.Terminal()
+	finished := e.run.Steps[i].State.Terminal()
 	set := make(steps)
-	if over {
+	if finished {
 		if err := cmp.Or(e.x.view().checkNotDeleted(e.run.Tenant), refuseRerun(e.run)); err != nil {
 			return err
 		}
-		released(e.run, i, set)
+		addHeldBack(e.run, i, set)
 		set[i] = true // so that a skip after the end lets finally run again
 		if err := addFinally(e.run, set); err != nil {
 			return err
@@ -377,7 +374,7 @@ func (o *SkipStep) write(e *edit, i int) error {
 	}
 	s := e.step(i)
 	s.SkipNote, s.SkippedBy = o.Note, e.x.actor
-	if !over {
+	if !finished {
 		e.stop(i, ci.ReasonSkippedByUser, o.Note)
 		if a := s.Last(); a != nil && !(a.State == ci.AttemptCanceled && a.Reason == ci.ReasonSkippedByUser) {
 			return nil // the engine ends it once its attempt has
@@ -388,16 +385,16 @@ func (o *SkipStep) write(e *edit, i int) error {
 	for j := range set {
 		e.reopen(j)
 	}
-	if over {
+	if finished {
 		e.resume()
 	}
 	return nil
 }
 
-// released adds the steps that did not run because step i had failed.
-func released(r *ci.Run, i int, set steps) {
+// addHeldBack adds to set the steps that did not run because step i failed.
+func addHeldBack(r *ci.Run, i int, set steps) {
 	seeds := steps{i: true}
-	for j := range reach(r, seeds, false) {
+	for j := range downstream(r, seeds, false) {
 		if s := r.Steps[j]; s.State == ci.StepNotRun || s.State == ci.StepCanceled && s.Reason == ci.ReasonFailFast {
 			set[j] = true
 		}

@@ -112,7 +112,7 @@ func TestRetryRefused(t *testing.T) {
 	w.create("r3", def("s"), def("u", "s"))
 	w.pass("r3", "s")
 	w.fails(&RetryRun{Run: "r3", Mode: RetryFailed}, ci.Conflict)
-	w.bring("r3", "u", ci.AttemptRunning)
+	w.drive("r3", "u", ci.AttemptRunning)
 	w.fails(&RetryRun{Run: "r3", Mode: RetrySteps, Steps: []string{"u"}}, ci.Conflict)
 	w.fails(&RetryRun{Run: "r3", Mode: RetryFrom, From: "s"}, ci.Conflict)
 	w.must(&CancelRun{Run: "r3"})
@@ -149,7 +149,7 @@ func TestSkipReleases(t *testing.T) {
 	if s.SkipNote != "flaky" || s.SkippedBy != user || s.Reason != ci.ReasonSkippedByUser {
 		t.Errorf("skipped as %+v", s)
 	}
-	w.nothing(&SkipStep{Run: "r1", Step: "unit", Note: "flaky"})
+	w.mustNotChange(&SkipStep{Run: "r1", Step: "unit", Note: "flaky"})
 	w.pass("r1", "ship")
 	w.pass("r1", "report")
 	w.must(&SetRun{Run: "r1", State: ci.RunPassed})
@@ -158,8 +158,7 @@ func TestSkipReleases(t *testing.T) {
 	w.want("r1", "running build:passed@1 unit:pending@2 lint:passed@1 ship:passed@2 report:pending@3")
 }
 
-// TestFailFastReleased checks that what a failure stopped goes on when that
-// failure is taken away.
+// TestFailFastReleased checks that the steps that fail_fast canceled reopen when the failure is retried or skipped.
 func TestFailFastReleased(t *testing.T) {
 	t.Parallel()
 	build := func(t *testing.T, alsoFailed bool) *world {
@@ -196,7 +195,7 @@ func TestSkipOfRunning(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.create("r1", def("s"))
-	a := w.bring("r1", "s", ci.AttemptRunning)
+	a := w.drive("r1", "s", ci.AttemptRunning)
 	w.must(&SkipStep{Run: "r1", Step: "s", Note: "enough"})
 	if got := w.last("r1", "s"); got.Want != ci.WantCancel || got.WantReason != ci.ReasonSkippedByUser {
 		t.Fatalf("want %s (%s)", got.Want, got.WantReason)
@@ -229,7 +228,7 @@ func TestLeftOutAtSubmit(t *testing.T) {
 }
 
 // Steps that a retry opens wait like others, and count like them.
-func TestRetryHeedsTheQuota(t *testing.T) {
+func TestRetryHonorsTheQuota(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.create("r1", def("a"))

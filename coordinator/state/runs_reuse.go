@@ -96,7 +96,7 @@ func (o *EndLookup) apply(x *tx) error {
 		}
 		result := &o.Results[k]
 		report := &ReportAttempt{Outcome: ci.AttemptSucceeded, Outputs: result.Outputs, Artifacts: result.Artifacts}
-		report = report.bounded(e.run, nil)
+		report = report.withinLimits(e.run, nil)
 		if report.Outcome != ci.AttemptSucceeded {
 			return ci.Errorf(ci.Exhausted, "%s", report.Message)
 		}
@@ -111,7 +111,7 @@ func (o *EndLookup) apply(x *tx) error {
 	return nil
 }
 
-// check returns the places of the steps, if all of them still wait for this lookup.
+// check returns the indexes of the steps, if all of them still wait for this lookup.
 func (o *EndLookup) check(r *ci.Run) (places []int, _ error) {
 	hit := o.Miss == ""
 	wanted := 0
@@ -157,7 +157,7 @@ func (e *edit) reuse(i int, result *ReusedResult, fence uint64) {
 		QueuedSince: now.Cluster, QueuedAt: now.Wall, StartedAt: now.Wall, FinishedAt: now.Wall,
 	})
 	s.Split = result.Split
-	show(s)
+	syncStepState(s)
 	e.begin()
 }
 

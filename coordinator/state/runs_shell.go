@@ -48,7 +48,7 @@ func (o *OpenShell) apply(x *tx) error {
 	if !slices.ContainsFunc(r.Manual, input.Repeats) {
 		inputs = append(inputs, input)
 	}
-	err = x.roomForInput(r, inputs)
+	err = x.checkInputLimit(r, inputs)
 	if err != nil {
 		return err
 	}

@@ -6,12 +6,11 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// liveState is what users see of a step whose attempt is a, as long as the
-// engine has not ended it.
+// liveState returns the state of an unfinished step whose latest attempt is a.
 func liveState(a *ci.Attempt) ci.StepState {
 	switch {
 	case a.State.Terminal() && a.State >= ci.AttemptUnaccepted:
-		return ci.StepQueued // again, unless the engine says otherwise
+		return ci.StepQueued // it will be queued again, unless the engine ends the step
 	case a.State.Terminal(), a.State == ci.AttemptReporting:
 		return ci.StepReporting
 	case a.Want != ci.WantRun:
@@ -27,8 +26,8 @@ func liveState(a *ci.Attempt) ci.StepState {
 	}
 }
 
-// show brings what users see of an open step in line with its last attempt.
-func show(s *ci.StepRun) {
+// syncStepState updates an unfinished step's state from its latest attempt.
+func syncStepState(s *ci.StepRun) {
 	a := s.Last()
 	if a == nil || s.State.Terminal() {
 		return
@@ -44,8 +43,7 @@ func closeAttempt(a *ci.Attempt, reason ci.Reason, message string, wall time.Tim
 	a.State, a.Reason, a.Message, a.FinishedAt = ci.AttemptCanceled, reason, message, wall
 }
 
-// unaccepted reports whether no agent has accepted the attempt, so that it can
-// end without anybody's word.
+// unaccepted reports whether no agent has accepted the attempt, so that it can end without an agent's report.
 func unaccepted(a *ci.Attempt) bool { return a.State <= ci.AttemptAssigned }
 
 func (o *EndStep) apply(x *tx) error {
@@ -71,13 +69,13 @@ func (o *EndStep) apply(x *tx) error {
 		t.Outputs = Outputs(&r.Workflow.Steps[i], t.Attempt(o.Result))
 	case ci.StepSkipped:
 		t.Outputs = nil
-	default: // those of the last passed generation stay
+	default: // keep the outputs of the last passed generation
 	}
 	e.save()
 	return nil
 }
 
-// check refuses an end that does not follow from where the step stands.
+// check refuses a result that is inconsistent with the step's current state.
 func (o *EndStep) check(r *ci.Run, s *ci.StepRun) error {
 	if o.Generation != s.Generation {
 		return ci.Errorf(ci.Conflict, "cannot end generation %d of step %s of run %s: it is at %d", o.Generation, s.ID, r.ID, s.Generation)
@@ -104,8 +102,8 @@ func (o *EndStep) check(r *ci.Run, s *ci.StepRun) error {
 	return nil
 }
 
-// Outputs maps what an attempt set to the names that the step declares. A step
-// that declares none gives all it set, and one that no attempt has ended gives none.
+// Outputs maps an attempt's outputs to the names that the step declares. It returns all of them if the step declares
+// none, and nil if a is nil.
 func Outputs(def *ci.Step, a *ci.Attempt) map[string]string {
 	if a == nil {
 		return nil
@@ -138,7 +136,7 @@ func (o *CancelStep) apply(x *tx) error {
 		return ci.Errorf(ci.Conflict, "cannot cancel step %s of run %s: it has finished (%s)", s.ID, r.ID, s.State)
 	case last != nil && last.Want != ci.WantRun && last.Live() && last.WantReason != ci.ReasonAgentShutdown:
 		return nil
-	case last != nil && ended(&r.Workflow.Steps[i], last):
+	case last != nil && awaitsEngine(&r.Workflow.Steps[i], last):
 		return ci.Errorf(ci.Conflict, "cannot cancel step %s of run %s: attempt %d has just ended (%s); check the step's state", s.ID, r.ID, last.Number, last.Decided())
 	}
 	e := x.edit(r)
@@ -152,10 +150,9 @@ func (o *CancelStep) apply(x *tx) error {
 	return nil
 }
 
-// ended reports whether the engine is about to draw its conclusion from an attempt. One
-// that uploads may go on for long: what was to be tried again, or waits for its
-// artifacts, can still be canceled.
-func ended(def *ci.Step, a *ci.Attempt) bool {
+// awaitsEngine reports whether the engine is about to act on an attempt's result. Uploads can take long, so a step
+// that would be retried after them, or that waits for its artifacts, can still be canceled.
+func awaitsEngine(def *ci.Step, a *ci.Attempt) bool {
 	return !a.Live() || a.Outcome == ci.AttemptSucceeded && !def.DecidesAtFinal()
 }
 
@@ -169,13 +166,13 @@ func (e *edit) stop(i int, reason ci.Reason, note string) {
 	a := e.attempt(i, len(s.Attempts)-1)
 	if unaccepted(a) {
 		closeAttempt(a, reason, note, e.x.stamp.Wall)
-	} else if a.Want == ci.WantRun || a.WantReason == ci.ReasonAgentShutdown { // which would only move it
+	} else if a.Want == ci.WantRun || a.WantReason == ci.ReasonAgentShutdown { // a shutdown would only reschedule the step
 		a.Want, a.WantReason, a.WantTime = ci.WantCancel, reason, e.x.stamp.Cluster
 	}
-	show(s)
+	syncStepState(s)
 }
 
-// recordStep is the audit of a person's change of a step.
+// recordStep audits a user's change to a step.
 func (x *tx) recordStep(r *ci.Run, before, after *ci.StepRun, note string) {
 	x.record(ci.AuditEntry{
 		Tenant: r.Tenant, Run: r.ID, Step: before.ID, SHA: r.Source.SHA, Reason: note,

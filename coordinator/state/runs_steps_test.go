@@ -7,43 +7,43 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// stepStates are all of them, with how a test brings a lone step there.
+// stepStates lists every step state, and how to bring a single step into it.
 var stepStates = map[ci.StepState]func(w *world){
 	ci.StepPending:   func(*world) {},
-	ci.StepQueued:    func(w *world) { w.bring("r1", "s", ci.AttemptQueued) },
-	ci.StepAssigned:  func(w *world) { w.bring("r1", "s", ci.AttemptAccepted) },
-	ci.StepPreparing: func(w *world) { w.bring("r1", "s", ci.AttemptPreparing) },
-	ci.StepRunning:   func(w *world) { w.bring("r1", "s", ci.AttemptRunning) },
-	ci.StepReporting: func(w *world) { w.bring("r1", "s", ci.AttemptReporting) },
-	ci.StepCanceling: func(w *world) { w.bring("r1", "s", ci.AttemptRunning); w.must(&CancelStep{Run: "r1", Step: "s"}) },
+	ci.StepQueued:    func(w *world) { w.drive("r1", "s", ci.AttemptQueued) },
+	ci.StepAssigned:  func(w *world) { w.drive("r1", "s", ci.AttemptAccepted) },
+	ci.StepPreparing: func(w *world) { w.drive("r1", "s", ci.AttemptPreparing) },
+	ci.StepRunning:   func(w *world) { w.drive("r1", "s", ci.AttemptRunning) },
+	ci.StepReporting: func(w *world) { w.drive("r1", "s", ci.AttemptReporting) },
+	ci.StepCanceling: func(w *world) { w.drive("r1", "s", ci.AttemptRunning); w.must(&CancelStep{Run: "r1", Step: "s"}) },
 	ci.StepPassed:    func(w *world) { w.pass("r1", "s") },
 	ci.StepFailed:    func(w *world) { w.fail("r1", "s") },
 	ci.StepSoftFailed: func(w *world) {
-		w.bring("r1", "s", ci.AttemptFailed)
+		w.drive("r1", "s", ci.AttemptFailed)
 		w.end("r1", "s", ci.StepSoftFailed, ci.ReasonExitCode)
 	},
 	ci.StepCanceled: func(w *world) { w.must(&CancelStep{Run: "r1", Step: "s"}) },
 	ci.StepTimedOut: func(w *world) {
-		w.bring("r1", "s", ci.AttemptTimedOut)
+		w.drive("r1", "s", ci.AttemptTimedOut)
 		w.end("r1", "s", ci.StepTimedOut, ci.ReasonTimeout)
 	},
 	ci.StepExpired: func(w *world) {
-		w.bring("r1", "s", ci.AttemptQueued)
+		w.drive("r1", "s", ci.AttemptQueued)
 		w.end("r1", "s", ci.StepExpired, ci.ReasonQueueTimeout)
 	},
 	ci.StepSkipped: func(w *world) { w.must(&SkipStep{Run: "r1", Step: "s", Note: "no"}) },
 	ci.StepNotRun:  func(w *world) { w.end("r1", "s", ci.StepNotRun, ci.ReasonDependencyFailed) },
-	ci.StepLost:    func(w *world) { w.bring("r1", "s", ci.AttemptLost); w.end("r1", "s", ci.StepLost, ci.ReasonAgentLost) },
+	ci.StepLost:    func(w *world) { w.drive("r1", "s", ci.AttemptLost); w.end("r1", "s", ci.StepLost, ci.ReasonAgentLost) },
 }
 
-// TestStepMachine puts a step into every state and every op of a person to it.
+// TestStepMachine applies every user op to a step in every state.
 func TestStepMachine(t *testing.T) {
 	t.Parallel()
 	retry := &RetryRun{Run: "r1", Mode: RetrySteps, Steps: []string{"s"}}
 	type states map[ci.StepState]ci.StepState
 	for name, c := range map[string]struct {
 		op   Op
-		want states // what is not there is refused
+		want states // unlisted states are refused
 	}{
 		"skip": {&SkipStep{Run: "r1", Step: "s", Note: "why"}, states{
 			ci.StepPending: ci.StepSkipped, ci.StepQueued: ci.StepSkipped,
@@ -101,7 +101,7 @@ func TestStepMachine(t *testing.T) {
 	}
 }
 
-// TestRunMachine puts a run into every state and every op to it.
+// TestRunMachine applies every op to a run in every state.
 func TestRunMachine(t *testing.T) {
 	t.Parallel()
 	set := func(s ci.RunState) Op { return &SetRun{Run: "r1", State: s} }
@@ -110,9 +110,9 @@ func TestRunMachine(t *testing.T) {
 	}
 	bring := map[ci.RunState]func(w *world){
 		ci.RunQueued:    func(*world) {},
-		ci.RunRunning:   func(w *world) { w.bring("r1", "s", ci.AttemptRunning) },
+		ci.RunRunning:   func(w *world) { w.drive("r1", "s", ci.AttemptRunning) },
 		ci.RunBlocked:   func(w *world) { w.must(set(ci.RunBlocked)) },
-		ci.RunCanceling: func(w *world) { w.bring("r1", "s", ci.AttemptRunning); w.must(&CancelRun{Run: "r1"}) },
+		ci.RunCanceling: func(w *world) { w.drive("r1", "s", ci.AttemptRunning); w.must(&CancelRun{Run: "r1"}) },
 		ci.RunPassed:    over(ci.RunPassed), ci.RunFailed: over(ci.RunFailed), ci.RunCanceled: over(ci.RunCanceled),
 		ci.RunTimedOut: over(ci.RunTimedOut), ci.RunExpired: over(ci.RunExpired),
 	}

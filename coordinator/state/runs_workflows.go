@@ -15,18 +15,18 @@ const (
 	maxWorkflow = 32 << 20 // bytes of a workflow before packing
 )
 
-// workflowRow is a workflow of the table, perhaps with parts still missing.
+// workflowRow is a stored workflow, whose parts may be incomplete.
 type workflowRow struct {
 	Hash     string
 	Parts    [][]byte
-	At       ci.ClusterTime // of the last part, or of the last run that let go
+	At       ci.ClusterTime // when a part last arrived or Runs last changed
 	Runs     int            // how many runs use it
 	Workflow *ci.Workflow   `cbor:"-"` // nil until all parts are there
 	size     int            // of the workflow before packing
 }
 
-// HashWorkflow returns the hash of PackWorkflow, with little work: the state may have
-// the workflow already.
+// HashWorkflow returns the same hash as PackWorkflow without compressing, so that callers can cheaply check whether
+// the workflow is stored.
 func HashWorkflow(w *ci.Workflow) (string, error) {
 	_, hash, err := encodeWorkflow(w)
 	return hash, err
@@ -44,8 +44,8 @@ func encodeWorkflow(w *ci.Workflow) (plain []byte, hash string, err error) {
 	return plain, hex.EncodeToString(sum[:]), nil
 }
 
-// PackWorkflow renders a workflow for the log: its hash, which CreateRun then
-// carries, and parts to propose before that in any order.
+// PackWorkflow encodes a workflow for the log. It returns the hash for CreateRun, and the parts, which must be
+// proposed before it in any order.
 func PackWorkflow(w *ci.Workflow) (hash string, parts []PutWorkflow, err error) {
 	plain, hash, err := encodeWorkflow(w)
 	if err != nil {
@@ -99,9 +99,9 @@ func (o *PutWorkflow) apply(x *tx) error {
 	if row.Workflow == nil {
 		row.Parts = append([][]byte(nil), row.Parts...)
 		row.Parts[o.Part] = o.Data
-		if whole(row.Parts) {
+		if hasAllParts(row.Parts) {
 			w, size, err := unpackWorkflow(o.Hash, row.Parts)
-			x.decoded(err)
+			x.noteDecodeError(err)
 			if err == nil {
 				err = checkWorkflow(w)
 			}
@@ -124,27 +124,27 @@ func (o *DropWorkflows) apply(x *tx) error {
 	return nil
 }
 
-// IdleWorkflows returns the hashes of workflows that no run uses, the oldest first, as
-// many as must go for the others to take at most so many bytes of memory.
-func (v *View) IdleWorkflows(most int) (hashes []string) {
+// IdleWorkflows returns the hashes of the unused workflows to drop, oldest first, so that the remaining unused ones
+// take at most limit bytes.
+func (v *View) IdleWorkflows(limit int) (hashes []string) {
 	var idle []*workflowRow
 	v.t.workflows.indexes[idleByAge].ascend("", func(s string) bool {
 		w, _ := v.t.workflows.get(split(s)[1])
 		idle = append(idle, w)
-		most -= w.bytes()
+		limit -= w.bytes()
 		return true
 	})
 	for _, w := range idle {
-		if most >= 0 {
+		if limit >= 0 {
 			break
 		}
 		hashes = append(hashes, w.Hash)
-		most += w.bytes()
+		limit += w.bytes()
 	}
 	return hashes
 }
 
-// bytes is about how much memory a workflow takes.
+// bytes estimates the workflow's memory.
 func (w *workflowRow) bytes() int {
 	n := w.size
 	for _, p := range w.Parts {
@@ -153,26 +153,25 @@ func (w *workflowRow) bytes() int {
 	return n
 }
 
-// checkWorkflow refuses what the state itself could not bear. All else is the
-// parser's business.
+// checkWorkflow checks only the invariants that this package relies on. The parser validates the rest.
 func checkWorkflow(w *ci.Workflow) error {
 	if len(w.Steps) == 0 {
 		return fmt.Errorf("workflow %s has no steps", w.Name)
 	}
-	place := make(map[string]int, len(w.Steps))
+	indexOf := make(map[string]int, len(w.Steps))
 	for i := range w.Steps {
 		id := w.Steps[i].ID
 		if err := checkID("step", id); err != nil {
 			return err
 		}
-		if _, twice := place[id]; twice {
+		if _, twice := indexOf[id]; twice {
 			return fmt.Errorf("workflow %s has two steps %s", w.Name, id)
 		}
-		place[id] = i
+		indexOf[id] = i
 	}
 	for i := range w.Steps {
 		for _, n := range w.Steps[i].Needs {
-			j, ok := place[n]
+			j, ok := indexOf[n]
 			if !ok {
 				return fmt.Errorf("step %s needs %s, which does not exist", w.Steps[i].ID, n)
 			}
@@ -181,18 +180,18 @@ func checkWorkflow(w *ci.Workflow) error {
 			}
 		}
 	}
-	return cycle(w, place)
+	return checkAcyclic(w, indexOf)
 }
 
-// cycle refuses steps that wait for each other: their run would never end.
-func cycle(w *ci.Workflow, place map[string]int) error {
+// checkAcyclic refuses steps that wait for each other: their run would never end.
+func checkAcyclic(w *ci.Workflow, indexOf map[string]int) error {
 	left := make([]int, len(w.Steps)) // needs not done yet
 	follow := make([][]int, len(w.Steps))
 	var ready []int
 	for i := range w.Steps {
 		left[i] = len(w.Steps[i].Needs)
 		for _, n := range w.Steps[i].Needs {
-			follow[place[n]] = append(follow[place[n]], i)
+			follow[indexOf[n]] = append(follow[indexOf[n]], i)
 		}
 		if left[i] == 0 {
 			ready = append(ready, i)
@@ -214,11 +213,11 @@ func cycle(w *ci.Workflow, place map[string]int) error {
 	return nil
 }
 
-// useWorkflow counts one run more, or less, for a workflow.
+// useWorkflow adds n to a workflow's reference count.
 func (t *tables) useWorkflow(hash string, n int, now ci.ClusterTime) {
 	old, ok := t.workflows.get(hash)
 	if !ok {
-		panic("no workflow " + hash) // the caller has looked
+		panic("no workflow " + hash) // the caller has checked that it exists
 	}
 	row := *old
 	row.Runs += n

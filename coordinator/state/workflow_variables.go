@@ -33,7 +33,7 @@ var variableTable = register(tableSpec[string, *ci.Variable]{
 type SetVariable struct {
 	Tenant     ci.TenantID
 	Key, Value string
-	// Link limits the variable to a linked repository, which Repo names for people.
+	// Link limits the variable to a linked repository, which Repo names for display.
 	Link ci.LinkKey `json:",omitempty" level:"5"`
 	Repo string     `json:",omitempty" level:"5"`
 }

@@ -2,15 +2,14 @@ package state
 
 import "github.com/slipway-ci/slipway/shared/ci"
 
-// FieldName is the field of the conflict of two agents over one name.
+// FieldName is the ci.Error.Field of a conflict between two agents with the same name.
 const FieldName = "name"
 
-// nameFree refuses the name of another agent that is alive: people would drain
-// one and mean the other. A silent agent keeps nobody from taking its name; it is
-// refused itself when it comes back.
-func (x *tx) nameFree(a *ci.Agent) error {
+// checkNameFree refuses the name of another live agent, because an operator could then drain the wrong one. A silent
+// agent does not reserve its name. If the name has been taken, it is refused when it returns.
+func (x *tx) checkNameFree(a *ci.Agent) error {
 	if a.Instance == "" {
-		return nil // of a version, or of an entry, that knew nothing of this
+		return nil // the agent or log entry predates this check
 	}
 	var taken *ci.Agent
 	for _, o := range (&View{t: *x.t}).Agents() {
@@ -46,7 +45,7 @@ func HostOf(a *ci.Agent) string {
 	return "of boot " + a.BootID
 }
 
-// maxClash bounds what is recorded of a clash, in bytes.
+// maxClash limits the audited message of an AgentClash, in bytes.
 const maxClash = 1024
 
 func (o *AgentClash) apply(x *tx) error {
