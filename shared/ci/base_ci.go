@@ -1,12 +1,11 @@
-// Package ci is the vocabulary of Slipway: the nouns that every other package
-// speaks, their states, and the rules by which a state may follow another. It
-// is pure: nothing here reads a clock, draws a random number or does I/O.
+// Package ci defines Slipway's core types, their states and the valid transitions between them. It is deterministic:
+// nothing here reads a clock, generates random numbers or does I/O.
 package ci
 
 import "time"
 
-// Identifiers are lower-case ULIDs made by whoever proposes the object; they
-// enter the replicated state only inside commands.
+// Identifiers are lower-case ULIDs that the object's proposer generates; they enter the replicated state only inside
+// commands.
 type (
 	// TenantID names a tenant. It is the tenant's name itself ([a-z0-9-]).
 	TenantID string
@@ -14,7 +13,7 @@ type (
 	RunID string
 	// AttemptID identifies one try of a step on one agent.
 	AttemptID string
-	// AgentID identifies an agent; it lives on the agent's disk, never in an address.
+	// AgentID identifies an agent. It is stored on the agent's disk, and does not depend on its address.
 	AgentID string
 	// TokenID identifies an API token; the secret itself is never stored.
 	TokenID string
@@ -23,10 +22,9 @@ type (
 // DefaultTenant is the tenant that a fresh cluster has.
 const DefaultTenant TenantID = "default"
 
-// ClusterTime is the cluster's own clock: a duration kept in the replicated
-// state and advanced only by the leader's monotonic clock. It stands still
-// without a leader. Deadlines, backoff and queue timeouts use it; wall time is
-// for people.
+// ClusterTime is the cluster's own clock: a duration kept in the replicated state and advanced only by the leader's
+// monotonic clock. It pauses without a leader. Deadlines, backoff and queue timeouts use it; wall time is for
+// display.
 type ClusterTime time.Duration
 
 // Add returns the time d later.

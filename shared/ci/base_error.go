@@ -5,22 +5,21 @@ import (
 	"fmt"
 )
 
-// Kind says what sort of failure an Error is; it decides the exit code of the
-// command line and the code on the wire.
+// Kind classifies an Error. It determines the CLI's exit code and the RPC status code.
 type Kind uint8
 
-// The kinds. Internal is everything that nobody outside can mend.
+// The error kinds. Internal covers failures that the caller cannot fix.
 const (
 	Internal        Kind = iota
 	Invalid              // the request itself is wrong; repeating it is useless
 	NotFound             // no such object, or none that the caller may see
 	Conflict             // the object is in a state that forbids the request
-	Unauthenticated      // no token, or a token nobody knows
-	Forbidden            // a known caller who may not do this
-	Exhausted            // a limit or quota is reached; later it may work
-	Unavailable          // the server, the leader or a dependency is away; retry
-	Canceled             // the caller went away
-	Unsupported          // part of the format that this version does not do yet
+	Unauthenticated      // the token is missing or unknown
+	Forbidden            // the caller is authenticated but lacks permission
+	Exhausted            // a limit or quota is reached; a later retry may succeed
+	Unavailable          // the server, the leader or a dependency is unreachable; retry
+	Canceled             // the caller canceled or disconnected
+	Unsupported          // this version does not support the feature or format
 )
 
 var kindNames = [...]string{
@@ -28,7 +27,7 @@ var kindNames = [...]string{
 	"forbidden", "exhausted", "unavailable", "canceled", "unsupported",
 }
 
-// String returns the kind's name as it stands in JSON.
+// String returns the kind's name in JSON.
 func (k Kind) String() string {
 	if int(k) < len(kindNames) {
 		return kindNames[k]
@@ -36,8 +35,8 @@ func (k Kind) String() string {
 	return "internal"
 }
 
-// Error is a failure meant for a person: its message says what failed, on
-// what, and what to do. Field names the offending field of a request, if any.
+// Error is a user-facing error: its message says what failed, on what, and what to do. Field names the offending
+// field of a request, if any.
 type Error struct {
 	Kind  Kind
 	Msg   string
@@ -51,7 +50,7 @@ func (e *Error) Error() string { return e.Msg }
 // Unwrap returns the cause, if any.
 func (e *Error) Unwrap() error { return e.err }
 
-// Errorf makes an Error of kind k. It understands %w.
+// Errorf returns an Error of kind k. It supports %w.
 func Errorf(k Kind, format string, args ...any) error {
 	err := fmt.Errorf(format, args...)
 	return &Error{Kind: k, Msg: err.Error(), err: errors.Unwrap(err)}

@@ -2,10 +2,10 @@ package ci
 
 import "strings"
 
-// Cut bounds a text for people, in bytes, and leaves no half of a character.
-func Cut(s string, most int) string {
-	if len(s) <= most {
+// Cut truncates s to at most limit bytes, without splitting a character.
+func Cut(s string, limit int) string {
+	if len(s) <= limit {
 		return s
 	}
-	return strings.ToValidUTF8(s[:most], "")
+	return strings.ToValidUTF8(s[:limit], "")
 }

@@ -2,10 +2,11 @@ package ci
 
 import "time"
 
-// AgentState is where an agent stands.
+// AgentState is an agent's scheduling state.
 type AgentState string
 
-// The agent states. Silent is a flag of the lease, undone by a heartbeat.
+// The agent states. AgentSilent means that the agent's lease has expired; a heartbeat reverses it. AgentGone means
+// removed.
 const (
 	AgentReady    AgentState = "ready"
 	AgentDraining AgentState = "draining"
@@ -17,23 +18,23 @@ const (
 type Agent struct {
 	ID          AgentID
 	Name        string
-	BootID      string // of the kernel; another one means that the host rebooted
+	BootID      string // the kernel's boot ID, which changes when the host reboots
 	Incarnation uint64 // raised by every process that registers; older sessions are refused
-	Instance    string `json:",omitempty"` // of the process that has the session; drawn at its start
+	Instance    string `json:",omitempty"` // random ID of the process that holds the session
 	Version     string
 	Queues      []string
 	Tags        map[string]string
 	Capacity    Resources
-	Slots       int // steps at once
+	Slots       int // maximum number of concurrent steps
 	Executors   []string
 	State       AgentState
-	Pool        string    // where it belongs; empty is DefaultPool
-	Tenant      TenantID  // whose its pool is; empty for a shared one
+	Pool        string    // empty is DefaultPool
+	Tenant      TenantID  // owner of its pool; empty for a shared pool
 	JoinedAt    time.Time // wall
 	SeenAt      time.Time // wall, checkpointed
 	Seen        ClusterTime
-	Refuses     string // why it takes no new steps by itself; empty when it does
-	Drain       *Drain // set while it takes none because somebody said so
+	Refuses     string // why the agent declines new steps; empty if it accepts them
+	Drain       *Drain // set while the agent is drained
 
 	// Capabilities are recorded once the cluster has reached level 3.
 	Capabilities []Capability `json:",omitempty" level:"3"`
@@ -48,19 +49,19 @@ type Agent struct {
 	Stopping bool `json:",omitempty" level:"6"`
 }
 
-// Drain keeps new steps from an agent; those that run go on.
+// Drain stops the scheduling of new steps on an agent. Running steps continue.
 type Drain struct {
 	By       Actor
 	Note     string
 	Since    time.Time   // wall
-	Deadline ClusterTime // what still runs then is canceled; 0: never
-	Until    time.Time   // the deadline by the wall clock, for people
-	Stop     bool        // the agent ends once nothing runs; its next start ends the drain
+	Deadline ClusterTime // when running steps are canceled; 0 is never
+	Until    time.Time   // Deadline as wall time, for display
+	Stop     bool        // the agent exits once it is idle; its next start ends the drain
 	// MoveData moves the volumes of the host to other hosts.
 	MoveData bool `json:",omitempty" level:"5"`
 }
 
-// Awake is the state of an agent that answers.
+// Awake returns the state that the agent has while it is responsive: draining or ready.
 func (a *Agent) Awake() AgentState {
 	if a.Drain != nil {
 		return AgentDraining
@@ -68,7 +69,7 @@ func (a *Agent) Awake() AgentState {
 	return AgentReady
 }
 
-// Away reports whether the agent does not answer: silent, or removed for good.
+// Away reports whether the agent is unavailable: silent or permanently removed.
 func (a *Agent) Away() bool { return a.State == AgentSilent || a.State == AgentGone }
 
 // Has reports whether the agent runs the given executor.

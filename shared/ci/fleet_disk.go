@@ -2,41 +2,41 @@ package ci
 
 import "time"
 
-// DiskReport is what takes room on an agent's disks.
+// DiskReport describes an agent's disk usage.
 type DiskReport struct {
 	FileSystems []FileSystem
 	Kinds       []DiskKind
-	Refuses     string   // why no new step is taken; empty when one is
-	Problems    []string // what could not be looked at
+	Refuses     string   // why the agent declines new steps; empty if it accepts them
+	Problems    []string // errors while measuring
 }
 
-// FileSystem is a disk that an agent's things lie on, and its marks. Sizes are
-// in bytes; percentages are of what an ordinary user may fill, as df has them.
+// FileSystem is a file system that holds an agent's data, with its thresholds. Sizes are in bytes. As in df,
+// percentages refer to the space available to unprivileged users.
 type FileSystem struct {
 	Path         string
 	What         string // agent, docker, or both of them
 	Size, Free   int64
 	Used, Inodes float64 // percent
-	Start        float64 // percent from which on room is made
-	Hard         float64 // percent from which on also of what was used lately
-	Refuse       float64 // percent from which on no new step is taken
-	MinFree      int64   // with less no new step is taken
+	Start        float64 // percentage at which eviction starts
+	Hard         float64 // percentage at which recently used items are evicted too
+	Refuse       float64 // percentage at which new steps are declined
+	MinFree      int64   // free bytes below which new steps are declined
 }
 
-// DiskKind sums up the things of one kind.
+// DiskKind summarizes the items of one kind.
 type DiskKind struct {
 	Kind        string
 	Items       int
 	Bytes       int64
-	Reclaimable int64     // bytes that may go
-	Oldest      time.Time // last use of what was not used for longest; zero without any
+	Reclaimable int64     // bytes that can be evicted
+	Oldest      time.Time // last use of the least recently used item; zero without items
 }
 
-// DiskEviction is one thing that went, or would go.
+// DiskEviction is an item that was evicted, or would be in a dry run.
 type DiskEviction struct {
 	Kind    string
 	Name    string
 	Bytes   int64
 	Used    time.Time
-	Problem string // why it did not go
+	Problem string // why the eviction failed
 }

@@ -2,7 +2,7 @@ package ci
 
 import "time"
 
-// NodeRole is what a node is.
+// NodeRole says whether a node is an agent or a coordinator.
 type NodeRole string
 
 // The roles of nodes.
@@ -16,31 +16,31 @@ type JoinToken struct {
 	ID        TokenID
 	Hash      string // hex sha256 of the secret
 	Role      NodeRole
-	Uses      int // how many nodes it admits in all
-	Left      int // how many it still admits
+	Uses      int // total number of nodes that it admits
+	Left      int // remaining uses
 	Pool      string
-	Tags      map[string]string // of agents; they stand above what an agent says of itself
-	Note      string            // for people
+	Tags      map[string]string // for agents; they override the agent's own tags
+	Note      string            // for display
 	CreatedBy Actor
 	CreatedAt time.Time   // wall
-	Expires   ClusterTime // admits nobody from then on
-	ExpiresAt time.Time   // the same by the wall clock, for people
+	Expires   ClusterTime // when the token stops admitting nodes
+	ExpiresAt time.Time   // Expires as wall time, for display
 	Owner     string      `json:",omitempty" level:"3"` // see Token.Owner
 }
 
-// Node is who was let in, or must never be let in again. Those that the cluster
-// made by itself, like its first coordinator, have a row only once removed.
+// Node is a coordinator or agent that was admitted or permanently removed. Nodes that joined without a token, such as
+// the first coordinator, have a row only after their removal.
 type Node struct {
 	ID       string
 	Role     NodeRole
-	Name     string  // for people
+	Name     string  // for display
 	Key      string  // hex sha256 of the key that it joined with
 	Token    TokenID // that it joined with
 	Pool     string
 	Tags     map[string]string
 	JoinedAt time.Time // wall
-	Removed  *Removal  // set once, for ever
-	// Left is since when the agent is listed no more; 0 while it is.
+	Removed  *Removal  // never cleared once set
+	// Left is when the agent was deregistered, or 0 while it is registered.
 	Left ClusterTime `cbor:",omitempty"`
 	// CertificateIssued is the issue time of the last certificate that the agent is known to
 	// have saved. An older certificate cannot rejoin.
@@ -52,7 +52,7 @@ type Node struct {
 	Scaled bool `json:",omitempty" level:"6"`
 }
 
-// Removal says who closed the door to a node.
+// Removal records which actor revoked access, when and why.
 type Removal struct {
 	By   Actor
 	Note string

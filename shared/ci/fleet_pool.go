@@ -1,7 +1,6 @@
 package ci
 
-// DefaultPool is where agents belong that no join token put elsewhere. It is
-// shared, and always there.
+// DefaultPool is the pool of agents whose join token names no other. It is shared and always exists.
 const DefaultPool = "default"
 
 // Pool is a set of agents and says whose steps they run.
@@ -14,8 +13,8 @@ type Pool struct {
 	Isolated bool `json:",omitempty" level:"3"`
 }
 
-// Serves reports whether steps of the tenant may run in the pool. A pool that is
-// neither shared nor anybody's serves nobody.
+// Serves reports whether steps of the tenant may run in the pool. A pool that is neither shared nor owned serves no
+// tenant.
 func (p Pool) Serves(t TenantID) bool {
 	return p.Shared && p.Tenant == "" || p.Tenant != "" && p.Tenant == t
 }

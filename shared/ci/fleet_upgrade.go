@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// UpgradeState is where a roll of a new program through agents stands.
+// UpgradeState is the state of a rolling upgrade of agents.
 type UpgradeState string
 
-// The states of an upgrade. Only a running one begins with further agents.
+// The states of an upgrade. Only a running one starts on more agents.
 const (
 	UpgradeRunning  UpgradeState = "running"
 	UpgradeDone     UpgradeState = "done"
@@ -17,14 +17,14 @@ const (
 	UpgradeCanceled UpgradeState = "canceled"
 )
 
-// AgentUpgradeState is how far one agent of an upgrade is.
+// AgentUpgradeState is the state of one agent in an upgrade.
 type AgentUpgradeState string
 
-// The states of one agent's upgrade:
+// The states of one agent's upgrade. AgentAway means that it was skipped as unreachable.
 //
-//	waiting ──its turn──> upgrading ──runs the new program──> upgraded
-//	   │                      └──says why not, or is late──> failed
-//	   └──its turn, and it does not answer──> away
+//	waiting ──its turn──> upgrading ──runs the new binary──> upgraded
+//	   │                      └──reports an error, or times out──> failed
+//	   └──unreachable at its turn──> away
 const (
 	AgentWaiting   AgentUpgradeState = "waiting"
 	AgentUpgrading AgentUpgradeState = "upgrading"
@@ -33,11 +33,11 @@ const (
 	AgentAway      AgentUpgradeState = "away"
 )
 
-// Upgrade is one roll of a new program through agents.
+// Upgrade is a rolling upgrade of agents to a new binary.
 type Upgrade struct {
 	ID          string
 	Version     string
-	Program     string // hex sha256
+	Program     string // hex sha256 of the binary
 	State       UpgradeState
 	Reason      string // why it halted
 	MaxParallel int
@@ -47,7 +47,7 @@ type Upgrade struct {
 	At          time.Time // wall
 }
 
-// AgentUpgrade is how far one agent is.
+// AgentUpgrade is the progress of one agent.
 type AgentUpgrade struct {
 	ID     AgentID
 	Name   string
@@ -68,8 +68,7 @@ func (u *Upgrade) Count(s AgentUpgradeState) int {
 	return n
 }
 
-// Settle gives the upgrade the state that follows from those of its agents. One that
-// has ended stays so.
+// Settle derives a running upgrade's state from those of its agents. It does not change a finished upgrade.
 func (u *Upgrade) Settle() {
 	if u.State != UpgradeRunning {
 		return

@@ -2,7 +2,7 @@ package ci
 
 import "time"
 
-// WaitCode says in one word why a step does not run yet.
+// WaitCode is the machine-readable reason why a step has not started.
 type WaitCode string
 
 // The codes.
@@ -23,7 +23,7 @@ const (
 	WaitFairShare   WaitCode = "fair_share"
 	WaitFor         WaitCode = "waiting_for" // other steps
 	WaitBackoff     WaitCode = "backoff"     // an automatic retry's pause
-	WaitNoQuorum    WaitCode = "no_quorum"   // nobody leads, so nobody decides
+	WaitNoQuorum    WaitCode = "no_quorum"   // there is no leader to schedule it
 
 	WaitHostStarting  WaitCode = "host_starting"  // a pool that scales is starting a host for it
 	WaitGroupAtMax    WaitCode = "group_at_max"   // the groups that fit it may have no more hosts
@@ -34,7 +34,7 @@ const (
 // and never replicated.
 type WaitReason struct {
 	Code    WaitCode
-	Message string    // a sentence for people
+	Message string    // a human-readable sentence
 	Detail  string    // the figures or names behind it
 	Since   time.Time // wall; zero when not known
 }

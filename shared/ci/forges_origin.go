@@ -54,7 +54,7 @@ func (r *Run) Directory() string {
 	return r.Dir
 }
 
-// WorkflowLabel returns the workflow's name for people, after its directory if it has one.
+// WorkflowLabel returns the workflow's name for display, after its directory if it has one.
 func (r *Run) WorkflowLabel() string {
 	if r.Directory() == "" {
 		return r.Workflow.Name
@@ -64,7 +64,7 @@ func (r *Run) WorkflowLabel() string {
 
 // Origin says where something that a run or a user has produced came from.
 type Origin struct {
-	// Link is empty unless the server read the workflow from a linked repository. Repo is its name for people.
+	// Link is empty unless the server read the workflow from a linked repository. Repo is its name for display.
 	Link  LinkKey `json:",omitempty"`
 	Repo  string  `json:",omitempty"`
 	File  string  `json:",omitempty"` // of the workflow

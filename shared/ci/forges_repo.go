@@ -75,7 +75,7 @@ type Repo struct {
 	OwnCaches bool `json:",omitempty" level:"5" optional:"true"`
 }
 
-// String names the link for people.
+// String names the link for display.
 func (r *Repo) String() string {
 	if r.Dir != "" {
 		return r.Name + " (" + r.Dir + ")"
@@ -244,7 +244,7 @@ type Delivery struct {
 	// ID is the forge's ID of a webhook delivery; empty for what Slipway found itself.
 	ID     string `json:",omitempty"`
 	Kind   DeliveryKind
-	Event  string // for people: "push", "pull_request opened", "poll"
+	Event  string // for display: "push", "pull_request opened", "poll"
 	Sender string `json:",omitempty"`
 	At     time.Time
 

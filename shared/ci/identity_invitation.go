@@ -22,8 +22,8 @@ type Invitation struct {
 // sign-in link yields such a name, so a guest cannot take one that a policy or a colleague expects.
 const GuestPrefix = "_"
 
-// Guest marks a user whose only proof of identity is an invitation's code. Whoever created
-// the invitation could have opened it, so a guest does not count as a separate person.
+// Guest marks a user whose only proof of identity is an invitation's code. The invitation's creator could have opened
+// it, so a guest does not count as a separate person.
 type Guest struct {
 	InvitedBy Actor
 	// Sponsors count as contributors wherever the guest does.

@@ -83,7 +83,7 @@ type Secret struct {
 	SetBy     Actor
 	SetAt     time.Time
 	Retired   ClusterTime // when it was replaced or removed; 0 for the current version
-	// Repo names the link of a LinkSecret for people.
+	// Repo names the link of a LinkSecret for display.
 	Repo string `json:",omitempty" level:"5"`
 	// Role is the IAM role of a registry credential that has no password.
 	Role string `json:",omitempty" level:"5"`

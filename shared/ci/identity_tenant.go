@@ -2,11 +2,11 @@ package ci
 
 import "time"
 
-// Tenant is one service, owned by its team.
+// Tenant is the unit of ownership and access control, usually one team's.
 type Tenant struct {
 	ID        TenantID
 	Grants    []string
-	MaxQueued int // steps that may wait at once; 0 is the cluster's default
+	MaxQueued int // maximum number of waiting steps; 0 is the cluster's default
 	CreatedAt time.Time
 	// Restricted withholds GrantHostAccess, which tenants otherwise hold.
 	Restricted bool  `json:",omitempty" level:"3"`
@@ -52,25 +52,25 @@ type Token struct {
 	ID        TokenID
 	Hash      string // hex sha256 of the secret
 	User      string
-	Team      string // for people
+	Team      string // for display
 	Role      Role
 	Tenant    TenantID // empty is every tenant
 	CreatedBy Actor
 	CreatedAt time.Time
-	Expires   ClusterTime // nobody's from then on; 0 is never
-	ExpiresAt time.Time   // the same by the wall clock, for people
+	Expires   ClusterTime // when the token expires; 0 is never
+	ExpiresAt time.Time   // Expires as wall time, for display
 	// Owner names the user who created the token, directly or through other
 	// tokens. The token never has more rights than that user.
 	Owner string `json:",omitempty" level:"3"`
 }
 
-// Expired reports whether the token is nobody's any more.
+// Expired reports whether the token has expired at now.
 func (t *Token) Expired(now ClusterTime) bool { return t.Expires != 0 && now >= t.Expires }
 
 // ActorKind says what sort of principal acts.
 type ActorKind string
 
-// The actor kinds. Only changes by a user, a token or a webhook are audited.
+// The actor kinds. By default, only changes by a user or a token are audited.
 const (
 	ActorUser   ActorKind = "user"
 	ActorToken  ActorKind = "token"
@@ -78,7 +78,7 @@ const (
 	ActorSystem ActorKind = "system"
 )
 
-// Actor is who does something.
+// Actor is the principal that performs an action.
 type Actor struct {
 	Kind ActorKind
 	Name string
@@ -87,13 +87,13 @@ type Actor struct {
 // System is the actor of the cluster's own decisions.
 var System = Actor{Kind: ActorSystem, Name: "slipway"}
 
-// Person reports whether the actor's changes belong in the audit.
+// Person reports whether the actor is a user or an API token, whose changes are audited.
 func (a Actor) Person() bool { return a.Kind == ActorUser || a.Kind == ActorToken }
 
 // String renders the actor as kind:name.
 func (a Actor) String() string { return string(a.Kind) + ":" + a.Name }
 
-// AuditEntry is one change by a person or a token.
+// AuditEntry records one action in the audit log.
 type AuditEntry struct {
 	Index  uint64 // of the log entry
 	At     time.Time

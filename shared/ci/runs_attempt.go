@@ -2,7 +2,7 @@ package ci
 
 import "time"
 
-// AttemptState is where an attempt stands. It is a rank: an attempt only ever
+// AttemptState is the state of an attempt. It is a rank: an attempt only ever
 // moves to a higher one, and a terminal state is final.
 //
 //	QUEUED -> ASSIGNED -> ACCEPTED -> PREPARING -> RUNNING -> REPORTING
@@ -41,25 +41,25 @@ var AttemptStates = []AttemptState{
 // Terminal reports whether the state is final.
 func (s AttemptState) Terminal() bool { return s >= AttemptSucceeded }
 
-// Next returns to and true when an attempt in state s may move there, else s
-// and false. Late and repeated news is so dropped, not an error.
+// Next returns to and true if an attempt in state s may move there, and otherwise s and false. Callers can thus
+// ignore stale and repeated reports.
 func (s AttemptState) Next(to AttemptState) (AttemptState, bool) {
 	switch {
 	case s.Terminal() || to <= s:
 		return s, false
 	case to == AttemptUnaccepted && s != AttemptAssigned:
-		return s, false // only an assignment can stay without an answer
+		return s, false // only an assigned attempt can go unaccepted
 	case to == AttemptRejected && (s < AttemptAssigned || s >= AttemptRunning):
-		return s, false // the user's process has started, or nobody was asked
+		return s, false // the user's process has started, or no agent was assigned
 	case s == AttemptQueued && to != AttemptAssigned && to != AttemptCanceled:
-		return s, false // nothing happens to an attempt that no agent has
+		return s, false // a queued attempt can only be assigned or canceled
 	case (to == AttemptSucceeded || to == AttemptFailed) && s < AttemptAccepted:
 		return s, false // user code starts only after the accept is committed
 	}
 	return to, true
 }
 
-// String returns the state's name as it stands in JSON.
+// String returns the state's name in JSON.
 func (s AttemptState) String() string {
 	switch s {
 	case AttemptQueued:
@@ -92,22 +92,22 @@ func (s AttemptState) String() string {
 	return "unknown"
 }
 
-// Want is what the coordinator wants of an attempt; only it writes it. It only
-// moves forward: run, then cancel or timeout.
+// Want is an attempt's desired state, which only the coordinator writes. It only moves forward: run, then cancel or
+// timeout.
 type Want int
 
-// The wants.
+// The desired states.
 const (
 	WantRun Want = iota
 	WantCancel
 	WantTimeout
 )
 
-// String returns the want's name as it stands in JSON.
+// String returns the desired state's name in JSON.
 func (w Want) String() string { return [...]string{"run", "cancel", "timeout"}[w] }
 
-// Attempt is one try of a step on one agent. Its fence is a counter in the
-// state, raised by every assignment; number and fence name its place in S3.
+// Attempt is one try of a step on one agent. Its fence is a counter in the state, raised by every assignment; number
+// and fence determine its path in S3.
 type Attempt struct {
 	ID         AttemptID
 	Number     int // 1, 2, ... within its step
@@ -117,8 +117,8 @@ type Attempt struct {
 	State      AttemptState // written from the agent's reports
 	Want       Want         // written by the coordinator
 	WantReason Reason
-	// Outcome is the terminal state that the exit decided, committed before
-	// logs and artifacts are whole; zero until then.
+	// Outcome is the terminal state that the exit decided, committed before logs and artifacts are fully uploaded;
+	// zero until then.
 	Outcome     AttemptState
 	Reason      Reason
 	Message     string
@@ -126,7 +126,7 @@ type Attempt struct {
 	ExitCode    int
 	ImageDigest string
 	Resources   Resources // what is reserved for it; also its limits
-	PreferOther bool      // another agent than the earlier attempts', when there is one
+	PreferOther bool      // prefer an agent that ran none of the earlier attempts
 	Log         LogManifest
 	Artifacts   []Artifact
 	Outputs     map[string]string
@@ -167,8 +167,8 @@ type Attempt struct {
 	AssignedAt   ClusterTime // deadlines count from these
 	AcceptedTime ClusterTime
 	WantTime     ClusterTime `cbor:",omitempty"` // when Want was written
-	RunningTime  ClusterTime `cbor:",omitempty"` // when it was first told that the user's process runs
-	QueuedAt     time.Time   // wall, for people
+	RunningTime  ClusterTime `cbor:",omitempty"` // when the user's process was first reported as running
+	QueuedAt     time.Time   // wall, for display
 	StartedAt    time.Time   // wall, by the agent's clock
 	FinishedAt   time.Time   // wall
 }
@@ -185,9 +185,8 @@ func (a *Attempt) Decided() AttemptState {
 // Live reports whether the attempt may still hold something on its agent.
 func (a *Attempt) Live() bool { return !a.State.Terminal() }
 
-// WholeLog returns the manifest of a log that is whole in the bucket; a zero one where
-// something is missing, or may be: the agent did not get to its last report, or that came
-// before the log.
+// WholeLog returns the manifest of a fully uploaded log. It returns the zero value if the log may be incomplete,
+// because the agent sent no final report or sent it before the upload finished.
 func (a *Attempt) WholeLog() LogManifest {
 	if a.State.Terminal() && a.State != AttemptLost && a.State != AttemptRejected && !a.Log.Truncated {
 		return a.Log
@@ -195,7 +194,7 @@ func (a *Attempt) WholeLog() LogManifest {
 	return LogManifest{}
 }
 
-// LogManifest sums up an attempt's log.
+// LogManifest summarizes an attempt's log.
 type LogManifest struct {
 	Lines, Bytes int64
 	Chunks       int

@@ -14,7 +14,7 @@ const (
 	MaxRepo    = 100
 )
 
-// Change describes the commit of a run or a release for people. It must never decide access.
+// Change describes the commit of a run or a release for display. It must never decide access.
 // Create it with NewChange.
 type Change struct {
 	Subject string `json:",omitempty"`

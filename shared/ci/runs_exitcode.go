@@ -1,8 +1,7 @@
 package ci
 
-// ExitCode returns what a client that followed the run exits with: 0 passed,
-// 1 failed, 3 canceled, 4 timed out or expired, 9 when nothing but
-// infrastructure failed it. A run that is not over has none: 0 too.
+// ExitCode returns the exit code of a client that followed the run: 0 if it passed or is unfinished, 1 if it failed,
+// 3 if it was canceled, 4 if it timed out or expired, and 9 if only infrastructure errors failed it.
 func ExitCode(r *Run) int {
 	switch r.State {
 	case RunCanceled:
@@ -19,8 +18,7 @@ func ExitCode(r *Run) int {
 	}
 }
 
-// onlyInfrastructure reports whether every failing step, and there is one,
-// failed for a reason that is the fleet's fault.
+// onlyInfrastructure reports whether at least one step failed, and all failures have an infrastructure reason.
 func onlyInfrastructure(r *Run) bool {
 	found := false
 	for _, s := range r.Steps {

@@ -2,30 +2,28 @@ package ci
 
 import "time"
 
-// OnDisconnect says what becomes of a running step whose agent hears no coordinator.
+// OnDisconnect says what happens to a running step when its agent loses contact with the coordinators.
 type OnDisconnect string
 
-// Keep runs on, for as long as it takes; a second attempt may start elsewhere
-// meanwhile. Stop ends the step before the coordinators may call it lost, so that
-// two attempts of it never run at once.
+// DisconnectKeep lets the step continue indefinitely, although a second attempt may start elsewhere. DisconnectStop
+// stops it before the coordinators can declare it lost, so that two attempts never run concurrently.
 const (
 	DisconnectKeep OnDisconnect = "keep"
 	DisconnectStop OnDisconnect = "stop"
 )
 
-// Fencing are the times of steps with on_disconnect: stop. Zero fields stand for
-// the defaults.
+// Fencing holds the timeouts for steps with on_disconnect: stop. A zero field selects its default.
 type Fencing struct {
 	// SelfFence is how long after its last acknowledged heartbeat an agent stops
 	// such steps; default 60 s.
 	SelfFence time.Duration
-	// Grace is what they get between SIGTERM and SIGKILL; default 10 s.
+	// Grace is the time between SIGTERM and SIGKILL; default 10 s.
 	Grace time.Duration
 	// LostAfter is the silence after which their attempts are lost; default 90 s.
 	LostAfter time.Duration
 }
 
-// WithDefaults fills what is zero.
+// WithDefaults returns f with its zero fields set to the defaults.
 func (f Fencing) WithDefaults() Fencing {
 	if f.SelfFence == 0 {
 		f.SelfFence = 60 * time.Second
@@ -39,16 +37,16 @@ func (f Fencing) WithDefaults() Fencing {
 	return f
 }
 
-// fenceMargin is for what clocks and kernels take.
+// fenceMargin allows for timer and kernel delays.
 const fenceMargin = 2 * time.Second
 
-// Least is what LostAfter must exceed, so that a step is over before it is called
-// lost even where two clocks run apart by a hundredth.
+// Least returns the bound that LostAfter must exceed, so that a step stops before it is declared lost, even with 1%
+// clock drift.
 func (f Fencing) Least() time.Duration {
 	return (f.SelfFence+f.Grace)*101/100 + fenceMargin
 }
 
-// Check tells when lostAfter would call a step lost that may still be running.
+// Check returns an error if lostAfter could declare a step lost while it is still running.
 func (f Fencing) Check(lostAfter time.Duration) error {
 	if least := f.Least(); lostAfter <= least {
 		return FieldErrorf(Invalid, "lost_after",
@@ -58,8 +56,8 @@ func (f Fencing) Check(lostAfter time.Duration) error {
 	return nil
 }
 
-// SilenceOf is how long the agent of a step may be silent before its attempt is
-// lost: what the step says, else that of its kind.
+// SilenceOf returns how long the step's agent may be unreachable before the attempt is lost: the step's LostAfter if
+// set, and otherwise keep or stop, according to OnDisconnect.
 func (s *Step) SilenceOf(keep, stop time.Duration) time.Duration {
 	switch {
 	case s.LostAfter > 0:

@@ -1,9 +1,9 @@
 package ci
 
-// hint is what there is to say of a reason: what it means, and what to do.
-type hint struct{ means, do string }
+// hint explains a reason and suggests a remedy.
+type hint struct{ meaning, remedy string }
 
-// hints has every reason of the list; a test sees to it.
+// hints has an entry for every reason, which a test checks.
 var hints = map[Reason]hint{
 	ReasonExitCode: {
 		"the step's command exited with a non-zero code",
@@ -169,11 +169,11 @@ func (r Reason) Explain() string {
 	if !ok {
 		return ""
 	}
-	return h.means + ". " + upper(h.do)
+	return h.meaning + ". " + upper(h.remedy)
 }
 
 // Hint says what to do; empty for no reason.
-func (r Reason) Hint() string { return hints[r].do }
+func (r Reason) Hint() string { return hints[r].remedy }
 
 func upper(s string) string {
 	if s != "" && s[0] >= 'a' && s[0] <= 'z' {

@@ -11,7 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// declared reads the reasons out of their source, so that none is forgotten.
+// declared parses the reasons from the source file, so that none is missed.
 func declared(t *testing.T) []ci.Reason {
 	t.Helper()
 	file, err := parser.ParseFile(token.NewFileSet(), "runs_reason.go", nil, 0)

@@ -1,7 +1,7 @@
 package ci
 
-// Reason says why a step, attempt or run ended or stands where it does. The
-// list is closed: retry rules, pages and metrics use it.
+// Reason says why a step, attempt or run is in its current state. The list is closed: retry rules, pages and metrics
+// use it.
 type Reason string
 
 // The reasons.

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// RunState is where a run stands.
+// RunState is the state of a run.
 //
 //	queued -> running <-> blocked -> passed | failed | timed_out | expired
 //	   |         +-> canceling -> canceled
@@ -25,7 +25,7 @@ const (
 	RunExpired   RunState = "expired"
 )
 
-// Terminal reports whether the run is over (until somebody retries it).
+// Terminal reports whether the run has finished. A retry can reopen it.
 func (s RunState) Terminal() bool {
 	switch s {
 	case RunPassed, RunFailed, RunCanceled, RunTimedOut, RunExpired:
@@ -35,7 +35,7 @@ func (s RunState) Terminal() bool {
 	}
 }
 
-// StepState is what users see of a step.
+// StepState is the user-visible state of a step.
 type StepState string
 
 // The step states.
@@ -59,7 +59,7 @@ const (
 	StepLost       StepState = "lost"
 )
 
-// Terminal reports whether the step is over in its present generation.
+// Terminal reports whether the step has finished in its present generation.
 func (s StepState) Terminal() bool {
 	switch s {
 	case StepPassed, StepFailed, StepSoftFailed, StepCanceled, StepTimedOut,
@@ -98,7 +98,7 @@ type Run struct {
 	State        RunState
 	Reason       Reason
 	Message      string
-	Round        int // how often the run has finished, counting the one under way
+	Round        int // 1 at first; increases each time that a finished run is reopened
 	Cancel       *CancelRequest
 	Steps        []*StepRun // same order as Workflow.Steps
 
@@ -189,8 +189,8 @@ func (r *Run) Step(id string) *StepRun {
 	return nil
 }
 
-// Source is the code that a run works on. Exactly one of a commit of Repo and
-// a source archive in S3 is there, or neither for a bare file.
+// Source is the code that a run works on: a commit of Repo, a source archive in S3, or neither for a standalone
+// workflow file.
 type Source struct {
 	Repo    string // URL or path that git understands
 	SHA     string // full commit id
@@ -261,13 +261,13 @@ func (s *StepRun) Attempt(id AttemptID) *Attempt {
 	return nil
 }
 
-// Override is what a retry changes for a step: parameters, environment, and
-// whether it heeds what became of the steps before it.
+// Override is what a retry changes for a step: parameters, environment, and whether it ignores the results of its
+// dependencies.
 type Override struct {
 	Params map[string]string
 	Env    map[string]string
 	By     Actor
-	// Alone says that the step was asked for by name, and nothing before it: it
-	// runs though what it needs did not pass.
+	// Alone is set if the step was retried by name without any of its dependencies. It then runs even if they did not
+	// pass.
 	Alone bool
 }

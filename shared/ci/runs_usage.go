@@ -5,14 +5,12 @@ import (
 	"time"
 )
 
-// Usage is what an attempt has used of its host. It is sampled, so what lasts
-// less than a moment may not show; it only ever grows.
+// Usage is an attempt's resource usage. It is sampled, so it can miss short peaks. Its values never decrease.
 type Usage struct {
 	CPU time.Duration // on all cores together
-	// MaxMemory is the most that was held at once, in bytes, without what the
-	// kernel can drop at any time (files that it has read).
+	// MaxMemory is the peak memory in bytes, excluding the reclaimable page cache.
 	MaxMemory             int64
-	ReadBytes, WriteBytes int64 // from and to disks, where the kernel tells
+	ReadBytes, WriteBytes int64 // disk I/O, if the kernel reports it
 }
 
 // Max returns the larger of each figure.
@@ -30,7 +28,7 @@ func (u Usage) NearLimit(limit int64) bool {
 	return limit > 0 && u.MaxMemory >= limit-limit/10
 }
 
-// Size renders bytes for people, in binary units: 1.9 GiB.
+// Size formats a byte count in binary units, such as "1.9 GiB".
 func Size(n int64) string {
 	if n < 1024 {
 		return fmt.Sprintf("%d B", n)

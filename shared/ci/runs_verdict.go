@@ -2,7 +2,7 @@ package ci
 
 import "slices"
 
-// verdicts has what steps make of their run, the worst first.
+// verdicts maps step states to the run state that they cause, worst first.
 var verdicts = []struct {
 	run   RunState
 	steps []StepState
@@ -13,9 +13,9 @@ var verdicts = []struct {
 	{RunCanceled, []StepState{StepCanceled, StepNotRun}},
 }
 
-// Verdict sums up how a run ends whose steps have ended so: a cancel counts first, then
-// the worst of what failed, then what was given up. Blamed are the states of the steps
-// that made it so; none for a cancel.
+// Verdict returns the final state of a run with these finished steps. A cancel request takes precedence, then the
+// worst failure, then steps that were canceled or not run. blamed lists the step states that caused the result, and
+// is nil for a cancel request.
 func Verdict(c *CancelRequest, steps []*StepRun) (run RunState, blamed []StepState) {
 	if c != nil && c.Reason == ReasonTimeout {
 		return RunTimedOut, nil

@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// Workflow is a parsed, validated workflow file. It is immutable: a run keeps
-// a pointer to the one it was made from. Strings marked "template" may hold
-// ${{ }} expressions, which are rendered when the step becomes ready.
+// Workflow is a parsed, validated workflow file. It is immutable: a run keeps a pointer to the one it was created
+// from. Strings marked "template" may hold ${{ }} expressions, which are rendered when the step becomes ready.
 type Workflow struct {
 	Version      int
 	Name         string
@@ -99,9 +98,9 @@ type Step struct {
 	Docker       DockerMode
 	Completion   Completion
 	Checkout     Checkout
-	S3           bool          // hand the step S3 credentials; default true
+	S3           bool          // give the step S3 credentials; default true
 	OnDisconnect OnDisconnect  // empty is keep
-	LostAfter    time.Duration // of its agent's silence; 0 is the fleet's
+	LostAfter    time.Duration // how long its agent may be unreachable; 0 is the fleet's default
 	Network      NetworkMode
 
 	// Secrets, IDTokens and RegistryAuth hold names only, those of the workflow
@@ -208,8 +207,8 @@ func (s *Step) StopGrace() time.Duration {
 	return grace
 }
 
-// DecidesAtFinal reports whether the step's outcome counts only once its
-// uploads are whole, since what follows may use them, and not at the exit.
+// DecidesAtFinal reports whether the step's outcome is decided by the final report instead of at the exit. That holds
+// for steps with artifacts, which dependents may need fully uploaded.
 func (s *Step) DecidesAtFinal() bool { return len(s.Artifacts) > 0 }
 
 // Executors.
@@ -231,10 +230,9 @@ const (
 // DockerMode says how a step sees the host's engine.
 type DockerMode string
 
-// The docker modes this version knows. Host is the host's engine through a
-// socket that labels what is made there, so that it goes when the attempt ends.
-// Raw mounts the engine's own socket and needs a grant of the tenant. Private is
-// an engine of the tenant's own, behind the same kind of socket as Host.
+// The docker modes this version knows. Host is the host's engine through a socket that labels the step's objects, so
+// that they are removed when the attempt ends. Raw mounts the engine's own socket and needs a grant of the tenant.
+// Private is an engine of the tenant's own, behind the same kind of socket as Host.
 const (
 	DockerNone    DockerMode = "none"
 	DockerHost    DockerMode = "host"
@@ -242,14 +240,14 @@ const (
 	DockerPrivate DockerMode = "private"
 )
 
-// Reaches tells whether the step can ask the host's engine for anything.
+// Reaches reports whether the mode gives access to the host's engine.
 func (m DockerMode) Reaches() bool { return m == DockerHost || m == DockerRaw }
 
-// NetworkMode says what a step in a container sees of the network.
+// NetworkMode selects the network access of a step's container.
 type NetworkMode string
 
-// The networks. NetworkBridge, also meant by the empty mode, reaches the host's
-// gateway and the world, and no other step; NetworkNone reaches nothing.
+// The networks. NetworkBridge, the default, reaches the host's gateway and external hosts, but no other step;
+// NetworkNone reaches nothing.
 const (
 	NetworkBridge NetworkMode = "bridge"
 	NetworkNone   NetworkMode = "none"
@@ -266,8 +264,8 @@ const GrantHostAccess = "host_access"
 // Completion says what ends a step.
 type Completion string
 
-// The completions: Auto is the first of exit and final report (a reported
-// failure beats exit 0), Exit ignores reports, Report waits for one.
+// The completion modes. Auto ends the step at its exit or final report, whichever comes first; a reported failure
+// overrides exit code 0. Exit ignores reports, and Report waits for one.
 const (
 	CompletionAuto   Completion = "auto"
 	CompletionExit   Completion = "exit"
@@ -292,8 +290,8 @@ func (r Resources) Sub(o Resources) Resources {
 	return Resources{r.MilliCPU - o.MilliCPU, r.Memory - o.Memory, r.Disk - o.Disk, r.Pids - o.Pids}
 }
 
-// RetryRule says which failures of a step are tried again by themselves. A
-// rule matches when either list names the failure.
+// RetryRule says which failures of a step are retried automatically. A rule matches when either list names the
+// failure.
 type RetryRule struct {
 	On        []Reason
 	ExitCodes []int
@@ -350,7 +348,7 @@ type ArtifactSpec struct {
 	Expire time.Duration // how long the files are kept; 0 is indefinitely
 }
 
-// CacheSpec is a folder kept on the host between runs.
+// CacheSpec is a directory kept on the host between runs.
 type CacheSpec struct {
 	Path    string
 	Key     string // template; may use hash()
@@ -370,10 +368,10 @@ type CacheSpec struct {
 // directory of the step's user.
 func (c CacheSpec) InHome() bool { return strings.HasPrefix(c.Path, "~/") }
 
-// Checkout says what lies in the workspace when a step starts.
+// Checkout configures the source checkout in a step's workspace.
 type Checkout struct {
 	Disabled   bool
-	Depth      int // 0 is everything
+	Depth      int // 0 is the full history
 	Submodules bool
 	LFS        bool
 	Path       string // below the workspace; "." is the workspace itself

@@ -25,7 +25,7 @@ type Variable struct {
 	Value  string
 	SetBy  Actor
 	SetAt  time.Time
-	// Link limits the variable to the runs of a linked repository, which Repo names for people.
+	// Link limits the variable to the runs of a linked repository, which Repo names for display.
 	Link LinkKey `json:",omitempty" level:"5"`
 	Repo string  `json:",omitempty" level:"5"`
 }
