@@ -38,7 +38,7 @@ func TestMembership(t *testing.T) {
 	if err := m.checkTenant("pay"); err != nil {
 		t.Error(err)
 	}
-	if err := m.checkTenant("shop"); ci.KindOf(err) != ci.Forbidden || !strings.Contains(err.Error(), "pay alone") {
+	if err := m.checkTenant("shop"); ci.KindOf(err) != ci.Forbidden || !strings.Contains(err.Error(), "only the tenant pay") {
 		t.Errorf("another tenant: %v", err)
 	}
 	if err := m.setPool(ci.Pool{Name: "all", Shared: true}); err != nil {

@@ -50,7 +50,7 @@ func TestLeftByAnotherUser(t *testing.T) {
 	if err = errors.Join(err, unix.Kill(pid, unix.SIGKILL)); err != nil {
 		t.Errorf("what is left does not run: %v", err)
 	}
-	if _, text := readAll(t, dir, 0); e.Code != 4 || !strings.Contains(text, "run on") {
+	if _, text := readAll(t, dir, 0); e.Code != 4 || !strings.Contains(text, "still running") {
 		t.Errorf("exit %+v, log %q", e, text)
 	}
 	if err := i.End(); err != nil {

@@ -46,7 +46,7 @@ const (
 )
 
 // errPartialTimeout means that the rest of a line has not arrived in time.
-var errPartialTimeout = errors.New("the log record was only partly written")
+var errPartialTimeout = errors.New("timed out waiting for the end of the line")
 
 // output reads a pipe until EOF or the drain deadline. At that deadline it still returns the data
 // buffered in the pipe, because a slow disk may have delayed the reader.

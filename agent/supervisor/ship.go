@@ -353,7 +353,7 @@ func (w *worker) finalize(ctx context.Context) error {
 	if w.entry.StartedFor > 0 && w.entry.BootID == w.sup.deps.BootID {
 		attrs = append(attrs, "took", (w.sup.deps.Boottime() - w.entry.StartedFor).Round(time.Millisecond))
 	}
-	w.logger.Info("attempt over", attrs...)
+	w.logger.Info("attempt finished", attrs...)
 	failpoint.Hit("before journal removed")
 	err := w.sup.journal.Remove(w.id)
 	failpoint.Hit("after journal removed")

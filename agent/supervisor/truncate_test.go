@@ -67,7 +67,7 @@ func TestTooManyOutputs(t *testing.T) {
 		w.set = []Assignment{assignment()}
 		w.runAgent()
 		w.checkClean()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptFailed || len(r.Outputs) != 0 || !strings.Contains(r.Message, "at most 130048") {
+		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptFailed || len(r.Outputs) != 0 || !strings.Contains(r.Message, "limit is 130048") {
 			t.Errorf("%v, %d outputs, %q", r.Outcome, len(r.Outputs), r.Message)
 		}
 	})

@@ -285,7 +285,7 @@ func (w *worker) transition(to Stage, change func(e *Entry)) error {
 		w.journalFailedAt = time.Time{}
 	}
 	failpoint.Hit("after journal " + string(to))
-	w.logger.Debug("attempt moves", "from", w.entry.Stage, "to", to)
+	w.logger.Debug("attempt changed stage", "from", w.entry.Stage, "to", to)
 	w.entry = next
 	return nil
 }

@@ -33,7 +33,7 @@ func TestOutputsOfARunAreBounded(t *testing.T) {
 		switch got := w.last("r1", id); {
 		case got.Outcome == ci.AttemptSucceeded && len(got.Outputs["k"]) == 60<<10:
 			passed++
-		case got.Outcome == ci.AttemptFailed && len(got.Outputs) == 0 && strings.Contains(got.Message, "the most is 1024"):
+		case got.Outcome == ci.AttemptFailed && len(got.Outputs) == 0 && strings.Contains(got.Message, "the limit is 1024"):
 			failed++
 		default:
 			t.Errorf("step %s: %s (%s)", id, got.Outcome, got.Message)

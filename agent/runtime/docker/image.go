@@ -52,7 +52,7 @@ func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (localImage, erro
 		}
 		if policy == ci.PullNever && s.Restricted { // do not reveal whether the image exists
 			return localImage{}, pullProblem(ci.Errorf(ci.NotFound,
-				"cannot find image %s among those that a run without host access may use on this host, and `pull: never` forbids to fetch it; allow the pull", name))
+				"cannot find image %s among those that a run without host access may use on this host, and `pull: never` forbids pulling it; allow the pull", name))
 		}
 		if policy == ci.PullNever {
 			return f, pullProblem(ci.Errorf(ci.NotFound,

@@ -190,7 +190,7 @@ func deniedToUser(user, why string) bool {
 // command directly, and starts it.
 func (r *Runtime) recreateWithoutInit(ctx context.Context, h runtime.Handle, c container.InspectResponse) error {
 	if h.Record != "" && !stepinit.ClaimStart(h.Record) {
-		return ci.Errorf(ci.Conflict, "cannot start attempt %s: it was given up", h.Attempt)
+		return ci.Errorf(ci.Conflict, "cannot start attempt %s: it was abandoned", h.Attempt)
 	}
 	if !deniedToUser(c.Config.User, c.State.Error) {
 		r.disableInit(c.State.Error)

@@ -245,7 +245,7 @@ func (m *attemptState) lockCreate(ctx context.Context) error {
 
 // errOutdated makes Prepare try the creation again. A container that a killed agent requested can
 // appear after the next agent's clean-up, with the old credentials in its environment.
-var errOutdated = errors.New("the container was created for another try")
+var errOutdated = errors.New("the container was created by an earlier preparation")
 
 // adopt returns a handle for the container that an earlier Prepare of the attempt created. It fails
 // with conflict unless the labels match this cluster, agent and attempt.

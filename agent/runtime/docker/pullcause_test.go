@@ -23,10 +23,10 @@ func TestExplainPull(t *testing.T) {
 		kind  ci.Kind
 		want  string
 	}{
-		{"team/app", anonymous, "pull access denied for team/app, repository does not exist or may require 'docker login': denied: requested access to the resource is denied", ci.Forbidden, "docker.io was asked without a login"},
+		{"team/app", anonymous, "pull access denied for team/app, repository does not exist or may require 'docker login': denied: requested access to the resource is denied", ci.Forbidden, "docker.io refused a pull without a login"},
 		{"team/app", known, "pull access denied for team/app, repository does not exist or may require 'docker login': denied: requested access to the resource is denied", ci.Forbidden, `docker.io refused the login of "robot"`},
 		{"team/app", known, "Get https://registry-1.docker.io/v2/team/app/manifests/latest: unauthorized: incorrect username or password", ci.Forbidden, `docker.io refused the login of "robot"`},
-		{"r.example/app:1", anonymous, `Head "https://r.example/v2/app/manifests/1": no basic auth credentials`, ci.Forbidden, "r.example was asked without a login"},
+		{"r.example/app:1", anonymous, `Head "https://r.example/v2/app/manifests/1": no basic auth credentials`, ci.Forbidden, "r.example refused a pull without a login"},
 		{"r.example/app:1", anonymous, `Head "https://r.example/v2/app/manifests/1": unauthorized: authentication required`, ci.Forbidden, "`docker login r.example`"},
 		{"r.example/app:1", login{encoded: "e30="}, `Head "https://r.example/v2/app/manifests/1": denied: Permission "artifactregistry.repositories.downloadArtifacts" denied`, ci.Forbidden, "r.example refused the token"},
 		{"r.example/app:1", login{problem: "locked"}, `Head "https://r.example/v2/app/manifests/1": no basic auth credentials`, ci.Forbidden, "this host's cannot be read (locked)"},
