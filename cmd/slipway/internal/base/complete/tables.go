@@ -30,7 +30,7 @@ var anywhere = map[string]source{
 
 	// Values that the user invents.
 	"ADDRESS": free, "ADDRESSES": free, "ARN": free, "BUCKET": free, "CURSOR": free, "DOMAIN": free, "DURATION": free, "HOST:PORT": free,
-	"ID": free, "INDEX": free, "KEY": free, "KEY=VALUE": free, "LOCAL:PORT": free, "N": free, "NAME": free, "NAME=VALUE": free,
+	"ID": free, "INDEX": free, "JOBS": free, "KEY": free, "KEY=VALUE": free, "LOCAL:PORT": free, "N": free, "NAME": free, "NAME=VALUE": free,
 	"NOTE": free, "NUMBER": free, "PROVIDER:GROUP": free, "QUEUE": free, "REASON": free, "REPLICAS": free, "REVISION": free,
 	"SCOPE": free, "SIZE": free, "STEPS": free, "TEAM": free, "TEXT": free, "TIME": free, "TOKEN": free, "URL": free,
 	"REGION": free, "TENANT[/SERVICE]=ARN": free, "COMMAND": free, "PATTERN": free, "PERIOD": free,
