@@ -21,6 +21,7 @@ GOLANGCI_VERSION := v2.15.0
 BUF_VERSION      := v1.75.0
 NFPM_VERSION     := v2.45.2
 SYFT_VERSION     := 1.44.0
+VULN_VERSION     := v1.10.0
 APIDIFF_VERSION  := v0.0.0-20261014143641-f0251eb4aa3e
 
 CACHE  := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/slipway
@@ -102,6 +103,7 @@ packages: export GOARCH := $(ARCH)
 packages: INITFLAGS := $(TRIMPATH)
 packages: $(TOOLS)/nfpm $(EMBED) ## .deb and .rpm into bin/packages (ARCH=arm64 TO=FOLDER KINDS=deb)
 	$(GOBUILD) $(TRIMPATH) -o bin/packages/slipway ./cmd/slipway
+	@deploy/release/notices >bin/packages/THIRD_PARTY_NOTICES.txt
 	@for kind in $(or $(KINDS),deb rpm); do \
 		ARCH=$(ARCH) VERSION=$(RELEASE:v%=%) \
 			$(TOOLS)/nfpm package --config deploy/packages/nfpm.yaml --packager $$kind --target $(or $(TO),bin/packages)/; \
@@ -111,6 +113,7 @@ packages: $(TOOLS)/nfpm $(EMBED) ## .deb and .rpm into bin/packages (ARCH=arm64 
 image: export GOFLAGS += $(if $(VERSION),$(RELEASE_FLAGS))
 image: build ## the container image of coordinators and agents (IMAGE=NAME BASE=IMAGE)
 	@mkdir -p bin/image && cp bin/slipway bin/image/slipway
+	@cp LICENSE bin/image/ && deploy/release/notices >bin/image/THIRD_PARTY_NOTICES.txt
 	docker build -q -t $(or $(IMAGE),slipway:latest) $(if $(BASE),--build-arg BASE=$(BASE)) -f deploy/Dockerfile bin/image
 
 # Client commands only: commands_other.go keeps the server out of these builds.
@@ -177,7 +180,7 @@ ui-bench: build $(UI)/node_modules ## the web UI with large logs, runs and run l
 
 # Each test names its suite in its source; see docs/develop/testing.md. RUN=REGEX and PKG=./DIR/... narrow a suite,
 # SEED=N replaces the commit's seed, V=1 prints the tests' output, and ARGS has flags for the test binaries.
-TESTRUN = $(if $(SEED),SLIPWAY_SEED=$(SEED)) bin/testrun -run '$(value RUN)' -pkg '$(PKG)' $(if $(V),-v) $(if $(JOBS),-jobs $(JOBS))
+TESTRUN = $(if $(SEED),SLIPWAY_SEED=$(SEED)) bin/testrun -run '$(value RUN)' -pkg '$(PKG)' $(if $(V),-v) $(if $(JOBS),-jobs $(JOBS)) $(if $(SHARD),-shard '$(SHARD)')
 E2ERUN  = SLIPWAY_BIN=$(CURDIR)/bin/slipway SLIPWAY_FAILPOINT_BIN=$(CURDIR)/bin/slipway-failpoint SLIPWAY_OLD_BIN=$(CURDIR)/bin/slipway-old $(TESTRUN)
 
 .PHONY: bin/testrun
@@ -239,6 +242,16 @@ packager:
 guest-disk:
 	@$(FIRST_RUN) .ci/guest debian12 >/dev/null
 
+guest-%: build test-images packager
+	@.ci/guest $* >/dev/null
+
+.PHONY: release-binaries toolchains
+release-binaries: e2e-setup
+	@.ci/compat binaries
+
+toolchains: build test-images
+	@.ci/toolchains >/dev/null
+
 .PHONY: sim
 sim: bin/testrun ## a cluster in virtual time with faults (HOURS=1; RUNS=5 tries random seeds)
 	@for i in $$(seq $(or $(RUNS),1)); do \
@@ -260,8 +273,8 @@ dist-check: dist ## inspect bin/dist, and install it from a local server
 	deploy/release/check v$(RELEASE:v%=%) $(PLATFORMS)
 
 .PHONY: release-check
-release-check: bin/testrun ## all that CI leaves out or shortens; each part is a target (root; PARTS="drills soak")
-	@.ci/release-check $(or $(PARTS),ci-full $$(bin/testrun -release-parts) scaler-model cgroup2 fuzz dist-check)
+release-check: ## every check in its full form; it resumes on an unchanged tree (root; SHARD=I/N PARTS="drills soak" PLAN=1)
+	@.ci/release-check
 
 .PHONY: scaler-model
 scaler-model: ## the safety, progress and cost of pools that scale, with faulty drivers, hosts and leaders
@@ -327,12 +340,12 @@ compat-api: $(EMBED) $(TOOLS)/buf $(APIDIFF)/apidiff ## compare the protobuf def
 	PATH="$(TOOLS):$(APIDIFF):$$PATH" .ci/compat proto api
 
 .PHONY: compat
-compat: compat-api e2e-setup ## compat-api, and a rolling upgrade from each release
-	@.ci/compat binaries
+compat: compat-api release-binaries ## compat-api, and a rolling upgrade from each release
 	@$(E2ERUN) compat $(ARGS)
 
 .PHONY: actions-proof
 actions-proof: e2e-setup ## act's test workflows and real actions on a fleet, and GitHub's test data for expressions (root; CLONES=DIR with OWNER/REPO)
+	@test -d "$(CLONES)" || { echo "pass CLONES=DIR after .ci/actions-clones DIR" >&2; exit 2; }
 	@.ci/actions-proof-image
 	@SLIPWAY_CLONES=$(abspath $(CLONES)) SLIPWAY_EXPRESSION_DATA=$(abspath $(CLONES))/actions/languageservices/expressions/testdata \
 		$(E2ERUN) -v -jobs 1 actions-proof $(ARGS)
@@ -343,7 +356,7 @@ cgroup2: $(EMBED) test-images ## process steps in a virtual machine that has onl
 
 .PHONY: fuzz
 fuzz: ## every fuzz target for FUZZTIME (default 20s; RUN=REGEX selects by directory or name)
-	.ci/fuzz $(or $(FUZZTIME),20s) '$(value RUN)'
+	.ci/fuzz $(or $(FUZZTIME),20s) '$(value RUN)' '$(SHARD)'
 
 ##@ Measure
 
@@ -470,6 +483,14 @@ fmt: $(TOOLS)/golangci-lint ## format everything
 .PHONY: check
 check: ## what a change must pass: lint, unit tests, and the best other checks that fit in 15 minutes (MINUTES=N SINCE=COMMIT)
 	@.ci/check
+
+.PHONY: basic-check
+basic-check: export RELEASES := latest
+basic-check: lint proto-check ui-check build-size test compat-api ## what a pull request runs; it needs npm, but neither root nor Docker
+
+.PHONY: govulncheck
+govulncheck: $(EMBED) ## look up the code that the binaries call in Go's vulnerability database
+	go run golang.org/x/vuln/cmd/govulncheck@$(VULN_VERSION) $(ARGS) ./cmd/slipway ./cmd/slipway-init
 
 .PHONY: ci
 ci: ## continuous integration: its core, and the best other checks that fit in 60 minutes (MINUTES=N SINCE=COMMIT)

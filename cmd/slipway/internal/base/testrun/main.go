@@ -54,7 +54,7 @@ type options struct {
 	workers      int
 	verbose      bool
 	compileOnly  bool
-	listParts    bool
+	shard        shard
 	refreshCosts bool
 	testArgs     []string
 }
@@ -73,7 +73,7 @@ func parseArgs(args []string) (options, error) {
 	flags.IntVar(&o.workers, "jobs", defaultWorkers(), "number of concurrent test processes")
 	flags.BoolVar(&o.verbose, "v", false, "print the tests' output while they run")
 	flags.BoolVar(&o.compileOnly, "compile", false, "compile the tests without running them")
-	flags.BoolVar(&o.listParts, "release-parts", false, "list the suites of the release tier")
+	flags.Func("shard", "run only part I/N of the suite", o.shard.parse)
 	flags.BoolVar(&o.refreshCosts, "refresh-costs", false, "update "+costsFile+" from the latest results")
 	flags.DurationVar(&o.within, "within", 0, "ranked: start only the checks that can finish in this time (default: no deadline)")
 	flags.StringVar(&o.since, "since", "", "ranked: the commit after which the changes begin")
@@ -81,7 +81,7 @@ func parseArgs(args []string) (options, error) {
 	flags.BoolVar(&o.skipCore, "skip-core", false, "ranked: leave out the checks of the core, which have already run")
 	flags.BoolVar(&o.planOnly, "plan", false, "ranked: print the choice without running it")
 	err := flags.Parse(args)
-	if err != nil || o.listParts || o.refreshCosts {
+	if err != nil || o.refreshCosts {
 		return o, err
 	}
 	if o.workers < 1 {
@@ -114,9 +114,9 @@ func (o options) checkRanked() error {
 		}
 		return nil
 	}
-	narrowed := o.names.String() != "" || len(o.packages) > 0 || len(o.testArgs) > 0
+	narrowed := o.names.String() != "" || len(o.packages) > 0 || len(o.testArgs) > 0 || o.shard.count > 0
 	if narrowed || o.race || o.compileOnly {
-		return errors.New("a ranked run chooses its own tests: it takes no RUN, PKG, ARGS, -race or -compile")
+		return errors.New("a ranked run chooses its own tests: it takes no RUN, PKG, SHARD, ARGS, -race or -compile")
 	}
 	if o.within < 0 || o.rotationShare < 0 || o.rotationShare > 1 {
 		return errors.New("-within must be positive, and -rotation between 0 and 1")
@@ -129,14 +129,6 @@ func execute(ctx context.Context, args []string, out io.Writer) error {
 	o, err := parseArgs(args)
 	if err != nil {
 		return err
-	}
-	if o.listParts {
-		for _, s := range suites {
-			if s.tier == tierRelease {
-				fmt.Fprintln(out, s.name)
-			}
-		}
-		return nil
 	}
 	tests, err := discover(".")
 	if err != nil {
@@ -173,6 +165,10 @@ func runSuite(ctx context.Context, r *runner, o options, tests []test, started t
 	if len(jobs) == 0 {
 		return noTests(tests, o.selection)
 	}
+	if len(jobs) < o.shard.count {
+		return fmt.Errorf("cannot split %d test processes into %d shards", len(jobs), o.shard.count)
+	}
+	jobs = o.shard.of(jobs)
 
 	out := r.report.out
 	fmt.Fprintf(out, "%s: compiling the tests\n", o.suite.name)
@@ -245,6 +241,9 @@ func newRunner(ctx context.Context, o options, seed uint64, out io.Writer) (*run
 		report:     &report{out: out, progress: o.suite.tier != tierTest},
 		admit:      func(*job) bool { return true },
 		observe:    func(*result) {},
+	}
+	if o.shard.count > 0 {
+		r.logDir += fmt.Sprint("-", o.shard.index)
 	}
 	if o.verbose {
 		r.stream = out

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"maps"
-	"math"
 	"path"
 	"slices"
 	"strings"
@@ -95,27 +94,21 @@ func changedFeatures(files []string) map[string]int {
 }
 
 // relatedTests interleaves the tests of the changed features, so that a deadline takes some tests from each of them
-// instead of all tests from one. A feature's share of the time grows with the square root of its changed files.
-// The race detector gets half as much as all features.
+// instead of all tests from one. Each feature gets an equal share of the time, and so does the race detector.
 func relatedTests(jobs []*job, files []string, e estimator) []*job {
 	turns := map[*job]float64{}
-	enqueue := func(weight float64, queue []*job) {
+	enqueue := func(queue []*job) {
 		b := e.newBatch()
 		for _, j := range queue {
 			b.add(j)
-			turn := b.seconds() / weight
+			turn := b.seconds()
 			turns[j] = min(turn, cmp.Or(turns[j], turn))
 		}
 	}
-	counts := changedFeatures(files)
-	total := 0.0
-	for _, feature := range slices.Sorted(maps.Keys(counts)) {
-		weight := math.Sqrt(float64(counts[feature]))
-		total += weight
-		queue := filter(jobs, func(j *job) bool { return !j.race && slices.Contains(j.features, feature) })
-		enqueue(weight, namesakesFirst(queue, files))
+	for _, feature := range slices.Sorted(maps.Keys(changedFeatures(files))) {
+		enqueue(filter(jobs, func(j *job) bool { return !j.race && slices.Contains(j.features, feature) }))
 	}
-	enqueue(max(total, 1)/2, filter(jobs, func(j *job) bool { return j.race && j.reads(files) }))
+	enqueue(filter(jobs, func(j *job) bool { return j.race && j.reads(files) }))
 
 	related := filter(jobs, func(j *job) bool {
 		_, queued := turns[j]
@@ -123,32 +116,6 @@ func relatedTests(jobs []*job, files []string, e estimator) []*job {
 	})
 	slices.SortStableFunc(related, func(a, b *job) int { return cmp.Compare(turns[a], turns[b]) })
 	return related
-}
-
-// namesakesFirst moves the tests to the front that are named after a changed file or its directory, such as
-// TestE2ERemoteCache for agent/cache/store.go. The tests of a large feature do not all fit in a short run.
-func namesakesFirst(jobs []*job, files []string) []*job {
-	const minLength = 4
-	var words []string
-	for _, file := range files {
-		stem, _, _ := strings.Cut(path.Base(file), ".")
-		stem = strings.TrimPrefix(strings.TrimSuffix(stem, "_test"), features.Of(file)+"_")
-		for _, word := range []string{strings.TrimSuffix(path.Base(path.Dir(file)), "cmd"), stem} {
-			if len(word) >= minLength && !isDocument(file) {
-				words = append(words, strings.TrimSuffix(word, "s"))
-			}
-		}
-	}
-	var namesakes, others []*job
-	for _, j := range jobs {
-		name := strings.ToLower(path.Base(j.check) + " " + path.Base(j.inputs[0]))
-		if slices.ContainsFunc(words, func(word string) bool { return strings.Contains(name, word) }) {
-			namesakes = append(namesakes, j)
-		} else {
-			others = append(others, j)
-		}
-	}
-	return append(namesakes, others...)
 }
 
 // rotate puts the jobs on a ring, where each has an arc as long as its cost, and opens the ring at a position.

@@ -106,7 +106,7 @@ func TestOrderWithinAFeature(t *testing.T) {
 	p.add("TestRestoredBackup", 40, "data")
 	p.add("TestSnapshot", 20, "data")
 	got := names(p.choose(changes{committed: []string{"cmd/slipway/internal/data/backupcmd/a.go", "coordinator/state/data_snapshots.go"}}, 1000, 0).jobs)
-	if want := "TestSnapshot TestRestoredBackup TestQuick TestLong"; got != want {
+	if want := "TestQuick TestSnapshot TestLong TestRestoredBackup"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
