@@ -4,5 +4,6 @@
 ARG BASE=buildpack-deps:bookworm-scm
 FROM ${BASE}
 COPY slipway /usr/local/bin/slipway
+COPY LICENSE THIRD_PARTY_NOTICES.txt /usr/share/doc/slipway/
 ENTRYPOINT ["/usr/local/bin/slipway"]
 CMD ["--help"]

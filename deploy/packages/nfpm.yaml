@@ -39,6 +39,7 @@ contents:
   # With a slash after dst, nfpm would put the pages of all directories into one.
   - { src: docs/, dst: /usr/share/doc/slipway }
   - { src: LICENSE, dst: /usr/share/doc/slipway/copyright }
+  - { src: bin/packages/THIRD_PARTY_NOTICES.txt, dst: /usr/share/doc/slipway/THIRD_PARTY_NOTICES.txt }
   - { dst: /etc/slipway, type: dir, file_info: { mode: 0750, group: slipway } }
   # The secret lies here: coordinators write it anew when its keys are replaced.
   - { dst: /var/lib/slipway/coordinator, type: dir, file_info: { mode: 0700, owner: slipway, group: slipway } }
