@@ -65,7 +65,7 @@ func TestE2ETokensAndTenants(t *testing.T) {
 	if out := f.with(boss.Secret, "token", "ls").stdout; !strings.Contains(out, "ada") || !strings.Contains(out, "vera") || strings.Contains(out, "(all)") {
 		t.Errorf("bob sees the tokens\n%s", out)
 	}
-	f.with(boss.Secret, "tenant", "create", "mine").ends(t, 6, "administers limited to tenant shop")
+	f.with(boss.Secret, "tenant", "create", "mine").ends(t, 6, "administers tenant shop alone")
 	f.with(boss.Secret, "token", "create", "--user", "x", "--all-tenants").ends(t, 6, "for all tenants")
 
 	three := f.path("three.yaml")
