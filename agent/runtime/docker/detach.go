@@ -42,7 +42,7 @@ func (r *Runtime) recreateWithoutSandbox(ctx context.Context, h runtime.Handle, 
 	r.attachToBridge(&host, gateway)
 	err = r.api().ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true})
 	if err == nil {
-		_, err = r.create(ctx, h.Attempt, &cfg, &host)
+		err = r.createReplacement(ctx, h.Attempt, &cfg, &host)
 	}
 	if err == nil {
 		err = r.api().ContainerStart(ctx, id, container.StartOptions{})

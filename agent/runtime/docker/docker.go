@@ -158,6 +158,7 @@ type attemptState struct {
 	logSource     atomic.Int32  // holds a logSource
 	group         atomic.Pointer[cgroup.Group]
 	spec          atomic.Pointer[runtime.Spec] // of the last Prepare
+	account       atomic.Pointer[account]      // likewise; stored before spec
 	// ended is canceled when Wait sees the exit, or by Remove. A request that follows the log is
 	// canceled followGrace later, because engines sometimes leave it hanging.
 	ended     context.Context

@@ -219,7 +219,7 @@ func (r *Runtime) recreateWithoutInit(ctx context.Context, h runtime.Handle, c c
 	if err := r.api().ContainerRemove(ctx, c.ID, container.RemoveOptions{Force: true, RemoveVolumes: true}); err != nil {
 		return infra(err, "replace the container of attempt %s by one without an init", h.Attempt)
 	}
-	if _, err := r.create(ctx, h.Attempt, &cfg, &host); err != nil {
+	if err := r.createReplacement(ctx, h.Attempt, &cfg, &host); err != nil {
 		return infra(err, "create the container of attempt %s without an init", h.Attempt)
 	}
 	r.stateOf(h.Attempt).logSource.Store(int32(sourceEngine))

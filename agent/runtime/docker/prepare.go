@@ -85,11 +85,13 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 	if err := r.createBudget(ctx, s); err != nil {
 		return runtime.Handle{}, infra(err, "prepare step %s", s.Step)
 	}
+	r.stateOf(s.Attempt).account.Store(&user)
 	r.stateOf(s.Attempt).spec.Store(&s)
 	created, cfg, err := r.createStepContainer(ctx, s, img, gateway)
 	for errdefs.IsConflict(err) {
 		if h, err := r.adopt(ctx, s, cfg.Env, err); !errors.Is(err, errOutdated) {
-			if err == nil && len(s.Replaced) > 0 && !r.hasStarted(ctx, h.ID) {
+			if err == nil && len(s.Replaced)+len(user.parents) > 0 && !r.hasStarted(ctx, h.ID) {
+				r.createCacheParents(ctx, s, h.ID, user)
 				err = r.fillReplaced(copying, s, img, h.ID)
 			}
 			if err == nil {
@@ -164,6 +166,23 @@ func (r *Runtime) createStepContainer(ctx context.Context, s runtime.Spec, img l
 			return created, cfg, containerca.Install(ctx, r.api(), networkOf(s), created.ID)
 		}
 	}
+}
+
+// createReplacement creates a prepared container again, with the files that Prepare had copied into it.
+// After a restart of the agent, the step's spec is unknown, and only the CA is copied.
+func (r *Runtime) createReplacement(ctx context.Context, attempt ci.AttemptID, cfg *container.Config, host *container.HostConfig) error {
+	created, err := r.create(ctx, attempt, cfg, host)
+	if err != nil {
+		return err
+	}
+	network := hostnet.Current()
+	state := r.stateOf(attempt)
+	spec := state.spec.Load()
+	if spec != nil {
+		network = networkOf(*spec)
+		r.createCacheParents(ctx, *spec, created.ID, *state.account.Load())
+	}
+	return containerca.Install(ctx, r.api(), network, created.ID)
 }
 
 // networkOf returns the network whose CA a step's container gets. A builder connects to nothing itself.

@@ -75,6 +75,20 @@ func TestE2EDeadSandbox(t *testing.T) {
 			"--filter", "label="+docker.LabelSandbox, "--filter", "name=slipway-sandbox"), "exited")
 	})
 	// A removed sandbox does not fail the step either.
+	// Its new container also gets the directories above its caches.
+	cache := t.TempDir()
+	h = prepare(t, r, runtime.Spec{
+		Image: runtimetest.Image, User: "1000", Shared: []string{cache}, Mounts: []runtime.Mount{{Source: cache, Target: "/above/cache"}},
+		Script: "grep -q eth0 /proc/net/route && touch /above/file && exit 4",
+	})
+	cli(t, "rm", "-f", h.Sandbox)
+	if err := r.Start(t.Context(), h); err != nil {
+		t.Fatal(err)
+	}
+	if e, err := r.Wait(t.Context(), h); err != nil || e.Code != 4 {
+		t.Errorf("with a cache: %+v, %v", e, err)
+	}
+	warm(t, r, 2)
 	h = prepare(t, r, runtime.Spec{Image: runtimetest.Image, Script: "ping -c 1 -W 20 host.docker.internal >/dev/null; exit 4"})
 	cli(t, "rm", "-f", h.Sandbox)
 	if err := r.Start(t.Context(), h); err != nil {
