@@ -142,7 +142,8 @@ var drawers = map[string]bool{
 var topLevel = map[string]string{
 	"agent": "", "bin": "", "client": "", "cmd": "", "coordinator": "", "deploy": "", "docs": "", "internal": "", "out": "", "proto": "", "shared": "",
 	"go.mod": "", "go.sum": "", "Makefile": "", "README.md": "",
-	"LICENSE":      "a licence is looked for here",
-	"CHANGELOG.md": "what changed is looked for here",
-	"SECURITY.md":  "forges show the security policy from here",
+	"LICENSE":         "a licence is looked for here",
+	"CHANGELOG.md":    "what changed is looked for here",
+	"SECURITY.md":     "forges show the security policy from here",
+	"CONTRIBUTING.md": "forges link to it from new issues and pull requests",
 }

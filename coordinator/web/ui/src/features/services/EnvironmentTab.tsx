@@ -2,7 +2,7 @@ import { useQuery } from "@connectrpc/connect-query";
 import { CloudOff, Ellipsis, RotateCw, Scaling } from "lucide-react";
 import type { ComponentType } from "react";
 import { Link, useParams } from "wouter";
-import { HostingService, type Service } from "@proto/hosting_pb";
+import { HostingService } from "@proto/hosting_pb";
 import { type EnvironmentOverview, OverviewService } from "@proto/overview_pb";
 import type { Pipeline } from "@proto/promotions_pb";
 import { isNotFound, live } from "@/api/client";
