@@ -53,6 +53,7 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 	req := found.Request
 	if req.Source.Ref != "" && req.Source.Ref == parent.Source.Ref && req.Trigger.Repo == linkOf(parent) {
 		req.Source.Branch = parent.Source.Branch // the ref of a pull request does not name it
+		inheritEvent(req.Trigger, parent, req.Source.SHA)
 	}
 	if parent.Trust != ci.TrustProtected && req.Trust == ci.TrustProtected {
 		req.Trust, found.includer.trust = ci.TrustMember, ci.TrustMember
@@ -79,6 +80,18 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 	req.NoCache = parent.NoCache
 	res, err := s.cfg.Submitter.Submit(ctx, req)
 	return res.Run, err
+}
+
+// inheritEvent gives a child on its parent's ref the parent's pr and run.previous_sha. Otherwise a condition on
+// those would skip a test in the child, and the parent would pass without it.
+func inheritEvent(child *ci.Trigger, parent *ci.Run, sha string) {
+	child.BaseBranch = parent.Trigger.BaseBranch
+	if sha == parent.Source.SHA {
+		child.PreviousSHA = parent.Trigger.PreviousSHA
+	}
+	if ci.IsMergeTestRef(parent.Source.Ref) { // other refs name their pull request
+		child.PullRequest = parent.Trigger.PullRequest
+	}
 }
 
 func linkOf(r *ci.Run) ci.RepoID {

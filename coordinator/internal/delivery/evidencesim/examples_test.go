@@ -162,6 +162,30 @@ func TestEvidenceFollowsChildRuns(t *testing.T) {
 	}
 }
 
+func TestChildSeesItsParentsEvent(t *testing.T) {
+	for name, ref := range map[string]string{"by commit": "run.sha", "by branch": "ref.branch"} {
+		t.Run(name, func(t *testing.T) {
+			config := tree{
+				testFile: onBoth + `steps: [{ id: unit, trigger: { workflow: unit, ref: "${{ ` + ref + ` }}" } }]`,
+				".slipway/unit.yaml": defaults + `steps:
+  - { run: prepare }
+  - { run: check api/code, if: 'pr.base == "main" && pr.number != ""' }
+  - { run: check api/code, if: 'run.previous_sha != ""' }`,
+			}
+			example(t, config, func(h *history) {
+				h.propose("topic", tree{"api/code": "broken"})
+				h.work(1000)
+				proposed := h.latest().State
+				h.pushToMain(tree{"api/code": "broken"}, "Break the code")
+				h.work(1000)
+				if proposed != ci.RunFailed || h.latest().State != ci.RunFailed {
+					h.Errorf("broken code: the pull request's run is %s, and the push's %s", proposed, h.latest().State)
+				}
+			})
+		})
+	}
+}
+
 func TestChildRunsItsParentsCommitAfterTheBranchHasMoved(t *testing.T) {
 	config := tree{
 		testFile:             onBoth + "steps: [{ run: prepare }, { id: unit, trigger: unit }]",
