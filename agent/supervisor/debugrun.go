@@ -18,8 +18,9 @@ const (
 
 // shellUse tracks the shells of a running step, and decides when a debug run ends.
 type shellUse struct {
-	server  stepshell.Config
-	started time.Time // or when this agent process adopted the step
+	server   stepshell.Config
+	started  time.Time // or when this agent process adopted the step
+	hasAfter bool
 	// The step's monitor receives from exits until it closes unwatched.
 	exits     chan commandExit
 	unwatched chan struct{}
@@ -39,6 +40,7 @@ type commandExit struct {
 // acceptShells allows shells in the step until stop is called.
 func (w *worker) acceptShells() (stop func()) {
 	use := &shellUse{server: w.shellConfig(&w.entry), started: time.Now(), exits: make(chan commandExit), unwatched: make(chan struct{})}
+	use.hasAfter = w.entry.Assignment.Step.After != nil
 	w.shells.Store(use)
 	return func() {
 		w.shells.Store(nil)
@@ -57,6 +59,18 @@ func (u *shellUse) judge(ctx context.Context, code int) (failure string, _ error
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
+}
+
+// resultLine describes the end of a debug run's command. A step has not passed while its after may still fail.
+func (u *shellUse) resultLine(failure string, terminal bool) []byte {
+	if failure != "" || !u.hasAfter {
+		return stepshell.Verdict(failure, terminal)
+	}
+	text := "slipway: the command passed; after runs when the shell closes, or now with: sh -e $SLIPWAY_REPORT_DIR/" + afterScript
+	if terminal {
+		text += "\r"
+	}
+	return []byte(text + "\n")
 }
 
 // commandFailure judges a debug run's command as the original step was judged.

@@ -125,7 +125,7 @@ func (s *Supervisor) openShell(req *shellorder.Request) error {
 				if err != nil {
 					return err
 				}
-				f.Data = stepshell.Verdict(failure, req.Exec.Terminal != nil)
+				f.Data = use.resultLine(failure, req.Exec.Terminal != nil)
 			}
 			_, err := session.Output(ctx, f.Stderr).Write(f.Data)
 			return err

@@ -91,6 +91,7 @@ func renderFindings(run *ci.Run, reports []*results.Report, shares []shardplan.S
 	own := slices.DeleteFunc(slices.Clone(reports), func(r *results.Report) bool { return r.Run != run })
 	d.counts, _ = testcount.Of(own, d.flaky, shares)
 	var annotations []*results.Annotation
+	stepOf := map[*results.Annotation]string{}
 	for _, r := range own {
 		if !r.Latest() {
 			continue
@@ -106,11 +107,12 @@ func renderFindings(run *ci.Run, reports []*results.Report, shares []shardplan.S
 		}
 		for i := range r.Annotations {
 			annotations = append(annotations, &r.Annotations[i])
+			stepOf[&r.Annotations[i]] = r.Step.ID
 		}
 	}
 	slices.SortStableFunc(annotations, func(a, b *results.Annotation) int { return cmp.Compare(a.Rank(), b.Rank()) })
 	for _, a := range annotations {
-		d.annotation(a)
+		d.annotation(stepOf[a], a)
 	}
 	return findings{markdown: d.markdown(run.ID), marks: d.marks}
 }
@@ -154,9 +156,11 @@ func (d *digest) hide(r *results.Report) {
 	}
 }
 
-func (d *digest) annotation(a *results.Annotation) {
+func (d *digest) annotation(step string, a *results.Annotation) {
 	if a.Format != ci.ReportCheckstyle {
-		d.notes.add(func() string { return code(a.File) + "\n\n" + excerpt(a.Message, maxNoteExcerpt) + "\n" })
+		d.notes.add(func() string {
+			return code(step) + ": " + code(a.File) + "\n\n" + excerpt(a.Message, maxNoteExcerpt) + "\n"
+		})
 		return
 	}
 	message := a.Message

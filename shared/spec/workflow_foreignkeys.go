@@ -42,7 +42,7 @@ var foreignStepKeys = remedies{
 	"before_script pre-steps hooks":          "use before, in the step or in defaults",
 	"after_script post-steps":                "use after, in the step or in defaults",
 	"no_output_timeout":                      "use silence_timeout",
-	"when rules only except filters":         "use if, and if_changed for paths; a manual step is a block, and one for failures goes in finally",
+	"when rules only except filters":         "use if, and if_changed for paths; an approval is a block, an optional manual job is a workflow of its own, and a step for failures goes in finally",
 	"branches":                               `write if: ref.branch == "NAME"`,
 	"changes":                                "use if_changed",
 	"input type prompt fields blocked_state": "for an approval, use a step with block",
