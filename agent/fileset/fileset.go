@@ -67,7 +67,8 @@ func Find(ctx context.Context, root *os.Root, patterns []string, warn func(strin
 		case !glob.Valid(text):
 			return Set{}, ci.Errorf(ci.Invalid, "%q is not a valid file pattern", pattern)
 		case exclude:
-			if !f.exclude(text) {
+			excluded := f.exclude(text)
+			if !excluded && text != ci.NotesDir { // the agent adds that pattern itself
 				warn(pattern + " excludes no file")
 			}
 		default:

@@ -24,6 +24,9 @@ test("a run's first page shows annotations, and its log fills the window", async
   expect(await page.locator(".log").boundingBox()).toEqual({ x: 0, y: 0, ...page.viewportSize() });
   await expect(logLines(page).getByText("row 500")).toBeInViewport();
   await checkBothWidths(page, "log-expanded");
+  await expect(logLines(page)).not.toContainText("excludes no file");
+  await page.setViewportSize({ width: 390, height: 800 });
+  expect(await page.locator(".log").boundingBox()).toEqual({ x: 0, y: 0, width: 390, height: 800 });
   await page.keyboard.press("Escape");
   await expect(runState(page)).toBeVisible();
 });

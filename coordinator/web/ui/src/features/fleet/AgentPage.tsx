@@ -156,7 +156,7 @@ function Usage({ agent: { id, used, capacity } }: { agent: Agent }) {
             cell: ({ name, format, real }) =>
               isPending
                 ? "Measuring…"
-                : meter(`${name} in use`, real, (part, total) => `${format(part)}, ${format(Math.max(total - part, 0))} free`),
+                : meter(`${name} in use`, real, (part, total) => `${format(part)} used, ${format(Math.max(total - part, 0))} free`),
           },
           {
             title: "Reserved",
