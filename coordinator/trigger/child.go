@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -53,7 +54,6 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 	req := found.Request
 	if req.Source.Ref != "" && req.Source.Ref == parent.Source.Ref && req.Trigger.Repo == linkOf(parent) {
 		req.Source.Branch = parent.Source.Branch // the ref of a pull request does not name it
-		inheritEvent(req.Trigger, parent, req.Source.SHA)
 	}
 	if parent.Trust != ci.TrustProtected && req.Trust == ci.TrustProtected {
 		req.Trust, found.includer.trust = ci.TrustMember, ci.TrustMember
@@ -78,20 +78,21 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 	req.Trigger.Event, req.Trigger.Upstream, req.Trigger.Step, req.Trigger.Depth = ci.OnStep, parent.ID, step, depth
 	req.Trigger.ParallelTest = parent.ParallelTest()
 	req.NoCache = parent.NoCache
+	inheritEvent(&req, parent)
 	res, err := s.cfg.Submitter.Submit(ctx, req)
 	return res.Run, err
 }
 
-// inheritEvent gives a child on its parent's ref the parent's pr and run.previous_sha. Otherwise a condition on
-// those would skip a test in the child, and the parent would pass without it.
-func inheritEvent(child *ci.Trigger, parent *ci.Run, sha string) {
-	child.BaseBranch = parent.Trigger.BaseBranch
-	if sha == parent.Source.SHA {
-		child.PreviousSHA = parent.Trigger.PreviousSHA
+// inheritEvent gives a child of its parent's commit the parent's pr and run.previous_sha. Otherwise a condition on
+// those would skip a test in the child, and the parent would pass without it. An Actions workflow has its own event.
+func inheritEvent(child *submit.Request, parent *ci.Run) {
+	sameCommit := child.Trigger.Repo == linkOf(parent) && child.Source.SHA == parent.Source.SHA
+	if !sameCommit || child.Workflow.Actions != nil {
+		return
 	}
-	if ci.IsMergeTestRef(parent.Source.Ref) { // other refs name their pull request
-		child.PullRequest = parent.Trigger.PullRequest
-	}
+	child.Trigger.PullRequest = parent.Trigger.PullRequest
+	child.Trigger.BaseBranch = parent.Trigger.BaseBranch
+	child.Trigger.PreviousSHA = parent.Trigger.PreviousSHA
 }
 
 func linkOf(r *ci.Run) ci.RepoID {
