@@ -141,3 +141,24 @@ func BenchmarkPass(b *testing.B) {
 		}
 	}
 }
+
+// BenchmarkPlace is one placement that searches a thousand hosts.
+func BenchmarkPlace(b *testing.B) {
+	for name, change := range map[string]func(*Host){
+		"all match":     nil,
+		"another queue": func(h *Host) { h.Agent.Queues = []string{"other"} },
+		"draining":      func(h *Host) { h.Agent.State = ci.AgentDraining },
+	} {
+		b.Run(name, func(b *testing.B) {
+			f := &Fleet{}
+			for i := range 1000 {
+				h := host(fmt.Sprintf("a%04d", i), change)
+				h.Slots = 1 << 30
+				f.hosts = append(f.hosts, h)
+			}
+			for b.Loop() {
+				Place(Need{Tenant: "t", Executor: "docker", Queue: "default"}, f)
+			}
+		})
+	}
+}
