@@ -70,7 +70,7 @@ func TestE2EInstallByOneLine(t *testing.T) {
 
 	began := time.Now()
 	res := h.sh(line)
-	if res.code != 0 || !strings.Contains(res.stdout, "let what starts services on this host run: /usr/local/bin/slipway agent run") {
+	if res.code != 0 || !strings.Contains(res.stdout, "configure its service manager to run: /usr/local/bin/slipway agent run") {
 		t.Fatalf("the line: %s", res)
 	}
 	agent := h.command("SLIPWAY_NAME=bare SLIPWAY_TAGS=host=bare SLIPWAY_EXECUTORS=process exec /usr/local/bin/slipway agent run")
@@ -120,7 +120,7 @@ func TestE2EInstallByOneLine(t *testing.T) {
 		t.Errorf("the program is left: %v", err)
 	}
 	forgedScript := strings.Replace(script.stdout, "sha256=", "sha256=0", 1)
-	if res := h.sh("cat > /tmp/i <<'END'\n" + forgedScript + "\nEND\ntoken=T sh /tmp/i " + f.URL + " " + f.Node); res.code == 0 || !strings.Contains(res.stderr, "cannot download the program") {
+	if res := h.sh("cat > /tmp/i <<'END'\n" + forgedScript + "\nEND\ntoken=T sh /tmp/i " + f.URL + " " + f.Node); res.code == 0 || !strings.Contains(res.stderr, "cannot download the binary") {
 		t.Errorf("a program with another hash: %s", res)
 	}
 }

@@ -192,6 +192,8 @@ steps:
 	m.code.git("checkout", "-q", "main")
 	var started runJSON
 	m.must(append([]string{"run", "ci", "--repo", m.url, "--ref", branch, "-o", "json"}, flags...)...).decode(m.t, &started)
+	// On a busy machine, compiling without a cache outlasts a single wait. The step has its own timeout.
+	m.do("runs", "watch", started.ID, "--timeout", "9m")
 	r := m.wait(started.ID)
 	log = m.allLogs(r)
 	lines := reported.FindAllString(log, -1)
