@@ -4,6 +4,7 @@ package bootstrap
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/base32"
 	"errors"
 	"fmt"
@@ -146,8 +147,12 @@ func (c Starter) Prepare(ctx context.Context) error {
 
 // createToken makes the token of the first user, unless another member just has.
 func (c Starter) createToken(ctx context.Context, hash string) error {
+	// Members that race must choose the same ID. With two, the secret would survive the revocation of one.
+	// The zeros sort it before all later tokens.
+	sum := sha256.Sum256([]byte(hash))
+	tokenID := ci.TokenID(fmt.Sprintf("00%x", sum[:12]))
 	err := c.propose(ctx, &state.CreateToken{Token: ci.Token{
-		ID: ci.TokenID(id.New()), Hash: hash, User: firstUser, Role: ci.RoleAdmin,
+		ID: tokenID, Hash: hash, User: firstUser, Role: ci.RoleAdmin,
 	}})
 	if err != nil && c.Store.View().TokenByHash(hash) == nil {
 		return err
