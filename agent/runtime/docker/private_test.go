@@ -63,8 +63,8 @@ func TestRestrictedStepsAndCachedImages(t *testing.T) {
 		{"a", private, "right", ci.PullNever, "without host access"}, // it has not proven its access yet
 		{"a", private, "right", "", ""},
 		{"a", private, "right", ci.PullNever, ""},
-		{"a", private, "", "", "a pull without a login"},
-		{"b", private, "", "", "a pull without a login"},
+		{"a", private, "", "", "asked without a login"},
+		{"b", private, "", "", "asked without a login"},
 		{"b", private, "wrong", "", "refused the tenant's login"},
 		{"b", private, "", ci.PullNever, "without host access"},
 		{"b", id, "", ci.PullNever, "without host access"},

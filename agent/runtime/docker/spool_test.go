@@ -47,8 +47,8 @@ func TestSpoiledLog(t *testing.T) {
 	}{
 		"cut":                  {"echo one; sleep 0.2; : > log; echo two", "", false},
 		"cut at the end":       {"seq 1 100000; until tail -c 20 log | grep -q 100000; do sleep 0.01; done; : > log", "gone", false},
-		"garbage":              {"head -c 3000000 /dev/urandom > log; echo two", "no log", false},
-		"a hole of a terabyte": {"truncate -s 1000000000000 log; sleep 0.2", "no log", true},
+		"garbage":              {"head -c 3000000 /dev/urandom > log; echo two", "are corrupt", false},
+		"a hole of a terabyte": {"truncate -s 1000000000000 log; sleep 0.2", "are corrupt", true},
 		"deleted":              {"rm -f log; echo two", "is gone", false},
 		"a FIFO":               {"rm -f log log.cut log.read exit.json; mkfifo log log.cut log.read exit.json; echo two", "is gone", true},
 		"a link":               {"rm -f log; ln -s /etc/passwd log; ln -s /etc/passwd log.cut", "is gone", true},
