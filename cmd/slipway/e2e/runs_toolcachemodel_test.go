@@ -272,7 +272,12 @@ func checkToolModel(t *testing.T, tool modelTool, tools string, rounds int) {
 	}
 	random := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 	for range rounds {
-		for _, kind := range random.Perm(editKinds) {
+		kinds := random.Perm(editKinds)
+		if tool.name == "go" && !testkit.Full() {
+			// Each edit compiles the standard library again. In the short form, Turborepo covers the other kinds.
+			kinds = []int{editData}
+		}
+		for _, kind := range kinds {
 			next := current
 			next[kind] = (current[kind] + 1 + random.IntN(2)) % 3
 			passed, log := check(next)
