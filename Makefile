@@ -173,11 +173,6 @@ ui-test-pages: override ARGS := --no-deps tests/unit tests/pages
 ui-test-services: override ARGS := --no-deps tests/services
 ui-test-pages ui-test-services: ui-test
 
-.PHONY: ui-bench
-ui-bench: build $(UI)/node_modules ## the web UI with large logs, runs and run lists, beside small ones
-	$(GOTEST) -run '^$$' -bench 'FilteredRunList|Search' ./coordinator/api
-	cd $(UI) && npm run --silent bench
-
 # Each test names its suite in its source; see docs/develop/testing.md. RUN=REGEX and PKG=./DIR/... narrow a suite,
 # SEED=N replaces the commit's seed, V=1 prints the tests' output, and ARGS has flags for the test binaries.
 TESTRUN = $(if $(SEED),SLIPWAY_SEED=$(SEED)) bin/testrun -run '$(value RUN)' -pkg '$(PKG)' $(if $(V),-v) $(if $(JOBS),-jobs $(JOBS)) $(if $(SHARD),-shard '$(SHARD)')
@@ -306,7 +301,7 @@ chaos drills load: e2e-setup
 	@$(E2ERUN) $@ $(ARGS)
 
 .PHONY: scale
-scale: e2e-setup ## the scenarios of bench-data, bench-merge, bench-pipeline, bench-sandbox and bench-gossip, one at a time
+scale: e2e-setup ## large databases, merge queues, sandboxes and gossip clusters, one at a time
 	@$(E2ERUN) -v -jobs 1 scale $(ARGS)
 
 .PHONY: soak
@@ -376,16 +371,6 @@ bench-fleet: build ## coordinators with 200 and 2,000 simulated agents, long ste
 bench-proxy: build ## compare the service proxy's throughput with Caddy and nginx, also across hosts (ARGS="-rounds 5 -duration 3s")
 	.ci/bench-proxy $(ARGS)
 
-.PHONY: bench-sandbox
-bench-sandbox: build ## the sandbox of a pull request among 2 and among 20 services, and a change to two of 20
-	.ci/forges
-	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,bench -count=1 -v -run '^TestE2E(SandboxAmongServices|ChangeAcrossRepositories)$$' ./cmd/slipway/e2e
-
-.PHONY: bench-pipeline
-bench-pipeline: build ## the time from a merge to production, beside the sum of its build, rollouts and verifications
-	.ci/forges
-	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,bench -count=1 -v -run '^TestE2EPipelineOverhead$$' ./cmd/slipway/e2e
-
 .PHONY: bench-merge
 bench-merge: build ## the time to merge ten pull requests on Gitea, also when the third fails, beside the time for one
 	.ci/forges
@@ -400,39 +385,15 @@ bench-backup: build ## the backup of a volume beside tar, zstd and a plain uploa
 bench-data: build test-images ## continuous backup, a move and the loss of a host under pgbench (root; MIB=100)
 	cd cmd/slipway/e2e/zones && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,bench -timeout 1h -run '^TestE2EDataUnderPgbench$$' -data.mib $(or $(MIB),100)
 
-.PHONY: bench-bad-host
-bench-bad-host: build test-images ## 60 steps with one of three hosts broken, beside two healthy hosts (root; ARGS=-badhost.rounds=5)
-	cd cmd/slipway/e2e/zones && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,bench -timeout 1h -run '^TestE2EBadHostThroughput$$' $(ARGS)
-
 .PHONY: bench-scaler
 bench-scaler: build ## the first step of an empty pool beside its driver, and simulated working days beside two other rules
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkScaleFromZero$$' -benchtime 5x ./cmd/slipway/e2e
 	$(GOTEST) -tags bench -count=1 -v -run '^TestWorkingDay$$' ./coordinator/internal/fleet/scaler $(ARGS)
 
-.PHONY: bench-actions
-bench-actions: build ## a GitHub Actions job of ten steps beside the act command (root)
-	@deploy/test-images.sh
-	@.ci/actions-image
-	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkActionsJob$$' -benchtime 9x ./cmd/slipway/e2e
-
-.PHONY: bench-engine
-bench-engine: build ## a cached build on a private engine, beside one on the host's engine (root)
-	@deploy/test-images.sh
-	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkPrivateEngineBuild$$' -benchtime 20x ./cmd/slipway/e2e
-
-.PHONY: bench-registry
-bench-registry: build ## push and pull of 1 GiB, beside Debian's docker-registry
-	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -v -tags e2e -run '^$$' -bench '^BenchmarkRegistry$$' -benchtime 1x -timeout 40m ./cmd/slipway/e2e
-
 .PHONY: bench-up
 bench-up: build ## slipway up after a one-line change, beside docker build, push and run
 	@deploy/test-images.sh
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkUp$$' -benchtime 9x ./cmd/slipway/e2e
-
-.PHONY: bench-reuse
-bench-reuse: build ## runs of 20 services that reuse results, beside the first run and a repository with one service
-	@deploy/test-images.sh
-	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkReuse$$' -benchtime 3x ./cmd/slipway/e2e
 
 .PHONY: bench-tool-cache
 bench-tool-cache: build ## a Go build on a new host, beside a warm host and directory caches (ARGS="-toolcache.packages 32 -toolcache.rounds 1")
@@ -441,14 +402,6 @@ bench-tool-cache: build ## a Go build on a new host, beside a warm host and dire
 .PHONY: bench-new-host
 bench-new-host: build test-images ## this repository's builds on a new and a warm host (root; npm, zstd; RUN=go ARGS="-newhost.rounds 1")
 	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkNewHost$$/$(value RUN)' -benchtime 1x -timeout 2h $(ARGS)
-
-.PHONY: bench-usage
-bench-usage: ## slipway usage over 90 days of 10,000 steps each, beside 1,000 each
-	$(GOTEST) -run '^$$' -bench '^BenchmarkUsage$$' -benchtime 9x ./coordinator/internal/runs/usage
-
-.PHONY: bench-shell
-bench-shell: build ## the time to a debug run's prompt, beside the step's own preparation (ARGS="-shell.rounds 3")
-	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkDebugRun$$' -benchtime 1x $(ARGS)
 
 .PHONY: bench-gossip
 bench-gossip: ## gossip of a thousand nodes in one process (GOSSIP_NODES=N)

@@ -19,7 +19,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -41,38 +40,6 @@ func actCommand(t testing.TB, dir string, args ...string) *exec.Cmd {
 	cmd := exec.Command(strings.TrimSpace(string(program)), args...)
 	cmd.Dir, cmd.Env = dir, []string{"HOME=" + t.TempDir(), "PATH=" + os.Getenv("PATH"), "ACT_DISABLE_VERSION_CHECK=1"}
 	return cmd
-}
-
-// BenchmarkActionsJob alternates a job of ten run steps through `slipway run`, from submission to
-// the exit of the command, and through act on the same image. The goal is a ratio of at most 0.2.
-func BenchmarkActionsJob(b *testing.B) {
-	f := startActionsFleet(b)
-	code := &repo{f.fleet, f.path("bench")}
-	code.write(map[string]string{
-		"ten.yml": actionsWorkflow("\n  ten:\n    runs-on: ubuntu-latest\n    steps:\n" + strings.Repeat("      - run: echo step\n", 10)),
-	})
-	timed := func(cmd *exec.Cmd) float64 {
-		began := time.Now()
-		if out, err := cmd.CombinedOutput(); err != nil {
-			b.Fatalf("%v\n%s", err, out)
-		}
-		return time.Since(began).Seconds() * 1000
-	}
-	slipway := func() float64 { return timed(f.command("run", "-f", filepath.Join(code.dir, "ten.yml"), "--wait")) }
-	act := func() float64 { return timed(actCommand(b, code.dir, "workflow_dispatch", "--workflows", "ten.yml")) }
-	first := slipway() // which starts the private engine
-	act()
-	var ours, theirs []float64
-	for b.Loop() {
-		ours, theirs = append(ours, slipway()), append(theirs, act())
-	}
-	slices.Sort(ours)
-	slices.Sort(theirs)
-	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(first, "first-ms")
-	b.ReportMetric(ours[len(ours)/2], "slipway-ms")
-	b.ReportMetric(theirs[len(ours)/2], "act-ms")
-	b.ReportMetric(ours[len(ours)/2]/theirs[len(ours)/2], "ratio")
 }
 
 // actDifferences has the cases in which act gives the result that its tests expect and Slipway does not, with the reason.

@@ -27,6 +27,5 @@ export default defineConfig({
     // Chromium aborts a connection that it is opening when a container changes the host's network.
     // These tests therefore run after the others, one at a time, and may be repeated once.
     { name: "services", testDir: "tests/services", dependencies: ["pages"], workers: 1, retries: 1 },
-    { name: "bench", testDir: "tests/bench", workers: 1, timeout: 900_000, use: { screenshot: "off" } },
   ],
 });

@@ -13,7 +13,7 @@ interface Fixtures {
 }
 
 /** Chromium aborts even loopback requests when an interface of the host changes, for example when a container starts. */
-export function reportNetworkChanges(page: Page): void {
+function reportNetworkChanges(page: Page): void {
   page.on("requestfailed", (request) => {
     if (request.failure()?.errorText.includes("NETWORK_CHANGED")) console.warn(`a change of the host's network aborted ${request.url()}`);
   });
