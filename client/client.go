@@ -86,7 +86,9 @@ func New(cfg Config) (*Client, error) {
 		MaxIdleConnsPerHost: 4,
 		HTTP2:               &http.HTTP2Config{SendPingTimeout: 2 * time.Second, PingTimeout: 2 * time.Second},
 	}
-	c.members.learn(cfg.Members, cfg.OnlyServers)
+	if len(cfg.Members) > 0 { // otherwise the first long call discovers them
+		c.members.learn(cfg.Members, cfg.OnlyServers)
+	}
 	c.runs = Service(c, slipwayv1connect.NewRunServiceClient)
 	c.admin = Service(c, slipwayv1connect.NewAdminServiceClient)
 	c.events = Service(c, slipwayv1connect.NewEventServiceClient)

@@ -320,6 +320,27 @@ func TestMembersAreLearned(t *testing.T) {
 	}
 }
 
+func TestNewClientWatchesPastTheLossOfItsOnlyServer(t *testing.T) {
+	t.Parallel()
+	first := newMember(t)
+	other := newMember(t)
+	first.info = func() (*pb.GetInfoResponse, error) {
+		return &pb.GetInfoResponse{Members: []string{first.URL, other.URL}}, nil
+	}
+	first.watch = func(*pb.WatchRunRequest) (*pb.WatchRunResponse, error) {
+		return nil, ci.Errorf(ci.Unavailable, "the member is shutting down")
+	}
+	other.watch = func(*pb.WatchRunRequest) (*pb.WatchRunResponse, error) {
+		return &pb.WatchRunResponse{Run: &pb.Run{State: "passed", Final: true}}, nil
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), learnEvery/2)
+	defer cancel()
+	run, err := newClient(t, first.URL).Await(ctx, "r1")
+	if err != nil || run.GetState() != "passed" {
+		t.Errorf("got %v, %v", run, err)
+	}
+}
+
 func TestConfigIsChecked(t *testing.T) {
 	t.Parallel()
 	empty := filepath.Join(t.TempDir(), "ca.pem")
