@@ -226,6 +226,8 @@ type API struct {
 	// sendTimeout is how long a stream's client may take to read one message. The stream is then closed, and the
 	// client resumes from its last cursor.
 	sendTimeout time.Duration
+	// receiveTimeout is how long a client may take to send one message of a snapshot.
+	receiveTimeout time.Duration
 }
 
 var (
@@ -244,7 +246,7 @@ func New(cfg Config) *API {
 	if cfg.Pipelines == nil {
 		cfg.Pipelines = pipeline.New(pipeline.Config{Store: cfg.Store, Proposer: cfg.Proposer, Log: cfg.Log})
 	}
-	return &API{cfg: cfg, changes: newChanges(), search: search.New(cfg.Store), sendTimeout: 20 * time.Second}
+	return &API{cfg: cfg, changes: newChanges(), search: search.New(cfg.Store), sendTimeout: 20 * time.Second, receiveTimeout: 5 * time.Minute}
 }
 
 // Run wakes long polls until ctx ends, and then makes them return their current results.

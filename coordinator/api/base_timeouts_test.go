@@ -107,3 +107,44 @@ func TestSlowCallsAreNotCutOff(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// failureBackend reports the error that ends a restore.
+type failureBackend struct {
+	Coordinators
+	ended chan error
+}
+
+func (b failureBackend) Restore(_ context.Context, r io.Reader, _ ci.Actor) (state.Rebased, error) {
+	_, err := io.Copy(io.Discard, r)
+	b.ended <- err
+	return state.Rebased{}, err
+}
+
+func TestStalledSnapshotUploadEnds(t *testing.T) {
+	t.Parallel()
+	backend := failureBackend{ended: make(chan error, 1)}
+	cfg := newFixture(t).api.cfg
+	cfg.Coordinators = backend
+	api := New(cfg)
+	api.receiveTimeout = 50 * time.Millisecond
+	srv := httptest.NewServer(api.Handler())
+	t.Cleanup(srv.Close)
+	cluster := slipwayv1connect.NewClusterServiceClient(srv.Client(), srv.URL, connect.WithInterceptors(bearer("secret-ada")))
+	upload, err := cluster.RestoreSnapshot(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = upload.Send(&pb.RestoreSnapshotRequest{Data: []byte("x")}) // the deadline may already have passed
+	select {
+	case err = <-backend.ended:
+		if err == nil {
+			t.Error("a stalled upload was read as complete")
+		}
+	case <-time.After(time.Minute):
+		t.Error("the server still waits for the upload")
+	}
+	_, err = upload.CloseAndReceive()
+	if err == nil {
+		t.Error("the restore succeeded")
+	}
+}

@@ -217,10 +217,16 @@ func (s clusterService) RestoreSnapshot(ctx context.Context, stream *connect.Cli
 	if err := s.requireOperator(ctx); err != nil {
 		return nil, err
 	}
-	if err := extendDeadline(ctx, restoreTimeout); err != nil {
+	end := time.Now().Add(restoreTimeout)
+	upload := &snapshotReader{
+		stream:          stream,
+		timeout:         s.a.receiveTimeout,
+		setReadDeadline: func(deadline time.Time) error { return setDeadlines(ctx, deadline, end) },
+	}
+	if err := upload.setReadDeadline(time.Time{}); err != nil {
 		return nil, err
 	}
-	info, err := s.a.cfg.Coordinators.Restore(ctx, &snapshotReader{stream: stream}, s.a.cfg.Caller(ctx).Actor)
+	info, err := s.a.cfg.Coordinators.Restore(ctx, upload, s.a.cfg.Caller(ctx).Actor)
 	if err != nil {
 		return nil, err
 	}
@@ -229,20 +235,39 @@ func (s clusterService) RestoreSnapshot(ctx context.Context, stream *connect.Cli
 
 // snapshotReader concatenates the data of a stream's messages.
 type snapshotReader struct {
-	stream *connect.ClientStream[pb.RestoreSnapshotRequest]
-	left   []byte
+	stream          *connect.ClientStream[pb.RestoreSnapshotRequest]
+	timeout         time.Duration // for each message
+	setReadDeadline func(time.Time) error
+	left            []byte
+}
+
+// receive returns the next message's data, or io.EOF.
+func (r *snapshotReader) receive() ([]byte, error) {
+	if err := r.setReadDeadline(time.Now().Add(r.timeout)); err != nil {
+		return nil, err
+	}
+	received := r.stream.Receive()
+	if err := r.stream.Err(); err != nil {
+		return nil, err
+	}
+	// A deadline that expired during the restore would cancel the request's context.
+	if err := r.setReadDeadline(time.Time{}); err != nil {
+		return nil, err
+	}
+	if !received {
+		return nil, io.EOF
+	}
+	return r.stream.Msg().GetData(), nil
 }
 
 // Read implements io.Reader.
 func (r *snapshotReader) Read(p []byte) (int, error) {
 	for len(r.left) == 0 {
-		if !r.stream.Receive() {
-			if err := r.stream.Err(); err != nil {
-				return 0, err
-			}
-			return 0, io.EOF
+		data, err := r.receive()
+		if err != nil {
+			return 0, err
 		}
-		r.left = r.stream.Msg().GetData()
+		r.left = data
 	}
 	n := copy(p, r.left)
 	r.left = r.left[n:]
