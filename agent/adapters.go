@@ -141,6 +141,9 @@ func (c cacheLeases) Release(attempt ci.AttemptID, passed bool) { c.m.Release(at
 // MarkPassed implements supervisor.EarlyCaches.
 func (c cacheLeases) MarkPassed(attempt ci.AttemptID) { c.m.MarkPassed(attempt) }
 
+// MarkInterrupted keeps the writes of a killed step out of the bucket.
+func (c cacheLeases) MarkInterrupted(attempt ci.AttemptID) { c.m.MarkInterrupted(attempt) }
+
 // Save implements supervisor.RemoteCaches.
 func (c cacheLeases) Save(ctx context.Context, attempt ci.AttemptID, logLine func(string)) {
 	c.m.Save(ctx, attempt, logLine)

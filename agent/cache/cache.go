@@ -368,7 +368,7 @@ func (m *Manager) release(v *volume, passed bool) {
 	}
 }
 
-// settle drops a volume that never served, was removed or outgrew its cap, unless somebody has
+// settle drops a volume that never served, was removed, hides its archive or outgrew its cap, unless somebody has
 // taken it meanwhile.
 func (m *Manager) settle(v *volume) error {
 	rec, err := readRecord(v.dir)
@@ -376,6 +376,12 @@ func (m *Manager) settle(v *volume) error {
 		return err
 	}
 	drop := !rec.Passed || rec.outdatedBy(m.removalsOf(rec.Tenant))
+	if !drop {
+		drop, err = m.hidesArchive(v, rec)
+		if err != nil {
+			return err
+		}
+	}
 	if limit := v.spec.MaxSize; !drop && limit > 0 {
 		size, err := dirsize.Of(filepath.Join(v.dir, "data"))
 		if err != nil {

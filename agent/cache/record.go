@@ -28,7 +28,12 @@ type record struct {
 	Synced string `json:",omitempty"`
 	// Generation is that of the key when the volume was created; see package caches.
 	Generation int64 `json:",omitempty"`
+	// Interruptions counts the users that were killed since the volume was last found equal to its archive.
+	Interruptions int `json:",omitempty"`
 }
+
+// complete reports whether the volume's contents are fit to start from.
+func (r record) complete() bool { return r.Passed && r.Interruptions == 0 }
 
 func readRecord(dir string) (record, error) {
 	var rec record
@@ -111,7 +116,7 @@ func (m *Manager) bestMatch(tenant ci.TenantID, scope string, prefixes []string)
 	all := slices.DeleteFunc(m.volumes(), func(v found) bool { return v.outdatedBy(removals) })
 	for _, prefix := range prefixes {
 		for i := len(all) - 1; i >= 0; i-- {
-			if v := all[i]; v.Tenant == tenant && v.Scope == scope && v.Passed && strings.HasPrefix(v.Key, prefix) {
+			if v := all[i]; v.Tenant == tenant && v.Scope == scope && v.complete() && strings.HasPrefix(v.Key, prefix) {
 				return &v
 			}
 		}

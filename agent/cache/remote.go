@@ -238,6 +238,10 @@ func (m *Manager) save(ctx context.Context, v *volume, tell func(string)) error 
 		tell(fmt.Sprintf("cache %q is not saved: it was removed while the step ran", v.spec.Key))
 		return nil
 	}
+	if rec.Interruptions > 0 && rec.Synced != s.fingerprint {
+		tell(fmt.Sprintf("cache %q is not saved: another step was interrupted while it used the cache", v.spec.Key))
+		return nil
+	}
 	// This lookup also finds an unavailable bucket sooner than the upload would.
 	fresh, err := v.remote.fresh(ctx, begun)
 	if err != nil || fresh && rec.Synced == s.fingerprint {

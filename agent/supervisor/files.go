@@ -82,6 +82,40 @@ func checkCachePath(workspace, name, executor string, logLine func(string)) erro
 	return nil
 }
 
+// bypassedCaches returns a warning for each cache whose files the step wrote to the workspace instead.
+func bypassedCaches(e *Entry) []string {
+	var cause string
+	var since time.Time
+	switch {
+	case executorOf(&e.Assignment.Step) == ci.ExecutorProcess:
+		cause = "the step replaced the directory, so delete only its contents"
+	case dockerMode(&e.Assignment) == ci.DockerHost:
+		cause = "containers that a step starts with docker: host do not see its caches, so use docker: private"
+		since = e.StartedAt // a mount can hide committed files
+	default:
+		return nil
+	}
+	var warnings []string
+	for _, c := range e.Assignment.Step.Caches {
+		if gainedFiles(e.Workspace.Dir, c.Path, since) {
+			warnings = append(warnings, fmt.Sprintf("warning: the files written to %s are not in the cache: %s", c.Path, cause))
+		}
+	}
+	return warnings
+}
+
+// gainedFiles reports whether a directory of the workspace itself has files, and has changed since a time.
+func gainedFiles(workspace, name string, since time.Time) bool {
+	f, err := openIn(workspace, name) // which does not follow the link to a cache
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }()
+	names, _ := f.Readdirnames(1)
+	info, err := f.Stat()
+	return err == nil && len(names) > 0 && info.ModTime().After(since)
+}
+
 func openIn(dir, name string) (*os.File, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {

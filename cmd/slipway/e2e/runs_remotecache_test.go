@@ -37,3 +37,33 @@ steps:
 	f.must("agent", "drain", "second")
 	run("id: move", "echo $(remote/link) $(stat -c %a remote/tool) local=$(ls local/).", `cache "r" restored from the bucket`, "warm 750 local=.")
 }
+
+// A canceled step's writes are discarded, and a step that replaces its cache directory gets a warning.
+func TestE2ECacheWritesThatDoNotCount(t *testing.T) {
+	t.Parallel()
+	f := startFleet(t, noDocker())
+	workflow := func(script string) string {
+		return fmt.Sprintf(`
+name: cached
+steps:
+  - id: use
+    executor: process
+    timeout: 5m
+    cache: { path: deps, key: deps, remote: true, mode: exclusive }
+    run: %q
+`, script)
+	}
+	f.passes(workflow("echo complete > deps/tool"))
+	canceled := f.submit(workflow("echo half > deps/tool; echo wrote $(cat deps/tool); sleep 300"))
+	f.awaitLog(canceled.ID+"/use", "wrote half")
+	f.must("runs", "cancel", canceled.ID)
+	f.awaitRun(canceled.ID, "canceled")
+	log := f.allLogs(f.passes(workflow("echo found $(cat deps/tool)")))
+	if !strings.Contains(log, "found complete") || strings.Contains(log, "not in the cache") {
+		t.Errorf("after a canceled step:\n%s", log)
+	}
+	log = f.allLogs(f.passes(workflow("rm -r deps; mkdir deps; touch deps/tool")))
+	if !strings.Contains(log, "the files written to deps are not in the cache") {
+		t.Errorf("after the directory was replaced:\n%s", log)
+	}
+}
