@@ -3,6 +3,7 @@ package supervisor
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -80,4 +81,24 @@ func (w *worker) awaitSavedCaches(ctx context.Context) {
 	case <-w.cleanedUp:
 	case <-ctx.Done():
 	}
+}
+
+// remoteCacheWait bounds how long the report of an outcome waits for the upload of remote caches.
+const remoteCacheWait = time.Minute
+
+// holdOutcomeForCaches delays dependent steps until another host can restore the step's caches. The
+// coordinator gives up on an attempt that has no outcome after its timeout or a cancel, so both end the wait.
+func (w *worker) holdOutcomeForCaches(wantCtx context.Context) {
+	step := &w.entry.Assignment.Step
+	if step.OnDisconnect == ci.DisconnectStop { // losing the host meanwhile would lose the outcome of a deployment
+		return
+	}
+	limit := remoteCacheWait
+	if step.Timeout > 0 {
+		elapsed := w.sup.deps.Boottime() - w.entry.StartedFor
+		limit = min(limit, step.Timeout-elapsed)
+	}
+	ctx, cancel := context.WithTimeout(wantCtx, limit)
+	defer cancel()
+	w.awaitSavedCaches(ctx)
 }

@@ -19,7 +19,7 @@ import (
 // ship moves the attempt from ended to shipped. It concurrently reports the outcome, so that dependent steps
 // can start, and uploads the results. It also starts the container's removal in the background. If the upload
 // is slow, it releases the workspace early.
-func (w *worker) ship(ctx context.Context) error {
+func (w *worker) ship(ctx, wantCtx context.Context) error {
 	w.releaseLease()
 	o := *w.entry.Outcome
 	w.offerCaches(&o)
@@ -45,6 +45,7 @@ func (w *worker) ship(ctx context.Context) error {
 			closedWithin(uploaded, rejectWait) // this is the last report, so the log should be readable by then
 			return w.report(gctx, PhaseRejected, o)
 		}
+		w.holdOutcomeForCaches(wantCtx)
 		if savesToolCaches(&w.entry) {
 			closedWithin(w.endpointsClosed, toolCacheWait) // a dependent step on another host should find the entries
 		}

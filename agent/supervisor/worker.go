@@ -257,7 +257,7 @@ func (w *worker) advance(ctx, wantCtx context.Context) (finished bool, err error
 	case StageStopping:
 		return false, w.stopStep(ctx)
 	case StageEnded:
-		return false, w.ship(ctx)
+		return false, w.ship(ctx, wantCtx)
 	case StageShipped:
 		err := w.finalize(ctx)
 		return err == nil, err
