@@ -60,6 +60,10 @@ func (m *Manager) unpack(ctx context.Context, req Request, target string, tell f
 		return fmt.Errorf("cannot unpack the source archive: %w", err)
 	}
 	tell(fmt.Sprintf("unpacked %d files of the work tree in %.1f s", files, time.Since(begun).Seconds()))
+	err = m.limitHistory(ctx, req, root, kept, tell)
+	if err != nil {
+		return fmt.Errorf("cannot limit the uploaded history to depth %d: %w", req.Checkout.Depth, err)
+	}
 	return nil
 }
 
