@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/agent/mask"
+	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
 	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -91,7 +92,7 @@ func (r *remote) git(ctx context.Context, dir string, args ...string) error {
 }
 
 // identity says with what rights the repository is fetched. Checkouts share a mirror only if
-// it is equal, because a commit that is in the mirror is handed out without asking the server.
+// it is equal, because a commit that is in the mirror is handed out while the server is unavailable.
 func (r *remote) identity() string {
 	id := r.repo + r.purpose
 	if r.access.Restricted {
@@ -131,6 +132,15 @@ func (r *remote) hint() string {
 	}
 	return " (this run may not use the host's git login and has no git credential for this URL; see `slipway credential --help`)"
 }
+
+// denialSigns match what git, ssh and the forges print for a rejected login. A forge reports a repository
+// that the login may not read as missing.
+var denialSigns = lazyregexp.New(`(?i)authentication failed|could not read (username|password)|returned error: 40[13]|` +
+	`permission denied \(|access denied|unauthorized|not authorized|repository ('.*' )?not found|cannot find repository|` +
+	`you do(n't| not) have (access|permission)`)
+
+// isDenial distinguishes an origin that refuses access from an unavailable one, which a mirror may stand in for.
+func isDenial(err error) bool { return err != nil && denialSigns.MatchString(err.Error()) }
 
 // urlCredentials turns the userinfo of an HTTP URL into credentials. They also cover the rest
 // of the host, because submodules with relative URLs inherit the userinfo.

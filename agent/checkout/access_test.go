@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -212,7 +213,7 @@ func TestRestrictedCheckoutFollowsNoLocalPath(t *testing.T) {
 	}
 }
 
-// A mirror hands out its commits without asking the server.
+// A mirror hands out its commits while the server is unavailable.
 func TestMirrorIsNotSharedWithoutTheCredential(t *testing.T) {
 	t.Parallel()
 	p := servePrivate(t)
@@ -233,5 +234,55 @@ func TestRepositoryIsNoOption(t *testing.T) {
 	req := request("--upload-pack=false", strings.Repeat("a", 40), Access{})
 	if _, err := New(Config{Dir: t.TempDir()}).Prepare(t.Context(), req, quiet); ci.KindOf(err) != ci.Invalid {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestMirrorDoesNotOverrideADenial(t *testing.T) {
+	t.Parallel()
+	dir, _, sha := repository(t)
+	backend := &cgi.Handler{
+		Path: filepath.Join(gitIn(t, dir, "--exec-path"), "git-http-backend"),
+		Env:  []string{"GIT_PROJECT_ROOT=" + dir, "GIT_HTTP_EXPORT_ALL=1"},
+	}
+	for name, c := range map[string]struct {
+		status, depth int
+		served        bool
+	}{
+		"revoked login":        {status: http.StatusUnauthorized},
+		"revoked with a depth": {status: http.StatusUnauthorized, depth: 1},
+		"forbidden":            {status: http.StatusForbidden},
+		"hidden repository":    {status: http.StatusNotFound},
+		"outage":               {status: http.StatusBadGateway, served: true},
+		"limit with a depth":   {status: http.StatusTooManyRequests, depth: 1, served: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var failing atomic.Bool
+			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if failing.Load() {
+					w.WriteHeader(c.status)
+					return
+				}
+				backend.ServeHTTP(w, r)
+			}))
+			defer server.Close()
+			m := New(Config{Dir: t.TempDir()})
+			login := ci.GitCredential{URL: server.URL, Username: "u", Password: appPassword}
+			req := request(server.URL+"/.git", sha, Access{Restricted: true, Credentials: []ci.GitCredential{login}})
+			req.Checkout = ci.Checkout{Depth: c.depth}
+			_, err := m.Prepare(t.Context(), req, quiet)
+			if err != nil {
+				t.Fatal(err)
+			}
+			failing.Store(true)
+			req.Run = "later"
+			for _, attempt := range []ci.AttemptID{"first", "retry"} {
+				req.Attempt = attempt
+				_, err = m.Prepare(t.Context(), req, quiet)
+				if (err == nil) != c.served {
+					t.Errorf("%s: got %v", attempt, err)
+				}
+			}
+		})
 	}
 }

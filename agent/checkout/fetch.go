@@ -59,11 +59,12 @@ func (m *Manager) fetch(ctx context.Context, req Request, origin *remote, tell f
 	if current {
 		return mirror, nil
 	}
+	var denied bool
 	defer func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.grown[mirror] = true
-		if ctx.Err() == nil { // also after a failure, so that not every step waits for the origin
+		if ctx.Err() == nil && !denied { // also in an outage, so that not every step waits for the origin
 			m.current = append(m.current[max(0, len(m.current)+1-maxRefreshes):], done)
 		}
 	}()
@@ -83,11 +84,16 @@ func (m *Manager) fetch(ctx context.Context, req Request, origin *remote, tell f
 	}
 	if exact != nil {
 		if err := origin.fetchRefs(ctx, mirror); err != nil {
+			denied = isDenial(err)
 			return "", fmt.Errorf("cannot fetch from %s: %w%s", req.Source.Repo, err, origin.hint())
 		}
 	}
 	if err := origin.refresh(ctx, mirror, exact == nil); err != nil {
 		m.dropLocks(mirror) // for the next fetch
+		denied = had && isDenial(err)
+		if denied {
+			return "", fmt.Errorf("cannot fetch from %s: %w%s", req.Source.Repo, err, origin.hint())
+		}
 		tell(fmt.Sprintf("the branches and tags may be out of date: %v", err))
 	}
 	if had {

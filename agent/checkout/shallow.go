@@ -92,7 +92,7 @@ func (m *Manager) updateShallow(ctx context.Context, req Request, origin *remote
 	begun := time.Now()
 	err = origin.fetchDepth(ctx, mirror, sha, req.Checkout.Depth, had)
 	switch {
-	case err != nil && (!had || ctx.Err() != nil):
+	case err != nil && (!had || ctx.Err() != nil), isDenial(err):
 		return err
 	case err != nil:
 		tell(fmt.Sprintf("the branches and tags may be out of date: %v", err))
