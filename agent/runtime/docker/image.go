@@ -139,7 +139,11 @@ func pickDigest(name string, digests []string, id string) string {
 // pull has the engine fetch the step's image, and returns the pullProof. The proof is empty if the engine may not
 // have asked the registry: the classic store answers a pull by digest from its cache, whatever the login.
 func (r *Runtime) pull(ctx context.Context, s runtime.Spec) (proof string, err error) {
-	return r.pullWithin(ctx, s, pullStall)
+	proof, err = r.pullWithin(ctx, s, pullStall)
+	if isDamagedLayer(err) { // the registry proxy has noticed too, and now avoids the bucket
+		return r.pullWithin(ctx, s, pullStall)
+	}
+	return proof, err
 }
 
 // pullWithin is pull with a limit on the wait for the registry's first answer.

@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/go-containerregistry/pkg/registry"
@@ -274,5 +275,47 @@ func TestNetwork(t *testing.T) {
 	}
 	if err := foreign.Close(t.Context()); err == nil {
 		t.Error("Close deletes, or ignores, a network of another cluster")
+	}
+}
+
+func TestPullRepeatsAfterADamagedLayer(t *testing.T) {
+	t.Parallel()
+	runtimetest.NeedImage(t)
+	origin := registry.New(registry.Logger(quiet))
+	var downloads atomic.Int32
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet || !strings.Contains(r.URL.Path, "/blobs/sha256:") {
+			origin.ServeHTTP(w, r)
+			return
+		}
+		answer := httptest.NewRecorder()
+		origin.ServeHTTP(answer, r)
+		blob := answer.Body.Bytes()
+		if blob[0] != '{' { // not the image's configuration
+			count := downloads.Add(1)
+			if count == 1 {
+				blob[len(blob)/2] ^= 1
+			}
+		}
+		_, _ = w.Write(blob)
+	}))
+	t.Cleanup(srv.Close)
+	image := strings.TrimPrefix(srv.URL, "http://") + "/team/damaged:v1"
+	create := exec.CommandContext(t.Context(), "sh", "-ec", `touch "$1"; tar c . | docker import - "$0"`, image, random())
+	create.Dir = t.TempDir()
+	out, err := create.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	t.Cleanup(func() { _ = exec.Command("docker", "rmi", "-f", image).Run() })
+	cli(t, "push", image)
+	cli(t, "rmi", image)
+	r := open(t, newConfig())
+	h, err := r.Prepare(t.Context(), runtime.Spec{Attempt: ci.AttemptID("test-" + random()), Image: image, Command: []string{"true"}, Dir: t.TempDir()})
+	if err == nil {
+		err = r.Remove(t.Context(), h)
+	}
+	if err != nil || downloads.Load() != 2 {
+		t.Errorf("after %d downloads of the layer: %v", downloads.Load(), err)
 	}
 }

@@ -87,6 +87,12 @@ func (c *pullCause) matches(text string) bool {
 	return false
 }
 
+// isDamagedLayer recognizes a digest mismatch in the classic image store and in containerd's.
+func isDamagedLayer(err error) bool {
+	mismatch := pullCause{patterns: []string{"verification failed for digest", "unexpected commit digest"}}
+	return err != nil && mismatch.matches(err.Error())
+}
+
 // explainPull returns a problem that names the image, the registry and the cause of a failed pull.
 func explainPull(name string, named reference.Named, with login, err error) error {
 	registry, text := reference.Domain(named), strings.ToLower(err.Error())

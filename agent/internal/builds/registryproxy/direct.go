@@ -79,6 +79,8 @@ func (d *directLayers) copyLayer(ctx context.Context, w io.Writer, req *http.Req
 	if err != nil || fmt.Sprintf("sha256:%x", sum.Sum(nil)) == path.Base(req.URL.Path) {
 		return err
 	}
+	d.failedAt.Store(new(time.Now()))
+	d.log.WarnContext(ctx, "a layer from the bucket does not match its digest; pulling through a coordinator", "for", linkBackoff, "path", req.URL.Path)
 	// The mirror replaces a damaged copy once it has read it itself. The engine disconnects meanwhile.
 	repair, cancel := context.WithTimeout(context.WithoutCancel(ctx), linkBackoff)
 	defer cancel()

@@ -73,6 +73,15 @@ func TestLayersComeFromTheBucket(t *testing.T) {
 			if served.Load() != c.viaCoordinator {
 				t.Errorf("the coordinator sent content %d times, want %d", served.Load(), c.viaCoordinator)
 			}
+			again, err := d.RoundTrip(req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer again.Body.Close()
+			got, err = io.ReadAll(again.Body)
+			if err != nil || !bytes.Equal(got, layer) {
+				t.Errorf("the second pull did not get the layer: %v", err)
+			}
 		})
 	}
 }
