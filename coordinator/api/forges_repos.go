@@ -53,6 +53,7 @@ func (s repoService) LinkRepo(ctx context.Context, req *pb.LinkRepoRequest) (*pb
 		return nil, err
 	}
 	res := &pb.LinkRepoResponse{Repo: repoMessage(s.a.cfg.Store.View(), r)}
+	res.Warnings = s.a.cfg.Triggers.LeaveOutWarnings(ctx, r)
 	if !r.Ready {
 		res.Warnings = append(res.Warnings, "pushes start runs only once `slipway repo ls` shows the link as ok: "+cmp.Or(r.ReadError, "its refs are still being recorded"))
 	}

@@ -47,10 +47,11 @@ func TestExcludedJobMeetsNoCheck(t *testing.T) {
 				b.open("topic")
 				id := b.runs(1)[0].ID
 				b.must(&state.EndStep{Run: id, Step: "scan", Generation: 1, State: ci.StepSkipped, Reason: ci.ReasonExcluded})
-				b.must(&state.SetRun{Run: id, State: ci.RunCanceled, Reason: ci.ReasonUnsupported})
+				b.must(&state.SetRun{Run: id, State: ci.RunCanceled, Reason: ci.ReasonUnsupported, Message: "left out: scan"})
 				b.pass(3 * time.Second)
 				b.say(1, "/merge")
 				b.want(1, policy.PullWaiting, "did not pass")
+				b.want(1, policy.PullWaiting, "no job ran; left out: scan")
 			})
 		})
 	}

@@ -198,6 +198,9 @@ func runResult(run *ci.Run, required bool) evaluate.Check {
 		return evaluate.Check{Failed: true, Detail: "has a run that was deleted"}
 	case !run.State.Terminal():
 		return evaluate.Check{Detail: "is running"}
+	case run.State == ci.RunCanceled && run.Reason == ci.ReasonUnsupported:
+		why := strings.TrimSuffix("no job ran; "+run.Message, "; ")
+		return evaluate.Check{Failed: true, Detail: fmt.Sprintf("did not pass (run %s: %s)", run.ID, ci.Cut(why, 300))}
 	case run.State != ci.RunPassed:
 		return evaluate.Check{Failed: true, Detail: fmt.Sprintf("did not pass (run %s: %s)", run.ID, run.State)}
 	}

@@ -253,3 +253,23 @@ func TestActionsOfALinkedDirectory(t *testing.T) {
 		b.wantStatus(b.push("main", files{"api/a.go": "1"}), "slipway/shop/api/.github/ci (push)", forge.StatePending, "")
 	})
 }
+
+func TestLeaveOutWarnsOfUnmatchedNames(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ names, want string }{
+		"every spelling":      {names: "ci.yml ci.yml:test TEST scan"},
+		"misspelled job":      {names: "test tset", want: "--leave-out tset matches no job"},
+		"wrong extension":     {names: "ci.yaml", want: "--leave-out ci.yaml matches no job"},
+		"job of another file": {names: "ci.yml:scan", want: "--leave-out ci.yml:scan matches no job"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, files{actionsFile: "on: push" + jobs, ".gitea/workflows/scan.yml": "jobs: { scan: {} }"}, func(b *bed) {
+				link := b.link(withActions, func(r *links.LinkRequest) { r.LeaveOut = new(strings.Fields(c.names)) })
+				got := strings.Join(b.triggers.LeaveOutWarnings(b.Context(), link), "\n")
+				if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+					b.Errorf("got %q, want %q", got, c.want)
+				}
+			})
+		})
+	}
+}

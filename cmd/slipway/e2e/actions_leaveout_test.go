@@ -31,5 +31,6 @@ func actionsLeaveOut(t *testing.T, f *actionsFleet) {
 	expect(true, "left out: ci.yml:scan", "repo", "link", code.dir)
 	expect(true, "leaving out ci.yml:scan", "audit", "ls", "-o", "json")
 	expect(true, "left out: scan, mac", "run", "ci", "--repo", code.dir, "--ref", "main", "--leave-out-unsupported", "--wait", "-o", "json")
+	expect(true, "ci.yml:scna matches no job", "repo", "link", code.dir, "--leave-out", "ci.yml:scna")
 	expect(true, "GitHub Actions\n", "repo", "link", code.dir, "--leave-out=")
 }
