@@ -122,6 +122,7 @@ func (k *runner) startAfter(code int, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
+	_ = os.MkdirAll(spec.Dir, 0o755) // the command may have deleted it; ForkExec reports a failure
 	null, err := os.Open(os.DevNull)
 	if err != nil {
 		return err

@@ -30,6 +30,7 @@ func TestAfter(t *testing.T) {
 		"success":        {script: "true", saw: "0", passed: true},
 		"trap and exec":  {script: "trap 'echo trapped' EXIT; exec sh -c 'exit 3'", code: 3, saw: "3"},
 		"killed group":   {script: "kill -9 0", code: 137, saw: "137"},
+		"deleted dir":    {script: `rmdir "$PWD"`, after: "touch file", saw: "0", passed: true},
 		"after fails":    {script: "true", after: "exit 4", code: 4, saw: "0"},
 		"both fail":      {script: "exit 3", after: "exit 4", code: 3, saw: "3"},
 		"ignored stop":   {script: "trap '' TERM; echo up; sleep 600", signal: unix.SIGTERM, code: 137, saw: "137", passed: true},
