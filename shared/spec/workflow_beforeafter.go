@@ -49,14 +49,32 @@ func (p *parser) afterScript(m *mapping, s *ci.Step) {
 	s.After = &ci.AfterScript{Run: own.Run, Shell: own.Shell}
 }
 
-// addAfter adds the commands of a step's after.
-func (sc *script) addAfter(m *mapping, s *ci.Step) {
+// addAfter adds the commands of a step's after to sc, and checks how it ends.
+func (p *parser) addAfter(sc *script, m *mapping, s *ci.Step) {
 	if s.After == nil {
 		return
 	}
 	after := scriptOf(&mapping{vals: map[string]*yaml.Node{"run": m.at("after")}}, &ci.Step{Shell: s.After.Shell})
 	sc.calls = append(sc.calls, after.calls...)
 	sc.files = append(sc.files, after.files...)
+	if len(after.files) > 0 {
+		p.lintFinalCondition(after.files[0])
+	}
+}
+
+const codeFinalCondition = "final_condition"
+
+// lintFinalCondition warns of "[ -f x ] && cmd" at the end of after, where the test's status becomes the step's.
+func (p *parser) lintFinalCondition(f scriptFile) {
+	if len(f.Stmts) == 0 {
+		return
+	}
+	last := f.Stmts[len(f.Stmts)-1]
+	chain := andChain(last)
+	if !last.Background && isTest(chain[0]) && isAction(chain[len(chain)-1]) {
+		p.warnAt(f.at(last.Pos()), codeFinalCondition, "write if CONDITION; then COMMAND; fi",
+			"after ends with this condition, so the step fails whenever it is false")
+	}
 }
 
 // readsScript reports whether a command line is a POSIX shell that reads the script. With -c, it executes it as a program.

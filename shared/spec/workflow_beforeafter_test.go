@@ -137,3 +137,27 @@ func TestOptionalSecretSpellings(t *testing.T) {
 		t.Errorf("of %+v, an attempt has %+v", s.Secrets, got)
 	}
 }
+
+func TestConditionAtTheEndOfAfter(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		after string
+		warns bool
+	}{
+		"last item":      {`[clean, '[ "$SLIPWAY_EXIT_CODE" != 0 ] && collect']`, true},
+		"single script":  {`test -f log && sh -c 'cat log'`, true},
+		"earlier item":   {`['[ -f log ] && collect', clean]`, false},
+		"alternative":    {`'[ -f log ] && collect || true'`, false},
+		"assertions":     {`test -f a && test -f b`, false},
+		"commands":       {`cd logs && collect`, false},
+		"only a comment": {`'# nothing'`, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, problems := Parse([]byte("timeout: 1m\ndefaults: {image: 'a:1', after: "+c.after+"}\nsteps: [run: a, run: b]"), Options{})
+			warns := len(problems) == 1 && problems[0].Code == codeFinalCondition && problems[0].Line == 2
+			if warns != c.warns || (len(problems) > 0) != c.warns {
+				t.Errorf("got %v", problems)
+			}
+		})
+	}
+}

@@ -52,6 +52,7 @@ type advice struct {
 	fileLister   FileLister
 	files        *[]string // of fileLister, once it has been asked
 	pathFilters  []pathFilter
+	mentions     map[string]mention // the first of each $NAME
 }
 
 // advised identifies an expression or a pattern, which each copy of an expanded step repeats.

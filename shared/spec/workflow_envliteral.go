@@ -1,7 +1,9 @@
 package spec
 
 import (
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -22,8 +24,42 @@ func (p *parser) literalVariables(n *yaml.Node, name, value string) {
 			return
 		}
 		if used := match[1]; used == name || used == "PATH" || used == "HOME" || used == "PWD" || strings.HasPrefix(used, "SLIPWAY_") {
-			p.warnf(n, codeLiteralVariable, "export "+name+" in run instead", "$%s in the variable %s is not expanded", used, name)
+			p.warnUnexpanded(used, mention{n, name})
 			return
 		}
+		if p.mentions[match[1]].node == nil {
+			p.mentions[match[1]] = mention{n, name}
+		}
 	}
+}
+
+// mention is a variable whose value contains a $NAME.
+type mention struct {
+	node     *yaml.Node
+	variable string
+}
+
+// literalOwnVariables extends literalVariables to the variables and secrets that the workflow sets anywhere.
+func (p *parser) literalOwnVariables() {
+	if len(p.mentions) == 0 {
+		return
+	}
+	set := map[string]string{}
+	maps.Copy(set, p.w.Env)
+	for i := range p.w.Steps {
+		maps.Copy(set, p.w.Steps[i].Env)
+		for _, secret := range p.w.Steps[i].Secrets {
+			set[secret.Env] = ""
+		}
+	}
+	for _, used := range slices.Sorted(maps.Keys(p.mentions)) {
+		_, own := set[used]
+		if own {
+			p.warnUnexpanded(used, p.mentions[used])
+		}
+	}
+}
+
+func (p *parser) warnUnexpanded(used string, in mention) {
+	p.warnf(in.node, codeLiteralVariable, "export "+in.variable+" in run instead", "$%s in the variable %s is not expanded", used, in.variable)
 }

@@ -23,3 +23,20 @@ func TestHintsForPortedWorkflows(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnVariablesAreNotExpanded(t *testing.T) {
+	for name, c := range map[string]struct{ env, step, want string }{
+		"of the workflow": {`{ A: "${B}/x", B: b }`, `env: { C: c }`, "$B in the variable A"},
+		"of a step":       {`{ A: "build -t $B" }`, `env: { B: b }`, "$B in the variable A"},
+		"used by a step":  {`{ B: b }`, `env: { A: $B }`, "$B in the variable A"},
+		"secret":          {`{ A: "Bearer $TOKEN" }`, `secrets: [TOKEN]`, "$TOKEN in the variable A"},
+		"password":        {`{ A: "pa$Bword" }`, `env: { B: b }`, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, problems := Parse([]byte("env: "+c.env+"\nsteps: [{ image: 'i:1', timeout: 1m, run: x, "+c.step+" }]"), Options{})
+			if (c.want == "") != (len(problems) == 0) || !strings.Contains(fmt.Sprint(problems), c.want) {
+				t.Errorf("got %v, want %q", problems, c.want)
+			}
+		})
+	}
+}

@@ -43,6 +43,7 @@ func (p *parser) lint() {
 	p.undeclared()
 	p.cachedArtifacts()
 	p.literalCachePaths()
+	p.literalOwnVariables()
 	p.foreignSyntax()
 	p.unmatchedPaths()
 	p.separateCaches()

@@ -103,7 +103,7 @@ func (p *parser) scriptWarnings() {
 		}
 		if !repeated {
 			current = scriptOf(p.steps[i].m, s)
-			current.addAfter(p.steps[i].m, s)
+			p.addAfter(current, p.steps[i].m, s)
 			p.lintSplits(current)
 			p.lintFailures(current, scriptRole{image: s.Image})
 			p.lintForeignCommands(current)

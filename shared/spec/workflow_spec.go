@@ -122,7 +122,7 @@ func newParser(src []byte, opt Options) *parser {
 		},
 		serviceIfs: serviceIfs{nodes: map[*yaml.Node]bool{}, constants: map[string]*bool{}},
 		inclusion:  inclusion{includeReader: opt.Include, included: map[Include]bool{}},
-		advice:     advice{advised: map[advised]bool{}, doubted: map[[2]int]bool{}, fileLister: opt.Files},
+		advice:     advice{advised: map[advised]bool{}, doubted: map[[2]int]bool{}, fileLister: opt.Files, mentions: map[string]mention{}},
 	}
 }
 
