@@ -15,7 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
-// wireMetrics creates the metrics and the trace exporter. It needs the vault.
+// wireMetrics creates the metrics and the trace exporter. It needs the vault and the submitter.
 func (c *coordinator) wireMetrics() {
 	c.metricSet = metric.New()
 	c.loops = reconcile.NewMonitor(c.metricSet, c.cfg.Log)
@@ -29,7 +29,7 @@ func (c *coordinator) wireMetrics() {
 	})
 	c.metrics = metrics.New(metrics.Config{
 		Set: c.metricSet, Source: c.store, Now: c.node.Now, Raft: c.raftMetrics, MissingKeys: c.vault.MissingKeys, StoreProblem: c.health.Problem,
-		Backlog: c.countBacklog, Host: c.hostReport,
+		Backlog: c.countBacklog, Host: c.hostReport, MemoryWarnings: c.submit.MemoryWarnings,
 		HostWarnings: func(v *state.View) map[ci.AgentID][]string { return c.api.HostWarnings(v) }, // c.api is created later
 	})
 }

@@ -17,6 +17,7 @@ var (
 	storeUp     = metric.NewGauge("slipway_object_store_up", "1 if the S3 bucket answered this member's last probe.")
 	diskFree    = metric.NewGauge("slipway_disk_free_bytes", "Free space on the disk of this member's Raft log.")
 	diskLow     = metric.NewGauge("slipway_disk_low", "1 if that disk is nearly out of space or inodes.")
+	memoryFull  = metric.NewGauge("slipway_memory_full", "1 if this member lacks the memory for a tenant's new runs.")
 	lastBackup  = metric.NewGauge("slipway_snapshot_saved_timestamp_seconds", "When this process last sent a complete snapshot to a client; 0 if it has not.")
 )
 
@@ -56,6 +57,9 @@ func (m *Metrics) readMember(report metric.Report) {
 	}
 	if m.cfg.MissingKeys != nil {
 		report(missingKeys, float64(len(m.cfg.MissingKeys())))
+	}
+	if m.cfg.MemoryWarnings != nil {
+		report(memoryFull, one(len(m.cfg.MemoryWarnings()) > 0))
 	}
 	if m.cfg.StoreProblem != nil {
 		report(storeUp, one(m.cfg.StoreProblem() == nil))

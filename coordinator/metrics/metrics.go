@@ -40,6 +40,8 @@ type Config struct {
 	MissingKeys func() []string
 	// StoreProblem returns the bucket's current outage, or nil. Optional.
 	StoreProblem func() error
+	// MemoryWarnings returns why new runs are refused for lack of memory. Optional.
+	MemoryWarnings func() []string
 	// Backlog calls count for each queue and reason for which steps wait. Optional.
 	Backlog func(count func(queue string, code ci.WaitCode, steps int))
 	// Host returns the state of this member's disk and certificates. Optional.

@@ -129,6 +129,15 @@ func TestServiceMetrics(t *testing.T) {
 	wantLines(t, restarted, `slipway_rollbacks_total`+labels+`0`)
 }
 
+func TestMemoryFull(t *testing.T) {
+	t.Parallel()
+	warnings := []string{"one tenant", "all tenants"}
+	_, m := newMetrics(t, Config{MemoryWarnings: func() []string { return warnings }})
+	wantLines(t, m, `slipway_memory_full 1`)
+	warnings = nil
+	wantLines(t, m, `slipway_memory_full 0`)
+}
+
 func TestMemberMetrics(t *testing.T) {
 	t.Parallel()
 	_, m := newMetrics(t, Config{MissingKeys: func() []string { return []string{"private"} }, StoreProblem: func() error { return errors.New("down") }})

@@ -51,6 +51,15 @@ groups:
           summary: "The disk of coordinator {{ $labels.instance }} is nearly full"
           description: The coordinator stops when it cannot write its log. slipway cluster status names the directory.
 
+      - alert: SlipwayMemoryFull
+        # At the limit, the gauge drops whenever a run is archived.
+        expr: max_over_time(slipway_memory_full[1m]) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Coordinator {{ $labels.instance }} lacks the memory for new runs
+          description: It refuses them while it leads. slipway cluster status names the limit. Cancel waiting runs, or add memory.
+
       - alert: SlipwayTooFewVoters
         # Whoever has one coordinator, and watches one, wants it so.
         expr: max(slipway_raft_voters) < 3 and count(up{job="slipway"}) > 1

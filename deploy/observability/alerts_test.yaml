@@ -35,6 +35,7 @@ tests:
       - { series: 'slipway_raft_unreachable_members{instance="a"}', values: 1x20 0x9 }
       - { series: 'slipway_raft_dropped_members{instance="a"}', values: 1x20 0x9 }
       - { series: 'slipway_disk_low{instance="a"}', values: 1x20 0x9 }
+      - { series: 'slipway_memory_full{instance="a"}', values: 1x20 0x9 }
       - { series: 'slipway_agents{instance="a",pool="default",state="refusing"}', values: 1x20 stale }
       - { series: 'slipway_agents_degraded{instance="a",pool="default"}', values: 1x20 stale }
     promql_expr_test:
@@ -46,6 +47,7 @@ tests:
           - { labels: '{alertname="SlipwayMemberUnreachable"}', value: 1 }
           - { labels: '{alertname="SlipwayMemberDropped"}', value: 1 }
           - { labels: '{alertname="SlipwayMemberDiskLow"}', value: 1 }
+          - { labels: '{alertname="SlipwayMemoryFull"}', value: 1 }
           - { labels: '{alertname="SlipwayHostRefusing"}', value: 1 }
           - { labels: '{alertname="SlipwayHostDegraded"}', value: 1 }
       - { expr: ALERTS, eval_time: 22m, exp_samples: [] }
