@@ -62,15 +62,27 @@ func TestE2EDoctorAfterRemoval(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	c.eventually("the second coordinator has saved its peer", func() bool {
+		out, _ := c.slipway("", "doctor", "--coordinator", second.config)
+		return strings.Contains(out, first.NodeAddr)
+	})
 	second.end(syscall.SIGKILL)
 	out, code := c.slipway("", "doctor", "--data", dir)
 	if code != 1 || !strings.Contains(out, second.NodeAddr) {
 		t.Errorf("with a stopped member, the exit code is %d:\n%s", code, out)
+	}
+	out, _ = c.slipway("", "doctor", "--coordinator", second.config)
+	if strings.Contains(out, "was removed") {
+		t.Errorf("a stopped member counts as removed:\n%s", out)
 	}
 
 	c.must(first.URL, "cluster", "remove", second.Node, "--yes", "--reason", "replaced")
 	out = c.must("", "doctor", "--data", dir)
 	if !strings.Contains(out, first.NodeAddr) || strings.Contains(out, second.NodeAddr) {
 		t.Errorf("want only the remaining member:\n%s", out)
+	}
+	out, code = c.slipway("", "doctor", "--coordinator", second.config)
+	if code != 1 || !strings.Contains(out, "was removed") || strings.Contains(out, "compare the clocks") {
+		t.Errorf("on the removed coordinator, the exit code is %d:\n%s", code, out)
 	}
 }

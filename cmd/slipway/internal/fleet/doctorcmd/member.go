@@ -35,6 +35,9 @@ func checkMember(ctx context.Context, s *coordinatord.Settings) []doctor.Finding
 	}
 	nodeTLS := identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP)
 	peers := savedCoordinators(s.DataDir, &join.Kit{Cluster: identity.Identity().Cluster})
+	if wasRemoved(ctx, identity.Identity().NodeID, peers, nodeTLS) {
+		return append(found, removedMember)
+	}
 	members, err := addressbook.FetchMembers(ctx, s.NodeListen, nodeTLS)
 	if err == nil {
 		peers = slices.DeleteFunc(peers, func(p join.Address) bool { return !slices.Contains(members, p.NodeID) })
