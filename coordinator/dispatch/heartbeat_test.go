@@ -234,6 +234,37 @@ func TestLeave(t *testing.T) {
 	}
 }
 
+func TestLeaveWithAnAttempt(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		accepted bool
+		want     ci.AttemptState
+	}{
+		"an ignored assignment is revoked": {false, ci.AttemptUnaccepted},
+		"an accepted one keeps the agent":  {true, ci.AttemptAccepted},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newFixture(t)
+			a := b.registered("n1")
+			run, id := b.run()
+			b.assign(run, id, "n1")
+			if c.accepted {
+				_, err := a.client.Accept(t.Context(), &pb.AcceptRequest{Incarnation: a.incarnation, Attempt: string(id), Fence: b.attempt(run, id).Fence})
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			_, err := a.client.Leave(t.Context(), &pb.LeaveRequest{Incarnation: a.incarnation})
+			listed := b.store.View().Agent("n1") != nil
+			got := b.attempt(run, id).State
+			if listed != c.accepted || got != c.want {
+				t.Errorf("listed: %t, the attempt is %s, error: %v", listed, got, err)
+			}
+		})
+	}
+}
+
 // A new leader gives all agents a grace period, but agents that were silent stay silent.
 func TestLivenessOfANewTerm(t *testing.T) {
 	t.Parallel()
