@@ -83,7 +83,7 @@ func (s scalingView) host(h *scale.Host) *pb.ScaledHost {
 	switch {
 	case m.GetOutdated() && h.State == scale.Ready:
 		m.Detail = "it is outdated, and will be replaced"
-	case unreturned && h.State == scale.Starting && h.Returned == 0:
+	case h.InStart():
 		m.Detail += "; the driver's start has not returned yet"
 	case unreturned && h.State == scale.Stopping:
 		m.Detail += "; an unfinished start may still create its machine"

@@ -40,6 +40,11 @@ func explainPacked(h *scale.Host, present WhyNot) WhyNot {
 	switch {
 	case h == nil:
 		return present
+	case h.Shortage != "" && h.InStart():
+		return WhyNot{
+			Code: ci.WaitScalingFailed, Message: fmt.Sprintf("group %s has requested a host, but its driver's start has not returned", h.Group),
+			Detail: "`slipway pool show` has the details",
+		}
 	case h.Shortage != "":
 		return WhyNot{
 			Code: ci.WaitScalingFailed, Message: fmt.Sprintf("group %s has requested a host, but its cloud has not delivered it yet, and keeps trying", h.Group),
@@ -98,6 +103,9 @@ func (f *Fleet) explainNoGrowth(g *group, n *Need) WhyNot {
 	switch {
 	case g.Paused && g.Max > 0 && backoffIsLonger:
 		why.Message = fmt.Sprintf("group %s has failed to provide hosts, and keeps trying, now after a pause of %s", g.Key(), scale.Backoff(g.Failures))
+	case g.DriverError != "" && g.retiring > 0 && !hasRoom:
+		why.Message = fmt.Sprintf("group %s has reached its maximum of %s, and its driver hangs or fails while %d should stop",
+			g.Key(), scale.Plural(g.Max, "host"), g.retiring)
 	case g.DriverError != "":
 		why.Message = fmt.Sprintf("group %s has failed to provide hosts, and keeps trying", g.Key())
 	case o.misses > 0 && g.Max > 0:

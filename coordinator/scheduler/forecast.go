@@ -133,7 +133,7 @@ func (p *packing) pack(step stepKey, n *Need) *Host {
 	return h
 }
 
-// grow adds a host for a step, and returns its index or -1. A group whose cloud lacks capacity comes last.
+// grow adds a host for a step, and returns its index or -1. A stalled group comes last.
 func (p *packing) grow(n *Need) int {
 	groups := p.fleet.groups
 	outlooks := make([]outlook, len(groups))
@@ -148,7 +148,7 @@ func (p *packing) grow(n *Need) int {
 	}
 	for i, g := range groups {
 		o := outlooks[i]
-		if len(g.delayed) == 0 && o.suits() && p.mayRequest(g) {
+		if !g.stalled() && o.suits() && p.mayRequest(g) {
 			return p.request(g, o)
 		}
 		if o.likely {

@@ -15,7 +15,7 @@ type group struct {
 	*scale.Group
 	pool   ci.Pool
 	recent []example // newest first; the first call of Fleet.outlook sets it
-	// coming has the starting hosts that steps can count on, and delayed the requests for which the cloud lacks capacity.
+	// coming has the starting hosts that steps can count on, and delayed the requests for which the cloud lacks capacity or start is overdue.
 	coming   []*scale.Host
 	delayed  []*scale.Host
 	starting int // all, including those that are in doubt after a failure
@@ -66,6 +66,14 @@ func (g *group) count(h *scale.Host) {
 	case trusted:
 		g.coming = append(g.coming, h)
 	}
+}
+
+// stalled reports whether a further request would probably be delayed too. One overdue start does not show that.
+func (g *group) stalled() bool {
+	if len(g.delayed) == 1 {
+		return !g.delayed[0].InStart()
+	}
+	return len(g.delayed) > 1
 }
 
 // delivers reports whether a host of the group that will take the step is starting, or can be requested.

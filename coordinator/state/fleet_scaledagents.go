@@ -193,6 +193,10 @@ func (x *tx) checkScaled(a *ci.Agent) error {
 	return nil
 }
 
+// healthUnknown is the refusal of a new host until its first heartbeat replaces it. Steps already wait for
+// the host, and would lose a retry to each unhealthy one.
+const healthUnknown = "it has not reported its health yet"
+
 // registerScaled applies an agent's group to it, if it has one. The caller stores the agent.
 func (x *tx) registerScaled(a *ci.Agent) {
 	s := ScalingOf(x.view())
@@ -201,6 +205,9 @@ func (x *tx) registerScaled(a *ci.Agent) {
 		return
 	}
 	e := x.editGroup(h.Group)
+	if h.State == scale.Starting && x.keepsEvidence() {
+		a.Refuses = cmp.Or(a.Refuses, healthUnknown)
+	}
 	e.join(*h, a)
 	e.save()
 }

@@ -95,6 +95,7 @@ func (e *groupEdit) newHost(c scale.Change) scale.Host {
 func (e *groupEdit) change(h scale.Host, c scale.Change) {
 	if c.Action == scale.EndStart { // the agent may have joined before the call ended
 		h.Returned = min(h.Returned+1, len(h.Tokens))
+		h.Shortage = ""
 		e.putHost(h)
 		return
 	}
@@ -124,7 +125,7 @@ func (e *groupEdit) change(h scale.Host, c scale.Change) {
 	case c.Action == scale.Resume && h.Round == e.group.Round:
 		e.group.Paused = false
 		e.group.Failure = ""
-	case c.Action == scale.Delay && h.State == scale.Starting && h.Machine == "":
+	case c.Action == scale.Delay && h.Awaited():
 		h.Shortage = c.Reason
 		e.putHost(h)
 	case c.Action == scale.Lose && h.State == scale.Draining && e.mayLose(&h):

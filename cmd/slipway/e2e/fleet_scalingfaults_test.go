@@ -138,3 +138,23 @@ func TestE2EPoolReplacesHosts(t *testing.T) {
 		t.Error("an old host remains after --wait")
 	}
 }
+
+// TestE2EPoolOfRefusingAgents has a host that is unhealthy from its start, and then hosts that take fewer steps than they have slots.
+func TestE2EPoolOfRefusingAgents(t *testing.T) {
+	t.Parallel()
+	p := startFaultyPool(t, "--single-use")
+	p.install("before", "SLIPWAY_HEALTH_INTERVAL=1s SLIPWAY_HEALTH_COMMAND='test -e "+p.file("healthy")+"'")
+	run := p.submit(burst(1, "true"))
+	p.shows("health_command failed", "pool", "show", "burst")
+	p.install("healthy", "")
+	hostsUsed(t, p.wait(run.ID))
+
+	p.shows("0 hosts, 0 running", "pool", "show", "burst")
+	p.install("before", "SLIPWAY_MAX_STEPS=1")
+	p.must("pool", "scale", "burst", "--single-use=false", "--slots", "2", "--idle", "15s")
+	p.hostOf(p.submit(burst(2, "true")).ID)
+	shown := p.do("pool", "show", "burst").String()
+	if !strings.Contains(shown, "its agent has left") || strings.Contains(shown, "try the group again") {
+		t.Errorf("want a host that has left without a failure:\n%s", shown)
+	}
+}

@@ -65,7 +65,7 @@ func Decide(s Situation) (changes []Change) {
 		if changed {
 			changes = append(changes, c)
 		}
-		stays := !changed || c.Action == Recover || c.Action == Resume
+		stays := !changed || c.Action == Recover || c.Action == Resume || c.Action == Delay
 		if stays && h.Active() && !h.Cordoned {
 			kept = append(kept, h)
 		}

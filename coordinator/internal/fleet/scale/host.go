@@ -39,7 +39,7 @@ type Host struct {
 	Joined       ci.ClusterTime `json:",omitempty" level:"7"`
 	// Unproven is set from the join until the host has finished a step, or has lasted for provenAfter.
 	Unproven bool `json:",omitempty" level:"7"`
-	// Shortage is why a request still has no machine, while the driver keeps trying.
+	// Shortage is why a request still has no machine, while the driver keeps trying or its start has not returned.
 	Shortage string `json:",omitempty" level:"7"`
 
 	// Tokens has a join token for each call of the program's start. Only one of them can be used.
@@ -52,6 +52,12 @@ type Host struct {
 
 // Active reports whether the host takes steps now or once it has joined.
 func (h *Host) Active() bool { return h.State == Starting || h.State == Ready }
+
+// Awaited reports whether the driver has yet to deliver the machine of a request.
+func (h *Host) Awaited() bool { return h.open() || h.InStart() }
+
+// InStart reports whether a program's start was called for a starting host, and has not returned.
+func (h *Host) InStart() bool { return h.State == Starting && len(h.Tokens) > 0 && h.Returned == 0 }
 
 // Used is the reason of a single-use host that drains because it has a step. It is stored.
 const Used = "it is single-use, and has taken its step"

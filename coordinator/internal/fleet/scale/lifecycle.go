@@ -12,6 +12,8 @@ const (
 	SettleTime = 30 * time.Second
 	// UnhealthyAfter is how long a host may be unhealthy or silent before it is replaced.
 	UnhealthyAfter = 3 * time.Minute
+	// OverdueAfter is the least time after which a start or stop that has not returned is a problem of its group.
+	OverdueAfter = time.Minute
 	// provenAfter is how long a host must last if it finishes no step.
 	provenAfter = 5 * time.Minute
 	// shortageLimit is how long a request stays open while the cloud lacks capacity.
@@ -58,7 +60,7 @@ type Status struct {
 	Disproved   bool // its agent was connected long after the list had dropped it
 	Leaving     bool // see Listing.Leaving
 	Withdrawn   bool // it never had a machine, and the driver's size no longer includes it
-	// StopTried and Stopped mean that a stop had returned, and had succeeded, before that list began.
+	// StopTried and Stopped mean that a stop had returned, and had succeeded, before that list began. An overdue one counts as tried.
 	StopTried bool
 	Stopped   bool
 }
@@ -104,18 +106,27 @@ func advanceStarting(g *Group, h Status) (Change, bool) {
 		return h.Change(Stop, "it was not requested, and the group is paused"), true
 	case h.UnlistedFor >= missingAfter:
 		return h.Fail(Stop, "it was started, but the driver does not list it"), true
-	case h.Shortage != "" && h.InState >= min(shortageLimit, g.JoinTimeout):
+	case h.open() && h.Shortage != "" && h.InState >= min(shortageLimit, g.JoinTimeout):
 		return h.Fail(Stop, h.Shortage), true
 	case h.Hung && repaired:
 		return h.Change(Stop, "the driver's start has not returned, and may have been repaired since"), true
 	case h.InState < g.JoinTimeout:
-		return Change{}, false
+		return delayOverdue(g, h)
 	case h.Calling:
 		return h.Fail(Stop, fmt.Sprintf("the driver's start did not return within %s", g.JoinTimeout)), true
 	case h.Machine == "":
 		return h.Fail(Stop, fmt.Sprintf("no instance was launched within %s", g.JoinTimeout)), true
 	}
 	return h.Fail(Stop, fmt.Sprintf("its agent did not join within %s", g.JoinTimeout)), true
+}
+
+// delayOverdue lets other hosts take the steps that wait for a hung start. The call continues, because it may only be slow.
+func delayOverdue(g *Group, h Status) (Change, bool) {
+	overdue := h.Hung && h.InState >= OverdueAfter
+	if !overdue || h.Shortage != "" {
+		return Change{}, false
+	}
+	return h.Change(Delay, fmt.Sprintf("the driver's start of %s has not returned; its time limit is %s", h.Machine, g.JoinTimeout)), true
 }
 
 func advanceReady(g *Group, h Status) (Change, bool) {

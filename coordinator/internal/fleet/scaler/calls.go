@@ -40,7 +40,7 @@ func (t *term) syncHost(ctx context.Context, hostID string) (reconcile.Result, e
 	case h.State == scale.Starting && h.Returned == 0 && !h.Adopted:
 		return reconcile.Done, t.start(ctx, g, driver, h)
 	case h.State == scale.Stopping:
-		err := t.stop(ctx, driver, h)
+		err := t.stop(ctx, g, driver, h)
 		t.groups.Add(h.Group)
 		return reconcile.After(stopAgain), err
 	}
@@ -75,9 +75,14 @@ func (t *term) start(ctx context.Context, g *scale.Group, driver scale.Starter, 
 	return t.change(ctx, h.Group, changes...)
 }
 
-func (t *term) stop(ctx context.Context, driver scale.Machines, h *scale.Host) error {
-	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+func (t *term) stop(ctx context.Context, g *scale.Group, driver scale.Machines, h *scale.Host) error {
+	timeout := stopTimeout
+	if g.NamesMachines() { // the group's other calls wait for this one
+		timeout = listTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	t.notes.beginStop(g, h, cancel)
 	err := driver.Stop(ctx, h.Machine)
 	t.notes.recordStop(h, err)
 	return err
@@ -171,7 +176,7 @@ func (t *term) resize(ctx context.Context, g *scale.Group, driver scale.Resizer,
 		t.notes.recordResize(hosts)
 	}
 	for _, h := range stopping {
-		stopErr := t.stop(ctx, driver, h) // driverProblem reports it
+		stopErr := t.stop(ctx, g, driver, h) // driverProblem reports it
 		if isThrottled(stopErr) {
 			return stopErr
 		}

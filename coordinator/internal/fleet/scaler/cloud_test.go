@@ -29,6 +29,7 @@ type cloud struct {
 	refuses    bool // to create machines
 	soldOut    bool // an Auto Scaling group keeps trying
 	startTakes time.Duration
+	stopTakes  time.Duration
 	calls      int // of start, in progress
 	desired    int
 	refusal    string
@@ -92,6 +93,8 @@ func (c *cloud) join(m *machine, token string) {
 	c.machines[a.ID] = m
 	c.image(&a)
 	c.prepare(m, &a)
+	failing := a.Failing
+	a.Failing = false // only a heartbeat reports it
 	if !c.try(&state.RegisterAgent{Agent: a}) {
 		return
 	}
@@ -103,13 +106,16 @@ func (c *cloud) join(m *machine, token string) {
 	if a.Has(ci.ExecutorDocker) {
 		c.startProxy(a.ID)
 	}
+	heartbeat := &state.AgentRefuses{ID: a.ID, Incarnation: 1}
 	if m.leaving {
-		c.must(&state.AgentRefuses{ID: a.ID, Incarnation: 1, Why: "it is about to end"})
+		heartbeat.Why = "it is about to end"
 		c.after(16*time.Second, func() { c.try(&state.LeaveAgent{ID: a.ID, Incarnation: 1}) })
 	}
-	if a.Failing || c.fault() {
-		c.must(&state.AgentRefuses{ID: a.ID, Incarnation: 1, Why: ci.UnhealthyPrefix + "its disk hangs", Failing: true})
+	if failing || c.fault() {
+		heartbeat.Why = ci.UnhealthyPrefix + "its disk hangs"
+		heartbeat.Failing = true
 	}
+	c.after(100*time.Millisecond, func() { c.try(heartbeat) })
 	if c.fault() { // a spot interruption
 		c.after(c.upTo(10*time.Minute), func() { c.powerOff(m, 0) })
 	}
@@ -225,10 +231,17 @@ func (p program) Start(ctx context.Context, name, token string) error {
 	return err
 }
 
+func (c *cloud) delayStop(ctx context.Context) {
+	var takes time.Duration
+	c.locked(func() { takes = c.stopTakes })
+	retry.Pause(ctx, takes)
+}
+
 func (p program) Stop(ctx context.Context, name string) error {
 	if !scale.HasPrefix(name, scale.IDPrefix("c", p.key)) {
 		p.t.Errorf("group %s stops the foreign machine %s", p.key, name)
 	}
+	p.delayStop(ctx)
 	return p.call(ctx, func() error {
 		m := p.existing[name]
 		if m == nil {
@@ -294,6 +307,7 @@ func (a autoScaling) Resize(ctx context.Context, machines int) error {
 }
 
 func (a autoScaling) Stop(ctx context.Context, name string) error {
+	a.delayStop(ctx)
 	return a.call(ctx, func() error {
 		m := a.existing[name]
 		if m != nil && !m.off {

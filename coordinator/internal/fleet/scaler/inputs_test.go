@@ -78,6 +78,7 @@ func (c *cloud) heal() {
 	c.soldOut = false
 	c.outage = false
 	c.startTakes = 0
+	c.stopTakes = 0
 }
 
 func tooSmall(_ *machine, a *ci.Agent) { a.Capacity.Memory = 2 << 30 }

@@ -38,6 +38,7 @@ type groupNotes struct {
 	wokenRound   tracked[int]
 	failing      tracked[bool] // its list or resize
 	slowestStart time.Duration
+	slowestStop  time.Duration
 }
 
 type hostNotes struct {
@@ -63,6 +64,13 @@ type hostNotes struct {
 	stoppedAt time.Time // the end of the latest successful stop
 	confirmed bool      // a list began after a successful stop
 	stopErr   error
+	stop      *stopCall // nil unless one is in progress
+}
+
+type stopCall struct {
+	began  time.Time
+	round  int // the group's at that time
+	cancel context.CancelFunc
 }
 
 type idleness struct {
@@ -177,6 +185,7 @@ func (n *notes) endStart(h *scale.Host, err error) {
 }
 
 // cancelHung ends the hung starts of hosts that are no longer wanted, so that their stops can follow.
+// It also ends the overdue stops of a driver that may have been repaired, so that they are repeated.
 func (n *notes) cancelHung(s scale.Situation) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -185,6 +194,10 @@ func (n *notes) cancelHung(s scale.Situation) {
 		overdue := h.Hung || s.Group.Abandon
 		if cancel != nil && h.State == scale.Stopping && overdue {
 			cancel()
+		}
+		stop := n.overdueStop(h.Host)
+		if stop != nil && stop.round != s.Group.Round && s.Group.Failure == "" {
+			stop.cancel()
 		}
 	}
 }
@@ -200,10 +213,31 @@ func (n *notes) recordReplacement(s scale.Situation, changes []scale.Change) {
 	entry(n.hosts, stranded.ID).replaced = true
 }
 
+func (n *notes) beginStop(g *scale.Group, h *scale.Host, cancel context.CancelFunc) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	entry(n.hosts, h.ID).stop = &stopCall{began: time.Now(), round: g.Round, cancel: cancel}
+}
+
+// overdueStop returns a host's stop if it takes much longer than the group's others, or nil. It needs the lock.
+func (n *notes) overdueStop(h *scale.Host) *stopCall {
+	stop := entry(n.hosts, h.ID).stop
+	limit := max(scale.OverdueAfter, 2*entry(n.groups, h.Group).slowestStop)
+	if stop == nil || time.Since(stop.began) < limit {
+		return nil
+	}
+	return stop
+}
+
 func (n *notes) recordStop(h *scale.Host, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	host := entry(n.hosts, h.ID)
+	if err == nil && host.stop != nil {
+		group := entry(n.groups, h.Group)
+		group.slowestStop = max(group.slowestStop, time.Since(host.stop.began))
+	}
+	host.stop = nil
 	host.stopErr = err
 	host.triedAt = cmp.Or(host.triedAt, time.Now())
 	if err == nil {
@@ -259,6 +293,9 @@ func (n *notes) driverProblem(g *scale.Group, hosts []*scale.Host, err error) st
 		if host.stopErr != nil {
 			return ci.Cut(host.stopErr.Error(), scale.MaxText)
 		}
+		if n.overdueStop(h) != nil {
+			return fmt.Sprintf("the driver's stop of %s has not returned; it is repeated after %s", h.Machine, stopTimeout)
+		}
 		remains := !host.triedAt.IsZero() && !host.unlisted.value && !host.leaving
 		if remains && time.Since(host.triedAt) >= stuckAfter {
 			return fmt.Sprintf("the driver still lists %s more than %s after its stop", h.Machine, stuckAfter)
@@ -287,6 +324,7 @@ func (n *notes) observe(v *state.View, g *scale.Group, forecast scale.Forecast) 
 		host.replaced = host.replaced && !newRound
 		host.complete(&status, now)
 		status.Hung = status.Calling && time.Since(host.calledAt) >= max(hungAfter, 2*group.slowestStart)
+		status.StopTried = status.StopTried || n.overdueStop(h) != nil
 		situation.Hosts = append(situation.Hosts, status)
 	}
 	return situation

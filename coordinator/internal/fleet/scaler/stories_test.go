@@ -37,6 +37,17 @@ func (c *cluster) dockerGroup(spec scale.Spec) *cloud {
 	return g
 }
 
+// hungStop returns a single-use group whose first host has run a step, and is in a stop that hangs.
+func (c *cluster) hungStop(spec scale.Spec) *cloud {
+	useOnce(&spec)
+	g := c.group("g", spec)
+	c.locked(func() { g.stopTakes = time.Hour })
+	c.submit("a", 1, time.Second, ci.Step{})
+	g.expect(time.Minute, 1, 1)
+	c.locked(g.heal)
+	return g
+}
+
 var stories = map[string]func(*cluster){
 	"a reserved host is not free": func(c *cluster) {
 		big := c.group("big", scale.Spec{Max: 1, Shape: scale.Shape{MilliCPU: 16_000}})
@@ -248,6 +259,73 @@ var stories = map[string]func(*cluster){
 		if c.scaling().Group(g.key) != nil {
 			c.t.Error("the group remains")
 		}
+	},
+	"another host takes the step of a hung start": func(c *cluster) {
+		g := c.group("g", scale.Spec{Max: 3, JoinTimeout: time.Hour})
+		c.locked(func() { g.startTakes = 2 * time.Hour })
+		g.after(soon, g.heal)
+		c.submit("a", 1, time.Second, ci.Step{})
+		g.expect(2*time.Minute, 1, 1)
+		c.expectPassed()
+		g.expectProblem("has not returned")
+	},
+	"a slow start is reported, and costs one more host": func(c *cluster) {
+		g := c.group("g", scale.Spec{Max: 9, JoinTimeout: time.Hour})
+		c.locked(func() { g.startTakes = 5 * time.Minute })
+		run := c.submit("a", 1, time.Second, ci.Step{})
+		g.expect(4*time.Minute, 0, 0)
+		c.expectWhy(run, ci.WaitScalingFailed, "start has not returned")
+		g.expect(2*time.Minute+2*soon, 2, 2)
+		g.expectProblem("")
+		c.expectPassed()
+		g.expect(7*time.Minute, 0, 2)
+		c.submit("a", 1, time.Second, ci.Step{})
+		g.expect(7*time.Minute, 1, 3) // the group now knows how long a start takes
+	},
+	"a hung stop is reported, and a repair repeats it": func(c *cluster) {
+		g := c.hungStop(scale.Spec{Max: 1})
+		run := c.submit("a", 1, time.Second, ci.Step{})
+		g.expect(time.Minute, 1, 1)
+		g.expectProblem("the driver's stop of")
+		c.expectWhy(run, ci.WaitScalingFailed, "driver hangs or fails while 1 should stop")
+		c.locked(func() { g.edit(func(*scale.Spec) {}) })
+		g.expect(time.Minute, 0, 2)
+		g.expectProblem("")
+		c.expectPassed()
+	},
+	"a hung stop delays no other call": func(c *cluster) {
+		g := c.hungStop(scale.Spec{Max: 2})
+		c.submit("a", 2, time.Second, ci.Step{})
+		g.expect(2*time.Minute, 1, 3)
+		c.expectPassed()
+	},
+	"a hung stop without a machine holds no place": func(c *cluster) {
+		g := c.hungStop(scale.Spec{Max: 1})
+		c.locked(func() { g.powerOff(c.machines["agent0"], 0) })
+		c.submit("a", 1, time.Second, ci.Step{})
+		g.expect(3*time.Minute, 0, 2)
+		c.expectPassed()
+	},
+	"a hung stop holds an Auto Scaling group for a minute": func(c *cluster) {
+		g := c.hungStop(scale.Spec{Max: 2, Driver: viaASG})
+		c.submit("a", 1, time.Second, ci.Step{})
+		g.expect(3*time.Minute, 0, 2)
+		c.expectPassed()
+	},
+	"unhealthy single-use hosts get no attempt": func(c *cluster) {
+		g := c.group("g", scale.Spec{Max: 3, SingleUse: true, Shape: scale.Shape{Slots: 1}})
+		c.locked(func() { g.prepare = func(_ *machine, a *ci.Agent) { a.Failing = true } })
+		run := c.submit("a", 1, time.Second, ci.Step{})
+		elapse(10 * time.Minute)
+		g.expectProblem("its disk hangs")
+		first := c.store.View().Run(run).Steps[0].Attempts[0]
+		if first.State != ci.AttemptQueued {
+			c.t.Errorf("the first attempt is %s", first.State)
+		}
+		c.locked(g.heal)
+		c.locked(func() { g.edit(func(*scale.Spec) {}) })
+		elapse(5 * time.Minute)
+		c.expectPassed()
 	},
 	"single-use hosts boot ahead of a known chain": func(c *cluster) {
 		g := c.group("g", scale.Spec{Max: 5, SingleUse: true, Idle: time.Second, Shape: scale.Shape{Slots: 1}})
