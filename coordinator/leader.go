@@ -7,6 +7,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/internal/hosting/servicehealth"
 	"github.com/slipway-ci/slipway/coordinator/internal/hosting/servicemetrics"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/finalstatus"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
@@ -19,6 +20,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	var g lifecycle.Group
 	g.Add("members", c.node.KeepMembers)
 	g.Add("engine", c.engine.Run)
+	g.Add("final statuses", finalstatus.Writer{Store: c.store, Bucket: c.bucket, Root: c.root}.Run)
 	g.Add("scheduler", c.sched.Run)
 	g.Add("host health", c.dispatch.HostHealth)
 	g.Add("scaler", scaling{c}.run)

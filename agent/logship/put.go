@@ -69,7 +69,7 @@ type finalError struct{ err error }
 func (e *finalError) Error() string { return e.err.Error() }
 
 // PutStatus uploads an attempt's final status, and waits through store outages. An existing status,
-// normally from before a restart, is not overwritten.
+// from before a restart or from the leader, is not overwritten.
 func (s *Shipper) PutStatus(ctx context.Context, path logpath.Path, status logpath.Status) error {
 	data, err := json.Marshal(status)
 	if err != nil {
