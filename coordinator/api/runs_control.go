@@ -77,7 +77,10 @@ func (a *API) RetryRun(ctx context.Context, req *pb.RetryRunRequest) (*pb.RetryR
 	if err != nil {
 		return nil, err
 	}
-	res := &pb.RetryRunResponse{Run: run}
+	res := &pb.RetryRunResponse{Run: run, Steps: state.RetriedSteps(a.cfg.Store.View(), r.Tenant, req.GetIdempotencyKey())}
+	if len(res.Steps) > 0 {
+		return res, nil
+	}
 	for i, s := range run.GetSteps() {
 		if i < len(r.Steps) && int(s.GetGeneration()) > r.Steps[i].Generation {
 			res.Steps = append(res.Steps, s.GetId())

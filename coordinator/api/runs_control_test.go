@@ -92,6 +92,7 @@ func TestRetry(t *testing.T) {
 	_, err := b.runs.RetryRun(t.Context(), &pb.RetryRunRequest{Run: run, Steps: []string{"tset"}})
 	wantErr(t, "no such step", err, ci.NotFound, "it has build, test")
 
+	b.do(&state.RaiseLevel{Level: state.Level, Version: "v1"})
 	req := &pb.RetryRunRequest{
 		Run: run, Params: map[string]string{"suite": "full"}, Env: map[string]string{"DEBUG": "1"}, IdempotencyKey: "r1",
 	}
@@ -108,7 +109,7 @@ func TestRetry(t *testing.T) {
 	}
 	// Repeating the key reopens nothing, and reusing it for other steps is refused.
 	res, err = b.runs.RetryRun(t.Context(), req)
-	if err != nil || len(res.GetSteps()) != 0 {
+	if err != nil || strings.Join(res.GetSteps(), " ") != "test" || res.GetRun().GetSteps()[1].GetGeneration() != 2 {
 		t.Errorf("again: %v, %v", res, err)
 	}
 	_, err = b.runs.RetryRun(t.Context(), &pb.RetryRunRequest{Run: run, Steps: []string{"build"}, IdempotencyKey: "r1"})

@@ -20,6 +20,8 @@ func Prefers(op Op) int {
 	switch o := op.(type) {
 	case *PutScaleGroup, *ChangeScaledHosts:
 		return evidenceLevel
+	case *RetryRun:
+		return retryLevel
 	case *PutEnvironment:
 		if !o.Create { // a new environment has no services
 			return operationEventLevel

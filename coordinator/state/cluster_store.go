@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -46,6 +47,7 @@ type tx struct {
 	audits  int // audit entries that this log entry has recorded so far
 	changes changeSet
 	rec     *recorder
+	retried []string // the steps that the current command has retried
 
 	unreadable error // see Store.Unreadable
 }
@@ -130,6 +132,7 @@ func (s *Store) applyAll(x *tx, cmds []Command) (errs []error, cause error) {
 	errs = make([]error, len(cmds))
 	for i, c := range cmds {
 		x.actor, x.op = c.Actor, c.Op.Name()
+		x.retried = nil
 		errs[i] = x.applyCommand(c)
 	}
 	return errs, nil
@@ -166,7 +169,11 @@ func (x *tx) applyCommand(c Command) error {
 	if err := c.Op.apply(x); err != nil {
 		return err
 	}
-	x.t.keys.put(keyID{tenant, c.Key}, keyRow{Tenant: tenant, Key: c.Key, Op: x.op, Object: object, At: x.stamp.Cluster, Said: digest})
+	row := keyRow{Tenant: tenant, Key: c.Key, Op: x.op, Object: object, At: x.stamp.Cluster, Said: digest}
+	if x.t.level.Level >= retryLevel {
+		row.Retried = strings.Join(x.retried, sep)
+	}
+	x.t.keys.put(keyID{tenant, c.Key}, row)
 	return nil
 }
 

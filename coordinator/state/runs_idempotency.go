@@ -40,6 +40,8 @@ type keyRow struct {
 	Object string
 	At     ci.ClusterTime
 	Said   string `cbor:",omitempty"` // the request's fingerprint
+	// Retried has the IDs of the steps that a retry opened, joined by sep.
+	Retried string `json:",omitempty" level:"7"`
 }
 
 // maxKey bounds an idempotency key, in bytes.

@@ -37,10 +37,12 @@ func (o *RetryRun) apply(x *tx) error {
 	if err := addFinally(r, set); err != nil {
 		return err
 	}
-	if size := (sizeOf(o.Params) + sizeOf(o.Env)) * len(set); size > maxOverrides {
-		return ci.FieldErrorf(ci.Invalid, "env", "cannot retry run %s: the variables for %d steps would take %d KiB, the limit is %d; retry fewer steps at a time, or put the values into a file", r.ID, len(set), size>>10, maxOverrides>>10)
+	affected := x.withWaiting(r, set)
+	overrides, err := o.overrides(x, r, affected)
+	if err != nil {
+		return err
 	}
-	if err := o.checkApproved(r, set); err != nil {
+	if err := o.checkApproved(r, affected); err != nil {
 		return err
 	}
 	inputs := o.retryInputs(r, x.actor, set)
@@ -49,28 +51,22 @@ func (o *RetryRun) apply(x *tx) error {
 	}
 	e := x.edit(r)
 	supplied := e.recordInput(r, o.Supplier, inputs...)
-	// A step that is retried by name is no longer excluded from the run.
 	named := o.named(r)
 	if o.Mode != RetryFailed {
-		e.run.Unchanged = slices.DeleteFunc(slices.Clone(r.Unchanged), func(id string) bool { return slices.Contains(named, id) })
-		e.run.Skip = slices.DeleteFunc(slices.Clone(r.Skip), func(id string) bool { return slices.Contains(named, id) })
-		if len(r.Only) > 0 {
-			for _, id := range named {
-				if id != "" && !slices.Contains(r.Only, id) {
-					e.run.Only = append(slices.Clone(e.run.Only), id)
-				}
-			}
-		}
+		e.includeSteps(r, named)
 	}
 	if len(o.Env) > 0 && r.Trust == ci.TrustProtected {
 		// Variables can change what a step executes, and its outputs reach later
 		// steps, so the whole run loses its protection permanently.
 		e.run.Trust = ci.TrustMember
 	}
-	override := ci.Override{Params: maps.Clone(o.Params), Env: maps.Clone(o.Env), By: x.actor}
 	after := allDependents(r, set)
 	var opened []string
 	for i, s := range r.Steps {
+		override := overrides[i]
+		if affected[i] && !set[i] {
+			e.overrideWaiting(i, override)
+		}
 		if !set[i] {
 			continue
 		}
@@ -86,11 +82,25 @@ func (o *RetryRun) apply(x *tx) error {
 		return err
 	}
 	e.save()
+	x.retried = opened
 	x.record(ci.AuditEntry{
 		Tenant: r.Tenant, Run: r.ID, SHA: r.Source.SHA, Reason: o.Mode + supplied,
 		Before: string(r.State), After: string(e.run.State) + ": " + strings.Join(opened, " "),
 	}, false)
 	return nil
+}
+
+// includeSteps ends the exclusion from r of the steps that are retried by name.
+func (e *edit) includeSteps(r *ci.Run, named []string) {
+	e.run.Unchanged = slices.DeleteFunc(slices.Clone(r.Unchanged), func(id string) bool { return slices.Contains(named, id) })
+	e.run.Skip = slices.DeleteFunc(slices.Clone(r.Skip), func(id string) bool { return slices.Contains(named, id) })
+	if len(r.Only) > 0 {
+		for _, id := range named {
+			if id != "" && !slices.Contains(r.Only, id) {
+				e.run.Only = append(slices.Clone(e.run.Only), id)
+			}
+		}
+	}
 }
 
 func hasParam(w *ci.Workflow, name string) bool {
@@ -383,7 +393,7 @@ func (o *SkipStep) write(e *edit, i int) error {
 	s.State, s.Reason, s.Message = ci.StepSkipped, ci.ReasonSkippedByUser, o.Note
 	s.Outputs, s.FinishedAt = nil, e.x.stamp.Wall
 	for j := range set {
-		e.reopen(j)
+		e.reopenAfterSkip(j)
 	}
 	if finished {
 		e.resume()
