@@ -104,13 +104,15 @@ func (p EnginePressure) explain(o *Outcome, limits ci.Resources) (note string) {
 	return ""
 }
 
-// detachWait bounds how long an outcome waits for the attempt to leave its private engine.
+// detachWait bounds how long an outcome waits for the attempt to leave its Docker engine.
 const detachWait = 10 * time.Second
 
-// awaitDetach keeps the next step from joining the engine before this attempt has left. The engine
-// is reset only when it has no attempts. A build step has no bind mounts, so it leaves no files there.
+// awaitDetach keeps the next step from using the engine before this attempt has left. That step may reuse the
+// names and ports of its containers, and a private engine is reset only when it has no attempts. A build step
+// has no bind mounts, so it leaves no files there.
 func (w *worker) awaitDetach(ctx context.Context) {
-	if w.entry.Assignment.Step.Docker != ci.DockerPrivate {
+	a := &w.entry.Assignment
+	if a.Step.Docker != ci.DockerPrivate && !a.UsesHostEngine() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, detachWait)

@@ -51,3 +51,39 @@ func TestWhatAppearsLate(t *testing.T) {
 		}
 	})
 }
+
+// The next step may reuse the names of the containers that a step has created.
+func TestOutcomeWaitsForDockerCleanup(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		docker ci.DockerMode
+		waits  bool
+	}{
+		"the host's engine": {ci.DockerHost, true},
+		"no engine":         {ci.DockerNone, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newFixture(t, exits(0))
+				w.rt.hungRemoval = "01attempt"
+				w.set = []Assignment{assignment(func(a *Assignment) { a.Step.Docker = c.docker })}
+				reported := func() bool {
+					w.mu.Lock()
+					defer w.mu.Unlock()
+					return len(w.reports) > 0
+				}
+				var early, late bool
+				w.programs.Go("watch", func(context.Context) {
+					time.Sleep(detachWait / 2)
+					early = reported()
+					time.Sleep(detachWait)
+					late = reported()
+				})
+				w.runAgent()
+				if early == c.waits || !late {
+					t.Errorf("reported during the removal: %t; after the time limit: %t", early, late)
+				}
+			})
+		})
+	}
+}
