@@ -79,10 +79,7 @@ func findStep(r *ci.Run, id string) (*ci.StepRun, error) {
 // there is none yet.
 func findAttempt(r *ci.Run, s *ci.StepRun, number int) (*ci.Attempt, error) {
 	if number == 0 {
-		if n := len(s.Attempts); n > 0 {
-			return s.Attempts[n-1], nil
-		}
-		return nil, nil
+		return defaultLogAttempt(s), nil
 	}
 	for _, at := range s.Attempts {
 		if at.Number == number {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -41,10 +42,27 @@ func (c logCursor) String() string {
 	return strings.Repeat("0", c.attempt) + records
 }
 
-// attemptAfter returns the step's first attempt with a higher number, or nil.
+// abandonedRetry reports whether the step's attempt at index i is an automatic retry that ended in the queue, without a log.
+func abandonedRetry(s *ci.StepRun, i int) bool {
+	at := s.Attempts[i]
+	automatic := i > 0 && s.Attempts[i-1].Generation == at.Generation
+	return automatic && !at.Live() && at.Fence == 0
+}
+
+// defaultLogAttempt returns the step's latest attempt that is not an abandoned retry, or nil.
+func defaultLogAttempt(s *ci.StepRun) *ci.Attempt {
+	for i, at := range slices.Backward(s.Attempts) {
+		if !abandonedRetry(s, i) {
+			return at
+		}
+	}
+	return nil
+}
+
+// attemptAfter returns the step's first attempt with a higher number that is not an abandoned retry, or nil.
 func attemptAfter(s *ci.StepRun, number int) *ci.Attempt {
-	for _, at := range s.Attempts {
-		if at.Number > number {
+	for i, at := range s.Attempts {
+		if at.Number > number && !abandonedRetry(s, i) {
 			return at
 		}
 	}

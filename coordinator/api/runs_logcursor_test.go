@@ -121,3 +121,18 @@ func TestSearchCursorStaysInItsAttempt(t *testing.T) {
 		t.Errorf("the rest of the first attempt: %v", &res)
 	}
 }
+
+func TestLogAfterCancelDuringBackoff(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	run := b.submit().GetId()
+	first := b.attempt(run, "build")
+	b.ship(run, "build", first, 1)
+	b.endAttempt(run, first, state.PhaseFinal, ci.AttemptFailed)
+	b.do(&state.QueueAttempt{Run: ci.RunID(run), Step: "build", Attempt: "retry"})
+	b.do(&state.CancelStep{Run: ci.RunID(run), Step: "build"})
+	f := &logFollower{b: b, req: &pb.ReadLogRequest{Run: run, Step: "build"}}
+	if !f.drain() || !slices.Equal(f.lines, []string{"1/line 0"}) {
+		t.Errorf("read %q, want the first attempt's line and the end", f.lines)
+	}
+}

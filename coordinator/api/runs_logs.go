@@ -87,8 +87,8 @@ func (a *API) beginLogRead(ctx context.Context, req *pb.ReadLogRequest) (*logRea
 	}
 	if cursor.attempt == 0 {
 		cursor.attempt = 1
-		if n := len(s.Attempts); n > 0 {
-			cursor.attempt = s.Attempts[n-1].Number
+		if len(s.Attempts) > 0 {
+			cursor.attempt = defaultLogAttempt(s).Number
 		}
 	}
 	read := &logRead{

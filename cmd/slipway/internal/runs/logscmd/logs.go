@@ -202,6 +202,16 @@ func runLogs(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 	return errors.Join(err, lacking)
 }
 
+// shownAttempt returns the last attempt, or the one before it if the last is an automatic retry without a log.
+func shownAttempt(attempts []*pb.Attempt) *pb.Attempt {
+	last := attempts[len(attempts)-1]
+	previous := attempts[max(0, len(attempts)-2)]
+	if !runview.HasLog(last) && previous.GetGeneration() == last.GetGeneration() {
+		return previous
+	}
+	return last
+}
+
 // attemptLogs prints the log of each step's last attempt, once. One that the store does
 // not give, or not all of, keeps no other from being printed.
 func attemptLogs(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.Run, o options, told map[string]bool) error {
@@ -211,7 +221,7 @@ func attemptLogs(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.
 		if len(s.GetAttempts()) == 0 {
 			continue
 		}
-		a := s.GetAttempts()[len(s.GetAttempts())-1]
+		a := shownAttempt(s.GetAttempts())
 		if told[a.GetId()] || !runview.HasLog(a) {
 			continue
 		}

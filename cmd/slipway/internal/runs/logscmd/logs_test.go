@@ -118,3 +118,21 @@ func TestLogsOfARunLackLines(t *testing.T) {
 		}
 	}
 }
+
+func TestShownAttempt(t *testing.T) {
+	t.Parallel()
+	first := &pb.Attempt{Number: 1, Generation: 1, LogPath: "s3://b/1"}
+	for name, c := range map[string]struct {
+		retry *pb.Attempt
+		want  int32
+	}{
+		"a retry with a log":         {&pb.Attempt{Number: 2, Generation: 1, LogPath: "s3://b/2"}, 2},
+		"canceled during backoff":    {&pb.Attempt{Number: 2, Generation: 1}, 1},
+		"a manual retry with no log": {&pb.Attempt{Number: 2, Generation: 2}, 2},
+	} {
+		got := shownAttempt([]*pb.Attempt{first, c.retry}).GetNumber()
+		if got != c.want {
+			t.Errorf("%s: attempt %d, want %d", name, got, c.want)
+		}
+	}
+}
