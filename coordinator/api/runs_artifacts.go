@@ -64,7 +64,7 @@ func (k storedArtifact) proto() *pb.Artifact {
 }
 
 // artifacts lists the artifacts of each step's attempt with the given number or, for 0, of its latest attempt that
-// has any.
+// has any or has succeeded.
 func (a *API) artifacts(ctx context.Context, r *ci.Run, step string, number int) ([]storedArtifact, error) {
 	steps := r.Steps
 	if step != "" {
@@ -156,13 +156,16 @@ func (a *API) withMode(ctx context.Context, r *ci.Run, k storedArtifact, manifes
 	return file, nil
 }
 
+// replacesFiles reports whether an attempt outdates the files of earlier ones even if it has none itself.
+func replacesFiles(at *ci.Attempt) bool { return at.Decided() == ci.AttemptSucceeded }
+
 func attemptWithArtifacts(r *ci.Run, s *ci.StepRun, number int) (*ci.Attempt, error) {
 	if number != 0 {
 		return findAttempt(r, s, number)
 	}
-	for i := len(s.Attempts) - 1; i >= 0; i-- {
-		if len(s.Attempts[i].Artifacts) > 0 {
-			return s.Attempts[i], nil
+	for _, at := range slices.Backward(s.Attempts) {
+		if len(at.Artifacts) > 0 || replacesFiles(at) {
+			return at, nil
 		}
 	}
 	return nil, nil

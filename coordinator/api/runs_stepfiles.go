@@ -24,9 +24,8 @@ import (
 // stepConcurrency is the number of steps whose LOG_PATH is searched concurrently.
 const stepConcurrency = 8
 
-// agentObject matches what the agent writes below LOG_PATH. Logs and artifacts have their own
-// calls, which apply expiry and hide unmasked reports.
-var agentObject = lazyregexp.New(`^(status\.json|state\.json|artifacts\.json|log/index\.json|log/[0-9]+\.ndjson\.zst|artifacts/.*)$`)
+// agentObject matches what the agent writes below LOG_PATH, apart from artifacts.
+var agentObject = lazyregexp.New(`^(status\.json|state\.json|artifacts\.json|log/index\.json|log/[0-9]+\.ndjson\.zst)$`)
 
 // stepFile is an object that a step wrote to its LOG_PATH.
 type stepFile struct {
@@ -45,8 +44,29 @@ func plainName(name string) bool {
 	return fs.ValidPath(name) && !strings.ContainsFunc(name, func(c rune) bool { return c == '\\' || (c < unicode.MaxASCII && unicode.IsControl(c)) })
 }
 
-func isStepFile(name string) bool {
-	return name != "." && plainName(name) && !agentObject.MatchString(name)
+// stepFileFilter returns a function that reports whether a name below LOG_PATH is the step's own. Artifacts
+// have their own calls, which apply expiry and hide unmasked reports. The step may also write to their
+// directory, and only the agent's final report tells the two apart.
+func (a *API) stepFileFilter(ctx context.Context, r *ci.Run, step string, at *ci.Attempt) (func(name string) bool, error) {
+	artifacts, err := a.artifacts(ctx, r, step, at.Number)
+	if err != nil {
+		return nil, err
+	}
+	isArtifact := make(map[string]bool, len(artifacts))
+	for _, k := range artifacts {
+		isArtifact[k.file.Path] = true
+	}
+	reported := !at.Live() && at.State != ci.AttemptLost
+	return func(name string) bool {
+		if name == "." || !plainName(name) || agentObject.MatchString(name) {
+			return false
+		}
+		rest, inArtifacts := strings.CutPrefix(name, "artifacts/")
+		if inArtifacts {
+			return reported && !isArtifact[rest]
+		}
+		return true
+	}, nil
 }
 
 func checkStepFilePath(field, name string) error {
@@ -132,8 +152,9 @@ func (a *API) getStepFile(ctx context.Context, r *ci.Run, req *pb.GetArtifactReq
 		return nil, err
 	}
 	found, err := a.searchSteps(ctx, r, req.GetStep(), int(req.GetAttempt()), func(ctx context.Context, step string, at *ci.Attempt) ([]stepFile, error) {
-		if !isStepFile(name) {
-			return nil, nil
+		isStepFile, err := a.stepFileFilter(ctx, r, step, at)
+		if err != nil || !isStepFile(name) {
+			return nil, err
 		}
 		object, err := a.cfg.StepFiles.Stat(ctx, a.path(r, step, at).Key(name))
 		if ci.KindOf(err) == ci.NotFound {
@@ -202,14 +223,15 @@ func (a *API) searchSteps(ctx context.Context, r *ci.Run, step string, number in
 	return all, nil
 }
 
-// fileWriter returns the attempt with that number or, for 0, the latest that wrote a file. It is nil if no attempt can have any.
+// fileWriter returns the attempt with that number or, for 0, the latest that wrote a file or has succeeded.
+// It is nil if no attempt can have any.
 func (a *API) fileWriter(ctx context.Context, r *ci.Run, s *ci.StepRun, number int) (*ci.Attempt, error) {
 	candidates := slices.DeleteFunc(slices.Clone(s.Attempts), func(at *ci.Attempt) bool {
 		hasPath := at.Fence != 0 || at.Reused != nil
 		return !hasPath || (number != 0 && at.Number != number)
 	})
 	for i, at := range slices.Backward(candidates) {
-		if i == 0 {
+		if i == 0 || replacesFiles(at) {
 			return at, nil
 		}
 		files, err := a.filesBelow(ctx, r, s.ID, at, ".", 1)
@@ -225,8 +247,11 @@ func (a *API) fileWriter(ctx context.Context, r *ci.Run, s *ci.StepRun, number i
 
 // filesBelow lists an attempt's files in a directory, by name. It stops once it has at least enough.
 func (a *API) filesBelow(ctx context.Context, r *ci.Run, step string, at *ci.Attempt, dir string, enough int) ([]stepFile, error) {
-	location := a.path(r, step, at)
-	root := location.Key("")
+	isStepFile, err := a.stepFileFilter(ctx, r, step, at)
+	if err != nil {
+		return nil, err
+	}
+	root := a.path(r, step, at).Key("")
 	prefix := root
 	if dir != "." {
 		prefix += dir + "/"
@@ -247,9 +272,6 @@ func (a *API) filesBelow(ctx context.Context, r *ci.Run, step string, at *ci.Att
 			break
 		}
 		after = objects[len(objects)-1].Key
-		if strings.HasPrefix(after, location.Artifact("")) {
-			after = max(after, location.Artifact(string(unicode.MaxRune))) // skips the remaining artifacts
-		}
 	}
 	slices.SortFunc(files, func(x, y stepFile) int { return strings.Compare(x.name, y.name) })
 	return files, nil

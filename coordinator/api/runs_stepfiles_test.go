@@ -35,12 +35,12 @@ func TestStepFiles(t *testing.T) {
 	for i := range objectstore.ListPage + 1 {
 		b.writeFiles(run, "build", second, fmt.Sprint("artifacts/", i))
 	}
-	b.endAttempt(run, second, state.PhaseFinal, ci.AttemptFailed)
-	b.finish(run, "build", b.attempt(run, "build"), 0)
+	b.endAttempt(run, second, state.PhaseFinal, ci.AttemptLost)
+	b.finish(run, "build", b.attempt(run, "build"), 1)
 	test := b.attempt(run, "test")
 	b.writeFiles(run, "test", test, "both")
 	b.finish(run, "test", test, 0)
-	b.do(&state.SetRun{Run: ci.RunID(run), State: ci.RunPassed})
+	b.do(&state.SetRun{Run: ci.RunID(run), State: ci.RunFailed})
 	b.archive(0)
 
 	for name, c := range map[string]struct {
@@ -126,5 +126,48 @@ func TestStepFilesOfAStepWithSecrets(t *testing.T) {
 	list, err := viewer.ListArtifacts(t.Context(), &pb.ListArtifactsRequest{Run: run, LogPath: true, WithUrls: true})
 	if err != nil || len(list.GetUrls()) != 0 {
 		t.Errorf("a viewer's URLs: %v, %v", list, err)
+	}
+}
+
+func TestStepFilesAmongArtifacts(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	run := b.submit().GetId()
+	at := b.attempt(run, "build")
+	b.writeFiles(run, "build", at, "artifacts/own", "artifacts/declared")
+	declared := &pb.GetArtifactRequest{Run: run, Path: "artifacts/declared", LogPath: true}
+	_, err := b.runs.GetArtifact(t.Context(), declared)
+	wantErr(t, "an artifact before the report", err, ci.NotFound, "LOG_PATH")
+	b.finish(run, "build", at, 0, ci.Artifact{Path: "declared"})
+	_, err = b.runs.GetArtifact(t.Context(), declared)
+	wantErr(t, "an artifact", err, ci.NotFound, "LOG_PATH")
+	list, err := b.runs.ListArtifacts(t.Context(), &pb.ListArtifactsRequest{Run: run, LogPath: true})
+	if err != nil || len(list.GetArtifacts()) != 1 || list.GetArtifacts()[0].GetPath() != "artifacts/own" {
+		t.Errorf("the list: %v, %v", list, err)
+	}
+	_, err = b.runs.GetArtifact(t.Context(), &pb.GetArtifactRequest{Run: run, Path: "artifacts/own", LogPath: true})
+	if err != nil {
+		t.Errorf("the step's own file: %v", err)
+	}
+}
+
+func TestSuccessReplacesEarlierFiles(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	run := b.submit().GetId()
+	first := b.attempt(run, "build")
+	b.writeFiles(run, "build", first, "old", "artifacts/old")
+	b.finish(run, "build", first, 1, ci.Artifact{Path: "old"})
+	b.do(&state.RetryRun{Run: ci.RunID(run), Mode: state.RetryFailed})
+	b.finish(run, "build", b.attempt(run, "build"), 0)
+	for name, logPath := range map[string]bool{"an artifact": false, "a file in LOG_PATH": true} {
+		req := &pb.GetArtifactRequest{Run: run, Step: "build", Path: "old", LogPath: logPath}
+		_, err := b.runs.GetArtifact(t.Context(), req)
+		wantErr(t, name, err, ci.NotFound, "old")
+		req.Attempt = 1
+		_, err = b.runs.GetArtifact(t.Context(), req)
+		if err != nil {
+			t.Errorf("%s of the first attempt: %v", name, err)
+		}
 	}
 }
