@@ -1559,7 +1559,7 @@ type ListArtifactsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Step          string                 `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
-	Attempt       int32                  `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`                   // default: the latest attempt with artifacts
+	Attempt       int32                  `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`                   // default: the latest attempt that has artifacts or succeeded
 	Directory     string                 `protobuf:"bytes,4,opt,name=directory,proto3" json:"directory,omitempty"`                // only the artifacts below it
 	WithUrls      bool                   `protobuf:"varint,5,opt,name=with_urls,json=withUrls,proto3" json:"with_urls,omitempty"` // return one page, with modes and download URLs
 	Offset        int32                  `protobuf:"varint,6,opt,name=offset,proto3" json:"offset,omitempty"`                     // with_urls: the number of artifacts on earlier pages

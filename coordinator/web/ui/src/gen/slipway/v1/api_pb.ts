@@ -848,7 +848,7 @@ export type ListArtifactsRequest = Message<"slipway.v1.ListArtifactsRequest"> & 
   step: string;
 
   /**
-   * default: the latest attempt with artifacts
+   * default: the latest attempt that has artifacts or succeeded
    *
    * @generated from field: int32 attempt = 3;
    */
