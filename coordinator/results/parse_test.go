@@ -133,6 +133,7 @@ func TestFlakes(t *testing.T) {
 		"variable":        func(r *Report) { r.Step.Override.Env = map[string]string{"a": "b"} },
 		"stored variable": func(r *Report) { r.Run.Vars = map[string]string{"a": "b"} },
 		"image":           func(r *Report) { r.Attempt.ImageDigest = "other" },
+		"secret":          func(r *Report) { r.Attempt.SecretVersions = "other" },
 		"shell":           func(r *Report) { r.Attempt.Shell = true },
 		"variable of a need": func(r *Report) {
 			r.Def.Needs = []string{"build"}

@@ -163,46 +163,6 @@ type testID struct {
 
 func (t *Test) id() testID { return testID{t.Suite, t.Name, t.occurrence} }
 
-// Flakes finds the tests that failed in one attempt and passed in another with the same
-// code, step and parameters. A test that fails in only one matrix combination is not flaky.
-func Flakes(reports []*Report) func(*Report, *Test) bool {
-	groups, groupOf := map[string][]*Report{}, map[*Report]string{}
-	for _, r := range reports {
-		key := r.setup()
-		groups[key], groupOf[r] = append(groups[key], r), key
-	}
-	flaky := map[string]map[testID]bool{}
-	for key, group := range groups {
-		failedIn := map[testID][]*Report{}
-		for _, r := range group {
-			for i := range r.Tests {
-				if t := &r.Tests[i]; t.Result == Failed {
-					id := t.id()
-					if in := failedIn[id]; len(in) == 0 || in[len(in)-1] != r {
-						failedIn[id] = append(in, r)
-					}
-				}
-			}
-		}
-		flaky[key] = map[testID]bool{}
-		for _, r := range group {
-			for i := range r.Tests {
-				id := r.Tests[i].id()
-				if in := failedIn[id]; r.Tests[i].Result == Passed && len(in) > 0 && !slices.Contains(in, r) {
-					flaky[key][id] = true
-				}
-			}
-		}
-	}
-	bySetup := make(map[*Report]map[testID]bool, len(reports))
-	for r, key := range groupOf {
-		bySetup[r] = flaky[key]
-	}
-	return func(r *Report, t *Test) bool {
-		return t.Flaky || t.Result != Skipped && bySetup[r][t.id()]
-	}
-}
-
 // markReruns flags the tests that one file lists as both failed and passed, as runners do
 // that repeat failed tests.
 func markReruns(tests []Test) {

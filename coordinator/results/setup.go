@@ -3,6 +3,8 @@ package results
 import (
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -24,10 +26,18 @@ func (r *Report) setup() string {
 		env = r.Step.Override.Env
 	}
 	return fmt.Sprintf("%q", []any{
-		r.Run.Tenant, code(r.Run), fmt.Sprint(r.Run.WorkflowID()), r.Run.Environment, r.Def.ID, params, env,
-		r.Run.Vars, r.Def.Env, r.Attempt.ImageDigest, r.Attempt.ServiceDigests, r.Attempt.MissingSecrets,
+		r.Run.Tenant, code(r.Run), fmt.Sprint(r.Run.WorkflowID()), r.Run.Environment, unshardedID(r.Def), params, env,
+		r.Run.Vars, r.Def.Env, r.Attempt.ImageDigest, r.Attempt.ServiceDigests, r.Attempt.MissingSecrets, r.Attempt.SecretVersions,
 		r.upstreamInput(r.Def, map[string]bool{}),
 	})
+}
+
+// unshardedID returns the ID that the shards of one matrix combination have in common.
+func unshardedID(def *ci.Step) string {
+	if def.Variant == nil || def.Variant.Shards == 0 {
+		return def.ID
+	}
+	return strings.TrimSuffix(def.ID, "-"+strconv.Itoa(def.Variant.Shard))
 }
 
 // followsRetryWithInput reports whether a retry with variables or parameters may have begun the attempt's generation.

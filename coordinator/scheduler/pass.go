@@ -3,6 +3,7 @@ package scheduler
 import (
 	"slices"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/stepsecrets"
 	"github.com/slipway-ci/slipway/coordinator/queue"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -86,7 +87,7 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 		}
 		l.unsatisfiable = false
 		quota.charge(*n)
-		placed = append(placed, assignment(w, f.host(agent).Agent, n.Resources))
+		placed = append(placed, assignment(quota.view, w, f.host(agent).Agent, n.Resources))
 		t.locks.hold(w.stepKey, &holder{agent: agent, caches: n.exclusive, commit: n.commit})
 		t.unindex(w)
 		return true
@@ -104,10 +105,11 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 // maxZone bounds the zone in an attempt, in bytes.
 const maxZone = 64
 
-func assignment(w *waiting, agent *ci.Agent, resources ci.Resources) *state.AssignAttempt {
+func assignment(v *state.View, w *waiting, agent *ci.Agent, resources ci.Resources) *state.AssignAttempt {
 	return &state.AssignAttempt{
 		Run: w.run, Step: w.step, Attempt: w.attempt.ID, Agent: agent.ID, Resources: resources,
 		AgentName: agent.Name, Zone: ci.Cut(agent.Tags["zone"], maxZone),
+		SecretVersions: stepsecrets.Versions(v, w.run, w.def),
 	}
 }
 

@@ -83,6 +83,7 @@ func (o *AssignAttempt) apply(x *tx) error {
 	b.State, b.Agent, b.Fence, b.Resources = ci.AttemptAssigned, o.Agent, x.t.meta.Fence, res
 	b.AssignedAt, b.Trust = x.stamp.Cluster, r.Trust
 	b.MissingSecrets = missing
+	b.SecretVersions = o.SecretVersions
 	b.AgentName = o.AgentName
 	b.Zone = o.Zone
 	b.NewHost = x.costsBoot(o.Agent, b)

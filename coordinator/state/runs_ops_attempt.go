@@ -35,6 +35,8 @@ type AssignAttempt struct {
 	// AgentName and Zone are kept in the attempt, which outlives the agent's row.
 	AgentName string `json:",omitempty" level:"6" optional:"true"`
 	Zone      string `json:",omitempty" level:"6" optional:"true"`
+	// SecretVersions becomes that of the attempt.
+	SecretVersions string `json:",omitempty" level:"7" optional:"true"`
 }
 
 // AcceptAttempt records that the agent has accepted the attempt. User code may start only after it is committed.

@@ -62,8 +62,9 @@ type ReusedResult struct {
 	Artifacts   []ci.Artifact
 	// Split is the plan that the shards ran with, so that the retry of one repeats its share.
 	Split *ci.TestSplit `json:",omitempty"`
-	// MissingSecrets are those of the attempt.
+	// MissingSecrets and SecretVersions are those of the attempt.
 	MissingSecrets []string `json:",omitempty" level:"7"`
+	SecretVersions string   `json:",omitempty" level:"7" optional:"true"`
 	// TookShare is that of the attempt.
 	TookShare bool `json:",omitempty" level:"6" optional:"true"`
 }
@@ -153,7 +154,7 @@ func (e *edit) reuse(i int, result *ReusedResult, fence uint64) {
 		State: ci.AttemptSucceeded, Outcome: ci.AttemptSucceeded, Reused: new(result.From),
 		Message:     "reused the result of run " + cmp.Or(result.From.RunName, string(result.From.Run)),
 		ImageDigest: result.ImageDigest, Log: result.Log, TookShare: result.TookShare, MissingSecrets: result.MissingSecrets,
-		Outputs: maps.Clone(result.Outputs), Artifacts: slices.Clone(result.Artifacts),
+		Outputs: maps.Clone(result.Outputs), Artifacts: slices.Clone(result.Artifacts), SecretVersions: result.SecretVersions,
 		QueuedSince: now.Cluster, QueuedAt: now.Wall, StartedAt: now.Wall, FinishedAt: now.Wall,
 	})
 	s.Split = result.Split

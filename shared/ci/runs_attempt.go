@@ -138,6 +138,8 @@ type Attempt struct {
 	Trust Trust `json:",omitempty" level:"3"`
 	// MissingSecrets names the optional secrets that were unavailable when the attempt was assigned.
 	MissingSecrets []string `json:",omitempty" level:"7"`
+	// SecretVersions is a digest of the versions of its secrets at the assignment, and not of their values.
+	SecretVersions string `json:",omitempty" level:"7" optional:"true"`
 	// Target is the deployment that a step with RunsIn runs beside, fixed when it is queued.
 	Target *Target `json:",omitempty" level:"3"`
 	// IssuedAt is the Unix time of the attempt's ID tokens; zero without any.

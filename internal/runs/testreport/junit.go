@@ -20,6 +20,7 @@ type suite struct {
 	path       uint64 // hash of its name and those of the suites around it
 	first      int    // index of its first test case
 	output     string
+	titled     bool // it or a suite around it is one of titledSuites
 }
 
 // fullName joins the names of the nested suites.
@@ -36,10 +37,11 @@ func (s *suite) fullName() string {
 // testCase is a Test while its file is read.
 type testCase struct {
 	Test
-	in     *suite
-	output string
-	node   bool // from Node's test runner, which gives every case the class name "test"
-	todo   bool // a failure is expected
+	in       *suite
+	output   string
+	node     bool   // from Node's test runner, which gives every case the class name "test"
+	todo     bool   // a failure is expected
+	identity uint64 // hash of the attributes that name it, at their full length
 }
 
 // junitFile collects the cases of one file, because later elements decide what earlier ones mean.
@@ -85,6 +87,7 @@ func (f *junitFile) visit(open []element, end bool) error {
 	case name == "testcase":
 		f.open, f.trace = newCase(e, f.suite), ""
 		f.open.SuiteFile = f.file
+		f.open.identity = identityOf(e, f.seed)
 	case !end:
 	case name == "stackTrace": // Surefire and Playwright nest it in a rerun's element
 		f.trace = Clip(string(e.text), MaxDetails)
@@ -109,9 +112,11 @@ func (f *junitFile) beginSuite(e *element) {
 		s.name = e.attr("name", MaxName)
 	}
 	f.file = cmp.Or(e.attr("file", MaxName), f.file)
+	s.titled = titledSuites[e.attr("name", MaxName)]
 	var outer uint64
 	if s.parent != nil {
 		outer = s.parent.path
+		s.titled = s.titled || s.parent.titled
 	}
 	s.path = maphash.Comparable(f.seed, [2]uint64{outer, maphash.String(f.seed, s.name)})
 	f.suite = s
@@ -216,16 +221,16 @@ func (c *testCase) apply(e *element, trace string) {
 // markPytestReruns corrects the tries that pytest-rerunfailures repeated. It lists each as an
 // empty case, which looks like a pass, before the last try.
 func (f *junitFile) markPytestReruns() {
-	last := map[testID]*testCase{}
+	last := map[uint64]*testCase{}
 	for i := range f.cases {
 		c := &f.cases[i]
 		if c.in.name != "pytest" {
 			continue
 		}
-		if earlier := last[c.id()]; earlier != nil && earlier.in == c.in && earlier.Result == Passed {
+		if earlier := last[c.identity]; earlier != nil && earlier.in == c.in && earlier.Result == Passed {
 			earlier.Result, earlier.Message = Failed, "failed and was rerun; the report has no details"
 		}
-		last[c.id()] = c
+		last[c.identity] = c
 	}
 }
 
@@ -243,8 +248,9 @@ func (f *junitFile) emit(add func(Test) error) error {
 		p.paths, p.hosts = p.paths || c.in.path != p.first.path, p.hosts || c.in.host != p.first.host
 		named[c.id()] = p
 	}
-	seen := map[testID]int{}
+	seen := namesakes{count: map[testID]int{}, known: map[fullID]int{}}
 	for _, c := range f.cases {
+		titled := c.titled()
 		p := named[c.id()]
 		if p.paths && c.Suite == c.in.name {
 			c.Suite = ci.Cut(c.in.fullName(), MaxName)
@@ -256,10 +262,7 @@ func (f *junitFile) emit(add func(Test) error) error {
 		if p.hosts && c.in.host != "" && !c.node {
 			c.Suite += " [" + c.in.host + "]"
 		}
-		if id := c.id(); c.node { // it allows equal names, and lists each test once
-			c.Occurrence = seen[id]
-			seen[id]++
-		}
+		c.Occurrence = seen.occurrence(fullID{c.id(), c.identity}, titled)
 		if err := add(c.Test); err != nil {
 			return err
 		}

@@ -82,7 +82,7 @@ func (t *term) save(ctx context.Context, v *state.View, r *ci.Run, i int) error 
 	if passed {
 		e.Result = state.ReusedResult{
 			From: from, ImageDigest: at.ImageDigest, Outputs: at.Outputs, Log: at.WholeLog(), Artifacts: at.Artifacts, Split: s.Split,
-			TookShare: at.TookShare, MissingSecrets: at.MissingSecrets,
+			TookShare: at.TookShare, MissingSecrets: at.MissingSecrets, SecretVersions: at.SecretVersions,
 		}
 	}
 	scopes := []scope{writable(v, r, s.ID, at)}

@@ -1,13 +1,41 @@
-// Package stepsecrets decides which stored secrets a GitHub Actions job receives, without decrypting them.
+// Package stepsecrets decides which stored secrets a step or a GitHub Actions job receives, without decrypting them.
 package stepsecrets
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
+
+// Versions returns the ci.Attempt.SecretVersions of an attempt that is assigned now. It is empty without secrets.
+func Versions(v *state.View, run ci.RunID, step *ci.Step) string {
+	r := v.Run(run)
+	if r == nil || !step.ReceivesSecrets() {
+		return ""
+	}
+	now := v.Stamp().Cluster
+	secrets := OfJob(v, r, step, &ci.Attempt{AssignedAt: now, Trust: r.Trust})
+	for _, ref := range step.AllSecrets() {
+		secrets = append(secrets, v.Secret(v.StepSecret(r, ref.Name, now)))
+	}
+	for _, name := range step.RegistryAuth {
+		secrets = append(secrets, v.Secret(ci.SecretID{Tenant: r.Tenant, Kind: ci.SecretRegistry, Name: name}))
+	}
+	secrets = slices.DeleteFunc(secrets, func(s *ci.Secret) bool { return s == nil || !r.Trust.MayRead(s) })
+	if len(secrets) == 0 {
+		return ""
+	}
+	digest := sha256.New()
+	for _, s := range secrets {
+		// The numbers start again after a secret was removed, so the time counts too.
+		fmt.Fprintln(digest, s.ID.Kind, s.ID.Name, s.Version, s.SetAt.UnixNano())
+	}
+	return fmt.Sprintf("%.8x", digest.Sum(nil))
+}
 
 // OfJob returns the secrets of the tenant and the link that an attempt receives. It returns nil for a step that is no job.
 func OfJob(v *state.View, r *ci.Run, step *ci.Step, at *ci.Attempt) []*ci.Secret {
