@@ -37,6 +37,7 @@ func (p *parser) foreignSyntax() {
 		p.foreignScript(m.at("run"), s)
 		p.foreignScript(m.at("after"), s)
 		p.localServices(m, s, inherited)
+		p.runnerVariables(m, s)
 		for _, c := range s.Caches {
 			for _, key := range append([]string{c.Key}, c.Restore...) {
 				if text := unexpanded.FindString(literal(key)); text != "" {
@@ -89,6 +90,31 @@ func (p *parser) foreignScript(run *yaml.Node, s *ci.Step) {
 			}
 		}
 	})
+}
+
+// runnerVariables warns, once for each name, of the variables that configure GitLab's runner and have no effect here.
+func (p *parser) runnerVariables(m *mapping, s *ci.Step) {
+	value := func(name string) string { return cmp.Or(s.Env[name], p.w.Env[name]) }
+	warn := func(name, problem, hint string) {
+		if p.firstSight(&yaml.Node{}, name) {
+			p.warnf(scalarWith(m.node, name), codeForeign, hint, "%s %s", name, problem)
+		}
+	}
+	const ignored = "is a setting of GitLab, and does not change the checkout"
+	if !s.Checkout.Disabled {
+		if !s.Checkout.Submodules && slices.Contains([]string{"normal", "recursive"}, value("GIT_SUBMODULE_STRATEGY")) {
+			warn("GIT_SUBMODULE_STRATEGY", ignored, "write checkout: { submodules: true }")
+		}
+		if value("GIT_STRATEGY") == "none" {
+			warn("GIT_STRATEGY", ignored, "write checkout: false")
+		}
+		if !slices.Contains([]string{"", strconv.Itoa(s.Checkout.Depth)}, value("GIT_DEPTH")) {
+			warn("GIT_DEPTH", ignored, "use checkout.depth")
+		}
+	}
+	if strings.HasPrefix(value("DOCKER_HOST"), "tcp://docker:") {
+		warn("DOCKER_HOST", "names the docker:dind service of another CI system", "remove it, and set docker: private")
+	}
 }
 
 // hasCredential reports whether a secret or an ID token sets a variable.

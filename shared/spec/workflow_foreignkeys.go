@@ -178,6 +178,10 @@ func foreignShape(n *yaml.Node, what string) string {
 		return foreignStepKeys.of(n.Value)
 	case what == "steps" && n.Kind == yaml.MappingNode:
 		return "start each step with - id: NAME"
+	case what == softFailKeys.what && n.Kind == yaml.SequenceNode:
+		return "write soft_fail: { exit_codes: [1] }, or true for every failure"
+	case valueAt(n, "from_secret") != nil:
+		return "write secrets: { VARIABLE: NAME } beside env"
 	}
 	return ""
 }

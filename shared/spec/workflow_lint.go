@@ -141,7 +141,7 @@ func (p *parser) expressions() {
 			if strings.HasSuffix(e.Msg, "is not available yet") {
 				code = codeLater
 			}
-			p.useError(u, e.Off, code, e.Hint, "%s: %s", u.what, e.Msg)
+			p.useError(u, e.Off, code, expressionHint(u.src, e.Msg, e.Hint), "%s: %s", u.what, e.Msg)
 		}
 		for _, r := range c.refs {
 			p.reference(u, r, index)

@@ -17,7 +17,7 @@ import (
 // would change on the way are refused.
 func (p *parser) scalar(n *yaml.Node, what string) (string, bool) {
 	if n.Kind != yaml.ScalarNode || isNull(n) {
-		p.errorf(n, codeType, "", "%s must be text, not %s", what, kindName(n))
+		p.errorf(n, codeType, foreignShape(n, what), "%s must be text, not %s", what, kindName(n))
 		return "", false
 	}
 	switch n.ShortTag() {

@@ -16,6 +16,8 @@ type weigher struct {
 	known map[*yaml.Node]weight
 	open  map[*yaml.Node]bool // being measured: an alias to one of these is a loop
 	loop  bool
+	// references have GitLab's tag. They are errors, but leave the rest of the file readable.
+	references []*yaml.Node
 }
 
 // checkTree checks the limits of the tree, its tags and its aliases.
@@ -35,7 +37,11 @@ func (p *parser) checkTree(root *yaml.Node) bool {
 		n := w.deepest(root, MaxDepth)
 		p.tooDeep(n.Line, n.Column)
 	}
-	return p.count() == before
+	readable := p.count() == before
+	for _, n := range w.references {
+		p.errorf(n, codeSyntax, "use a YAML anchor and its alias, or templates", "GitLab's !reference has no meaning here")
+	}
+	return readable
 }
 
 func (w *weigher) measure(n *yaml.Node) weight {
@@ -96,6 +102,9 @@ func (w *weigher) checkTag(n *yaml.Node) {
 	}
 	switch n.Tag {
 	case "!!str", "!!int", "!!float", "!!bool", "!!null", "!!map", "!!seq":
+		return
+	case "!reference":
+		w.references = append(w.references, n)
 		return
 	}
 	hint := ""

@@ -27,7 +27,7 @@ var (
 		{regexp.MustCompile(`(^|\})[^{}]*[,;][^{}]*($|\{)|\*\S*\s+\S*\*`), "is one pattern, not several", "write a list, or {a,b}"},
 	}
 	refMistakes = []mistake{
-		{regexp.MustCompile(`[()]|(^|[-_/])\.\*`), likeRegexp, globHint},
+		{regexp.MustCompile(`[()]|(^|[-_/])v?\.\*`), likeRegexp, globHint},
 		{regexp.MustCompile(`(^|[{,])(refs|origin)/`), "is matched against short names, such as main", "leave out the prefix"},
 		{regexp.MustCompile(`[\s~:]|(^|[^\[])\^|\.\.|//|(^|/)\.|\.$|\.lock$`), "matches no name that git allows", globHint},
 	}

@@ -15,9 +15,9 @@ func TestMistake(t *testing.T) {
 		patterns []string
 	}{
 		{glob.Refs, "", []string{"main", "v1.*", "v*.*.*", `v[0-9]+\.[0-9]+`, "[^a]*", "{a,b{c,d},e}", `a\,b`}},
-		{glob.Refs, "", []string{"**", "v1.0+build", "a/refs/b"}},
+		{glob.Refs, "", []string{"**", "v1.0+build", "v*-rc.*", "v*-dev.*", "a/refs/b"}},
 		{glob.Refs, "regular expression", []string{"^main$", "/^v.*/", "release-.*", "release/.*", ".*", "main|dev"}},
-		{glob.Refs, "regular expression", []string{`v\d+`, "v.+", "v[0-9]{1,3}", "(main)"}},
+		{glob.Refs, "regular expression", []string{`v\d+`, "v.+", "v.*", "api/v.*", "v[0-9]{1,3}", "(main)"}},
 		{glob.Refs, "short names", []string{"origin/main", "{main,refs/heads/dev}"}},
 		{glob.Refs, "git allows", []string{"a..b", "a//b", "a:b", "a/.b", "a.lock"}},
 		{glob.Refs, "several", []string{"main,dev", "{a,b},c"}},
