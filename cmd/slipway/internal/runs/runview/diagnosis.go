@@ -12,6 +12,7 @@ import (
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 const (
@@ -96,6 +97,23 @@ func PrintExcerpts(w io.Writer, st render.Style, r *pb.Run) {
 		if e.GetUnsearchedLines() > 0 {
 			fmt.Fprintf(w, "  (the first %.0f lines were not searched)\n", e.GetUnsearchedLines())
 		}
+	}
+	printUnquoted(w, r)
+}
+
+// printUnquoted counts the failures beyond the server's limit of excerpts.
+func printUnquoted(w io.Writer, r *pb.Run) {
+	var unquoted []*pb.Step
+	anyQuoted := false
+	for _, s := range r.GetSteps() {
+		if s.GetExcerpt() != nil {
+			anyQuoted = true
+		} else if ci.StepState(s.GetState()).Failing() {
+			unquoted = append(unquoted, s)
+		}
+	}
+	if anyQuoted && len(unquoted) > 0 {
+		fmt.Fprintf(w, "\nfailed steps without an excerpt: %d (read their logs, as in slipway logs %s)\n", len(unquoted), loggedStep(r, unquoted[0]))
 	}
 }
 
