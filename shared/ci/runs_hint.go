@@ -7,7 +7,7 @@ type hint struct{ meaning, remedy string }
 var hints = map[Reason]hint{
 	ReasonExitCode: {
 		"the step's command exited with a non-zero code",
-		"check the end of the step's log for the error",
+		"check the end of the step's log for the error. To see which command failed, start the script with `set -x`",
 	},
 	ReasonOOM: {
 		"the step exceeded its memory limit, and the kernel killed it",
@@ -94,8 +94,8 @@ var hints = map[Reason]hint{
 		"write SUCCESS to $SLIPWAY_REPORT_DIR/complete as the last action, or use `completion: exit`",
 	},
 	ReasonReportedFailure: {
-		"the step reported its own failure",
-		"the message comes from the step; check its log for details",
+		"the step reported its own failure, or left outputs or a report that cannot be used",
+		"correct what the message names, or check the step's log for details",
 	},
 	ReasonDiskFull: {
 		"the build host's disk is full",

@@ -21,7 +21,7 @@ const MaxOutputs = 127 << 10
 //	EOF
 //
 // Keys are of [A-Za-z0-9._-]; a later line replaces an earlier one of its key;
-// empty lines are skipped; values are UTF-8 without NUL, since they become
+// blank lines and # comments are skipped; values are UTF-8 without NUL, since they become
 // environment variables. The file may have MaxOutputs bytes in all. With an error about a
 // line, it also returns the outputs before that line.
 func ParseOutputs(data []byte) (map[string]string, error) {
@@ -32,7 +32,8 @@ func ParseOutputs(data []byte) (map[string]string, error) {
 	lines := strings.Split(string(data), "\n")
 	for i := 0; i < len(lines); i++ {
 		line, number := strings.TrimSuffix(lines[i], "\r"), i+1
-		if line == "" {
+		text := strings.TrimSpace(line)
+		if text == "" || strings.HasPrefix(text, "#") {
 			continue
 		}
 		eq, doc := strings.Index(line, "="), strings.Index(line, "<<")

@@ -48,6 +48,8 @@ func TestParseOutputs(t *testing.T) {
 		"":                                     {},
 		"a=b":                                  {"a": "b"},
 		"a=b\n\nc=\nimage.digest=sha256:x=y\n": {"a": "b", "c": "", "image.digest": "sha256:x=y"},
+		"# c\n \n  #b=1\n#c<<E\na=1 # x":       {"a": "1 # x"},
+		"a<<EOF\n# Title\nEOF":                 {"a": "# Title"},
 		"a=1\na=2\n":                           {"a": "2"},
 		"a=b\r\nc=d\r\n":                       {"a": "b", "c": "d"},
 		"a=x<<EOF\n":                           {"a": "x<<EOF"},
