@@ -21,7 +21,7 @@ func TestUnquotedFailuresAreCounted(t *testing.T) {
 		"none is quoted":   {[]*pb.Step{failed}, ""},
 	} {
 		var out strings.Builder
-		PrintExcerpts(&out, render.Style{}, &pb.Run{Id: "run", Steps: c.steps})
+		PrintExcerpts(&out, render.Style(false), &pb.Run{Id: "run", Steps: c.steps})
 		_, got, _ := strings.Cut(out.String(), "without an excerpt: ")
 		if got != c.want {
 			t.Errorf("%s: got %q", name, out.String())
