@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"strings"
 	"sync"
 
 	"go.yaml.in/yaml/v4"
@@ -68,6 +69,10 @@ var variablesByRemedy = map[string]string{
 var foreignPlaceholder = lazyregexp.New(`<< *(?:parameters|pipeline|matrix)\.[\w.-]+ *>>|(?:^|[^$])(\{\{ *matrix[\w.]* *\}\})|\$\[\[ *inputs\.[\w-]+ *\]\]`)
 
 func (p *parser) lintPlaceholders(n *yaml.Node) {
+	// The pattern has no literal prefix, which makes it slow on long text.
+	if !strings.Contains(n.Value, ">>") && !strings.Contains(n.Value, "}}") && !strings.Contains(n.Value, "$[[") {
+		return
+	}
 	for _, at := range foreignPlaceholder.FindAllStringSubmatchIndex(n.Value, 1) {
 		start := max(at[0], at[2])
 		p.warnAt(position{node: n, offset: start}, codeForeign, "in a script, use $PARAM_NAME, $MATRIX_NAME, $WITH_NAME or a SLIPWAY_ variable",
