@@ -36,14 +36,19 @@ func (g group) fill(t *testing.T) {
 		t.Fatal(err)
 	}
 	target := g.leader(t).node.raft.LastIndex()/state.SumEvery*state.SumEvery + state.SumEvery
-	await(t, "the log passes a sum", func() bool {
-		leader := g.leader(t).node
-		var last raft.ApplyFuture
-		for range 50 {
-			last = leader.raft.Apply(data, 0)
-		}
-		return last.Error() == nil && leader.Index() > target
-	})
+	// The timeout applies to each batch, so that it does not depend on the machine's speed.
+	for index := uint64(0); index <= target; {
+		await(t, "a batch of entries is applied", func() bool {
+			leader := g.leader(t).node
+			var last raft.ApplyFuture
+			for range 50 {
+				last = leader.raft.Apply(data, 0)
+			}
+			err := last.Error()
+			index = leader.Index()
+			return err == nil
+		})
+	}
 }
 
 // One of four members diverges. It stops with an error and cannot rejoin, and the others count it.
