@@ -1,5 +1,9 @@
 // Command coldbuild runs `make build` and then `make test` with an empty build cache, alternating between HEAD
 // and an earlier commit. It prints their times, and the most expensive packages and modules of HEAD's build.
+// The build's largest costs are the generated Connect package, which instantiates generics for each RPC, and the
+// embedded S3 server, whose unused clients cannot be left out without a fork. Two thirds of `make test` go into
+// compiling each package again with its tests, and linking the binaries.
+//
 // Run it from the repository's root: `make bench-build`.
 package main
 
