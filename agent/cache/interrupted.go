@@ -34,7 +34,7 @@ func (m *Manager) hidesArchive(v *volume, rec record) (bool, error) {
 	if rec.Interruptions == 0 {
 		return v.remote != nil && isEmpty(data), nil
 	}
-	s, err := summarize(context.Background(), data)
+	s, err := summarize(context.Background(), data) //nolint:forbidigo // Release takes no context, and must finish
 	intact := err == nil && s.fingerprint == rec.Synced
 	if !intact {
 		return true, nil
