@@ -80,6 +80,9 @@ func TestOutcomeWaitsForDockerCleanup(t *testing.T) {
 					late = reported()
 				})
 				w.runAgent()
+				if err := w.programs.Wait(); err != nil {
+					t.Fatal(err)
+				}
 				if early == c.waits || !late {
 					t.Errorf("reported during the removal: %t; after the time limit: %t", early, late)
 				}
