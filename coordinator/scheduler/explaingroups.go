@@ -111,6 +111,9 @@ func (f *Fleet) explainNoGrowth(g *group, n *Need) WhyNot {
 	case o.misses > 0 && g.Max > 0:
 		why.Message = fmt.Sprintf("the latest host of group %s cannot run the step: %s; the group tries another after a pause of %s",
 			g.Key(), f.whyUnfit(g, n), scale.TrialPause(o.misses))
+		if !hasRoom && !o.promising() {
+			why.Message += " once a host is idle"
+		}
 	case !o.suits() && hasRoom:
 		return hostStarting(g.Key())
 	default:

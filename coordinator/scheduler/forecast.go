@@ -198,7 +198,7 @@ func (p *packing) try(g *group, o outlook) {
 
 // reliesOn reports whether it is a fault of a group that it cannot run a step. Otherwise the step is meant for other hosts.
 func (f *Fleet) reliesOn(o outlook, n *Need) bool {
-	if o.likely || o.misses == 0 {
+	if o.promising() {
 		return true
 	}
 	otherGroup := slices.ContainsFunc(f.groups, func(g *group) bool { return g.Max > 0 && f.outlook(g, n).suits() })
@@ -219,7 +219,7 @@ func (p *packing) overflow(n *Need, steps int) {
 		}
 		p.try(g, o)
 		if g.allowed <= 0 && f.trialDue(g, o) {
-			p.markInTheWay(g, n)
+			p.markInTheWay(g, o, n)
 		}
 		if o.misses > 0 {
 			p.markIrreplaceable(g, n)
@@ -235,10 +235,11 @@ func (p *packing) overflow(n *Need, steps int) {
 }
 
 // markInTheWay marks a group's hosts that cannot run a step: the empty ones, and all if no other host can.
-func (p *packing) markInTheWay(g *group, n *Need) {
+// Busy hosts are not drained for a step that a new host would probably not run either.
+func (p *packing) markInTheWay(g *group, o outlook, n *Need) {
 	f := p.fleet
 	key := g.Key()
-	starves := !f.hasHostFor(n)
+	starves := o.promising() && !f.hasHostFor(n)
 	for _, h := range f.hosts {
 		dispensable := starves || h.Slots == h.Agent.Slots
 		if dispensable && h.inService() && h.scaled.Group == key && !f.expected(h).runs(n) {

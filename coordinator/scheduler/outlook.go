@@ -35,6 +35,9 @@ type outlook struct {
 // suits reports whether a new host is expected to take the step.
 func (o outlook) suits() bool { return o.misses == 0 && (o.proven || o.settling) }
 
+// promising reports whether a recent host could run the step, or none was tried since the settings were saved.
+func (o outlook) promising() bool { return o.likely || o.misses == 0 }
+
 // runs reports whether the host could run the step if it were idle and healthy.
 func (h *Host) runs(n *Need) bool {
 	foreign := len(n.failed.platforms) > 0 && slices.Contains(n.failed.platforms, platformOf(h.Agent))
@@ -179,6 +182,9 @@ func (f *Fleet) trialDue(g *group, o outlook) bool {
 // whyUnfit returns why a group's latest host cannot run a step.
 func (f *Fleet) whyUnfit(g *group, n *Need) string {
 	h, fault := f.observed(&g.recent[0], n)
+	if !h.runs(n) {
+		return h.whyNot(n)
+	}
 	return cmp.Or(fault, h.whyNot(n))
 }
 

@@ -132,6 +132,9 @@ func (e *groupEdit) change(h scale.Host, c scale.Change) {
 		e.judge(h, c)
 		e.announce("pool.stop_host", "Give up "+h.Machine, c)
 		e.stop(h, c)
+	case c.Action == scale.Reinstate && h.State == scale.Draining && h.Reason != scale.Used && len(h.Agents) > 0:
+		e.announce("pool.resume_host", "Resume "+h.Machine, c)
+		e.reinstate(h)
 	}
 }
 
@@ -270,6 +273,20 @@ func (e *groupEdit) drain(h scale.Host, c scale.Change) {
 			e.putDrainChange(&a)
 		}
 	}
+}
+
+// reinstate cancels the scaler's drain of a host. A user's drain stays.
+func (e *groupEdit) reinstate(h scale.Host) {
+	for _, id := range h.Agents {
+		old := e.view().Agent(id)
+		if old != nil && old.Drain != nil && old.Drain.By == ci.System && old.Drain.Note == h.Reason {
+			a := *old
+			a.Drain = nil
+			e.putDrainChange(&a)
+		}
+	}
+	e.enter(&h, scale.Ready, scale.Change{})
+	e.putHost(h)
 }
 
 // stop revokes all that lets a host take part in the cluster.

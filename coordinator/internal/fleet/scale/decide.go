@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -49,7 +51,9 @@ type Situation struct {
 	Hosts        []Status
 	Demand       Demand
 	SinceFailure time.Duration
-	NewID        func() string
+	// Peak is the largest number of hosts that were in use concurrently within the group's idle time.
+	Peak  int
+	NewID func() string
 }
 
 // Backoff returns how long a paused group waits after its latest failure.
@@ -74,6 +78,7 @@ func Decide(s Situation) (changes []Change) {
 	if slices.ContainsFunc(changes, func(c Change) bool { return c.Failed }) {
 		return changes
 	}
+	changes = append(changes, s.reinstate(kept)...)
 	// Each of these rules must see the results of the others, so only one retires hosts at a time.
 	for _, retire := range []func([]Status) []Change{s.shrink, s.renew, s.makeRoom} {
 		retired := retire(kept)
@@ -114,7 +119,32 @@ func byUsefulness(hosts []Status) []Status {
 	})
 }
 
-const outdatedReason = "it is older than the group's settings or latest refresh"
+const (
+	outdatedReason = "it is older than the group's settings or latest refresh"
+	// aboveMaximum begins a stored reason, which reinstate recognizes.
+	aboveMaximum = "the maximum is "
+)
+
+// reinstate cancels the drains that a lower maximum has caused, as far as the present maximum allows.
+func (s Situation) reinstate(kept []Status) (changes []Change) {
+	g := s.Group
+	if g.Removing || g.SingleUse {
+		return nil
+	}
+	for _, h := range s.Hosts {
+		drains := h.State == Draining && h.Occupied && strings.HasPrefix(h.Reason, aboveMaximum)
+		usable := h.Fault == "" && !h.Departed && !h.Leaving && !s.outdated(h)
+		if drains && usable && len(kept)+len(changes) < g.Max {
+			changes = append(changes, h.Change(Reinstate, aboveMaximum+strconv.Itoa(g.Max)))
+		}
+	}
+	return changes
+}
+
+// established reports whether a host is healthy, and has been ready for all of the time that Peak covers.
+func (s Situation) established(h Status) bool {
+	return h.State == Ready && h.Fault == "" && h.InState >= max(s.Group.Idle, SettleTime)
+}
 
 // shrink retires the hosts above the maximum, and the idle ones that neither the minimum nor the spares need.
 func (s Situation) shrink(kept []Status) (changes []Change) {
@@ -125,6 +155,8 @@ func (s Situation) shrink(kept []Status) (changes []Change) {
 	moving := slices.ContainsFunc(s.Hosts, func(h Status) bool { return h.State == Draining && h.Occupied && h.Steps == 0 && !h.Pinned })
 	// A host that was requested for instances must stay until its proxy runs.
 	awaited := slices.ContainsFunc(s.Hosts, func(h Status) bool { return h.Replaced && h.Occupied })
+	// Caches and earlier failures can spread a light load so that no single host stays idle.
+	unneeded := count(kept, s.established) - s.Peak - g.Spare
 	for _, h := range byUsefulness(kept) {
 		optional := h.State == Ready && hosts > g.Min
 		surplus := optional && h.spare() && spares > g.Spare
@@ -135,11 +167,13 @@ func (s Situation) shrink(kept []Status) (changes []Change) {
 		case g.Removing:
 			changes = append(changes, h.Change(Drain, "the group is being removed"))
 		case hosts > g.Max:
-			changes = append(changes, h.Change(Drain, fmt.Sprintf("the maximum is %d", g.Max)))
+			changes = append(changes, h.Change(Drain, aboveMaximum+strconv.Itoa(g.Max)))
 		case surplus && idle && h.Fault != "":
 			changes = append(changes, h.Fail(Stop, h.Fault))
 		case surplus && idle:
 			changes = append(changes, h.Change(Stop, fmt.Sprintf("idle for %s", g.Idle)))
+		case surplus && unneeded > 0 && s.established(h) && h.IdleFor > 0:
+			changes = append(changes, h.Change(Stop, fmt.Sprintf("the group has needed only %s at a time for %s", Plural(s.Peak, "host"), g.Idle)))
 		case surplus && s.outdated(h) && !g.Paused:
 			changes = append(changes, h.Change(Stop, outdatedReason))
 		case surplus && h.Unproven && h.Fault == "" && s.Demand.Unfit != "" && h.IdleFor >= UnhealthyAfter:
@@ -151,6 +185,7 @@ func (s Situation) shrink(kept []Status) (changes []Change) {
 			continue
 		}
 		hosts--
+		unneeded--
 		if h.spare() {
 			spares--
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// State is a phase of a host. A host never returns to an earlier one, so a driver call that a
+// State is a phase of a host. A host never returns from Stopping, so a driver call that a
 // former leader still has in flight cannot stop a host that works.
 type State string
 
@@ -105,9 +105,10 @@ const (
 	Recover    Action = "recover" // clears the group's failures, because this host is proven
 
 	// The state skips these below level 7.
-	Delay  Action = "delay"  // sets the Shortage of a request
-	Resume Action = "resume" // ends the group's pause, because this host works so far
-	Lose   Action = "lose"   // is Stop for a host without a connected agent or a volume; its steps and instances are given up
+	Delay     Action = "delay"     // sets the Shortage of a request
+	Resume    Action = "resume"    // ends the group's pause, because this host works so far
+	Lose      Action = "lose"      // is Stop for a host without a connected agent or a volume; its steps and instances are given up
+	Reinstate Action = "reinstate" // makes a draining host ready again
 )
 
 // Change is a step in the life of one host. The state skips it if the host is no longer in the state From.

@@ -48,6 +48,7 @@ type cluster struct {
 	term      context.Context
 	injected  int  // faults of the inputs
 	outage    bool // of the registry
+	failing   bool // every command exits with an error
 }
 
 // step is a run. It has one step, unless that needs others.
@@ -298,8 +299,12 @@ func (c *cluster) execute(op *state.AssignAttempt) {
 		report.Phase = state.PhaseFinal
 		report.Outcome = ci.AttemptSucceeded
 		report.Exited = true
+		if c.failing {
+			report.Outcome = ci.AttemptFailed
+			report.Reason = ci.ReasonReportedFailure
+		}
 		c.must(report)
-		s.passed = op.Step == s.def.ID
+		s.passed = op.Step == s.def.ID && !c.failing
 	})
 }
 

@@ -39,6 +39,27 @@ type groupNotes struct {
 	failing      tracked[bool] // its list or resize
 	slowestStart time.Duration
 	slowestStop  time.Duration
+	// usedAt[i] is the last time when more than i hosts were in use.
+	usedAt []time.Time
+}
+
+// peak records how many hosts are in use, and returns the largest such number within the window.
+func (g *groupNotes) peak(hosts []scale.Status, window time.Duration) int {
+	var usedAt []time.Time
+	for _, h := range hosts {
+		// IdleFor is also zero after a step that was too short to be seen.
+		inUse := h.Occupied || h.Needed || (h.State == scale.Ready && h.IdleFor == 0)
+		if inUse {
+			usedAt = append(usedAt, time.Now())
+		}
+	}
+	for i, at := range g.usedAt {
+		if i >= len(usedAt) && time.Since(at) < window {
+			usedAt = append(usedAt, at)
+		}
+	}
+	g.usedAt = usedAt
+	return len(usedAt)
 }
 
 type hostNotes struct {
@@ -327,6 +348,7 @@ func (n *notes) observe(v *state.View, g *scale.Group, forecast scale.Forecast) 
 		status.StopTried = status.StopTried || n.overdueStop(h) != nil
 		situation.Hosts = append(situation.Hosts, status)
 	}
+	situation.Peak = group.peak(situation.Hosts, g.Idle)
 	return situation
 }
 

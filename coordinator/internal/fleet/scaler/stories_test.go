@@ -48,6 +48,27 @@ func (c *cluster) hungStop(spec scale.Spec) *cloud {
 	return g
 }
 
+// drainedByMaximum returns a group with a maximum of zero, whose only host still runs a step.
+func (c *cluster) drainedByMaximum() *cloud {
+	g := c.group("g", scale.Spec{Max: 1})
+	c.submit("a", 1, time.Hour, ci.Step{})
+	g.expect(time.Minute, 1, 1)
+	c.locked(func() { g.edit(func(s *scale.Spec) { s.Max = 0 }) })
+	g.expect(soon, 1, 1)
+	if c.store.View().Agent("agent0").TakesWork() {
+		c.t.Error("the host above the maximum takes steps")
+	}
+	return g
+}
+
+func (c *cluster) expectFreeSlot() {
+	run := c.submit("a", 1, time.Second, ci.Step{})
+	elapse(2 * soon)
+	if c.store.View().Run(run).State != ci.RunPassed {
+		c.t.Errorf("a step waits beside free slots\n%s", c.describe())
+	}
+}
+
 var stories = map[string]func(*cluster){
 	"a reserved host is not free": func(c *cluster) {
 		big := c.group("big", scale.Spec{Max: 1, Shape: scale.Shape{MilliCPU: 16_000}})
@@ -112,6 +133,41 @@ var stories = map[string]func(*cluster){
 		c.must(&state.CancelRun{Run: run, Reason: ci.ReasonCanceledUser})
 		g.expect(time.Minute, 0, 6)
 		g.expectProblem("")
+	},
+	"an oversized step drains no busy host": func(c *cluster) {
+		g := c.group("g", scale.Spec{Max: 1})
+		c.submit("a", 1, time.Hour, ci.Step{})
+		g.expect(2*time.Minute, 1, 1)
+		oversized := c.submit("b", 1, time.Second, cpus(64))
+		g.expect(time.Minute, 1, 1)
+		c.expectWhy(oversized, ci.WaitScalingFailed, "once a host is idle")
+		c.expectFreeSlot()
+	},
+	"a restored maximum cancels the drain": func(c *cluster) {
+		g := c.drainedByMaximum()
+		c.locked(func() { g.edit(func(s *scale.Spec) { s.Max = 1 }) })
+		c.expectFreeSlot()
+		g.expect(0, 1, 1)
+	},
+	"a restored maximum keeps a user's drain": func(c *cluster) {
+		g := c.drainedByMaximum()
+		c.must(&state.DrainAgent{ID: "agent0"})
+		c.locked(func() { g.edit(func(s *scale.Spec) { s.Max = 1 }) })
+		g.expect(soon, 1, 1)
+		if c.store.View().Agent("agent0").TakesWork() {
+			c.t.Error("the drained agent takes steps")
+		}
+	},
+	"a light load that visits every host keeps one": func(c *cluster) {
+		g := c.group("g", scale.Spec{Max: 3, Idle: 2 * time.Minute})
+		c.submit("a", 12, time.Minute, ci.Step{})
+		g.expect(2*time.Minute, 3, 3)
+		c.locked(func() { c.failing = true }) // each run avoids the hosts of the earlier failures
+		for range 12 {
+			c.submit("a", 1, time.Second, ci.Step{})
+			elapse(20 * time.Second)
+		}
+		g.expect(0, 1, 3)
 	},
 	"a step for another group tries no small hosts": func(c *cluster) {
 		small := c.group("a-small", scale.Spec{Max: 5, Idle: 5 * time.Second})
