@@ -16,6 +16,7 @@ import (
 	"syscall"
 
 	"github.com/klauspost/compress/zstd"
+	"golang.org/x/sys/unix"
 )
 
 // An archive is a zstd-compressed tar stream. It lists the volume depth first below dataPrefix
@@ -97,7 +98,7 @@ func summarize(ctx context.Context, dir string) (summary, error) {
 		switch {
 		case info.Mode().IsRegular():
 			s.bytes += info.Size()
-			detail = fmt.Sprint(info.Size(), info.ModTime().UnixNano(), info.Mode()&0o100)
+			detail = fmt.Sprint(info.Size(), info.ModTime().UnixNano(), info.Mode()&0o100) + identityOf(parent, info)
 		case !info.IsDir():
 			detail, err = parent.Readlink(info.Name())
 		}
@@ -106,6 +107,25 @@ func summarize(ctx context.Context, dir string) (summary, error) {
 	})
 	s.fingerprint = hex.EncodeToString(sum.Sum(nil))
 	return s, err
+}
+
+// identityOf distinguishes a file from an earlier one with the same size and time. Reproducible archives give
+// all versions of a file one time, in whole seconds. The change time would also count new owners and hard links.
+func identityOf(parent *os.Root, info fs.FileInfo) string {
+	if info.ModTime().Nanosecond() != 0 {
+		return ""
+	}
+	f, err := parent.OpenFile(info.Name(), unix.O_PATH, 0)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	var st unix.Statx_t
+	err = unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_INO|unix.STATX_BTIME, &st)
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprint(" ", st.Ino, st.Btime.Sec, st.Btime.Nsec)
 }
 
 // budget is the size and number of entries that an archive may still take.

@@ -21,6 +21,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -69,7 +70,9 @@ type volume struct {
 	scratch   bool
 	remote    *remote // nil for a cache that stays on the host
 	mounted   bool    // the attempt has acquired it; guarded by Manager.mu
-	ended     bool    // the end of this use is recorded; guarded by Manager.records
+	// mountedAt is by the file system's clock, and zero for an adopted attempt. It is guarded by Manager.mu.
+	mountedAt time.Time
+	ended     atomic.Bool // the end of this use is recorded
 }
 
 // New returns a manager; the folder is made when first needed.
@@ -231,6 +234,7 @@ func (m *Manager) acquire(ctx context.Context, req Request, v *volume, tell func
 	}
 	m.mu.Lock()
 	v.mounted = true
+	v.mountedAt = time.Now()
 	m.mu.Unlock()
 	return m.update(v.dir, func(r *record) { r.Used = m.cfg.Now() })
 }
@@ -251,7 +255,8 @@ func (m *Manager) create(ctx context.Context, req Request, v *volume, tell func(
 		}
 	}()
 	data := filepath.Join(part, "data")
-	restored, synced, err := m.fill(ctx, req, v, data, tell)
+	rec := record{Tenant: req.Tenant, Scope: v.scope, Key: v.spec.Key}
+	restored, err := m.fill(ctx, req, v, data, &rec, tell)
 	if err != nil {
 		return err
 	}
@@ -260,7 +265,8 @@ func (m *Manager) create(ctx context.Context, req Request, v *volume, tell func(
 			return err
 		}
 	}
-	rec := record{Tenant: req.Tenant, Scope: v.scope, Key: v.spec.Key, Created: m.cfg.Now(), Used: m.cfg.Now(), Synced: synced}
+	rec.Created = m.cfg.Now()
+	rec.Used = m.cfg.Now()
 	rec.Generation = generationOf(req, v.scope, v.spec.Key)
 	if err := writeRecord(part, rec); err != nil {
 		return err
@@ -268,33 +274,53 @@ func (m *Manager) create(ctx context.Context, req Request, v *volume, tell func(
 	return os.Rename(part, v.dir)
 }
 
-// restore copies the best match to data, if there is one. A copy that fails, as when
-// a step deletes files under it or the disk is full, is none: a step can do without.
+// restore copies the best match that no step is writing to data, if there is one. A failed copy, as on a
+// full disk, is no error: a step can run without its cache.
 func (m *Manager) restore(ctx context.Context, req Request, v *volume, data string, tell func(string)) (bool, error) {
-	from := cmp.Or(m.originalOf(req, v), m.bestMatch(req.Tenant, v.scope, v.spec.Restore))
-	if from == nil {
-		return false, nil
+	sources := m.matches(req.Tenant, v.scope, v.spec.Restore)
+	original := m.originalOf(req, v)
+	if original != nil {
+		sources = slices.Insert(sources, 0, *original)
 	}
-	unpin, ok := m.pin(from.dir)
-	if !ok {
-		return m.restore(ctx, req, v, data, tell) // evicted just now: another one
+	for _, from := range sources {
+		unpin, ok := m.pin(from.dir)
+		if !ok {
+			continue // it has just been evicted
+		}
+		begun := m.cfg.Now()
+		failure := m.copyVolume(ctx, from.dir, data)
+		unpin()
+		if failure == nil {
+			tell(fmt.Sprintf("cache %q restored from %q in %.1f s", v.spec.Key, from.Key, m.cfg.Now().Sub(begun).Seconds()))
+			return true, nil
+		}
+		err := cmp.Or(ctx.Err(), m.cfg.RemoveAll(data))
+		if err != nil {
+			return false, err
+		}
+		tell(fmt.Sprintf("cache %q cannot be restored from %q: %v", v.spec.Key, from.Key, failure))
+		if !errors.Is(failure, errBeingWritten) {
+			break
+		}
 	}
-	defer unpin()
-	begun := m.cfg.Now()
+	return false, nil
+}
+
+func (m *Manager) copyVolume(ctx context.Context, dir, data string) error {
+	check := m.watchWriters(dir)
+	err := check(ctx)
+	if err != nil {
+		return err
+	}
 	// cp knows reflinks, holes, owners and times; a walk of our own would not
-	cmd := exec.CommandContext(ctx, "cp", "-a", "--reflink=auto", filepath.Join(from.dir, "data"), data)
+	cmd := exec.CommandContext(ctx, "cp", "-a", "--reflink=auto", filepath.Join(dir, "data"), data)
 	cmd.Env = append(os.Environ(), m.cfg.Env...)
 	out, err := cmd.CombinedOutput()
-	switch {
-	case ctx.Err() != nil:
-		return false, ctx.Err()
-	case err != nil:
+	if err != nil {
 		why, _, _ := strings.Cut(string(out), "\n") // a line for each file
-		tell(fmt.Sprintf("cache %q starts empty: it cannot be restored from %q: %s (%v)", v.spec.Key, from.Key, why, err))
-		return false, m.cfg.RemoveAll(data)
+		err = fmt.Errorf("%s (%w)", why, err)
 	}
-	tell(fmt.Sprintf("cache %q restored from %q in %.1f s", v.spec.Key, from.Key, m.cfg.Now().Sub(begun).Seconds()))
-	return true, nil
+	return cmp.Or(check(ctx), err)
 }
 
 // originalOf returns the volume of which a scratch volume is a copy, or nil.
@@ -328,10 +354,11 @@ func (m *Manager) MarkPassed(attempt ci.AttemptID) {
 // that of the following step.
 func (m *Manager) endUse(v *volume, passed bool) error {
 	return m.update(v.dir, func(r *record) {
-		if !v.ended {
+		if !v.ended.Load() {
 			r.Used = m.cfg.Now()
 		}
-		r.Passed, v.ended = r.Passed || (passed && !v.scratch), true
+		r.Passed = r.Passed || (passed && !v.scratch)
+		v.ended.Store(true)
 	})
 }
 
@@ -375,7 +402,7 @@ func (m *Manager) settle(v *volume) error {
 	if err != nil {
 		return err
 	}
-	drop := !rec.Passed || rec.outdatedBy(m.removalsOf(rec.Tenant))
+	drop := !rec.Passed || rec.Superseded || rec.outdatedBy(m.removalsOf(rec.Tenant))
 	if !drop {
 		drop, err = m.hidesArchive(v, rec)
 		if err != nil {

@@ -30,6 +30,10 @@ type record struct {
 	Generation int64 `json:",omitempty"`
 	// Interruptions counts the users that were killed since the volume was last found equal to its archive.
 	Interruptions int `json:",omitempty"`
+	// Unrestored means that the bucket was unavailable when the volume was created. Superseded means
+	// that an archive has since been found, so that the volume's last user drops it.
+	Unrestored bool `json:",omitempty"`
+	Superseded bool `json:",omitempty"`
 }
 
 // complete reports whether the volume's contents are fit to start from.
@@ -106,22 +110,24 @@ func (m *Manager) volumes() []found {
 	return all
 }
 
-// bestMatch is the newest volume of the same owner whose key begins with one
-// of the prefixes, tried in order. Only a volume that served counts.
-func (m *Manager) bestMatch(tenant ci.TenantID, scope string, prefixes []string) *found {
+// matches returns the complete volumes of an owner whose keys begin with one of the prefixes, in the order
+// of the prefixes and then newest first.
+func (m *Manager) matches(tenant ci.TenantID, scope string, prefixes []string) (matched []found) {
 	if len(prefixes) == 0 {
 		return nil
 	}
 	removals := m.removalsOf(tenant)
-	all := slices.DeleteFunc(m.volumes(), func(v found) bool { return v.outdatedBy(removals) })
+	all := slices.DeleteFunc(m.volumes(), func(v found) bool {
+		return v.Tenant != tenant || v.Scope != scope || !v.complete() || v.outdatedBy(removals)
+	})
 	for _, prefix := range prefixes {
-		for i := len(all) - 1; i >= 0; i-- {
-			if v := all[i]; v.Tenant == tenant && v.Scope == scope && v.complete() && strings.HasPrefix(v.Key, prefix) {
-				return &v
+		for _, v := range slices.Backward(all) {
+			if strings.HasPrefix(v.Key, prefix) && !slices.Contains(matched, v) {
+				matched = append(matched, v)
 			}
 		}
 	}
-	return nil
+	return matched
 }
 
 // Sweep drops what an earlier agent left half made, and the volumes in which

@@ -148,12 +148,11 @@ func (r *remote) find(ctx context.Context, now time.Time) (objectstore.Object, e
 
 // fill creates the data directory of a new volume from the best source: the key in the bucket,
 // a prefix match on this host, or a prefix match in the bucket. It returns false if there is none,
-// and the fingerprint if the volume equals its object. A bucket failure is only a warning.
-func (m *Manager) fill(ctx context.Context, req Request, v *volume, data string, tell func(string)) (filled bool, synced string, err error) {
+// and notes in rec how the volume relates to its archive. A bucket failure is only a warning.
+func (m *Manager) fill(ctx context.Context, req Request, v *volume, data string, rec *record, tell func(string)) (bool, error) {
 	r := v.remote
 	if r == nil || m.originalOf(req, v) != nil {
-		filled, err = m.restore(ctx, req, v, data, tell)
-		return filled, "", err
+		return m.restore(ctx, req, v, data, tell)
 	}
 	warn := func(err error) {
 		tell(fmt.Sprintf("warning: cannot restore the cache %q from the bucket: %v", v.spec.Key, err))
@@ -161,6 +160,7 @@ func (m *Manager) fill(ctx context.Context, req Request, v *volume, data string,
 	found, err := r.find(ctx, m.cfg.Now())
 	if err != nil && ctx.Err() == nil {
 		warn(err)
+		rec.Unrestored = true
 	}
 	exact := found.Key == r.object()
 	if !exact {
@@ -168,28 +168,28 @@ func (m *Manager) fill(ctx context.Context, req Request, v *volume, data string,
 			if !filled && restoreErr == nil && err == nil {
 				tell(fmt.Sprintf("cache %q is not in the bucket", v.spec.Key))
 			}
-			return filled, "", cmp.Or(restoreErr, ctx.Err())
+			return filled, cmp.Or(restoreErr, ctx.Err())
 		}
 	}
 	begun := m.cfg.Now()
 	size, err := m.download(ctx, r, found, data)
 	if err != nil {
 		if failed := cmp.Or(ctx.Err(), m.cfg.RemoveAll(data)); failed != nil {
-			return false, "", failed
+			return false, failed
 		}
 		warn(err)
-		filled, err = m.restore(ctx, req, v, data, tell)
-		return filled, "", err
+		rec.Unrestored = ci.KindOf(err) == ci.Unavailable // a damaged archive should be replaced
+		return m.restore(ctx, req, v, data, tell)
 	}
 	from := "a restore prefix in the bucket"
 	if exact {
 		from = "the bucket"
 		if s, err := summarize(ctx, data); err == nil { // else the cache is uploaded again
-			synced = s.fingerprint
+			rec.Synced = s.fingerprint
 		}
 	}
 	tell(fmt.Sprintf("cache %q restored from %s: %s in %.1f s", v.spec.Key, from, sizeText(size), m.cfg.Now().Sub(begun).Seconds()))
-	return true, synced, nil
+	return true, nil
 }
 
 // makeData creates an empty data directory that any image's user can write.
@@ -203,6 +203,7 @@ func makeData(data string) error {
 // Save uploads the attempt's remote caches that differ from their copy in the bucket. Call it
 // after the step has passed and before Release. Failures are reported to tell as warnings.
 func (m *Manager) Save(ctx context.Context, attempt ci.AttemptID, tell func(string)) {
+	m.MarkPassed(attempt)
 	m.mu.Lock()
 	volumes := slices.Clone(m.held[attempt])
 	m.mu.Unlock()
@@ -210,7 +211,11 @@ func (m *Manager) Save(ctx context.Context, attempt ci.AttemptID, tell func(stri
 		if v.remote == nil {
 			continue
 		}
-		if err := m.save(ctx, v, tell); err != nil && ctx.Err() == nil {
+		err := m.save(ctx, v, tell)
+		switch {
+		case errors.Is(err, errBeingWritten):
+			tell(fmt.Sprintf("cache %q is not saved yet: %v, and saves it if it passes", v.spec.Key, errBeingWritten))
+		case err != nil && ctx.Err() == nil:
 			tell(fmt.Sprintf("warning: cannot save the cache %q to the bucket: %v", v.spec.Key, err))
 		}
 	}
@@ -226,13 +231,17 @@ func (m *Manager) save(ctx context.Context, v *volume, tell func(string)) error 
 	if err := m.takeOver(ctx, v, data); err != nil {
 		return err
 	}
+	check := m.watchWriters(v.dir)
 	s, err := summarize(ctx, data)
-	if err != nil || s.entries == 0 {
+	if err != nil {
 		return err
 	}
 	rec, err := readRecord(v.dir)
 	if err != nil {
 		return err
+	}
+	if s.entries == 0 && rec.Synced == "" {
+		return nil
 	}
 	if rec.outdatedBy(m.removalsOf(rec.Tenant)) {
 		tell(fmt.Sprintf("cache %q is not saved: it was removed while the step ran", v.spec.Key))
@@ -243,14 +252,18 @@ func (m *Manager) save(ctx context.Context, v *volume, tell func(string)) error 
 		return nil
 	}
 	// This lookup also finds an unavailable bucket sooner than the upload would.
-	fresh, err := v.remote.fresh(ctx, begun)
+	exists, fresh, err := v.remote.lookUp(ctx, begun)
 	if err != nil || fresh && rec.Synced == s.fingerprint {
 		return err
+	}
+	if exists && rec.Unrestored && rec.Synced == "" {
+		tell(fmt.Sprintf("cache %q is not saved: it would replace an archive that this host could not restore", v.spec.Key))
+		return m.update(v.dir, func(r *record) { r.Superseded = true })
 	}
 	if err := (&budget{limit: v.remote.limit(), entries: s.entries - 1}).take(s.bytes); err != nil {
 		return err
 	}
-	if err := v.remote.upload(ctx, data); err != nil {
+	if err := v.remote.upload(ctx, data, check); err != nil {
 		return err
 	}
 	tell(fmt.Sprintf("cache %q saved to the bucket: %s in %.1f s", v.spec.Key, sizeText(s.bytes), m.cfg.Now().Sub(begun).Seconds()))
@@ -280,26 +293,34 @@ func (m *Manager) takeOver(ctx context.Context, v *volume, data string) error {
 	return os.Chtimes(data, time.Time{}, m.cfg.Now())
 }
 
-// fresh reports whether the cache's object exists and is not due for a refresh.
-func (r *remote) fresh(ctx context.Context, now time.Time) (bool, error) {
+// lookUp reports whether the cache's object exists, and whether it is too new for a refresh.
+func (r *remote) lookUp(ctx context.Context, now time.Time) (exists, fresh bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	o, err := r.bucket.Stat(ctx, r.object())
 	// S3 can answer 403 for a missing key when the caller may not list the entire bucket.
 	// If access is really denied, the upload reports it.
 	if kind := ci.KindOf(err); kind == ci.NotFound || kind == ci.Forbidden {
-		return false, nil
+		return false, false, nil
 	}
-	return err == nil && now.Sub(o.ModTime) < min(refreshAfter, cmp.Or(r.spec.TTL/2, refreshAfter)), err
+	if err != nil {
+		return false, false, err
+	}
+	return true, now.Sub(o.ModTime) < min(refreshAfter, cmp.Or(r.spec.TTL/2, refreshAfter)), nil
 }
 
-func (r *remote) upload(ctx context.Context, data string) error {
+// upload replaces the archive only if check passes both before and after the files are read.
+func (r *remote) upload(ctx context.Context, data string, check func(context.Context) error) error {
+	if err := check(ctx); err != nil {
+		return err
+	}
 	ctx, watch := watchStalls(ctx)
 	defer watch.stop()
 	pr, pw := io.Pipe()
 	var packing errgroup.Group
 	packing.Go(func() error {
 		err := pack(ctx, io.MultiWriter(pw, watch), data, r.signer(r.object()), r.limit())
+		err = cmp.Or(check(ctx), err)
 		pw.CloseWithError(err)
 		return err
 	})

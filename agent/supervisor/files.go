@@ -88,7 +88,7 @@ func bypassedCaches(e *Entry) []string {
 	var since time.Time
 	switch {
 	case executorOf(&e.Assignment.Step) == ci.ExecutorProcess:
-		cause = "the step replaced the directory, so delete only its contents"
+		cause = "the step replaced the directory, so delete only its contents; for npm ci, cache npm's downloads instead"
 	case dockerMode(&e.Assignment) == ci.DockerHost:
 		cause = "containers that a step starts with docker: host do not see its caches, so use docker: private"
 		since = e.StartedAt // a mount can hide committed files
