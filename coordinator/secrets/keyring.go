@@ -24,7 +24,9 @@ const peerTimeout = 2 * time.Second
 // keyring is the cluster's wrapping keys: the local file, completed from the
 // other coordinators.
 type keyring struct {
-	file      keyFile
+	file keyFile
+	// interim also has the keys that were created while others were missing. Restoring file from a backup would lose them.
+	interim   keyFile
 	peers     func() []string
 	transport http.RoundTripper
 	log       *slog.Logger
@@ -35,6 +37,13 @@ func (k *keyring) get(ctx context.Context, id string) ([]byte, error) {
 	key, err := k.file.get(id)
 	if key != nil || err != nil {
 		return key, err
+	}
+	key, err = k.interim.get(id)
+	if err != nil {
+		return nil, err
+	}
+	if key != nil {
+		return key, k.file.add(key)
 	}
 	var mu sync.Mutex
 	k.eachPeer(ctx, func(ctx context.Context, peer slipwayv1connect.KeyringServiceClient) error {

@@ -59,7 +59,10 @@ type Vault struct {
 
 // NewVault returns a Vault. It touches no file until a key is needed.
 func NewVault(cfg Config) *Vault {
-	return &Vault{cfg: cfg, keyring: &keyring{file: keyFile{path: cfg.KeyFile}, peers: cfg.Peers, transport: cfg.Transport, log: cfg.Log}}
+	return &Vault{cfg: cfg, keyring: &keyring{
+		file: keyFile{path: cfg.KeyFile}, interim: keyFile{path: cfg.KeyFile + ".interim"},
+		peers: cfg.Peers, transport: cfg.Transport, log: cfg.Log,
+	}}
 }
 
 // Seal encrypts a value of a tenant, or of the cluster if tenant is empty. The
@@ -132,7 +135,11 @@ func (v *Vault) newWrappingKey(ctx context.Context) ([]byte, error) {
 	if err := v.propose(ctx, ci.System, &state.PutDataKeys{}); err != nil {
 		return nil, err
 	}
-	return v.keyring.create(ctx)
+	key, err := v.keyring.create(ctx)
+	if err != nil || len(v.MissingKeys()) == 0 {
+		return key, err
+	}
+	return key, v.keyring.interim.add(key)
 }
 
 // Rotate creates a wrapping key, rewraps the data keys with it and retires

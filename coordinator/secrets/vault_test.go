@@ -102,6 +102,43 @@ func TestLostKeyFile(t *testing.T) {
 	}
 }
 
+func TestRestoredKeyFileKeepsNewerSecrets(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	sealed := map[string]ci.Sealed{}
+	seal := func(value string) {
+		s, err := c.vaults[0].Seal(t.Context(), "shop", "p", []byte(value))
+		if err != nil {
+			t.Fatal(err)
+		}
+		sealed[value] = s
+	}
+	seal("before the loss")
+	backup, err := os.ReadFile(c.vaults[0].cfg.KeyFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range c.vaults {
+		c.replace(i)
+	}
+	seal("after the loss")
+	if err := os.WriteFile(c.vaults[0].cfg.KeyFile, backup, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c.down["1"] = true
+	c.down["2"] = true
+	restarted := NewVault(c.vaults[0].cfg)
+	for want, s := range sealed {
+		got, err := restarted.Open(t.Context(), "shop", "p", s)
+		if string(got) != want {
+			t.Errorf("got %q, want %q: %v", got, want, err)
+		}
+	}
+	if len(restarted.MissingKeys()) > 0 {
+		t.Error("the key file lacks a key, so its next backup would too")
+	}
+}
+
 func TestRotationAndRestore(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
