@@ -27,8 +27,12 @@ const (
 	agentLimit      = 1 << 30 // log_limit, as in dev
 )
 
-// agentData is the data folder of an agent when nobody names one.
+// agentData returns the data directory of an agent if no flag or file names one.
 func agentData() string {
+	dir := os.Getenv(settings.Variable("data_dir"))
+	if dir != "" {
+		return dir
+	}
 	if os.Getuid() == 0 {
 		return "/var/lib/slipway/agent"
 	}
@@ -41,10 +45,7 @@ func Load(file, data string, set []string) (*Settings, error) {
 	s := &Settings{WarmNetworks: 8, PrivateEngines: true, LogLimit: agentLimit, LogLevel: "info", LogFormat: "text"}
 	from := settings.Source{File: file, Env: os.Environ(), Set: set}
 	if file == "" {
-		dir := data
-		if dir == "" {
-			dir = cmp.Or(os.Getenv(settings.Variable("data_dir")), agentData())
-		}
+		dir := cmp.Or(data, agentData())
 		from.File, from.Optional = filepath.Join(dir, agentFile), true
 	}
 	if err := settings.Load(from, s); err != nil {

@@ -325,6 +325,9 @@ func showJoined(env *cli.Env, dir string, kit, old *join.Kit) error {
 		}
 		fmt.Fprintf(env.Out, "this host is agent %s of cluster %s%s, in the pool %s; its certificate expires %s and is renewed automatically\n",
 			kit.NodeID, kit.Cluster, already, cmp.Or(kit.Pool.Name, "default"), kit.NotAfter.Local().Format(time.DateTime))
+		if old == kit {
+			fmt.Fprintln(env.Out, "the token was not used; if the cluster has removed or refuses this agent, repeat the command with --force")
+		}
 		if old != nil && old != kit && old.NodeID != "" {
 			fmt.Fprintf(env.Out, "to list any containers of this host's previous agent: docker ps -a --filter label=io.slipway.agent=%s\n", old.NodeID)
 		}

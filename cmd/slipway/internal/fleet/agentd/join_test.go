@@ -281,3 +281,16 @@ func TestJoinGoesOnWithItsKey(t *testing.T) {
 		t.Errorf("keys %s and %s (%v, %v)", a, b, aerr, berr)
 	}
 }
+
+func TestJoinUsesDataDirectoryOfEnvironment(t *testing.T) {
+	d := openDoor(t)
+	dir := t.TempDir()
+	t.Setenv("SLIPWAY_DATA_DIR", dir)
+	if agentData() != dir {
+		t.Fatalf("the join would write to %s", agentData())
+	}
+	out, errs, _ := joins(t, d.addr, "--token", d.token.String())
+	if _, err := agentKit(dir); err != nil {
+		t.Errorf("%v\n%s%s", err, out, errs)
+	}
+}
