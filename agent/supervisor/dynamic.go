@@ -58,6 +58,8 @@ func (w *worker) uploadSteps(ctx context.Context, o *Outcome, files *reportDir) 
 	var added []string
 	masker, unmaskable := w.secrets.current()
 	switch upload := w.sup.deps.UploadSteps; {
+	case errors.Is(refusal, fs.ErrNotExist) && w.entry.Assignment.Step.Upload != nil:
+		refusal = errors.New("an earlier attempt uploaded steps and this one uploaded none, but steps cannot be removed; start a new run")
 	case errors.Is(refusal, fs.ErrNotExist):
 		return nil
 	case refusal != nil:

@@ -65,6 +65,7 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 		}
 	}
 	agent := v.Agent(at.Agent)
+	def.Upload = uploadToRepeat(r.Workflow.Step(step), at, agent)
 	restricted := !v.Tenant(r.Tenant).HasHostAccess(at.Trust, pool(v, agent))
 	if def.Docker == ci.DockerRaw && at.State < ci.AttemptAccepted && !v.Tenant(r.Tenant).Granted(ci.GrantDockerRaw) {
 		return nil, ci.Errorf(ci.Forbidden, "tenant %s no longer holds the grant %s", r.Tenant, ci.GrantDockerRaw)

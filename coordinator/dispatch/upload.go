@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"net/http"
+	"slices"
 
 	"connectrpc.com/connect"
 
@@ -44,4 +45,17 @@ func (u uploadService) UploadSteps(ctx context.Context, req *pb.UploadStepsReque
 	}
 	steps, err := u.appendSteps(ctx, ref, req.GetFence(), req.GetYaml())
 	return &pb.UploadStepsResponse{Steps: steps}, err
+}
+
+// uploadToRepeat returns the upload without which a retry must not succeed, or nil.
+// Only the agent can see that an attempt has uploaded nothing.
+func uploadToRepeat(def *ci.Step, at *ci.Attempt, agent *ci.Agent) *ci.Upload {
+	if at.Number == 1 || def.Upload == nil || len(def.Upload.Steps) == 0 {
+		return nil
+	}
+	// Agents refuse unknown fields, and this capability is newer than Step.Upload.
+	if !slices.Contains(agent.Capabilities, ci.CapStepOptions) {
+		return nil
+	}
+	return &ci.Upload{Digest: def.Upload.Digest}
 }

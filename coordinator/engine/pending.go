@@ -31,6 +31,9 @@ func (p *pass) pending(i int) bool {
 	if len(waits) > 0 || p.later() {
 		return false
 	}
+	if p.endNotUploaded(i) {
+		return true
+	}
 	def := p.def(i)
 	if def.If != "" {
 		ok, err := expr.Eval(def.If, expr.ForRun(p.run, def.ID))

@@ -31,6 +31,9 @@ func (o *RetryRun) apply(x *tx) error {
 	if err != nil {
 		return err
 	}
+	if x.t.level.Level >= retryLevel {
+		addNotUploaded(r, set)
+	}
 	if err := checkRetry(r, set); err != nil {
 		return err
 	}
@@ -155,6 +158,25 @@ func (o *RetryRun) choose(r *ci.Run) (steps, error) {
 	}
 	addFailFast(r, seeds, set)
 	return set, addAllowFailure(r, set)
+}
+
+// addNotUploaded adds the dynamic steps that were left out because their uploader, which is in set, had not passed.
+// Otherwise the run could pass without steps that the uploader adds again.
+func addNotUploaded(r *ci.Run, set steps) {
+	missing := map[string]bool{}
+	for i, s := range r.Steps { // an uploader precedes its steps
+		leftOut := s.State == ci.StepSkipped || s.State == ci.StepNotRun
+		if missing[s.ID] && leftOut && s.SkipNote == "" {
+			set[i] = true
+		}
+		upload := r.Workflow.Steps[i].Upload
+		if upload == nil || !set[i] || s.State == ci.StepPassed {
+			continue
+		}
+		for _, id := range upload.Steps {
+			missing[id] = true
+		}
+	}
 }
 
 // addAllowFailure adds the steps that need one of the set with allow_failure, and all that follow them.
