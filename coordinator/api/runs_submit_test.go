@@ -2,6 +2,8 @@ package api
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -180,24 +182,30 @@ func TestWarningsTravel(t *testing.T) {
 func TestUploads(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
-	res, err := b.runs.CreateUpload(t.Context(), &pb.CreateUploadRequest{Sha256: someSum, Size: 5})
-	if err != nil || res.GetExists() || !strings.Contains(res.GetUrl(), "p/c1/t/default/src/"+someSum+".tar.zst") {
+	sum := fmt.Sprintf("%x", sha256.Sum256([]byte("12345")))
+	res, err := b.runs.CreateUpload(t.Context(), &pb.CreateUploadRequest{Sha256: sum, Size: 5})
+	if err != nil || res.GetExists() || !strings.Contains(res.GetUrl(), "p/c1/t/default/src/"+sum+".tar.zst") {
 		t.Fatalf("got %v, %v", res, err)
 	}
-	b.put("p/c1/t/default/src/"+someSum+".tar.zst", []byte("12345"))
-	res, err = b.runs.CreateUpload(t.Context(), &pb.CreateUploadRequest{Sha256: someSum, Size: 5})
+	b.put("p/c1/t/default/src/"+sum+".tar.zst", []byte("54321"))
+	res, err = b.runs.CreateUpload(t.Context(), &pb.CreateUploadRequest{Sha256: sum, Size: 5})
+	if err != nil || res.GetExists() || res.GetUrl() == "" {
+		t.Errorf("after other bytes of the same size: %v, %v", res, err)
+	}
+	b.put("p/c1/t/default/src/"+sum+".tar.zst", []byte("12345"))
+	res, err = b.runs.CreateUpload(t.Context(), &pb.CreateUploadRequest{Sha256: sum, Size: 5})
 	if d := cmp.Diff(true, res.GetExists()); err != nil || d != "" {
 		t.Errorf("second time: %v, %v", res, err)
 	}
-	if run := b.submit(func(r *pb.SubmitRunRequest) { r.Archive, r.Dirty, r.Repo, r.Sha = someSum, true, "/r", someSHA }); !run.GetDirty() {
+	if run := b.submit(func(r *pb.SubmitRunRequest) { r.Archive, r.Dirty, r.Repo, r.Sha = sum, true, "/r", someSHA }); !run.GetDirty() {
 		t.Errorf("run: %v", run)
 	}
 	_, err = b.runs.CreateUpload(t.Context(), &pb.CreateUploadRequest{Sha256: "abc", Size: 5})
 	wantErr(t, "odd sum", err, ci.Invalid, "no")
-	_, err = b.runs.CreateUpload(t.Context(), &pb.CreateUploadRequest{Sha256: someSum, Size: 1e15})
+	_, err = b.runs.CreateUpload(t.Context(), &pb.CreateUploadRequest{Sha256: sum, Size: 1e15})
 	wantErr(t, "too large", err, ci.Invalid, "the limit is")
 	b.bucket.Down(true)
-	_, err = b.runs.CreateUpload(t.Context(), &pb.CreateUploadRequest{Sha256: someSum, Size: 5})
+	_, err = b.runs.CreateUpload(t.Context(), &pb.CreateUploadRequest{Sha256: sum, Size: 5})
 	wantErr(t, "bucket down", err, ci.Unavailable, "")
 }
 

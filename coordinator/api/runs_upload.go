@@ -2,12 +2,16 @@ package api
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"io"
 	"regexp"
 	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/objectstore"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -17,6 +21,8 @@ var sha256Form = regexp.MustCompile(`^[0-9a-f]{64}$`)
 const (
 	maxUpload = 4 << 30 // bytes of a source archive
 	uploadTTL = 15 * time.Minute
+	// archiveCheckTimeout bounds the reading of a stored archive, well within the server's write timeout.
+	archiveCheckTimeout = 20 * time.Second
 )
 
 // CreateUpload returns a URL to upload a source archive to, unless the archive already exists.
@@ -35,7 +41,7 @@ func (a *API) CreateUpload(ctx context.Context, req *pb.CreateUploadRequest) (*p
 	key := logpath.Source(a.cfg.Root, t.ID, sum)
 	have, err := a.cfg.Uploads.Stat(ctx, key)
 	switch {
-	case err == nil && float64(have.Size) == req.GetSize():
+	case err == nil && float64(have.Size) == req.GetSize() && a.archiveIntact(ctx, key, sum):
 		return &pb.CreateUploadResponse{Exists: true}, nil
 	case err != nil && ci.KindOf(err) != ci.NotFound:
 		return nil, err
@@ -45,4 +51,23 @@ func (a *API) CreateUpload(ctx context.Context, req *pb.CreateUploadRequest) (*p
 		return nil, err
 	}
 	return &pb.CreateUploadResponse{Url: url}, nil
+}
+
+// archiveIntact reports whether a stored archive has its checksum, which the store does not verify on upload.
+// An archive that cannot be read in time counts as damaged, because sending it again is always safe.
+func (a *API) archiveIntact(ctx context.Context, key, sum string) bool {
+	bucket, readable := a.cfg.Uploads.(objectstore.Bucket)
+	if !readable {
+		return true // only the size can be checked
+	}
+	ctx, cancel := context.WithTimeout(ctx, archiveCheckTimeout)
+	defer cancel()
+	content, err := bucket.Get(ctx, key, 0, -1)
+	if err != nil {
+		return false
+	}
+	defer content.Close()
+	hash := sha256.New()
+	_, err = io.Copy(hash, content)
+	return err == nil && hex.EncodeToString(hash.Sum(nil)) == sum
 }
