@@ -159,11 +159,20 @@ func (a *API) withMode(ctx context.Context, r *ci.Run, k storedArtifact, manifes
 // replacesFiles reports whether an attempt outdates the files of earlier ones even if it has none itself.
 func replacesFiles(at *ci.Attempt) bool { return at.Decided() == ci.AttemptSucceeded }
 
+// attemptsWithCurrentFiles returns the attempts to search when a request names none.
+// A retry that skips a step outdates its earlier files, like its outputs.
+func attemptsWithCurrentFiles(s *ci.StepRun) []*ci.Attempt {
+	if s.State != ci.StepSkipped {
+		return s.Attempts
+	}
+	return slices.DeleteFunc(slices.Clone(s.Attempts), func(at *ci.Attempt) bool { return at.Generation != s.Generation })
+}
+
 func attemptWithArtifacts(r *ci.Run, s *ci.StepRun, number int) (*ci.Attempt, error) {
 	if number != 0 {
 		return findAttempt(r, s, number)
 	}
-	for _, at := range slices.Backward(s.Attempts) {
+	for _, at := range slices.Backward(attemptsWithCurrentFiles(s)) {
 		if len(at.Artifacts) > 0 || replacesFiles(at) {
 			return at, nil
 		}

@@ -226,7 +226,11 @@ func (a *API) searchSteps(ctx context.Context, r *ci.Run, step string, number in
 // fileWriter returns the attempt with that number or, for 0, the latest that wrote a file or has succeeded.
 // It is nil if no attempt can have any.
 func (a *API) fileWriter(ctx context.Context, r *ci.Run, s *ci.StepRun, number int) (*ci.Attempt, error) {
-	candidates := slices.DeleteFunc(slices.Clone(s.Attempts), func(at *ci.Attempt) bool {
+	attempts := s.Attempts
+	if number == 0 {
+		attempts = attemptsWithCurrentFiles(s)
+	}
+	candidates := slices.DeleteFunc(slices.Clone(attempts), func(at *ci.Attempt) bool {
 		hasPath := at.Fence != 0 || at.Reused != nil
 		return !hasPath || (number != 0 && at.Number != number)
 	})

@@ -171,3 +171,29 @@ func TestSuccessReplacesEarlierFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestSkippedRetryOutdatesEarlierFiles(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	run := b.submit().GetId()
+	first := b.attempt(run, "build")
+	b.writeFiles(run, "build", first, "old", "artifacts/old")
+	b.finish(run, "build", first, 1, ci.Artifact{Path: "old"})
+	wantFiles := func(when string, attempt int32, want int) {
+		t.Helper()
+		for name, logPath := range map[string]bool{"artifacts": false, "files in LOG_PATH": true} {
+			list, err := b.runs.ListArtifacts(t.Context(), &pb.ListArtifactsRequest{Run: run, Step: "build", Attempt: attempt, LogPath: logPath})
+			if err != nil || len(list.GetArtifacts()) != want {
+				t.Errorf("%s %s: %v, %v; want %d", name, when, list, err, want)
+			}
+		}
+	}
+	b.do(&state.SkipStep{Run: ci.RunID(run), Step: "build", Note: "known failure"})
+	wantFiles("of a skipped failure", 0, 1)
+	b.do(&state.RetryRun{Run: ci.RunID(run), Mode: state.RetryFrom, From: "build"})
+	b.do(&state.EndStep{Run: ci.RunID(run), Step: "build", Generation: 2, State: ci.StepSkipped, Reason: ci.ReasonIfFalse})
+	wantFiles("after a skipped retry", 0, 0)
+	wantFiles("of the first attempt", 1, 1)
+	_, err := b.runs.GetArtifact(t.Context(), &pb.GetArtifactRequest{Run: run, Path: "old"})
+	wantErr(t, "an outdated artifact", err, ci.NotFound, "old")
+}
