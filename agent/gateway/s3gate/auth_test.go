@@ -3,7 +3,10 @@ package s3gate_test
 import (
 	"context"
 	"io"
+	"maps"
 	"net/http"
+	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -398,6 +401,40 @@ func TestHeadersAndSpelling(t *testing.T) {
 		}
 		if store.last.Header.Get("Authorization") != "" {
 			t.Errorf("%s: the step's signature went to the store", name)
+		}
+	}
+}
+
+func TestMetadataKeysAreReturnedInLowerCase(t *testing.T) {
+	t.Parallel()
+	s, store := fakeFixture(t)
+	store.answer = func(*http.Request) *http.Response {
+		res := response(http.StatusOK, "")
+		res.Header.Set("X-Amz-Meta-Git-Commit", "Abc")
+		return res
+	}
+	r := httptest.NewRequest(http.MethodHead, s.at(prefix+"/a"), http.NoBody)
+	theStep().sign(r, hashOf(""))
+	w := httptest.NewRecorder() // Go's client would change the case
+	s.gate.ServeHTTP(w, r)
+	names := slices.Collect(maps.Keys(w.Header()))
+	if !slices.Contains(names, "x-amz-meta-git-commit") {
+		t.Errorf("status %d with the headers %q", w.Code, names)
+	}
+}
+
+func TestRefusedDeletionSuggestsASubdirectory(t *testing.T) {
+	t.Parallel()
+	s, _ := fakeFixture(t)
+	for name, c := range map[string]struct{ method, path, body string }{
+		"one object": {http.MethodDelete, prefix + "/state.json", ""},
+		"a list":     {http.MethodPost, "?delete", "<Delete><Object><Key>" + prefix + "/state.json</Key></Object></Delete>"},
+	} {
+		r := request(t, c.method, s.at(c.path), c.body)
+		theStep().sign(r, hashOf(c.body))
+		status, body := do(t, r)
+		if status != http.StatusForbidden || !strings.Contains(body, "use a subdirectory") {
+			t.Errorf("%s: %d %s", name, status, body)
 		}
 	}
 }

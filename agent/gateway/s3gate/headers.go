@@ -109,6 +109,11 @@ var hopHeaders = []string{
 // returnHeaders copies the store's headers into the response.
 func returnHeaders(to, from http.Header) {
 	for name, values := range from {
+		// S3 returns metadata keys in lower case, and clients such as boto3 keep the case that they receive.
+		lower := strings.ToLower(name)
+		if strings.HasPrefix(lower, "x-amz-meta-") {
+			name = lower
+		}
 		if !slices.Contains(hopHeaders, name) {
 			to[name] = slices.Clone(values)
 		}

@@ -64,7 +64,7 @@ func rewriteDelete(raw []byte, g *grant) ([]byte, error) {
 		if !g.covers(o.Key) || o.VersionID != "" {
 			return nil, denied("This access key deletes only objects below %s/, not their versions.", g.Prefix)
 		}
-		if err := g.checkFleetObject(o.Key); err != nil {
+		if err := g.checkFleetObject(o.Key, true); err != nil {
 			return nil, err
 		}
 	}

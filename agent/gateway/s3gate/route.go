@@ -101,7 +101,7 @@ func route(r *http.Request, query url.Values, g *grant) (*call, error) {
 		return nil, denied("This access key reaches only keys below %s/.", g.Prefix)
 	}
 	if c.writes {
-		if err := g.checkFleetObject(key); err != nil {
+		if err := g.checkFleetObject(key, c.name == "DeleteObject"); err != nil {
 			return nil, err
 		}
 	}
@@ -149,11 +149,16 @@ func (g *grant) covers(key string) bool {
 // name returns key relative to the grant's prefix.
 func (g *grant) name(key string) string { return strings.TrimPrefix(key, g.Prefix+"/") }
 
-func (g *grant) checkFleetObject(key string) error {
-	if name := fleetObject.FindString(g.name(key)); name != "" {
-		return denied("%s can be written only by the agent; a step reports through report.json or complete.", strings.TrimSuffix(name, "/"))
+func (g *grant) checkFleetObject(key string, deletes bool) error {
+	name := strings.TrimSuffix(fleetObject.FindString(g.name(key)), "/")
+	switch {
+	case name == "":
+		return nil
+	case deletes:
+		return denied("%s belongs to the agent and cannot be deleted; to sync with --delete, use a subdirectory such as $LOG_PATH/files/.", name)
+	default:
+		return denied("%s can be written only by the agent; a step reports through report.json or complete.", name)
 	}
-	return nil
 }
 
 // checkKey refuses keys that some store or proxy might read as another key.
