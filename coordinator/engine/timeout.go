@@ -316,7 +316,7 @@ func calendar(t time.Time) time.Time {
 }
 
 // report turns a final status into the report that the agent could not make;
-// nil when its state is not an end.
+// nil when its state is not an end, or the agent abandoned the attempt.
 func report(s suspect, st logpath.Status) *state.ReportAttempt {
 	outcome := ci.AttemptState(0)
 	for _, x := range ci.AttemptStates {
@@ -325,6 +325,10 @@ func report(s suspect, st logpath.Status) *state.ReportAttempt {
 		}
 	}
 	a := s.attempt
+	// An agent that is removed or replaced cancels its attempts as superseded. That is no result of the step.
+	if st.Reason == ci.ReasonSuperseded && a.WantReason != ci.ReasonSuperseded {
+		return nil
+	}
 	o := &state.ReportAttempt{
 		Run: s.run.ID, Step: s.step, Attempt: a.ID, Fence: a.Fence, Agent: a.Agent,
 		Phase: state.PhaseFinal, Outcome: outcome, Reason: st.Reason, Message: st.Message,

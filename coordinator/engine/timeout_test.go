@@ -39,6 +39,9 @@ func TestSilentAgent(t *testing.T) {
 			s.StartedAt, s.FinishedAt = &early, time.Date(9999, 12, 31, 23, 59, 59, 0, time.FixedZone("", -3600))
 			return s
 		}, nil, ci.StepPassed},
+		"abandoned by a removed agent": {func(a *ci.Attempt) logpath.Status {
+			return logpath.Status{Attempt: a.ID, Fence: a.Fence, State: "canceled", Reason: ci.ReasonSuperseded}
+		}, nil, ci.StepLost},
 		"a rejection": {func(a *ci.Attempt) logpath.Status {
 			return logpath.Status{Attempt: a.ID, Fence: a.Fence, State: "rejected", Reason: ci.ReasonImagePull}
 		}, nil, ci.StepFailed},
