@@ -54,8 +54,28 @@ func (n *Node) Status(ctx context.Context) *pb.GetClusterResponse {
 		res.Members = append(res.Members, m)
 	}
 	slices.SortFunc(res.Members, func(a, b *pb.ClusterMember) int { return strings.Compare(a.GetNode(), b.GetNode()) })
+	res.Warnings = addressConflicts(res.GetMembers(), n.discovered(), n.isRemoved)
 	assessCluster(res)
 	return res
+}
+
+// addressConflicts warns of each node that cannot join because an unreachable member has its address.
+func addressConflicts(members []*pb.ClusterMember, seen []Seen, removed func(id string) bool) []string {
+	var warnings []string
+	for _, s := range seen {
+		joined := slices.ContainsFunc(members, func(m *pb.ClusterMember) bool { return m.GetNode() == s.ID })
+		if joined || removed(s.ID) {
+			continue
+		}
+		for _, m := range members {
+			if m.GetAddress() == s.Addr && !m.GetAnswers() {
+				warnings = append(warnings, fmt.Sprintf(
+					"coordinator %[1]s cannot join, because member %[2]s has its address %[3]s: if it replaces that member, run `slipway cluster remove %[2]s`",
+					s.ID, m.GetNode(), s.Addr))
+			}
+		}
+	}
+	return warnings
 }
 
 // memberWarnings returns what a member reports of itself. It omits a missing leader or bucket if the

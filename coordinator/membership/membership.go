@@ -166,7 +166,9 @@ func (s *scene) moved() (Change, bool) {
 
 func (s *scene) newcomer() (Change, bool) {
 	for _, n := range s.all {
-		if !n.Member && !n.Removed && n.Verified && n.Addr != "" {
+		// Raft refuses a second member at an address, and proposing it would block every later rule.
+		taken := slices.ContainsFunc(s.all, func(m Node) bool { return m.Member && m.Known == n.Addr })
+		if !n.Member && !n.Removed && n.Verified && n.Addr != "" && !taken {
 			return Change{Add, n, "it asks to be a member"}, true
 		}
 	}

@@ -192,3 +192,13 @@ func rest(t *testing.T, seed int, all []Node) {
 		t.Fatalf("seed %d: %d live voters became %d: %s", seed, before, now, start)
 	}
 }
+
+func TestTakenAddressBlocksNoOtherChange(t *testing.T) {
+	t.Parallel()
+	all := nodes(t, "a:v b:v c:vq d:s e:s")
+	all[3].Addr = all[2].Known
+	c, _ := Next("a", all, policy)
+	if c.Action != Add || c.Node.ID != "e" {
+		t.Errorf("got %+v, want to add e", c)
+	}
+}
