@@ -229,7 +229,7 @@ func (c *coordinator) open(ctx context.Context) error {
 		Expect: cfg.BootstrapExpect, Seen: c.discoveredPeers, Rejection: c.gossip.Rejection, Claim: c.marker().Claim,
 		Addr: c.nodeAddr, Zone: cfg.Zone, API: c.apiURL(), Health: c.ownHealth,
 		Membership: c.membership(), Keys: c.keyStatus, Profile: cfg.profile(), Store: c.store, Log: cfg.Log,
-		SnapshotEntries: cfg.SnapshotEntries,
+		SnapshotEntries: cfg.SnapshotEntries, LastEpoch: c.epochs().Last,
 	})
 	if err != nil {
 		return errors.Join(err, nodeLn.Close())

@@ -20,6 +20,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	var g lifecycle.Group
 	g.Add("members", c.node.KeepMembers)
 	g.Add("engine", c.engine.Run)
+	g.Add("epoch", c.recordEpoch)
 	g.Add("final statuses", finalstatus.Writer{Store: c.store, Bucket: c.bucket, Root: c.root}.Run)
 	g.Add("scheduler", c.sched.Run)
 	g.Add("host health", c.dispatch.HostHealth)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/auth"
 	"github.com/slipway-ci/slipway/coordinator/bootstrap"
+	"github.com/slipway-ci/slipway/coordinator/internal/cluster/epochs"
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
@@ -38,6 +39,17 @@ func (c *coordinator) starter() bootstrap.Starter {
 
 func (c *coordinator) marker() bootstrap.Marker {
 	return bootstrap.Marker{Bucket: c.bucket, Key: c.key("cluster.json"), Root: c.root, Cluster: c.identity.Cluster, Log: c.cfg.Log}
+}
+
+func (c *coordinator) epochs() epochs.History {
+	return epochs.History{Bucket: c.bucket, Prefix: c.key("epochs/"), Log: c.cfg.Log}
+}
+
+// recordEpoch runs once in each of the leader's terms. A restore or recovery begins a new term.
+func (c *coordinator) recordEpoch(ctx context.Context) error {
+	c.epochs().Record(ctx, c.store.View().Cluster().Epoch)
+	<-ctx.Done()
+	return nil
 }
 
 // checkStore verifies, once there is a leader, that the bucket belongs to this cluster.

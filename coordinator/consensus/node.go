@@ -43,6 +43,8 @@ type Config struct {
 	Expect int
 	Seen   func() []Seen
 	Claim  func(ctx context.Context, nodes []string) error
+	// LastEpoch, if not nil, returns the highest epoch that any cluster with this ID has used.
+	LastEpoch func(ctx context.Context) (uint64, error)
 	// Rejection, if not nil, explains why gossip cannot see other nodes, or returns "".
 	Rejection func() string
 	// The node port's address, the zone and the API URL that this node advertises.

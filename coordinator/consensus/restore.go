@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -119,6 +120,8 @@ type restoreJob struct {
 	by   ci.Actor
 	done chan error
 	info state.Rebased
+	// lostEpoch is the last epoch of the lost cluster, or 0 if the snapshot is of the running one.
+	lostEpoch uint64
 }
 
 // restoreLocal passes a restore to watchTerms, which serves no term while it runs. To keep that outage short,
@@ -133,8 +136,16 @@ func (n *Node) restoreLocal(ctx context.Context, r io.Reader, by ci.Actor) (stat
 		return state.Rebased{}, ci.Errorf(ci.Unavailable, "cannot restore: the snapshot arrived incomplete, and nothing was changed: %w", err)
 	}
 	job := &restoreJob{file: file, by: by, done: make(chan error, 1)}
-	if _, err := n.rebase(job); err != nil {
+	snap, err := n.rebase(job)
+	if err != nil {
 		return state.Rebased{}, err
+	}
+	newCluster := !bytes.Equal(snap.Cluster().Seed, n.cfg.Store.View().Cluster().Seed)
+	if newCluster && n.cfg.LastEpoch != nil {
+		job.lostEpoch, err = n.cfg.LastEpoch(ctx)
+		if err != nil {
+			return state.Rebased{}, ci.Errorf(ci.Unavailable, "cannot restore: the lost cluster's epoch cannot be read from the bucket, and nothing was changed: %w", err)
+		}
 	}
 	select {
 	case n.restoring <- job:
@@ -159,9 +170,36 @@ func (n *Node) rebase(job *restoreJob) (state.Snapshot, error) {
 	if _, err := job.file.Seek(0, io.SeekStart); err != nil {
 		return state.Snapshot{}, ci.Errorf(ci.Internal, "cannot restore: %w", err)
 	}
-	snap, info, err := n.cfg.Store.View().Rebase(job.file, job.by, state.Stamp{Wall: time.Now().UTC().Round(0)})
+	current, err := viewAtEpoch(n.cfg.Store, job.lostEpoch)
+	if err != nil {
+		return state.Snapshot{}, ci.Errorf(ci.Internal, "cannot restore: %w", err)
+	}
+	snap, info, err := current.Rebase(job.file, job.by, state.Stamp{Wall: time.Now().UTC().Round(0)})
 	job.info = info
 	return snap, err
+}
+
+// viewAtEpoch returns the store's state, with its epoch and fence raised to those of epoch if they are lower.
+// It does not change the store.
+func viewAtEpoch(store *state.Store, epoch uint64) (*state.View, error) {
+	v := store.View()
+	if v.Cluster().Epoch >= epoch {
+		return v, nil
+	}
+	var data bytes.Buffer
+	if err := store.Snapshot().Persist(&data); err != nil {
+		return nil, err
+	}
+	scratch := state.New()
+	if err := scratch.Restore(&data); err != nil {
+		return nil, err
+	}
+	for scratch.View().Cluster().Epoch < epoch {
+		if err := scratch.Recover(scratch.View().Index()+1, nil, v.Stamp()); err != nil {
+			return nil, err
+		}
+	}
+	return scratch.View(), nil
 }
 
 // restore installs the job's snapshot through Raft. No term may be active.

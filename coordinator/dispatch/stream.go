@@ -72,17 +72,28 @@ func (s *Service) Assignments(ctx context.Context, req *pb.AssignmentsRequest, o
 	}
 }
 
-// catchUp waits until this node has applied what the agent has seen.
+// catchUpTimeout is how long an agent waits for a lagging coordinator.
+const catchUpTimeout = 10 * time.Second
+
+// catchUp waits until this node has applied what the agent has seen. After catchUpTimeout it returns an error,
+// which the agent logs before it tries another coordinator.
 func (s *Service) catchUp(ctx context.Context, st *stream, seen *pb.SetIndex) error {
 	// Poll, because entries that change nothing wake no watcher.
 	poll := time.NewTicker(100 * time.Millisecond)
 	defer poll.Stop()
+	timeout := time.After(catchUpTimeout)
 	for !reached(s.cfg.Store.View(), seen) {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-st.done:
 			return ci.Errorf(ci.Unavailable, "this coordinator is behind what the agent has seen")
+		case <-timeout:
+			v := s.cfg.Store.View()
+			return ci.Errorf(ci.Unavailable,
+				"the agent ignores this coordinator's assignments: they are of epoch %d, index %d, and it has seen epoch %d, index %d; "+
+					"if this continues after a restore, repeat the restore until the epoch is higher than the agent's",
+				v.Cluster().Epoch, v.Index(), seen.GetEpoch(), seen.GetApplied())
 		case <-poll.C:
 		}
 	}
