@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -125,6 +126,8 @@ func (c *Client) callWithRetry(ctx context.Context, req connect.AnyRequest, next
 	method := rpc.Lookup(req.Spec().Procedure)
 	begun := time.Now()
 	delays := retry.Backoff{Initial: firstPause, Max: lastPause, Jitter: jitter}
+	var failed []string // the members that have failed in this round
+	var answer error    // a member's error in this round, which explains more than a failed dial
 	for tried := 1; ; tried++ {
 		server, limit := c.members.pick(), callTimeout
 		if tried == 1 && safe && !method.Slow && len(c.members.list()) > 1 {
@@ -154,16 +157,27 @@ func (c *Client) callWithRetry(ctx context.Context, req connect.AnyRequest, next
 		if ci.KindOf(converted) == ci.Canceled { // the per-member timeout expired, not the caller's context
 			converted = ci.Errorf(ci.Unavailable, "the server at %s does not answer in time: %w", server, err)
 		}
-		mayRepeat := safe || unreached
-		agentFailed := method.WaitsForAgent && connect.IsWireError(err)
+		refused := leaderUnreached(err)
+		mayRepeat := safe || unreached || refused
+		agentFailed := method.WaitsForAgent && connect.IsWireError(err) && !refused
 		if ci.KindOf(converted) != ci.Unavailable || !mayRepeat || agentFailed {
 			return nil, converted
 		}
+		if connect.IsWireError(err) {
+			answer = converted
+		}
 		c.members.fail(server)
+		failed = append(failed, server)
 		known := len(c.members.list())
 		if tried%known != 0 {
+			c.members.avoid(failed)
 			continue // try every member before backing off
 		}
+		if unreached && answer != nil {
+			converted = answer
+		}
+		failed = nil
+		answer = nil
 		if !retryForever && (known == 1 && unreached || time.Since(begun) > c.cfg.Patience) {
 			return nil, converted
 		}
@@ -241,6 +255,17 @@ func repeatable(req connect.AnyRequest) bool {
 func dialFailed(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial"
+}
+
+// leaderRefusal matches the errors of a member that could not pass a call to a leader. Released coordinators
+// mark them only by their text. A wrapped one does not match, because part of that call may have taken effect.
+var leaderRefusal = regexp.MustCompile(
+	`^(the cluster has no leader|this coordinator is not the leader|cannot reach the leader)[^;]*; nothing was changed, try again`)
+
+// leaderUnreached reports whether a member refused the call for lack of a leader, so that it had no effect.
+func leaderUnreached(err error) bool {
+	var refusal *connect.Error
+	return errors.As(err, &refusal) && leaderRefusal.MatchString(refusal.Message())
 }
 
 // fromServer converts an RPC or transport error to a *ci.Error.

@@ -75,6 +75,16 @@ func (m *members) fail(server string) {
 	}
 }
 
+// avoid makes the next pick a member that is not in failed, if there is one. A slow call can outlast failureCooldown.
+func (m *members) avoid(failed []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	others := slices.DeleteFunc(m.all(), func(s string) bool { return slices.Contains(failed, s) })
+	if len(others) > 0 && slices.Contains(failed, m.current) {
+		m.current = others[rand.IntN(len(others))]
+	}
+}
+
 // succeed clears a member's recorded failure.
 func (m *members) succeed(server string) {
 	m.mu.Lock()

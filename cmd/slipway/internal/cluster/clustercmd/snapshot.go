@@ -29,7 +29,11 @@ volumes of services. See docs/operate/backup.md.`,
 		Example: `  slipway cluster snapshot save slipway.snapshot`,
 		Args:    cli.Exactly(1, "a file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cl, err := service(env)
+			client, err := env.Client()
+			if err != nil {
+				return err
+			}
+			cl, err := serviceWithLeader(cmd.Context(), client)
 			if err != nil {
 				return err
 			}
@@ -80,7 +84,9 @@ func writeSnapshot(path string, stream *connect.ServerStreamForClient[pb.SaveSna
 	return saved, err
 }
 
-const afterRestore = "If this is a new cluster, the snapshot's join tokens have expired: replace them with `slipway agent token create`, also in\n" +
+const afterRestore = "Drains begun after the snapshot have ended, and API tokens revoked after it are valid again: check `slipway agent ls`\n" +
+	"and `slipway token ls`, and drain or revoke them again.\n" +
+	"If this is a new cluster, the snapshot's join tokens have expired: replace them with `slipway agent token create`, also in\n" +
 	"Auto Scaling groups. Then use an admin token of the snapshot to check `slipway cluster status` for missing secret keys."
 
 func restoreCommand(env *cli.Env) *cobra.Command {
@@ -91,7 +97,7 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 command asks for confirmation unless you pass --yes. The state starts a new epoch, and
 agents and clients adapt automatically.
 
-Changes made after the snapshot are lost: newer runs disappear, and tokens revoked since
+Changes made after the snapshot are lost: newer runs disappear, drains end, and tokens revoked since
 then are valid again. Removed nodes stay removed.
 
 Steps that were running at the time of the snapshot are marked lost, and agents stop any
@@ -109,7 +115,11 @@ cluster cannot know which of them were used. See docs/operate/backup.md.`,
 			if err := env.Confirm(cmd.Context(), "replace the present state by that in "+args[0]+", and lose all later runs, releases, approvals and settings"); err != nil {
 				return err
 			}
-			cl, err := service(env)
+			client, err := env.Client()
+			if err != nil {
+				return err
+			}
+			cl, err := serviceWithLeader(cmd.Context(), client)
 			if err != nil {
 				return err
 			}
