@@ -131,7 +131,7 @@ func doctorAgent(ctx context.Context, data string) ([]doctor.Finding, error) {
 		return nil, err
 	}
 	containers := len(s.Executors) == 0 || slices.Contains(s.Executors, ci.ExecutorDocker)
-	docker := doctor.Docker(ctx, s.DockerHost, containers)
+	docker := checkAgentDocker(ctx, s.DockerHost, containers)
 	found := []doctor.Finding{doctor.Git(ctx), docker, doctor.Disk("the agent", s.DataDir)}
 	if containers {
 		cfg := agent.Config{Dir: s.DataDir, RuntimeDir: s.RuntimeDir, DockerHost: s.DockerHost, StepEnv: s.StepEnv, NoPrivateEngines: !s.PrivateEngines}
@@ -150,9 +150,21 @@ func doctorAgent(ctx context.Context, data string) ([]doctor.Finding, error) {
 	found = append(found, agentProbes(ctx, probed, docker)...)
 	found = append(found, doctor.Certificate(identity.NotBefore(), identity.NotAfter(), time.Now()))
 	nodeTLS := identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP)
-	found = append(found, checkCoordinators(ctx, savedCoordinators(s.DataDir, kit), nodeTLS)...)
+	coordinators := savedCoordinators(s.DataDir, kit)
+	if wasRemoved(ctx, identity.Identity().NodeID, coordinators, nodeTLS) {
+		return append(found, removedAgent), nil
+	}
+	found = append(found, checkCoordinators(ctx, coordinators, nodeTLS)...)
 	found = append(found, doctor.BucketClock(ctx, probed.Bucket)...)
 	return append(found, checkBucket(ctx, s.DataDir, kit)), nil
+}
+
+func checkAgentDocker(ctx context.Context, host string, containers bool) doctor.Finding {
+	f := doctor.Docker(ctx, host, containers)
+	if !containers && f.State != doctor.OK {
+		f.Do = "nothing, unless process steps use Docker: this agent has no docker executor"
+	}
+	return f
 }
 
 // privateEngines only warns of a missing requirement, because tenants with host access can build

@@ -18,7 +18,12 @@ var removedMember = doctor.Finding{
 		"and join it again with the line that `slipway cluster token create` prints",
 }
 
-// wasRemoved applies the rule by which a running coordinator detects its removal: no peer accepts its
+var removedAgent = doctor.Finding{
+	Check: "cluster", State: doctor.Fail, Found: "the coordinators refuse this agent: it was removed from the cluster",
+	Do: "to rejoin this host: slipway agent join --force, with a new token",
+}
+
+// wasRemoved applies the rule by which a running node detects its removal: no peer accepts its
 // certificate, and at least one rejects it. A wrong clock or CA causes a different alert.
 func wasRemoved(ctx context.Context, self string, peers []join.Address, cfg *tls.Config) bool {
 	rejected := false
