@@ -21,7 +21,7 @@ const codeForeign = "foreign_syntax"
 const outputHint = "append NAME=VALUE to $SLIPWAY_REPORT_DIR/outputs, and list NAME under outputs"
 
 var (
-	foreignVariable = regexp.MustCompile(`\$\{?((?:GITHUB|GITLAB|BUILDKITE|CIRCLE|CI|BASH_ENV)[A-Z0-9_]*)(:?[-+=?])?`)
+	foreignVariable = regexp.MustCompile(`\$\{?((?:GITHUB|GITLAB|BUILDKITE|CIRCLE|TRAVIS|DRONE|BITBUCKET|CI|BASH_ENV)[A-Z0-9_]*)(:?[-+=?])?`)
 	unexpanded      = regexp.MustCompile(`\{\{.*?\}\}|\$\{?[A-Z][A-Z0-9_]+\}?|\$\(.*?\)`)
 )
 
@@ -76,6 +76,10 @@ func (p *parser) foreignScript(run *yaml.Node, s *ci.Step) {
 		if at := strings.Index(n.Value, "::set-output "); at >= 0 {
 			line, col := p.source.place(n, at)
 			p.add(Warning, line, col, codeForeign, outputHint, "::set-output is a command of GitHub Actions and sets nothing")
+		}
+		if at := strings.Index(n.Value, "::add-mask::"); at >= 0 {
+			line, col := p.source.place(n, at)
+			p.add(Warning, line, col, codeForeign, "remove it; only the step's secrets are masked", "::add-mask:: is a command of GitHub Actions, and here prints the value")
 		}
 		for _, at := range foreignVariable.FindAllStringSubmatchIndex(n.Value, -1) {
 			name, hasDefault := n.Value[at[2]:at[3]], at[4] >= 0 && n.Value[at[0]+1] == '{'
