@@ -47,7 +47,7 @@ func (o *AppendSteps) apply(x *tx) error {
 	case at.Fence != o.Fence || !held(at) || at.Outcome != 0 || at.Want != ci.WantRun:
 		return ci.Errorf(ci.Conflict, "attempt %d of step %s is no longer running", at.Number, o.Step)
 	}
-	grown, added, err := x.grow(r, o.From, o.To)
+	grown, added, err := x.grow(r, r.Steps[i], o.From, o.To)
 	if err != nil {
 		return err
 	}
@@ -65,8 +65,8 @@ func (o *AppendSteps) apply(x *tx) error {
 }
 
 // grow stores a run with the workflow to, which extends its workflow from, and returns the new row and the ids
-// of the added steps. It changes nothing when it returns an error.
-func (x *tx) grow(r *ci.Run, from, to string) (*ci.Run, []string, error) {
+// of the steps that parent has added. It changes nothing when it returns an error.
+func (x *tx) grow(r *ci.Run, parent *ci.StepRun, from, to string) (*ci.Run, []string, error) {
 	row, _ := x.t.workflows.get(to)
 	switch {
 	case r.WorkflowHash != from || row == nil || row.Workflow == nil:
@@ -74,6 +74,10 @@ func (x *tx) grow(r *ci.Run, from, to string) (*ci.Run, []string, error) {
 	case len(row.Workflow.Steps) < len(r.Steps) ||
 		!slices.EqualFunc(r.Steps, row.Workflow.Steps[:len(r.Steps)], func(s *ci.StepRun, def ci.Step) bool { return s.ID == def.ID }):
 		return nil, nil, ci.Errorf(ci.Invalid, "workflow %s does not begin with the steps of run %s", to, r.ID)
+	}
+	override, err := x.overrideOfAdded(parent, len(row.Workflow.Steps)-len(r.Steps))
+	if err != nil {
+		return nil, nil, err
 	}
 	grown := x.edit(r).run
 	grown.WorkflowHash, grown.Workflow, grown.Index = to, row.Workflow, x.index
@@ -86,6 +90,7 @@ func (x *tx) grow(r *ci.Run, from, to string) (*ci.Run, []string, error) {
 		}
 		s := &ci.StepRun{ID: def.ID}
 		open(grown, def, s, x.stamp.Wall)
+		s.Override = override
 		grown.Steps = append(grown.Steps, s)
 	}
 	more := share{waiting: waitingSteps(grown) - waitingSteps(r), bytes: x.t.weight(grown) - x.t.weight(r)}

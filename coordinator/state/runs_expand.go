@@ -31,7 +31,7 @@ func (o *ExpandStep) apply(x *tx) error {
 		return ci.Errorf(ci.Conflict, "cannot expand step %s of run %s: it is %s", s.ID, r.ID, s.State)
 	}
 	state, reason, message := ci.StepPassed, ci.ReasonNone, fmt.Sprintf("combinations: %d", o.Combinations)
-	switch grown, _, err := x.grow(r, o.From, o.To); {
+	switch grown, _, err := x.grow(r, r.Steps[i], o.From, o.To); {
 	case err == nil:
 		r = grown
 	case ci.KindOf(err) == ci.Exhausted:

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -12,17 +13,21 @@ import (
 const retryLevel = 7
 
 // withWaiting returns the steps that get a retry's parameters and variables: those that it opens, and the
-// pending steps that wait for them.
+// pending steps that wait for them. A finally step waits for all main steps.
 func (x *tx) withWaiting(r *ci.Run, opened steps) steps {
 	if x.t.level.Level < retryLevel {
 		return opened
 	}
 	set := maps.Clone(opened)
 	waiting := map[string][]int{}
+	opensMain := hasMainStep(r, opened)
 	for i, s := range r.Steps {
 		def := &r.Workflow.Steps[i]
-		if s.State != ci.StepPending || def.Finally || s.Reuse != nil { // a lookup has fixed the step's inputs
+		if s.State != ci.StepPending || s.Reuse != nil { // a lookup has fixed the step's inputs
 			continue
+		}
+		if def.Finally && opensMain {
+			set[i] = true
 		}
 		for _, need := range def.Needs {
 			waiting[need] = append(waiting[need], i)
@@ -40,57 +45,28 @@ func (x *tx) withWaiting(r *ci.Run, opened steps) steps {
 	return set
 }
 
-// valuesInUse maps a name and its value to a step that has them.
-type valuesInUse map[[2]string]string
-
-func (u valuesInUse) add(step string, values map[string]string) {
-	for name, value := range values {
-		u[[2]string{name, value}] = step
-	}
-}
-
-// merge returns the given values, and the earlier ones with other names that are in use.
-func (u valuesInUse) merge(earlier, given map[string]string) map[string]string {
-	kept := maps.Clone(earlier)
-	maps.DeleteFunc(kept, func(name, value string) bool { return u[[2]string{name, value}] == "" })
-	if len(kept) == 0 {
-		return given
-	}
-	maps.Copy(kept, given)
-	return kept
-}
-
-// overrides returns the parameters and variables of each step in set.
-//
-// A step keeps a value of an earlier retry while another step's result has it too, so that the run does not
-// mix two values. That step already makes the run count as altered, and the value is in its manual input.
-// Results that depend on a step in set do not count, because the retry outdates them.
+// overrides returns the parameters and variables of each step in set: the given ones, and those that it inherits.
 func (o *RetryRun) overrides(x *tx, r *ci.Run, set steps) (map[int]ci.Override, error) {
-	params := valuesInUse{}
-	env := valuesInUse{}
-	after := allDependents(r, set)
-	for i, s := range r.Steps {
-		stays := !set[i] && !after[i] && s.State != ci.StepNotRun
-		if stays && x.t.level.Level >= retryLevel {
-			params.add(s.ID, s.Override.Params)
-			env.add(s.ID, s.Override.Env)
-		}
+	inherits := x.t.level.Level >= retryLevel
+	var values []valueInUse
+	if inherits {
+		values = valuesInUse(r, set)
 	}
-	given := ci.Override{Params: maps.Clone(o.Params), Env: maps.Clone(o.Env)}
+	given := ci.Override{Params: maps.Clone(o.Params), Env: maps.Clone(o.Env), By: x.actor}
 	all := make(map[int]ci.Override, len(set))
 	size := 0
 	for _, i := range slices.Sorted(maps.Keys(set)) {
-		earlier := r.Steps[i].Override
-		next := ci.Override{Params: params.merge(earlier.Params, given.Params), Env: env.merge(earlier.Env, given.Env), By: x.actor}
-		// Variables may be credentials, and Override.By can read them in a shell.
-		for _, name := range slices.Sorted(maps.Keys(next.Env)) {
-			_, isGiven := given.Env[name]
-			if !isGiven && earlier.By != x.actor {
-				return nil, ci.FieldErrorf(ci.Conflict, "env", "cannot retry step %s of run %s: %s set the variable %s for it and for step %s; "+
-					"set it with --env, or retry both steps", r.Steps[i].ID, r.ID, earlier.By.Name, name, env[[2]string{name, next.Env[name]}])
-			}
+		next, err := inherit(r, i, given, values)
+		if err != nil {
+			return nil, err
 		}
-		size += sizeOf(next.Params) + sizeOf(next.Env)
+		if inherits {
+			err = cmp.Or(o.checkCredentials(r, i), checkCleanup(r, i, next))
+		}
+		if err != nil {
+			return nil, err
+		}
+		size += overrideSize(next)
 		all[i] = next
 	}
 	if size > maxOverrides {
@@ -98,6 +74,58 @@ func (o *RetryRun) overrides(x *tx, r *ci.Run, set steps) (map[int]ci.Override, 
 	}
 	return all, nil
 }
+
+// checkCredentials refuses a variable that a secret or an ID token of step i would replace.
+func (o *RetryRun) checkCredentials(r *ci.Run, i int) error {
+	def := &r.Workflow.Steps[i]
+	last := r.Steps[i].Last()
+	if last != nil {
+		def = def.WithoutSecrets(last.MissingSecrets)
+	}
+	var names []string
+	for _, secret := range def.Secrets {
+		names = append(names, secret.Env)
+	}
+	for _, token := range def.IDTokens {
+		names = append(names, token.Env)
+	}
+	for _, name := range names {
+		_, given := o.Env[name]
+		if given {
+			return ci.FieldErrorf(ci.Invalid, "env", "cannot retry run %s with the variable %s: step %s gets it from a secret or an ID token; "+
+				"change the secret or the workflow instead", r.ID, name, def.ID)
+		}
+	}
+	return nil
+}
+
+// checkCleanup refuses other parameters for a pending finally step. It runs once, and cannot clean up for two values.
+func checkCleanup(r *ci.Run, i int, next ci.Override) error {
+	s := r.Steps[i]
+	if !r.Workflow.Steps[i].Finally || s.State != ci.StepPending {
+		return nil
+	}
+	if maps.Equal(overlaid(r.Params, s.Override.Params), overlaid(r.Params, next.Params)) {
+		return nil
+	}
+	return ci.FieldErrorf(ci.Conflict, "params", "cannot retry run %s with other parameters: the finally step %s has not run with the current ones; "+
+		"repeat them with --param, cancel the run, or wait until it has finished", r.ID, s.ID)
+}
+
+// overrideOfAdded returns the override of the count steps that parent adds to its run.
+func (x *tx) overrideOfAdded(parent *ci.StepRun, count int) (ci.Override, error) {
+	override := parent.Override
+	if x.t.level.Level < retryLevel || !hasOverrides(override) {
+		return ci.Override{}, nil
+	}
+	if count*overrideSize(override) > maxOverrides {
+		return ci.Override{}, ci.Errorf(ci.Exhausted, "the retry's values for %d added steps exceed %d KiB; put them into a file", count, maxOverrides>>10)
+	}
+	override.Alone = false
+	return override, nil
+}
+
+func overrideSize(o ci.Override) int { return sizeOf(o.Params) + sizeOf(o.Env) }
 
 func hasOverrides(o ci.Override) bool { return len(o.Params)+len(o.Env) > 0 }
 
@@ -110,14 +138,34 @@ func (e *edit) overrideWaiting(i int, next ci.Override) {
 	}
 }
 
-// reopenAfterSkip opens a step with the parameters and variables that it would have had if the skipped step had passed.
-func (e *edit) reopenAfterSkip(i int) {
-	earlier := e.run.Steps[i].Override
-	e.reopen(i)
-	if e.x.t.level.Level >= retryLevel && hasOverrides(earlier) {
-		earlier.Alone = false
-		e.step(i).Override = earlier
+// reopenAfterSkip opens steps with the parameters and variables that they would have had if the skipped step had passed.
+func (e *edit) reopenAfterSkip(set steps) error {
+	inherits := e.x.t.level.Level >= retryLevel
+	var values []valueInUse
+	if inherits {
+		values = valuesInUse(e.run, set)
 	}
+	size := 0
+	for _, i := range slices.Sorted(maps.Keys(set)) {
+		earlier := e.run.Steps[i].Override
+		earlier.Alone = false
+		if !hasOverrides(earlier) {
+			earlier.By = ci.Actor{}
+		}
+		next, err := inherit(e.run, i, earlier, values)
+		if err != nil {
+			return err
+		}
+		size += overrideSize(next) - overrideSize(earlier)
+		if size > maxOverrides {
+			return ci.Errorf(ci.Invalid, "cannot open steps of run %s again: the values of its retries exceed %d KiB; start a new run", e.run.ID, maxOverrides>>10)
+		}
+		e.reopen(i)
+		if inherits {
+			e.step(i).Override = next
+		}
+	}
+	return nil
 }
 
 // RetriedSteps returns the steps that the retry with an idempotency key opened, or nil if they are not recorded.

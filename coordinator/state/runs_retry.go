@@ -74,7 +74,9 @@ func (o *RetryRun) apply(x *tx) error {
 			continue
 		}
 		e.reopen(i)
-		if asked := slices.Contains(named, s.ID); !r.Workflow.Steps[i].Finally || asked {
+		asked := slices.Contains(named, s.ID)
+		follows := x.t.level.Level >= retryLevel && hasOverrides(override)
+		if !r.Workflow.Steps[i].Finally || asked || follows {
 			override.Alone = asked && !after[i]
 			e.step(i).Override = override
 		}
@@ -328,11 +330,7 @@ func addFailFast(r *ci.Run, seeds, set steps) {
 
 // addFinally adds to set the finally steps that have already run, because the run will finish again.
 func addFinally(r *ci.Run, set steps) error {
-	main := false
-	for i := range set {
-		main = main || !r.Workflow.Steps[i].Finally
-	}
-	if !main {
+	if !hasMainStep(r, set) {
 		return nil
 	}
 	for i, s := range r.Steps {
@@ -414,8 +412,8 @@ func (o *SkipStep) write(e *edit, i int) error {
 	}
 	s.State, s.Reason, s.Message = ci.StepSkipped, ci.ReasonSkippedByUser, o.Note
 	s.Outputs, s.FinishedAt = nil, e.x.stamp.Wall
-	for j := range set {
-		e.reopenAfterSkip(j)
+	if err := e.reopenAfterSkip(set); err != nil {
+		return err
 	}
 	if finished {
 		e.resume()
