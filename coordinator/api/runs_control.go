@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/overrides"
 	"github.com/slipway-ci/slipway/coordinator/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -129,7 +130,10 @@ func retryOp(r *ci.Run, req *pb.RetryRunRequest) (*state.RetryRun, error) {
 	}
 	var err error
 	op.Params, err = retryParams(r, req.GetParams())
-	return op, err
+	if err != nil {
+		return nil, err
+	}
+	return op, overrides.Check(r, op.Params, op.Env)
 }
 
 // retryParams validates the changed parameters as a submission would, and returns only those.

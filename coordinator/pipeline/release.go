@@ -18,6 +18,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/internal/builds/provenance"
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/overrides"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/delivery/evidence"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -164,6 +165,9 @@ func (s *Service) release(r *ci.Run, f *service.File, image string) (_ *service.
 	if image == "" && source.Image != "" {
 		if image, err = expr.Interpolate(source.Image, expr.ForRun(r, "")); err != nil {
 			return nil, ci.Errorf(ci.Invalid, "cannot evaluate release.image of the service file: %w", err)
+		}
+		if overrides.Outdate(r, source.Image) {
+			return nil, ci.Errorf(ci.Invalid, "release.image of the service file uses a parameter that a retry of run %s has changed; start a new run", r.ID)
 		}
 		if strings.TrimSpace(image) == "" {
 			return nil, ci.Errorf(ci.Invalid, "release.image of the service file is empty: run %s did not set the output in %s", r.ID, source.Image)
