@@ -87,6 +87,7 @@ func startMirrorOrigin(t *testing.T, name string, zones ...string) *mirrorFleet 
 func newMirrorFleet(t *testing.T) *mirrorFleet {
 	t.Helper()
 	f := startMirrorOrigin(t, "mirror", "a", "b", "c")
+	f.raftMultiplier = 5 // twenty pulls must not cause an election: a new leader repeats the downloads
 	f.foundCoordinators(t, "m", "membership: { stabilise: 1s, dead_after: 10m }\n")
 	_, err := f.try("secret", "image", "mirror", "add", "docker.io", "--endpoint", "http://"+hubRegistry, "--username", "ci", "--password-file", "-")
 	noError(t, err)
