@@ -166,6 +166,8 @@ func (s Situation) shrink(kept []Status) (changes []Change) {
 			continue
 		case g.Removing:
 			changes = append(changes, h.Change(Drain, "the group is being removed"))
+		case hosts > g.Max && h.Unproven && h.Silent: // the cloud has replaced it before the lists could show its loss
+			changes = append(changes, h.leave(Drain, h.Fault))
 		case hosts > g.Max:
 			changes = append(changes, h.Change(Drain, aboveMaximum+strconv.Itoa(g.Max)))
 		case surplus && idle && h.Fault != "":
