@@ -63,6 +63,8 @@ type Status struct {
 	// StopTried and Stopped mean that a stop had returned, and had succeeded, before that list began. An overdue one counts as tried.
 	StopTried bool
 	Stopped   bool
+	// StoppedAfter is the time from this leader's first sight of the host to the beginning of the latest successful stop.
+	StoppedAfter time.Duration
 }
 
 // advance returns the change that a host needs whatever the demand is.
@@ -75,22 +77,30 @@ func advance(g *Group, h Status) (Change, bool) {
 	case Draining:
 		return advanceDraining(g, h)
 	default:
-		confirmed := h.Stopped || (h.StopTried && h.UnlistedFor >= missingAfter)
-		gone := h.Unlisted && confirmed && !h.mayAppear(g)
 		// A group's last request stays until the driver knows, or no list would find its machine.
 		canceled := h.Machine == "" && (h.Withdrawn || !g.Removing)
-		return h.Change(Forget, ""), gone || canceled || g.Abandon
+		return h.Change(Forget, ""), h.gone(g) || canceled || g.Abandon
 	}
 }
 
-// mayAppear reports whether a former leader's call of start may still create the machine. A later list finds
+// gone reports whether a stopping host has no machine. Stops and lists count only once no machine can appear.
+func (h Status) gone(g *Group) bool {
+	window := h.mayAppearFor(g)
+	stopped := h.Stopped && h.StoppedAfter >= window
+	missing := h.StopTried && min(h.UnlistedFor, h.WatchedFor-window) >= missingAfter
+	return h.Unlisted && (stopped || missing)
+}
+
+// mayAppearFor returns how long a former leader's call of start may still create the machine. A later list finds
 // and stops one that comes even later, unless the group has been removed by then.
-func (h Status) mayAppear(g *Group) bool {
-	limit := g.JoinTimeout
-	if !g.Removing || len(h.Agents) > 0 {
-		limit = min(limit, missingAfter)
+func (h Status) mayAppearFor(g *Group) time.Duration {
+	if h.Returned >= len(h.Tokens) {
+		return 0
 	}
-	return h.Returned < len(h.Tokens) && h.WatchedFor < limit
+	if g.Removing && len(h.Agents) == 0 {
+		return g.JoinTimeout
+	}
+	return min(g.JoinTimeout, missingAfter)
 }
 
 func advanceStarting(g *Group, h Status) (Change, bool) {

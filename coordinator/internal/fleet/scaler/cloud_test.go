@@ -30,6 +30,8 @@ type cloud struct {
 	soldOut    bool // an Auto Scaling group keeps trying
 	startTakes time.Duration
 	stopTakes  time.Duration
+	lateBy     time.Duration // when a former leader's start creates its machine; random if zero
+	listLag    time.Duration
 	calls      int // of start, in progress
 	desired    int
 	refusal    string
@@ -190,6 +192,9 @@ func (p program) List(ctx context.Context) (listing scale.Listing, err error) {
 		listing.Machines = slices.Clone(foreignMachines)
 		for _, other := range p.clouds { // one program may serve all groups
 			for name, m := range other.existing {
+				if time.Since(m.created) < p.listLag {
+					continue
+				}
 				if m.stubborn || !p.fault() {
 					listing.Machines = append(listing.Machines, name)
 				}
@@ -226,7 +231,7 @@ func (p program) Start(ctx context.Context, name, token string) error {
 		return nil
 	})
 	if !done && term.Err() != nil { // the program outlives its leader
-		p.locked(func() { p.after(p.upTo(time.Minute), func() { p.create(name, token) }) })
+		p.locked(func() { p.after(cmp.Or(p.lateBy, p.upTo(time.Minute)), func() { p.create(name, token) }) })
 	}
 	return err
 }

@@ -83,7 +83,8 @@ type hostNotes struct {
 
 	triedAt   time.Time // the end of the first stop
 	stoppedAt time.Time // the end of the latest successful stop
-	confirmed bool      // a list began after a successful stop
+	stopBegan time.Time // the beginning of that stop
+	confirmed time.Time // stopBegan, if the latest list began after that stop
 	stopErr   error
 	stop      *stopCall // nil unless one is in progress
 }
@@ -257,6 +258,7 @@ func (n *notes) recordStop(h *scale.Host, err error) {
 	if err == nil && host.stop != nil {
 		group := entry(n.groups, h.Group)
 		group.slowestStop = max(group.slowestStop, time.Since(host.stop.began))
+		host.stopBegan = host.stop.began
 	}
 	host.stop = nil
 	host.stopErr = err
@@ -285,7 +287,10 @@ func (n *notes) recordList(hosts []*scale.Host, listing scale.Listing, began tim
 		host.listedAt = began
 		host.unlisted.set(!slices.Contains(listing.Machines, h.Machine))
 		host.leaving = slices.Contains(listing.Leaving, h.Machine)
-		host.confirmed = !host.stoppedAt.IsZero() && !began.Before(host.stoppedAt)
+		host.confirmed = time.Time{}
+		if !began.Before(host.stoppedAt) {
+			host.confirmed = host.stopBegan
+		}
 	}
 }
 
@@ -377,5 +382,6 @@ func (host *hostNotes) complete(s *scale.Status, now idleness) {
 	s.Leaving = host.leaving
 	s.Withdrawn = host.withdrawn
 	s.StopTried = !host.triedAt.IsZero() && !host.listedAt.Before(host.triedAt)
-	s.Stopped = host.confirmed
+	s.Stopped = !host.confirmed.IsZero()
+	s.StoppedAfter = max(host.confirmed.Sub(host.firstSeen), 0)
 }

@@ -397,6 +397,26 @@ var stories = map[string]func(*cluster){
 			}
 		})
 	},
+	"a former leader's machine appears after its stop, and the list lags": func(c *cluster) {
+		g := c.group("g", scale.Spec{Max: 1})
+		c.locked(func() {
+			g.startTakes = time.Hour
+			g.stopTakes = 10 * time.Second
+			g.lateBy = 55 * time.Second
+			g.listLag = 30 * time.Second
+		})
+		c.submit("a", 1, time.Second, ci.Step{})
+		g.expect(soon, 0, 0)
+		c.locked(func() {
+			g.startTakes = 0
+			g.refuses = true
+			c.endTerm()
+		})
+		g.expect(soon, 0, 0)
+		c.locked(func() { g.refuses = false })
+		g.expect(3*time.Minute, 1, 2)
+		c.expectPassed()
+	},
 	"no group serves the queue": func(c *cluster) {
 		g := c.group("g", scale.Spec{Max: 1})
 		run := c.submit("a", 1, time.Second, ci.Step{Queue: "other"})
