@@ -20,7 +20,24 @@ func Check(r *ci.Run, params, env map[string]string) error {
 	if len(params) > 0 && changes(r, params, group) {
 		return ci.FieldErrorf(ci.Invalid, "params", "cannot retry run %s with these parameters: they change its concurrency group; start a new run", r.ID)
 	}
+	// A script reads a parameter from its variable, so setting that has the same effect.
+	shadowed := shadowedParams(r, env)
+	if len(shadowed) > 0 && changes(r, shadowed, group) {
+		return ci.FieldErrorf(ci.Invalid, "env", "cannot retry run %s with these variables: they replace a parameter of its concurrency group; start a new run", r.ID)
+	}
 	return nil
+}
+
+// shadowedParams returns the parameters whose variables env sets, with those values.
+func shadowedParams(r *ci.Run, env map[string]string) map[string]string {
+	params := map[string]string{}
+	for _, p := range r.Workflow.Params {
+		value, set := env[ci.ParamEnv(p.Name)]
+		if set {
+			params[p.Name] = value
+		}
+	}
+	return params
 }
 
 // Outdate reports whether a template of the whole run has another value with the parameters of a retried step.

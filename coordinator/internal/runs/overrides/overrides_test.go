@@ -38,6 +38,8 @@ func TestCheck(t *testing.T) {
 		"another group":         {run: nativeRun(), params: map[string]string{"target": "b"}, refusal: "concurrency group"},
 		"the same group":        {run: nativeRun(), params: map[string]string{"target": "a", "level": "2"}},
 		"a variable":            {run: nativeRun(), env: map[string]string{"A": "1"}},
+		"the group's variable":  {run: nativeRun(), env: map[string]string{"PARAM_TARGET": "b"}, refusal: "concurrency group"},
+		"another's variable":    {run: nativeRun(), env: map[string]string{"PARAM_LEVEL": "2"}},
 		"another Actions group": {run: actionsRun(), params: map[string]string{"target": "b"}, refusal: "concurrency group"},
 		"an unrelated input":    {run: actionsRun(), params: map[string]string{"level": "2"}},
 		"a variable for a job":  {run: actionsRun(), env: map[string]string{"A": "1"}, refusal: "GitHub Actions"},
