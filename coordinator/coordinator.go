@@ -195,6 +195,9 @@ func (c *coordinator) open(ctx context.Context) error {
 		c.cfg.Bucket.Region = region // agents must sign for the same region
 	}
 	c.root = root(cfg, c.identity.Cluster)
+	if err := c.checkBucketLocation(ctx); err != nil {
+		return err
+	}
 	c.aws = awsaccess.New(c.bucket)
 	if err := c.openAgentSTS(); err != nil {
 		return err

@@ -57,7 +57,11 @@ func (c *coordinator) checkStore(ctx context.Context) error {
 	if err := c.node.WaitLeader(ctx); err != nil {
 		return ignoreIfStopping(ctx, err)
 	}
-	return c.marker().Check(ctx, func() []string { return append(c.node.Others(), c.identity.NodeID) })
+	err := c.marker().Check(ctx, func() []string { return append(c.node.Others(), c.identity.NodeID) })
+	if err == nil && ctx.Err() == nil {
+		c.saveBucketLocation()
+	}
+	return err
 }
 
 // key returns the key of a cluster-wide object in the bucket.
