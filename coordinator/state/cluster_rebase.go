@@ -51,6 +51,7 @@ func (v *View) Rebase(r io.Reader, by ci.Actor, stamp Stamp) (Snapshot, Rebased,
 		}})
 	})
 	info.Lost = len(e.Commands)
+	e.Commands = append(e.Commands, v.cancelsSince(s.View())...)
 	e.Commands = append(e.Commands, Command{Actor: by, Op: &rebased{
 		before: fmt.Sprintf("epoch %d, index %d", now.Cluster.Epoch, now.Index),
 		after:  fmt.Sprintf("epoch %d, of index %d", info.Epoch, info.Index),
@@ -63,6 +64,32 @@ func (v *View) Rebase(r io.Reader, by ci.Actor, stamp Stamp) (Snapshot, Rebased,
 		}
 	}
 	return s.Snapshot(), info, nil
+}
+
+// cancelsSince repeats the cancellations of a snapshot's unfinished runs, whose steps would otherwise execute.
+func (v *View) cancelsSince(snapshot *View) (commands []Command) {
+	snapshot.t.runs.scan(func(id ci.RunID, saved *ci.Run) bool {
+		current := v.Run(id)
+		if !saved.State.Terminal() && current != nil && current.Cancel != nil {
+			commands = append(commands, cancelAgain(saved, current.Cancel)...)
+		}
+		return true
+	})
+	return commands
+}
+
+// cancelAgain also ends the queued attempts, which the scheduler could assign before the engine sees the cancellation.
+func cancelAgain(r *ci.Run, c *ci.CancelRequest) []Command {
+	commands := []Command{{Actor: c.By, Op: &CancelRun{Run: r.ID, Reason: c.Reason, Note: c.Note, Hard: c.Hard}}}
+	for i, s := range r.Steps {
+		a := s.Last()
+		cleansUp := r.Workflow.Steps[i].Finally && !c.Hard
+		if a != nil && a.State == ci.AttemptQueued && !cleansUp {
+			cancel := &WantAttempt{Run: r.ID, Step: s.ID, Attempt: a.ID, Want: ci.WantCancel, Reason: c.Reason}
+			commands = append(commands, Command{Actor: ci.System, Op: cancel})
+		}
+	}
+	return commands
 }
 
 // eachHeldAttempt calls f for each attempt that an agent holds.

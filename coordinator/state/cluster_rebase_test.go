@@ -225,3 +225,33 @@ func TestRestoreDoesNotSupersedeAgents(t *testing.T) {
 		}
 	}
 }
+
+func TestRebaseKeepsLaterCancellations(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.create("canceled", def("s"))
+	w.queue("canceled", "s")
+	w.create("waiting", def("s"))
+	old := saved(t, w.s)
+	w.must(&CancelRun{Run: "canceled", Note: "wrong target"})
+
+	snapshot, _, err := w.s.View().Rebase(old, user, w.stamp())
+	if err != nil {
+		t.Fatal(err)
+	}
+	after := New()
+	err = after.Restore(snapshotBytes(t, snapshot))
+	if err != nil {
+		t.Fatal(err)
+	}
+	canceled := after.View().Run("canceled")
+	if canceled.State != ci.RunCanceling || canceled.Message != "wrong target" {
+		t.Errorf("the canceled run is %s (%s)", canceled.State, canceled.Message)
+	}
+	if canceled.Step("s").Last().Live() {
+		t.Error("its queued attempt can still be assigned")
+	}
+	if after.View().Run("waiting").Cancel != nil {
+		t.Error("the other run is canceled too")
+	}
+}
