@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -252,7 +253,7 @@ func TestE2EBackoff(t *testing.T) {
 	f := startFleet(t, noDocker())
 	r := f.run(head + `
 steps:
-- { id: a, run: exit 75, retry: [{ exit_codes: [75], limit: 2, backoff: { initial: 400ms, factor: 3 } }] }
+- { id: a, run: echo try $SLIPWAY_ATTEMPT; exit 75, retry: [{ exit_codes: [75], limit: 2, backoff: { initial: 400ms, factor: 3 } }] }
 - { id: b, needs: [], run: exit 0 }
 - { id: c, needs: [b], run: exit 0 }
 `)
@@ -269,5 +270,9 @@ steps:
 	b, c := r.step(t, "b").last(t), r.step(t, "c").last(t)
 	if c.StartedAt.Before(*b.FinishedAt) {
 		t.Errorf("c began at %s, before b ended at %s", c.StartedAt, b.FinishedAt)
+	}
+	log := f.do("logs", r.ID, "--follow").stdout
+	if !regexp.MustCompile(`(?s)try 1.*attempt 2.*try 2.*attempt 3.*try 3`).MatchString(log) {
+		t.Errorf("the attempts are not labeled and in order:\n%s", log)
 	}
 }

@@ -358,12 +358,16 @@ func (f *follower) followLog(ctx context.Context, run *pb.Run, s *pb.Step, a *pb
 	}
 	f.logs[a.GetId()] = true
 	printed := make(chan struct{})
+	previous := f.ends[s.GetId()]
 	f.ends[s.GetId()] = &ending{printed: printed}
 	prefix := f.prefix(s.GetId())
 	ref := Ref{Run: run.GetId(), Step: s.GetId(), Attempt: a.GetNumber()}
 	opt := LogOptions{Follow: true, Tail: f.Tail, Unavailable: f.away}
 	f.group.Go(func() error {
 		defer close(printed)
+		if previous != nil {
+			f.beginRetry(ctx, previous, ref, ci.StepState(s.GetState()).Terminal())
+		}
 		lines := LineWriter{Stamp: f.Timestamps, Emit: func(text string) { f.screen.line(prefix + text) }}
 		opt.Page = func() error {
 			text := lines.Begun()
@@ -390,6 +394,24 @@ func (f *follower) followLog(ctx context.Context, run *pb.Run, s *pb.Step, a *pb
 		}
 		return err
 	})
+}
+
+// beginRetry waits for the previous attempt's log, and announces the next. A running step waits only briefly,
+// because the end of a lost attempt's log may be slow to arrive.
+func (f *follower) beginRetry(ctx context.Context, previous *ending, next Ref, finished bool) {
+	var timeout <-chan time.Time
+	if !finished {
+		timeout = time.After(lastWords)
+	}
+	select {
+	case <-previous.printed:
+	case <-timeout:
+	case <-ctx.Done():
+		return
+	}
+	if !f.quiet {
+		f.screen.line(f.prefix(next.Step) + f.style.Dim(fmt.Sprintf("attempt %d", next.Attempt)))
+	}
 }
 
 // FinishedAttempts are the attempts whose logs `slipway logs` shows: a watcher looks
