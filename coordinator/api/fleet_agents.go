@@ -50,7 +50,7 @@ func findAgent(v *state.View, who Caller, name string) (*ci.Agent, error) {
 	default:
 		ids := make([]string, len(found))
 		for i, ag := range found {
-			ids[i] = string(ag.ID)
+			ids[i] = string(ag.ID) + " (" + string(ag.Status()) + ")"
 		}
 		return nil, ci.FieldErrorf(ci.Invalid, "agent", "several agents are called %q: name one of %s", name, names(ids))
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/wire"
 
@@ -96,7 +97,20 @@ func (a *API) ExplainStep(ctx context.Context, req *pb.ExplainStepRequest) (*pb.
 		return nil, err
 	}
 	c := a.runContext(ctx, v)
-	return &pb.ExplainStepResponse{Step: wire.Step(r, s, c), Explanation: slices.Concat(a.explain(r, s, c), a.bucketWarnings(ctx), a.stsWarnings(ctx))}, nil
+	explanation := slices.Concat(a.explain(r, s, c), absentAgent(v, s.Last()), a.bucketWarnings(ctx), a.stsWarnings(ctx))
+	return &pb.ExplainStepResponse{Step: wire.Step(r, s, c), Explanation: explanation}, nil
+}
+
+// absentAgent explains an attempt that only seems to make progress.
+func absentAgent(v *state.View, at *ci.Attempt) []string {
+	if at == nil || at.State.Terminal() {
+		return nil
+	}
+	agent := v.Agent(at.Agent)
+	if agent == nil || !agent.Away() {
+		return nil
+	}
+	return []string{fmt.Sprintf("its agent %s is %s; the attempt is lost unless the agent returns within lost_after", agent.Name, agent.Status())}
 }
 
 // bucketWarnings reports an outage of the bucket. Only operators see the cause.

@@ -177,3 +177,15 @@ func TestExplain(t *testing.T) {
 		t.Errorf("skipped:\n%s", got)
 	}
 }
+
+func TestExplainNamesASilentAgent(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	run := b.submit().GetId()
+	b.attempt(run, "build")
+	b.do(&state.AgentSilent{ID: "a1"})
+	why, err := b.runs.ExplainStep(t.Context(), &pb.ExplainStepRequest{Run: run, Step: "build"})
+	if err != nil || !strings.Contains(strings.Join(why.GetExplanation(), "\n"), "its agent builder is silent") {
+		t.Errorf("got %v, %v", why.GetExplanation(), err)
+	}
+}

@@ -3,8 +3,10 @@ package join
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -72,7 +74,7 @@ func callOnce(ctx context.Context, config *tls.Config, call func(context.Context
 			d := tls.Dialer{Config: config, NetDialer: &net.Dialer{Timeout: dialTimeout}}
 			conn, err := d.DialContext(ctx, network, addr)
 			if err != nil {
-				failure := ci.Errorf(kindOf(err), "cannot join at %s: %w", addr, err)
+				failure := ci.Errorf(kindOf(err), "cannot join at %s: %w%s", addr, err, portHint(err))
 				dialErr.Store(&failure)
 				return nil, failure
 			}
@@ -93,4 +95,13 @@ func kindOf(err error) ci.Kind {
 		return k
 	}
 	return ci.Unavailable
+}
+
+// portHint recognizes a server that speaks another protocol, which is usually the API.
+func portHint(err error) string {
+	_, plain := errors.AsType[tls.RecordHeaderError](err)
+	if plain || strings.Contains(err.Error(), "no application protocol") {
+		return "; use a coordinator's node port (7071 by default), not the API's"
+	}
+	return ""
 }
