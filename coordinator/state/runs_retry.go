@@ -32,6 +32,7 @@ func (o *RetryRun) apply(x *tx) error {
 		return err
 	}
 	if x.t.level.Level >= retryLevel {
+		addConditional(r, set)
 		addNotUploaded(r, set)
 	}
 	if err := checkRetry(r, set); err != nil {
@@ -160,6 +161,26 @@ func (o *RetryRun) choose(r *ci.Run) (steps, error) {
 	}
 	addFailFast(r, seeds, set)
 	return set, addAllowFailure(r, set)
+}
+
+// addConditional adds the dependents that were skipped by a condition on a step of the set, as with skip_with.
+func addConditional(r *ci.Run, set steps) {
+	dependents := downstream(r, set, false)
+	for unread := slices.Collect(maps.Keys(set)); len(unread) > 0; unread = unread[1:] {
+		id := r.Steps[unread[0]].ID
+		for i := range dependents {
+			if !set[i] && r.Steps[i].Reason == ci.ReasonIfFalse && readsStep(r.Workflow.Steps[i].If, id) {
+				set[i] = true
+				unread = append(unread, i)
+			}
+		}
+	}
+}
+
+// readsStep may also match a string in the condition, which is then only evaluated again.
+func readsStep(condition, id string) bool {
+	references := []string{"steps." + id + ".", `steps["` + id + `"]`, "steps['" + id + "']"}
+	return slices.ContainsFunc(references, func(reference string) bool { return strings.Contains(condition, reference) })
 }
 
 // addNotUploaded adds the dynamic steps that were left out because their uploader, which is in set, had not passed.

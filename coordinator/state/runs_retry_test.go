@@ -240,3 +240,21 @@ func TestRetryHonorsTheQuota(t *testing.T) {
 	w.pass("r2", "a")
 	w.must(&RetryRun{Run: "r1", Mode: RetryFailed})
 }
+
+func TestRetryReopensConditionsOnItsSteps(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.must(&RaiseLevel{Level: retryLevel})
+	defs := []ci.Step{def("a"), def("b", "a"), def("c", "b"), def("unrelated", "a")}
+	defs[1].If = `steps.a.outputs.changed == "yes"`
+	defs[2].If = `steps["b"].state != "skipped"`
+	defs[3].If = "false"
+	w.create("r1", defs...)
+	w.pass("r1", "a")
+	for _, skipped := range defs[1:] {
+		w.end("r1", skipped.ID, ci.StepSkipped, ci.ReasonIfFalse)
+	}
+	w.must(&SetRun{Run: "r1", State: ci.RunPassed})
+	w.must(&RetryRun{Run: "r1", Mode: RetrySteps, Steps: []string{"a"}})
+	w.want("r1", "running a:pending@2 b:pending@2 c:pending@2 unrelated:skipped@1")
+}
