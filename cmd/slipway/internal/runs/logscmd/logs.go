@@ -98,6 +98,11 @@ func logHint(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 	for _, h := range runview.Hints([]*pb.Step{step}) {
 		fmt.Fprintln(env.Err, "hint: "+h)
 	}
+	attempts := step.GetAttempts()
+	if ref.Attempt == 0 && len(attempts) > 1 && step.GetState() == string(ci.StepQueued) {
+		ref.Attempt = attempts[len(attempts)-2].GetNumber()
+		fmt.Fprintf(env.Err, "hint: the retry has not started; `slipway logs %s` shows the previous attempt\n", ref)
+	}
 	return nil
 }
 
