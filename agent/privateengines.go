@@ -113,6 +113,9 @@ func engineKey(a *supervisor.Assignment) engines.Key {
 	}
 	key.ProxyLogin = supervisor.GetsProxyLogin(a)
 	key.Exclusive = a.Step.Actions != nil // workflows assume a machine of their own
+	if key.Run == "" && !key.Exclusive && a.Step.Build == nil {
+		key.ScriptOf = a.Run
+	}
 	return key
 }
 

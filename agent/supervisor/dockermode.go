@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/slipway-ci/slipway/agent/internal/builds/composeimages"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -106,4 +107,16 @@ func (w *worker) attachEngine(ctx context.Context, e *Entry, endpoints Opened, s
 		return withReason(ci.ReasonInfra, err)
 	}
 	return nil
+}
+
+// untagComposeImages keeps a step from running the images that Compose built for it in an earlier run.
+func (w *worker) untagComposeImages(ctx context.Context, e *Entry, endpoints Opened) {
+	step := &e.Assignment.Step
+	if endpoints.Docker == "" || step.Build != nil {
+		return
+	}
+	err := composeimages.Untag(ctx, endpoints.Docker, composeProject(step.ID, e.Workspace.Dir))
+	if err != nil {
+		w.log.Say("warning: without --build, Docker Compose may use the images of an earlier run: %v", err)
+	}
 }

@@ -193,6 +193,7 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 	if err := w.attachEngine(ctx, e, endpoints, &spec); err != nil {
 		return err
 	}
+	w.untagComposeImages(ctx, e, endpoints)
 	if w.leased() {
 		spec.Lease = w.leaseDir()
 		if err := os.MkdirAll(spec.Lease, 0o755); err != nil {

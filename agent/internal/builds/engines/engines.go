@@ -69,6 +69,8 @@ type Key struct {
 	Seed string
 	// Exclusive gives each attempt an engine to itself, from the pool of the other fields.
 	Exclusive bool
+	// ScriptOf is the run of a script, which chooses image names. Concurrent runs get different engines from a pool.
+	ScriptOf ci.RunID
 	// ProxyLogin gives the engine the password of the host's proxy. It is not part of the engine's name.
 	ProxyLogin bool
 }
@@ -233,6 +235,9 @@ func (m *Manager) Attach(ctx context.Context, key Key, a Attempt, say func(strin
 	}
 	if err == nil && key.Exclusive {
 		err = retireTags(ctx, p.docker())
+	}
+	if key.ScriptOf != "" && m.sharesReservation(a.ID) {
+		say("a concurrent step uses the same Docker engine, so image and container names can collide")
 	}
 	if err != nil {
 		return "", fmt.Errorf("cannot use the private Docker engine: %w", err)

@@ -135,7 +135,7 @@ func (m *Manager) Sweep(ctx context.Context, live func(ci.AttemptID) bool) (err 
 		err = errors.Join(err, m.afterStop(ctx, p, false))
 		release()
 	}
-	return errors.Join(err, m.sweepReservations(live))
+	return errors.Join(err, m.sweepReservations(live), m.sweepRunLinks())
 }
 
 // limitIdle asks the longest idle engines to stop, until at most MaxIdle remain.

@@ -1,0 +1,42 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/slipway-ci/slipway/shared/needs"
+)
+
+// TestE2ERunsUseTheirOwnImages builds images under the same names in several runs.
+func TestE2ERunsUseTheirOwnImages(t *testing.T) {
+	t.Parallel()
+	needs.Root(t)
+	needs.Image(t, dockerClients)
+	f := startFleet(t)
+	t.Cleanup(func() { f.stop() }) // which stops the engines
+	const source = `echo $SLIPWAY_RUN_ID >id; printf 'FROM base\nCOPY id /id\nCMD cat /id\n' >Dockerfile` + "\n"
+
+	compose := privateWorkflow(privateStep("compose", "", source+`
+echo 'services: { unnamed: { build: ., network_mode: none }, named: { build: ., image: acme/named, network_mode: none } }' >compose.yaml
+for service in unnamed named; do docker compose run --rm -T $service | grep -x $SLIPWAY_RUN_ID; done
+`))
+	for _, mode := range []string{"private", "private", "host", "host"} {
+		f.passes(strings.Replace(compose, "docker: private", "docker: "+mode, 1))
+	}
+
+	const build = source + "docker build -q -t app .\n"
+	const check = `test "$(docker run --rm --network none app)" = $SLIPWAY_RUN_ID`
+	workflow := privateWorkflow(privateStep("build", "", build+waitForSignal+check), privateStep("later", "", check))
+	var runs []string
+	for range 2 {
+		id := f.submit(workflow).ID
+		f.awaitSignalPoint(id, "build")
+		runs = append(runs, id)
+	}
+	for _, id := range runs {
+		f.signal(id, "build")
+		f.awaitPass(id)
+	}
+}
