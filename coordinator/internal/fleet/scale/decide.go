@@ -161,6 +161,8 @@ func (s Situation) shrink(kept []Status) (changes []Change) {
 		optional := h.State == Ready && hosts > g.Min
 		surplus := optional && h.spare() && spares > g.Spare
 		idle := h.IdleFor >= g.Idle && (!awaited || h.InState >= SettleTime)
+		// Between steps, a working host looks like a spare. If the real one stopped, the next step would start another.
+		spareAtPeak := g.Spare > 0 && !g.SingleUse && hosts <= s.Peak+g.Spare
 		switch {
 		case h.Ambiguous && !g.Abandon:
 			continue
@@ -172,7 +174,7 @@ func (s Situation) shrink(kept []Status) (changes []Change) {
 			changes = append(changes, h.Change(Drain, aboveMaximum+strconv.Itoa(g.Max)))
 		case surplus && idle && h.Fault != "":
 			changes = append(changes, h.Fail(Stop, h.Fault))
-		case surplus && idle:
+		case surplus && idle && !spareAtPeak:
 			changes = append(changes, h.Change(Stop, fmt.Sprintf("idle for %s", g.Idle)))
 		case surplus && unneeded > 0 && s.established(h) && h.IdleFor > 0:
 			changes = append(changes, h.Change(Stop, fmt.Sprintf("the group has needed only %s at a time for %s", Plural(s.Peak, "host"), g.Idle)))

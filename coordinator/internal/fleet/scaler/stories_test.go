@@ -70,6 +70,16 @@ func (c *cluster) expectFreeSlot() {
 }
 
 var stories = map[string]func(*cluster){
+	"a light load keeps its spare": func(c *cluster) {
+		g := c.group("g", scale.Spec{Max: 3, Spare: 1, Idle: time.Minute})
+		g.expect(time.Minute, 1, 1)
+		for range 15 {
+			c.submit("a", 1, soon, ci.Step{})
+			elapse(20 * time.Second)
+		}
+		g.expect(0, 2, 2)
+		g.expect(time.Minute, 1, 2)
+	},
 	"a reserved host is not free": func(c *cluster) {
 		big := c.group("big", scale.Spec{Max: 1, Shape: scale.Shape{MilliCPU: 16_000}})
 		c.submit("a", 2, time.Hour, cpus(5))
