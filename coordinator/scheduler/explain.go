@@ -94,7 +94,8 @@ func (s *survey) explainUnsuitable() WhyNot {
 	case s.count(tenantRule{}) > 0:
 		return s.explain(tenantRule{})
 	case len(s.mismatched) > 0:
-		h := s.mismatched[0]
+		inQueue := slices.IndexFunc(s.mismatched, func(h *Host) bool { return h.serves(n) })
+		h := s.mismatched[max(inQueue, 0)]
 		return WhyNot{Code: ci.WaitNoAgent, Message: fmt.Sprintf("no agent can run it: agent %s: %s", h.Agent.Name, s.explainHost(h).Message), Detail: n.describe()}
 	case n.Environment != "":
 		return WhyNot{
@@ -103,6 +104,11 @@ func (s *survey) explainUnsuitable() WhyNot {
 		}
 	}
 	return WhyNot{Code: ci.WaitNoAgent, Message: "no agent has joined the fleet", Detail: n.describe()}
+}
+
+// serves reports whether the host is meant for the step's tenant and queue.
+func (h *Host) serves(n *Need) bool {
+	return firstRefusal([]rule{tenantRule{}, goneRule{}, queueRule{}}, nil, n, h) == nil
 }
 
 // lostEngine returns an agent that would match the step if its Docker engine worked, or nil.

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -84,6 +85,10 @@ func (f *Fleet) explainGroups(n *Need, present WhyNot, overflow bool) WhyNot {
 	case suitable != nil || doubtful != nil:
 		return f.explainNoGrowth(cmp.Or(suitable, doubtful), n)
 	case unsuitable != nil:
+		served := n.anyQueue() || slices.ContainsFunc(f.hosts, func(h *Host) bool { return h.serves(n) })
+		if present.Code == ci.WaitNoAgent && !served {
+			present.Message = "no agent serves queue " + n.Queue
+		}
 		present.Message += fmt.Sprintf("; group %s starts no host, because a new host could not run the step: %s", unsuitable.Key(), f.whyUnfit(unsuitable, n))
 		_, lacksTag := firstDifference(n.Tags, unsuitable.recent[0].host.Agent.Tags)
 		if lacksTag {

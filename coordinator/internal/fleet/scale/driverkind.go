@@ -48,7 +48,9 @@ func (d Driver) account() string {
 
 func (d Driver) check() error {
 	switch {
-	case (d.Command == "") == (d.ASG == ""):
+	case d.Command == "" && d.ASG == "":
+		return invalid("command", "check the name in --group; a new group needs exactly one driver: --command NAME or --asg NAME")
+	case d.Command != "" && d.ASG != "":
 		return invalid("command", "a group needs exactly one driver: --command NAME or --asg NAME")
 	case d.Command != "" && !namePattern.MatchString(d.Command):
 		return invalid("command", "%.80q is not a program's name: give the name of a file in scalers/ of the coordinators' data directory, "+
