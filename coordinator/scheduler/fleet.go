@@ -22,6 +22,7 @@ type Host struct {
 	reached bool     // Fleet.reachable has been true for it
 
 	scaled *scale.Host // nil unless it is in a group
+	grade  grade       // of its group
 	barred string      // see state.Scaling.Bars
 }
 
@@ -63,6 +64,9 @@ func (f *Fleet) read(v *state.View, a *ci.Agent) Host {
 		h.Pool, h.hosting = *p, f.hosted[p.Name]
 	}
 	h.scaled = state.ScalingOf(v).HostOf(a.ID)
+	if h.scaled != nil {
+		h.grade = gradeOf(state.ScalingOf(v).Group(h.scaled.Group).Shape)
+	}
 	h.barred = state.ScalingOf(v).Bars(a)
 	return h
 }
@@ -138,12 +142,6 @@ func (f *Fleet) reserve(h *Host, id ci.AttemptID) {
 
 func (f *Fleet) find(id ci.AgentID) (int, bool) {
 	return slices.BinarySearchFunc(f.hosts, id, func(h *Host, id ci.AgentID) int { return cmp.Compare(h.Agent.ID, id) })
-}
-
-// host returns the host with this ID, which must be in the fleet.
-func (f *Fleet) host(id ci.AgentID) *Host {
-	i, _ := f.find(id)
-	return f.hosts[i]
 }
 
 // wakeAt requests another pass no later than t.

@@ -42,26 +42,39 @@ func (t *planner) forecast(v *state.View, now ci.ClusterTime) scale.Forecast {
 	t.unpacked = map[*lane]*WhyNot{}
 	t.packed = map[ci.AttemptID]*scale.Host{}
 	t.packedFleet = p.fleet
-	t.fair.Preview(func(item queue.Item) bool {
+	order := rounds{fleet: p.fleet, quota: quota}
+	take := func(item queue.Item) bool {
 		w := t.waiting[item.Attempt]
+		_, taken := t.packed[item.Attempt]
+		_, refused := t.unpacked[w.lane]
+		if taken || refused { // in an earlier round
+			return taken
+		}
 		n := w.request(quota)
 		why, exceeded := quota.exceeded(n)
 		if exceeded {
 			t.unpacked[w.lane] = &why
 			return false
 		}
-		h := p.pack(w.stepKey, &n)
-		if h == nil {
+		i := p.hostFor(&n)
+		if i < 0 {
 			clear(w.lane.withGroups)
 			t.unpacked[w.lane] = nil
 			p.overflow(&n, w.lane.size-packed[w.lane])
 			return false
 		}
+		h := p.open[i]
+		admitted := order.admit(&n, h)
+		if !admitted {
+			return false
+		}
+		p.pack(w.stepKey, &n, i)
 		quota.charge(n)
 		packed[w.lane]++
 		t.packed[item.Attempt] = h.scaled
 		return true
-	})
+	}
+	order.run(func() { t.fair.Preview(take) })
 	p.lookAhead(v, t.singleUses)
 	return p.Forecast
 }
@@ -108,29 +121,30 @@ func (p *packing) add(expected *Host, row *scale.Host) int {
 	return len(p.open) - 1
 }
 
-// pack puts a step on the first host that takes it. It returns nil if there is none.
-func (p *packing) pack(step stepKey, n *Need) *Host {
+// hostFor returns the index of the first host that takes a step, which it may have to add, or -1.
+func (p *packing) hostFor(n *Need) int {
 	f := p.fleet
 	f.setExclusion(n)
 	i := slices.IndexFunc(p.open, func(h *Host) bool { return h.fits(n) && f.obstacle(n, h) == nil })
 	if i < 0 {
 		i = p.grow(n)
 	}
-	if i < 0 {
-		return nil
-	}
+	return i
+}
+
+// pack puts a step on the open host with index i.
+func (p *packing) pack(step stepKey, n *Need, i int) {
 	h := p.open[i]
 	h.Free = h.Free.Sub(n.Resources)
 	h.Slots--
 	if h.Slots == 0 {
 		p.open = slices.Delete(p.open, i, i+1)
 	}
-	f.locks.hold(step, &holder{agent: h.Agent.ID, caches: n.exclusive, commit: n.commit})
+	p.fleet.locks.hold(step, &holder{agent: h.Agent.ID, caches: n.exclusive, commit: n.commit})
 	if h.scaled != nil {
 		p.Needed[h.scaled.ID] = true
 		p.demand(h.scaled.Group, func(d *scale.Demand) { d.Steps++ })
 	}
-	return h
 }
 
 // grow adds a host for a step, and returns its index or -1. A stalled group comes last.

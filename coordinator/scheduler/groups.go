@@ -21,9 +21,33 @@ type group struct {
 	starting int // all, including those that are in doubt after a failure
 	retiring int
 	allowed  int // how many more hosts it may request
+	// joined has the agents of its ready hosts that are still unproven.
+	joined []ci.AgentID
 }
 
-// readGroups reads the groups in the order in which they are asked for hosts: by declared size, and then by name.
+// grade ranks groups by what they declare. Steps prefer a low grade, which leaves tagged and large hosts to the
+// steps that need them.
+type grade struct {
+	tags     int
+	milliCPU int64
+	memory   int64
+}
+
+func gradeOf(s scale.Shape) grade {
+	g := grade{milliCPU: cmp.Or(s.MilliCPU, math.MaxInt64), memory: cmp.Or(s.Memory, math.MaxInt64)}
+	for tag := range s.Tags {
+		if tag != "os" && tag != "arch" && tag != "zone" { // these describe ordinary hosts too
+			g.tags++
+		}
+	}
+	return g
+}
+
+func (g grade) compare(o grade) int {
+	return cmp.Or(g.tags-o.tags, cmp.Compare(g.milliCPU, o.milliCPU), cmp.Compare(g.memory, o.memory))
+}
+
+// readGroups reads the groups in the order in which they are asked for hosts: by grade, and then by name.
 func (f *Fleet) readGroups(v *state.View) {
 	f.groups = nil
 	scaling := state.ScalingOf(v)
@@ -38,9 +62,8 @@ func (f *Fleet) readGroups(v *state.View) {
 		}
 		f.groups = append(f.groups, g)
 	}
-	compareSizes := func(a, b int64) int { return cmp.Compare(cmp.Or(a, math.MaxInt64), cmp.Or(b, math.MaxInt64)) }
 	slices.SortStableFunc(f.groups, func(a, b *group) int {
-		return cmp.Or(compareSizes(a.MilliCPU, b.MilliCPU), compareSizes(a.Memory, b.Memory))
+		return gradeOf(a.Shape).compare(gradeOf(b.Shape))
 	})
 }
 
@@ -53,6 +76,9 @@ func (g *group) count(h *scale.Host) {
 	g.allowed--
 	if !h.Active() {
 		g.retiring++
+	}
+	if h.State == scale.Ready && h.Unproven {
+		g.joined = append(g.joined, h.Agents...)
 	}
 	if h.State != scale.Starting {
 		return
@@ -92,8 +118,8 @@ func (f *Fleet) awaitsNewHost(n *Need) bool {
 	return slices.ContainsFunc(f.groups, func(g *group) bool { return f.delivers(g, n) })
 }
 
-// comparePacking orders two hosts so that scaled hosts can become idle. Permanent hosts come first. Scaled
-// hosts are filled to half of their slots, the busiest first, and beyond that evenly. Filling each one
+// comparePacking orders two hosts so that scaled hosts can become idle. Permanent hosts come first, and then the lowest
+// grade. Its hosts are filled to half of their slots, the busiest first, and beyond that evenly. Filling each one
 // completely would slow steps down beside idle hosts, and leave no free slots for the next push.
 func comparePacking(a, b *Host) int {
 	switch {
@@ -103,6 +129,8 @@ func comparePacking(a, b *Host) int {
 		return -1
 	case b.scaled == nil:
 		return 1
+	case a.grade != b.grade:
+		return a.grade.compare(b.grade)
 	}
 	return cmp.Or(a.crowding()-b.crowding(), a.Slots-b.Slots, a.scaled.Since.Compare(b.scaled.Since), cmp.Compare(a.scaled.ID, b.scaled.ID))
 }

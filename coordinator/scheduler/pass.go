@@ -53,9 +53,13 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 	search := now >= t.nextSearch
 	free := f.freeSlots()
 	more := func() bool { return search || len(placed) < free }
-	t.skippedLanes = !t.fair.PassWhile(more, func(item queue.Item) bool {
+	order := rounds{fleet: f, quota: quota}
+	take := func(item queue.Item) bool {
 		w := t.waiting[item.Attempt]
 		l := w.lane
+		if l.refusedPass == t.passes { // in an earlier round
+			return false
+		}
 		*n = w.request(quota)
 		f.setExclusion(n)
 		known := l.blocked && l.refusedPass == t.passes-1 && refusedSame(&l.refused, current)
@@ -72,8 +76,8 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 		}
 		n.Warm, n.Cached = t.warm[stepName{l.tenant, w.identity, w.step}], t.caches.scores(w.caches)
 		n.Avoid = t.avoided.hostsFor(w)
-		agent, ok := f.place(n, candidates)
-		if !ok {
+		host := f.choose(n, candidates)
+		if host == nil {
 			if !known || l.unsatisfiable {
 				l.unsatisfiable = !slices.ContainsFunc(candidates, func(h *Host) bool { return h.matches(n) })
 			}
@@ -86,12 +90,18 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 			return false
 		}
 		l.unsatisfiable = false
+		admitted := order.admit(n, host)
+		if !admitted {
+			return false
+		}
+		f.charge(n, host)
 		quota.charge(*n)
-		placed = append(placed, assignment(quota.view, w, f.host(agent).Agent, n.Resources))
-		t.locks.hold(w.stepKey, &holder{agent: agent, caches: n.exclusive, commit: n.commit})
+		placed = append(placed, assignment(quota.view, w, host.Agent, n.Resources))
+		t.locks.hold(w.stepKey, &holder{agent: host.Agent.ID, caches: n.exclusive, commit: n.commit})
 		t.unindex(w)
 		return true
-	})
+	}
+	order.run(func() { t.skippedLanes = !t.fair.PassWhile(more, take) })
 	if search {
 		t.nextSearch = now.Add(reservationSearchInterval)
 	}

@@ -26,11 +26,16 @@ type WhyNot struct {
 //   - has the most free slots, then the most free memory
 func Place(n Need, f *Fleet) (agent ci.AgentID, ok bool) {
 	f.setExclusion(&n)
-	return f.place(&n, f.hosts)
+	h := f.choose(&n, f.hosts)
+	if h == nil {
+		return "", false
+	}
+	f.charge(&n, h)
+	return h.Agent.ID, true
 }
 
-// place is Place among some of the fleet's hosts.
-func (f *Fleet) place(n *Need, candidates []*Host) (agent ci.AgentID, ok bool) {
+// choose returns the best of the candidates that take a step, or nil.
+func (f *Fleet) choose(n *Need, candidates []*Host) *Host {
 	var best *Host
 	for _, h := range candidates {
 		// The cheapest checks come first.
@@ -44,13 +49,14 @@ func (f *Fleet) place(n *Need, candidates []*Host) (agent ci.AgentID, ok bool) {
 			best = h
 		}
 	}
-	if best == nil {
-		return "", false
-	}
-	best.Free = best.Free.Sub(n.Resources)
-	best.Slots--
-	f.charged = append(f.charged, best.Agent.ID)
-	return best.Agent.ID, true
+	return best
+}
+
+// charge subtracts a step from a host's free capacity.
+func (f *Fleet) charge(n *Need, h *Host) {
+	h.Free = h.Free.Sub(n.Resources)
+	h.Slots--
+	f.charged = append(f.charged, h.Agent.ID)
 }
 
 func (f *Fleet) better(n *Need, a, b *Host) bool {

@@ -89,6 +89,17 @@ func (q *quotas) charge(n Need) {
 	}
 }
 
+// refund reverses charge.
+func (q *quotas) refund(n Need) {
+	used, limited := q.used[n.Tenant]
+	if limited {
+		used.Running--
+		used.MilliCPU -= n.Resources.MilliCPU
+		used.Memory -= n.Resources.Memory
+		q.used[n.Tenant] = used
+	}
+}
+
 func (q *quotas) usage(tenant ci.TenantID) ci.Quota {
 	used, ok := q.used[tenant]
 	if !ok {

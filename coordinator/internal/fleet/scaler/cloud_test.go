@@ -29,6 +29,7 @@ type cloud struct {
 	refuses    bool // to create machines
 	soldOut    bool // an Auto Scaling group keeps trying
 	startTakes time.Duration
+	bootDelay  time.Duration
 	stopTakes  time.Duration
 	lateBy     time.Duration // when a former leader's start creates its machine; random if zero
 	listLag    time.Duration
@@ -77,7 +78,7 @@ func (c *cloud) create(name, token string) {
 	if c.fault() {
 		return // it never joins
 	}
-	c.after(bootTime, func() { c.join(m, token) })
+	c.after(bootTime+c.bootDelay, func() { c.join(m, token) })
 	if c.fault() { // it joins twice, perhaps before the driver lists it
 		c.after(c.upTo(2*bootTime), func() { c.join(m, token) })
 	}
