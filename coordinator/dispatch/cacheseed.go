@@ -19,7 +19,7 @@ func CacheSeed(v *state.View, r *ci.Run, trust ci.Trust) []byte {
 // engine.
 func cacheNames(v *state.View, r *ci.Run, trust ci.Trust) (workflow, partition string) {
 	if r.Trigger == nil {
-		return "", ""
+		return submittedWorkflowKey(r), ""
 	}
 	link := state.LinkOf(v, r)
 	unchecked := trust == ci.TrustProtected && slices.ContainsFunc(r.ManualInputs(), ci.ManualInput.Unchecked)
@@ -32,6 +32,21 @@ func cacheNames(v *state.View, r *ci.Run, trust ci.Trust) (workflow, partition s
 		partition = digest
 	}
 	return r.WorkflowID().File + "@" + digest, partition
+}
+
+// submittedWorkflowKey separates runs without a link by repository and directory, as their tool caches are.
+func submittedWorkflowKey(r *ci.Run) string {
+	repo := caches.RepoOf(nil, r.Source.Repo)
+	switch {
+	case r.Promotion() != nil: // cacheScope separates these
+		return ""
+	case repo.ID != "":
+		return r.WorkflowLabel() + "@" + repo.ID
+	case r.Directory() != "":
+		return r.WorkflowLabel()
+	default:
+		return ""
+	}
 }
 
 // keepsBareNames reports whether the caches that an earlier release stored under a workflow's name can only

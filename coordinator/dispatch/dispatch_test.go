@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/wire"
 
@@ -106,6 +107,7 @@ func TestAssignmentsFullThenDeltas(t *testing.T) {
 		Source: ci.Source{Repo: "/src", SHA: "0123"}, Params: map[string]string{"who": "ada"},
 		LogPath:   "s3://bucket/p/c1/t/shop/r/" + string(run) + "/build/1-1",
 		CacheSeed: cacheSeed([]byte("seed"), "shop", ""), State: ci.AttemptAssigned,
+		WorkflowKey: "main@" + caches.RepoID("/src", false),
 	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
