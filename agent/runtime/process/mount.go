@@ -63,6 +63,9 @@ func createSymlinks(s runtime.Spec) error {
 		if err := createSymlink(s, m); err != nil {
 			return &runtime.Problem{Reason: ci.ReasonCache, Err: fmt.Errorf("cannot mount at %s: %w", m.Target, err)}
 		}
+		for _, dir := range slices.Compact(mountRoots(s)) {
+			_ = excludeFromGit(dir, m.Target) // it need not be a repository
+		}
 	}
 	return nil
 }
