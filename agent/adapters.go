@@ -163,6 +163,7 @@ func cacheRequest(a *supervisor.Assignment, specs []ci.CacheSpec) cache.Request 
 		Attempt: a.Attempt, Seed: []byte(a.CacheSeed), Tenant: a.Tenant,
 		Workflow: cmp.Or(a.WorkflowKey, a.Workflow), Step: a.Step.ID, Caches: specs, Partition: cachePartition(a),
 		Trust: a.Trust, Root: rootOf(a), Removals: a.CacheRemovals, Scratch: a.Step.Debug != nil,
+		Run: a.Run, Needs: a.Step.Needs, Finally: a.Step.Finally,
 	}
 }
 

@@ -59,11 +59,15 @@ type Manager struct {
 	sizes    sizes
 
 	records sync.Mutex // records are read and written back
+
+	failedLookups atomic.Int64 // timeouts in renew
 }
 
 // volume is one cache folder in use by an attempt.
 type volume struct {
 	dir       string // holds data/ and record.json
+	shared    string // the key's directory, which is dir unless the attempt has a private volume
+	unchecked bool   // the bucket may have had a newer archive when the step began
 	scope     string
 	spec      ci.CacheSpec
 	exclusive bool
@@ -109,6 +113,10 @@ type Request struct {
 	Removals []ci.CacheRemoval
 	// Scratch gives the attempt its own copies of the volumes. No other attempt sees them, and Release drops them.
 	Scratch bool
+	// A step with Needs or Finally starts from what the earlier steps of Run have uploaded.
+	Run     ci.RunID
+	Needs   []string
+	Finally bool
 }
 
 // Mount is a volume and where the step wants it.
@@ -121,14 +129,17 @@ type Mount struct {
 // the key is new. An exclusive volume is waited for.
 func (m *Manager) Acquire(ctx context.Context, req Request, tell func(string)) ([]Mount, error) {
 	m.catchUp(req)
-	err := m.acquireAll(ctx, req, serialized(tell))
+	volumes := m.volumesOf(req)
+	err := m.acquireAll(ctx, req, volumes, serialized(tell))
 	if err != nil {
 		m.Release(req.Attempt, false)
 		return nil, err
 	}
 	var mounts []Mount
 	for _, spec := range req.Caches {
-		source := filepath.Join(m.dir(req, scopeOf(req, spec), spec.Key), "data")
+		shared := m.dir(req, scopeOf(req, spec), spec.Key)
+		at := slices.IndexFunc(volumes, func(v *volume) bool { return v.shared == shared })
+		source := filepath.Join(volumes[at].dir, "data")
 		// The parser separates keys that are written alike; these became equal when they were rendered.
 		if i := slices.IndexFunc(mounts, func(other Mount) bool { return other.Source == source }); i >= 0 {
 			tell(fmt.Sprintf("warning: the caches at %s and %s are one directory, because both have the key %q; "+
@@ -148,7 +159,7 @@ func (m *Manager) volumesOf(req Request) []*volume {
 		scope := scopeOf(req, spec)
 		dir := m.dir(req, scope, spec.Key)
 		if byDir[dir] == nil {
-			byDir[dir] = &volume{dir: dir, scope: scope, spec: spec, scratch: req.Scratch}
+			byDir[dir] = &volume{dir: dir, shared: dir, scope: scope, spec: spec, scratch: req.Scratch}
 		}
 		byDir[dir].exclusive = byDir[dir].exclusive || spec.Mode == "exclusive"
 		if spec.Remote {
@@ -162,10 +173,10 @@ func (m *Manager) volumesOf(req Request) []*volume {
 const concurrentRestores = 4
 
 // acquireAll takes the volumes in order, and fills them concurrently.
-func (m *Manager) acquireAll(ctx context.Context, req Request, tell func(string)) error {
+func (m *Manager) acquireAll(ctx context.Context, req Request, volumes []*volume, tell func(string)) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrentRestores)
-	for _, v := range m.volumesOf(req) {
+	for _, v := range volumes {
 		ctx, finish := preparation.Start(ctx, "cache", v.spec.Path)
 		err := m.hold(ctx, req, v, tell)
 		g.Go(func() error {
@@ -208,6 +219,7 @@ func (m *Manager) hold(ctx context.Context, req Request, v *volume, tell func(st
 }
 
 func (m *Manager) acquire(ctx context.Context, req Request, v *volume, tell func(string)) error {
+	failures := m.failedLookups.Load()
 	// Steps that begin together want the same new volume: the first makes it.
 	making := v.dir + ".new"
 	if err := m.enter(ctx, making, func() {}); err != nil {
@@ -223,10 +235,14 @@ func (m *Manager) acquire(ctx context.Context, req Request, v *volume, tell func
 			return err
 		}
 	}
-	if _, err := os.Stat(filepath.Join(v.dir, "data")); errors.Is(err, fs.ErrNotExist) {
-		if err := m.create(ctx, req, v, tell); err != nil {
-			return err
-		}
+	_, err = os.Stat(filepath.Join(v.dir, "data"))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = m.create(ctx, req, v, tell)
+	} else {
+		err = m.renew(ctx, req, v, failures, tell)
+	}
+	if err != nil {
+		return err
 	}
 	err = checkData(v.dir)
 	if err != nil {
@@ -255,7 +271,7 @@ func (m *Manager) create(ctx context.Context, req Request, v *volume, tell func(
 		}
 	}()
 	data := filepath.Join(part, "data")
-	rec := record{Tenant: req.Tenant, Scope: v.scope, Key: v.spec.Key}
+	rec := m.newRecord(req, v)
 	restored, err := m.fill(ctx, req, v, data, &rec, tell)
 	if err != nil {
 		return err
@@ -265,19 +281,18 @@ func (m *Manager) create(ctx context.Context, req Request, v *volume, tell func(
 			return err
 		}
 	}
-	rec.Created = m.cfg.Now()
-	rec.Used = m.cfg.Now()
-	rec.Generation = generationOf(req, v.scope, v.spec.Key)
+	if v.remote != nil && rec.ETag == "" {
+		rec.Inherited = fingerprintOf(ctx, data)
+	}
 	if err := writeRecord(part, rec); err != nil {
 		return err
 	}
 	return os.Rename(part, v.dir)
 }
 
-// restore copies the best match that no step is writing to data, if there is one. A failed copy, as on a
+// restore copies the first source that no step is writing to data, if there is one. A failed copy, as on a
 // full disk, is no error: a step can run without its cache.
-func (m *Manager) restore(ctx context.Context, req Request, v *volume, data string, tell func(string)) (bool, error) {
-	sources := m.matches(req.Tenant, v.scope, v.spec.Restore)
+func (m *Manager) restore(ctx context.Context, req Request, v *volume, sources []found, data string, tell func(string)) (bool, error) {
 	original := m.originalOf(req, v)
 	if original != nil {
 		sources = slices.Insert(sources, 0, *original)
@@ -391,7 +406,7 @@ func (m *Manager) release(v *volume, passed bool) {
 		m.cfg.Log.Warn("cannot finalize a cache after its step", "key", v.spec.Key, "error", err)
 	}
 	if v.exclusive {
-		m.leave(v.dir)
+		m.leave(v.shared)
 	}
 }
 
@@ -436,6 +451,11 @@ func (m *Manager) Adopt(req Request) {
 		v.exclusive = v.exclusive && m.gates[v.dir] == nil
 		if v.exclusive {
 			m.gate(v.dir).turn <- struct{}{}
+		}
+		private := m.privateDir(req, v)
+		_, err := os.Stat(private)
+		if err == nil {
+			v.dir = private
 		}
 		v.mounted = true
 		m.held[req.Attempt] = append(m.held[req.Attempt], v)

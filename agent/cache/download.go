@@ -16,18 +16,19 @@ const (
 )
 
 // download unpacks an object into the new directory data, and returns the size of its files.
-func (m *Manager) download(ctx context.Context, r *remote, object objectstore.Object, data string) (int64, error) {
+// It updates object if the archive is replaced meanwhile.
+func (m *Manager) download(ctx context.Context, r *remote, object *objectstore.Object, data string) (int64, error) {
 	for try := 1; ; try++ {
-		size, err := r.unpackRanges(ctx, object, data)
+		size, err := r.unpackRanges(ctx, *object, data)
 		if err == nil || try == maxDownloads {
 			return size, err
 		}
 		// Ranges of two uploads do not match the signature.
-		latest, replaced := r.replacement(ctx, object)
+		latest, replaced := r.replacement(ctx, *object)
 		if !replaced || m.cfg.RemoveAll(data) != nil {
 			return 0, err
 		}
-		object = latest
+		*object = latest
 	}
 }
 

@@ -26,18 +26,46 @@ type record struct {
 	Passed  bool // a step that used it has passed
 	// Synced is the volume's fingerprint when it was last uploaded or downloaded.
 	Synced string `json:",omitempty"`
+	// ETag identifies the archive of that transfer.
+	ETag string `json:",omitempty"`
+	// Inherited is the fingerprint of a remote cache when it was restored from another key.
+	Inherited string `json:",omitempty"`
+	// Run is the latest run that restored a remote cache or passed with it. Writer is the last step of
+	// that run that changed it, if any.
+	Run    ci.RunID `json:",omitempty"`
+	Writer string   `json:",omitempty"`
 	// Generation is that of the key when the volume was created; see package caches.
 	Generation int64 `json:",omitempty"`
 	// Interruptions counts the users that were killed since the volume was last found equal to its archive.
 	Interruptions int `json:",omitempty"`
 	// Unrestored means that the bucket was unavailable when the volume was created. Superseded means
-	// that an archive has since been found, so that the volume's last user drops it.
+	// that an archive has since been found, or that the volume is private, so that the volume's last user drops it.
 	Unrestored bool `json:",omitempty"`
 	Superseded bool `json:",omitempty"`
 }
 
 // complete reports whether the volume's contents are fit to start from.
-func (r record) complete() bool { return r.Passed && r.Interruptions == 0 }
+func (r record) complete() bool { return r.Passed && r.Interruptions == 0 && !r.Superseded }
+
+// notePass records that a step has passed with the volume. Run IDs sort by time.
+func (r *record) notePass(run ci.RunID, step string, changed bool) {
+	switch {
+	case changed:
+		r.Run = run
+		r.Writer = step
+	case run > r.Run:
+		r.Run = run
+		r.Writer = ""
+	}
+}
+
+func (m *Manager) newRecord(req Request, v *volume) record {
+	now := m.cfg.Now()
+	return record{
+		Tenant: req.Tenant, Scope: v.scope, Key: v.spec.Key, Created: now, Used: now, Run: req.Run,
+		Generation: generationOf(req, v.scope, v.spec.Key),
+	}
+}
 
 func readRecord(dir string) (record, error) {
 	var rec record

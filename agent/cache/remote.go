@@ -36,6 +36,8 @@ const (
 	// lookupTimeout and stallTimeout keep an unavailable bucket from holding up a step.
 	lookupTimeout = 15 * time.Second
 	stallTimeout  = 2 * time.Minute
+	// warmTimeout replaces lookupTimeout for a step that has a copy, and nothing new to upload.
+	warmTimeout = 3 * time.Second
 )
 
 // remote is the place of one scope's caches in the bucket:
@@ -54,6 +56,12 @@ type remote struct {
 
 	generation int64
 	removals   []ci.CacheRemoval
+
+	handoffs  string // the prefix of their names
+	run       ci.RunID
+	step      string
+	needs     []string
+	dependent bool // the step follows others of its run
 }
 
 // remoteOf returns nil without a bucket.
@@ -65,9 +73,11 @@ func (m *Manager) remoteOf(req Request, spec ci.CacheSpec) *remote {
 	r := &remote{
 		bucket: m.cfg.Bucket, seed: req.Seed, spec: spec, repo: caches.Repo{ID: caches.RepoInScope(scope)},
 		generation: generationOf(req, scope, spec.Key), removals: reaching(req.Removals, scope),
+		run: req.Run, step: req.Step, needs: req.Needs, dependent: len(req.Needs) > 0 || req.Finally,
 	}
 	dir := logpath.Caches(req.Root, req.Tenant)
 	r.prefix = dir + req.Trust.String() + "-" + r.digest("scope", scope) + "-"
+	r.handoffs = dir + "handoffs/" + req.Trust.String() + "-"
 	r.label = dir + caches.LabelOf(r.object())
 	return r
 }
@@ -132,8 +142,7 @@ func (r *remote) find(ctx context.Context, now time.Time) (objectstore.Object, e
 			}
 			for _, o := range page {
 				after = o.Key
-				expired := r.spec.TTL > 0 && now.Sub(o.ModTime) > r.spec.TTL
-				if o.ModTime.After(best.ModTime) && !expired && !r.outdated(o.Key) {
+				if o.ModTime.After(best.ModTime) && !r.expired(o, now) && !r.outdated(o.Key) {
 					best = o
 				}
 			}
@@ -146,50 +155,99 @@ func (r *remote) find(ctx context.Context, now time.Time) (objectstore.Object, e
 	return best, nil
 }
 
-// fill creates the data directory of a new volume from the best source: the key in the bucket,
-// a prefix match on this host, or a prefix match in the bucket. It returns false if there is none,
+func (r *remote) expired(o objectstore.Object, now time.Time) bool {
+	return r.spec.TTL > 0 && now.Sub(o.ModTime) > r.spec.TTL
+}
+
+// outranks reports whether a prefix match on the host is a better source than what find has returned.
+func (r *remote) outranks(local record, archive objectstore.Object, h handoff) bool {
+	if archive.Key == "" {
+		return true
+	}
+	if archive.Key == r.object() {
+		return false
+	}
+	onHost := slices.IndexFunc(r.spec.Restore, func(p string) bool { return strings.HasPrefix(local.Key, p) })
+	inBucket := slices.IndexFunc(r.spec.Restore, func(p string) bool { return strings.HasPrefix(archive.Key, r.prefix+escapeKey(p)) })
+	if onHost != inBucket {
+		return onHost < inBucket
+	}
+	return local.ETag == archive.ETag || !r.prefersArchive(local, h)
+}
+
+// fill creates the data directory of a new volume from the best source: the key in the bucket, or a match
+// of the first prefix that has one on this host or in the bucket. It returns false if there is none,
 // and notes in rec how the volume relates to its archive. A bucket failure is only a warning.
 func (m *Manager) fill(ctx context.Context, req Request, v *volume, data string, rec *record, tell func(string)) (bool, error) {
 	r := v.remote
+	local := m.matches(req.Tenant, v.scope, v.spec.Restore)
 	if r == nil || m.originalOf(req, v) != nil {
-		return m.restore(ctx, req, v, data, tell)
+		return m.restore(ctx, req, v, local, data, tell)
 	}
 	warn := func(err error) {
 		tell(fmt.Sprintf("warning: cannot restore the cache %q from the bucket: %v", v.spec.Key, err))
 	}
-	found, err := r.find(ctx, m.cfg.Now())
+	archive, err := r.find(ctx, m.cfg.Now())
 	if err != nil && ctx.Err() == nil {
 		warn(err)
 		rec.Unrestored = true
 	}
-	exact := found.Key == r.object()
-	if !exact {
-		if filled, restoreErr := m.restore(ctx, req, v, data, tell); filled || restoreErr != nil || found.Key == "" {
-			if !filled && restoreErr == nil && err == nil {
-				tell(fmt.Sprintf("cache %q is not in the bucket", v.spec.Key))
-			}
-			return filled, cmp.Or(restoreErr, ctx.Err())
+	var h handoff
+	if archive.Key != "" {
+		h, err = r.readHandoff(ctx, archive.Key)
+		if err != nil {
+			h.ETag = archive.ETag // the archive may be this run's
 		}
 	}
-	begun := m.cfg.Now()
-	size, err := m.download(ctx, r, found, data)
+	better := slices.DeleteFunc(slices.Clone(local), func(f found) bool { return !r.outranks(f.record, archive, h) })
+	filled, err := m.restore(ctx, req, v, better, data, tell)
+	err = cmp.Or(err, ctx.Err())
+	if filled || err != nil {
+		return filled, err
+	}
+	if archive.Key == "" {
+		if !rec.Unrestored {
+			tell(fmt.Sprintf("cache %q is not in the bucket", v.spec.Key))
+		}
+		return false, nil
+	}
+	r.warnIfReplaced(h, archive, tell)
+	err = m.restoreArchive(ctx, r, archive, data, rec, tell)
 	if err != nil {
 		if failed := cmp.Or(ctx.Err(), m.cfg.RemoveAll(data)); failed != nil {
 			return false, failed
 		}
 		warn(err)
-		rec.Unrestored = ci.KindOf(err) == ci.Unavailable // a damaged archive should be replaced
-		return m.restore(ctx, req, v, data, tell)
+		rec.Unrestored = isUnavailable(err) // a damaged archive should be replaced
+		return m.restore(ctx, req, v, local, data, tell)
+	}
+	return true, nil
+}
+
+// restoreArchive downloads an archive to data, and notes in rec if it is that of the cache's own key.
+func (m *Manager) restoreArchive(ctx context.Context, r *remote, archive objectstore.Object, data string, rec *record, tell func(string)) error {
+	begun := m.cfg.Now()
+	size, err := m.download(ctx, r, &archive, data)
+	if err != nil {
+		return err
 	}
 	from := "a restore prefix in the bucket"
-	if exact {
+	if archive.Key == r.object() {
 		from = "the bucket"
-		if s, err := summarize(ctx, data); err == nil { // else the cache is uploaded again
-			rec.Synced = s.fingerprint
-		}
+		rec.Synced = fingerprintOf(ctx, data)
+		rec.ETag = archive.ETag
 	}
-	tell(fmt.Sprintf("cache %q restored from %s: %s in %.1f s", v.spec.Key, from, sizeText(size), m.cfg.Now().Sub(begun).Seconds()))
-	return true, nil
+	tell(fmt.Sprintf("cache %q restored from %s: %s in %.1f s", r.spec.Key, from, sizeText(size), m.cfg.Now().Sub(begun).Seconds()))
+	return nil
+}
+
+// fingerprintOf returns "" for an unreadable volume, which then counts as changed.
+func fingerprintOf(ctx context.Context, data string) string {
+	s, err := summarize(ctx, data)
+	if err != nil {
+		return ""
+	}
+	return s.fingerprint
 }
 
 // makeData creates an empty data directory that any image's user can write.
@@ -200,119 +258,30 @@ func makeData(data string) error {
 	return os.Chmod(data, 0o777)
 }
 
-// Save uploads the attempt's remote caches that differ from their copy in the bucket. Call it
-// after the step has passed and before Release. Failures are reported to tell as warnings.
-func (m *Manager) Save(ctx context.Context, attempt ci.AttemptID, tell func(string)) {
-	m.MarkPassed(attempt)
-	m.mu.Lock()
-	volumes := slices.Clone(m.held[attempt])
-	m.mu.Unlock()
-	for _, v := range volumes {
-		if v.remote == nil {
-			continue
-		}
-		err := m.save(ctx, v, tell)
-		switch {
-		case errors.Is(err, errBeingWritten):
-			tell(fmt.Sprintf("cache %q is not saved yet: %v, and saves it if it passes", v.spec.Key, errBeingWritten))
-		case err != nil && ctx.Err() == nil:
-			tell(fmt.Sprintf("warning: cannot save the cache %q to the bucket: %v", v.spec.Key, err))
-		}
-	}
-}
-
-func (m *Manager) save(ctx context.Context, v *volume, tell func(string)) error {
-	saving := v.dir + ".save" // steps that finish together upload once
-	if err := m.enter(ctx, saving, func() {}); err != nil {
-		return err
-	}
-	defer m.leave(saving)
-	data, begun := filepath.Join(v.dir, "data"), m.cfg.Now()
-	if err := m.takeOver(ctx, v, data); err != nil {
-		return err
-	}
-	check := m.watchWriters(v.dir)
-	s, err := summarize(ctx, data)
-	if err != nil {
-		return err
-	}
-	rec, err := readRecord(v.dir)
-	if err != nil {
-		return err
-	}
-	if s.entries == 0 && rec.Synced == "" {
-		return nil
-	}
-	if rec.outdatedBy(m.removalsOf(rec.Tenant)) {
-		tell(fmt.Sprintf("cache %q is not saved: it was removed while the step ran", v.spec.Key))
-		return nil
-	}
-	if rec.Interruptions > 0 && rec.Synced != s.fingerprint {
-		tell(fmt.Sprintf("cache %q is not saved: another step was interrupted while it used the cache", v.spec.Key))
-		return nil
-	}
-	// This lookup also finds an unavailable bucket sooner than the upload would.
-	exists, fresh, err := v.remote.lookUp(ctx, begun)
-	if err != nil || fresh && rec.Synced == s.fingerprint {
-		return err
-	}
-	if exists && rec.Unrestored && rec.Synced == "" {
-		tell(fmt.Sprintf("cache %q is not saved: it would replace an archive that this host could not restore", v.spec.Key))
-		return m.update(v.dir, func(r *record) { r.Superseded = true })
-	}
-	if err := (&budget{limit: v.remote.limit(), entries: s.entries - 1}).take(s.bytes); err != nil {
-		return err
-	}
-	if err := v.remote.upload(ctx, data, check); err != nil {
-		return err
-	}
-	tell(fmt.Sprintf("cache %q saved to the bucket: %s in %.1f s", v.spec.Key, sizeText(s.bytes), m.cfg.Now().Sub(begun).Seconds()))
-	return m.update(v.dir, func(r *record) { r.Synced = s.fingerprint })
-}
-
-// takeOver makes a volume readable for the agent, unless that would take it from a running step.
-func (m *Manager) takeOver(ctx context.Context, v *volume, data string) error {
-	if m.cfg.TakeOver == nil {
-		return nil
-	}
-	making := v.dir + ".new" // a step that starts meanwhile waits here
-	if err := m.enter(ctx, making, func() {}); err != nil {
-		return err
-	}
-	defer m.leave(making)
-	m.mu.Lock()
-	alone := m.counts[v.dir] == 1
-	m.mu.Unlock()
-	if !alone {
-		return nil
-	}
-	if err := m.cfg.TakeOver(ctx, data); err != nil {
-		return err
-	}
-	// A new change time makes the runtime open the files again for the next step's user.
-	return os.Chtimes(data, time.Time{}, m.cfg.Now())
-}
-
-// lookUp reports whether the cache's object exists, and whether it is too new for a refresh.
-func (r *remote) lookUp(ctx context.Context, now time.Time) (exists, fresh bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+// lookUp returns the archive of the cache's key. Its Key is empty if there is none.
+func (r *remote) lookUp(ctx context.Context, timeout time.Duration) (objectstore.Object, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	o, err := r.bucket.Stat(ctx, r.object())
-	// S3 can answer 403 for a missing key when the caller may not list the entire bucket.
-	// If access is really denied, the upload reports it.
-	if kind := ci.KindOf(err); kind == ci.NotFound || kind == ci.Forbidden {
-		return false, false, nil
+	if isMissing(err) {
+		return objectstore.Object{}, nil
 	}
-	if err != nil {
-		return false, false, err
-	}
-	return true, now.Sub(o.ModTime) < min(refreshAfter, cmp.Or(r.spec.TTL/2, refreshAfter)), nil
+	return o, err
 }
 
-// upload replaces the archive only if check passes both before and after the files are read.
-func (r *remote) upload(ctx context.Context, data string, check func(context.Context) error) error {
+// isMissing includes 403, which S3 can answer for a missing key when the caller may not list the entire bucket.
+// If access is really denied, the upload reports it.
+func isMissing(err error) bool {
+	kind := ci.KindOf(err)
+	return kind == ci.NotFound || kind == ci.Forbidden
+}
+
+func isUnavailable(err error) bool { return ci.KindOf(err) == ci.Unavailable }
+
+// upload replaces the archive only if check passes both before and after the files are read. It returns the ETag.
+func (r *remote) upload(ctx context.Context, data string, createOnly bool, check func(context.Context) error) (string, error) {
 	if err := check(ctx); err != nil {
-		return err
+		return "", err
 	}
 	ctx, watch := watchStalls(ctx)
 	defer watch.stop()
@@ -324,7 +293,7 @@ func (r *remote) upload(ctx context.Context, data string, check func(context.Con
 		pw.CloseWithError(err)
 		return err
 	})
-	_, err := r.bucket.Put(ctx, r.object(), pr, -1, objectstore.PutOptions{ContentType: "application/zstd"})
+	etag, err := r.bucket.Put(ctx, r.object(), pr, -1, objectstore.PutOptions{ContentType: "application/zstd", IfNoneMatch: createOnly})
 	_ = pr.Close() // ends the packer after a failed upload
 	if packErr := packing.Wait(); packErr != nil && !errors.Is(packErr, io.ErrClosedPipe) {
 		err = packErr
@@ -334,9 +303,9 @@ func (r *remote) upload(ctx context.Context, data string, check func(context.Con
 		_, err = r.bucket.Put(ctx, r.label, bytes.NewReader(label), int64(len(label)), objectstore.PutOptions{})
 	}
 	if err != nil {
-		return cmp.Or(context.Cause(ctx), err)
+		return "", cmp.Or(context.Cause(ctx), err)
 	}
-	return nil
+	return etag, nil
 }
 
 // stallWatch cancels a transfer when nothing is written to it for stallTimeout.

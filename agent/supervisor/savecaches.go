@@ -84,7 +84,8 @@ func (w *worker) awaitSavedCaches(ctx context.Context) {
 }
 
 // remoteCacheWait bounds how long the report of an outcome waits for the upload of remote caches.
-const remoteCacheWait = time.Minute
+// It allows for the largest cache. An upload that makes no progress fails much sooner.
+const remoteCacheWait = 30 * time.Minute
 
 // holdOutcomeForCaches delays dependent steps until another host can restore the step's caches. The
 // coordinator gives up on an attempt that has no outcome after its timeout or a cancel, so both end the wait.
@@ -101,4 +102,8 @@ func (w *worker) holdOutcomeForCaches(wantCtx context.Context) {
 	ctx, cancel := context.WithTimeout(wantCtx, limit)
 	defer cancel()
 	w.awaitSavedCaches(ctx)
+	timedOut := ctx.Err() != nil && wantCtx.Err() == nil
+	if timedOut && savesCaches(&w.entry, w.entry.Outcome) {
+		w.log.Say("warning: the caches are still uploading, so dependent steps on other hosts may get older copies")
+	}
 }

@@ -211,7 +211,7 @@ func checkRefusals(t *testing.T, f *fleet, store objectstore.Config, c objectsto
 	var info struct{ Cluster string }
 	f.must("whoami", "-o", "json").decode(t, &info)
 	root, agent := logpath.Scheme+store.Bucket+"/"+info.Cluster, owner.As(c)
-	if caches, err := agent.List(t.Context(), logpath.Caches(root, "shop"), ""); err != nil || len(caches) != 1 {
+	if caches, err := agent.List(t.Context(), logpath.Caches(root, "shop"), ""); err != nil || len(caches) != 2 { // the archive and its handoff
 		t.Errorf("its own tenant's caches: %v, %v", caches, err)
 	}
 	for _, key := range []string{
