@@ -153,6 +153,9 @@ func (p *parser) caches(n *yaml.Node, index int) []ci.CacheSpec {
 		for _, v := range oneOrMore(paths) {
 			c.Path = p.cachePath(v)
 			c.Home = c.InHome()
+			if m.at("mode") == nil {
+				c.Mode = defaultCacheMode(c.Path)
+			}
 			if c.Path != "" && seen[path.Clean(c.Path)] {
 				p.errorf(v, codeDuplicate, "", "two caches are at %s", short(c.Path))
 			}

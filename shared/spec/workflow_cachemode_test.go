@@ -1,0 +1,34 @@
+package spec
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestInstalledTreesAreExclusiveByDefault(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ cache, want string }{
+		"one path":           {`path: ./web/node_modules/`, "exclusive"},
+		"virtualenvs":        {`path: [.venv, /opt/venv311, ~/.cache/pypoetry/virtualenvs]`, "exclusive exclusive exclusive"},
+		"part of a tree":     {`path: [.tox/py312, vendor/bundle]`, "exclusive exclusive"},
+		"mixed list":         {`path: [~/.npm, node_modules, /go/pkg/mod]`, "shared exclusive shared"},
+		"cache in a tree":    {`path: [node_modules/.cache/babel, vendor/cache]`, "shared shared"},
+		"similar name":       {`path: devenv`, "shared"},
+		"explicit shared":    {`path: node_modules, mode: shared`, "shared"},
+		"explicit exclusive": {`path: target, mode: exclusive`, "exclusive"},
+	} {
+		cache := "image: 'node:24', cache: {key: k, " + c.cache + "}"
+		for place, src := range map[string]string{
+			"step":     "steps: [{id: a, run: make, " + cache + "}]",
+			"defaults": "defaults: {" + cache + "}\nsteps: [{id: a, run: make}]",
+		} {
+			var modes []string
+			for _, got := range parse(t, "name: w\ntimeout: 1h\n"+src).Steps[0].Caches {
+				modes = append(modes, got.Mode)
+			}
+			if strings.Join(modes, " ") != c.want {
+				t.Errorf("%s in %s: got %s, want %s", name, place, modes, c.want)
+			}
+		}
+	}
+}
