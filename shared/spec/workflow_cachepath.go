@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/internal/base/glob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -27,6 +28,42 @@ func (p *parser) literalCachePaths() {
 			}
 		}
 	}
+}
+
+// omittedCaches warns of artifacts that appear to include a cache.
+func (p *parser) omittedCaches() {
+	for i := range p.w.Steps {
+		s := &p.w.Steps[i]
+		for _, c := range s.Caches {
+			if path.IsAbs(c.Path) || c.InHome() {
+				continue
+			}
+			dir := path.Clean(c.Path)
+			for _, a := range s.Artifacts {
+				pattern := patternAround(a.Paths, dir)
+				if pattern != "" && a.Report() == "" {
+					p.warnf(firstKey(p.steps[i].m, "artifacts"), codeCached, "if its files are needed, do not cache them; otherwise add '!"+dir+"'",
+						"the artifact %s of step %s omits the cache %s, from which no artifacts are collected", pattern, s.ID, c.Path)
+				}
+			}
+		}
+	}
+}
+
+// patternAround returns a pattern that selects all of dir without naming it, or "" if there is none or dir is excluded.
+func patternAround(patterns []string, dir string) (around string) {
+	for _, pattern := range patterns {
+		text, excludes := strings.CutPrefix(pattern, "!")
+		text = path.Clean(text)
+		covers := text == "." || glob.Compile(strings.TrimSuffix(text, "/**/*")).MatchTree(dir)
+		if covers && excludes {
+			return ""
+		}
+		if covers && !strings.HasPrefix(text+"/", dir+"/") {
+			around = pattern
+		}
+	}
+	return around
 }
 
 // pathPrefix begins the key of a directory that shares its key with others. As a prefix, it also

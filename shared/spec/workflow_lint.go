@@ -42,6 +42,7 @@ func (p *parser) lint() {
 	p.timeouts()
 	p.undeclared()
 	p.cachedArtifacts()
+	p.omittedCaches()
 	p.literalCachePaths()
 	p.literalOwnVariables()
 	p.foreignSyntax()
