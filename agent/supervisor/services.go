@@ -64,9 +64,27 @@ func (w *worker) startServices(ctx, wantCtx context.Context) error {
 			}
 			return err
 		}
+		if isUnchecked(wantCtx, runner, w.id, s.ID, s.Ready) {
+			w.log.Say("service %s has started, but its readiness was not checked; to wait for it, set ready: { tcp: PORT } or ready: { cmd: COMMAND }", s.ID)
+			continue
+		}
 		w.log.Say("service %s is ready after %s", s.ID, time.Since(began).Round(100*time.Millisecond))
 	}
 	return nil
+}
+
+// healthInspector is a runtime whose images can define their own readiness check.
+type healthInspector interface {
+	ServiceLacksHealthCheck(ctx context.Context, attempt ci.AttemptID, id string) bool
+}
+
+// isUnchecked reports whether neither the workflow nor the image has a readiness check for a started service.
+func isUnchecked(ctx context.Context, runner runtime.ServiceRunner, attempt ci.AttemptID, id string, ready ci.Readiness) bool {
+	if len(ready.Command) > 0 || ready.TCP != 0 {
+		return false
+	}
+	inspector, ok := runner.(healthInspector)
+	return ok && inspector.ServiceLacksHealthCheck(ctx, attempt, id)
 }
 
 // appendServiceLogs adds the end of each service's log to the attempt's log. The last lines of

@@ -156,6 +156,14 @@ func (r *Runtime) StartService(ctx context.Context, attempt ci.AttemptID, svc ru
 	}
 }
 
+// ServiceLacksHealthCheck reports whether a started service is known to have no HEALTHCHECK.
+func (r *Runtime) ServiceLacksHealthCheck(ctx context.Context, attempt ci.AttemptID, id string) bool {
+	ctx, cancel := r.withRequestTimeout(ctx)
+	defer cancel()
+	c, err := r.api().ContainerInspect(ctx, serviceName(attempt, id))
+	return err == nil && c.State.Health == nil
+}
+
 func serviceExit(c container.InspectResponse) string {
 	if c.State.OOMKilled {
 		return "ran out of memory"
