@@ -35,6 +35,10 @@ const inputWait = 10 * time.Minute
 // minInputStall is the minimum time that a request may go without receiving data.
 const minInputStall = 30 * time.Second
 
+// checkoutFiles say which history a checkout has, and where. They depend on its depth and on its host's mirror, so
+// inputs leave them alone. The rest of .git is restored, because it has the commits and tags that a step has added.
+var checkoutFiles = []string{".git/objects/info/alternates", ".git/shallow", ".git/packed-refs", ".git/refs/remotes/origin/HEAD"}
+
 // storeWait says how a download waits for an unavailable store.
 type storeWait struct {
 	timeout time.Duration
@@ -71,6 +75,13 @@ func (s *Shipper) InputsWithin(ctx context.Context, timeout time.Duration, input
 	files, links, err := s.planInputs(ctx, inputs, say, waiting)
 	if err != nil {
 		return nil, err
+	}
+	_, err = root.Lstat(".git")
+	if err == nil {
+		for _, name := range checkoutFiles {
+			delete(files, name)
+			delete(links, name)
+		}
 	}
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxSmallFiles)

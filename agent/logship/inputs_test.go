@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -178,5 +179,44 @@ func TestReportsAreNoInputs(t *testing.T) {
 	}
 	if files, _ := os.ReadDir(to); err != nil || len(files) != 1 || files[0].Name() != "app" {
 		t.Errorf("restored %v, %v", files, err)
+	}
+}
+
+func TestInputsKeepTheCheckoutsHistory(t *testing.T) {
+	t.Parallel()
+	const shallow = `git clone -q --template= --depth 1 "file://$PWD/origin" `
+	const borrowed = "git clone -q --template= --shared "
+	for name, c := range map[string]struct{ producer, consumer, want string }{
+		"another mirror":   {borrowed + "mirror from", borrowed + "origin to", "added second first"},
+		"shallow producer": {shallow + "from", borrowed + "origin to", "added second first"},
+		"shallow consumer": {borrowed + "mirror from", shallow + "to", "added second"},
+		"no checkout":      {shallow + "from", "mkdir to", "added second"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			run := func(script ...string) string {
+				cmd := exec.CommandContext(t.Context(), "sh", "-ec", strings.Join(script, "\n"))
+				cmd.Dir = dir
+				cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir}
+				out, err := cmd.CombinedOutput()
+				if err != nil {
+					t.Fatalf("%v: %s", err, out)
+				}
+				return strings.Join(strings.Fields(string(out)), " ")
+			}
+			run(`commit() { git -C $1 -c user.name=a -c user.email=a@example.com -c maintenance.auto=false commit --allow-empty -m $2; }`,
+				"git init origin; commit origin first; commit origin second",
+				"cp -r origin mirror; commit mirror unfetched; git -C mirror branch other; git -C mirror reset HEAD^",
+				c.producer, c.consumer, "commit from added; rm -rf mirror")
+			s := newShipper(t, objectstoretest.Memory())
+			in, _ := provide(t, s, "build", dir+"/from")
+			if err := s.Inputs(t.Context(), []ci.Input{in}, dir+"/to", func(string) {}); err != nil {
+				t.Fatal(err)
+			}
+			got := run("cd to; git fsck --no-dangling; git log --all --topo-order --format=%s")
+			if got != c.want {
+				t.Errorf("git prints %q, want %q", got, c.want)
+			}
+		})
 	}
 }

@@ -42,6 +42,10 @@ func (slowRuntime) PullAhead(_, _ context.Context, _ runtime.Spec) error {
 
 func slowInputs(_ context.Context, _ time.Duration, _ []ci.Input, dir string, _ func(string)) ([]string, error) {
 	time.Sleep(time.Minute - time.Second)
+	_, err := os.Stat(filepath.Join(dir, ".git")) // the real download protects only a checkout that it can see
+	if err != nil {
+		return nil, err
+	}
 	return []string{"file"}, os.WriteFile(filepath.Join(dir, "file"), []byte("built"), 0o644)
 }
 

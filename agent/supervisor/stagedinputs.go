@@ -15,7 +15,8 @@ import (
 func (w *worker) stagingDir() string { return filepath.Join(w.dir(), "inputs") }
 
 func (w *worker) stageInputs(ctx context.Context, a *Assignment, logLine func(string)) error {
-	err := errors.Join(os.RemoveAll(w.stagingDir()), os.MkdirAll(w.stagingDir(), 0o755))
+	// The empty .git marks the destination as a checkout, whose history the inputs must not replace.
+	err := errors.Join(os.RemoveAll(w.stagingDir()), os.MkdirAll(filepath.Join(w.stagingDir(), ".git"), 0o755))
 	if err != nil {
 		return err
 	}
