@@ -395,10 +395,6 @@ bench-up: build ## slipway up after a one-line change, beside docker build, push
 	@deploy/test-images.sh
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkUp$$' -benchtime 9x ./cmd/slipway/e2e
 
-.PHONY: bench-tool-cache
-bench-tool-cache: build ## a Go build on a new host, beside a warm host and directory caches (ARGS="-toolcache.packages 32 -toolcache.rounds 1")
-	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkToolCache$$' -benchtime 1x -timeout 1h $(ARGS)
-
 .PHONY: bench-new-host
 bench-new-host: build test-images ## this repository's builds on a new and a warm host (root; npm, zstd; RUN=go ARGS="-newhost.rounds 1")
 	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkNewHost$$/$(value RUN)' -benchtime 1x -timeout 2h $(ARGS)

@@ -6,11 +6,15 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"net/http"
 	"net/http/cgi"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -196,4 +200,28 @@ func (f *newHostBench) shell(script string, args ...string) {
 	if err != nil {
 		f.b.Fatalf("%s: %v\n%s", script, err, out)
 	}
+}
+
+func delayed(t testing.TB, endpoint string, delay time.Duration) string {
+	target, err := url.Parse(endpoint)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(&httputil.ReverseProxy{
+		Transport: &http.Transport{MaxIdleConnsPerHost: 64, DisableCompression: true},
+		Rewrite: func(r *httputil.ProxyRequest) {
+			<-time.After(delay)
+			r.SetURL(target)
+			r.Out.Host = r.In.Host // it is signed
+		},
+	})
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+func peakResident(pid int) string {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	var kib int
+	_, _ = fmt.Sscanf(regexp.MustCompile(`VmHWM:.*`).FindString(string(status)), "VmHWM: %d", &kib)
+	return fmt.Sprint(kib>>10, " MiB")
 }
