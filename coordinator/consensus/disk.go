@@ -84,7 +84,16 @@ func (c Config) openDisk() (*disk, error) {
 		return &disk{wal: s.Log, snaps: s.Snapshots}, nil
 	}
 	// The log is freed in segments, so a short log needs small ones.
-	return openSegmented(c.Dir, int(min(cmp.Or(c.SnapshotEntries, snapshotEntries), snapshotEntries))*(segmentBytes/snapshotEntries), c.Log)
+	size := int(min(cmp.Or(c.SnapshotEntries, snapshotEntries), snapshotEntries)) * (segmentBytes / snapshotEntries)
+	d, err := openSegmented(c.Dir, size, c.Log)
+	if err != nil {
+		return nil, err
+	}
+	err = checkLog(filepath.Join(c.Dir, "wal"), size)
+	if err != nil {
+		return nil, errors.Join(err, d.close())
+	}
+	return d, nil
 }
 
 func openDisk(dir string, log *slog.Logger) (*disk, error) {
