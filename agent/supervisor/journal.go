@@ -194,9 +194,20 @@ func (j *Journal) Put(e *Entry) error {
 	return nil
 }
 
+// openForWriting recreates a deleted journal directory, without which the agent would reject every step.
+func (j *Journal) openForWriting(path string, flags int) (*os.File, error) {
+	flags |= os.O_WRONLY | os.O_CREATE
+	f, err := os.OpenFile(path, flags, 0o600)
+	if !errors.Is(err, os.ErrNotExist) {
+		return f, err
+	}
+	_ = os.Mkdir(j.dir, 0o700) // the second try reports a failure
+	return os.OpenFile(path, flags, 0o600)
+}
+
 // appendLine appends data between two newlines, which separate it from the remains of a failed write.
 func (j *Journal) appendLine(id ci.AttemptID, data []byte) error {
-	f, err := os.OpenFile(j.name(id), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	f, err := j.openForWriting(j.name(id), os.O_APPEND)
 	if err != nil {
 		return err
 	}
@@ -270,7 +281,7 @@ func (j *Journal) PutIndex(at Index) error {
 	data, err := json.Marshal(at)
 	if err == nil {
 		var f *os.File
-		if f, err = os.OpenFile(filepath.Join(j.dir, indexFile), os.O_WRONLY|os.O_CREATE, 0o600); err == nil {
+		if f, err = j.openForWriting(filepath.Join(j.dir, indexFile), 0); err == nil {
 			_, err = fmt.Fprintf(f, "%-*s\n", indexSize, data)
 			err = errors.Join(err, f.Close())
 		}

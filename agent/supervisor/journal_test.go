@@ -284,3 +284,21 @@ func TestNoHeartbeatWaitsForTheDisk(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestJournalRecreatesItsDirectory(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "journal")
+	j, err := OpenJournal(dir, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := Entry{Assignment: assignment()}
+	err = errors.Join(os.RemoveAll(dir), j.Put(&e))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = os.Stat(j.name(e.Assignment.Attempt))
+	if err != nil {
+		t.Error(err)
+	}
+}
