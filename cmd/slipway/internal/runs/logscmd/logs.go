@@ -233,6 +233,9 @@ func attemptLogs(ctx context.Context, env *cli.Env, cl *slipway.Client, run *pb.
 		told[a.GetId()] = true
 		prefix := st.Bold(s.GetId()) + st.Dim(" | ")
 		err := stepLog(ctx, env, cl, runview.Ref{Run: run.GetId(), Step: s.GetId(), Attempt: a.GetNumber()}, o, prefix)
+		if runview.LogWasDeleted(a, err) {
+			fmt.Fprintf(env.Err, "warning: step %s: %v\n", s.GetId(), err)
+		}
 		switch {
 		case err == nil || ci.KindOf(err) == ci.NotFound:
 		case ci.KindOf(err) == ci.Unavailable:

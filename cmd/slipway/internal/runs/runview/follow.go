@@ -351,6 +351,11 @@ func hash(s string) uint32 {
 // HasLog reports whether the attempt may have a log.
 func HasLog(a *pb.Attempt) bool { return a.GetLogPath() != "" && a.GetState() != "assigned" }
 
+// LogWasDeleted reports whether a read has failed because an uploaded log is no longer in the bucket.
+func LogWasDeleted(a *pb.Attempt, err error) bool {
+	return ci.KindOf(err) == ci.NotFound && a.GetLog().GetChunks() > 0
+}
+
 func (f *follower) followLog(ctx context.Context, run *pb.Run, s *pb.Step, a *pb.Attempt) {
 	// The log of a reused result would read as if the step ran now.
 	if f.Mode != Logs || f.logs[a.GetId()] || !HasLog(a) || a.GetReused() != nil {
@@ -385,6 +390,9 @@ func (f *follower) followLog(ctx context.Context, run *pb.Run, s *pb.Step, a *pb
 		})
 		lines.Flush()
 		f.screen.Beginning(a.GetId(), "")
+		if LogWasDeleted(a, err) {
+			f.screen.line(prefix + f.style.Dim("warning: "+err.Error()))
+		}
 		kind := ci.KindOf(err)
 		if kind == ci.Unavailable && f.Incomplete != nil {
 			f.Incomplete(fmt.Errorf("step %s: %w", ref.Step, err))
