@@ -175,7 +175,7 @@ func TestAdmin(t *testing.T) {
 	}
 	b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "a2", Name: "builder", BootID: "b", Slots: 1}})
 	_, err = b.admin.GetAgent(t.Context(), &pb.GetAgentRequest{Agent: "builder"})
-	wantErr(t, "two of one name", err, ci.Invalid, "a1, a2")
+	wantErr(t, "two of one name", err, ci.Invalid, "a1 (ready), a2 (ready)")
 	_, err = b.admin.GetAgent(t.Context(), &pb.GetAgentRequest{Agent: "x"})
 	wantErr(t, "unknown", err, ci.NotFound, "builder")
 }
