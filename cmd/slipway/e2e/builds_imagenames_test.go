@@ -20,6 +20,7 @@ func TestE2ERunsUseTheirOwnImages(t *testing.T) {
 
 	compose := privateWorkflow(privateStep("compose", "", source+`
 echo 'services: { unnamed: { build: ., network_mode: none }, named: { build: ., image: acme/named, network_mode: none } }' >compose.yaml
+export DOCKER_BUILDKIT=0 # Compose needs a newer Buildx than the image has
 for service in unnamed named; do docker compose run --rm -T $service | grep -x $SLIPWAY_RUN_ID; done
 `))
 	for _, mode := range []string{"private", "private", "host", "host"} {
