@@ -141,7 +141,7 @@ func (c cacheLeases) Release(attempt ci.AttemptID, passed bool) { c.m.Release(at
 // MarkPassed implements supervisor.EarlyCaches.
 func (c cacheLeases) MarkPassed(attempt ci.AttemptID) { c.m.MarkPassed(attempt) }
 
-// MarkInterrupted keeps the writes of a killed step out of the bucket.
+// MarkInterrupted keeps the writes of a failed or killed step out of the bucket.
 func (c cacheLeases) MarkInterrupted(attempt ci.AttemptID) { c.m.MarkInterrupted(attempt) }
 
 // Save implements supervisor.RemoteCaches.

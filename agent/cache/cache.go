@@ -77,6 +77,8 @@ type volume struct {
 	// mountedAt is by the file system's clock, and zero for an adopted attempt. It is guarded by Manager.mu.
 	mountedAt time.Time
 	ended     atomic.Bool // the end of this use is recorded
+	// interrupted means that this use counts in the record's Interruptions.
+	interrupted atomic.Bool
 }
 
 // New returns a manager; the folder is made when first needed.
@@ -281,6 +283,9 @@ func (m *Manager) create(ctx context.Context, req Request, v *volume, tell func(
 			return err
 		}
 	}
+	if !restored && !v.spec.Remote && len(req.Needs) > 0 {
+		tell(fmt.Sprintf("cache %q starts empty on this host; if an earlier step fills it, set remote: true", v.spec.Key))
+	}
 	if v.remote != nil && rec.ETag == "" {
 		rec.Inherited = fingerprintOf(ctx, data)
 	}
@@ -363,18 +368,6 @@ func (m *Manager) MarkPassed(attempt ci.AttemptID) {
 			m.cfg.Log.Warn("cannot mark a cache as passed", "key", v.spec.Key, "error", err)
 		}
 	}
-}
-
-// endUse records the time only once, so that a late Release does not make a volume newer than
-// that of the following step.
-func (m *Manager) endUse(v *volume, passed bool) error {
-	return m.update(v.dir, func(r *record) {
-		if !v.ended.Load() {
-			r.Used = m.cfg.Now()
-		}
-		r.Passed = r.Passed || (passed && !v.scratch)
-		v.ended.Store(true)
-	})
 }
 
 // Release gives an attempt's volumes back. A volume in which no step ever

@@ -7,11 +7,15 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// MarkInterrupted records that an attempt was killed, and may have left partly written files in its remote caches.
+// fileClockLag is how far the times of files can be behind the system's clock.
+const fileClockLag = 20 * time.Millisecond
+
+// MarkInterrupted records that an attempt failed or was killed, and may have left partly written files in its remote caches.
 // If such a volume differs from its archive, it is never uploaded, and its last user drops it.
 func (m *Manager) MarkInterrupted(attempt ci.AttemptID) {
 	m.mu.Lock()
@@ -21,6 +25,7 @@ func (m *Manager) MarkInterrupted(attempt ci.AttemptID) {
 		if v.remote == nil {
 			continue
 		}
+		v.interrupted.Store(true)
 		err := m.update(v.dir, func(r *record) { r.Interruptions++ })
 		if err != nil {
 			m.cfg.Log.Warn("cannot mark a cache as interrupted", "key", v.spec.Key, "error", err)
@@ -34,8 +39,13 @@ func (m *Manager) hidesArchive(v *volume, rec record) (bool, error) {
 	if rec.Interruptions == 0 {
 		return v.remote != nil && isEmpty(data), nil
 	}
-	s, err := summarize(context.Background(), data) //nolint:forbidigo // Release takes no context, and must finish
+	ctx := context.Background() //nolint:forbidigo // Release takes no context, and must finish
+	s, err := summarize(ctx, data)
 	intact := err == nil && s.fingerprint == rec.Synced
+	if !intact && rec.Interruptions == 1 && v.interrupted.Load() {
+		// A reader must not discard what a passed step could not upload.
+		intact = checkUnchanged(ctx, data, v.mountedAt.Add(-fileClockLag)) == nil
+	}
 	if !intact {
 		return true, nil
 	}

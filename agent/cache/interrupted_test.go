@@ -77,3 +77,33 @@ func TestEmptyCacheDoesNotHideLaterArchive(t *testing.T) {
 	pass(t, newHost(t, bucket), req, writes(t, "complete"))
 	pass(t, early, req, expects(t, "complete"))
 }
+
+func TestFailedReaderKeepsUnsavedCache(t *testing.T) {
+	t.Parallel()
+	host := newHost(t, objectstoretest.Memory())
+	req := remoteRequest("deps")
+	mounts, err := host.Acquire(t.Context(), req, func(string) {})
+	must(t, err)
+	writes(t, "unsaved")(mounts[0].Source)
+	host.Release(req.Attempt, true)
+
+	release := interrupt(t, host, req, func(string) {
+		v := host.held["killed"][0]
+		v.mountedAt = v.mountedAt.Add(fileClockLag) // as if it had started later
+	})
+	release()
+	pass(t, host, req, expects(t, "unsaved"))
+}
+
+func TestEmptyLocalCacheIsExplainedToDependentStep(t *testing.T) {
+	t.Parallel()
+	host := newHost(t, nil)
+	req := remoteRequest("deps")
+	req.Caches[0].Remote = false
+	req.Needs = []string{"install"}
+	cold := pass(t, host, req, writes(t, "complete"))
+	warm := pass(t, host, req, expects(t, "complete"))
+	if !strings.Contains(cold, "remote: true") || warm != "" {
+		t.Errorf("cold: %q, warm: %q", cold, warm)
+	}
+}

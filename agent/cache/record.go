@@ -36,7 +36,7 @@ type record struct {
 	Writer string   `json:",omitempty"`
 	// Generation is that of the key when the volume was created; see package caches.
 	Generation int64 `json:",omitempty"`
-	// Interruptions counts the users that were killed since the volume was last found equal to its archive.
+	// Interruptions counts the users that failed or were killed since the volume was last found equal to its archive.
 	Interruptions int `json:",omitempty"`
 	// Unrestored means that the bucket was unavailable when the volume was created. Superseded means
 	// that an archive has since been found, or that the volume is private, so that the volume's last user drops it.
@@ -180,4 +180,16 @@ func (m *Manager) Sweep() error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// endUse records the time only once, so that a late Release does not make a volume newer than
+// that of the following step.
+func (m *Manager) endUse(v *volume, passed bool) error {
+	return m.update(v.dir, func(r *record) {
+		if !v.ended.Load() {
+			r.Used = m.cfg.Now()
+		}
+		r.Passed = r.Passed || (passed && !v.scratch)
+		v.ended.Store(true)
+	})
 }

@@ -64,7 +64,7 @@ func (m *Manager) save(ctx context.Context, v *volume, tell func(string)) error 
 		return nil
 	}
 	if rec.Interruptions > 0 && rec.Synced != s.fingerprint {
-		tell(fmt.Sprintf("cache %q is not saved: another step was interrupted while it used the cache", v.spec.Key))
+		tell(fmt.Sprintf("cache %q is not saved: another step failed or was interrupted while it used the cache", v.spec.Key))
 		return nil
 	}
 	return m.publish(ctx, v, rec, s, check, tell)

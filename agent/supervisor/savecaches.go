@@ -20,7 +20,7 @@ type EarlyCaches interface {
 	MarkPassed(attempt ci.AttemptID)
 }
 
-// interruptibleCaches are Caches that can keep the writes of a killed step from other hosts.
+// interruptibleCaches are Caches that can keep the writes of a failed step from other hosts.
 type interruptibleCaches interface {
 	MarkInterrupted(attempt ci.AttemptID)
 }
@@ -31,24 +31,11 @@ func (w *worker) offerCaches(o *Outcome) {
 	if caches, ok := w.sup.deps.Caches.(EarlyCaches); ok && shouldKeepCaches(&w.entry.Assignment.Step, o) {
 		caches.MarkPassed(w.id)
 	}
-	if w.entry.StartedAt.IsZero() {
-		return
-	}
+	mayHaveWritten := !w.entry.StartedAt.IsZero() || len(w.restored) > 0
 	caches, ok := w.sup.deps.Caches.(interruptibleCaches)
-	if ok && wasInterrupted(o) {
+	if ok && mayHaveWritten && !shouldKeepCaches(&w.entry.Assignment.Step, o) {
 		caches.MarkInterrupted(w.id)
 	}
-	for _, warning := range bypassedCaches(&w.entry) {
-		w.log.Say("%s", warning)
-	}
-}
-
-// wasInterrupted reports whether a step that started could not finish its writes.
-func wasInterrupted(o *Outcome) bool {
-	afterExit := []ci.Reason{
-		ci.ReasonExitCode, ci.ReasonReportedFailure, ci.ReasonNoReport, ci.ReasonMissingTests, ci.ReasonTestSplit, ci.ReasonStepUpload,
-	}
-	return o.State != ci.AttemptSucceeded && !slices.Contains(afterExit, o.Reason)
 }
 
 // shouldKeepCaches reports whether the contents of the step's caches are fit for reuse.

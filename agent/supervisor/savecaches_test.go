@@ -59,3 +59,26 @@ func TestOutcomeWaitsForRemoteCaches(t *testing.T) {
 		})
 	}
 }
+
+type markedCaches struct {
+	Caches
+	marked *bool
+}
+
+func (c markedCaches) MarkInterrupted(ci.AttemptID) { *c.marked = true }
+
+func TestFailedStepMarksItsCaches(t *testing.T) {
+	t.Parallel()
+	for name, code := range map[string]int{"passed": 0, "failed": 1} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newFixture(t, exits(code))
+			w.set = []Assignment{assignment()}
+			var marked bool
+			w.adjust = func(d *Deps) { d.Caches = markedCaches{d.Caches, &marked} }
+			w.runAgent()
+			if marked != (code != 0) {
+				t.Errorf("%s: marked is %t", name, marked)
+			}
+		})
+	}
+}
