@@ -51,10 +51,15 @@ func (w *worker) fetchAll(ctx context.Context, rt runtime.Runtime, e *Entry, cre
 		return w.acquireCaches(fetching, *a, e.Workspace.Dir, late, leases, logLine)
 	})
 	err := g.Wait()
-	if err == nil && len(leases) > 0 {
-		e.Caches = leases
+	if err != nil || len(leases) == 0 {
+		return err
 	}
-	return err
+	e.Caches = leases
+	err = w.deliverCachedInputs(ctx, e, logLine)
+	if err != nil {
+		return err
+	}
+	return checkCachePaths(e, logLine)
 }
 
 func checksOut(a *Assignment) bool {
@@ -97,10 +102,7 @@ func (w *worker) fillWorkspace(ctx context.Context, e *Entry, creds *ci.Credenti
 	if !moved {
 		err = w.restoreInputs(ctx, &e.Assignment, e.Workspace.Dir, logLine)
 	}
-	if err != nil {
-		return err
-	}
-	return checkCachePaths(e, logLine)
+	return err
 }
 
 // splitCaches returns the indexes of the caches that need no workspace, and of those that must wait for it.

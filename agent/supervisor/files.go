@@ -75,15 +75,27 @@ func checkCachePath(workspace, name, executor string, logLine func(string)) erro
 	switch {
 	case len(hidden) == 0:
 	case executor == ci.ExecutorProcess:
-		return fmt.Errorf("cannot mount the cache at %s: the workspace has files there, such as %s; cache a directory without committed files or inputs", name, hidden[0])
+		return fmt.Errorf("cannot mount the cache at %s: the workspace has files there, such as %s; cache a directory without committed files", name, hidden[0])
 	default:
-		logLine(fmt.Sprintf("warning: the cache at %s hides the workspace's files there, such as %s; cache a directory without committed files or inputs", name, hidden[0]))
+		logLine(fmt.Sprintf("warning: the cache at %s hides the workspace's files there, such as %s; cache a directory without committed files", name, hidden[0]))
 	}
 	return nil
 }
 
 // bypassedCaches returns a warning for each cache whose files the step wrote to the workspace instead.
 func bypassedCaches(e *Entry) []string {
+	var warnings []string
+	for _, c := range e.Assignment.Step.Caches {
+		cause := bypassCause(e, c.Path)
+		if cause != "" {
+			warnings = append(warnings, fmt.Sprintf("warning: the files written to %s are not in the cache: %s", c.Path, cause))
+		}
+	}
+	return warnings
+}
+
+// bypassCause returns why the step's files at a cache's path are in the workspace, or "" if they are not.
+func bypassCause(e *Entry, dir string) string {
 	var cause string
 	var since time.Time
 	switch {
@@ -93,15 +105,12 @@ func bypassedCaches(e *Entry) []string {
 		cause = "containers that a step starts with docker: host do not see its caches, so use docker: private"
 		since = e.StartedAt // a mount can hide committed files
 	default:
-		return nil
+		return ""
 	}
-	var warnings []string
-	for _, c := range e.Assignment.Step.Caches {
-		if gainedFiles(e.Workspace.Dir, c.Path, since) {
-			warnings = append(warnings, fmt.Sprintf("warning: the files written to %s are not in the cache: %s", c.Path, cause))
-		}
+	if !gainedFiles(e.Workspace.Dir, dir, since) {
+		return ""
 	}
-	return warnings
+	return cause
 }
 
 // gainedFiles reports whether a directory of the workspace itself has files, and has changed since a time.

@@ -64,7 +64,7 @@ func (m *monitor) handleExit(ctx context.Context, verdict *Outcome, exit runtime
 		return err
 	}
 	m.w.appendServiceLogs(ctx, "")
-	return m.w.finish(o, m)
+	return m.w.finish(ctx, o, m)
 }
 
 // drainLog waits until an exited step's output has been read. It marks the log as truncated if that fails,
@@ -153,7 +153,7 @@ func (w *worker) stopStep(ctx context.Context) error {
 		o.Exited, o.ExitCode, o.FinishedAt = true, exit.Code, exit.At
 		m.used.record(exit.Usage)
 	case ci.KindOf(err) == ci.Conflict:
-		return w.finish(o, m) // it never ran, and has no log
+		return w.finish(ctx, o, m) // it never ran, and has no log
 	default:
 		w.logger.Info("cannot determine how a stopped step has exited", "error", err)
 	}
@@ -178,7 +178,7 @@ func (w *worker) stopStep(ctx context.Context) error {
 		return err
 	}
 	w.appendServiceLogs(ctx, "")
-	return w.finish(o, m)
+	return w.finish(ctx, o, m)
 }
 
 // readFinalReports reads the report directory of an exited step. It first gains access to files that only the
@@ -219,7 +219,7 @@ func (m *monitor) exitAfterStop(ctx context.Context) (exit runtime.Exit, err err
 }
 
 // finish completes the outcome and moves the attempt to ended. m is nil if the step could not be started.
-func (w *worker) finish(o Outcome, m *monitor) error {
+func (w *worker) finish(ctx context.Context, o Outcome, m *monitor) error {
 	if o.FinishedAt.IsZero() {
 		o.FinishedAt = time.Now()
 	}
@@ -233,6 +233,15 @@ func (w *worker) finish(o Outcome, m *monitor) error {
 		masker, _ := w.secrets.current() // without the secrets, no outputs were read
 		for _, note := range o.mergeOutputs(masker, outputs, unreadable, m.last) {
 			w.log.Say("%s", note)
+		}
+	}
+	if m != nil {
+		for _, warning := range bypassedCaches(&w.entry) {
+			w.log.Say("%s", warning)
+		}
+		w.stageCachedArtifacts(ctx, &o, func(line string) { w.log.Say("%s", line) })
+		if ctx.Err() != nil {
+			return ctx.Err()
 		}
 	}
 	used := w.entry.Usage

@@ -168,7 +168,7 @@ func (w *worker) watch(ctx, wantCtx context.Context) error {
 		return w.awaitExecutor(ctx, wantCtx, err)
 	}
 	if !w.maybeStarted && wantCtx.Err() != nil && ctx.Err() == nil {
-		return w.finish(w.unstartedOutcome(), nil) // canceled just before the start
+		return w.finish(ctx, w.unstartedOutcome(), nil) // canceled just before the start
 	}
 	resuming, endpointsPending := w.maybeStarted, false
 	if resuming {
@@ -183,7 +183,7 @@ func (w *worker) watch(ctx, wantCtx context.Context) error {
 	case err != nil:
 		return err
 	case o != nil:
-		return w.finish(*o, nil)
+		return w.finish(ctx, *o, nil)
 	}
 	m := w.newMonitor(ctx, rt)
 	defer m.close()

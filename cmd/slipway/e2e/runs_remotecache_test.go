@@ -36,9 +36,20 @@ steps:
 	run("id: follow", "echo found $(ls local/)", "found only")
 	f.must("agent", "drain", "second")
 	run("id: move", "echo $(remote/link) $(stat -c %a remote/tool) local=$(ls local/).", `cache "r" restored from the bucket`, "warm 750 local=.")
+
+	// An artifact leaves one cache, and replaces the previous run's file in another.
+	for _, version := range []string{"v1", "v2"} {
+		f.passes(fmt.Sprintf(`
+name: built
+defaults: { executor: process, timeout: 5m, cache: { path: out, key: out, scope: step } }
+steps:
+  - { id: build, run: echo %[1]s > out/app, artifacts: [out/app] }
+  - { id: test, inputs: [build], run: grep %[1]s out/app }
+`, version))
+	}
 }
 
-// A canceled step's writes are discarded, and a step that replaces its cache directory gets a warning.
+// A canceled or failed step's writes are discarded, and a step that replaces its cache directory gets a warning.
 func TestE2ECacheWritesThatDoNotCount(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker())
@@ -62,6 +73,8 @@ steps:
 	if !strings.Contains(log, "found complete") || strings.Contains(log, "not in the cache") {
 		t.Errorf("after a canceled step:\n%s", log)
 	}
+	f.awaitRun(f.submit(workflow("echo half > deps/tool; exit 1")).ID, "failed")
+	f.passes(workflow("grep complete deps/tool"))
 	log = f.allLogs(f.passes(workflow("rm -r deps; mkdir deps; touch deps/tool")))
 	if !strings.Contains(log, "the files written to deps are not in the cache") {
 		t.Errorf("after the directory was replaced:\n%s", log)
