@@ -13,9 +13,11 @@ func TestInstalledTreesAreExclusiveByDefault(t *testing.T) {
 		"part of a tree":     {`path: [.tox/py312, vendor/bundle]`, "exclusive exclusive"},
 		"mixed list":         {`path: [~/.npm, node_modules, /go/pkg/mod]`, "shared exclusive shared"},
 		"cache in a tree":    {`path: [node_modules/.cache/babel, vendor/cache]`, "shared shared"},
+		"build directories":  {`path: [build, target/debug, web/dist, /src/out]`, "exclusive exclusive exclusive exclusive"},
+		"no build results":   {`path: [.next/cache, ~/.cache/go-build, /home/build/.m2]`, "shared shared shared"},
 		"similar name":       {`path: devenv`, "shared"},
 		"explicit shared":    {`path: node_modules, mode: shared`, "shared"},
-		"explicit exclusive": {`path: target, mode: exclusive`, "exclusive"},
+		"explicit exclusive": {`path: data, mode: exclusive`, "exclusive"},
 	} {
 		cache := "image: 'node:24', cache: {key: k, " + c.cache + "}"
 		for place, src := range map[string]string{

@@ -42,8 +42,8 @@ func (p *parser) omittedCaches() {
 			for _, a := range s.Artifacts {
 				pattern := patternAround(a.Paths, dir)
 				if pattern != "" && a.Report() == "" {
-					p.warnf(firstKey(p.steps[i].m, "artifacts"), codeCached, "if its files are needed, do not cache them; otherwise add '!"+dir+"'",
-						"the artifact %s of step %s omits the cache %s, from which no artifacts are collected", pattern, s.ID, c.Path)
+					p.warnf(firstKey(p.steps[i].m, "artifacts"), codeCached, "if its files are needed, name them; otherwise add '!"+dir+"'",
+						"the artifact %s of step %s omits the cache %s, because the pattern does not name it", pattern, s.ID, c.Path)
 				}
 			}
 		}

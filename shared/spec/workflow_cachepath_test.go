@@ -75,7 +75,7 @@ func TestArtifactsThatOmitACache(t *testing.T) {
 		src := "name: w\ntimeout: 1h\nsteps: [{id: a, image: 'node:24', run: make, " +
 			"cache: {key: k, path: [web/deps, ~/.npm, /cache]}, artifacts: [" + c.artifacts + "]}]"
 		w, problems := Parse([]byte(src), Options{})
-		if w == nil || strings.Count(problems.Error(), "no artifacts are collected") != c.warnings {
+		if w == nil || strings.Count(problems.Error(), "the cache web/deps,") != c.warnings {
 			t.Errorf("%s: want %d warnings, got %v", name, c.warnings, problems)
 		}
 	}

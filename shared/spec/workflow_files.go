@@ -130,6 +130,9 @@ func outside(s string, abs bool) string {
 
 func (p *parser) caches(n *yaml.Node, index int) []ci.CacheSpec {
 	items := oneOrMore(n)
+	if p.defaultModes == nil {
+		p.defaultModes = map[stepCache]bool{}
+	}
 	out := make([]ci.CacheSpec, 0, len(items))
 	seen := map[string]bool{}
 	for _, item := range items {
@@ -155,6 +158,7 @@ func (p *parser) caches(n *yaml.Node, index int) []ci.CacheSpec {
 			c.Home = c.InHome()
 			if m.at("mode") == nil {
 				c.Mode = defaultCacheMode(c.Path)
+				p.defaultModes[stepCache{index, c.Path}] = true
 			}
 			if c.Path != "" && seen[path.Clean(c.Path)] {
 				p.errorf(v, codeDuplicate, "", "two caches are at %s", short(c.Path))

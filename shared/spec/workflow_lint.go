@@ -48,20 +48,27 @@ func (p *parser) lint() {
 	p.foreignSyntax()
 	p.unmatchedPaths()
 	p.separateCaches()
+	matrixCaches(p)
+	mixedTrees(p)
+	systemCaches(p)
 	p.scriptWarnings()
 	p.childrenOfOtherCommits()
 }
 
-// cachedArtifacts warns of what is kept from nowhere: a cache is mounted for the step alone.
+// cachedArtifacts warns of artifacts and reports inside a cache.
 func (p *parser) cachedArtifacts() {
 	for i := range p.w.Steps {
 		s := &p.w.Steps[i]
 		for _, a := range s.Artifacts {
+			effect := "so it can include the files of earlier runs"
+			if a.Report() != "" {
+				effect = "from which no reports are collected"
+			}
 			for _, file := range a.Paths {
 				for _, c := range s.Caches {
 					if !path.IsAbs(c.Path) && strings.HasPrefix(path.Clean(file)+"/", path.Clean(c.Path)+"/") {
 						p.warnf(firstKey(p.steps[i].m, "artifacts", "tests", "annotations"), codeCached, "copy it out of the cache at the end of the step",
-							"the artifact %s of step %s is inside the cache %s, from which no artifacts are collected", file, s.ID, c.Path)
+							"the artifact %s of step %s is inside the cache %s, %s", file, s.ID, c.Path, effect)
 					}
 				}
 			}

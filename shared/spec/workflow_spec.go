@@ -103,9 +103,10 @@ type parser struct {
 	onEnvironment string       // the environment directly under on
 	extended      *ci.Workflow // that uploaded steps are added to
 	serviceIfs    serviceIfs
-	skipIfPassed  bool     // of the workflow
-	toolCache     []string // of the workflow
-	allowsFailure bool     // some step has a need with allow_failure
+	defaultModes  map[stepCache]bool // the caches that set no mode
+	skipIfPassed  bool               // of the workflow
+	toolCache     []string           // of the workflow
+	allowsFailure bool               // some step has a need with allow_failure
 	expansion
 	inclusion
 	advice
