@@ -103,7 +103,9 @@ func (s fleetService) DrainAgents(ctx context.Context, req *pb.DrainAgentsReques
 	}
 	if !req.GetDryRun() {
 		agents, err = s.a.changeAgents(ctx, req.GetIdempotencyKey(), agents, func(agent ci.AgentID) state.Op {
-			return &state.DrainAgent{ID: agent, Note: note, Deadline: deadline, MoveData: req.GetMoveData()}
+			current := s.a.cfg.Store.View().Agent(agent)
+			drained := current != nil && current.Drain != nil
+			return &state.DrainAgent{ID: agent, Note: note, Deadline: deadline, MoveData: req.GetMoveData(), Amend: drained}
 		})
 		if err != nil {
 			return nil, err
@@ -112,9 +114,13 @@ func (s fleetService) DrainAgents(ctx context.Context, req *pb.DrainAgentsReques
 	v := s.a.cfg.Store.View()
 	who := s.a.cfg.Caller(ctx)
 	planner := newDrainPlanner(v, who, agents)
-	planner.deadline = deadline > 0
-	planner.moveData = req.GetMoveData()
 	for _, ag := range agents {
+		var existing ci.Drain
+		if ag.Drain != nil {
+			existing = *ag.Drain
+		}
+		planner.deadline = deadline > 0 || existing.Deadline != 0
+		planner.moveData = req.GetMoveData() || existing.MoveData
 		res.Agents = append(res.Agents, agentMessage(v, who, ag))
 		res.Plans = append(res.Plans, planner.plan(ag))
 	}

@@ -100,7 +100,7 @@ func (a *API) DrainAgent(ctx context.Context, req *pb.DrainAgentRequest) (*pb.Dr
 		return nil, err
 	}
 	m, err := a.changeAgent(ctx, req.GetIdempotencyKey(), ag.ID, &state.DrainAgent{
-		ID: ag.ID, Note: note, Deadline: deadline, MoveData: req.GetMoveData(),
+		ID: ag.ID, Note: note, Deadline: deadline, MoveData: req.GetMoveData(), Amend: ag.Drain != nil,
 	})
 	return &pb.DrainAgentResponse{Agent: m}, err
 }
@@ -141,7 +141,7 @@ func (a *API) StopAgent(ctx context.Context, req *pb.StopAgentRequest) (*pb.Stop
 	if _, err := a.order(ctx, ag, order, orderWait); err != nil {
 		return nil, err
 	}
-	m, err := a.changeAgent(ctx, req.GetIdempotencyKey(), ag.ID, &state.DrainAgent{ID: ag.ID, Note: note, Stop: true})
+	m, err := a.changeAgent(ctx, req.GetIdempotencyKey(), ag.ID, &state.DrainAgent{ID: ag.ID, Note: note, Stop: true, Amend: ag.Drain != nil})
 	return &pb.StopAgentResponse{Agent: m}, err
 }
 

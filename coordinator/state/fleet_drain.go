@@ -27,10 +27,28 @@ func (o *DrainAgent) apply(x *tx) error {
 	if o.Deadline > 0 {
 		d.Deadline, d.Until = x.stamp.Cluster.Add(o.Deadline), x.stamp.Wall.Add(o.Deadline)
 	}
+	if o.Amend && old.Drain != nil {
+		inheritDrain(&d, old.Drain)
+	}
 	a.Drain = &d
 	x.putDrainChange(&a)
 	x.record(ci.AuditEntry{Tenant: a.Tenant, Reason: o.Note, Before: drainText(old), After: drainText(&a)}, false)
 	return nil
+}
+
+// inheritDrain fills in what d omits from the drain that it replaces.
+func inheritDrain(d, old *ci.Drain) {
+	if d.Note == "" && old.Note != "" {
+		d.Note = old.Note
+		d.By = old.By
+	}
+	if d.Deadline == 0 {
+		d.Deadline = old.Deadline
+		d.Until = old.Until
+	}
+	if old.MoveData && !d.Stop { // a stopped agent cannot send its volumes
+		d.MoveData = true
+	}
 }
 
 func (o *ResumeAgent) apply(x *tx) error {

@@ -83,3 +83,20 @@ func TestAgentRefuses(t *testing.T) {
 	}
 	w.fails(&AgentRefuses{ID: "a9"}, ci.NotFound)
 }
+
+func TestSecondDrainKeepsWhatItOmits(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.must(&DrainAgent{ID: "a1", Note: "kernel", Deadline: time.Minute, MoveData: true})
+	first := *w.agent(t, ci.AgentDraining).Drain
+	w.must(&DrainAgent{ID: "a1", Amend: true})
+	second := *w.agent(t, ci.AgentDraining).Drain
+	if second != first {
+		t.Errorf("the drain changed from %+v to %+v", first, second)
+	}
+	w.must(&DrainAgent{ID: "a1", Note: "disk", Deadline: time.Hour, Amend: true})
+	third := w.agent(t, ci.AgentDraining).Drain
+	if third.Note != "disk" || third.Deadline != w.stamp().Cluster.Add(time.Hour) {
+		t.Errorf("the drain ignores new values: %+v", third)
+	}
+}

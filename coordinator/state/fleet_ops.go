@@ -67,6 +67,8 @@ type DrainAgent struct {
 	Deadline time.Duration // time until running steps are canceled; 0 is never
 	Stop     bool          // the agent exits once it is idle
 	MoveData bool          `json:",omitempty" level:"5"`
+	// Amend keeps the note, deadline and moves of an existing drain where the op gives none.
+	Amend bool `json:",omitempty" level:"7" optional:"true"`
 }
 
 // ResumeAgent makes a drained or withdrawn agent schedulable again. It does nothing to other agents.
