@@ -16,14 +16,14 @@ type Rebased struct {
 	Cluster string
 	Index   uint64 // at which the snapshot was taken
 	Epoch   uint64 // the new one
-	Lost    int    // attempts that agents held in the snapshot
+	Lost    int    // attempts that agents held in the restored runs
 }
 
 // Rebase reads an earlier snapshot of this cluster, and returns it as the state that follows v. The epoch, fence and
 // index continue from the higher of the two values, and the current nodes and pools are kept.
 //
-// Attempts that agents held in the snapshot are marked lost. They may have finished since and that record is gone, so
-// they must not be resumed. An unreadable snapshot, or one of another cluster, is ci.Invalid.
+// Attempts that agents hold in the restored runs are marked lost, and restoreRuns decides which runs
+// continue. An unreadable snapshot, or one of another cluster, is ci.Invalid.
 func (v *View) Rebase(r io.Reader, by ci.Actor, stamp Stamp) (Snapshot, Rebased, error) {
 	s := New()
 	if err := s.Restore(r); err != nil {
@@ -44,14 +44,7 @@ func (v *View) Rebase(r io.Reader, by ci.Actor, stamp Stamp) (Snapshot, Rebased,
 	}
 	// Cluster time continues from the snapshot's, because the snapshot's deadlines refer to it.
 	e := Entry{Stamp: Stamp{Wall: stamp.Wall, Cluster: old.Stamp.Cluster}}
-	s.View().eachHeldAttempt(func(ref AttemptRef, fence uint64) {
-		e.Commands = append(e.Commands, Command{Actor: ci.System, Op: &LoseAttempt{
-			Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Fence: fence,
-			Reason: ci.ReasonAgentLost, Message: "the state was restored from a snapshot by " + by.Name + ": what has become of this attempt since is not known",
-		}})
-	})
-	info.Lost = len(e.Commands)
-	e.Commands = append(e.Commands, v.cancelsSince(s.View())...)
+	e.Commands, info.Lost = v.restoreRuns(s.View(), by)
 	e.Commands = append(e.Commands, Command{Actor: by, Op: &rebased{
 		before: fmt.Sprintf("epoch %d, index %d", now.Cluster.Epoch, now.Index),
 		after:  fmt.Sprintf("epoch %d, of index %d", info.Epoch, info.Index),
@@ -66,44 +59,10 @@ func (v *View) Rebase(r io.Reader, by ci.Actor, stamp Stamp) (Snapshot, Rebased,
 	return s.Snapshot(), info, nil
 }
 
-// cancelsSince repeats the cancellations of a snapshot's unfinished runs, whose steps would otherwise execute.
-func (v *View) cancelsSince(snapshot *View) (commands []Command) {
-	snapshot.t.runs.scan(func(id ci.RunID, saved *ci.Run) bool {
-		current := v.Run(id)
-		if !saved.State.Terminal() && current != nil && current.Cancel != nil {
-			commands = append(commands, cancelAgain(saved, current.Cancel)...)
-		}
-		return true
-	})
-	return commands
-}
-
-// cancelAgain also ends the queued attempts, which the scheduler could assign before the engine sees the cancellation.
-func cancelAgain(r *ci.Run, c *ci.CancelRequest) []Command {
-	commands := []Command{{Actor: c.By, Op: &CancelRun{Run: r.ID, Reason: c.Reason, Note: c.Note, Hard: c.Hard}}}
-	for i, s := range r.Steps {
-		a := s.Last()
-		cleansUp := r.Workflow.Steps[i].Finally && !c.Hard
-		if a != nil && a.State == ci.AttemptQueued && !cleansUp {
-			cancel := &WantAttempt{Run: r.ID, Step: s.ID, Attempt: a.ID, Want: ci.WantCancel, Reason: c.Reason}
-			commands = append(commands, Command{Actor: ci.System, Op: cancel})
-		}
-	}
-	return commands
-}
-
-// eachHeldAttempt calls f for each attempt that an agent holds.
-func (v *View) eachHeldAttempt(f func(ref AttemptRef, fence uint64)) {
-	v.t.runs.scan(func(_ ci.RunID, r *ci.Run) bool {
-		for _, s := range r.Steps {
-			for _, a := range s.Attempts {
-				if held(a) {
-					f(AttemptRef{Run: r.ID, Step: s.ID, Attempt: a.ID}, a.Fence)
-				}
-			}
-		}
-		return true
-	})
+// sameCluster reports whether t is a snapshot of now's cluster. A new cluster has the ID of the lost one, but another
+// seed.
+func (t *tables) sameCluster(now *View) bool {
+	return bytes.Equal(t.meta.Cluster.Seed, now.Cluster().Seed)
 }
 
 // rebased is the part of a restore that is applied like an op. It never enters the log: the resulting snapshot
@@ -122,8 +81,7 @@ func (o *rebased) apply(x *tx) error {
 	for _, r := range tableSpecs {
 		r.carryOver(x.t, &o.from.t)
 	}
-	// A new cluster has the ID of the lost one, but another seed.
-	sameCluster := bytes.Equal(x.t.meta.Cluster.Seed, o.from.Cluster().Seed)
+	sameCluster := x.t.sameCluster(o.from)
 	x.keepJoinTokens(o.from, sameCluster)
 	x.rewindSessions(o.from)
 	x.retireSingleUse()

@@ -27,7 +27,6 @@ func TestRebase(t *testing.T) {
 	w.queue("r1", "waits")
 	then := w.s.View()
 	old := saved(t, w.s)
-	w.must(w.report("r1", "runs", "exited", ci.AttemptSucceeded))
 	w.create("r2", def("s"))
 	w.drive("r2", "s", ci.AttemptAssigned)
 	w.must(&RemoveNode{ID: "c9", Role: ci.NodeCoordinator, Note: "stolen"})

@@ -100,8 +100,8 @@ agents and clients adapt automatically.
 Changes made after the snapshot are lost: newer runs disappear, drains end, and tokens revoked since
 then are valid again. Removed nodes stay removed.
 
-Steps that were running at the time of the snapshot are marked lost, and agents stop any
-that are still running. They are retried if their retry rules cover agent_lost.
+Running steps are marked lost and stopped, and retried if their rules cover agent_lost. In the same
+cluster, runs that have progressed since keep their results, and are canceled if unfinished.
 
 Services keep running. In a new cluster, the snapshot's join tokens expire, because the
 cluster cannot know which of them were used. See docs/operate/backup.md.`,
