@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/base/expiry"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
@@ -72,7 +73,7 @@ func (a *API) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReques
 		return nil, ci.Errorf(ci.Conflict, "join token %s was revoked as soon as it was created", t.ID)
 	}
 	res := &pb.CreateJoinTokenResponse{
-		JoinToken: wire.JoinToken(created, a.cfg.Now()), Secret: secret.String(), Addresses: a.cfg.Joins.NodePorts(),
+		JoinToken: a.joinTokenMessage(created), Secret: secret.String(), Addresses: a.cfg.Joins.NodePorts(),
 	}
 	url, sum, err := a.cfg.Joins.InstallScript()
 	if err != nil { // the token is still valid
@@ -103,7 +104,7 @@ func (a *API) ListJoinTokens(ctx context.Context, _ *pb.ListJoinTokensRequest) (
 	}
 	for _, t := range v.JoinTokens() {
 		if who.managesPool(v, t.Pool) {
-			res.JoinTokens = append(res.JoinTokens, wire.JoinToken(t, a.cfg.Now()))
+			res.JoinTokens = append(res.JoinTokens, a.joinTokenMessage(t))
 		}
 	}
 	return res, nil
@@ -151,4 +152,11 @@ func (a *API) RemoveAgent(ctx context.Context, req *pb.RemoveAgentRequest) (*pb.
 		return nil, err
 	}
 	return &pb.RemoveAgentResponse{Agent: m}, nil
+}
+
+func (a *API) joinTokenMessage(t *ci.JoinToken) *pb.JoinToken {
+	now := a.cfg.Now()
+	m := wire.JoinToken(t, now)
+	m.Expired = expiry.JoinToken(t, now, time.Now())
+	return m
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/base/expiry"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -19,11 +20,11 @@ func isLastAdmin(v *state.View, token *ci.Token, now ci.ClusterTime, wall time.T
 	}
 	administers := func(t *ci.Token) bool {
 		ownerAllows := t.Owner == "" || isAdmin(t.Owner)
-		return t.Role == ci.RoleAdmin && t.Tenant == "" && !t.Expired(now) && ownerAllows
+		return t.Role == ci.RoleAdmin && t.Tenant == "" && !expiry.Token(t, now, wall) && ownerAllows
 	}
 	replaces := func(t *ci.Token) bool {
-		outlasts := token.Expires != 0 && t.Expires >= token.Expires
-		lasts := outlasts || !t.Expired(now.Add(successorLife))
+		outlasts := token.Expires != 0 && t.Expires >= token.Expires && !t.ExpiresAt.Before(token.ExpiresAt)
+		lasts := outlasts || !expiry.Token(t, now.Add(successorLife), wall.Add(successorLife))
 		return t.ID != token.ID && administers(t) && lasts
 	}
 	// A local user needs a link from an administrator to sign in again.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/base/expiry"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
@@ -60,7 +61,7 @@ func (a *API) CreateToken(ctx context.Context, req *pb.CreateTokenRequest) (*pb.
 	if created == nil {
 		return nil, ci.Errorf(ci.Conflict, "token %s was revoked as soon as it was created", t.ID)
 	}
-	return &pb.CreateTokenResponse{Token: wire.Token(created, a.cfg.Now()), Secret: secret}, nil
+	return &pb.CreateTokenResponse{Token: a.tokenMessage(created), Secret: secret}, nil
 }
 
 // durationInRange converts a request's seconds to a duration, which must be between low and high.
@@ -82,7 +83,7 @@ func (a *API) ListTokens(ctx context.Context, req *pb.ListTokensRequest) (*pb.Li
 	who, res := a.cfg.Caller(ctx), &pb.ListTokensResponse{}
 	for _, t := range a.cfg.Store.View().Tokens() {
 		if who.sees(t.Tenant) && (only == "" || t.Tenant == only) {
-			res.Tokens = append(res.Tokens, wire.Token(t, a.cfg.Now()))
+			res.Tokens = append(res.Tokens, a.tokenMessage(t))
 		}
 	}
 	return res, nil
@@ -105,5 +106,12 @@ func (a *API) RevokeToken(ctx context.Context, req *pb.RevokeTokenRequest) (*pb.
 	if err := a.propose(ctx, "", &state.RevokeToken{ID: t.ID}); err != nil {
 		return nil, err
 	}
-	return &pb.RevokeTokenResponse{Token: wire.Token(t, a.cfg.Now())}, nil
+	return &pb.RevokeTokenResponse{Token: a.tokenMessage(t)}, nil
+}
+
+func (a *API) tokenMessage(t *ci.Token) *pb.Token {
+	now := a.cfg.Now()
+	m := wire.Token(t, now)
+	m.Expired = expiry.Token(t, now, time.Now())
+	return m
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/base/expiry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -22,7 +23,7 @@ func (i *Interceptor) holder(secret string) (credential, error) {
 	switch {
 	case token == nil:
 		return i.session(secret, hash)
-	case i.cfg.Now != nil && token.Expired(i.cfg.Now()):
+	case i.cfg.Now != nil && expiry.Token(token, i.cfg.Now(), time.Now()):
 		return credential{}, i.refuse("the token has expired")
 	}
 	c := credential{token.ID, Principal{Actor: ci.Actor{Kind: ci.ActorToken, Name: token.User}, Role: token.Role, Tenant: token.Tenant}}

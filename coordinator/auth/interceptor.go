@@ -28,7 +28,7 @@ type Config struct {
 	// Users returns the state with users, sessions and role bindings. Without it
 	// only tokens authenticate.
 	Users func() *state.View
-	// Now is the cluster time, by which tokens end. Without it none does.
+	// Now is the cluster time, by which tokens expire, as by the wall clock. Without it none does.
 	Now func() ci.ClusterTime
 	// Refused is told of each caller with a token that nobody knows, to log and
 	// audit it: where the call came from, and why it was refused. Optional.

@@ -12,6 +12,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/base/expiry"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
@@ -134,14 +135,26 @@ func (s *Service) join(ctx context.Context, req *pb.JoinRequest) (*pb.Kit, error
 // that is not known here may have been made a moment ago, on another member. To ask for that
 // costs an empty entry of the log, which all who ask at once share; the limiter bounds it.
 func (s *Service) known(ctx context.Context, token pki.JoinToken, role ci.NodeRole) error {
-	if _, err := s.cfg.Store.View().JoinTokenFor(token.Hash(), role); err == nil {
+	if s.checkToken(token, role) == nil {
 		return nil
 	}
 	if err := s.cfg.Verify(ctx); err != nil {
 		return err
 	}
-	_, err := s.cfg.Store.View().JoinTokenFor(token.Hash(), role)
-	return err
+	return s.checkToken(token, role)
+}
+
+// checkToken adds the wall clock to the state's checks, which use only cluster time.
+func (s *Service) checkToken(token pki.JoinToken, role ci.NodeRole) error {
+	v := s.cfg.Store.View()
+	t, err := v.JoinTokenFor(token.Hash(), role)
+	if err != nil {
+		return err
+	}
+	if expiry.JoinToken(t, v.Stamp().Cluster, time.Now()) {
+		return ci.FieldErrorf(ci.Forbidden, "token", "this join token has expired; create another")
+	}
+	return nil
 }
 
 // idFor is the id of a new node. A coordinator has one on its disk from before; an

@@ -82,3 +82,16 @@ func TestWhoLeftIsNotRenewed(t *testing.T) {
 		}
 	}
 }
+
+func TestTokenExpiresWhileClusterTimeStops(t *testing.T) {
+	t.Parallel()
+	store := state.New()
+	token := pki.NewJoinToken(pki.RoleAgent, "pin")
+	beforeOutage := state.Stamp{Wall: time.Now().Add(-2 * time.Hour), Cluster: 1}
+	store.Apply(1, state.Entry{Stamp: beforeOutage, Commands: []state.Command{{Actor: ci.System, Op: letIn(token)}}})
+	s := New(Config{Store: store, Verify: func(context.Context) error { return nil }})
+	err := s.known(t.Context(), token, ci.NodeAgent)
+	if err == nil || !strings.Contains(err.Error(), "has expired") {
+		t.Errorf("an hour after its expiry: %v", err)
+	}
+}
