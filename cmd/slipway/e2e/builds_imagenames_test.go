@@ -19,12 +19,16 @@ func TestE2ERunsUseTheirOwnImages(t *testing.T) {
 	const source = `echo $SLIPWAY_RUN_ID >id; printf 'FROM base\nCOPY id /id\nCMD cat /id\n' >Dockerfile` + "\n"
 
 	compose := privateWorkflow(privateStep("compose", "", source+`
-echo 'services: { unnamed: { build: ., network_mode: none }, named: { build: ., image: acme/named, network_mode: none } }' >compose.yaml
+echo 'services: { app: { build: ., network_mode: none } }' >compose.yaml
 export DOCKER_BUILDKIT=0 # Compose needs a newer Buildx than the image has
-for service in unnamed named; do docker compose run --rm -T $service | grep -x $SLIPWAY_RUN_ID; done
+docker compose run --rm -T app | grep -x $SLIPWAY_RUN_ID
+# With BuildKit, Compose sets this label, also for a service that names its image.
+refused docker image inspect acme/$COMPOSE_PROJECT_NAME
+docker build -q -t acme/$COMPOSE_PROJECT_NAME --label com.docker.compose.project=$COMPOSE_PROJECT_NAME .
 `))
 	for _, mode := range []string{"private", "private", "host", "host"} {
 		f.passes(strings.Replace(compose, "docker: private", "docker: "+mode, 1))
+		f.nothingLeft() // so that the next run gets the same workspace and project
 	}
 
 	const build = source + "docker build -q -t app .\n"

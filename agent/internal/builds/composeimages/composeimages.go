@@ -29,7 +29,7 @@ func Untag(ctx context.Context, socket, project string) error {
 		return new(net.Dialer).DialContext(ctx, "unix", socket)
 	}}}
 	defer engine.CloseIdleConnections()
-	// Only the label identifies a service with its own image name, and older versions of Compose set none.
+	// Only the label identifies a service with its own image name, and Compose sets it only with BuildKit.
 	for filter, value := range map[string]string{"reference": project + "*", "label": "com.docker.compose.project=" + project} {
 		var images []struct{ RepoTags []string }
 		query := url.QueryEscape(fmt.Sprintf("{%q: {%q: true}}", filter, value))
