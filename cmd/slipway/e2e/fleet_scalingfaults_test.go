@@ -137,6 +137,14 @@ func TestE2EPoolReplacesHosts(t *testing.T) {
 	if localHosts(p.driver) > 0 {
 		t.Error("an old host remains after --wait")
 	}
+
+	p.must("pool", "scale", "burst", "--min", "1")
+	p.must("pool", "refresh", "burst", "--wait")
+	p.install("before", "echo broken image; exit 1")
+	refresh := p.do("pool", "refresh", "burst", "--wait")
+	if refresh.code == 0 || !strings.Contains(refresh.stderr, "has no working new host") {
+		t.Errorf("want a failed refresh:\n%s", refresh)
+	}
 }
 
 // TestE2EPoolOfRefusingAgents has a host that is unhealthy from its start, and then hosts that take fewer steps than they have slots.

@@ -82,6 +82,7 @@ func drainGroup(ctx context.Context, env *cli.Env, o *drainOptions, sel *pb.Agen
 		return err
 	}
 	printSkipped(env, res.GetSkipped())
+	warnOfScaling(ctx, env, fleet, sel.GetPool())
 	report := func() error {
 		for _, a := range res.GetAgents() {
 			if o.dryRun {
@@ -108,6 +109,22 @@ func drainGroup(ctx context.Context, env *cli.Env, o *drainOptions, sel *pb.Agen
 		}
 	}
 	return cli.PrintList(env, res, res.GetAgents(), (*pb.Agent).GetName, env.Line("no steps run on %s", render.Count(len(res.GetAgents()), "drained agent")))
+}
+
+// warnOfScaling says that a drain does not stop a pool that scales.
+func warnOfScaling(ctx context.Context, env *cli.Env, fleet slipwayv1connect.FleetServiceClient, pool string) {
+	if pool == "" {
+		return
+	}
+	res, err := fleet.GetPoolScaling(ctx, &pb.GetPoolScalingRequest{Pool: pool})
+	if err != nil { // the drain has succeeded, and an older server lacks this call
+		return
+	}
+	for _, g := range res.GetGroups() {
+		if g.GetSettings().GetMax() > 0 && !g.GetRemoving() {
+			fmt.Fprintf(env.Err, "warning: the pool still starts new hosts; to stop that: slipway pool scale %s --group %s --min 0 --spare 0 --max 0\n", pool, g.GetName())
+		}
+	}
 }
 
 // printPlans prints what a drain does, if it affects any work.

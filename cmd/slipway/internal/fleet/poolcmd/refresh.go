@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
 )
 
@@ -49,7 +50,7 @@ The refresh pauses while new hosts fail to start.`,
 				lines = append(lines, fmt.Sprintf("group %s %s %s", groupName(g), verb, render.Count(len(outdatedHosts(g)), "host")))
 			}
 			if wait {
-				res.Groups, err = awaitRefresh(cmd.Context(), env, &req)
+				res.Groups, err = awaitRefresh(cmd.Context(), env, &req, res.GetGroups())
 				if err != nil {
 					return err
 				}
@@ -58,7 +59,7 @@ The refresh pauses while new hosts fail to start.`,
 		},
 	}
 	cmd.Flags().StringVar(&req.Group, "group", "", "refresh only this `GROUP`")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the old hosts have stopped")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the old hosts have stopped; fail if no replacement works")
 	return cmd
 }
 
@@ -66,8 +67,63 @@ func outdatedHosts(g *pb.ScaleGroup) []*pb.ScaledHost {
 	return slices.DeleteFunc(slices.Clone(g.GetHosts()), func(h *pb.ScaledHost) bool { return !h.GetOutdated() })
 }
 
-// awaitRefresh returns the refreshed groups once they have no outdated host.
-func awaitRefresh(ctx context.Context, env *cli.Env, req *pb.RefreshPoolRequest) ([]*pb.ScaleGroup, error) {
+// newHostWorks reports whether a host from after the refresh runs a step, or has a healthy agent.
+func newHostWorks(ctx context.Context, env *cli.Env, g *pb.ScaleGroup) (bool, error) {
+	cl, err := env.Client()
+	if err != nil {
+		return false, err
+	}
+	for _, h := range g.GetHosts() {
+		if h.GetOutdated() || h.GetAgent() == "" {
+			continue
+		}
+		res, err := cl.Admin().GetAgent(ctx, &pb.GetAgentRequest{Agent: h.GetAgent()})
+		if err != nil && ci.KindOf(err) != ci.NotFound {
+			return false, err
+		}
+		a := res.GetAgent()
+		healthy := a.GetState() == "ready" && a.GetHealth() == nil && a.GetRefuses() == ""
+		if healthy || h.GetSteps() > 0 {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+func lastFailure(g *pb.ScaleGroup) time.Time {
+	for _, d := range g.GetDecisions() {
+		if d.GetFailed() {
+			return d.GetAt().AsTime()
+		}
+	}
+	return time.Time{}
+}
+
+// refreshProgress returns what a group's refresh waits for, or "". It returns an error if the group
+// needs a new host, has failed since the refresh, and has none that works or is starting.
+func refreshProgress(g *pb.ScaleGroup, before []*pb.ScaleGroup, works bool) (string, error) {
+	settings := g.GetSettings()
+	needsHost := settings.GetMin() > 0 || settings.GetSpare() > 0 || g.GetWaitingSteps() > 0
+	lacksHost := needsHost && !works && settings.GetMax() > 0 && !g.GetRemoving()
+	starting := slices.ContainsFunc(g.GetHosts(), func(h *pb.ScaledHost) bool { return h.GetState() == "starting" })
+	failed := slices.ContainsFunc(before, func(b *pb.ScaleGroup) bool {
+		return b.GetName() == g.GetName() && lastFailure(g).After(lastFailure(b))
+	})
+	old := outdatedHosts(g)
+	switch {
+	case lacksHost && failed && !starting && g.GetProblem() != "":
+		return "", fmt.Errorf("group %s has no working new host: %s; it keeps trying, see `slipway pool show %s`",
+			groupName(g), render.OneLine(g.GetProblem()), g.GetPool())
+	case len(old) > 0:
+		return fmt.Sprintf("Waiting for %s of group %s%s\n", render.Count(len(old), "old host"), groupName(g), describeObstacles(g, old)), nil
+	case lacksHost:
+		return fmt.Sprintf("Waiting for a new host of group %s%s\n", groupName(g), describeObstacles(g, g.GetHosts())), nil
+	}
+	return "", nil
+}
+
+// awaitRefresh returns the refreshed groups once they have no outdated host, and a working one if they need any.
+func awaitRefresh(ctx context.Context, env *cli.Env, req *pb.RefreshPoolRequest, before []*pb.ScaleGroup) ([]*pb.ScaleGroup, error) {
 	fleet, err := cli.Service(env, slipwayv1connect.NewFleetServiceClient)
 	if err != nil {
 		return nil, err
@@ -81,10 +137,15 @@ func awaitRefresh(ctx context.Context, env *cli.Env, req *pb.RefreshPoolRequest)
 		groups := slices.DeleteFunc(res.GetGroups(), func(g *pb.ScaleGroup) bool { return g.GetName() != cmp.Or(req.GetGroup(), g.GetName()) })
 		progress := ""
 		for _, g := range groups {
-			hosts := outdatedHosts(g)
-			if len(hosts) > 0 {
-				progress += fmt.Sprintf("Waiting for %s of group %s%s\n", render.Count(len(hosts), "old host"), groupName(g), describeObstacles(g, hosts))
+			works, err := newHostWorks(ctx, env, g)
+			if err != nil {
+				return nil, err
 			}
+			pending, err := refreshProgress(g, before, works)
+			if err != nil {
+				return nil, err
+			}
+			progress += pending
 		}
 		if progress == "" {
 			return groups, nil
