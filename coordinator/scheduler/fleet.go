@@ -65,7 +65,7 @@ func (f *Fleet) read(v *state.View, a *ci.Agent) Host {
 	}
 	h.scaled = state.ScalingOf(v).HostOf(a.ID)
 	if h.scaled != nil {
-		h.grade = gradeOf(state.ScalingOf(v).Group(h.scaled.Group).Shape)
+		h.grade = gradeOf(h.Pool, state.ScalingOf(v).Group(h.scaled.Group).Shape)
 	}
 	h.barred = state.ScalingOf(v).Bars(a)
 	return h

@@ -25,18 +25,24 @@ type group struct {
 	joined []ci.AgentID
 }
 
-// grade ranks groups by what they declare. Steps prefer a low grade, which leaves tagged and large hosts to the
-// steps that need them.
+// grade ranks groups by what they declare. Steps prefer a low grade, which leaves shared, tagged and large hosts,
+// and those with further queues, to the steps that need them.
 type grade struct {
+	shared   int // 0 for a tenant's own pool, or 1
 	tags     int
+	queues   int
 	milliCPU int64
 	memory   int64
 }
 
-func gradeOf(s scale.Shape) grade {
-	g := grade{milliCPU: cmp.Or(s.MilliCPU, math.MaxInt64), memory: cmp.Or(s.Memory, math.MaxInt64)}
-	for tag := range s.Tags {
-		if tag != "os" && tag != "arch" && tag != "zone" { // these describe ordinary hosts too
+func gradeOf(pool ci.Pool, s scale.Shape) grade {
+	g := grade{queues: len(s.Queues), milliCPU: cmp.Or(s.MilliCPU, math.MaxInt64), memory: cmp.Or(s.Memory, math.MaxInt64)}
+	if pool.Tenant == "" {
+		g.shared = 1
+	}
+	for tag, value := range s.Tags {
+		defaultArch := tag == "arch" && value == "amd64"
+		if tag != "os" && tag != "zone" && !defaultArch { // these describe ordinary hosts too
 			g.tags++
 		}
 	}
@@ -44,7 +50,7 @@ func gradeOf(s scale.Shape) grade {
 }
 
 func (g grade) compare(o grade) int {
-	return cmp.Or(g.tags-o.tags, cmp.Compare(g.milliCPU, o.milliCPU), cmp.Compare(g.memory, o.memory))
+	return cmp.Or(g.shared-o.shared, g.tags-o.tags, g.queues-o.queues, cmp.Compare(g.milliCPU, o.milliCPU), cmp.Compare(g.memory, o.memory))
 }
 
 // readGroups reads the groups in the order in which they are asked for hosts: by grade, and then by name.
@@ -63,7 +69,7 @@ func (f *Fleet) readGroups(v *state.View) {
 		f.groups = append(f.groups, g)
 	}
 	slices.SortStableFunc(f.groups, func(a, b *group) int {
-		return gradeOf(a.Shape).compare(gradeOf(b.Shape))
+		return gradeOf(a.pool, a.Shape).compare(gradeOf(b.pool, b.Shape))
 	})
 }
 

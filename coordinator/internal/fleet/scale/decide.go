@@ -79,15 +79,32 @@ func Decide(s Situation) (changes []Change) {
 		return changes
 	}
 	changes = append(changes, s.reinstate(kept)...)
+	counted := s.withoutLastOutdated(kept)
 	// Each of these rules must see the results of the others, so only one retires hosts at a time.
-	for _, retire := range []func([]Status) []Change{s.shrink, s.renew, s.makeRoom} {
-		retired := retire(kept)
+	for _, retired := range [][]Change{s.shrink(counted), s.renew(kept, counted), s.makeRoom(kept)} {
 		if len(retired) > 0 {
-			return slices.Concat(changes, retired, s.grow(kept))
+			return slices.Concat(changes, retired, s.grow(counted))
 		}
 	}
-	return append(changes, s.grow(kept)...)
+	return append(changes, s.grow(counted)...)
 }
+
+// withoutLastOutdated returns the hosts that count towards the minimum and the spares. The last working host
+// from before a refresh does not, so grow starts its replacement first, and shrink stops neither of them.
+func (s Situation) withoutLastOutdated(kept []Status) []Status {
+	g := s.Group
+	old := func(h Status) bool { return h.working() && s.outdated(h) }
+	if g.Min+g.Spare == 0 || len(kept) > g.Limit() || count(kept, old) != 1 {
+		return kept
+	}
+	others := slices.DeleteFunc(slices.Clone(kept), func(h Status) bool { return old(h) && !h.Pinned && !h.Irreplaceable })
+	if g.Paused && slices.ContainsFunc(others, s.established) { // renew waits, so shrink must see the host
+		return kept
+	}
+	return others
+}
+
+func (h Status) working() bool { return h.State == Ready && h.Fault == "" }
 
 func (h Status) spare() bool { return !h.Occupied && !h.Needed }
 
@@ -198,7 +215,7 @@ func (s Situation) shrink(kept []Status) (changes []Change) {
 }
 
 // renew retires outdated hosts, a few at a time. It waits while their replacements fail.
-func (s Situation) renew(kept []Status) (changes []Change) {
+func (s Situation) renew(kept, counted []Status) (changes []Change) {
 	g := s.Group
 	hasRoom := len(s.Hosts) < g.Max
 	if g.Paused && hasRoom {
@@ -208,9 +225,12 @@ func (s Situation) renew(kept []Status) (changes []Change) {
 		doubtful := h.Unproven && h.Reason != Used && (h.State != Ready || h.Fault != "" || h.InState < replacementWait)
 		return h.State == Starting || h.State == Stopping || (doubtful && !s.outdated(h))
 	})
-	missing += min(max(s.Demand.Hosts, g.Min-len(kept), g.Spare-count(kept, Status.spare)), max(g.Max-len(s.Hosts), 0))
+	missing += min(max(s.Demand.Hosts, g.Min-len(counted), g.Spare-count(counted, Status.spare)), max(g.Max-len(s.Hosts), 0))
 	draining := count(s.Hosts, func(h Status) bool { return h.State == Draining && s.outdated(h) && !h.Pinned })
 	limit := max(len(s.Hosts)/replacedTogether, 1)
+	if count(kept, Status.working) == 1 {
+		limit = 1
+	}
 	for _, h := range byUsefulness(kept) {
 		if h.State != Ready || !s.outdated(h) || h.Pinned || h.Irreplaceable {
 			continue

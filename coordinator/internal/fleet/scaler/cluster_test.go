@@ -193,7 +193,9 @@ func (p mortalProposer) Propose(ctx context.Context, command state.Command) (uin
 const ownSlots = -1
 
 // group creates or changes a group of four-slot hosts that boot in 45 seconds.
-func (c *cluster) group(name string, spec scale.Spec) *cloud {
+func (c *cluster) group(name string, spec scale.Spec) *cloud { return c.groupIn(pool, name, spec) }
+
+func (c *cluster) groupIn(poolName, name string, spec scale.Spec) *cloud {
 	if spec.ASG == "" {
 		spec.Command = name
 	}
@@ -207,8 +209,9 @@ func (c *cluster) group(name string, spec scale.Spec) *cloud {
 	defer c.mu.Unlock()
 	if c.clouds[name] == nil {
 		c.clouds[name] = c.newCloud(name, spec)
+		c.clouds[name].key = scale.KeyOf(poolName, name)
 	}
-	c.must(&state.PutScaleGroup{Pool: pool, Group: name, Spec: spec})
+	c.must(&state.PutScaleGroup{Pool: poolName, Group: name, Spec: spec})
 	return c.clouds[name]
 }
 

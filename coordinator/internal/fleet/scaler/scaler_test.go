@@ -278,8 +278,9 @@ var scenarios = map[string]func(c *cluster, spec scale.Spec){
 		spec.Queues = []string{"other"}
 		c.group("g", spec)
 		c.submit("a", 1, time.Second, ci.Step{Queue: "other"})
-		g.expect(time.Minute, 1, 2)
+		elapse(time.Minute)
 		c.expectPassed()
+		g.expect(20*time.Second, 1, 2) // the old host stops after the new one has joined
 	},
 	"a removal waits for running steps": func(c *cluster, spec scale.Spec) {
 		spec.Min = 3

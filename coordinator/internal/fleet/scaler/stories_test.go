@@ -69,6 +69,26 @@ func (c *cluster) expectFreeSlot() {
 	}
 }
 
+// refreshOnlyHost expects that one boot replaces a group's only host, without a gap.
+func (c *cluster) refreshOnlyHost(spec scale.Spec) {
+	g := c.dockerGroup(spec)
+	g.expect(2*time.Minute, 1, 1)
+	g.neverBelow(1)
+	g.refresh()
+	g.expect(soon, 2, 2)
+	g.expect(3*time.Minute, 1, 2)
+	if c.store.View().Agent("agent0") != nil {
+		c.t.Error("the old host remains")
+	}
+}
+
+// expectPreferred expects that an ordinary step starts a host of the first group only.
+func (c *cluster) expectPreferred(first, second *cloud) {
+	c.submit("a", 1, time.Second, ci.Step{})
+	first.expect(soon, 1, 1)
+	second.expect(0, 0, 0)
+}
+
 var stories = map[string]func(*cluster){
 	"a light load keeps its spare": func(c *cluster) {
 		g := c.group("g", scale.Spec{Max: 3, Spare: 1, Idle: time.Minute})
@@ -234,6 +254,43 @@ var stories = map[string]func(*cluster){
 		g.neverBelow(6)
 		g.refresh()
 		g.expect(5*time.Minute, 8, 16)
+	},
+	"a refresh first replaces the only host": func(c *cluster) {
+		c.refreshOnlyHost(scale.Spec{Min: 1, Max: 3, Idle: time.Second})
+	},
+	"a refresh first replaces the only spare": func(c *cluster) {
+		c.refreshOnlyHost(scale.Spec{Spare: 1, Max: 2, Driver: viaASG})
+	},
+	"a refresh first replaces the only busy host": func(c *cluster) {
+		c.submit("a", 1, 4*time.Minute-15*time.Second, ci.Step{})
+		c.refreshOnlyHost(scale.Spec{Min: 1, Max: 2, Idle: time.Second})
+	},
+	"the only host outlasts a broken image": func(c *cluster) {
+		g := c.dockerGroup(scale.Spec{Min: 1, Max: 3, Idle: 20 * time.Second})
+		g.expect(time.Minute, 1, 1)
+		g.neverBelow(1)
+		c.locked(func() { g.prepare = withoutDocker })
+		g.refresh()
+		elapse(6 * time.Minute)
+		g.expectProblem("Docker engine is unavailable")
+		c.locked(g.heal)
+		elapse(8 * time.Minute)
+		if c.store.View().Agent("agent0") != nil {
+			c.t.Errorf("the old host remains after the repair\n%s", c.describe())
+		}
+	},
+	"a tenant's own pool comes first": func(c *cluster) {
+		c.must(&state.CreatePool{Pool: ci.Pool{Name: "private", Tenant: "a"}})
+		c.expectPreferred(c.groupIn("private", "own", scale.Spec{Max: 1}), c.group("g", scale.Spec{Max: 1}))
+	},
+	"a group with fewer queues comes first": func(c *cluster) {
+		both := c.group("both", scale.Spec{Max: 1, Shape: scale.Shape{Queues: []string{"default", "deploy"}}})
+		c.expectPreferred(c.group("g", scale.Spec{Max: 1}), both)
+	},
+	"amd64 comes before a smaller Arm group": func(c *cluster) {
+		arm := c.group("arm", scale.Spec{Max: 1, Shape: scale.Shape{MilliCPU: 2000, Tags: map[string]string{"arch": "arm64"}}})
+		amd := c.group("g", scale.Spec{Max: 1, Shape: scale.Shape{MilliCPU: 4000, Tags: map[string]string{"arch": "amd64"}}})
+		c.expectPreferred(amd, arm)
 	},
 	"a refresh keeps the spares": func(c *cluster) {
 		g := c.dockerGroup(scale.Spec{Spare: 2, Max: 8, Driver: viaASG})
