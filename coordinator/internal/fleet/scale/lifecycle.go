@@ -60,7 +60,7 @@ type Status struct {
 	Disproved   bool // its agent was connected long after the list had dropped it
 	Leaving     bool // see Listing.Leaving
 	Withdrawn   bool // it never had a machine, and the driver's size no longer includes it
-	// StopTried and Stopped mean that a stop had returned, and had succeeded, before that list began. An overdue one counts as tried.
+	// StopTried means that stops had been tried for OverdueAfter before that list began, and Stopped that one had succeeded.
 	StopTried bool
 	Stopped   bool
 	// StoppedAfter is the time from this leader's first sight of the host to the beginning of the latest successful stop.

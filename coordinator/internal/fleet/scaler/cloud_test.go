@@ -28,6 +28,7 @@ type cloud struct {
 
 	refuses    bool // to create machines
 	soldOut    bool // an Auto Scaling group keeps trying
+	stopFails  bool
 	startTakes time.Duration
 	bootDelay  time.Duration
 	stopTakes  time.Duration
@@ -249,6 +250,9 @@ func (p program) Stop(ctx context.Context, name string) error {
 	}
 	p.delayStop(ctx)
 	return p.call(ctx, func() error {
+		if p.stopFails {
+			return errCloud
+		}
 		m := p.existing[name]
 		if m == nil {
 			return nil

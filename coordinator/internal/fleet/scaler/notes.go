@@ -381,7 +381,7 @@ func (host *hostNotes) complete(s *scale.Status, now idleness) {
 	s.Replaced = host.replaced
 	s.Leaving = host.leaving
 	s.Withdrawn = host.withdrawn
-	s.StopTried = !host.triedAt.IsZero() && !host.listedAt.Before(host.triedAt)
+	s.StopTried = !host.triedAt.IsZero() && host.listedAt.Sub(host.triedAt) >= scale.OverdueAfter
 	s.Stopped = !host.confirmed.IsZero()
 	s.StoppedAfter = max(host.confirmed.Sub(host.firstSeen), 0)
 }
