@@ -220,7 +220,8 @@ func TestNewNodesJoinWhatIsThere(t *testing.T) {
 	h.all.leader(t).propose(t, "after")
 	h.all.settle(t)
 
-	// It returns as a non-voter, because three voters are enough.
+	// It returns as a non-voter, because three voters are enough. In a zone without a voter, it would soon replace one.
+	dead.cfg.Zone = fourth.cfg.Zone
 	if err := dead.start(h.ca); err != nil {
 		t.Fatal(err)
 	}
