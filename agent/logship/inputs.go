@@ -37,7 +37,9 @@ const minInputStall = 30 * time.Second
 
 // checkoutFiles say which history a checkout has, and where. They depend on its depth and on its host's mirror, so
 // inputs leave them alone. The rest of .git is restored, because it has the commits and tags that a step has added.
-var checkoutFiles = []string{".git/objects/info/alternates", ".git/shallow", ".git/packed-refs", ".git/refs/remotes/origin/HEAD"}
+var checkoutFiles = []string{
+	".git/objects/info/alternates", ".git/objects/info/commit-graph", ".git/shallow", packedRefsFile, ".git/refs/remotes/origin/HEAD",
+}
 
 // storeWait says how a download waits for an unavailable store.
 type storeWait struct {
@@ -76,8 +78,10 @@ func (s *Shipper) InputsWithin(ctx context.Context, timeout time.Duration, input
 	if err != nil {
 		return nil, err
 	}
+	packed, hasPacked := files[packedRefsFile]
 	_, err = root.Lstat(".git")
-	if err == nil {
+	hasCheckout := err == nil
+	if hasCheckout {
 		for _, name := range checkoutFiles {
 			delete(files, name)
 			delete(links, name)
@@ -102,6 +106,14 @@ func (s *Shipper) InputsWithin(ctx context.Context, timeout time.Duration, input
 		return nil, err
 	}
 	preparation.Downloaded(ctx, size)
+	restored := slices.AppendSeq(slices.Collect(maps.Keys(files)), maps.Keys(links))
+	if hasCheckout && hasPacked {
+		refs, err := s.restorePackedRefs(ctx, root, packed, files, waiting, say)
+		if err != nil {
+			return nil, fmt.Errorf("cannot restore the git refs of step %s: %w", packed.step, err)
+		}
+		restored = append(restored, refs...)
+	}
 	for name, target := range links {
 		if err := link(root, name, target); err != nil {
 			return nil, fmt.Errorf("cannot restore the link %s: %w", name, err)
@@ -110,7 +122,7 @@ func (s *Shipper) InputsWithin(ctx context.Context, timeout time.Duration, input
 	if len(files) > 0 {
 		say(fmt.Sprintf("inputs: restored %d files (%s) in %.1f s", len(files), units.BytesSize(float64(size)), time.Since(begun).Seconds()))
 	}
-	return slices.AppendSeq(slices.Collect(maps.Keys(files)), maps.Keys(links)), nil
+	return restored, nil
 }
 
 // planInputs reads the manifests and returns files and link targets by workspace path.

@@ -186,7 +186,9 @@ func TestInputsKeepTheCheckoutsHistory(t *testing.T) {
 	t.Parallel()
 	const shallow = `git clone -q --template= --depth 1 "file://$PWD/origin" `
 	const borrowed = "git clone -q --template= --shared "
+	const packs = `; commit from release; git -C from -c user.name=a -c user.email=a@example.com tag -am v1 v1; git -C from tag foreign origin/other; git -C from gc -q`
 	for name, c := range map[string]struct{ producer, consumer, want string }{
+		"packed refs":      {borrowed + "mirror from" + packs, borrowed + "origin to", "added release second first v1"},
 		"another mirror":   {borrowed + "mirror from", borrowed + "origin to", "added second first"},
 		"shallow producer": {shallow + "from", borrowed + "origin to", "added second first"},
 		"shallow consumer": {borrowed + "mirror from", shallow + "to", "added second"},
@@ -213,7 +215,7 @@ func TestInputsKeepTheCheckoutsHistory(t *testing.T) {
 			if err := s.Inputs(t.Context(), []ci.Input{in}, dir+"/to", func(string) {}); err != nil {
 				t.Fatal(err)
 			}
-			got := run("cd to; git fsck --no-dangling; git log --all --topo-order --format=%s")
+			got := run("cd to; git fsck --no-dangling; git log --all --topo-order --format=%s; git tag")
 			if got != c.want {
 				t.Errorf("git prints %q, want %q", got, c.want)
 			}
