@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -44,4 +45,16 @@ docker build -q -t acme/$COMPOSE_PROJECT_NAME --label com.docker.compose.project
 		f.signal(id, "build")
 		f.awaitPass(id)
 	}
+
+	// Another run takes the engine between two steps.
+	const named = "refused docker image inspect acme/web:dev\ndocker build -q -t acme/web:dev --label com.docker.compose.project=web .\n"
+	first := privateStep("build", "", build+named)
+	pause := fmt.Sprintf("- { id: pause, image: %q, run: %q }\n", busybox, waitForSignal)
+	last := privateStep("later", "", check+"\n"+strings.Replace(check, " app", " acme/web:dev", 1))
+	f.nothingLeft()
+	id := f.submit(privateWorkflow(first, pause, last)).ID
+	f.awaitSignalPoint(id, "pause")
+	f.passes(privateWorkflow(first, fmt.Sprintf("- { id: after-cleanup, image: %q, run: exit }\n", busybox)))
+	f.signal(id, "pause")
+	f.awaitPass(id)
 }

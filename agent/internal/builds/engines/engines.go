@@ -236,6 +236,9 @@ func (m *Manager) Attach(ctx context.Context, key Key, a Attempt, say func(strin
 	if err == nil && key.Exclusive {
 		err = retireTags(ctx, p.docker())
 	}
+	if err == nil && key.ScriptOf != "" && !m.hasOtherScript(p, a.ID) {
+		err = m.restoreNames(ctx, key, p, say)
+	}
 	if key.ScriptOf != "" && m.sharesReservation(a.ID) {
 		say("a concurrent step uses the same Docker engine, so image and container names can collide")
 	}
@@ -254,6 +257,9 @@ func (m *Manager) Detach(ctx context.Context, key Key, id ci.AttemptID) error {
 		if err := m.cfg.Uplinks.RemoveUplink(ctx, anchorName(p)); err != nil {
 			return err
 		}
+	}
+	if key.ScriptOf != "" && slices.Contains(claims(p), id) {
+		_ = m.saveNames(ctx, key, p) // the run's next script reports a failure
 	}
 	if err := m.detach(ctx, p, id); err != nil {
 		return err

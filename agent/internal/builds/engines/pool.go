@@ -1,17 +1,12 @@
 package engines
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"maps"
-	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -71,10 +66,14 @@ const runLinkLife = 24 * time.Hour
 
 func (m *Manager) runLinkDir() string { return m.cfg.Dir + "-runs" }
 
+func (m *Manager) runLink(key Key) string {
+	return filepath.Join(m.runLinkDir(), key.name()+"-"+string(key.ScriptOf))
+}
+
 // engineOfRun returns the engine that has the images of the run's earlier scripts, or else chooses one that
 // no script uses. The first choice is the engine of build steps. It needs the lock.
 func (m *Manager) engineOfRun(key Key, taken []string) (string, error) {
-	link := filepath.Join(m.runLinkDir(), key.name()+"-"+string(key.ScriptOf))
+	link := m.runLink(key)
 	name, err := os.Readlink(link)
 	if err == nil {
 		return name, nil
@@ -117,46 +116,4 @@ func (m *Manager) sweepReservations(live func(ci.AttemptID) bool) (err error) {
 		}
 	}
 	return err
-}
-
-// cacheRepository keeps the layers of the images whose tags were retired.
-const cacheRepository = "slipway-cache"
-
-// retireTags removes the image names that earlier attempts have chosen, and those of the cluster's
-// registry, which jobs move. Only images from other registries keep their names.
-func retireTags(ctx context.Context, socket string) error {
-	ctx, cancel := context.WithTimeout(ctx, cleanupWait)
-	defer cancel()
-	var images []struct {
-		ID                    string
-		RepoTags, RepoDigests []string
-	}
-	if err := call(ctx, socket, http.MethodGet, "/images/json", nil, &images); err != nil {
-		return err
-	}
-	for _, image := range images {
-		for _, tag := range image.RepoTags {
-			if keepsTag(tag, image.RepoDigests) {
-				continue
-			}
-			keep := "/images/" + url.PathEscape(image.ID) + "/tag?repo=" + cacheRepository + "&tag=" + short(tag)
-			err := call(ctx, socket, http.MethodPost, keep, nil, nil)
-			if err == nil {
-				err = call(ctx, socket, http.MethodDelete, "/images/"+tag+"?force=1&noprune=1", nil, nil)
-			}
-			if err != nil {
-				return fmt.Errorf("cannot remove the image name %s of an earlier job: %w", tag, err)
-			}
-		}
-	}
-	return nil
-}
-
-func keepsTag(tag string, digests []string) bool {
-	repository := tag[:max(strings.LastIndexByte(tag, ':'), 0)]
-	if repository == cacheRepository || repository == "<none>" {
-		return true
-	}
-	pulled := slices.ContainsFunc(digests, func(digest string) bool { return strings.HasPrefix(digest, repository+"@") })
-	return pulled && !strings.HasPrefix(repository, ci.RegistryHost+"/")
 }
