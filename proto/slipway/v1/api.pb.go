@@ -2588,7 +2588,7 @@ type DrainAgentRequest struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Agent           string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"` // id or name
 	Reason          string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	DeadlineSeconds float64                `protobuf:"fixed64,3,opt,name=deadline_seconds,json=deadlineSeconds,proto3" json:"deadline_seconds,omitempty"` // cancel the remaining steps after this time, with reason agent_shutdown; 0: never
+	DeadlineSeconds float64                `protobuf:"fixed64,3,opt,name=deadline_seconds,json=deadlineSeconds,proto3" json:"deadline_seconds,omitempty"` // cancel the remaining steps after this time, with reason agent_shutdown; 0 keeps the current drain's deadline, if any
 	IdempotencyKey  string                 `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	MoveData        bool                   `protobuf:"varint,5,opt,name=move_data,json=moveData,proto3" json:"move_data,omitempty"` // move the host's volumes to other hosts
 	unknownFields   protoimpl.UnknownFields

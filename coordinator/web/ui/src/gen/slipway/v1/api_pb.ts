@@ -1372,7 +1372,7 @@ export type DrainAgentRequest = Message<"slipway.v1.DrainAgentRequest"> & {
   reason: string;
 
   /**
-   * cancel the remaining steps after this time, with reason agent_shutdown; 0: never
+   * cancel the remaining steps after this time, with reason agent_shutdown; 0 keeps the current drain's deadline, if any
    *
    * @generated from field: double deadline_seconds = 3;
    */
