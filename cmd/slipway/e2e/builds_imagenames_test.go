@@ -49,7 +49,7 @@ docker build -q -t acme/$COMPOSE_PROJECT_NAME --label com.docker.compose.project
 	// Another run takes the engine between two steps.
 	const named = "refused docker image inspect acme/web:dev\ndocker build -q -t acme/web:dev --label com.docker.compose.project=web .\n"
 	first := privateStep("build", "", build+named)
-	pause := fmt.Sprintf("- { id: pause, image: %q, run: %q }\n", busybox, waitForSignal)
+	pause := fmt.Sprintf("- { id: pause, image: %q, run: %q }\n", busybox, "set -x"+waitForSignal)
 	last := privateStep("later", "", check+"\n"+strings.Replace(check, " app", " acme/web:dev", 1))
 	f.nothingLeft()
 	id := f.submit(privateWorkflow(first, pause, last)).ID
