@@ -1,9 +1,11 @@
 package consensus
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"os"
 	"path/filepath"
 
@@ -31,17 +33,51 @@ func checkLog(dir string, segmentBytes int) error {
 			continue
 		}
 		path := filepath.Join(dir, file.Name())
-		data, err := os.ReadFile(path)
+		data, minBytes, err := readSegment(path, segmentBytes)
 		if err != nil {
 			return fmt.Errorf("cannot verify the log: %w", err)
 		}
-		offset, damaged := findDamage(data, segmentBytes)
+		offset, damaged := findDamage(data, minBytes)
 		if damaged {
 			return ci.Errorf(ci.Internal, "the log %s is damaged after byte %d: replace this coordinator; if it is the only one, "+
 				"restore a snapshot into a new cluster, or accept lost or changed data with `slipway cluster recover`", path, offset)
 		}
 	}
 	return nil
+}
+
+// readSegment returns a segment, and the length below which it may be truncated. It omits the
+// unused end of a complete file, which is most of a small cluster's log.
+func readSegment(path string, segmentBytes int) (data []byte, minBytes int, err error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, 0, err
+	}
+	defer file.Close()
+	end, err := file.Seek(0, io.SeekEnd)
+	if err != nil {
+		return nil, 0, err
+	}
+	if end < int64(segmentBytes) {
+		data, err = os.ReadFile(path)
+		return data, segmentBytes, err
+	}
+	const blockBytes = 64 << 10
+	block := make([]byte, blockBytes)
+	for end > 0 {
+		start := (end - 1) / blockBytes * blockBytes
+		n, err := file.ReadAt(block[:end-start], start)
+		if err != nil {
+			return nil, 0, err
+		}
+		if bytes.Count(block[:n], []byte{0}) < n {
+			break
+		}
+		end = start
+	}
+	data = make([]byte, end)
+	_, err = file.ReadAt(data, 0)
+	return data, 0, err
 }
 
 // findDamage returns the end of a segment's intact batches, and whether a crash cannot explain what follows.
