@@ -65,7 +65,7 @@ func (f *fleet) oldPool(n int, env ...string) (hosts []*host, run *runJSON) {
 		hosts = append(hosts, f.hostOf(own, name, dir, false, env...))
 		steps = append(steps, fmt.Sprintf(`{ id: %s, needs: [], tags: { host: %s }, run: "until test -e %s; do sleep 0.5; done; echo done" }`, name, name, f.path("go")))
 	}
-	run = f.submit(`{ timeout: 10m, defaults: { executor: process }, steps: [` + strings.Join(steps, ", ") + `] }`)
+	run = f.submit(`{ timeout: 1h, defaults: { executor: process }, steps: [` + strings.Join(steps, ", ") + `] }`)
 	f.eventually("a step runs on every agent", func() bool {
 		for _, s := range f.show(run.ID).Steps {
 			if s.State != "running" {
