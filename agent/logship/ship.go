@@ -18,10 +18,10 @@ import (
 const (
 	// A chunk is uploaded when minChunk bytes of NDJSON are waiting, or after chunkAge (see
 	// uploadIntervals). The size target doubles, up to maxChunk, while chunks fill early. maxChunk
-	// leaves space for one more batch in a single 4 MiB request, even if the data does not
-	// compress. Each upload and each reader holds a chunk in memory.
+	// leaves space for one more batch in a buffer of 2 MiB, even if the data does not compress.
+	// Each upload and each reader holds a chunk in memory.
 	minChunk = 256 << 10
-	maxChunk = 4<<20 - 256<<10
+	maxChunk = 2<<20 - 256<<10
 	chunkAge = 2 * time.Second
 	indexAge = 10 * time.Second
 	// keepShipped is how much uploaded data stays in the spool for live readers.

@@ -8,7 +8,7 @@ const cacheBytes = 20 << 20
 
 // maxPassedChunk is the size above which a chunk is evicted when a reader continues with the next one.
 // Otherwise one reader of a long log would fill the cache with chunks that it does not need again.
-const maxPassedChunk = 2 << 20
+const maxPassedChunk = 1536 << 10
 
 // chunkCache keeps the chunks used last. A chunk changes once at most: an agent that
 // is killed before it has noted one puts it again, with what came since.
