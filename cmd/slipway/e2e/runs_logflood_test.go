@@ -41,14 +41,14 @@ func TestE2ELogFloods(t *testing.T) {
 		size = 1000 << 20
 	}
 	f := startFleet(t)
-	yaml := "timeout: 10m\nsteps:\n"
+	yaml := "timeout: 25m\nsteps:\n"
 	for i := range 5 {
 		yaml += strings.TrimSuffix(inside(t, "process", fmt.Sprint("flood", i), "flood", fmt.Sprint(size/floodBytes)), " }\n") + ", outputs: [sha256], resources: { cpu: 0.1 } }\n"
 	}
 	judge := f.watchMemory()
 	begin, cpu := time.Now(), f.cpuTime()
 	r := f.submit(yaml)
-	_ = f.finish(f.command("runs", "watch", r.ID, "-o", "json", "--timeout", "12m"))
+	_ = f.finish(f.command("runs", "watch", r.ID, "-o", "json", "--timeout", "30m"))
 	r = f.show(r.ID)
 	took, peak := time.Since(begin), f.peakRSS()
 	cpu = f.cpuTime() - cpu

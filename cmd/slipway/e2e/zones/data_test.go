@@ -92,7 +92,9 @@ func (l *ledger) play(t *testing.T, round dataRound, r *rand.Rand) {
 		var operation errgroup.Group
 		operation.Go(func() error { return l.operate(round.operation, own, other) })
 		if round.operation == "upgrade" && round.fault != "" {
-			l.awaitService(t, "web--db", "is being converted", func(s *pb.Service) bool { return s.GetHealthy() == 0 || l.upgraded(t) })
+			// The comparison and the rehearsal start three servers first, which is most of the deployment.
+			converting := func(s *pb.Service) bool { return s.GetHealthy() == 0 || l.upgraded(t) }
+			l.awaitServiceWithin(t, commandTimeout, "web--db", "is being converted", converting)
 		}
 		if round.fault != "" {
 			pass(time.Duration(r.IntN(4000)) * time.Millisecond)

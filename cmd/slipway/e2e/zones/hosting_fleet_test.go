@@ -25,6 +25,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slipway-ci/slipway/client"
+	"github.com/slipway-ci/slipway/internal/base/testkit"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/needs"
@@ -250,7 +251,12 @@ func (f *hostingFleet) try(input string, args ...string) (string, error) {
 }
 
 // awaitService waits until the coordinators' view of a service satisfies ok.
-func (f *hostingFleet) awaitService(t *testing.T, name, what string, ok func(*pb.Service) bool) (s *pb.Service) {
+func (f *hostingFleet) awaitService(t *testing.T, name, what string, ok func(*pb.Service) bool) *pb.Service {
+	t.Helper()
+	return f.awaitServiceWithin(t, patience, name, what, ok)
+}
+
+func (f *hostingFleet) awaitServiceWithin(t *testing.T, timeout time.Duration, name, what string, ok func(*pb.Service) bool) (s *pb.Service) {
 	t.Helper()
 	hosting, reached := client.Service(f.client, slipwayv1connect.NewHostingServiceClient), false
 	defer func() {
@@ -258,7 +264,7 @@ func (f *hostingFleet) awaitService(t *testing.T, name, what string, ok func(*pb
 			t.Logf("%s: %v", name, s)
 		}
 	}()
-	until(t, name+" "+what, func() bool {
+	testkit.Within(t, timeout, name+" "+what, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		res, err := hosting.GetService(ctx, &pb.GetServiceRequest{Environment: "beta", Service: name})
