@@ -16,7 +16,7 @@ import (
 
 var (
 	onlyHosts  = flag.String("hosts", "", "test only these hosts, separated by spaces")
-	onlyChecks = flag.String("hosts.checks", "", "run only these checks, separated by spaces")
+	onlyChecks = flag.String("hosts.checks", "", "run only these checks, separated by spaces, or the group services or others")
 	keepGuest  = flag.Bool("hosts.keep", false, "keep each guest running until Ctrl-C")
 )
 
@@ -36,7 +36,7 @@ func TestE2ESystemdHosts(t *testing.T) {
 	needs.Root(t)
 	needs.Docker(t)
 	names := selected(t, *onlyHosts, []string{"debian12", "debian13", "containerd"})
-	checks := selected(t, *onlyChecks, guestChecks)
+	checks := selectedChecks(t)
 	packageDir := t.TempDir()
 	sh(t, "make packages TRIMPATH= KINDS=deb TO="+packageDir)
 	if slices.Contains(checks, "mirror") {
@@ -65,6 +65,19 @@ func TestE2ESystemdHosts(t *testing.T) {
 			}
 		})
 	}
+}
+
+// selectedChecks also accepts two groups, which together have every check.
+func selectedChecks(t *testing.T) []string {
+	t.Helper()
+	services := []string{"up", "push", "egress", "data", "restart", "reboot"}
+	switch *onlyChecks {
+	case "services":
+		return services
+	case "others":
+		return slices.DeleteFunc(slices.Clone(guestChecks), func(name string) bool { return slices.Contains(services, name) })
+	}
+	return selected(t, *onlyChecks, guestChecks)
 }
 
 // selected returns the names in a flag, or all if it is empty.
