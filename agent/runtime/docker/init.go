@@ -214,7 +214,7 @@ func (r *Runtime) recreateWithoutInit(ctx context.Context, h runtime.Handle, c c
 		cfg.Hostname, cfg.Domainname = "", "" // inherited from the sandbox; the engine rejects explicit values
 	}
 	host.Mounts = slices.DeleteFunc(slices.Clone(host.Mounts), func(m mount.Mount) bool {
-		return m.Target == initTarget || m.Target == recordTarget || m.Target == leaseTarget || m.Target == envTarget
+		return slices.Contains([]string{initTarget, recordTarget, leaseTarget, envTarget}, visiblePath(m.Target))
 	})
 	if err := r.api().ContainerRemove(ctx, c.ID, container.RemoveOptions{Force: true, RemoveVolumes: true}); err != nil {
 		return infra(err, "replace the container of attempt %s by one without an init", h.Attempt)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -193,35 +192,6 @@ func networkOf(s runtime.Spec) hostnet.Network {
 	return hostnet.Current()
 }
 
-// createReadOnlyMountPoints creates the mount points inside read-only mounts, where the engine
-// cannot create them.
-func createReadOnlyMountPoints(mounts []mount.Mount) error {
-	for _, parent := range mounts {
-		for _, m := range mounts {
-			name, ok := strings.CutPrefix(m.Target, parent.Target+"/")
-			if !ok || !parent.ReadOnly {
-				continue
-			}
-			source, err := os.Stat(m.Source)
-			if err != nil {
-				return err
-			}
-			point := filepath.Join(parent.Source, name)
-			if source.IsDir() {
-				err = os.MkdirAll(point, 0o755)
-			} else if f, failed := os.OpenFile(point, os.O_CREATE, 0o644); failed == nil {
-				err = f.Close()
-			} else {
-				err = failed
-			}
-			if err != nil {
-				return fmt.Errorf("cannot create the mount point for %s: %w", m.Target, err)
-			}
-		}
-	}
-	return nil
-}
-
 // create sends the create request. The engine completes a request even if its client disconnects,
 // so the request outlives ctx and Remove waits for it. Otherwise the container could appear after
 // Remove.
@@ -317,15 +287,6 @@ func newHandle(id, image string, labels map[string]string, mounts []container.Mo
 		h.Record = m.Source
 	}
 	return h
-}
-
-func findMount(mounts []container.MountPoint, target string) *container.MountPoint {
-	for i := range mounts {
-		if mounts[i].Destination == target {
-			return &mounts[i]
-		}
-	}
-	return nil
 }
 
 // containerConfig translates a spec into the engine's configuration.

@@ -141,7 +141,7 @@ steps:
 	t.Cleanup(follower.Kill)
 	f.eventually("the service's log is live", func() bool { return strings.Contains(string(follower.Stdout()), "Ready to accept") })
 
-	step := f.containers("label=io.slipway.run="+running.ID, "volume=/.slipway/script")[0]
+	step := f.containers("label=io.slipway.run="+running.ID, "volume=/.slipway-files/script")[0]
 	if got := strings.Fields(docker(t, "inspect", "-f", "{{.HostConfig.Memory}}", step, cache)); fmt.Sprint(got) != fmt.Sprint([]int{128 << 20, 512 << 20}) {
 		t.Errorf("the memory limits of step and service are %v", got)
 	}

@@ -14,5 +14,9 @@ resume
 passes_once "$run"
 prints '^dd: 137' slipway step shell "$run/it" --no-run -- sh -c "$eat_memory; echo dd: \$?" </dev/null
 
+# The agent copies a cache's parent directories into the container.
+workflow 'image: "slipway-test/busybox:latest", user: "1000", cache: { key: parents, path: /own/cache }' <<<'touch /own/file'
+passes_once "$(slipway run -f workflow.yaml -o name)"
+
 workflow 'image: "slipway-test/busybox:latest", docker: host' <<<true
 prints 'host access' slipway run -f workflow.yaml
