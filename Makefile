@@ -74,9 +74,10 @@ demo-self: build ## the same with Slipway's own commit; takes several minutes an
 demo-chaos: build ## a cluster of three coordinators and two agents, killed one after the other while it builds
 	bin/slipway demo --chaos $(ARGS)
 
+# The fleet would pass GOFLAGS to its steps, whose Go may be too old for them.
 .PHONY: dev
 dev: build ## leave a fleet running on this machine to play with (Ctrl-C ends it)
-	SLIPWAY_TEST_OFFLINE= bin/slipway dev $(ARGS)
+	env -u SLIPWAY_TEST_OFFLINE -u GOFLAGS bin/slipway dev $(ARGS)
 
 ##@ Build
 

@@ -96,7 +96,8 @@ func (c publicCode) link(t *testing.T, f *actionsFleet, name, branch string) *pr
 func TestE2EActionsProofPublic(t *testing.T) {
 	needs.Image(t, proofImage)
 	c := publicCode{giteatest.Start(t, giteatest.Options{}), map[string]bool{}}
-	f := startActionsFleet(t)
+	// A dev fleet passes GOFLAGS to its steps, and older Go versions reject those of the Makefile.
+	f := startActionsFleet(t, withEnv("GOFLAGS="))
 	f.must("actions", "set", "--host", c.gitea.URL)
 	f.must("actions", "runner", "set", "ubuntu-*", "--image", proofImage, "--first")
 	f.addForge(c.gitea.Config())
