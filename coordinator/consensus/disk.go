@@ -118,6 +118,9 @@ func openSegmented(dir string, segmentBytes int, log *slog.Logger) (d *disk, err
 	if err := sweep(dir); err != nil {
 		return d, err
 	}
+	if err := recoverRotation(walDir); err != nil {
+		return d, fmt.Errorf("cannot open the log in %s: %w", walDir, err)
+	}
 	w, err := wal.Open(walDir, wal.WithLogger(newRaftLog(log, "wal")), wal.WithSegmentSize(segmentBytes))
 	if err != nil {
 		return d, fmt.Errorf("cannot open the log in %s: %w", walDir, err)
