@@ -3,6 +3,7 @@
 package zones
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -281,15 +282,19 @@ func (s *soak) sampleCoordinator(c *coordinator) {
 		role = "leader"
 	}
 	u := s.measure(c.host.name, []int{c.PID()}, c.log)
-	profile, err := c.profile("heap?debug=1")
+	stacks, stacksErr := c.profile("goroutine?debug=2")
+	profile, heapErr := c.profile("heap?debug=1")
+	err := errors.Join(stacksErr, heapErr)
 	if err != nil {
 		s.say("  no sample of %s: %v", c.host.name, err)
 		return
 	}
+	idle := soakcheck.CountIdleConnections(string(stacks))
 	s.addSamples("coordinator "+c.host.zone, role, c.PID(), readings{
 		soakcheck.Heap:                   (u.heap - soakcheck.RaftBuffers(string(profile))) >> 10,
-		soakcheck.CoordinatorGoroutines:  u.goroutines,
-		soakcheck.CoordinatorDescriptors: u.descriptors,
+		soakcheck.CoordinatorGoroutines:  u.goroutines - idle*soakcheck.GoroutinesPerConnection,
+		soakcheck.CoordinatorDescriptors: u.descriptors - idle,
+		soakcheck.IdleConnections:        idle,
 	})
 }
 

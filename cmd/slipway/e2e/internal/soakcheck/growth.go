@@ -28,9 +28,12 @@ var (
 	Descriptors = Resource{Name: "file descriptors", Slack: 8}
 	Disk        = Resource{Name: "data directory (KiB)", Slack: 768, Drift: 128}
 
-	// A coordinator keeps pools of Raft and S3 connections, which fill in bursts and empty when a peer restarts.
+	// A coordinator keeps pools of Raft connections, which fill in bursts and empty when a peer restarts.
 	CoordinatorGoroutines  = Resource{Name: Goroutines.Name, Slack: 24}
 	CoordinatorDescriptors = Resource{Name: Descriptors.Name, Slack: 16}
+	// A new leader opens up to 30 HTTP connections, which stay idle for 90 s. They are counted apart from its
+	// goroutines and file descriptors, which would otherwise depend on the time since it last led.
+	IdleConnections = Resource{Name: "idle HTTP connections", Slack: 30}
 
 	// A mirror keeps every commit. The soak pushes up to 300 an hour, and each takes under 1 KiB once it is repacked.
 	Mirrors = Resource{Name: "git mirrors (KiB)", Slack: 64, Budget: 300}
