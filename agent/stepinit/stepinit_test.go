@@ -371,11 +371,12 @@ func TestStopByExternalSIGTERM(t *testing.T) {
 	}
 }
 
-// build compiles slipway-init.
+// build compiles slipway-init with the flags of a release, so its size does not depend on the paths of the source.
 func build(t *testing.T) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "slipway-init")
-	cmd := exec.Command("go", "build", "-ldflags", "-s -w -funcalign=8", "-o", program, "github.com/slipway-ci/slipway/cmd/slipway-init")
+	cmd := exec.Command("go", "build", "-trimpath", "-gcflags=all=-dwarf=false", "-ldflags", "-s -w -funcalign=8",
+		"-o", program, "github.com/slipway-ci/slipway/cmd/slipway-init")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("cannot build slipway-init: %v\n%s", err, out)

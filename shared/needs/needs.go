@@ -5,8 +5,10 @@
 package needs
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 )
 
@@ -14,12 +16,25 @@ import (
 // package into a failure.
 const NoSkip = "SLIPWAY_NO_SKIP"
 
-// Root skips the test unless it runs as the superuser.
+// Root skips the test unless it runs as the superuser, and may mount file systems and create namespaces.
 func Root(t testing.TB) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		missing(t, "root", "run the tests as root (effective uid is %d)", os.Geteuid())
+		return
 	}
+	if lacksSysAdmin() {
+		missing(t, "root", "run the tests on a host or in a privileged container (CAP_SYS_ADMIN is missing)")
+	}
+}
+
+func lacksSysAdmin() bool {
+	const capSysAdmin = 1 << 21
+	status, _ := os.ReadFile("/proc/self/status") // other systems than Linux have no capabilities
+	_, rest, _ := strings.Cut(string(status), "CapEff:")
+	var effective uint64
+	_, err := fmt.Sscanf(rest, "%x", &effective)
+	return err == nil && effective&capSysAdmin == 0
 }
 
 // Program skips the test unless the named program is in PATH, and returns its

@@ -132,7 +132,7 @@ func (b *Budgets) Make(ctx context.Context, id ci.AttemptID, r ci.Resources, pid
 			return fmt.Errorf("cannot create the control group of attempt %s: %w", id, err)
 		}
 		for _, f := range files {
-			if err := os.WriteFile(filepath.Join(dir, f[0]), []byte(f[1]), 0); err != nil {
+			if err := os.WriteFile(filepath.Join(dir, f[0]), []byte(f[1]), 0o644); err != nil {
 				return fmt.Errorf("cannot limit the control group of attempt %s: %w", id, err)
 			}
 		}
@@ -154,7 +154,7 @@ func (b *Budgets) handDown() error {
 		return fmt.Errorf("cannot create the control group of all attempts: %w", err)
 	}
 	for _, dir := range []string{root, filepath.Join(root, budgetRoot)} {
-		if err := os.WriteFile(filepath.Join(dir, "cgroup.subtree_control"), []byte("+memory +pids +cpu"), 0); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, "cgroup.subtree_control"), []byte("+memory +pids +cpu"), 0o644); err != nil {
 			return fmt.Errorf("cannot delegate controllers from the control group %s: %w", dir, err)
 		}
 	}

@@ -139,7 +139,7 @@ func enableControllers(dir string) (enabled []string, err error) {
 	if len(enabled) == 0 {
 		return nil, nil
 	}
-	if err := os.WriteFile(filepath.Join(dir, "cgroup.subtree_control"), []byte("+"+strings.Join(enabled, " +")), 0); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "cgroup.subtree_control"), []byte("+"+strings.Join(enabled, " +")), 0o644); err != nil {
 		return nil, fmt.Errorf("cannot delegate controllers from a control group: %w", err)
 	}
 	return enabled, nil
@@ -162,7 +162,7 @@ func (g groups) create(s runtime.Spec) ([]string, error) {
 			dirs = append(dirs, dir)
 		}
 		for _, kv := range l.files {
-			err := os.WriteFile(filepath.Join(dir, kv.name), []byte(kv.value), 0)
+			err := os.WriteFile(filepath.Join(dir, kv.name), []byte(kv.value), 0o644)
 			if err != nil && !kv.optional {
 				return dirs, err
 			}

@@ -50,6 +50,9 @@ func newRooted(data, side string) (*rooted, error) {
 	return &rooted{posix: p, root: data}, nil
 }
 
+// workDirMu keeps one call of elsewhere from restoring the temporary directory of another.
+var workDirMu sync.Mutex
+
 // elsewhere runs what changes the working directory so that nobody notices: on
 // a thread with a directory of its own, which ends with the call. Where the
 // system forbids that, it goes back at once, and a relative path of another
@@ -67,6 +70,8 @@ func elsewhere(run func() error) error {
 		if unix.Unshare(unix.CLONE_FS) == nil {
 			return run()
 		}
+		workDirMu.Lock()
+		defer workDirMu.Unlock()
 		here, err := os.Open(".")
 		if err != nil {
 			return err
