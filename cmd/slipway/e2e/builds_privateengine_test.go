@@ -56,11 +56,19 @@ const waitForSignal = "\necho \"waiting in $PWD\"\nset +x; until [ -e go ]; do s
 // awaitSignalPoint waits until a step has reached waitForSignal.
 func (f *fleet) awaitSignalPoint(run, step string) {
 	f.t.Helper()
-	f.eventually("step "+step+" waits", func() bool {
-		if r := f.show(run); r.Final {
-			f.t.Fatalf("the run has ended:\n%s", f.allLogs(r))
+	waiting := false
+	defer func() {
+		if !waiting {
+			f.t.Log(f.allLogs(f.show(run)))
 		}
-		return strings.Contains(f.currentLog(run, step), "\nwaiting in /")
+	}()
+	f.eventually("step "+step+" waits", func() bool {
+		if f.show(run).Final {
+			f.t.Fatal("the run has ended")
+		}
+		// The line can be the log's first, because stdout and the trace on stderr have separate pipes.
+		waiting = strings.Contains("\n"+f.currentLog(run, step), "\nwaiting in /")
+		return waiting
 	})
 }
 
