@@ -18,8 +18,9 @@ import (
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
-// flat is what no process of a fleet may take, whatever is printed, in bytes.
-const flat = 180 << 20
+// flat limits the anonymous memory of each process of a fleet, whatever is printed, in bytes.
+// It excludes the executable's resident pages, about 92 MiB in dev, which depend on the page cache.
+const flat = 88 << 20
 
 // TestE2ELongLine: a line without an end is kept whole, read back whole, and costs no
 // process the memory that it takes.
@@ -68,8 +69,8 @@ func TestE2ELongLine(t *testing.T) {
 func (f *fleet) watchMemory() func(t *testing.T) {
 	most := map[string]int64{}
 	look := func() {
-		for name, peak := range f.peaks() {
-			most[name] = max(most[name], peak)
+		for name, size := range f.memoryByProcess() {
+			most[name] = max(most[name], size)
 		}
 	}
 	tasks := lifecycle.NewTasks(f.t.Context())
@@ -103,10 +104,10 @@ func (f *fleet) watchMemory() func(t *testing.T) {
 	}
 }
 
-// peaks is the most memory that each process of the fleet ever held, by its name.
-func (f *fleet) peaks() map[string]int64 {
+// memoryByProcess returns the current anonymous memory of the fleet's processes, by name.
+func (f *fleet) memoryByProcess() map[string]int64 {
 	f.t.Helper()
-	all := map[string]int64{"dev": peakOf(f.t, f.PID)}
+	all := map[string]int64{"dev": anonymousMemory(f.t, f.PID)}
 	dirs, err := filepath.Glob("/proc/[0-9]*")
 	if err != nil {
 		f.t.Fatal(err)
@@ -120,9 +121,9 @@ func (f *fleet) peaks() map[string]int64 {
 		switch {
 		case err != nil:
 		case strings.Contains(string(raw), f.home) && strings.Contains(string(raw), "\x00gate\x00"):
-			all["gateway"] = max(all["gateway"], peakOf(f.t, pid))
+			all["gateway"] = max(all["gateway"], anonymousMemory(f.t, pid))
 		case strings.Contains(strings.SplitN(string(raw), "\x00", 2)[0], "slipway-init") && parentOf(dir) == f.PID:
-			all["slipway-init"] = max(all["slipway-init"], peakOf(f.t, pid))
+			all["slipway-init"] = max(all["slipway-init"], anonymousMemory(f.t, pid))
 		}
 	}
 	return all
@@ -137,16 +138,16 @@ func parentOf(dir string) (pid int) {
 	return pid
 }
 
-var peakLine = regexp.MustCompile(`VmHWM:\s+(\d+) kB`)
+var anonymousLine = regexp.MustCompile(`RssAnon:\s+(\d+) kB`)
 
-// peakOf is a process' peak, in bytes; 0 when it has ended.
-func peakOf(t testing.TB, pid int) int64 {
+// anonymousMemory returns a process's resident heap and stacks in bytes, or 0 if it has exited.
+func anonymousMemory(t testing.TB, pid int) int64 {
 	t.Helper()
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0
 	}
-	m := peakLine.FindSubmatch(raw)
+	m := anonymousLine.FindSubmatch(raw)
 	if m == nil {
 		return 0 // a process that has ended has no memory
 	}
