@@ -6,9 +6,12 @@ import "sync"
 // that pages through a large chunk would fetch and unpack it once per page.
 const cacheBytes = 20 << 20
 
-// maxPassedChunk is the size above which a chunk is evicted when a reader continues with the next one.
+// maxPassedBytes is how much of a log's start stays cached once a reader has passed it.
 // Otherwise one reader of a long log would fill the cache with chunks that it does not need again.
-const maxPassedChunk = 1536 << 10
+const maxPassedBytes = 1536 << 10
+
+// entryBytes is added to each chunk's size. It covers the key, and limits the number of entries.
+const entryBytes = 4 << 10
 
 // chunkCache keeps the chunks used last. A chunk changes once at most: an agent that
 // is killed before it has noted one puts it again, with what came since.

@@ -319,7 +319,7 @@ func TestReaderOfALongLogCachesOneChunk(t *testing.T) {
 	t.Parallel()
 	const chunks, recordsPerChunk = 3, 8
 	b := newBed(t, 0)
-	record := logpath.Record{Time: time.Unix(1, 0), Stream: logpath.Stdout, Data: bytes.Repeat([]byte("x"), maxPassedChunk/recordsPerChunk)}
+	record := logpath.Record{Time: time.Unix(1, 0), Stream: logpath.Stdout, Data: bytes.Repeat([]byte("x"), maxPassedBytes/recordsPerChunk)}
 	for range chunks {
 		for range recordsPerChunk {
 			b.all = append(b.all, record)

@@ -78,7 +78,8 @@ func (r *Reader) stored(ctx context.Context, p logpath.Path, whole ci.LogManifes
 		if full, err := take(c, index.Chunks[i].Line); full || err != nil {
 			return out, err
 		}
-		if c.size() > maxPassedChunk && i+1 < len(index.Chunks) {
+		before := textSize(logpath.Chunk{Bytes: index.Chunks[i].Byte, Lines: index.Chunks[i].Line})
+		if before+int64(c.size()) > maxPassedBytes && i+1 < len(index.Chunks) {
 			r.chunks.forget(p.Chunk(index.Chunks[i].N))
 		}
 	}
@@ -228,6 +229,9 @@ type chunk struct {
 }
 
 func newChunk(text []byte) (*chunk, error) {
+	if len(text) < cap(text)/2 {
+		text = bytes.Clone(text) // the buffer's size was an estimate
+	}
 	c := &chunk{text: text, starts: make([]int32, 0, bytes.Count(text, []byte{'\n'}))}
 	for at := 0; at < len(text); {
 		n := bytes.IndexByte(text[at:], '\n')
@@ -250,4 +254,5 @@ func (c *chunk) line(i int) []byte {
 	return c.text[c.starts[i]:end]
 }
 
-func (c *chunk) size() int { return len(c.text) + 4*len(c.starts) }
+// size returns the memory that a cached chunk retains.
+func (c *chunk) size() int { return entryBytes + cap(c.text) + 4*len(c.starts) }
