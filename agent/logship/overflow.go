@@ -1,11 +1,13 @@
 package logship
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/slipway-ci/slipway/shared/logpath"
 )
@@ -24,6 +26,10 @@ type overflow struct {
 	last    ringTrailer    // as of the last record; Own covers the open batch
 	flushed ringPosition   // as of the last batch on disk
 	starts  []ringPosition // start of each segment, for counting what is retained
+
+	// Every batch of a replay reuses these buffers.
+	reader  *bufio.Reader
+	records []logpath.Record
 }
 
 // headSize returns how much of a log's text is streamed before only its tail is kept.
@@ -42,7 +48,8 @@ func (l *Log) openOverflow() (*overflow, error) {
 	}
 	return &overflow{
 		file: f, flushed: l.ring, starts: []ringPosition{l.ring},
-		last: ringTrailer{Cursor: l.last.Cursor, Lines: l.ring.Lines, Bytes: l.ring.Bytes},
+		last:   ringTrailer{Cursor: l.last.Cursor, Lines: l.ring.Lines, Bytes: l.ring.Bytes},
+		reader: bufio.NewReaderSize(nil, maxLine),
 	}, nil
 }
 
@@ -220,19 +227,20 @@ func (l *Log) replay(ctx context.Context) (more bool, err error) {
 		return false, nil // a full disk is retried; Write and Finish report other failures
 	}
 	o := l.overflow
-	var batch []logpath.Record
+	o.records = o.records[:0]
 	at := max(l.ring.Offset, o.file.begin())
-	err = scan(o.file, at, o.flushed.Offset, func(line []byte, after int64) (bool, error) {
+	o.reader.Reset(io.NewSectionReader(o.file, at, max(0, o.flushed.Offset-at)))
+	err = scanReader(o.reader, at, func(line []byte, after int64) (bool, error) {
 		if !bytes.HasPrefix(line, trailerStart) {
 			r, err := logpath.ParseRecord(line)
-			batch = append(batch, r)
+			o.records = append(o.records, r)
 			return true, err
 		}
 		var t ringTrailer
 		if err := json.Unmarshal(line, &t); err != nil {
 			return false, fmt.Errorf("cannot read the log's overflow file at byte %d: %w", after, err)
 		}
-		l.replayBatch(batch, ringPosition{after, t.Lines - t.Own[0], t.Bytes - t.Own[1]})
+		l.replayBatch(o.records, ringPosition{after, t.Lines - t.Own[0], t.Bytes - t.Own[1]})
 		return false, nil
 	})
 	if err != nil {

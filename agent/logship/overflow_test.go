@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/metrics"
 	"strings"
 	"testing"
 	"time"
@@ -398,4 +399,29 @@ func countMessages(records []logpath.Record, part string) (n int) {
 		}
 	}
 	return n
+}
+
+// A replay runs at the speed of the disk, so its garbage decides the agent's peak memory.
+// The test is not parallel, because it reads the allocations of the whole process.
+func TestReplayReusesItsBuffers(t *testing.T) {
+	const lines, limit = 300_000, 32 << 20
+	l, stop := start(t, newLimitedShipper(objectstoretest.Memory(), limit, 0), t.TempDir())
+	defer stop()
+	record := runtime.Record{Time: time.Unix(1, 0), Data: bytes.Repeat([]byte("x"), 110)}
+	for range lines {
+		if err := l.Write(record); err != nil {
+			t.Fatal(err)
+		}
+	}
+	allocated := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(allocated)
+	before := allocated[0].Value.Uint64()
+	if _, err := l.Finish(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	metrics.Read(allocated)
+	const replayed = limit / 2
+	if got := allocated[0].Value.Uint64() - before; got > 4*replayed {
+		t.Errorf("replaying %d MiB allocated %d MiB", replayed>>20, got>>20)
+	}
 }

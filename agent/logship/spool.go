@@ -163,6 +163,11 @@ func scan(f io.ReaderAt, offset, end int64, fn func(line []byte, after int64) (b
 		return nil
 	}
 	in := bufio.NewReaderSize(io.NewSectionReader(f, offset, end-offset), int(min(end-offset+1, maxLine)))
+	return scanReader(in, offset, fn)
+}
+
+// scanReader is like scan, for a reader that starts at offset.
+func scanReader(in *bufio.Reader, offset int64, fn func(line []byte, after int64) (bool, error)) error {
 	for {
 		line, err := in.ReadSlice('\n')
 		if errors.Is(err, io.EOF) && len(line) == 0 {
