@@ -253,7 +253,9 @@ func (f *fleet) currentLog(run, step string) string {
 // object reads an object of the fleet's bucket; false when there is none.
 func (f *fleet) object(key string) ([]byte, bool) {
 	f.t.Helper()
-	body, err := f.store().Get(f.t.Context(), key, 0, -1)
+	store := f.store()
+	defer store.Close() // each open connection adds to the memory of dev
+	body, err := store.Get(f.t.Context(), key, 0, -1)
 	if ci.KindOf(err) == ci.NotFound {
 		return nil, false
 	}
