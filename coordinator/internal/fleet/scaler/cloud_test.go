@@ -232,7 +232,9 @@ func (p program) Start(ctx context.Context, name, token string) error {
 		}
 		return nil
 	})
-	if !done && term.Err() != nil { // the program outlives its leader
+	interrupted := errors.Is(err, context.Canceled) // any other result means that the program has exited
+	outlivesLeader := interrupted && term.Err() != nil
+	if !done && outlivesLeader {
 		p.locked(func() { p.after(cmp.Or(p.lateBy, p.upTo(time.Minute)), func() { p.create(name, token) }) })
 	}
 	return err
