@@ -9,8 +9,12 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// batch is the number of runs that are recorded together.
-const batch = 250
+const (
+	// batch is the number of runs that are recorded together.
+	batch = 250
+	// largeWrite is the number of entries above which writers take turns. Rewriting an entry takes about 1 KiB of memory.
+	largeWrite = 5000
+)
 
 // tenant is what the leader remembers of a tenant during one term.
 type tenant struct {
@@ -18,6 +22,8 @@ type tenant struct {
 	cfg *Config
 	// writing is a lock that only avoids duplicate work.
 	writing chan struct{}
+	// writingLarge is the History's lock for large writes. It is taken after writing.
+	writingLarge chan struct{}
 
 	mu         sync.Mutex
 	recorded   map[ci.RunID]uint64 // the index at which a run of the state was recorded
@@ -77,6 +83,7 @@ func (t *tenant) recordBatch(ctx context.Context, runs []*ci.Run, sc scope) erro
 		runs = t.changed(runs) // the previous holder of the lock may have recorded them
 	}
 	w := &writer{tenant: t, stored: map[string]*storedDay{}, added: ledgers{}}
+	defer w.release()
 	v := t.cfg.View()
 	for _, r := range runs {
 		w.added.addAttempts(v, r)
@@ -103,13 +110,41 @@ type writer struct {
 	*tenant
 	stored map[string]*storedDay
 	added  ledgers
+
+	loaded int  // the entries of the days that it has loaded
+	large  bool // it holds writingLarge
+}
+
+// reserve waits until the writer may load more entries, so that only one tenant's large days are in memory.
+func (w *writer) reserve(ctx context.Context, entries int) error {
+	w.loaded += entries
+	if w.large || w.loaded <= largeWrite {
+		return nil
+	}
+	select {
+	case w.writingLarge <- struct{}{}:
+		w.large = true
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (w *writer) release() {
+	if w.large {
+		<-w.writingLarge
+	}
 }
 
 func (w *writer) day(ctx context.Context, day string) (*storedDay, error) {
 	if w.stored[day] != nil {
 		return w.stored[day], nil
 	}
-	_, err := w.loadCheckpoint(ctx) // first, so that it is not newer than the day
+	known, err := w.loadCheckpoint(ctx) // first, so that it is not newer than the day
+	if err != nil {
+		return nil, err
+	}
+	err = w.reserve(ctx, known.Days[day].Entries)
 	if err != nil {
 		return nil, err
 	}

@@ -58,6 +58,40 @@ func TestRecordKeepsUpWithManyTenants(t *testing.T) {
 	})
 }
 
+func TestLargeDaysAreRewrittenInTurn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const rewrite = 3 * time.Second // a listing, a read and a write
+		f := newFixture(t)
+		h := f.history(remoteBucket{Bucket: f.bucket, latency: time.Second}, f.Store.View)
+		record := func(attempts int, tenants ...ci.TenantID) time.Duration {
+			var runs []*ci.Run
+			for _, name := range tenants {
+				finished := make([]*ci.Attempt, attempts)
+				for i := range finished {
+					finished[i] = executed(ci.AttemptFailed, time.Minute)
+				}
+				runs = append(runs, finishedRun(name, "w", "s", finished...))
+			}
+			began := time.Now()
+			f.check(h.Record(t.Context(), runs))
+			return time.Since(began)
+		}
+		record(largeWrite+1, "a", "b")
+		record(1, "small")
+
+		took := record(1, "a", "b")
+		if took != 2*rewrite {
+			t.Errorf("two large days took %s of simulated time, want %s", took, 2*rewrite)
+		}
+		took = record(1, "a", "small")
+		if took != rewrite {
+			t.Errorf("a large and a small day took %s of simulated time, want %s", took, rewrite)
+		}
+		f.expect(h, 2*(largeWrite+1)+3, "") // the tenant "small" is not in the state
+	})
+}
+
 func TestUnreadableSummaryDoesNotBlockArchiving(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

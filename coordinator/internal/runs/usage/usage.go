@@ -51,6 +51,8 @@ type History struct {
 	codec codec
 	cache cache
 	wake  chan struct{}
+	// writingLarge is the lock of a writer that loads more than largeWrite entries.
+	writingLarge chan struct{}
 
 	mu      sync.Mutex
 	tenants map[ci.TenantID]*tenant
@@ -64,6 +66,7 @@ func New(cfg Config) *History {
 	return &History{
 		cfg: cfg, codec: newCodec(func() []byte { return cfg.View().Cluster().Seed }),
 		cache: cache{days: map[string]cached{}}, wake: make(chan struct{}, 1), tenants: map[ci.TenantID]*tenant{},
+		writingLarge: make(chan struct{}, 1),
 	}
 }
 
@@ -81,7 +84,7 @@ func (h *History) tenant(name ci.TenantID) *tenant {
 		dir := h.cfg.Prefix + "t-" + string(name) + "/"
 		h.tenants[name] = &tenant{
 			store: store{codec: h.codec, bucket: h.cfg.Bucket, tenant: name, dir: dir, cache: &h.cache},
-			cfg:   &h.cfg, writing: make(chan struct{}, 1), recorded: map[ci.RunID]uint64{},
+			cfg:   &h.cfg, writing: make(chan struct{}, 1), writingLarge: h.writingLarge, recorded: map[ci.RunID]uint64{},
 		}
 	}
 	return h.tenants[name]
