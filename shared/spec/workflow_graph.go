@@ -27,8 +27,8 @@ type graph struct {
 	steps []ci.Step
 	edges [][]int
 
-	seen   []int // by waitsFor: the step, from 1, whose walk came by last
-	walked int
+	seen   []bool // the nodes that the last walk of waitsFor has reached
+	walked int    // the step, from 1, at which that walk began
 }
 
 func (g *graph) step(i int) bool { return i < len(g.steps) }
@@ -255,21 +255,21 @@ func (g *graph) waitsFor(i, j int) bool {
 	if g.steps[i].Finally && !g.steps[j].Finally {
 		return true
 	}
-	stamp := i + 1
 	if g.seen == nil {
-		g.seen = make([]int, len(g.edges))
+		g.seen = make([]bool, len(g.edges))
 	}
-	if g.walked != stamp {
-		g.walked = stamp
+	if g.walked != i+1 {
+		g.walked = i + 1
+		clear(g.seen)
 		todo := slices.Clone(g.edges[i])
 		for len(todo) > 0 {
 			k := todo[len(todo)-1]
 			todo = todo[:len(todo)-1]
-			if g.seen[k] != stamp {
-				g.seen[k] = stamp
+			if !g.seen[k] {
+				g.seen[k] = true
 				todo = append(todo, g.edges[k]...)
 			}
 		}
 	}
-	return g.seen[j] == stamp
+	return g.seen[j]
 }
