@@ -36,7 +36,6 @@ func (p *parser) foreignSyntax() {
 		}
 		p.foreignScript(m.at("run"), s)
 		p.foreignScript(m.at("after"), s)
-		p.lintImageNames(m, s)
 		p.localServices(m, s, inherited)
 		p.runnerVariables(m, s)
 		for _, c := range s.Caches {

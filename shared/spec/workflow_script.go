@@ -107,6 +107,7 @@ func (p *parser) scriptWarnings() {
 			p.lintSplits(current)
 			p.lintFailures(current, scriptRole{image: s.Image})
 			p.lintForeignCommands(current)
+			p.lintStaleImages(i, current)
 		}
 		if !changed {
 			continue
