@@ -149,6 +149,9 @@ func (c cacheLeases) Save(ctx context.Context, attempt ci.AttemptID, logLine fun
 	c.m.Save(ctx, attempt, logLine)
 }
 
+// Unsaved identifies the changes that Save has not uploaded.
+func (c cacheLeases) Unsaved(attempt ci.AttemptID) []string { return c.m.Unsaved(attempt) }
+
 // rootOf reads the cluster's place in the bucket from LOG_PATH, because a restarted agent
 // adopts attempts before it reaches a coordinator.
 func rootOf(a *supervisor.Assignment) string {
@@ -164,6 +167,7 @@ func cacheRequest(a *supervisor.Assignment, specs []ci.CacheSpec) cache.Request 
 		Workflow: cmp.Or(a.WorkflowKey, a.Workflow), Step: a.Step.ID, Caches: specs, Partition: cachePartition(a),
 		Trust: a.Trust, Root: rootOf(a), Removals: a.CacheRemovals, Scratch: a.Step.Debug != nil,
 		Run: a.Run, Needs: a.Step.Needs, Finally: a.Step.Finally,
+		CacheAncestors: a.CacheAncestors, UnsavedCaches: a.UnsavedCaches,
 	}
 }
 

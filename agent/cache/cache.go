@@ -79,6 +79,7 @@ type volume struct {
 	ended     atomic.Bool // the end of this use is recorded
 	// interrupted means that this use counts in the record's Interruptions.
 	interrupted atomic.Bool
+	unsaved     atomic.Bool // the volume has changes that this use has not uploaded
 }
 
 // New returns a manager; the folder is made when first needed.
@@ -119,6 +120,10 @@ type Request struct {
 	Run     ci.RunID
 	Needs   []string
 	Finally bool
+	// CacheAncestors are the steps with remote caches that Step follows, directly or not. UnsavedCaches
+	// has what Unsaved has returned for them.
+	CacheAncestors []string
+	UnsavedCaches  []string
 }
 
 // Mount is a volume and where the step wants it.
@@ -243,6 +248,10 @@ func (m *Manager) acquire(ctx context.Context, req Request, v *volume, tell func
 	} else {
 		err = m.renew(ctx, req, v, failures, tell)
 	}
+	if err != nil {
+		return err
+	}
+	err = m.avoidOutdated(ctx, req, v, tell)
 	if err != nil {
 		return err
 	}

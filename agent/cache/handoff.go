@@ -20,6 +20,8 @@ type handoff struct {
 	Step string
 	ETag string
 	Base string // the ETag of the archive from which the step started
+	// Changes has the changeID of the run's steps whose writes the archive is known to have.
+	Changes []string `json:",omitempty"`
 }
 
 func (r *remote) handoffName(object string) string {
@@ -47,13 +49,19 @@ func (r *remote) readHandoff(ctx context.Context, object string) (handoff, error
 }
 
 // writeHandoff replaces the handoff of another step only if this one has changed the cache.
-func (r *remote) writeHandoff(ctx context.Context, base, etag string, changed bool) error {
+func (r *remote) writeHandoff(ctx context.Context, rec record, etag string, changed bool) error {
 	if r.run == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout(changed))
 	defer cancel()
-	data, _ := json.Marshal(handoff{Step: r.step, ETag: etag, Base: base}) // plain data
+	h := handoff{Step: r.step, ETag: etag, Base: rec.ETag}
+	for _, c := range rec.Changes {
+		if c.Run == r.run {
+			h.Changes = append(h.Changes, r.changeID(c.Step))
+		}
+	}
+	data, _ := json.Marshal(h) // plain data
 	_, err := r.bucket.Put(ctx, r.handoffName(r.object()), bytes.NewReader(data), int64(len(data)), objectstore.PutOptions{IfNoneMatch: !changed})
 	if !changed && ci.KindOf(err) == ci.Conflict {
 		return nil

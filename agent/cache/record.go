@@ -1,6 +1,7 @@
 package cache
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -42,7 +43,14 @@ type record struct {
 	// that an archive has since been found, or that the volume is private, so that the volume's last user drops it.
 	Unrestored bool `json:",omitempty"`
 	Superseded bool `json:",omitempty"`
+	// Emptied means that the volume started without the files of an earlier step, so that it is never uploaded.
+	Emptied bool `json:",omitempty"`
+	// Changes has the latest steps whose writes a remote cache is known to have, oldest first.
+	Changes []change `json:",omitempty"`
 }
+
+// differsFrom reports whether a remote cache has changed since it was restored or uploaded.
+func (r record) differsFrom(s summary) bool { return s.fingerprint != cmp.Or(r.Synced, r.Inherited) }
 
 // complete reports whether the volume's contents are fit to start from.
 func (r record) complete() bool { return r.Passed && r.Interruptions == 0 && !r.Superseded }
@@ -150,7 +158,8 @@ func (m *Manager) matches(tenant ci.TenantID, scope string, prefixes []string) (
 	})
 	for _, prefix := range prefixes {
 		for _, v := range slices.Backward(all) {
-			if strings.HasPrefix(v.Key, prefix) && !slices.Contains(matched, v) {
+			seen := slices.ContainsFunc(matched, func(f found) bool { return f.dir == v.dir })
+			if strings.HasPrefix(v.Key, prefix) && !seen {
 				matched = append(matched, v)
 			}
 		}

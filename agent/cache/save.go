@@ -26,16 +26,30 @@ func (m *Manager) Save(ctx context.Context, attempt ci.AttemptID, tell func(stri
 			continue
 		}
 		err := m.save(ctx, v, tell)
+		var refused refusal
 		switch {
 		case errors.Is(err, errBeingWritten):
 			tell(fmt.Sprintf("cache %q is not saved yet: %v, and saves it if it passes", v.spec.Key, errBeingWritten))
-		case errors.Is(err, errOtherArchive):
-			tell(fmt.Sprintf("cache %q is not saved: %v", v.spec.Key, errOtherArchive))
+		case errors.As(err, &refused):
+			tell(fmt.Sprintf("cache %q is not saved: %v", v.spec.Key, refused))
 		case err != nil && ctx.Err() == nil:
 			tell(fmt.Sprintf("warning: cannot save the cache %q to the bucket: %v", v.spec.Key, err))
 		}
 	}
 }
+
+// refusal is a reason not to upload that is no failure.
+type refusal string
+
+func (r refusal) Error() string { return string(r) }
+
+const (
+	errRemoved      refusal = "it was removed while the step ran"
+	errEmptied      refusal = "it lacks the files of an earlier step"
+	errInterrupted  refusal = "another step failed or was interrupted while it used the cache"
+	errUnrestored   refusal = "it would replace an archive that this host could not restore"
+	errOtherArchive refusal = "it is unchanged, and the bucket has a newer archive"
+)
 
 func (m *Manager) save(ctx context.Context, v *volume, tell func(string)) error {
 	saving := v.dir + ".save" // steps that finish together upload once
@@ -45,12 +59,12 @@ func (m *Manager) save(ctx context.Context, v *volume, tell func(string)) error 
 	defer m.leave(saving)
 	data := filepath.Join(v.dir, "data")
 	if err := m.takeOver(ctx, v, data); err != nil {
-		return err
+		return cmp.Or(m.noteChange(v), err) // it may have changed
 	}
 	check := m.watchWriters(v.dir)
 	s, err := summarize(ctx, data)
 	if err != nil {
-		return err
+		return cmp.Or(m.noteChange(v), err)
 	}
 	rec, err := readRecord(v.dir)
 	if err != nil {
@@ -60,25 +74,32 @@ func (m *Manager) save(ctx context.Context, v *volume, tell func(string)) error 
 		return nil
 	}
 	if rec.outdatedBy(m.removalsOf(rec.Tenant)) {
-		tell(fmt.Sprintf("cache %q is not saved: it was removed while the step ran", v.spec.Key))
-		return nil
+		return errRemoved // later steps reach no older copy either
 	}
-	if rec.Interruptions > 0 && rec.Synced != s.fingerprint {
-		tell(fmt.Sprintf("cache %q is not saved: another step failed or was interrupted while it used the cache", v.spec.Key))
-		return nil
+	if rec.differsFrom(s) {
+		err = m.noteChange(v)
+	}
+	switch {
+	case err != nil:
+		return err
+	case rec.Emptied:
+		return errEmptied
+	case rec.Interruptions > 0 && rec.Synced != s.fingerprint:
+		return errInterrupted
 	}
 	return m.publish(ctx, v, rec, s, check, tell)
 }
-
-var errOtherArchive = errors.New("it is unchanged, and the bucket has a newer archive")
 
 // publish uploads a volume if needed, and hands its archive to the run's later steps. An unchanged volume
 // only creates a missing archive, or refreshes its own.
 func (m *Manager) publish(ctx context.Context, v *volume, rec record, s summary, check func(context.Context) error, tell func(string)) error {
 	r := v.remote
 	begun := m.cfg.Now()
-	changed := s.fingerprint != cmp.Or(rec.Synced, rec.Inherited)
-	err := m.update(v.dir, func(rec *record) { rec.notePass(r.run, r.step, changed) })
+	changed := rec.differsFrom(s)
+	err := m.update(v.dir, func(latest *record) {
+		latest.notePass(r.run, r.step, changed)
+		rec.Changes = latest.Changes
+	})
 	if err != nil {
 		return err
 	}
@@ -92,12 +113,12 @@ func (m *Manager) publish(ctx context.Context, v *volume, rec record, s summary,
 	fresh := begun.Sub(archive.ModTime) < min(refreshAfter, cmp.Or(r.spec.TTL/2, refreshAfter))
 	switch {
 	case other && (neverRestored || v.unchecked):
-		tell(fmt.Sprintf("cache %q is not saved: it would replace an archive that this host could not restore", v.spec.Key))
-		return m.update(v.dir, func(rec *record) { rec.Superseded = true })
+		err = m.update(v.dir, func(rec *record) { rec.Superseded = true })
+		return cmp.Or(err, error(errUnrestored))
 	case other && !changed:
 		return errOtherArchive
 	case fresh && !changed:
-		return r.writeHandoff(ctx, rec.ETag, rec.ETag, false)
+		return r.writeHandoff(ctx, rec, rec.ETag, false)
 	case !changed:
 		check = r.unlessReplaced(archive, check)
 	}
@@ -116,8 +137,17 @@ func (m *Manager) publish(ctx context.Context, v *volume, rec record, s summary,
 	err = m.update(v.dir, func(rec *record) {
 		rec.Synced = s.fingerprint
 		rec.ETag = etag
+		for i := range rec.Changes {
+			rec.Changes[i].Uploaded = true
+		}
 	})
-	return errors.Join(err, r.writeHandoff(ctx, rec.ETag, etag, changed))
+	err = errors.Join(err, r.writeHandoff(ctx, rec, etag, changed))
+	if err != nil {
+		return err
+	}
+	v.unsaved.Store(false)
+	m.handOffToOtherRuns(ctx, r, rec, etag)
+	return nil
 }
 
 func saveTimeout(changed bool) time.Duration {

@@ -49,6 +49,9 @@ type Assignment struct {
 	CacheRemovals []ci.CacheRemoval   `json:",omitempty"` // of the tenant, for a step with caches
 	ToolCaches    []ci.ToolCacheGrant `json:",omitempty"`
 	ToolContext   []byte              `json:",omitempty"`
+
+	CacheAncestors []string `json:",omitempty"` // the earlier steps with remote caches, for a step with one
+	UnsavedCaches  []string `json:",omitempty"` // from their reports
 }
 
 // Phases of a report.
@@ -80,6 +83,7 @@ type Report struct {
 	ServiceDigests []string
 	ToolCaches     []ci.ToolCacheUse
 	Preparation    []ci.PreparationPart
+	UnsavedCaches  []string
 }
 
 // Progress is the live status of an attempt. Every heartbeat repeats it, so delivery may fail. Its fields

@@ -59,6 +59,8 @@ type Entry struct {
 
 	ToolCaches  []ci.ToolCacheUse    `json:",omitempty"`
 	Preparation []ci.PreparationPart `json:",omitempty"`
+	// UnsavedCaches is set from StageShipped, after which the caches are not saved again.
+	UnsavedCaches []string `json:",omitempty"`
 }
 
 // Outcome is how an attempt ended.

@@ -25,6 +25,25 @@ type interruptibleCaches interface {
 	MarkInterrupted(attempt ci.AttemptID)
 }
 
+// postponingCaches are Caches that know, until Release, which changes of an attempt are not in the bucket.
+type postponingCaches interface {
+	Unsaved(attempt ci.AttemptID) []string
+}
+
+// unsavedCaches returns Report.UnsavedCaches. It includes an upload that is still running.
+func (w *worker) unsavedCaches() []string {
+	caches, ok := w.sup.deps.Caches.(postponingCaches)
+	if !ok || w.entry.Stage == StageShipped {
+		return w.entry.UnsavedCaches
+	}
+	current := caches.Unsaved(w.id)
+	final := w.unsaved.Load() // after current, because it is stored before the caches are released
+	if final != nil {
+		return *final
+	}
+	return current
+}
+
 // offerCaches precedes the report of an outcome, because the next step may start while this
 // one's container is still being removed.
 func (w *worker) offerCaches(o *Outcome) {
@@ -54,6 +73,11 @@ func (w *worker) releaseCaches(ctx context.Context, e *Entry, o *Outcome) {
 	caches := w.sup.deps.Caches
 	if remote, ok := caches.(RemoteCaches); ok && savesCaches(e, o) {
 		remote.Save(ctx, w.id, func(line string) { w.log.Say("%s", line) })
+	}
+	postponing, ok := caches.(postponingCaches)
+	if ok {
+		unsaved := postponing.Unsaved(w.id)
+		w.unsaved.Store(&unsaved)
 	}
 	caches.Release(w.id, shouldKeepCaches(&e.Assignment.Step, o))
 }

@@ -85,6 +85,7 @@ func (w *worker) ship(ctx, wantCtx context.Context) error {
 	if err != nil {
 		return err
 	}
+	shipped.UnsavedCaches = w.unsavedCaches()
 	return w.transition(StageShipped, func(e *Entry) {
 		*e = shipped
 		e.Stage, e.Told = StageShipped, exitReported

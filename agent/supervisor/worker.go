@@ -41,6 +41,8 @@ type worker struct {
 	entry  Entry         // owned by the goroutine that calls run
 	grace  time.Duration // the time between the step's stop signal and SIGKILL
 
+	unsaved atomic.Pointer[[]string] // the report's UnsavedCaches; nil until the caches are released
+
 	maybeStarted    bool            // this or an earlier process may have started the step
 	maybePrepared   bool            // this or an earlier process may have created resources
 	cleanedUp       <-chan struct{} // closed when remove has finished; nil before startCleanup
@@ -445,6 +447,7 @@ func (w *worker) reportOf(phase string, o Outcome) Report {
 		Reason: o.Reason, Message: o.Message, Exited: o.Exited, ExitCode: o.ExitCode, Outputs: o.Outputs,
 		Log: e.Manifest, Artifacts: e.Artifacts, ToolCaches: e.ToolCaches, Preparation: e.Preparation,
 		StartedAt: e.StartedAt, FinishedAt: o.FinishedAt, ImageDigest: e.Handle.ImageDigest, Usage: e.Usage,
+		UnsavedCaches: w.unsavedCaches(),
 	}
 	if e.Handle.ServiceDigests != "" {
 		r.ServiceDigests = strings.Fields(e.Handle.ServiceDigests)

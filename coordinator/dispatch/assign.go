@@ -94,8 +94,10 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 	if len(def.Caches) > 0 {
 		removals = state.CacheRemovalsOf(v, r.Tenant)
 	}
+	ancestors := cacheAncestors(r.Workflow, &def)
 	return wire.AssignmentMessage(&wire.Assignment{
 		WorkflowKey: workflowKey, Partition: partition, CacheRemovals: removals,
+		CacheAncestors: ancestors, UnsavedCaches: unsavedCaches(r, ancestors),
 		ToolCaches: grants, ToolContext: toolContext,
 		Attempt: at.ID, Fence: at.Fence, Number: at.Number, Generation: at.Generation,
 		Tenant: r.Tenant, Run: r.ID, RunState: ci.RunState(vars["RUN_STATE"]), RunReason: r.Reason,
@@ -108,6 +110,41 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 		Credentials: def.ReceivesSecrets() || r.JobEnvironment(step) != "" || slices.Contains(requires, ci.CapGitCredentials),
 		NoCache:     slices.Contains(requires, ci.CapNoCache),
 	})
+}
+
+// cacheAncestors returns the steps whose changes a step may expect in its remote caches.
+func cacheAncestors(w *ci.Workflow, step *ci.Step) (ids []string) {
+	isRemote := func(c ci.CacheSpec) bool { return c.Remote }
+	if !slices.ContainsFunc(step.Caches, isRemote) {
+		return nil
+	}
+	ancestors := reuse.Ancestors(w, step)
+	for i := range w.Steps {
+		other := &w.Steps[i]
+		precedesFinally := step.Finally && !other.Finally
+		earlier := ancestors[other.ID] || precedesFinally
+		if earlier && slices.ContainsFunc(other.Caches, isRemote) {
+			ids = append(ids, other.ID)
+		}
+	}
+	return ids
+}
+
+// unsavedCaches returns the changes that the latest attempts of some steps could not upload.
+func unsavedCaches(r *ci.Run, steps []string) (ids []string) {
+	if len(steps) == 0 {
+		return nil
+	}
+	for _, s := range r.Steps {
+		if len(s.Attempts) == 0 {
+			continue
+		}
+		unsaved := s.Attempts[len(s.Attempts)-1].UnsavedCaches
+		if len(unsaved) > 0 && slices.Contains(steps, s.ID) {
+			ids = append(ids, unsaved...)
+		}
+	}
+	return ids
 }
 
 // limitProcesses gives a step and its services the default process limit, unless they set one.

@@ -45,6 +45,9 @@ func stepWeight(s *ci.StepRun) int {
 		for _, part := range a.Preparation {
 			n += partBytes + len(part.Name)
 		}
+		for _, id := range a.UnsavedCaches {
+			n += len(id)
+		}
 		for _, f := range a.Artifacts {
 			n += len(f.Path) + len(f.SHA256)
 		}

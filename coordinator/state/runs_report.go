@@ -193,6 +193,9 @@ func (o *ReportAttempt) write(x *tx, a *ci.Attempt, to ci.AttemptState, decidesA
 	if len(o.Preparation) > 0 {
 		a.Preparation = slices.Clone(o.Preparation)
 	}
+	if len(o.UnsavedCaches) > 0 {
+		a.UnsavedCaches = slices.Clone(o.UnsavedCaches)
+	}
 	if len(o.ToolCaches) > 0 {
 		a.ToolCaches = slices.Clone(o.ToolCaches)
 	}

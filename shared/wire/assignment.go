@@ -11,7 +11,7 @@ import (
 )
 
 // Assignment is everything an agent needs to run one attempt. Of two for the
-// same attempt only Want, WantReason, State, CacheRemovals, ToolCaches and ToolContext may differ.
+// same attempt only Want, WantReason, State, CacheRemovals, UnsavedCaches, ToolCaches and ToolContext may differ.
 type Assignment struct {
 	Attempt    ci.AttemptID
 	Fence      uint64
@@ -56,6 +56,11 @@ type Assignment struct {
 	ToolCaches []ci.ToolCacheGrant
 	// ToolContext accompanies ToolCaches. Its format is internal.
 	ToolContext []byte
+	// CacheAncestors are the steps with remote caches that this step follows, directly or not. It is empty
+	// for a step without a remote cache.
+	CacheAncestors []string
+	// UnsavedCaches joins the ci.Attempt.UnsavedCaches of those steps. An agent keeps the first that it receives.
+	UnsavedCaches []string
 }
 
 // strictCBOR refuses unknown fields: an agent that dropped one would run a
@@ -91,6 +96,7 @@ func AssignmentMessage(a *Assignment) (*pb.Assignment, error) {
 		Trust: string(a.Trust), Restricted: a.Restricted, Credentials: a.Credentials, Requires: CapabilityNames(a.Requires),
 		NoCache: a.NoCache, WorkflowKey: a.WorkflowKey, Partition: a.Partition,
 		ToolCaches: toolGrantMessages(a.ToolCaches), ToolContext: a.ToolContext,
+		CacheAncestors: a.CacheAncestors, UnsavedCaches: a.UnsavedCaches,
 	}
 	for _, r := range a.CacheRemovals {
 		m.CacheRemovals = append(m.CacheRemovals, &pb.WireCacheRemoval{Key: r.Key, Prefix: r.Prefix, Trust: r.Trust, Generation: r.Generation, RepoIds: r.RepoIDs})
@@ -116,6 +122,7 @@ func AssignmentFrom(m *pb.Assignment) (*Assignment, error) {
 		Requires: CapabilitiesFrom(m.GetRequires()), NoCache: m.GetNoCache(),
 		WorkflowKey: m.GetWorkflowKey(), Partition: m.GetPartition(),
 		ToolCaches: toolGrantsFrom(m.GetToolCaches()), ToolContext: m.GetToolContext(),
+		CacheAncestors: m.GetCacheAncestors(), UnsavedCaches: m.GetUnsavedCaches(),
 	}
 	for _, r := range m.GetCacheRemovals() {
 		a.CacheRemovals = append(a.CacheRemovals, ci.CacheRemoval{

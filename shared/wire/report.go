@@ -38,6 +38,7 @@ type Report struct {
 	ServiceDigests []string
 	ToolCaches     []ci.ToolCacheUse
 	Preparation    []ci.PreparationPart
+	UnsavedCaches  []string
 }
 
 // ReportMessage renders a report of an agent's session.
@@ -54,6 +55,7 @@ func ReportMessage(incarnation uint64, r *Report) *pb.ReportRequest {
 		StartedAt: stamp(r.StartedAt), FinishedAt: stamp(r.FinishedAt), ImageDigest: r.ImageDigest,
 		Usage: usageMessage(r.Usage), ServiceDigests: r.ServiceDigests,
 		ToolCaches: toolUseMessages(r.ToolCaches), Preparation: preparationMessages(r.Preparation),
+		UnsavedCaches: r.UnsavedCaches,
 	}
 	if r.Outcome != 0 {
 		m.Outcome = r.Outcome.String()
@@ -80,6 +82,7 @@ func ReportFrom(m *pb.ReportRequest) (*Report, error) {
 		StartedAt: unstamp(m.GetStartedAt()), FinishedAt: unstamp(m.GetFinishedAt()),
 		ImageDigest: m.GetImageDigest(), Usage: usageFrom(m.GetUsage()), ServiceDigests: m.GetServiceDigests(),
 		ToolCaches: toolUsesFrom(m.GetToolCaches()), Preparation: preparationFrom(m.GetPreparation()),
+		UnsavedCaches: m.GetUnsavedCaches(),
 	}
 	for _, f := range m.GetArtifacts() {
 		r.Artifacts = append(r.Artifacts, ci.Artifact{Path: f.GetPath(), Size: f.GetSize(), SHA256: f.GetSha256()})

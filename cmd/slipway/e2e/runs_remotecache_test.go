@@ -80,3 +80,35 @@ steps:
 		t.Errorf("after the directory was replaced:\n%s", log)
 	}
 }
+
+// A step on another host gets no older archive in place of the files that an earlier step could not upload.
+func TestE2EUnsavedCacheIsNotReplacedByOlderArchive(t *testing.T) {
+	t.Parallel()
+	f := startFleet(t, noDocker())
+	for _, name := range []string{"builder", "tester"} {
+		f.kit(f.path(name))
+		f.host(name, f.path(name), true)
+	}
+	run := func(version string, bytes int) string {
+		return f.allLogs(f.passes(fmt.Sprintf(`
+name: unsaved
+defaults: { executor: process, timeout: 5m, cache: { path: dist, key: dist, remote: true, max_size: 1Mi } }
+steps:
+  - { id: build, tags: { host: builder }, run: "echo %s >dist/app; head -c %d /dev/urandom >dist/data" }
+  - { id: between, cache: [], run: exit }
+  - { id: test, tags: { host: tester }, run: "echo found $(cat dist/app)." }
+`, version, bytes)))
+	}
+	log := run("v1", 1)
+	if !strings.Contains(log, "found v1.") {
+		t.Errorf("after an upload:\n%s", log)
+	}
+	log = run("v2", 2<<20)
+	if !strings.Contains(log, "found .") || !strings.Contains(log, "starts empty instead, because the step build could not upload") {
+		t.Errorf("after the cache exceeded its max_size:\n%s", log)
+	}
+	log = run("v3", 1)
+	if !strings.Contains(log, "found v3.") {
+		t.Errorf("after the next upload:\n%s", log)
+	}
+}

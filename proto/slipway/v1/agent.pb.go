@@ -922,39 +922,41 @@ func (x *TailOrder) GetWaitSeconds() float64 {
 
 // Assignment is everything an agent needs to run one attempt.
 type Assignment struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Attempt       string                 `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Fence         uint64                 `protobuf:"varint,2,opt,name=fence,proto3" json:"fence,omitempty"`
-	Number        int32                  `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
-	Tenant        string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Run           string                 `protobuf:"bytes,5,opt,name=run,proto3" json:"run,omitempty"`
-	Step          string                 `protobuf:"bytes,6,opt,name=step,proto3" json:"step,omitempty"`
-	Workflow      string                 `protobuf:"bytes,7,opt,name=workflow,proto3" json:"workflow,omitempty"`
-	Want          string                 `protobuf:"bytes,8,opt,name=want,proto3" json:"want,omitempty"` // run, cancel, timeout
-	WantReason    string                 `protobuf:"bytes,9,opt,name=want_reason,json=wantReason,proto3" json:"want_reason,omitempty"`
-	StepCbor      []byte                 `protobuf:"bytes,10,opt,name=step_cbor,json=stepCbor,proto3" json:"step_cbor,omitempty"`                                                         // ci.Step, rendered
-	SourceCbor    []byte                 `protobuf:"bytes,11,opt,name=source_cbor,json=sourceCbor,proto3" json:"source_cbor,omitempty"`                                                   // ci.Source
-	Params        map[string]string      `protobuf:"bytes,12,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`   // effective
-	Outputs       map[string]string      `protobuf:"bytes,13,rep,name=outputs,proto3" json:"outputs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // STEP_<ID>_<OUTPUT> of upstream steps
-	LogPath       string                 `protobuf:"bytes,14,opt,name=log_path,json=logPath,proto3" json:"log_path,omitempty"`                                                            // s3://.../
-	RunState      string                 `protobuf:"bytes,15,opt,name=run_state,json=runState,proto3" json:"run_state,omitempty"`                                                         // RUN_STATE of finally steps
-	Generation    int32                  `protobuf:"varint,16,opt,name=generation,proto3" json:"generation,omitempty"`
-	CacheSeed     string                 `protobuf:"bytes,17,opt,name=cache_seed,json=cacheSeed,proto3" json:"cache_seed,omitempty"` // per-tenant secret from which cache names are derived
-	Fork          bool                   `protobuf:"varint,18,opt,name=fork,proto3" json:"fork,omitempty"`
-	RunReason     string                 `protobuf:"bytes,19,opt,name=run_reason,json=runReason,proto3" json:"run_reason,omitempty"`
-	State         string                 `protobuf:"bytes,20,opt,name=state,proto3" json:"state,omitempty"`                                      // the attempt's current state; an accepted attempt that the agent does not know means that it lost its journal
-	Trust         string                 `protobuf:"bytes,21,opt,name=trust,proto3" json:"trust,omitempty"`                                      // protected, untrusted; empty is member
-	Restricted    bool                   `protobuf:"varint,22,opt,name=restricted,proto3" json:"restricted,omitempty"`                           // the attempt has no host access
-	Credentials   bool                   `protobuf:"varint,23,opt,name=credentials,proto3" json:"credentials,omitempty"`                         // the agent must call FetchCredentials
-	Requires      []string               `protobuf:"bytes,24,rep,name=requires,proto3" json:"requires,omitempty"`                                // capabilities that the agent must have
-	NoCache       bool                   `protobuf:"varint,25,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`                  // a build step skips the layer cache
-	WorkflowKey   string                 `protobuf:"bytes,26,opt,name=workflow_key,json=workflowKey,proto3" json:"workflow_key,omitempty"`       // replaces workflow in the names of caches
-	Partition     string                 `protobuf:"bytes,27,opt,name=partition,proto3" json:"partition,omitempty"`                              // separates the engines and build caches of one trust level
-	CacheRemovals []*WireCacheRemoval    `protobuf:"bytes,40,rep,name=cache_removals,json=cacheRemovals,proto3" json:"cache_removals,omitempty"` // of the tenant, for a step with caches
-	ToolCaches    []*WireToolCacheGrant  `protobuf:"bytes,59,rep,name=tool_caches,json=toolCaches,proto3" json:"tool_caches,omitempty"`
-	ToolContext   []byte                 `protobuf:"bytes,60,opt,name=tool_context,json=toolContext,proto3" json:"tool_context,omitempty"` // JSON: the conditions under which the tool caches share results
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Attempt        string                 `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Fence          uint64                 `protobuf:"varint,2,opt,name=fence,proto3" json:"fence,omitempty"`
+	Number         int32                  `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	Tenant         string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Run            string                 `protobuf:"bytes,5,opt,name=run,proto3" json:"run,omitempty"`
+	Step           string                 `protobuf:"bytes,6,opt,name=step,proto3" json:"step,omitempty"`
+	Workflow       string                 `protobuf:"bytes,7,opt,name=workflow,proto3" json:"workflow,omitempty"`
+	Want           string                 `protobuf:"bytes,8,opt,name=want,proto3" json:"want,omitempty"` // run, cancel, timeout
+	WantReason     string                 `protobuf:"bytes,9,opt,name=want_reason,json=wantReason,proto3" json:"want_reason,omitempty"`
+	StepCbor       []byte                 `protobuf:"bytes,10,opt,name=step_cbor,json=stepCbor,proto3" json:"step_cbor,omitempty"`                                                         // ci.Step, rendered
+	SourceCbor     []byte                 `protobuf:"bytes,11,opt,name=source_cbor,json=sourceCbor,proto3" json:"source_cbor,omitempty"`                                                   // ci.Source
+	Params         map[string]string      `protobuf:"bytes,12,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`   // effective
+	Outputs        map[string]string      `protobuf:"bytes,13,rep,name=outputs,proto3" json:"outputs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // STEP_<ID>_<OUTPUT> of upstream steps
+	LogPath        string                 `protobuf:"bytes,14,opt,name=log_path,json=logPath,proto3" json:"log_path,omitempty"`                                                            // s3://.../
+	RunState       string                 `protobuf:"bytes,15,opt,name=run_state,json=runState,proto3" json:"run_state,omitempty"`                                                         // RUN_STATE of finally steps
+	Generation     int32                  `protobuf:"varint,16,opt,name=generation,proto3" json:"generation,omitempty"`
+	CacheSeed      string                 `protobuf:"bytes,17,opt,name=cache_seed,json=cacheSeed,proto3" json:"cache_seed,omitempty"` // per-tenant secret from which cache names are derived
+	Fork           bool                   `protobuf:"varint,18,opt,name=fork,proto3" json:"fork,omitempty"`
+	RunReason      string                 `protobuf:"bytes,19,opt,name=run_reason,json=runReason,proto3" json:"run_reason,omitempty"`
+	State          string                 `protobuf:"bytes,20,opt,name=state,proto3" json:"state,omitempty"`                                      // the attempt's current state; an accepted attempt that the agent does not know means that it lost its journal
+	Trust          string                 `protobuf:"bytes,21,opt,name=trust,proto3" json:"trust,omitempty"`                                      // protected, untrusted; empty is member
+	Restricted     bool                   `protobuf:"varint,22,opt,name=restricted,proto3" json:"restricted,omitempty"`                           // the attempt has no host access
+	Credentials    bool                   `protobuf:"varint,23,opt,name=credentials,proto3" json:"credentials,omitempty"`                         // the agent must call FetchCredentials
+	Requires       []string               `protobuf:"bytes,24,rep,name=requires,proto3" json:"requires,omitempty"`                                // capabilities that the agent must have
+	NoCache        bool                   `protobuf:"varint,25,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`                  // a build step skips the layer cache
+	WorkflowKey    string                 `protobuf:"bytes,26,opt,name=workflow_key,json=workflowKey,proto3" json:"workflow_key,omitempty"`       // replaces workflow in the names of caches
+	Partition      string                 `protobuf:"bytes,27,opt,name=partition,proto3" json:"partition,omitempty"`                              // separates the engines and build caches of one trust level
+	CacheRemovals  []*WireCacheRemoval    `protobuf:"bytes,40,rep,name=cache_removals,json=cacheRemovals,proto3" json:"cache_removals,omitempty"` // of the tenant, for a step with caches
+	ToolCaches     []*WireToolCacheGrant  `protobuf:"bytes,59,rep,name=tool_caches,json=toolCaches,proto3" json:"tool_caches,omitempty"`
+	ToolContext    []byte                 `protobuf:"bytes,60,opt,name=tool_context,json=toolContext,proto3" json:"tool_context,omitempty"`          // JSON: the conditions under which the tool caches share results
+	CacheAncestors []string               `protobuf:"bytes,61,rep,name=cache_ancestors,json=cacheAncestors,proto3" json:"cache_ancestors,omitempty"` // the steps with remote caches that this step follows, if it has one too
+	UnsavedCaches  []string               `protobuf:"bytes,62,rep,name=unsaved_caches,json=unsavedCaches,proto3" json:"unsaved_caches,omitempty"`    // from the reports of those steps
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Assignment) Reset() {
@@ -1193,6 +1195,20 @@ func (x *Assignment) GetToolCaches() []*WireToolCacheGrant {
 func (x *Assignment) GetToolContext() []byte {
 	if x != nil {
 		return x.ToolContext
+	}
+	return nil
+}
+
+func (x *Assignment) GetCacheAncestors() []string {
+	if x != nil {
+		return x.CacheAncestors
+	}
+	return nil
+}
+
+func (x *Assignment) GetUnsavedCaches() []string {
+	if x != nil {
+		return x.UnsavedCaches
 	}
 	return nil
 }
@@ -1956,6 +1972,7 @@ type ReportRequest struct {
 	ServiceDigests []string               `protobuf:"bytes,17,rep,name=service_digests,json=serviceDigests,proto3" json:"service_digests,omitempty"` // of the services' images, in order; only for a step with skip_if_passed
 	ToolCaches     []*WireToolCacheUse    `protobuf:"bytes,59,rep,name=tool_caches,json=toolCaches,proto3" json:"tool_caches,omitempty"`
 	Preparation    []*WirePreparationPart `protobuf:"bytes,18,rep,name=preparation,proto3" json:"preparation,omitempty"`
+	UnsavedCaches  []string               `protobuf:"bytes,61,rep,name=unsaved_caches,json=unsavedCaches,proto3" json:"unsaved_caches,omitempty"` // IDs of the changes to remote caches that are not in the bucket
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2119,6 +2136,13 @@ func (x *ReportRequest) GetToolCaches() []*WireToolCacheUse {
 func (x *ReportRequest) GetPreparation() []*WirePreparationPart {
 	if x != nil {
 		return x.Preparation
+	}
+	return nil
+}
+
+func (x *ReportRequest) GetUnsavedCaches() []string {
+	if x != nil {
+		return x.UnsavedCaches
 	}
 	return nil
 }
@@ -2655,7 +2679,7 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\tR\aattempt\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x03R\x04from\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x05R\x05limit\x12!\n" +
-	"\fwait_seconds\x18\x05 \x01(\x01R\vwaitSeconds\"\xcc\b\n" +
+	"\fwait_seconds\x18\x05 \x01(\x01R\vwaitSeconds\"\x9c\t\n" +
 	"\n" +
 	"Assignment\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x14\n" +
@@ -2697,7 +2721,9 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\x0ecache_removals\x18( \x03(\v2\x1c.slipway.v1.WireCacheRemovalR\rcacheRemovals\x12?\n" +
 	"\vtool_caches\x18; \x03(\v2\x1e.slipway.v1.WireToolCacheGrantR\n" +
 	"toolCaches\x12!\n" +
-	"\ftool_context\x18< \x01(\fR\vtoolContext\x1a9\n" +
+	"\ftool_context\x18< \x01(\fR\vtoolContext\x12'\n" +
+	"\x0fcache_ancestors\x18= \x03(\tR\x0ecacheAncestors\x12%\n" +
+	"\x0eunsaved_caches\x18> \x03(\tR\runsavedCaches\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -2764,7 +2790,7 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\x05fence\x18\x03 \x01(\x04R\x05fence\"6\n" +
 	"\x0eAcceptResponse\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\bR\x03run\x12\x12\n" +
-	"\x04want\x18\x02 \x01(\tR\x04want\"\xcd\x06\n" +
+	"\x04want\x18\x02 \x01(\tR\x04want\"\xf4\x06\n" +
 	"\rReportRequest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\tR\aattempt\x12\x14\n" +
@@ -2788,7 +2814,8 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\x0fservice_digests\x18\x11 \x03(\tR\x0eserviceDigests\x12=\n" +
 	"\vtool_caches\x18; \x03(\v2\x1c.slipway.v1.WireToolCacheUseR\n" +
 	"toolCaches\x12A\n" +
-	"\vpreparation\x18\x12 \x03(\v2\x1f.slipway.v1.WirePreparationPartR\vpreparation\x1a:\n" +
+	"\vpreparation\x18\x12 \x03(\v2\x1f.slipway.v1.WirePreparationPartR\vpreparation\x12%\n" +
+	"\x0eunsaved_caches\x18= \x03(\tR\runsavedCaches\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb5\x01\n" +

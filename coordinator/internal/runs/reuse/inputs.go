@@ -56,7 +56,7 @@ func (t *term) missingSecrets(v *state.View, r *ci.Run, def *ci.Step, at *ci.Att
 
 // checkAncestors fails if the steps before a step have not ended, or may have changed since its attempt was queued.
 func checkAncestors(r *ci.Run, def *ci.Step, at *ci.Attempt) error {
-	before := ancestors(r.Workflow, def)
+	before := Ancestors(r.Workflow, def)
 	for _, s := range r.Steps {
 		if !before[s.ID] {
 			continue

@@ -48,7 +48,7 @@ func Withheld(r *ci.Run, step *ci.Step) (names []string) {
 			names = append(names, name)
 		}
 	}
-	before := ancestors(r.Workflow, step)
+	before := Ancestors(r.Workflow, step)
 	for i := range r.Workflow.Steps {
 		other := &r.Workflow.Steps[i]
 		for output := range other.Outputs {
@@ -94,8 +94,8 @@ func hasWord(text, word string) bool {
 	return slices.Contains(strings.FieldsFunc(text, separates), word)
 }
 
-// ancestors returns the IDs of the steps that a step waits for, directly or not.
-func ancestors(w *ci.Workflow, step *ci.Step) map[string]bool {
+// Ancestors returns the IDs of the steps that a step waits for, directly or not.
+func Ancestors(w *ci.Workflow, step *ci.Step) map[string]bool {
 	needs := make(map[string][]string, len(w.Steps))
 	for i := range w.Steps {
 		needs[w.Steps[i].ID] = w.Steps[i].Needs
