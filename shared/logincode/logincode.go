@@ -19,7 +19,9 @@ const (
 )
 
 // Crockford's alphabet has no letters that look like digits.
-var alphabet = base32.NewEncoding("0123456789ABCDEFGHJKMNPQRSTVWXYZ")
+const symbols = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
+
+var alphabet = base32.NewEncoding(symbols)
 
 var asTyped = strings.NewReplacer("-", "", " ", "", "O", "0", "I", "1", "L", "1")
 
@@ -39,7 +41,8 @@ func For(verifier string) string { return format(digest("code "+verifier, digest
 // Parse returns a code that a user typed in the form that For returns.
 func Parse(typed string) (string, error) {
 	s := asTyped.Replace(strings.ToUpper(strings.TrimSpace(typed)))
-	if len(s) == digestChars+checkChars {
+	inAlphabet := strings.Trim(s, symbols) == ""
+	if inAlphabet && len(s) == digestChars+checkChars {
 		if code := format(s[:digestChars]); asTyped.Replace(code) == s {
 			return code, nil
 		}

@@ -24,6 +24,16 @@ func TestParse(t *testing.T) {
 	}
 }
 
+func TestParseRefusesOtherSymbolsWithValidChecksum(t *testing.T) {
+	t.Parallel()
+	for _, body := range []string{"0123456U89ABCD", "0123456\x7f89ABCD", "01234\ufffd89ABCD"} {
+		code, err := Parse(format(body))
+		if err == nil {
+			t.Errorf("accepted %q", code)
+		}
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add(For("verifier"))
 	f.Fuzz(func(t *testing.T, typed string) {
