@@ -31,6 +31,7 @@ type progress struct {
 	pause   time.Duration // the longest that a step has been told
 	starved map[ci.RunID]time.Duration
 	misled  map[ci.RunID]time.Duration
+	checked int // terms at the last check
 }
 
 func watchProgress(g *cloud) *progress {
@@ -40,6 +41,8 @@ func watchProgress(g *cloud) *progress {
 }
 
 func (p *progress) check() {
+	newLeader := p.terms != p.checked
+	p.checked = p.terms
 	for run, s := range p.steps {
 		if s.passed || p.t.Failed() {
 			continue
@@ -53,7 +56,8 @@ func (p *progress) check() {
 		}
 		groups := p.groupsFor(s)
 		p.misled[run] += checkEvery
-		if slices.ContainsFunc(groups, func(g *cloud) bool { return g.confirms(why) }) {
+		holdsAgain := newLeader && why.Code == ci.WaitGroupAtMax && slices.ContainsFunc(groups, (*cloud).awaitsFormerStart)
+		if holdsAgain || slices.ContainsFunc(groups, func(g *cloud) bool { return g.confirms(why) }) {
 			p.misled[run] = 0
 		}
 		if p.misled[run] > staleReason {
@@ -128,6 +132,14 @@ func (c *cloud) confirms(why ci.WaitReason) bool {
 	default:
 		return why.Code == ci.WaitBackoff
 	}
+}
+
+// awaitsFormerStart reports whether a stopping host has a start that never returned. A new leader cannot know
+// which of its predecessors made the call, so the host holds its place for another minute.
+func (c *cloud) awaitsFormerStart() bool {
+	return slices.ContainsFunc(c.scaling().Hosts(c.key), func(h *scale.Host) bool {
+		return h.State == scale.Stopping && h.Returned < len(h.Tokens)
+	})
 }
 
 // saturated reports whether the group has all its machines, none is idle, and one of them serves the step's queue.
