@@ -15,6 +15,7 @@ import (
 
 func (g *logGenerator) decision() *promotion.Decision {
 	d := &promotion.Decision{Revision: oneOf(g, "one", "one", "two"), Changes: promotion.Changes{Commits: []promotion.Commit{{SHA: g.commit()}}}}
+	d.Resumes = g.oneIn(4)
 	if g.oneIn(4) {
 		d.Verdict.Conditions = []policy.Condition{{Gate: policy.GateApprovals, Why: "0 of 1 approvals", Source: policy.SourceServiceFile}}
 	}
@@ -29,7 +30,7 @@ func (g *logGenerator) promote(key service.Key) {
 		return
 	}
 	request := promotion.Request{ID: g.newID(), Key: key, Release: r.ID, Via: oneOf(g, promotion.ViaPipeline, promotion.ViaPromote), Requester: "bo"}
-	g.propose(&RequestPromotion{Request: request, Decision: *g.decision(), Own: true})
+	g.propose(&RequestPromotion{Request: request, Decision: *g.decision(), Own: true, KeepWaiting: !g.oneIn(4)})
 }
 
 func (g *logGenerator) advancePromotion(v *View) {
@@ -41,12 +42,18 @@ func (g *logGenerator) advancePromotion(v *View) {
 	d := v.Deployment(p.Key, p.Deployment)
 	switch {
 	case g.oneIn(8):
-		g.propose(oneOf[Op](g, &CancelPromotion{ID: p.ID}, &DecidePromotion{ID: p.ID, User: "ada", Revision: p.Decision.Revision, Reject: g.oneIn(3)}))
+		decide := &DecidePromotion{ID: p.ID, User: "ada", Revision: p.Decision.Revision, Reject: g.oneIn(3), Resumes: oneOf(g, "", "a hold")}
+		g.propose(oneOf[Op](g, &CancelPromotion{ID: p.ID}, decide))
 		return
+	case p.State.Pending() && g.oneIn(8):
+		op.To = promotion.Canceled
+		op.Supersede = true
 	case p.State.Pending():
 		op.To = oneOf(g, promotion.Deploying, promotion.Deploying, promotion.Deploying, promotion.Waiting)
 		op.Decision = g.decision()
+		op.Decision.Reverifies = p.Via == promotion.ViaRollback
 		op.Inputs = v.GateInputs(p)
+		op.KeepWaiting = !g.oneIn(4)
 	case p.RunOf(p.State) != nil && p.RunOf(p.State).ID == "" && g.oneIn(3):
 		g.startPromotionRun(p)
 		return
@@ -57,6 +64,8 @@ func (g *logGenerator) advancePromotion(v *View) {
 		op.To = oneOf(g, promotion.Succeeded, promotion.Failed, promotion.RollingBack)
 	case p.State == promotion.RollingBack:
 		op.To = oneOf(g, promotion.RolledBack, promotion.RollbackFailed)
+	case d != nil && d.Phase == service.PhaseSucceeded && p.Decision.Reverifies:
+		op.To = promotion.Verifying
 	case d != nil && d.Phase == service.PhaseSucceeded:
 		op.To = oneOf(g, promotion.Succeeded, promotion.Succeeded, promotion.Verifying)
 	default:
@@ -137,7 +146,11 @@ func (g *logGenerator) playRun(run ci.Run) {
 	notify := ci.NotifyTarget{Kind: ci.NotifySlack, Address: "#ci", Secret: "s", Events: []ci.NotifyEvent{ci.NotifyRunFinished}}
 	run.ID = ci.RunID(g.newID())
 	run.WorkflowHash = g.putWorkflow(&ci.Workflow{Name: "ci", Steps: []ci.Step{step}, Notify: []ci.NotifyTarget{notify}})
-	g.propose(&CreateRun{Run: run, Numbered: g.level > hostingLevel})
+	if g.level >= claimLevel {
+		run.Labels = oneOf(g, nil, map[string]string{"ticket": "7"})
+	}
+	create := &CreateRun{Run: run, Numbered: g.level > hostingLevel, Request: g.commit()}
+	g.proposeCommand(Command{Key: oneOf(g, "", g.newID()), Actor: oneOf(g, user, ci.System), Op: create})
 	end := &EndStep{Run: run.ID, Step: step.ID, Generation: 1, State: oneOf(g, ci.StepPassed, ci.StepSkipped, ci.StepFailed)}
 	if end.State == ci.StepPassed {
 		end.Result = g.passAttempt(run.ID, step.ID)
@@ -162,11 +175,23 @@ func (g *logGenerator) passAttempt(run ci.RunID, step string) ci.AttemptID {
 	id := ci.AttemptID(g.newID())
 	agent := oneOf(g, g.store.View().Agents()...)
 	g.propose(&QueueAttempt{Run: run, Step: step, Attempt: id})
-	g.propose(&AssignAttempt{Run: run, Step: step, Attempt: id, Agent: agent.ID, AgentName: agent.Name, Zone: "a", SecretVersions: "v1"})
+	g.propose(&AssignAttempt{
+		Run: run, Step: step, Attempt: id, Agent: agent.ID, AgentName: agent.Name, Zone: "a", SecretVersions: "v1",
+		Platform: oneOf(g, "", "linux/arm64"),
+	})
 	fence := g.store.View().Fence()
 	g.propose(&AcceptAttempt{Run: run, Step: step, Attempt: id, Fence: fence, Agent: agent.ID, Incarnation: agent.Incarnation})
 	if g.oneIn(4) {
 		g.propose(&OpenShell{Run: run, Step: step, Attempt: id, Terminal: g.oneIn(2), Admin: g.oneIn(2), AuditRepeat: g.oneIn(2)})
+	}
+	cache := ci.CacheResult{Path: "dist", Key: "dist", Name: oneOf(g, "n1", "n2"), Generation: g.Int64N(2), Version: g.newID()}
+	if g.oneIn(2) {
+		g.propose(&ChooseCacheStart{Run: run, Step: step, Attempt: id, Start: cache})
+		item := ProgressItem{Run: run, Step: step, Attempt: id, Fence: fence, Agent: agent.ID, Incarnation: agent.Incarnation, State: ci.AttemptPreparing}
+		waiting := item
+		waiting.Note = "waiting for a cache"
+		item.ClearNote = g.oneIn(2)
+		g.propose(&Progress{Items: []ProgressItem{waiting, item}})
 	}
 	var caches []ci.ToolCacheUse
 	if g.level >= scalingLevel {
@@ -177,6 +202,8 @@ func (g *logGenerator) passAttempt(run ci.RunID, step string) ci.AttemptID {
 		Phase: PhaseFinal, Outcome: ci.AttemptSucceeded, Exited: true, ToolCaches: caches,
 		Preparation:   []ci.PreparationPart{{Kind: "cache", Name: "node_modules", Bytes: 1 << 20}},
 		UnsavedCaches: oneOf(g, nil, []string{"npm"}),
+		Caches:        oneOf(g, nil, []ci.CacheResult{cache}),
+		Images:        oneOf(g, nil, []ci.ImageResult{{Name: "app:latest", ID: "sha256:1", Pushed: "app@sha256:2"}, {Name: "old:latest"}}),
 	})
 	return id
 }

@@ -79,6 +79,7 @@ func (g *logGenerator) advanceHost(v *View) {
 	default:
 		change := h.Change(oneOf(g, scale.Drain, scale.Stop, scale.Recover, scale.EndStart), "it is idle")
 		change.Failed = g.oneIn(3)
+		change.Cause = oneOf(g, "", scale.AboveMaximum)
 		g.changeScaledHost(h.Group, change)
 	}
 }

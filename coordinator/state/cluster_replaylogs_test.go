@@ -62,6 +62,12 @@ func generateLogs(t *testing.T) (logs []*recordedLog) {
 				g.playRetries(1200)
 			})
 		}
+		if level >= rotationLevel {
+			add(fmt.Sprintf("rotations at %d", level), level, func(g *logGenerator) {
+				g.setUpPlatform()
+				g.playRotations(1500)
+			})
+		}
 	}
 	add("rising", hostingLevel, func(g *logGenerator) {
 		g.setUpPlatform()

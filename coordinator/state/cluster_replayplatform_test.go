@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/policy"
@@ -102,7 +103,10 @@ func (g *logGenerator) registerHost(id ci.AgentID) {
 	agent.Capacity = ci.Resources{MilliCPU: 64000, Memory: 64 << 30}
 	agent.Capabilities = []ci.Capability{ci.CapSecrets, ci.CapServiceData}
 	if id != "old" {
-		agent.Capabilities = append(agent.Capabilities, ci.CapDataCare)
+		agent.Capabilities = append(agent.Capabilities, ci.CapDataCare, ci.CapLivePassword)
+	}
+	if id == "west" && g.level >= PlatformLevel {
+		agent.Tags = map[string]string{ci.TagArch: "arm64"}
 	}
 	g.propose(&RegisterAgent{Agent: agent})
 	g.report(id, service.Report{Host: &service.Host{Address: string(id)}})
@@ -133,7 +137,7 @@ func (g *logGenerator) changeHost(v *View) {
 func (g *logGenerator) changeTenant(*View) {
 	tenant := oneOf[ci.TenantID](g, "shop", "shop", "bank")
 	rule := policy.Policy{Name: "p", Tenant: tenant, Applies: policy.Scope{Tiers: []string{"production"}}, Promote: &policy.Promote{Manual: true}}
-	switch g.IntN(6) {
+	switch g.IntN(7) {
 	case 0:
 		g.propose(&ApplyPolicy{Text: "text", Policy: rule})
 	case 1:
@@ -145,6 +149,11 @@ func (g *logGenerator) changeTenant(*View) {
 		g.propose(&RemoveCaches{Tenant: tenant, Key: oneOf(g, "tool:go", "npm"), Prefix: g.oneIn(2), Trust: oneOf(g, "", "protected")})
 		g.propose(&RemoveCaches{Tenant: tenant, Key: "npm", Repo: "acme/shop", RepoIDs: oneOf(g, "api", "web")})
 		g.propose(&SetBackupQuota{Tenant: tenant, Bytes: oneOf[int64](g, 0, 1<<20), Retained: true})
+	case 4:
+		g.propose(&SetLimits{Tenant: tenant, MaxStepTime: oneOf(g, 0, time.Hour)})
+		for range 3 {
+			g.propose(&ClaimKey{Tenant: tenant, Scope: "s", Key: oneOf(g, "k1", "k2"), Digest: g.commit(), Call: oneOf(g, "1", "2"), Release: g.oneIn(3)})
+		}
 	default:
 		g.propose(&SetLimits{Tenant: tenant, Quota: ci.Quota{Memory: oneOf[int64](g, 0, 0, 0, 512<<20, 1<<30, 2<<30)}})
 	}
@@ -196,6 +205,9 @@ func (g *logGenerator) serviceConfig() service.Config {
 	}
 	if hasData && g.oneIn(4) {
 		c.Notify = []ci.NotifyTarget{{Kind: ci.NotifySlack, Address: "#ops", Secret: "s", Events: []ci.NotifyEvent{ci.NotifyDeploymentFailed, ci.NotifyBackupFailed}}}
+		if g.level >= rotationLevel {
+			c.Notify[0].ProductionEvents = []ci.NotifyEvent{ci.NotifyDeploymentSucceeded}
+		}
 	}
 	if g.oneIn(12) {
 		c = service.Config{Workflow: "deploy"}
@@ -223,6 +235,7 @@ func (g *logGenerator) release(v *View) {
 		r.Trust = ci.TrustProtected
 		r.Source = ci.Source{Repo: v.Repo(link).URL, SHA: g.commit()}
 	}
+	r.Platforms = oneOf(g, nil, nil, []string{"linux/amd64"}, []string{"linux/amd64", "linux/arm64"})
 	g.propose(&CreateRelease{Release: r, Claim: g.oneIn(2), Announce: true})
 	if r.Repo != "" && g.oneIn(2) {
 		rules := &promotion.Rules{File: file, Repo: oneOf(g, link, oneOf(g, simulatedLinks...)), Source: r.Source, Run: ci.RunID(id), DefaultBranch: true}
@@ -348,9 +361,10 @@ func (g *logGenerator) reportInstances(v *View) {
 	}
 	for _, in := range s.Instances {
 		status := service.Status{
-			State:    oneOf(g, service.StateHealthy, service.StateHealthy, service.StateUnhealthy, service.StateStopped),
-			Restarts: in.Status.Restarts + g.IntN(2),
-			Digest:   oneOf(g, "", fmt.Sprintf("sha256:%064d", 7)),
+			State:     oneOf(g, service.StateHealthy, service.StateHealthy, service.StateUnhealthy, service.StateStopped),
+			Restarts:  in.Status.Restarts + g.IntN(2),
+			Digest:    oneOf(g, "", fmt.Sprintf("sha256:%064d", 7)),
+			Platforms: oneOf(g, "", "linux/amd64", "linux/arm64,linux/amd64"),
 		}
 		g.report(in.Agent, service.Report{Instances: []service.InstanceReport{{ID: in.ID, Key: s.Key, Status: status}}})
 	}
@@ -390,7 +404,7 @@ func (g *logGenerator) changeService(v *View) {
 		&VerifyDeployment{Key: s.Key, Number: s.Current, Outcome: oneOf(g, service.VerificationPassed, service.VerificationFailed)},
 		&RecordHealth{Key: s.Key, Outage: oneOf(g, service.OutageDown, "")},
 		&ReleaseOwned{Key: s.Key, Owned: []Owned{oneOf(g, Owned{ownedSecret, "key"}, Owned{ownedHost, "a.test"})}},
-		&RotateDatabasePassword{ID: g.newID(), Key: s.Key, Password: simulatedKey},
+		&RotateDatabasePassword{ID: g.newID(), Key: s.Key, Password: simulatedKey, Live: g.oneIn(2)},
 		&StartJob{ID: g.newID(), Key: s.Key, Job: service.OneOff, Deployment: s.Current, Command: []string{"true"}},
 		&RecordMissingDependencies{Key: s.Key, Missing: oneOf(g, nil, []service.MissingDependency{{ID: g.commit(), Of: "a#1", On: "b#2", Service: "web"}})},
 		&DeleteReleases{Releases: []string{release.ID}},
