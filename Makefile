@@ -183,6 +183,9 @@ ui-test-pages ui-test-services: ui-test
 
 # RUN=REGEX and PKG=./DIR/... narrow a suite, SEED=N sets the seed of randomized tests, V=1 prints the tests' output,
 # and ARGS has flags for the test binaries. docs/develop/testing.md describes the suites.
+# ENGINE=containerd|classic|20.10|machine selects the Docker engine of the tests; see .ci/with-docker.
+export SLIPWAY_ENGINE = $(or $(ENGINE),containerd)
+
 .PHONY: test
 # CI varies the seed with the commit. Elsewhere it is fixed, so that Go's result cache applies.
 test: SEED ?= $(if $(CI),$(shell echo $$((0x$$(git rev-parse 'HEAD^{tree}' | cut -c 1-6) + 1))),1)
@@ -215,6 +218,11 @@ e2e: e2e-setup release-binary ## test the real binary with real processes, Docke
 core: bin/testrun test-images e2e-tools e2e-binaries release-binary ## run the end-to-end tests that CI always runs: durability, tenancy, gates and an upgrade
 	@$(E2ERUN) core $(ARGS)
 
+.PHONY: core-docker20
+core-docker20: override ENGINE := 20.10
+core-docker20: bin/testrun test-images e2e-tools e2e-binaries ## run the end-to-end tests that CI always runs on Docker 20.10: builds, images and private engines
+	@$(E2ERUN) core-docker20 $(ARGS)
+
 .PHONY: affected
 affected: bin/testrun ## run the end-to-end and integration tests of the changed features (WITHIN=10m SINCE=COMMIT; PLAN=1 only lists them)
 	@$(E2ERUN) $(if $(WITHIN),-within '$(WITHIN)') $(if $(SINCE),-since '$(SINCE)') $(if $(PLAN),-plan) $(AFFECTED) affected $(ARGS)
@@ -227,7 +235,8 @@ e2e-setup: bin/testrun test-images e2e-tools e2e-binaries packager
 # Without an engine, the tests that need one skip.
 test-images:
 	@.ci/actions-clients
-	@deploy/docker-engine.sh || exit 0; deploy/test-images.sh; deploy/test-databases.sh; .ci/docker-clients; .ci/actions-image
+	@deploy/docker-engine.sh || exit 0; deploy/test-images.sh; deploy/test-databases.sh; .ci/docker-clients; .ci/actions-image; \
+		if ((EUID == 0)) && [[ $$SLIPWAY_ENGINE != machine ]]; then .ci/docker-programs sid; .ci/docker-programs bookworm; fi >/dev/null
 
 e2e-tools:
 	@for tool in forges providers registry-tools moto pebble openapi-client turbo; do .ci/$$tool; done

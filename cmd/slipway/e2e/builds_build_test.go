@@ -31,6 +31,7 @@ func (f *fleet) startBuild(code *repo, dockerfile, steps string) *runJSON {
 	return &r
 }
 
+//test:suite e2e core-docker20
 func TestE2EBuildStep(t *testing.T) {
 	t.Parallel()
 	needs.Image(t, busybox)

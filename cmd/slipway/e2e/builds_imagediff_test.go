@@ -62,6 +62,7 @@ const (
 
 // A build step, and both of Docker's builders on a private engine, push the same files as the host's engine does.
 //
+//test:suite e2e core-docker20
 //test:once
 //test:long
 func TestE2EImagesMatch(t *testing.T) {

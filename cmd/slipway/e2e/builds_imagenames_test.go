@@ -11,6 +11,8 @@ import (
 )
 
 // TestE2ERunsUseTheirOwnImages builds images under the same names in several runs.
+//
+//test:suite e2e core-docker20
 func TestE2ERunsUseTheirOwnImages(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)

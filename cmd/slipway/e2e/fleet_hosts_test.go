@@ -34,9 +34,10 @@ type host struct {
 	proc *launch.Process
 	log  string
 
-	executors string   // default process
-	slots     int      // default 2
-	flags     []string // further ones of `agent run`
+	executors string        // default process
+	slots     int           // default 2
+	flags     []string      // further ones of `agent run`
+	engine    launch.Engine // has the programs of its private engines
 }
 
 // kit lets a folder be an agent's, as joining does: the certificate is of the
@@ -119,6 +120,7 @@ func (h *host) start(await bool) {
 		"--set", "slots="+strconv.Itoa(cmp.Or(h.slots, 2)))
 	cmd.Args = append(cmd.Args, h.flags...)
 	cmd.Env, cmd.Dir = h.f.environ(h.env...), h.f.home
+	h.engine.Wrap(cmd)
 	h.proc = startProcess(h.f.t, cmd, h.log)
 	if !await {
 		return

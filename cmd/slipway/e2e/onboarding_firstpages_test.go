@@ -18,7 +18,7 @@ import (
 
 // TestE2EReadmeWorkflow commits the README's workflow as an ordinary user, with local images.
 //
-//test:suite e2e core
+//test:suite e2e core core-docker20
 func TestE2EReadmeWorkflow(t *testing.T) {
 	t.Parallel()
 	needs.Image(t, dockerClients)

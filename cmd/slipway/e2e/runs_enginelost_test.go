@@ -18,13 +18,21 @@ import (
 // ownEngine is a dockerd of one test.
 type ownEngine struct {
 	t     *testing.T
+	kind  launch.Engine
 	dir   string
 	host  string
 	flags []string
 	proc  *launch.Process
 }
 
+// startEngine starts an engine of the suite's kind, with a copy of the image.
 func startEngine(t *testing.T, image string, flags ...string) *ownEngine {
+	t.Helper()
+	return startEngineOf(t, launch.SuiteEngine, image, flags...)
+}
+
+// startEngineOf is startEngine for a chosen kind.
+func startEngineOf(t *testing.T, kind launch.Engine, image string, flags ...string) *ownEngine {
 	t.Helper()
 	needs.Root(t)
 	needs.Program(t, "dockerd")
@@ -32,7 +40,7 @@ func startEngine(t *testing.T, image string, flags ...string) *ownEngine {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &ownEngine{t: t, dir: dir, host: "unix://" + dir + "/d.sock", flags: flags}
+	e := &ownEngine{t: t, kind: kind, dir: dir, host: "unix://" + dir + "/d.sock", flags: flags}
 	t.Cleanup(e.remove)
 	e.start()
 	save, load := exec.Command("docker", "save", image), e.docker("load")
@@ -59,6 +67,7 @@ func (e *ownEngine) start() {
 		"--data-root", e.dir + "/data", "--exec-root", e.dir + "/exec",
 		"--pidfile", e.dir + "/pid", "--host", e.host, "--bridge=none", "--iptables=false",
 	}, e.flags...)...)
+	e.kind.Wrap(cmd)
 	// In the host's network it would delete docker0.
 	if os.Getenv(isolatedVariable) == "" {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}

@@ -23,6 +23,8 @@ type proc struct {
 	args []string
 	env  []string
 	log  string
+
+	dockerKind launch.Engine
 }
 
 // start starts the process; ready waits for what it says then.
@@ -30,6 +32,7 @@ func (p *proc) start(t testing.TB) {
 	t.Helper()
 	cmd := p.host.command(p.args[0], p.args[1:]...)
 	cmd.Env, cmd.Dir = p.env, filepath.Dir(p.log)
+	p.dockerKind.Wrap(cmd)
 	started, err := launch.Start(cmd, p.log)
 	if err != nil {
 		t.Fatal(err)

@@ -25,6 +25,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slipway-ci/slipway/client"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
 	"github.com/slipway-ci/slipway/internal/base/testkit"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -77,6 +78,12 @@ func startEngines(t *testing.T, name, image string) *hostingFleet {
 // startEnginesIn is startEngines with a host in each of the zones.
 func startEnginesIn(t *testing.T, name, image string, zones ...string) *hostingFleet {
 	t.Helper()
+	return startEnginesOf(t, name, image, nil, zones...)
+}
+
+// startEnginesOf is startEnginesIn with a kind of engine for each zone. The others have the suite's.
+func startEnginesOf(t *testing.T, name, image string, kinds map[string]launch.Engine, zones ...string) *hostingFleet {
+	t.Helper()
 	needs.Root(t)
 	for _, p := range append([]string{"docker", "dockerd", "tar"}, programs...) {
 		needs.Program(t, p)
@@ -95,6 +102,7 @@ func startEnginesIn(t *testing.T, name, image string, zones ...string) *hostingF
 			"--insecure-registry", hub + "/32", "--exec-opt", "native.cgroupdriver=cgroupfs",
 		}}
 		h.engine.env = append(os.Environ(), "GOGC=400") // as in .ci/test-host
+		h.engine.dockerKind = kinds[zone]
 		f.hosts = append(f.hosts, h)
 		h.engine.start(t)
 	}
@@ -106,6 +114,7 @@ func (f *hostingFleet) startAgents(t *testing.T, flags ...string) {
 	for _, h := range f.hosts {
 		h.proc = f.proc(h.engine.host, append([]string{"agent", "run", "--data", h.dir, "--set", "docker_host=" + h.socket(), "--set", "notice.ec2=off"}, flags...)...)
 		h.args = append(h.args, "--set", "notice.file="+h.noticeFile())
+		h.dockerKind = h.engine.dockerKind
 		f.joinHost(t, h)
 		h.start(t)
 	}

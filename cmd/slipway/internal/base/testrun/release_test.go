@@ -31,18 +31,22 @@ func TestReleasePartsRunEveryCheckOnce(t *testing.T) {
 		if err := s.parse(cmp.Or(part, "1/1")); err != nil {
 			t.Fatal(err)
 		}
+		goals, engine, _ := strings.Cut(goals, " ENGINE=")
 		for goal := range strings.FieldsSeq(goals) {
+			goal = strings.TrimSpace(goal + " " + engine)
 			shards[goal] = slices.Compact(append(shards[goal], s))
 		}
 	}
-	wanted := []string{"race", "fuzz"}
+	wanted := []string{"race", "fuzz", "e2e 20.10", "integration 20.10"}
 	for _, s := range suites {
 		wanted = append(wanted, s.name)
 	}
 	for _, target := range targets {
 		wanted = append(wanted, target.name)
 	}
-	includedIn := map[string]string{"unit": "test", "core": "e2e", "ui-test-pages": "ui-test", "ui-test-services": "ui-test"}
+	includedIn := map[string]string{
+		"unit": "test", "core": "e2e", "core-docker20": "e2e 20.10", "ui-test-pages": "ui-test", "ui-test-services": "ui-test",
+	}
 	var jobs []*job
 	for _, letter := range "abcdefghijklmnopqrstuvw" {
 		jobs = append(jobs, &job{check: string(letter)})

@@ -23,6 +23,7 @@ var suites = []suite{
 	{name: "unit", timeout: 10 * time.Minute},
 	{name: "integration", timeout: 15 * time.Minute, isolated: true},
 	{name: "core", timeout: 15 * time.Minute, isolated: true},
+	{name: "core-docker20", timeout: 15 * time.Minute, isolated: true},
 	{name: "e2e", timeout: 15 * time.Minute, isolated: true},
 	{name: "compat", timeout: 20 * time.Minute, isolated: true},
 	{name: "stores", timeout: 20 * time.Minute, isolated: true},
