@@ -26,11 +26,19 @@ const isolatedVariable = "SLIPWAY_E2E_ISOLATED"
 // inOwnNetwork runs the test again in a new network namespace, and returns true in that
 // second run. The namespace has its own Docker engine and no route to anything outside.
 func inOwnNetwork(t *testing.T) bool {
+	if !inEmptyNetwork(t) {
+		return false
+	}
+	t.Setenv("DOCKER_HOST", startEngine(t, busybox, "--iptables=true").host)
+	return true
+}
+
+// inEmptyNetwork is inOwnNetwork without an engine.
+func inEmptyNetwork(t *testing.T) bool {
 	if os.Getenv(isolatedVariable) != "" {
 		if out, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
-		t.Setenv("DOCKER_HOST", startEngine(t, busybox, "--iptables=true").host)
 		return true
 	}
 	t.Parallel()
@@ -43,11 +51,20 @@ func inOwnNetwork(t *testing.T) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("/proc/self/exe", "-test.run=^"+t.Name()+"$", "-test.timeout=10m")
+	// The inner test times out first, so that its stacks are printed.
+	timeout := time.Hour
+	deadline, hasDeadline := t.Deadline()
+	if hasDeadline {
+		timeout = time.Until(deadline) * 9 / 10
+	}
+	cmd := exec.Command("/proc/self/exe", "-test.run=^"+t.Name()+"$", "-test.timeout="+timeout.String(), "-test.v")
 	cmd.Env = append(os.Environ(), isolatedVariable+"=1", "SLIPWAY_BIN="+bin)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	cmd.Stdout = t.Output()
+	cmd.Stderr = cmd.Stdout
+	err = cmd.Run()
+	if err != nil {
+		t.Fatal(err)
 	}
 	return false
 }

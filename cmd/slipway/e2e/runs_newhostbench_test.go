@@ -97,13 +97,7 @@ func (f *newHostBench) measure(p newHostProject) {
 func (f *newHostBench) newHost() *host {
 	f.hosts++
 	name := fmt.Sprint("h", f.hosts)
-	kit := f.kit(f.path(name))
-	kit.Store.AccessKey = "" // the coordinator withholds these keys, and a change would restart the agent
-	kit.Store.SecretKey = ""
-	err := kit.Save(filepath.Join(f.path(name), "kit.json"))
-	if err != nil {
-		f.b.Fatal(err)
-	}
+	f.kitWithoutKeys(name)
 	return f.launch(&host{bin: f.bin, name: name, dir: f.path(name), executors: "docker", env: f.env}, true)
 }
 
