@@ -215,7 +215,7 @@ e2e: e2e-setup release-binary ## test the real binary with real processes, Docke
 	@$(E2ERUN) e2e $(ARGS)
 
 .PHONY: core
-core: bin/testrun test-images e2e-tools e2e-binaries release-binary ## run the end-to-end tests that CI always runs: durability, tenancy, gates and an upgrade
+core: bin/testrun test-images e2e-tools e2e-binaries release-binary ## run the slow tests that CI always runs: durability, tenancy, gates, images, caches and an upgrade
 	@$(E2ERUN) core $(ARGS)
 
 .PHONY: core-docker20

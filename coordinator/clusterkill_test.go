@@ -81,6 +81,7 @@ func (w *writes) count() int {
 
 // Leaders are killed while clients write through all members. Every acknowledged write exists exactly once.
 //
+//test:core
 //test:long
 func TestClusterLosesNoWrites(t *testing.T) {
 	testkit.Integration(t)

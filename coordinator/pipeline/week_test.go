@@ -172,6 +172,7 @@ func (w *week) rotate() {
 	}
 }
 
+//test:core
 //test:once
 //test:norace // a long simulation without goroutines
 func TestWeekOfDelivery(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 //
 // The seed decides the workflows and each run's fault, but not the placement or the timing.
 //
-//test:suite e2e chaos
+//test:suite e2e core chaos
 //test:once
 //test:long
 func TestE2ECacheModel(t *testing.T) {

@@ -42,6 +42,7 @@ func tight() times {
 
 // TestAnHourOfFaults is the whole of it.
 //
+//test:core
 //test:norace // the shorter simulations use the race detector
 //test:long
 func TestAnHourOfFaults(t *testing.T) {

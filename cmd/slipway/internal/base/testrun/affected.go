@@ -101,7 +101,7 @@ func runStage(ctx context.Context, r *runner, s stage, made map[string]bool) ([]
 		}
 		made[target] = true
 	}
-	// End-to-end tests have their own build tags, which the other tests must not be compiled with.
+	// The deadline can pass between the two compilations.
 	for _, endToEnd := range []bool{true, false} {
 		group := filter(jobs, func(j *job) bool { return j.target == "" && j.tests[0].endToEnd() == endToEnd })
 		if !r.mayStart() {

@@ -32,7 +32,7 @@ func TestCatalog(t *testing.T) {
 		for _, test := range tests {
 			in := func(suite string) bool { return slices.Contains(test.suites, suite) }
 			underRace := !test.noRace && (in("unit") || in("integration"))
-			for kind, wanted := range map[string]bool{"e2e": in("e2e") || in("core"), "integration": in("integration"), "race": underRace} {
+			for kind, wanted := range map[string]bool{"e2e": test.endToEnd() && (in("e2e") || in("core")), "integration": in("integration"), "race": underRace} {
 				if listed[kind+test.dir+test.name] != wanted {
 					t.Errorf("%s: %s must be in the catalog as %s: %t", test.file, test.name, kind, wanted)
 				}
@@ -68,8 +68,16 @@ func TestCatalog(t *testing.T) {
 			}
 		}
 	})
+	t.Run("has the proofs in the core", func(t *testing.T) {
+		proofs := []string{"TestE2EImagesAsIfAlone", "TestE2ECacheModel", "TestWeekOfDelivery", "TestClusterLosesNoWrites", "TestAnHourOfFaults"}
+		for _, name := range proofs {
+			if !slices.ContainsFunc(tests, func(found test) bool { return found.name == name && wholeSuite("core").includes(found) }) {
+				t.Errorf("CI does not always run %s", name)
+			}
+		}
+	})
 	t.Run("keeps the core small", func(t *testing.T) {
-		const limit = 30
+		const limit = 32
 		if core := plan(tests, wholeSuite("core")); len(core) > limit {
 			t.Errorf("the core has %d tests, and no deadline cuts it: keep at most %d", len(core), limit)
 		}

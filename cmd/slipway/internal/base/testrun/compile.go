@@ -14,6 +14,18 @@ import (
 
 // compile builds the test binaries of all jobs below bin/tests. The go command does not link a current binary again.
 func compile(ctx context.Context, root string, jobs []*job, out io.Writer) error {
+	// End-to-end tests have their own build tags, which the other tests must not be compiled with.
+	for _, endToEnd := range []bool{true, false} {
+		err := compileTogether(ctx, root, filter(jobs, func(j *job) bool { return j.tests[0].endToEnd() == endToEnd }), out)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// compileTogether gives all jobs the same build tags.
+func compileTogether(ctx context.Context, root string, jobs []*job, out io.Writer) error {
 	tags := tagsOf(jobs)
 
 	// One go command cannot build two packages with the same base name, so each of them gets another directory.

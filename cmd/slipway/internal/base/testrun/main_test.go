@@ -67,6 +67,7 @@ func TestMarks(t *testing.T) {
 		{"excluded platform", "//go:build !linux\n\n", function, "TestA belongs to no tier"},
 		{"unknown suite", "", "//test:suite nightly\n" + function, `a_test.go:3:1: unknown suite "nightly"`},
 		{"unknown mark", "", "//test:onec\n" + function, "invalid mark"},
+		{"core mark on a unit test", "", "//test:core\n" + function, "is no integration test"},
 		{"detached mark", "", "//test:once\n\n" + function, "a_test.go:3:1: this mark has no effect"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

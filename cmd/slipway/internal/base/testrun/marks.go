@@ -27,6 +27,7 @@ type test struct {
 	data []string // the entries of testdata that its file names
 
 	suites []string // //test:suite NAME...
+	core   bool     // //test:core, which adds the suite core
 	once   bool     // //test:once
 	long   bool     // //test:long
 	noRace bool     // //test:norace
@@ -127,6 +128,11 @@ func readFile(root, path string) ([]test, error) {
 			t.suites = []string{"integration"}
 			opening[function.Body.List[0].Pos()] = true
 		}
+		if t.core && !slices.Equal(t.suites, []string{"integration"}) {
+			report(function, fmt.Errorf("%s is no integration test: replace //test:core by //test:suite e2e core, or remove it", t.name))
+		} else if t.core {
+			t.suites = append(t.suites, "core")
+		}
 		if !compiled {
 			report(function, fmt.Errorf("%s belongs to no tier: its file is not compiled on this platform", t.name))
 		} else if len(t.suites) == 0 {
@@ -197,6 +203,8 @@ func (t *test) mark(line string) error {
 		return nil
 	}
 	switch strings.Join(words, " ") {
+	case "core":
+		t.core = true
 	case "once":
 		t.once = true
 	case "long":
@@ -204,7 +212,7 @@ func (t *test) mark(line string) error {
 	case "norace":
 		t.noRace = true
 	default:
-		return fmt.Errorf("invalid mark %q: want //test:suite NAME..., //test:once, //test:long or //test:norace", line)
+		return fmt.Errorf("invalid mark %q: want //test:suite NAME..., //test:core, //test:once, //test:long or //test:norace", line)
 	}
 	return nil
 }

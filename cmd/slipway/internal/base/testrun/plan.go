@@ -73,7 +73,7 @@ func (s selection) kind(t test) string {
 	if s.race && !t.noRace {
 		return "race"
 	}
-	if s.suite.name == "core" {
+	if s.suite.name == "core" && t.endToEnd() {
 		return "e2e"
 	}
 	return s.suite.name
