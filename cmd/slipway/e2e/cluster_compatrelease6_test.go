@@ -19,7 +19,7 @@ type release6Upgrade struct {
 // TestE2ECompatRelease6 upgrades a cluster of be6f643e node by node, under traffic and under steps that
 // hold caches. It then uses everything that the release has stored.
 //
-//test:suite e2e core compat
+//test:suite compat
 //test:once
 //test:long
 func TestE2ECompatRelease6(t *testing.T) {
