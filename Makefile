@@ -353,6 +353,7 @@ APIDIFF := $(TOOLS)/apidiff-$(APIDIFF_VERSION)
 
 .PHONY: compat-api
 compat-api: $(EMBED) $(TOOLS)/buf $(APIDIFF)/apidiff ## compare the protobuf definitions and the Go API with each release (RELEASES=latest)
+	PATH="$(APIDIFF):$$PATH" .ci/compat-test
 	PATH="$(TOOLS):$(APIDIFF):$$PATH" .ci/compat proto api
 
 .PHONY: compat
@@ -385,7 +386,8 @@ bench-fleet: build ## measure coordinators with 200 and 2,000 simulated agents, 
 	go run ./cmd/slipway/bench/fleet -bin bin/slipway $(ARGS)
 
 .PHONY: bench-api
-bench-api: build release-binary ## measure reads and submits of 64 clients on a follower, against version 0.6.0
+bench-api: build ## measure reads and submits of 64 clients on a follower, against version 0.6.0
+	@RELEASES=be6f643e .ci/compat binaries
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkFollower$$' -benchtime 1x ./cmd/slipway/e2e
 
 .PHONY: bench-proxy
