@@ -223,6 +223,7 @@ func (a *agent) wire(ctx context.Context) error {
 	}
 	a.engines = a.newPrivateEngines()
 	a.images = a.newStepImages(adapter)
+	a.images.mover.Agent = a.id()
 	a.transfers.images = a.images.mover
 	var err error
 	if a.disk, err = a.newDiskKeeper(work, caches); err != nil {

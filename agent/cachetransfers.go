@@ -12,6 +12,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/cache"
 	"github.com/slipway-ci/slipway/agent/internal/builds/imagemover"
+	"github.com/slipway-ci/slipway/agent/internal/runs/transfer"
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
@@ -73,41 +74,36 @@ func (t *cacheTransfers) settleAll(ctx context.Context, leaving bool) error {
 }
 
 // settle covers the given cache volumes, or else all volumes and images.
-func (t *cacheTransfers) settle(ctx context.Context, leaving bool, volumes ...string) (done bool) {
-	var err error
+func (t *cacheTransfers) settle(ctx context.Context, leaving bool, volumes ...string) {
 	if len(volumes) == 0 {
-		err = t.settleAll(ctx, leaving)
+		t.warn(ctx, t.settleAll(ctx, leaving))
 	} else {
-		err = t.caches.Settle(ctx, leaving, volumes...)
+		t.warn(ctx, t.caches.Settle(ctx, leaving, volumes...))
 	}
+}
+
+func (t *cacheTransfers) warn(ctx context.Context, err error) {
 	if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 		t.log.Warn("cannot upload or release the cache versions or images that this host holds for runs", "error", err)
 	}
-	return err == nil
 }
 
 // beforeExit uploads what later steps need.
 func (t *cacheTransfers) beforeExit(ctx context.Context) {
-	retryUntil := time.Now().Add(exitRetryTime)
-	for {
-		done := t.settle(ctx, true)
-		if done || time.Now().After(retryUntil) || !retry.Pause(ctx, 5*time.Second) {
-			return
-		}
-	}
+	t.warn(ctx, transfer.Retry(ctx, exitRetryTime, func() error { return t.settleAll(ctx, true) }))
 }
 
 func (t *cacheTransfers) export(ctx context.Context, order session.Order) (session.Answer, error) {
-	var transfer caches.Transfer
-	err := json.Unmarshal(order.Console, &transfer)
+	var ordered caches.Transfer
+	err := json.Unmarshal(order.Console, &ordered)
 	if err != nil {
 		return session.Answer{}, ci.Errorf(ci.Invalid, "cannot decode the transfer: %w", err)
 	}
 	location, err := t.poll(ctx, string(order.Console), exportPoll, func(ctx context.Context) (caches.Location, error) {
-		if transfer.Image != "" {
-			return t.images.Export(ctx, transfer.Run, transfer.Image)
+		if ordered.Image != "" {
+			return t.images.Export(ctx, ordered.Run, ordered.Image)
 		}
-		return t.caches.Export(ctx, transfer)
+		return t.caches.Export(ctx, ordered)
 	})
 	if err != nil && !errors.Is(err, errUploading) {
 		return session.Answer{}, err

@@ -6,29 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/transfer"
 	"github.com/slipway-ci/slipway/agent/internal/runs/versionstore"
-	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
-const (
-	// fetchRetryTime outlasts the restart of an agent or the election of a leader.
-	fetchRetryTime = 45 * time.Second
-	fetchPause     = time.Second
-	// maxUploadWait allows for the largest cache. An upload that makes no progress fails much sooner.
-	maxUploadWait = 30 * time.Minute
-	// maxDownloads limits the tries for an archive that other hosts keep replacing.
-	maxDownloads = 3
-)
-
-// lostError is the reason why a version will never be available.
-type lostError string
-
-func (e lostError) Error() string { return string(e) }
+// maxDownloads limits the tries for an archive that other hosts keep replacing.
+const maxDownloads = 3
 
 // fetchAll stores the versions of ancestors in the volume, and returns the IDs of those that it could get.
 func (p *preparer) fetchAll(ctx context.Context, ancestors []ci.InheritedCache) (ids []string) {
@@ -57,11 +44,20 @@ func (p *preparer) fetch(ctx context.Context, c ci.InheritedCache) error {
 	}
 	switch {
 	case c.Result.Lost != "":
-		return lostError(c.Result.Lost)
+		return transfer.Lost(c.Result.Lost)
 	case c.Result.Generation < holder.generation && id != versionstore.Empty:
-		return lostError("the cache has been removed since")
+		return transfer.Lost("the cache has been removed since")
 	}
-	retryUntil := time.Now().Add(fetchRetryTime) // from before the gate, so that the waits of parallel steps do not add up
+	err := p.storeOnce(ctx, c, func() error { return p.copyFromPeer(ctx, id) })
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	return p.transfer(ctx, holder, c)
+}
+
+// storeOnce calls get unless the volume has an ancestor's version, so that parallel steps get it once.
+func (p *preparer) storeOnce(ctx context.Context, c ci.InheritedCache, get func() error) error {
+	id := c.Result.Version
 	leave, err := p.m.gates.enter(ctx, p.dir+" fetch "+id)
 	if err != nil {
 		return err
@@ -71,14 +67,7 @@ func (p *preparer) fetch(ctx context.Context, c ci.InheritedCache) error {
 	if err != nil || rec.has(id) {
 		return err
 	}
-	volumes := p.m.volumes()
-	i := slices.IndexFunc(volumes, func(v found) bool { return v.has(id) && p.isPeer(v) })
-	if i >= 0 {
-		_, err = p.copyFrom(ctx, volumes[i], id)
-	}
-	if i < 0 || err != nil {
-		err = p.transfer(ctx, holder, c, retryUntil)
-	}
+	err = get()
 	if err != nil {
 		return err
 	}
@@ -87,61 +76,58 @@ func (p *preparer) fetch(ctx context.Context, c ci.InheritedCache) error {
 	})
 }
 
-// transfer gets a version from another host. A step with a shared cache does not wait for a fault to end.
-func (p *preparer) transfer(ctx context.Context, holder remote, c ci.InheritedCache, retryUntil time.Time) error {
+func (p *preparer) copyFromPeer(ctx context.Context, id string) error {
+	volumes := p.m.volumes()
+	i := slices.IndexFunc(volumes, func(v found) bool { return v.has(id) && p.isPeer(v) })
+	if i < 0 {
+		return errors.New("no other key of this host has the version")
+	}
+	_, err := p.copyFrom(ctx, volumes[i], id)
+	return err
+}
+
+// transfer gets a version from another host. A step with a shared cache does not wait for an outage to end.
+func (p *preparer) transfer(ctx context.Context, holder remote, c ci.InheritedCache) error {
 	if holder.bucket == nil {
-		return lostError("this host has no bucket")
+		return transfer.Lost("this host has no bucket")
 	}
 	rec, err := p.read()
 	if err != nil {
 		return err
 	}
-	have := rec.bases(p.remote.Run)
-	for {
-		at, err := p.locate(ctx, holder, c, have)
-		if err == nil {
-			err = p.downloadVersion(ctx, at, c.Result.Version)
-		}
-		if err == nil {
-			return nil
-		}
-		if at.Base != "" && have != nil { // the base may have been deleted meanwhile
-			have = nil
-			continue
-		}
-		_, lost := errors.AsType[lostError](err)
-		hopeless := lost || !p.spec.OwnCopy() || time.Now().After(retryUntil)
-		if !hopeless && retry.Pause(ctx, fetchPause) {
-			continue
-		}
-		if p.hasArchive() && p.downloadVersion(ctx, caches.Location{Object: holder.archive()}, c.Result.Version) == nil {
-			return nil
-		}
-		return err
-	}
-}
-
-// locate returns the object with a version, and waits for its upload.
-func (p *preparer) locate(ctx context.Context, holder remote, c ci.InheritedCache, have []string) (caches.Location, error) {
-	existing, err := holder.stat(ctx, holder.transfer(c.Result.Version, ""), lookupTimeout)
-	if err != nil || existing.Key != "" {
-		return caches.Location{Object: existing.Key}, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, maxUploadWait)
-	defer cancel()
-	wanted := caches.Wanted{Attempt: p.Attempt, Name: c.Result.Name, Version: c.Result.Version, Have: have}
-	for try := 1; ; try++ {
-		var at caches.Location
-		err = p.m.cfg.Ask(ctx, caches.LocatePath, wanted, &at)
-		switch {
-		case at.Lost != "":
-			return at, lostError(at.Lost)
-		case err != nil || at.Object != "":
-			return at, err
-		case try == 1:
+	id := c.Result.Version
+	fetch := transfer.Fetch{
+		Ask:    p.m.cfg.Ask,
+		Wanted: caches.Wanted{Attempt: p.Attempt, Name: c.Result.Name, Version: id, Have: rec.bases(p.remote.Run)},
+		Find: func(ctx context.Context) (caches.Location, error) {
+			existing, err := holder.stat(ctx, holder.transfer(id, ""), lookupTimeout)
+			return caches.Location{Object: existing.Key}, err
+		},
+		Download: func(ctx context.Context, at caches.Location) error {
+			return p.storeOnce(ctx, c, func() error { return p.downloadVersion(ctx, at, id) })
+		},
+		Waiting: func() {
 			p.tell(fmt.Sprintf("waiting for %s to upload the cache %q of step %s", c.Host, p.spec.Key, c.Step))
-		}
+		},
 	}
+	if p.spec.OwnCopy() {
+		fetch.MaxOutage = transfer.MaxOutage
+	}
+	failure := fetch.Run(ctx)
+	if failure == nil {
+		return nil
+	}
+	// A parallel step may have got the version meanwhile, and the key's archive may have it.
+	err = p.storeOnce(ctx, c, func() error {
+		if !p.hasArchive() {
+			return failure
+		}
+		return p.downloadVersion(ctx, caches.Location{Object: holder.archive()}, id)
+	})
+	if err != nil {
+		return failure
+	}
+	return nil
 }
 
 func (p *preparer) downloadVersion(ctx context.Context, at caches.Location, id string) error {
@@ -153,10 +139,23 @@ func (p *preparer) downloadVersion(ctx context.Context, at caches.Location, id s
 		return errors.New("its upload has been deleted")
 	}
 	got, err := p.download(ctx, object, at.Base)
-	if err == nil && got != id {
-		return errors.New("another run has replaced its archive")
+	if err != nil && p.replacementOf(ctx, object).Key == "" {
+		return err
 	}
-	return err
+	if err != nil || got != id {
+		return transfer.ErrReplaced
+	}
+	return nil
+}
+
+// replacementOf explains a failed download, because ranges of two uploads do not match the signature. The result's Key
+// is empty unless the object has been replaced.
+func (p *preparer) replacementOf(ctx context.Context, object objectstore.Object) objectstore.Object {
+	latest, _ := p.remote.stat(ctx, object.Key, lookupTimeout) // the download's error says more
+	if latest.ETag == object.ETag {
+		return objectstore.Object{}
+	}
+	return latest
 }
 
 // download stores the version in an archive or a transfer. That in the key's own archive becomes the newest.
@@ -260,12 +259,10 @@ func (p *preparer) restoreArchive(ctx context.Context, object objectstore.Object
 		if err == nil || try == maxDownloads {
 			return id, err
 		}
-		// Ranges of two uploads do not match the signature.
-		latest, _ := p.remote.stat(ctx, object.Key, lookupTimeout)
-		if latest.Key == "" || latest.ETag == object.ETag {
+		object = p.replacementOf(ctx, object)
+		if object.Key == "" {
 			return "", err
 		}
-		object = latest
 	}
 }
 

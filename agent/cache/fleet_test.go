@@ -21,6 +21,10 @@ type fleet struct {
 	runs     map[ci.RunID]*ci.Run
 	jobs     map[ci.AttemptID]*job
 	removals []ci.CacheRemoval
+	// slow wraps bucket for the hosts.
+	slow *slowBucket
+	// located, if set, is called before a job learns where a version is. Its error replaces that answer.
+	located func(*job) error
 }
 
 // job is an attempt with one cache.
@@ -37,6 +41,7 @@ func (j *job) say(line string) { j.log += line + "\n" }
 
 func newFleet(t *testing.T, hosts ...string) *fleet {
 	f := &fleet{t: t, bucket: objectstoretest.Memory(), hosts: map[string]*Manager{}, runs: map[ci.RunID]*ci.Run{}, jobs: map[ci.AttemptID]*job{}}
+	f.slow = &slowBucket{Bucket: f.bucket}
 	for _, name := range hosts {
 		f.replace(name)
 	}
@@ -45,7 +50,7 @@ func newFleet(t *testing.T, hosts ...string) *fleet {
 
 // replace gives a host an empty disk.
 func (f *fleet) replace(name string) {
-	m := newHost(f.t, f.bucket)
+	m := newHost(f.t, f.slow)
 	m.cfg.Host = name
 	m.cfg.Ask = f.answer
 	f.hosts[name] = m
@@ -83,6 +88,12 @@ func (f *fleet) answer(ctx context.Context, _ string, request, response any) (er
 				break
 			}
 		}
+		if f.located != nil && err == nil {
+			err = f.located(j)
+		}
+		if err != nil {
+			*at = caches.Location{}
+		}
 	case caches.Proposal:
 		j := f.jobs[request.Attempt]
 		if caches.StartOf(j.run, request.Start) == nil {
@@ -116,8 +127,7 @@ func (f *fleet) submit(spec ci.CacheSpec, steps ...string) *ci.Run {
 	return r
 }
 
-func (f *fleet) start(r *ci.Run, step, host string) *job {
-	f.t.Helper()
+func (f *fleet) assign(r *ci.Run, step, host string) *job {
 	fence := uint64(len(f.jobs) + 1)
 	id := ci.AttemptID(fmt.Sprint(r.ID, "-", step, "-", fence))
 	j := &job{Attempt: &ci.Attempt{ID: id, Fence: fence, Agent: ci.AgentID(host)}, run: r, host: host, req: remoteRequest("")}
@@ -134,6 +144,12 @@ func (f *fleet) start(r *ci.Run, step, host string) *job {
 		j.req.Platform = j.Platform
 	}
 	j.req.Inheritance = inherit.Of(r, r.Workflow.Step(step), j.Attempt)
+	return j
+}
+
+func (f *fleet) start(r *ci.Run, step, host string) *job {
+	f.t.Helper()
+	j := f.assign(r, step, host)
 	mounts, err := f.hosts[host].Acquire(f.t.Context(), j.req, j.say)
 	must(f.t, err)
 	j.dir = mounts[0].Source

@@ -5,15 +5,12 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
-	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/transfer"
 	"github.com/slipway-ci/slipway/agent/internal/runs/versionstore"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
-
-// needsTimeout keeps unavailable coordinators from holding up the end of an attempt or an eviction.
-const needsTimeout = 10 * time.Second
 
 // Settle asks a coordinator which versions steps may still need, and deletes the others. If the host is leaving or
 // draining, it uploads those that unfinished steps need. It covers the volumes with the given IDs, or else all.
@@ -28,16 +25,19 @@ func (m *Manager) Settle(ctx context.Context, leaving bool, ids ...string) error
 		volumes = append(volumes, found{rec, dir})
 	}
 	volumes = slices.DeleteFunc(volumes, func(v found) bool { return len(v.Holds) == 0 })
-	if len(volumes) == 0 {
-		return nil
+	var producers []caches.Producer
+	for _, v := range volumes {
+		for _, h := range v.Holds {
+			producers = append(producers, h.Producer)
+		}
 	}
-	verdicts, draining, err := m.askNeeds(ctx, volumes)
+	needs, err := transfer.AskNeeds(ctx, m.cfg.Ask, producers, leaving)
 	if err != nil {
 		return err
 	}
 	for _, v := range volumes {
 		h := m.open(v.dir)
-		err = errors.Join(err, h.settle(ctx, v.Holds, verdicts, leaving || draining))
+		err = errors.Join(err, h.settle(ctx, v.Holds, needs))
 		h.close()
 		m.tidy(v.dir)
 	}
@@ -59,40 +59,20 @@ func (m *Manager) VolumesOf(attempt ci.AttemptID) (ids []string) {
 	return ids
 }
 
-func (m *Manager) askNeeds(ctx context.Context, volumes []found) (verdicts map[caches.Producer]caches.Verdict, draining bool, _ error) {
-	verdicts = map[caches.Producer]caches.Verdict{}
-	var producers []caches.Producer
-	for _, v := range volumes {
-		for _, h := range v.Holds {
-			_, listed := verdicts[h.Producer]
-			if !listed {
-				verdicts[h.Producer] = caches.Verdict{}
-				producers = append(producers, h.Producer)
-			}
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, needsTimeout)
-	defer cancel()
-	var needs caches.Needs
-	err := m.cfg.Ask(ctx, caches.NeedsPath, producers, &needs)
-	for i := range min(len(producers), len(needs.Verdicts)) {
-		verdicts[producers[i]] = needs.Verdicts[i]
-	}
-	return verdicts, needs.Draining, err
-}
-
 func (h hold) is(other hold) bool {
 	return h.Producer == other.Producer && h.Attempt == other.Attempt && h.Start == other.Start && h.Result.Version == other.Result.Version
 }
 
-// settle applies verdicts to the holds that were asked about. A later hold may be that of a retry.
-func (h *handle) settle(ctx context.Context, asked []hold, verdicts map[caches.Producer]caches.Verdict, leaving bool) error {
+// settle applies needs to the holds that were asked about. A later hold may be that of a retry.
+func (h *handle) settle(ctx context.Context, asked []hold, needs transfer.Needs) error {
 	now := h.m.cfg.Now()
 	var remaining []hold
 	err := h.update(func(r *record) {
 		for i, held := range r.Holds {
 			if slices.ContainsFunc(asked, held.is) {
-				r.Holds[i] = held.after(verdicts[held.Producer].Need, now)
+				settled := needs.Apply(held.reason(), now, held.Producer)
+				r.Holds[i].Need = settled.Need
+				r.Holds[i].At = settled.Since
 			}
 		}
 		r.expireHolds(now)
@@ -102,39 +82,32 @@ func (h *handle) settle(ctx context.Context, asked []hold, verdicts map[caches.P
 		h.m.cfg.Log.Warn("cannot release versions of a cache", "directory", h.dir, "error", err)
 	}
 	for _, held := range remaining {
-		access := verdicts[held.Producer].Access
-		if !leaving || access == nil || !held.travels() {
+		if !held.travels() {
 			continue
 		}
-		_, err = h.export(ctx, caches.Transfer{Access: *access, Version: held.Result.Version}, held.Shared && !held.Result.Changed)
-		_, lost := errors.AsType[lostError](err)
-		if err != nil && !lost {
+		err = needs.HandOver(held.Producer, func(access caches.Access) error { return h.handOver(ctx, held, access) })
+		if err != nil {
 			return err
 		}
-		_ = h.update(func(r *record) { // otherwise the next call finds the upload
-			i := slices.IndexFunc(r.Holds, held.is)
-			if i >= 0 {
-				r.Holds[i].Uploaded = true
-			}
-		})
 	}
 	return nil
 }
 
-// after returns the hold with a new need. Its time to live starts when its run has finished.
-func (h hold) after(need caches.Need, now time.Time) hold {
-	switch {
-	case need == caches.Unknown && h.Need != caches.Pending:
-		return h
-	case need == caches.Unknown:
-		need = caches.ForRetry
+func (h *handle) handOver(ctx context.Context, held hold, access caches.Access) error {
+	_, err := h.export(ctx, caches.Transfer{Access: access, Version: held.Result.Version}, held.Shared && !held.Result.Changed)
+	if err != nil && !transfer.IsLost(err) {
+		return err
 	}
-	if need != h.Need {
-		h.Need = need
-		h.At = now
-	}
-	return h
+	_ = h.update(func(r *record) { // otherwise the next call finds the upload
+		i := slices.IndexFunc(r.Holds, held.is)
+		if i >= 0 {
+			r.Holds[i].Uploaded = true
+		}
+	})
+	return nil
 }
+
+func (h hold) reason() transfer.Hold { return transfer.Hold{Run: h.Run, Need: h.Need, Since: h.At} }
 
 // travels reports whether the host must upload the version before it leaves.
 func (h hold) travels() bool {

@@ -90,7 +90,7 @@ func (m *model) step() {
 	case n < 50:
 		m.startStep()
 	case n < 86 && len(m.running) > 0:
-		m.endStep()
+		m.endStep(pick(m.Rand, m.running))
 	case m.down:
 		m.note("the bucket is back")
 		m.down = false
@@ -135,13 +135,38 @@ func (m *model) startStep() {
 	if len(ready) == 0 || mayBeLocked {
 		return
 	}
+	if m.IntN(2) == 0 {
+		m.slowDown()
+	}
 	j := m.start(r, pick(m.Rand, ready).ID, host)
+	m.slow.delay = 0
+	m.located = nil
 	m.running = append(m.running, j)
 	m.facts[j.ID] = &facts{wrote: map[string]string{}, warned: strings.Contains(j.log, "starts without the files that step")}
 	m.checkStart(j)
 	m.write(j)
 	m.facts[j.ID].left = filesIn(m.t, j.dir)
 	m.note("%s starts on %s in %s, and writes %v: %s", j.ID, host, filepath.Base(j.dir), m.facts[j.ID].wrote, strings.TrimSpace(j.log))
+}
+
+// slowDown makes the next step's transfers slow. Before each of them ends, steps on other hosts end, and may replace
+// an archive. A coordinator may restart too, which only a shared cache does not wait for. None of that excuses a warning.
+func (m *model) slowDown() {
+	m.note("transfers are slow")
+	m.slow.delay = slowTransfer
+	answer := func(*job) error { return nil }
+	if m.spec.OwnCopy() && m.IntN(2) == 0 {
+		m.note("a coordinator restarts")
+		answer = restartingCoordinator(20 * time.Second)
+	}
+	m.located = func(j *job) error {
+		for _, other := range slices.Clone(m.running) {
+			if other.host != j.host && other.run != j.run {
+				m.endStep(other)
+			}
+		}
+		return answer(j)
+	}
 }
 
 func (m *model) write(j *job) {
@@ -257,8 +282,7 @@ func (m *model) checkWriters(j *job, got map[string]string, ancestors []*job) {
 	}
 }
 
-func (m *model) endStep() {
-	j := pick(m.Rand, m.running)
+func (m *model) endStep(j *job) {
 	known := m.facts[j.ID]
 	got := filesIn(m.t, j.dir)
 	for name, content := range known.left {
@@ -318,7 +342,7 @@ func (m *model) disturb(host string) {
 // checkDisks ends all runs, after which hosts must keep only what a new run can start from.
 func (m *model) checkDisks() {
 	for len(m.running) > 0 {
-		m.endStep()
+		m.endStep(pick(m.Rand, m.running))
 	}
 	for _, r := range m.active {
 		r.State = ci.RunFailed

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/transfer"
 	"github.com/slipway-ci/slipway/agent/internal/runs/versionstore"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -246,18 +247,12 @@ const (
 
 // expireHolds drops the holds that no step is likely to need.
 func (r *record) expireHolds(now time.Time) {
-	limits := map[caches.Need]int{caches.ForRetry: maxForRetry, caches.ForRerun: maxForRerun}
-	kept := map[caches.Need][]ci.RunID{}
-	for _, h := range slices.Backward(r.Holds) {
-		runs := kept[h.Need]
-		if len(runs) < limits[h.Need] && !slices.Contains(runs, h.Run) {
-			kept[h.Need] = append(runs, h.Run)
-		}
+	var reasons []transfer.Hold
+	for _, h := range r.Holds {
+		reasons = append(reasons, h.reason())
 	}
-	r.Holds = slices.DeleteFunc(r.Holds, func(h hold) bool {
-		recent := slices.Contains(kept[h.Need], h.Run) && now.Sub(h.At) < caches.RetryWindow
-		return h.Need != caches.Pending && !recent
-	})
+	expired := transfer.Limits{caches.ForRetry: maxForRetry, caches.ForRerun: maxForRerun}.Expired(reasons, now)
+	r.Holds = slices.DeleteFunc(r.Holds, func(h hold) bool { return expired(h.reason()) })
 }
 
 func originOf(step string, run ci.RunID, host string) string {

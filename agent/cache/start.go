@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/transfer"
 	"github.com/slipway-ci/slipway/agent/internal/runs/versionstore"
-	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -51,12 +51,9 @@ func (p *preparer) propose(ctx context.Context, id string) (start ci.InheritedCa
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	for {
-		err = p.m.cfg.Ask(ctx, caches.StartPath, caches.Proposal{Attempt: p.Attempt, Start: held.Result}, &start)
-		if err == nil || !retry.Pause(ctx, fetchPause) {
-			break
-		}
-	}
+	err = transfer.Retry(ctx, proposeTimeout, func() error {
+		return p.m.cfg.Ask(ctx, caches.StartPath, caches.Proposal{Attempt: p.Attempt, Start: held.Result}, &start)
+	})
 	if err != nil || start.Result.Version == id {
 		return start, err
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/transfer"
 	"github.com/slipway-ci/slipway/agent/internal/runs/versionstore"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -123,15 +124,10 @@ func (m *Manager) Export(ctx context.Context, t caches.Transfer) (caches.Locatio
 	}
 	h := m.open(volumes[i].dir)
 	defer h.close()
-	at, err := h.export(ctx, t, true)
-	lost, ok := errors.AsType[lostError](err)
-	if ok {
-		return caches.Location{Lost: lost.Error()}, nil
-	}
-	return at, err
+	return transfer.Answer(h.export(ctx, t, true))
 }
 
-const errDeleted lostError = "that host has deleted them"
+const errDeleted transfer.Lost = "that host has deleted them"
 
 // export returns an object with a version. The key's archive spares an upload, but another run can replace it.
 func (h *handle) export(ctx context.Context, t caches.Transfer, archiveWillDo bool) (at caches.Location, _ error) {
@@ -145,7 +141,7 @@ func (h *handle) export(ctx context.Context, t caches.Transfer, archiveWillDo bo
 	}
 	err = rec.Versions[id].CheckSize(maxRemote)
 	if err != nil {
-		return at, lostError("the cache cannot be moved, because " + err.Error())
+		return at, transfer.Lost("the cache cannot be moved, because " + err.Error())
 	}
 	r := h.m.remoteOf(t.Access, rec)
 	if archiveWillDo && h.isArchived(ctx, r, id) {
@@ -163,7 +159,7 @@ func (h *handle) export(ctx context.Context, t caches.Transfer, archiveWillDo bo
 		_, err = r.upload(ctx, object, h.store(), payload{rec.Versions[id], base}, nil)
 	}
 	if h.dropIfDamaged(err) {
-		return at, lostError("they are damaged on that host")
+		return at, transfer.Lost("they are damaged on that host")
 	}
 	if err != nil {
 		return at, ci.Errorf(ci.Unavailable, "that host cannot upload them: %w", err)

@@ -8,45 +8,41 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/internal/builds/imagenames"
+	"github.com/slipway-ci/slipway/agent/internal/runs/transfer"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// needsTimeout keeps unavailable coordinators from holding up the end of an attempt or an eviction.
-const needsTimeout = 10 * time.Second
+// untagTimeout bounds the removal of a transfer's name.
+const untagTimeout = 10 * time.Second
 
-// maxRuns is the number of finished runs whose images a host holds, by their need.
-var maxRuns = map[caches.Need]int{caches.ForRetry: 32, caches.ForRerun: 8}
+var maxRuns = transfer.Limits{caches.ForRetry: 32, caches.ForRerun: 8}
 
-// urgency orders the needs. An image is held for the most urgent one of its record.
-var urgency = []caches.Need{caches.Unneeded, caches.ForRerun, caches.Unknown, caches.ForRetry, caches.Pending}
+const errDeleted transfer.Lost = "its host has deleted it"
 
 // Export uploads an image for another host.
 func (m *Mover) Export(ctx context.Context, run ci.RunID, id string) (caches.Location, error) {
-	lost := lostError("its host has deleted it")
+	var err error = errDeleted
 	for _, h := range m.holdings(run, id) {
-		err := m.upload(ctx, h)
+		err = m.upload(ctx, h)
 		if err == nil {
-			repository, tag := transferOf(h.record, id)
-			return caches.Location{Object: repository + ":" + tag}, nil
+			return locationOf(h.record, id), nil
 		}
-		if !errors.As(err, &lost) {
-			return caches.Location{}, err
+		if !transfer.IsLost(err) {
+			break
 		}
 	}
-	return caches.Location{Lost: lost.Error()}, nil
+	return transfer.Answer(caches.Location{}, err)
 }
 
 func (m *Mover) upload(ctx context.Context, h holding) error {
 	if m.cfg.Registry == nil {
-		return lostError("its host's Docker engine cannot reach the cluster's registry")
+		return transfer.Lost("its host's Docker engine cannot reach the cluster's registry")
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxMoveTime)
 	defer cancel()
-	defer m.lockMoves(h.record.Engine, h.ID)()
-	repository, tag := transferOf(h.record, h.ID)
-	_, err := m.cfg.Registry(h.record.Run).Resolve(ctx, repository, tag)
-	if isNotFound(err) {
+	at, err := m.findUpload(ctx, h.record, h.ID)
+	if err == nil && at.Object == "" {
 		err = m.push(ctx, h)
 	}
 	if err != nil || h.record.Ended.IsZero() { // the proxy writes the record of a running step
@@ -60,14 +56,33 @@ func (m *Mover) upload(ctx context.Context, h holding) error {
 	return nil
 }
 
+// findUpload returns the zero value if the cluster's registry lacks an image of a record's run.
+func (m *Mover) findUpload(ctx context.Context, r *imagenames.Record, id string) (caches.Location, error) {
+	repository, tag := transferOf(r, id)
+	_, err := m.cfg.Registry(r.Run).Resolve(ctx, repository, tag)
+	switch {
+	case isNotFound(err):
+		return caches.Location{}, nil
+	case err != nil:
+		return caches.Location{}, err
+	}
+	return locationOf(r, id), nil
+}
+
+func locationOf(r *imagenames.Record, id string) caches.Location {
+	repository, tag := transferOf(r, id)
+	return caches.Location{Object: repository + ":" + tag}
+}
+
 func (m *Mover) push(ctx context.Context, h holding) error {
+	defer m.lockTransferName(h.record.Engine, h.ID)()
 	e, err := m.open(ctx, h.record.Engine)
 	if err == nil {
 		defer e.release()
 		err = e.tag(ctx, h.Local, h.record.HoldName(h.Local)) // the image must outlast the transfer's name
 	}
 	if isNotFound(err) {
-		return lostError("its host has deleted it")
+		return errDeleted
 	}
 	if err != nil {
 		return err
@@ -79,7 +94,7 @@ func (m *Mover) push(ctx context.Context, h holding) error {
 		return err
 	}
 	err = e.push(ctx, repository, tag, m.cfg.Registry(h.record.Run).Login())
-	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), needsTimeout)
+	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), untagTimeout)
 	defer cancel()
 	err = errors.Join(err, e.untag(cleanup, repository+":"+tag))
 	if err != nil {
@@ -95,54 +110,31 @@ func (m *Mover) Settle(ctx context.Context, leaving bool, selects func(*imagenam
 		isRunning := r.Ended.IsZero() && m.cfg.Live(r.Attempt)
 		return isRunning || (selects != nil && !selects(r))
 	})
-	verdicts, draining, err := m.askNeeds(ctx, records)
+	var producers []caches.Producer
+	for _, r := range records {
+		producers = append(producers, producersOf(r)...)
+	}
+	needs, err := transfer.AskNeeds(ctx, m.cfg.Ask, producers, leaving)
 	if err != nil {
 		return err
 	}
 	now := time.Now()
+	var holds []transfer.Hold
 	for _, r := range records {
-		err = errors.Join(err, m.applyNeed(r, verdicts, now))
-		if leaving || draining {
-			err = errors.Join(err, m.uploadAwaited(ctx, r, verdicts))
-		}
+		hold := needs.Apply(holdOf(r), now, producersOf(r)...)
+		holds = append(holds, hold)
+		err = errors.Join(err, m.storeHold(r, hold), m.handOver(ctx, r, needs))
 	}
 	if selects != nil {
 		return err
 	}
-	for _, r := range expired(records, now) {
-		if !m.cfg.Live(r.Attempt) { // its reports need the results
+	expired := maxRuns.Expired(holds, now)
+	for i, r := range records {
+		if expired(holds[i]) && !m.cfg.Live(r.Attempt) { // its reports need the results
 			err = errors.Join(err, m.release(ctx, r))
 		}
 	}
 	return err
-}
-
-func (m *Mover) askNeeds(ctx context.Context, records []*imagenames.Record) (verdicts map[caches.Producer]caches.Verdict, draining bool, _ error) {
-	verdicts = map[caches.Producer]caches.Verdict{}
-	var producers []caches.Producer
-	for _, r := range records {
-		for _, producer := range producersOf(r) {
-			_, listed := verdicts[producer]
-			if !listed {
-				verdicts[producer] = caches.Verdict{Need: caches.Unknown}
-				producers = append(producers, producer)
-			}
-		}
-	}
-	if len(producers) == 0 {
-		return verdicts, false, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, needsTimeout)
-	defer cancel()
-	var needs caches.Needs
-	err := m.cfg.Ask(ctx, caches.NeedsPath, producers, &needs)
-	if err != nil && ci.KindOf(err) != ci.Unsupported {
-		return nil, false, err
-	}
-	for i := range min(len(producers), len(needs.Verdicts)) {
-		verdicts[producers[i]] = needs.Verdicts[i]
-	}
-	return verdicts, needs.Draining, nil
 }
 
 func producersOf(r *imagenames.Record) (producers []caches.Producer) {
@@ -152,62 +144,32 @@ func producersOf(r *imagenames.Record) (producers []caches.Producer) {
 	return producers
 }
 
-// applyNeed updates r too. A record's time to live starts when its run has finished.
-func (m *Mover) applyNeed(r *imagenames.Record, verdicts map[caches.Producer]caches.Verdict, now time.Time) error {
-	need := caches.Unneeded
-	for _, producer := range producersOf(r) {
-		if slices.Index(urgency, verdicts[producer].Need) > slices.Index(urgency, need) {
-			need = verdicts[producer].Need
-		}
-	}
-	if need == caches.Unknown && r.Need == caches.Pending {
-		need = caches.ForRetry
-	}
-	if need == r.Need || need == caches.Unknown {
-		return nil
-	}
-	r.Need = need
-	r.Finished = now
-	if need == caches.Unneeded { // also a record that cannot be read
+func holdOf(r *imagenames.Record) transfer.Hold {
+	return transfer.Hold{Run: r.Run, Need: r.Need, Since: r.Finished}
+}
+
+// storeHold skips an unneeded record, which may be one that cannot be read.
+func (m *Mover) storeHold(r *imagenames.Record, hold transfer.Hold) error {
+	if hold.Need == r.Need || hold.Need == caches.Unneeded {
 		return nil
 	}
 	return m.update(r.ID, func(stored *imagenames.Record) {
-		stored.Need = need
-		stored.Finished = now
+		stored.Need = hold.Need
+		stored.Finished = hold.Since
 	})
 }
 
-func (m *Mover) uploadAwaited(ctx context.Context, r *imagenames.Record, verdicts map[caches.Producer]caches.Verdict) error {
+func (m *Mover) handOver(ctx context.Context, r *imagenames.Record, needs transfer.Needs) error {
 	for _, h := range r.Held {
-		awaited := verdicts[caches.Producer{Run: r.Run, Step: h.Step}].Access != nil
-		if !awaited || h.Inherited || h.Pulled || h.Uploaded {
+		if h.Inherited || h.Pulled || h.Uploaded {
 			continue
 		}
-		err := m.upload(ctx, holding{h, r})
-		_, lost := errors.AsType[lostError](err)
-		if err != nil && !lost {
+		err := needs.HandOver(caches.Producer{Run: r.Run, Step: h.Step}, func(caches.Access) error { return m.upload(ctx, holding{h, r}) })
+		if err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// expired returns the records whose images no step needs, or that exceed the limits for finished runs.
-func expired(records []*imagenames.Record, now time.Time) (over []*imagenames.Record) {
-	records = slices.Clone(records)
-	slices.SortFunc(records, func(a, b *imagenames.Record) int { return b.Finished.Compare(a.Finished) })
-	kept := map[caches.Need][]ci.RunID{}
-	for _, r := range records {
-		runs := kept[r.Need]
-		if len(runs) < maxRuns[r.Need] && !slices.Contains(runs, r.Run) {
-			kept[r.Need] = append(runs, r.Run)
-		}
-		isRecent := slices.Contains(kept[r.Need], r.Run) && now.Sub(r.Finished) < caches.RetryWindow
-		if r.Need != caches.Pending && !isRecent {
-			over = append(over, r)
-		}
-	}
-	return over
 }
 
 // release deletes a record. Its names in a private engine go at that engine's next reset, which saves a start.

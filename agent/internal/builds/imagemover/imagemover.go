@@ -49,14 +49,30 @@ type Registry interface {
 
 // Mover keeps no state that a restart could lose, and is safe for concurrent use.
 type Mover struct {
-	cfg Config
-	// moves serializes the transfers of one image in one engine, which share a name there.
-	moves locker.Locker
+	// Agent is the ID of this host's agent. It must be set before the first call.
+	Agent ci.AgentID
+
+	cfg   Config
+	locks locker.Locker
 	mu    sync.Mutex // serializes changes of records
 }
 
 // New returns a Mover.
 func New(cfg Config) *Mover { return &Mover{cfg: cfg} }
+
+// lockFetches serializes the attempts that add one image to one engine. No upload needs this lock.
+func (m *Mover) lockFetches(engine, id string) (unlock func()) { return m.lock("fetch " + engine + id) }
+
+// lockTransferName serializes the pushes and pulls of one image in one engine, which share a name there.
+// A caller must not wait for another host's upload while it holds this lock.
+func (m *Mover) lockTransferName(engine, id string) (unlock func()) {
+	return m.lock("name " + engine + id)
+}
+
+func (m *Mover) lock(name string) (unlock func()) {
+	m.locks.Lock(name)
+	return func() { _ = m.locks.Unlock(name) } // it is locked
+}
 
 // update changes a record, if it exists.
 func (m *Mover) update(id string, change func(*imagenames.Record)) error {

@@ -2,13 +2,10 @@ package imagemover
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/slipway-ci/slipway/agent/internal/builds/imagenames"
-	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -31,27 +28,6 @@ func TestReadBy(t *testing.T) {
 		if strings.Join(got, " ") != want {
 			t.Errorf("%q reads %q, want %q", dockerfile, got, want)
 		}
-	}
-}
-
-func TestExpired(t *testing.T) {
-	now := time.Now()
-	records := []*imagenames.Record{
-		{ID: "waiting", Need: caches.Pending, Finished: now.Add(-10 * caches.RetryWindow)},
-		{ID: "unneeded", Need: caches.Unneeded, Finished: now},
-		{ID: "failed", Run: "a", Need: caches.ForRetry, Finished: now.Add(-time.Hour)},
-		{ID: "failed long ago", Run: "b", Need: caches.ForRetry, Finished: now.Add(-caches.RetryWindow)},
-	}
-	for i := range maxRuns[caches.ForRerun] + 1 {
-		id := fmt.Sprint("passed ", i)
-		records = append(records, &imagenames.Record{ID: id, Run: ci.RunID(id), Need: caches.ForRerun, Finished: now.Add(-time.Duration(i+1) * time.Minute)})
-	}
-	var got []string
-	for _, r := range expired(records, now) {
-		got = append(got, r.ID)
-	}
-	if !slices.Equal(got, []string{"unneeded", "passed 8", "failed long ago"}) {
-		t.Errorf("expired: %q", got)
 	}
 }
 

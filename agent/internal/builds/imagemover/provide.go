@@ -13,16 +13,13 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/internal/builds/imagenames"
 	"github.com/slipway-ci/slipway/agent/internal/runs/preparation"
-	"github.com/slipway-ci/slipway/internal/base/retry"
+	"github.com/slipway-ci/slipway/agent/internal/runs/transfer"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 const (
-	// fetchRetryTime outlasts the restart of an agent or the election of a leader.
-	fetchRetryTime = 45 * time.Second
-	fetchPause     = time.Second
 	// maxMoveTime bounds the way of one image to an engine, or to the registry.
 	maxMoveTime = 30 * time.Minute
 	// parallelFetches is the number of images that one attempt fetches concurrently.
@@ -38,11 +35,6 @@ type Request struct {
 	Logins []ci.RegistryLogin
 	Say    func(string)
 }
-
-// lostError is the reason why an image will never be available.
-type lostError string
-
-func (e lostError) Error() string { return string(e) }
 
 // provider serves one Request.
 type provider struct {
@@ -158,32 +150,56 @@ func replaceHost(name, from, to string) string {
 	return to + "/" + path
 }
 
+// errNotNearby is the result of a search in which every engine has answered.
+var errNotNearby = errors.New("no engine of this host has the image")
+
 // fetch holds an image in the attempt's engine, and returns its ID there.
 func (p *provider) fetch(ctx context.Context, image ci.InheritedImage) (local, how string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, maxMoveTime)
 	defer cancel()
-	id := image.Result.ID
-	defer p.lockMoves(p.Record.Engine, id)()
-	holdings := p.holdings(p.Record.Run, id)
-	local = p.findHere(ctx, id, holdings)
-	if local == "" {
-		fetching, finish := preparation.Start(ctx, "image", image.Result.Name)
-		local, how, err = p.fetchElsewhere(fetching, image, holdings)
-		finish()
+	local, err = p.holdOnce(ctx, image, func([]holding) (string, error) { return "", errNotNearby })
+	if err == nil {
+		return local, "", nil
 	}
-	if err != nil {
-		return "", "", err
+	ctx, finish := preparation.Start(ctx, "image", image.Result.Name)
+	defer finish()
+	local, err = p.holdOnce(ctx, image, func(holdings []holding) (copied string, err error) {
+		copied, how, err = p.fetchNearby(ctx, image, holdings)
+		return copied, err
+	})
+	if err == nil {
+		return local, how, nil
 	}
-	if how != "" && p.Record.Engine == "" {
-		p.cfg.Arrived(ctx, local)
-	}
-	held := imagenames.Held{Step: image.Step, ID: id, Local: local, Inherited: true}
-	return local, how, p.update(p.Record.ID, func(r *imagenames.Record) { r.Held = append(r.Held, held) })
+	deleted := errors.Is(err, errNotNearby) && p.leftOnlyHere(image.Result.ID)
+	local, err = p.transfer(ctx, image, deleted)
+	return local, ", fetched through the cluster's registry", err
 }
 
-func (m *Mover) lockMoves(engine, id string) (unlock func()) {
-	m.moves.Lock(engine + id)
-	return func() { _ = m.moves.Unlock(engine + id) } // it is locked
+// holdOnce calls get unless the attempt's engine has an image, so that parallel steps get it once. It records the hold.
+func (p *provider) holdOnce(ctx context.Context, image ci.InheritedImage, get func([]holding) (local string, _ error)) (string, error) {
+	id := image.Result.ID
+	defer p.lockFetches(p.Record.Engine, id)()
+	holdings := p.holdings(p.Record.Run, id)
+	local, err := p.findHere(ctx, id, holdings)
+	if err != nil {
+		return "", err
+	}
+	if local == "" {
+		local, err = get(holdings)
+		if err != nil {
+			return "", err
+		}
+		if p.Record.Engine == "" {
+			p.cfg.Arrived(ctx, local)
+		}
+	}
+	held := imagenames.Held{Step: image.Step, ID: id, Local: local, Inherited: true}
+	return local, p.update(p.Record.ID, func(r *imagenames.Record) { r.Held = append(r.Held, held) })
+}
+
+// leftOnlyHere reports whether all ancestors that have left an image ran on this host. LeftHere names no agent.
+func (p *provider) leftOnlyHere(id string) bool {
+	return !slices.ContainsFunc(p.Images, func(i ci.InheritedImage) bool { return i.Result.ID == id && i.Agent != "" && i.Agent != p.Agent })
 }
 
 // hold keeps an image for the attempt, and returns its ID.
@@ -195,7 +211,8 @@ func (p *provider) hold(ctx context.Context, ref string) (string, error) {
 	return local, p.engine.tag(ctx, local, p.Record.HoldName(local))
 }
 
-func (p *provider) findHere(ctx context.Context, id string, holdings []holding) string {
+// findHere returns "" if the attempt's engine lacks an image.
+func (p *provider) findHere(ctx context.Context, id string, holdings []holding) (string, error) {
 	candidates := []string{id}
 	for _, h := range holdings {
 		if h.record.Engine == p.Record.Engine && !slices.Contains(candidates, h.Local) {
@@ -204,39 +221,37 @@ func (p *provider) findHere(ctx context.Context, id string, holdings []holding) 
 	}
 	for _, candidate := range candidates {
 		local, err := p.hold(ctx, candidate)
-		if err == nil {
-			return local
+		if !isNotFound(err) {
+			return local, err
 		}
 	}
-	return ""
+	return "", nil
 }
 
-// fetchElsewhere tries the host's other engines, the registry of a pulled image, and the image's host.
-func (p *provider) fetchElsewhere(ctx context.Context, image ci.InheritedImage, holdings []holding) (local, how string, err error) {
+// fetchNearby tries the host's other engines, and the registry of a pulled image. The error is errNotNearby unless an
+// engine may have the image.
+func (p *provider) fetchNearby(ctx context.Context, image ci.InheritedImage, holdings []holding) (local, how string, _ error) {
+	failure := errNotNearby
 	for _, h := range holdings {
 		if h.record.Engine == p.Record.Engine {
 			continue
 		}
-		local, err = p.copyFrom(ctx, h)
+		local, err := p.copyFrom(ctx, h)
 		if err == nil {
 			return local, ", copied from another engine of this host", nil
+		}
+		if !isNotFound(err) {
+			failure = err
 		}
 		p.cfg.Log.Warn("cannot copy an image between engines", "image", image.Result.Name, "error", err)
 	}
 	if image.Result.Pulled != "" {
-		local, err = p.pullAgain(ctx, image.Result)
+		local, err := p.pullAgain(ctx, image.Result)
 		if err == nil {
 			return local, ", pulled again by its digest", nil
 		}
 	}
-	retryUntil := time.Now().Add(fetchRetryTime)
-	for {
-		local, err = p.transfer(ctx, image)
-		_, lost := errors.AsType[lostError](err)
-		if err == nil || lost || time.Now().After(retryUntil) || !retry.Pause(ctx, fetchPause) {
-			return local, ", fetched through the cluster's registry", err
-		}
-	}
+	return "", "", failure
 }
 
 func (p *provider) copyFrom(ctx context.Context, h holding) (string, error) {
@@ -272,41 +287,44 @@ func (p *provider) pullAgain(ctx context.Context, result ci.ImageResult) (string
 	return p.hold(ctx, result.ID)
 }
 
-// transfer gets an image from another host. The engines move only the layers that the registry or the target lacks.
-func (p *provider) transfer(ctx context.Context, image ci.InheritedImage) (string, error) {
-	if p.cfg.Registry == nil {
-		return "", lostError("this host's Docker engine cannot reach the cluster's registry")
+// transfer gets an image through the cluster's registry. If its host has deleted it, only an earlier upload can have it.
+func (p *provider) transfer(ctx context.Context, image ci.InheritedImage, deleted bool) (local string, _ error) {
+	switch {
+	case p.cfg.Registry == nil && deleted:
+		return "", errDeleted
+	case p.cfg.Registry == nil:
+		return "", transfer.Lost("this host's Docker engine cannot reach the cluster's registry")
 	}
-	access := p.cfg.Registry(p.Record.Run)
-	repository, tag := transferOf(&p.Record, image.Result.ID)
-	_, err := access.Resolve(ctx, repository, tag)
-	if isNotFound(err) {
-		err = p.awaitUpload(ctx, image)
-	}
-	if err != nil {
-		return "", err
-	}
+	id := image.Result.ID
+	failure := transfer.Fetch{
+		Ask: p.cfg.Ask, Wanted: caches.Wanted{Attempt: p.Record.Attempt, Image: id}, MaxOutage: transfer.MaxOutage,
+		Find: func(ctx context.Context) (caches.Location, error) {
+			at, err := p.findUpload(ctx, &p.Record, id)
+			if err == nil && at.Object == "" && deleted {
+				return at, errDeleted
+			}
+			return at, err
+		},
+		Download: func(ctx context.Context, _ caches.Location) (err error) {
+			local, err = p.holdOnce(ctx, image, func([]holding) (string, error) { return p.download(ctx, id) })
+			return err
+		},
+		Waiting: func() {
+			p.Say(fmt.Sprintf("waiting for %s to upload the image %s of step %s", image.Host, image.Result.Name, image.Step))
+		},
+	}.Run(ctx)
+	return local, failure
+}
+
+// download pulls a transfer. The engines move only the layers that the registry or the target lacks.
+func (p *provider) download(ctx context.Context, id string) (string, error) {
+	defer p.lockTransferName(p.Record.Engine, id)()
+	repository, tag := transferOf(&p.Record, id)
 	repository = p.registryHost(&p.Record) + "/" + repository
-	err = p.engine.pull(ctx, repository, tag, access.Login())
+	err := p.engine.pull(ctx, repository, tag, p.cfg.Registry(p.Record.Run).Login())
 	if err != nil {
 		return "", err
 	}
 	local, err := p.hold(ctx, repository+":"+tag)
 	return local, errors.Join(err, p.engine.untag(ctx, repository+":"+tag))
-}
-
-func (p *provider) awaitUpload(ctx context.Context, image ci.InheritedImage) error {
-	wanted := caches.Wanted{Attempt: p.Record.Attempt, Image: image.Result.ID}
-	for try := 1; ; try++ {
-		var at caches.Location
-		err := p.cfg.Ask(ctx, caches.LocatePath, wanted, &at)
-		switch {
-		case at.Lost != "":
-			return lostError(at.Lost)
-		case err != nil || at.Object != "":
-			return err
-		case try == 1:
-			p.Say(fmt.Sprintf("waiting for %s to upload the image %s of step %s", image.Host, image.Result.Name, image.Step))
-		}
-	}
 }
