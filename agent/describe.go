@@ -1,0 +1,40 @@
+package agent
+
+import (
+	"maps"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// describe returns the agent's registration details. Tags from the join token override the host's own,
+// because the cluster assigned them.
+func (a *agent) describe() ci.Agent {
+	name := a.cfg.Name
+	if name == "" {
+		name = a.host.Hostname
+	}
+	tags := a.host.Tags(a.runtimes.info.Version, a.cfg.Tags)
+	if a.cfg.Zone != "" {
+		tags["zone"] = a.cfg.Zone
+	}
+	if k := a.member.current(); k != nil {
+		maps.Copy(tags, k.Tags)
+	}
+	described := ci.Agent{
+		ID: a.id(), Name: name, BootID: a.host.BootID, Version: a.cfg.Version, Queues: a.cfg.Queues,
+		Tags: tags, Capacity: capacity(a.host.Capacity, a.cfg.Capacity),
+		Slots: a.cfg.Slots, Executors: a.runtimes.offeredExecutors(a.cfg.Executors), Temporary: a.cfg.Temporary,
+		Capabilities: append([]ci.Capability{
+			ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs,
+			ci.CapCacheRemoval, ci.CapToolCache, ci.CapStepOptions, ci.CapCacheVersions,
+			ci.CapEnvironment, ci.CapStepServices, ci.CapServicePorts, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions, ci.CapServiceData,
+			ci.CapProcesses, ci.CapBeforeOptions, ci.CapHostCheck, ci.CapShardChecks, ci.CapShell,
+			ci.CapServiceMetrics, ci.CapSites, ci.CapTestSplit, ci.CapWorkdir, ci.CapEgress, ci.CapChanges, ci.CapSources,
+		}, a.registryCapabilities()...),
+	}
+	if a.cfg.Builds {
+		described.Capabilities = append(described.Capabilities, ci.CapDataCare, ci.CapDataInventory, ci.CapLivePassword)
+	}
+	a.declareHealth(&described)
+	return described
+}
