@@ -3,6 +3,7 @@ package agent
 import (
 	"maps"
 
+	"github.com/slipway-ci/slipway/internal/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -34,6 +35,9 @@ func (a *agent) describe() ci.Agent {
 	}
 	if a.cfg.Builds {
 		described.Capabilities = append(described.Capabilities, ci.CapDataCare, ci.CapDataInventory, ci.CapLivePassword)
+	}
+	if a.runtimes.info.Containerd {
+		described.Capabilities = append(described.Capabilities, runimage.CapIndexes)
 	}
 	a.declareHealth(&described)
 	return described

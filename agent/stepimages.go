@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path"
@@ -15,6 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/internal/builds/imagemover"
 	"github.com/slipway-ci/slipway/agent/internal/builds/imagenames"
 	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -75,17 +77,17 @@ func (s *stepImages) request(a *supervisor.Assignment, use supervisor.ImageUse) 
 
 func (s *stepImages) Provide(ctx, keep context.Context, a *supervisor.Assignment, use supervisor.ImageUse) (err error) {
 	req := s.request(a, use)
-	req.Record.Passive = a.Step.Build != nil
-	if a.Step.Build.PushesIndex() {
-		req.Images = nil
+	if a.Step.Build != nil {
+		req.Record.Passive = true
+		req.Record.PushLog = filepath.Join(use.ReportDir, buildjob.PushLog)
+		req.Images = slices.DeleteFunc(slices.Clone(req.Images), func(i ci.InheritedImage) bool {
+			return a.Step.Build.PushesIndex() || !runimage.OnlyOnHosts(i.Result) // its builder pulls the others by digest
+		})
 	}
-	switch {
-	case !a.UsesHostEngine():
-		if a.Step.Build != nil { // there, its builder pulls every base
-			req.Images = nil
-		}
+	if !a.UsesHostEngine() {
 		req.Record.Engine, err = s.engines.start(ctx, keep, a, s.mover.Holders(req.Record.Run, req.Images), use.Say)
-	case a.Step.Build != nil:
+	}
+	if err == nil && a.Step.Build != nil {
 		req.Images, err = basesOf(ctx, a.Step.Build, req.Images, use)
 	}
 	if err != nil {
@@ -95,11 +97,8 @@ func (s *stepImages) Provide(ctx, keep context.Context, a *supervisor.Assignment
 	return err
 }
 
-// basesOf returns the images of the run that a build step can read. It resolves those of registries by itself.
-func basesOf(ctx context.Context, b *ci.Build, inherited []ci.InheritedImage, use supervisor.ImageUse) ([]ci.InheritedImage, error) {
-	built := slices.DeleteFunc(slices.Clone(inherited), func(i ci.InheritedImage) bool {
-		return !i.Result.Built() || runimage.LocalName(i.Result.Name, "") == ""
-	})
+// basesOf returns those of the run's built images that a build step can read.
+func basesOf(ctx context.Context, b *ci.Build, built []ci.InheritedImage, use supervisor.ImageUse) ([]ci.InheritedImage, error) {
 	if len(built) == 0 {
 		return nil, nil
 	}
@@ -130,14 +129,18 @@ func readDockerfile(workspace, name string) (text string, ok bool) {
 }
 
 // ForContainers gives a step without host access nothing, because the host's engine runs only proven images for it.
+// Such a step pulls what the run has pushed.
 func (s *stepImages) ForContainers(ctx context.Context, a *supervisor.Assignment, use supervisor.ImageUse) (map[string]string, error) {
-	if a.Restricted {
-		return nil, nil
-	}
 	req := s.request(a, use)
 	req.Record.ID += containersSuffix
 	req.Images = runimage.RunBy(&a.Step, req.Images)
-	if len(req.Images) == 0 {
+	unpushed := slices.IndexFunc(req.Images, func(i ci.InheritedImage) bool { return runimage.OnlyOnHosts(i.Result) })
+	if a.Restricted && unpushed >= 0 {
+		image := req.Images[unpushed]
+		return nil, fmt.Errorf("step %s has built the image %s, but a step without host access runs only images from registries; "+
+			"push it in that step, or set pull: always to use the registry's", image.Step, image.Result.Name)
+	}
+	if a.Restricted || len(req.Images) == 0 {
 		return nil, nil
 	}
 	names, err := s.mover.Provide(ctx, req)
@@ -158,7 +161,7 @@ func (s *stepImages) Commit(ctx context.Context, a *supervisor.Assignment) ([]ci
 	_, ownErr := s.mover.Commit(ctx, string(a.Attempt)+containersSuffix, imagemover.Ending{Scratch: isDebug})
 	isPrivate := a.Step.Docker == ci.DockerPrivate || a.Step.PrivateEngine
 	results, err := s.mover.Commit(ctx, string(a.Attempt), imagemover.Ending{
-		Passes: a.Step.PassesImages() && !isDebug, Followed: !knowsImages(a) || a.Inheritance.Followed, Scratch: isDebug,
+		Passes: runimage.Leaves(&a.Step) && !isDebug, Scratch: isDebug,
 		EngineLost: isPrivate && (s.engines == nil || s.engines.Lost(ctx, a)),
 	})
 	return results, errors.Join(ownErr, err)

@@ -11,6 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/internal/actions/jobendpoint"
 	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 	"github.com/slipway-ci/slipway/internal/network/hostnet"
+	"github.com/slipway-ci/slipway/internal/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -52,6 +53,7 @@ func (w *worker) runBuilder(e *Entry, creds *ci.Credentials, spec *runtime.Spec)
 		RegistrySocket: filepath.Join(endpoint.Target, jobendpoint.SocketName),
 		Inputs:         w.restored,
 		HostProxy:      w.network(a).Proxy,
+		RunImages:      runimage.ForBuild(inheritedImages(a)),
 	}
 	job.CABundle, err = w.network(a).Bundle()
 	if err != nil {

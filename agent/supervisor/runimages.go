@@ -31,6 +31,8 @@ type ImageUse struct {
 	Say    func(string)
 	// Workspace waits for the checkout, and returns its directory.
 	Workspace func(context.Context) (string, error)
+	// ReportDir is the step's report directory on the host.
+	ReportDir string
 }
 
 const (
@@ -48,6 +50,7 @@ func (w *worker) provideImages(ctx, keep context.Context, a *Assignment, use Ima
 	if w.sup.deps.Images == nil || !hasSocket(a) {
 		return nil
 	}
+	use.ReportDir = w.reportDir()
 	err := w.sup.deps.Images.Provide(ctx, keep, a, use)
 	if err != nil {
 		return withReason(ci.ReasonInfra, err)
@@ -66,19 +69,21 @@ func (w *worker) findOwnImages(ctx context.Context, a *Assignment, use ImageUse)
 	return nil
 }
 
-// useOwnImages replaces the names that the run has set by IDs, which no other run can move.
+// useOwnImages replaces the names that the run has set by IDs and digests, which no other run can move.
 func (w *worker) useOwnImages(spec *runtime.Spec) {
-	replace := func(image *string, pull *ci.PullPolicy) {
-		id := w.ownImages[runimage.LocalName(*image, *pull)]
-		if id != "" {
-			*image = id
-			*pull = ci.PullNever
-		}
-	}
-	replace(&spec.Image, &spec.Pull)
+	inherited := inheritedImages(&w.entry.Assignment)
+	spec.Image, spec.Pull = runimage.ForContainer(spec.Image, spec.Pull, inherited, w.ownImages)
 	for i := range spec.Services {
-		replace(&spec.Services[i].Image, &spec.Services[i].Pull)
+		s := &spec.Services[i]
+		s.Image, s.Pull = runimage.ForContainer(s.Image, s.Pull, inherited, w.ownImages)
 	}
+}
+
+func inheritedImages(a *Assignment) []ci.InheritedImage {
+	if a.Inheritance == nil {
+		return nil
+	}
+	return a.Inheritance.Images
 }
 
 func (w *worker) logImageNotes(ctx context.Context) {
@@ -109,7 +114,7 @@ func (w *worker) commitImages(ctx context.Context, e *Entry) {
 
 // awaitImages does not delay the outcome of a step that can leave none.
 func (w *worker) awaitImages(ctx context.Context) error {
-	if !w.entry.Assignment.Step.PassesImages() {
+	if !runimage.Leaves(&w.entry.Assignment.Step) {
 		return nil
 	}
 	return awaitClosed(ctx, w.imagesCommitted)

@@ -20,6 +20,8 @@ type holders struct {
 	mustFetch bool
 	// images has the agent of each inherited image that the run has built. Another one needs CapRegistry.
 	images []ci.AgentID
+	// hasIndex means that a host without runimage.CapIndexes could not push one of those images.
+	hasIndex bool
 	// arch is that of the last ancestor whose cache, artifacts or image can hold machine code, if there is one.
 	arch string
 }
@@ -55,6 +57,7 @@ func holdersOf(r *ci.Run, step *ci.Step, a *ci.Attempt) (h holders) {
 			continue
 		}
 		h.mustFetch = true
+		h.hasIndex = h.hasIndex || (step.PassesImages() && runimage.NeedsIndex(image.Result))
 		h.arch = archOfStep(r, image.Step)
 		if !slices.Contains(h.images, image.Agent) {
 			h.images = append(h.images, image.Agent)
@@ -101,6 +104,9 @@ func (h holders) serves(host *Host) bool {
 	if lacksImage && !slices.Contains(host.Agent.Capabilities, ci.CapRegistry) {
 		return false
 	}
+	if h.hasIndex && !slices.Contains(host.Agent.Capabilities, runimage.CapIndexes) {
+		return false
+	}
 	return !h.mustFetch || slices.Contains(host.Agent.Capabilities, ci.CapCacheVersions)
 }
 
@@ -121,7 +127,7 @@ type holderRule struct{}
 
 func (holderRule) key(n *Need) string {
 	if n.holders.mustFetch {
-		return fmt.Sprint("fetch ", n.holders.only, n.holders.images)
+		return fmt.Sprint("fetch ", n.holders.only, n.holders.images, n.holders.hasIndex)
 	}
 	return string(n.holders.only)
 }
@@ -135,6 +141,13 @@ func (holderRule) refuses(f *Fleet, n *Need, h *Host) bool {
 }
 
 func (holderRule) explain(s *survey, _ *Host) WhyNot {
+	if s.need.holders.only == "" && s.need.holders.hasIndex {
+		return WhyNot{
+			Code:    ci.WaitCache,
+			Message: "the free agents cannot hold all platforms and attestations of an image that an earlier step has left",
+			Detail:  "it starts when an agent has capacity that is of 0.8.0 or later, uses the containerd image store and reaches the cluster's registry",
+		}
+	}
 	if s.need.holders.only == "" {
 		return WhyNot{
 			Code:    ci.WaitCache,

@@ -8,7 +8,7 @@ import (
 
 // Level is the newest log level that this binary can read, in the log and in
 // snapshots. The first change to the stored schema after a release raises it.
-const Level = 8
+const Level = 9
 
 // levels maps an op's name to the level that introduced it. Ops of level 0 are omitted.
 var levels = map[string]int{

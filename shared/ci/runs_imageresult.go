@@ -1,18 +1,26 @@
 package ci
 
-// ImageResult is an image name that an attempt has set or removed through its Docker socket. A result without
-// a Name stands for those that exceed the limit.
+// ImageResult is an image name that an attempt has set, pushed or removed. A result without a Name stands for those
+// that exceed the limit.
 type ImageResult struct {
 	// Name has a tag, and Docker's short form. It begins with RegistryHost for the cluster's registry.
 	Name string `json:",omitempty"`
-	// ID is empty if the attempt has removed the name.
+	// ID is empty if the attempt has removed the name. Its digests still say what a pull of it gets.
 	ID string `json:",omitempty"`
 	// Pulled is REPOSITORY@DIGEST if the name is that of a pull.
 	Pulled string `json:",omitempty"`
 	// Pushed is REPOSITORY@DIGEST if the run has pushed the name.
 	Pushed string `json:",omitempty"`
-	// Immovable means that the attempt's host cannot reach the cluster's registry.
+	// Immovable means that the attempt's host cannot upload the image to the cluster's registry.
 	Immovable bool `json:",omitempty"`
+	// PushedBefore replaces Pushed if the name has got another image since its last push.
+	PushedBefore string `json:",omitempty" level:"9" optional:"true"`
+	// Lost means that the attempt has set the name to an image that is gone or unknown.
+	Lost bool `json:",omitempty" level:"9" optional:"true"`
+	// Platforms lists those that the image has, separated by commas. Attested means that it also has attestations
+	// that must not be lost.
+	Platforms string `json:",omitempty" level:"9" optional:"true"`
+	Attested  bool   `json:",omitempty" level:"9" optional:"true"`
 }
 
 // Built reports whether the run has chosen the name's image, as by a build, a tag or a load.

@@ -1,6 +1,7 @@
 package dockerproxy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -15,15 +16,31 @@ type Claims struct {
 	granted []*claim
 	waiting []*claim      // oldest first
 	changed chan struct{} // closed and replaced when a claim is released or withdrawn
+	// displaced has the pulled names that readers have moved to their own, possibly older images.
+	displaced map[string]displacement
 }
+
+// displacement is a name's move from one image to another.
+type displacement struct{ from, to string }
+
+// These stand for images without a name in claim.exposes and claim.deletes.
+const (
+	// anyImage covers whatever an unfinished request may use or create.
+	anyImage = "<any image>"
+	// layerCache covers the images that the classic builder may use as its cache.
+	layerCache = "<layer cache>"
+)
 
 // claim is one request's use of names. Any number of requests may write a name, because each learns its own image
 // from the engine's response.
 type claim struct {
 	owner  string            // the attempt
 	label  string            // names the owner to other attempts
-	reads  map[string]string // the image that each name must have
+	reads  map[string]string // the image that each name must have, "" if it must not exist, or anyImage
 	writes []string
+	// exposes has the names that alone keep the request's image until it is held. deletes has those whose image
+	// the request may delete, as BuildKit does on the containerd store when it takes a name.
+	exposes, deletes []string
 }
 
 // conflict returns a name that two claims cannot use concurrently, or "".
@@ -40,6 +57,15 @@ func (c *claim) conflict(other *claim) string {
 	for _, name := range c.writes {
 		_, isRead := other.reads[name]
 		if isRead {
+			return name
+		}
+	}
+	return cmp.Or(firstCommon(c.exposes, other.deletes), firstCommon(c.deletes, other.exposes))
+}
+
+func firstCommon(a, b []string) string {
+	for _, name := range a {
+		if slices.Contains(b, name) {
 			return name
 		}
 	}
@@ -140,6 +166,41 @@ func (t *Claims) remove(from *[]*claim, c *claim) {
 		close(t.changed)
 		t.changed = nil
 	}
+}
+
+// displace notes that a reader has moved a name.
+func (t *Claims) displace(name string, move displacement) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.displaced == nil {
+		t.displaced = map[string]displacement{}
+	}
+	earlier, exists := t.displaced[name]
+	if exists && earlier.to == move.from {
+		move.from = earlier.from
+	}
+	t.displaced[name] = move
+}
+
+// takeDisplaced returns the displaced names that no request uses any longer, and a granted claim to move them back.
+func (t *Claims) takeDisplaced() (map[string]displacement, *claim) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	due := map[string]displacement{}
+	all := &claim{label: "another step", reads: map[string]string{}, exposes: []string{anyImage}}
+	for name, move := range t.displaced {
+		if exclusive(name).firstConflict(t.granted) == nil {
+			due[name] = move
+			all.reads[name] = move.from
+			all.writes = append(all.writes, name)
+			delete(t.displaced, name)
+		}
+	}
+	if len(due) == 0 {
+		return nil, nil
+	}
+	t.granted = append(t.granted, all)
+	return due, all
 }
 
 // isWriting reports whether a request of owner may be setting a name.

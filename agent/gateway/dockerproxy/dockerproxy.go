@@ -20,6 +20,7 @@ import (
 
 	"github.com/docker/docker/client"
 
+	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -61,7 +62,7 @@ type Proxy struct {
 	address    string
 	dialEngine func(context.Context) (net.Conn, error)
 	// engine never reuses a connection, so no request meets a stale one after an engine restart.
-	engine *http.Transport
+	engine engineapi.Client
 	relay  *httputil.ReverseProxy
 	images images
 	names  *nameTable            // nil without Config.Names
@@ -98,11 +99,7 @@ func New(cfg Config) (*Proxy, error) {
 	}
 	p := &Proxy{cfg: cfg, api: api, address: api.DaemonHost(), dialEngine: api.Dialer(), images: images{names: Images{}, named: Images{}}, createGrace: createGrace, restart: restartTime}
 	p.names = newNameTable(p)
-	p.engine = &http.Transport{
-		DialContext:        func(ctx context.Context, _, _ string) (net.Conn, error) { return p.dial(ctx) },
-		DisableKeepAlives:  true,
-		DisableCompression: true,
-	}
+	p.engine = engineapi.New(p.dial)
 	p.relay = &httputil.ReverseProxy{
 		Rewrite:        toEngine,
 		Transport:      p.engine,
@@ -134,8 +131,6 @@ func (p *Proxy) modifyResponse(res *http.Response) error {
 			return err
 		}
 	}
-	watchOf(res.Request.Context()).follow(res)
-	p.noteLoaded(res)
 	return p.follow(res)
 }
 
@@ -189,23 +184,18 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	// The engine may respond while it is still reading the request, so the proxy must allow that too.
 	_ = http.NewResponseController(w).EnableFullDuplex() // HTTP/1.0 has none
-	if p.cfg.Private == nil {                            // a private engine has neither hosted services nor the host's images
+	if p.cfg.Private == nil {                            // a private engine has no hosted services
 		err := p.guardHosted(r)
-		if err == nil {
-			r, err = p.watchImages(r)
-		}
 		if err != nil {
 			p.refuse(w, r, err)
 			return
 		}
-		defer watchOf(r.Context()).finish(r.Context())
-		p.noteNamed(r)
 	} else {
 		requireConfirmed(r)
 	}
 	r, x := withExchange(r)
 	defer x.end()
-	err := p.names.adapt(w, r)
+	err := p.observeImages(w, r)
 	if errors.Is(err, errAnswered) {
 		return
 	}
@@ -213,6 +203,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	create, update := createPath.FindStringSubmatch(path), updatePath.FindStringSubmatch(path)
 	switch post := r.Method == http.MethodPost; {
 	case err != nil:
+		x.fail()
 	// These cases precede the Upgrade check, because the engine ignores that header on them.
 	case post && create != nil:
 		if r.Context().Err() != nil {

@@ -1,9 +1,7 @@
 package dockerproxy
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +9,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -22,59 +21,38 @@ type engineError struct {
 
 func (a *engineError) Error() string { return a.message }
 
+// asEngineError also accepts the engine's own response.
 func asEngineError(err error) (*engineError, bool) {
-	var a *engineError
-	return a, errors.As(err, &a)
+	response, ok := errors.AsType[*engineapi.Error](err)
+	if ok {
+		return &engineError{response.Status, response.Message}, true
+	}
+	return errors.AsType[*engineError](err)
 }
 
 // callEngine sends one of the proxy's own requests and decodes the response into out. Callers prefix path with the
-// step's API version where it matters. An error response is returned as an *engineError.
+// step's API version where it matters. asEngineError recognizes an error response.
 func (p *Proxy) callEngine(ctx context.Context, method, path string, in, out any) error {
 	return p.queryEngine(ctx, method, path, nil, in, out)
 }
 
 // queryEngine is callEngine with query parameters.
 func (p *Proxy) queryEngine(ctx context.Context, method, path string, query url.Values, in, out any) error {
-	body, err := json.Marshal(in)
-	if err != nil {
-		return err
-	}
-	u := url.URL{Scheme: "http", Host: "docker", Path: path, RawQuery: query.Encode()}
-	req, err := http.NewRequestWithContext(ctx, method, u.String(), nil)
-	if err != nil {
-		return err
-	}
-	if in != nil {
-		req.Body, req.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-		req.Header.Set("Content-Type", "application/json")
-	}
-	resp, err := p.engine.RoundTrip(req)
-	if err != nil {
-		return ci.Errorf(ci.Unavailable, "slipway: cannot reach the Docker engine at %s: %w", p.address, err)
-	}
-	answer, err := p.readResponse(resp)
-	if err != nil {
-		return ci.Errorf(ci.Unavailable, "slipway: cannot read the response of the Docker engine at %s: %w", p.address, err)
-	}
-	if resp.StatusCode/100 == 2 {
-		if out == nil {
-			return nil
-		}
-		if err := json.Unmarshal(answer, out); err != nil {
-			return ci.Errorf(ci.Unavailable, "slipway: cannot read the response of the Docker engine at %s: %w", p.address, err)
-		}
-		return nil
-	}
-	return responseError(resp.StatusCode, answer)
+	err := p.engine.Call(ctx, engineapi.Request{Method: method, Path: path, Query: query, JSON: in}, out)
+	return p.unlessAnswered(err)
 }
 
-// responseError returns the engine's error in a response.
-func responseError(status int, answer []byte) error {
-	var failure struct{ Message string }
-	if json.Unmarshal(answer, &failure) != nil || failure.Message == "" {
-		failure.Message = string(answer)
+// unlessAnswered marks an error as ci.Unavailable, unless it is the engine's response.
+func (p *Proxy) unlessAnswered(err error) error {
+	_, answered := asEngineError(err)
+	if err == nil || answered {
+		return err
 	}
-	return &engineError{status, failure.Message}
+	unreachable, ok := errors.AsType[engineapi.UnreachableError](err)
+	if ok {
+		return ci.Errorf(ci.Unavailable, "slipway: cannot reach the Docker engine at %s: %w", p.address, unreachable.Cause)
+	}
+	return ci.Errorf(ci.Unavailable, "slipway: %w", err)
 }
 
 // readResponse reads and closes a response's body. It limits that of a private engine, which a tenant controls.
@@ -130,14 +108,16 @@ func (p *Proxy) imageVolumes(ctx context.Context, version, image string) (map[st
 	return img.Config.Volumes, err
 }
 
+// inspect returns an image, whose ID is empty if the engine has none.
+func (p *Proxy) inspect(ctx context.Context, ref string) (engineapi.Image, error) {
+	image, err := p.engine.Inspect(ctx, ref)
+	return image, p.unlessAnswered(err)
+}
+
 // imageID returns the ID of the named image, or "" if there is none.
 func (p *Proxy) imageID(ctx context.Context, name string) (string, error) {
-	var img struct{ ID string }
-	err := p.callEngine(ctx, http.MethodGet, "/images/"+name+"/json", nil, &img)
-	if a, ok := asEngineError(err); ok && a.status == http.StatusNotFound {
-		return "", nil
-	}
-	return img.ID, err
+	image, err := p.inspect(ctx, name)
+	return image.ID, err
 }
 
 // addInheritedMounts adds to used the mount points inherited through VolumesFrom (NAME[:MODE]), which take precedence

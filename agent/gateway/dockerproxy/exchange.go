@@ -13,12 +13,10 @@ import (
 
 // exchange is what the proxy does during and after the response to one request.
 type exchange struct {
-	// message, if set, gets the beginning of each line of a successful response.
-	message func([]byte)
-	// finish, if set, runs after such a response, before the client sees its end. Its error fails the request.
+	// progress, if set, reads the messages of the response.
+	progress *progress
+	// finish, if set, runs after a successful response, before the client sees its end. Its error fails the request.
 	finish func(context.Context) error
-	// failed means that a message has reported an error.
-	failed bool
 	// rewrite, if set, replaces the body of a successful response, and excludes the other functions.
 	rewrite func(context.Context, []byte) ([]byte, error)
 
@@ -67,7 +65,11 @@ func (x *exchange) end() {
 func (p *Proxy) follow(res *http.Response) error {
 	ctx := res.Request.Context()
 	x := exchangeOf(ctx)
-	if x == nil || res.StatusCode/100 != 2 {
+	if x == nil {
+		return nil
+	}
+	if res.StatusCode/100 != 2 {
+		x.fail()
 		return nil
 	}
 	if x.rewrite != nil {
@@ -79,10 +81,12 @@ func (p *Proxy) follow(res *http.Response) error {
 		setBody(res, body)
 		return asRefusal(err)
 	}
+	if x.progress != nil {
+		res.Body = x.progress.reading(res.Body)
+	}
 	if x.finish == nil {
 		return nil
 	}
-	res.Body = &messages{ReadCloser: res.Body, each: x.read}
 	if res.ContentLength < 0 {
 		res.Body = &finisher{ReadCloser: res.Body, finish: func() error { return x.finish(ctx) }}
 		return nil
@@ -96,10 +100,10 @@ func (p *Proxy) follow(res *http.Response) error {
 	return asRefusal(x.finish(ctx))
 }
 
-func (x *exchange) read(message []byte) {
-	x.failed = x.failed || bytes.HasPrefix(message, []byte(`{"error`))
-	if x.message != nil {
-		x.message(message)
+// fail notes that the request has changed nothing.
+func (x *exchange) fail() {
+	if x.progress != nil {
+		x.progress.failed = true
 	}
 }
 

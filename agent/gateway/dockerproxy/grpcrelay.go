@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
@@ -39,10 +40,9 @@ const (
 // grpcRelay passes on the calls in one tunnel to BuildKit separately, so that one can wait or fail without the others.
 type grpcRelay struct {
 	p      *Proxy
-	tunnel context.Context // has the tunnel's imageWatch
 	engine *http.ClientConn
 
-	mu     sync.Mutex // also guards the imageWatch
+	mu     sync.Mutex
 	builds map[string]*buildCall
 	calls  sync.WaitGroup
 	closed bool
@@ -50,13 +50,15 @@ type grpcRelay struct {
 
 // buildCall is a build in progress.
 type buildCall struct {
-	names []string
-	x     exchange
+	x exchange
 	// seen is closed when its Solve call has arrived, and sent when that waits no longer.
 	seen, sent chan struct{}
+	plan       *buildPlan // set before seen is closed
+	// reported is closed when its Status call has ended.
+	reported  chan struct{}
+	reporting atomic.Bool
 
 	claimed sync.Once
-	reads   map[string]string
 	err     error
 }
 
@@ -78,7 +80,7 @@ func (p *Proxy) relayCalls(ctx context.Context, client, engine net.Conn) error {
 			_ = client.Close() // the client then connects again
 		}
 	})
-	relay := &grpcRelay{p: p, tunnel: ctx, engine: conn, builds: map[string]*buildCall{}}
+	relay := &grpcRelay{p: p, engine: conn, builds: map[string]*buildCall{}}
 	defer relay.close()
 	server := &http.Server{Protocols: &protocols, Handler: relay, ErrorLog: slog.NewLogLogger(p.cfg.Log.Handler(), slog.LevelDebug)}
 	return ignoreClosed(server.Serve(newConnListener(client)))
@@ -122,20 +124,21 @@ func (g *grpcRelay) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// call relays any other call. A build waits for its names at the first call that can read an image, because
+// call relays any other call. A build waits for its names at the first call that can read or export an image, because
 // clients and BuildKit limit the time of those before it.
 func (g *grpcRelay) call(w http.ResponseWriter, r *http.Request) error {
 	method, isBridge := strings.CutPrefix(r.URL.Path, bridgeService)
 	g.mu.Lock()
 	build := g.builds[r.Header.Get(buildHeader)]
+	hasBegun := build != nil && build.plan != nil
 	g.mu.Unlock()
-	if build != nil && isBridge && method != "Ping" && method != "Return" {
+	if hasBegun && isBridge && method != "Ping" {
 		err := g.claim(r.Context(), build)
 		if err != nil {
 			return err
 		}
 	}
-	return g.forward(w, r, r.Body)
+	return g.forward(w, r, r.Body, io.Discard)
 }
 
 // status follows its Solve call, because BuildKit waits only seconds for a build that it does not know.
@@ -145,16 +148,21 @@ func (g *grpcRelay) status(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	build := g.buildOf(textField(messageOf(call), fieldRef))
+	if !build.reporting.Swap(true) {
+		defer close(build.reported)
+	}
+	var log io.Writer = io.Discard
 	select {
 	case <-build.seen:
 		select {
 		case <-build.sent:
 		case <-r.Context().Done():
 		}
+		log = &build.plan.bases
 	case <-time.After(solveDelay):
 	case <-r.Context().Done():
 	}
-	return g.forward(w, r, io.NopCloser(bytes.NewReader(call)))
+	return g.forward(w, r, io.NopCloser(bytes.NewReader(call)), log)
 }
 
 // buildOf returns a build that lasts as long as the tunnel.
@@ -163,7 +171,7 @@ func (g *grpcRelay) buildOf(ref string) *buildCall {
 	defer g.mu.Unlock()
 	build := g.builds[ref]
 	if build == nil {
-		build = &buildCall{seen: make(chan struct{}), sent: make(chan struct{})}
+		build = &buildCall{seen: make(chan struct{}), sent: make(chan struct{}), reported: make(chan struct{})}
 	}
 	if ref != "" && len(ref) <= maxImageName && len(g.builds) < maxImages {
 		g.builds[ref] = build
@@ -171,18 +179,19 @@ func (g *grpcRelay) buildOf(ref string) *buildCall {
 	return build
 }
 
-func (g *grpcRelay) forward(w http.ResponseWriter, r *http.Request, body io.ReadCloser) error {
+// forward also writes the response to log.
+func (g *grpcRelay) forward(w http.ResponseWriter, r *http.Request, body io.ReadCloser, log io.Writer) error {
 	res, err := g.send(r, body)
 	if err != nil {
 		return err
 	}
 	defer res.Body.Close()
-	copyResponse(w, res, res.Body)
+	copyResponse(w, res, io.TeeReader(res.Body, log))
 	return nil
 }
 
 func (g *grpcRelay) claim(ctx context.Context, build *buildCall) error {
-	build.claimed.Do(func() { build.reads, build.err = g.p.names.beginBuild(ctx, &build.x, build.names) })
+	build.claimed.Do(func() { build.err = build.plan.claim(ctx, &build.x) })
 	return build.err
 }
 
@@ -197,21 +206,24 @@ func (g *grpcRelay) solve(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer build.x.end()
-	if runsByItself(call) {
+	build.x.progress = &progress{failed: true}
+	err = g.p.track(ctx, &build.x, imageCall{op: opBuild, targets: solveNames(call)})
+	if err == nil && runsByItself(call) {
 		err = g.claim(ctx, build)
 	}
 	close(build.sent)
 	if err != nil {
 		return err
 	}
-	res, err := g.send(r, io.NopCloser(bytes.NewReader(call)))
+	res, err := g.send(r, io.NopCloser(bytes.NewReader(withPlan(call, build.plan))))
 	if err != nil {
 		return err
 	}
 	defer res.Body.Close()
 	response, err := io.ReadAll(io.LimitReader(res.Body, maxSolve))
 	if err == nil && res.Trailer.Get("Grpc-Status") == "0" {
-		err = g.finish(ctx, build, response)
+		build.x.progress = &progress{results: solvedIDs(response)}
+		err = g.finish(ctx, build)
 	}
 	if err != nil {
 		return err
@@ -221,30 +233,33 @@ func (g *grpcRelay) solve(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (g *grpcRelay) begin(call []byte) (*buildCall, error) {
+	plan, err := g.p.names.planBuild(solveOptions(call))
+	if err != nil {
+		return nil, err
+	}
 	build := g.buildOf(textField(messageOf(call), fieldRef))
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	select {
-	case <-build.seen:
+	if build.plan != nil {
 		return nil, errors.New("slipway: the client has used the build's reference before")
-	default:
 	}
 	if len(g.builds) >= maxImages {
 		return nil, fmt.Errorf("slipway: a connection to BuildKit can begin at most %d builds", maxImages)
 	}
-	build.names = tagNames(solveNames(call)...)
-	g.p.noteBeforeTagging(g.tunnel, solveNames(call)...)
+	build.plan = plan
 	close(build.seen)
 	return build, nil
 }
 
-func (g *grpcRelay) finish(ctx context.Context, build *buildCall, response []byte) error {
-	build.claimed.Do(func() {}) // orders the access to reads
-	err := g.p.names.verify(ctx, build.reads)
-	if err != nil {
-		return err
+func (g *grpcRelay) finish(ctx context.Context, build *buildCall) error {
+	build.claimed.Do(func() {}) // orders the access to the plan
+	if len(build.plan.pins) > 0 && build.reporting.Load() {
+		select {
+		case <-build.reported:
+		case <-time.After(solveDelay):
+		}
 	}
-	return g.p.names.bindFirst(ctx, build.names, "", solvedIDs(response)...)
+	return build.plan.finish(ctx, build.x.progress.results)
 }
 
 func (g *grpcRelay) send(r *http.Request, body io.ReadCloser) (*http.Response, error) {
@@ -253,6 +268,8 @@ func (g *grpcRelay) send(r *http.Request, body io.ReadCloser) (*http.Response, e
 	out.URL.Scheme = "http"
 	out.URL.Host = "docker"
 	out.Body = body
+	out.ContentLength = -1 // a Solve call may have grown
+	out.Header.Del("Content-Length")
 	return g.engine.RoundTrip(out)
 }
 

@@ -53,7 +53,9 @@ func TestHostedObjectsAreHidden(t *testing.T) {
 		if kind != "volume" {
 			refused(kind, "rm", hostedID[:12])
 		}
-		b.docker(kind, "prune", "-f", filter, "--filter", "label!=keep")
+		prune := b.command("docker", kind, "prune", "-f", filter, "--filter", "label!=keep")
+		prune.Env = append(prune.Env, "DOCKER_API_VERSION=1.41") // later versions spare named volumes
+		b.output(prune)
 		if got := direct(list...); !strings.Contains(got, hosted) || strings.Contains(got, plain) {
 			t.Errorf("%s list after a prune:\n%s", kind, got)
 		}

@@ -68,7 +68,7 @@ func TestImagesLoaded(t *testing.T) {
 	t.Parallel()
 	b, f := faked(t, Config{})
 	id := "sha256:" + strings.Repeat("a", 64)
-	answer := `{"status":"Loading layer","progress":"` + strings.Repeat("=", 10*maxLoadMessage) + "\"}\r\n" +
+	answer := `{"status":"Loading layer","progress":"` + strings.Repeat("=", 10<<10) + "\"}\r\n" +
 		`{"stream":"Loaded image: r.example:5000/app:1\n"}` + "\r\n" + `{"stream":"Loaded image ID: ` + id + `\n"}` + "\r\n" +
 		`{"errorDetail":{"message":"Loaded image: none"},"error":"Loaded image: none"}` + "\r\n"
 	f.handle = func(w http.ResponseWriter, _ *http.Request) {

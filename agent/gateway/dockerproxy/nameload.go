@@ -15,11 +15,10 @@ import (
 	"sync"
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
-
-	"github.com/slipway-ci/slipway/agent/internal/builds/imagenames"
 )
 
-// load reads the names and IDs in an archive as it passes, because the response has only the names.
+// load reads the names and IDs in an archive as it passes, because the response has only the names. The containerd store
+// computes the ID of an archive without an index, so a load has its names to itself.
 func (q imageRequest) load(ctx context.Context) {
 	var mu sync.Mutex
 	candidates := map[string][]string{}
@@ -35,12 +34,11 @@ func (q imageRequest) load(ctx context.Context) {
 			if !isNew {
 				return nil
 			}
-			current, _ := q.p.imageID(ctx, name) // without it, the load counts as a change
-			if current == id {
-				return q.await(ctx, q.x, map[string]string{name: id}, nil)
-			}
-			return q.await(ctx, q.x, nil, []string{name})
+			return q.claimLoaded(ctx, name, id)
 		})
+		if errors.Is(err, errUnknownArchive) { // it can set any name
+			err = q.await(ctx, q.x, &claim{deletes: []string{anyImage}})
+		}
 		if err == nil {
 			_, err = io.Copy(io.Discard, archive)
 		}
@@ -52,21 +50,22 @@ func (q imageRequest) load(ctx context.Context) {
 	})
 	q.r.Body = readCloser{io.TeeReader(q.r.Body, syncWriter{copied}), q.r.Body}
 
-	var names []string
-	q.x.message = func(message []byte) {
-		match := loaded.FindSubmatch(message)
-		if match != nil && len(names) < maxImages {
-			names = append(names, tagNames(string(match[1]))...)
-		}
-	}
 	q.x.finish = func(ctx context.Context) (err error) {
 		mu.Lock()
 		defer mu.Unlock()
-		for _, name := range names {
+		for _, name := range tagNames(q.x.progress.loaded...) {
 			err = errors.Join(err, q.bindLoaded(ctx, name, candidates[name]))
 		}
-		return err
+		return errors.Join(err, q.noteUnnamed(q.x.progress.results...))
 	}
+}
+
+func (q imageRequest) claimLoaded(ctx context.Context, name, id string) error {
+	current, _ := q.p.imageID(ctx, name) // without it, the load counts as a change
+	if current == id {
+		return q.await(ctx, q.x, &claim{reads: map[string]string{name: id}})
+	}
+	return q.await(ctx, q.x, exclusive(name))
 }
 
 // bindLoaded prefers the name's present image, because only the engine knows which kind of digest its IDs are.
@@ -76,9 +75,9 @@ func (q imageRequest) bindLoaded(ctx context.Context, name string, candidates []
 		return err
 	}
 	if slices.Contains(candidates, current) {
-		return q.bind(imagenames.Binding{ID: current}, name)
+		candidates = nil
 	}
-	return q.bindFirst(ctx, []string{name}, "", append(candidates, name)...)
+	return q.bindFirst(ctx, []string{name}, origin{}, append(candidates, name)...)
 }
 
 type readCloser struct {
@@ -98,8 +97,11 @@ func (w syncWriter) Write(b []byte) (int, error) {
 	return n, err
 }
 
+// errUnknownArchive is for an archive that is not a tar file, with or without gzip. The engine accepts further compressions.
+var errUnknownArchive = errors.New("cannot read the archive")
+
 // readArchiveNames calls found for each name in the archive of `docker save`, with an ID that its image may get.
-// It returns only the errors of found, because the engine decides which archives are valid.
+// It returns only errUnknownArchive and the errors of found, because the engine decides which archives are valid.
 func readArchiveNames(from io.Reader, found func(name, id string) error) error {
 	buffered := bufio.NewReaderSize(from, 64<<10)
 	from = buffered
@@ -111,7 +113,11 @@ func readArchiveNames(from io.Reader, found func(name, id string) error) error {
 		}
 	}
 	entries := tar.NewReader(from)
-	for header, _ := entries.Next(); header != nil; header, _ = entries.Next() {
+	header, _ := entries.Next()
+	if header == nil {
+		return errUnknownArchive
+	}
+	for ; header != nil; header, _ = entries.Next() {
 		for _, image := range archivedImages(path.Clean(header.Name), io.LimitReader(entries, maxBody)) {
 			for _, name := range tagNames(image.names...) {
 				err := found(name, image.id)

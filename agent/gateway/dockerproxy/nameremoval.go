@@ -3,184 +3,190 @@ package dockerproxy
 import (
 	"context"
 	"encoding/json"
-	"maps"
+	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 
-	"github.com/docker/docker/api/types/filters"
-
+	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
 	"github.com/slipway-ci/slipway/agent/internal/builds/imagenames"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
 )
 
-// removal is an element of the response to a removal or a prune of images.
-type removal struct {
-	Untagged string `json:",omitempty"`
-	Deleted  string `json:",omitempty"`
+// protection decides which images of the engine a step may not delete.
+type protection struct {
+	own     *imagenames.Record
+	records []*imagenames.Record // the engine's others
 }
 
-// neededByOthers returns the images of the engine that other attempts or later steps need, each with a record that does.
-func (t *nameTable) neededByOthers(own *imagenames.Record) map[string]*imagenames.Record {
-	needed := map[string]*imagenames.Record{}
-	for _, r := range t.dir.All() {
-		if r.Engine != own.Engine {
-			continue
-		}
-		if r.ID == own.ID {
-			r.Names = nil // what it has inherited remains, for its siblings
-		}
-		for _, id := range r.Needed() {
-			needed[id] = r
-		}
+func (t *nameTable) protection(own *imagenames.Record) protection {
+	others := slices.DeleteFunc(t.dir.All(), func(r *imagenames.Record) bool { return r.Engine != own.Engine || r.ID == own.ID })
+	return protection{own, others}
+}
+
+// covers reports whether other attempts, later steps, transfers or releases need an image.
+func (p protection) covers(image engineapi.Image) bool {
+	isNeeded := func(r *imagenames.Record) bool {
+		// A running attempt holds an image before its record says so.
+		return slices.Contains(r.Needed(), image.ID) || (isOpen(r) && slices.ContainsFunc(image.RepoTags, r.IsHold))
 	}
-	return needed
+	isKept := func(tag string) bool {
+		repository := runimage.Repository(tag)
+		return imagenames.Internal(tag) && repository != imagenames.HoldRepository && repository != imagenames.CacheRepository
+	}
+	return p.own.Inherits(image.ID) || slices.ContainsFunc(p.records, isNeeded) || slices.ContainsFunc(image.RepoTags, isKept)
 }
 
-// forget records the names that the engine has removed for the step.
-func (t *nameTable) forget(removals []removal) error {
-	return t.update(func(r *imagenames.Record) {
+// unbind removes names from the step's view. Only those that its run has set are passed on as removed.
+func (t *nameTable) unbind(names ...string) ([]engineapi.Removal, error) {
+	removals := []engineapi.Removal{}
+	for _, name := range names {
+		removals = append(removals, engineapi.Removal{Untagged: name})
+	}
+	return removals, t.update(func(r *imagenames.Record) {
+		for _, name := range recorded(r, names) {
+			b, known := r.Names[name]
+			r.Names[name] = imagenames.Binding{}
+			if known {
+				r.Names[name] = b.Removed()
+			}
+		}
+	})
+}
+
+// forget records the names that the engine has removed for the step, and omits Slipway's own from the response.
+func (t *nameTable) forget(removals []engineapi.Removal) ([]engineapi.Removal, error) {
+	removals = slices.DeleteFunc(removals, func(e engineapi.Removal) bool { return imagenames.Internal(e.Untagged) })
+	return removals, t.update(func(r *imagenames.Record) {
 		for name, b := range r.Names {
-			isRemoved := func(e removal) bool { return runimage.Name(e.Untagged) == name || e.Deleted == b.ID }
+			isRemoved := func(e engineapi.Removal) bool { return runimage.Name(e.Untagged) == name || e.Deleted == b.ID }
 			if b.ID != "" && slices.ContainsFunc(removals, isRemoved) {
-				r.Names[name] = imagenames.Binding{Own: true}
+				r.Names[name] = b.Removed()
 			}
 		}
 	})
 }
 
 // remove deletes the step's names, but no image that others need.
-func (q imageRequest) remove(ctx context.Context, ref string) error {
+func (q imageRequest) remove(ctx context.Context) error {
+	q.holding.Lock()
+	defer q.holding.Unlock()
 	r, err := q.record()
 	if err != nil {
 		return err
 	}
-	var image struct {
-		ID       string
-		RepoTags []string
-	}
-	err = q.p.callEngine(ctx, http.MethodGet, "/images/"+ref+"/json", nil, &image)
-	if err != nil && !isNotFound(err) {
-		return err
-	}
-	name := runimage.Name(ref)
-	b, bound := r.Names[name]
-	isName := slices.Contains(image.RepoTags, name)
-	holder := q.neededByOthers(r)[image.ID]
-	switch {
-	case bound && b.ID == "" && b.Lost == "":
-		return missing(name, b)
-	case bound && b.ID != image.ID, isName && !q.try(q.x, nil, []string{name}):
-		return q.answerRemoved(name)
-	case holder != nil && !isName:
-		return q.answerRemoved(namesOf(r, image.ID)...)
-	case holder != nil:
-		err = q.p.tagImage(ctx, image.ID, holder.HoldName(image.ID))
-	case !isName:
-		err = q.untagInternal(ctx, image.RepoTags)
-	}
-	q.x.rewrite = func(_ context.Context, body []byte) ([]byte, error) {
-		var removals []removal
-		_ = json.Unmarshal(body, &removals) // the client reports an invalid response
-		return body, q.forget(removals)
-	}
-	return err
-}
-
-func namesOf(r *imagenames.Record, id string) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.Names)), func(name string) bool { return r.Names[name].ID != id })
-}
-
-// answerRemoved removes names only from the step's view.
-func (q imageRequest) answerRemoved(names ...string) error {
-	err := q.bind(imagenames.Binding{}, names...)
+	image, err := q.p.inspect(ctx, q.ref)
 	if err != nil {
 		return err
 	}
-	removals := []removal{}
-	for _, name := range names {
-		removals = append(removals, removal{Untagged: name})
+	name := runimage.Name(q.ref)
+	b, bound := r.Names[name]
+	var removals []engineapi.Removal
+	switch {
+	case bound && b.ID == "" && b.Lost == "":
+		err = missing(name, b)
+	case q.query.Has("platforms"):
+		removals, err = q.removePlatforms(ctx, r)
+	case bound || slices.Contains(image.RepoTags, name):
+		removals, err = q.removeName(ctx, r, name)
+	case image.ID == "":
+		return nil // the engine explains that
+	default:
+		removals, err = q.removeImage(ctx, r, image)
 	}
+	if err != nil {
+		return err
+	}
+	return q.answer(append([]engineapi.Removal{}, removals...))
+}
+
+func (q imageRequest) answer(body any) error {
 	q.w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(q.w).Encode(removals) // the client may have disconnected
+	_ = json.NewEncoder(q.w).Encode(body) // the client may have disconnected
 	return errAnswered
 }
 
-// untagInternal removes the names that the step cannot see. The engine refuses to delete an ID with several names.
-func (q imageRequest) untagInternal(ctx context.Context, tags []string) error {
-	internal := slices.DeleteFunc(slices.Clone(tags), func(tag string) bool { return !imagenames.Internal(tag) })
-	if len(internal) == len(tags) && len(tags) > 0 { // the last name would take the image with it
+// removeName relies on the holds of others, which keep their images.
+func (q imageRequest) removeName(ctx context.Context, r *imagenames.Record, name string) ([]engineapi.Removal, error) {
+	b, bound := r.Names[name]
+	var current string
+	var err error
+	if q.try(ctx, q.x, exclusive(name)) {
+		current, err = q.p.imageID(ctx, name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	mayDelete := q.try(ctx, q.x, &claim{deletes: []string{layerCache}})
+	isLast := b.ID != "" && !r.Inherits(b.ID) && len(r.NamesOf(b.ID)) == 1
+	inPlace := current != "" && (!bound || current == b.ID)
+	switch {
+	case isLast && mayDelete:
+		err = q.p.engine.Untag(ctx, r.HoldName(b.ID))
+	case inPlace && !mayDelete:
+		err = q.hold(ctx, current)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !inPlace {
+		return q.unbind(name)
+	}
+	removals, err := q.p.engine.Remove(ctx, name, q.query)
+	if err != nil && b.ID != "" {
+		_ = q.hold(ctx, b.ID) // the name stays, and its next use reports an image that is gone
+	}
+	if err != nil {
+		return nil, err
+	}
+	return q.forget(removals)
+}
+
+// removeImage is for an ID or a digest.
+func (q imageRequest) removeImage(ctx context.Context, r *imagenames.Record, image engineapi.Image) ([]engineapi.Removal, error) {
+	if !q.try(ctx, q.x, &claim{deletes: []string{anyImage}}) || q.protection(r).covers(image) {
+		return q.unbind(r.NamesOf(image.ID)...)
+	}
+	// The engine refuses to delete an ID with several names.
+	internal := slices.DeleteFunc(slices.Clone(image.RepoTags), func(tag string) bool { return !imagenames.Internal(tag) })
+	if len(internal) == len(image.RepoTags) && len(internal) > 0 { // the last name would take the image with it
 		internal = internal[1:]
 	}
 	for _, tag := range internal {
-		err := q.p.callEngine(ctx, http.MethodDelete, "/images/"+tag, nil, nil)
-		if err != nil && !isNotFound(err) {
-			return err
-		}
-	}
-	return nil
-}
-
-// prune creates a container for each image that others need, because no filter of the engine selects by ID.
-func (q imageRequest) prune(ctx context.Context) error {
-	r, err := q.record()
-	if err != nil {
-		return err
-	}
-	needed := q.neededByOthers(r)
-	err = q.addDisplaced(ctx, r, needed)
-	if err != nil {
-		return err
-	}
-	for id, holder := range needed {
-		err = q.pin(ctx, id, holder)
-		if err != nil && !isNotFound(err) {
-			return err
-		}
-	}
-	q.x.rewrite = func(_ context.Context, body []byte) ([]byte, error) {
-		var report struct{ ImagesDeleted []removal }
-		_ = json.Unmarshal(body, &report) // the client reports an invalid response
-		return body, q.forget(report.ImagesDeleted)
-	}
-	return nil
-}
-
-// addDisplaced adds the step's own images whose name another run has taken, unless the prune covers named images too.
-func (q imageRequest) addDisplaced(ctx context.Context, r *imagenames.Record, needed map[string]*imagenames.Record) error {
-	asked, _ := filters.FromJSON(q.query.Get("filters")) // the engine refuses invalid ones
-	danglingOnly, _ := asked.GetBoolOrDefault("dangling", true)
-	if !danglingOnly {
-		return nil
-	}
-	for name, b := range r.Names {
-		current, err := q.p.imageID(ctx, name)
+		err := q.p.engine.Untag(ctx, tag)
 		if err != nil {
-			return err
-		}
-		// The name can also move during the prune, unless the step claims it.
-		inPlace := current == b.ID && q.try(q.x, map[string]string{name: b.ID}, nil)
-		if b.ID != "" && !inPlace {
-			needed[b.ID] = r
+			return nil, err
 		}
 	}
-	return nil
+	removals, err := q.p.engine.Remove(ctx, q.ref, q.query)
+	if err == nil {
+		removals, err = q.forget(removals)
+	}
+	after, _ := q.record() // without it, the names' next use reports an image that is gone
+	if after != nil && holds(after, image.ID) {
+		_ = q.hold(ctx, image.ID)
+	}
+	return removals, err
 }
 
-// pin keeps an image until the exchange ends. Afterwards it has its holder's name, which a prune may have removed.
-func (q imageRequest) pin(ctx context.Context, id string, holder *imagenames.Record) error {
-	config := map[string]any{"Image": id, "Entrypoint": []string{"pin"}, "NetworkDisabled": true, "Labels": q.p.cfg.Labels}
-	var created struct{ ID string }
-	err := q.p.callEngine(ctx, http.MethodPost, "/containers/create", config, &created)
+// removePlatforms deletes content, which no name protects.
+func (q imageRequest) removePlatforms(ctx context.Context, r *imagenames.Record) ([]engineapi.Removal, error) {
+	ref, err := q.resolve(ctx, q.x, q.ref)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	q.x.onEnd(func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), watchWait)
-		defer cancel()
-		_ = q.p.tagImage(ctx, id, holder.HoldName(id)) // its ID finds it too
-		// The attempt's cleanup removes a container that remains.
-		_ = q.p.queryEngine(ctx, http.MethodDelete, "/containers/"+created.ID, url.Values{"v": {"1"}}, nil, nil)
-	})
-	return nil
+	image, err := q.p.inspect(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	if q.protection(r).covers(image) {
+		return nil, &engineError{http.StatusConflict, fmt.Sprintf("slipway: cannot remove a platform of %s, because other steps need the image", q.ref)}
+	}
+	removals, err := q.p.engine.Remove(ctx, ref, q.query)
+	if err == nil {
+		image, err = q.p.inspect(ctx, image.ID)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return removals, q.update(func(r *imagenames.Record) { r.Contents[image.ID] = imagenames.ContentOf(image) })
 }

@@ -5,13 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
 	"github.com/slipway-ci/slipway/agent/internal/builds/imagenames"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
 )
@@ -34,6 +33,8 @@ type nameTable struct {
 	claims *Claims
 
 	mu sync.Mutex // serializes changes of the record
+	// holding serializes the changes of bindings with those of their holds. It precedes mu.
+	holding sync.Mutex
 }
 
 func newNameTable(p *Proxy) *nameTable {
@@ -43,17 +44,8 @@ func newNameTable(p *Proxy) *nameTable {
 	return &nameTable{p: p, dir: imagenames.Dir(p.cfg.Names.Dir), id: p.cfg.Names.Record, claims: cmp.Or(p.cfg.Claims, new(Claims))}
 }
 
-// record returns the step's record for reading. A private engine needs no help to hide the names that the run has removed.
+// record returns the step's record for reading. It is empty until the agent has written one.
 func (t *nameTable) record() (*imagenames.Record, error) {
-	r, err := t.stored()
-	if err == nil && t != nil && t.p.cfg.Private != nil {
-		maps.DeleteFunc(r.Names, func(_ string, b imagenames.Binding) bool { return b.ID == "" && b.Lost == "" })
-	}
-	return r, err
-}
-
-// stored returns an empty record until the agent has written one.
-func (t *nameTable) stored() (*imagenames.Record, error) {
 	if t == nil {
 		return &imagenames.Record{}, nil
 	}
@@ -64,14 +56,17 @@ func (t *nameTable) stored() (*imagenames.Record, error) {
 	return cmp.Or(r, &imagenames.Record{}), nil
 }
 
+// isOpen reports whether the proxy may change a record.
+func isOpen(r *imagenames.Record) bool { return r.ID != "" && r.Ended.IsZero() }
+
 func (t *nameTable) update(change func(*imagenames.Record)) error {
 	if t == nil {
 		return nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r, err := t.stored()
-	if err != nil || r.ID == "" || !r.Ended.IsZero() {
+	r, err := t.record()
+	if err != nil || !isOpen(r) {
 		return err
 	}
 	change(r)
@@ -85,41 +80,152 @@ func (t *nameTable) update(change func(*imagenames.Record)) error {
 	return nil
 }
 
-// bind records that the step has set or removed names.
-func (t *nameTable) bind(to imagenames.Binding, names ...string) error {
-	if to.ID != "" && !imagenames.ValidID(to.ID) {
-		return fmt.Errorf("slipway: the Docker engine has reported the invalid image ID %.80q", to.ID)
-	}
-	to.Own = true
-	return t.update(func(r *imagenames.Record) {
-		for _, name := range names {
-			_, known := r.Names[name]
-			isNew := !known && to.ID != "" && !r.Passive
-			if known || isNew {
-				r.Names[name] = to
-			}
+// note adds a line to the step's log.
+func (t *nameTable) note(format string, args ...any) {
+	_ = t.update(func(r *imagenames.Record) { // the request works without the note
+		if len(r.Notes) < maxNotes {
+			r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
 		}
 	})
 }
 
-// bindFirst binds names to the first of several references that the engine knows. Without one, it does nothing.
-func (t *nameTable) bindFirst(ctx context.Context, names []string, pulled string, references ...string) error {
+// noteUnnamed keeps other steps from deleting images that have no name.
+func (t *nameTable) noteUnnamed(ids ...string) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	return t.update(func(r *imagenames.Record) {
+		r.Unnamed = append(r.Unnamed, ids...)
+		r.Unnamed = r.Unnamed[max(len(r.Unnamed)-maxImages, 0):]
+	})
+}
+
+// origin says how a request has got an image.
+type origin struct {
+	// pulled is the REPOSITORY@DIGEST of a pull, and platform the one that it has asked for.
+	pulled, platform string
+	// built means that the request has built the image, and attested that its user has asked for attestations.
+	built, attested bool
+	// pushed means that the request has also pushed the image under its names.
+	pushed bool
+}
+
+// content returns what the run has of an image afterwards. known is what it had before, or the zero value.
+func (o origin) content(known imagenames.Content, image engineapi.Image) imagenames.Content {
+	switch {
+	case o.pulled != "": // the engine may have further platforms from other runs
+		return known.With(image.PlatformFor(o.platform))
+	case o.built:
+		content := imagenames.ContentOf(image)
+		content.Attested = content.Attested && o.attested
+		return content
+	default:
+		return cmp.Or(known, imagenames.ContentOf(image))
+	}
+}
+
+// bindFirst binds names to the first of several references that the engine knows. Without one, the names are lost.
+func (t *nameTable) bindFirst(ctx context.Context, names []string, from origin, references ...string) error {
 	if t == nil || len(names) == 0 {
 		return nil
 	}
+	ctx, cancel := afterRequest(ctx)
+	defer cancel()
+	err := errors.New("the Docker engine does not have it")
 	for _, ref := range references {
-		if ref == "" {
-			continue
+		image, failure := t.p.inspect(ctx, ref)
+		if failure != nil {
+			err = failure
+			break
 		}
-		id, err := t.p.imageID(ctx, ref)
-		if err != nil {
-			return err
-		}
-		if id != "" {
-			return t.bind(imagenames.Binding{ID: id, Pulled: pulled}, names...)
+		if image.ID != "" {
+			err = t.bind(ctx, names, from, image)
+			break
 		}
 	}
+	if err != nil {
+		return t.lose(names, err)
+	}
 	return nil
+}
+
+// lose records that a request has set names to an unknown image, and returns the error for its client.
+func (t *nameTable) lose(names []string, cause error) error {
+	reason := fmt.Sprintf("the image that this run has named %s is lost: %s; run the command again", strings.Join(names, ", "),
+		strings.TrimPrefix(cause.Error(), "slipway: "))
+	err := t.update(func(r *imagenames.Record) {
+		for _, name := range recorded(r, names) {
+			r.Names[name] = r.Names[name].Replaced(imagenames.Binding{Lost: reason})
+		}
+	})
+	return errors.Join(&engineError{http.StatusConflict, "slipway: " + reason}, err)
+}
+
+// recorded returns those of the names that a record takes.
+func recorded(r *imagenames.Record, names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		_, known := r.Names[name]
+		return !isOpen(r) || (r.Passive && !known)
+	})
+}
+
+// bind records that the step has set names, after it has given their image a name of its own.
+func (t *nameTable) bind(ctx context.Context, names []string, from origin, image engineapi.Image) error {
+	if !imagenames.ValidID(image.ID) {
+		return fmt.Errorf("slipway: the Docker engine has reported the invalid image ID %.80q", image.ID)
+	}
+	t.holding.Lock()
+	defer t.holding.Unlock()
+	before, err := t.record()
+	if err != nil {
+		return err
+	}
+	names = recorded(before, names)
+	if len(names) == 0 {
+		return nil
+	}
+	if !slices.Contains(image.RepoTags, before.HoldName(image.ID)) {
+		err = t.hold(ctx, image.ID)
+	}
+	if err != nil {
+		return err
+	}
+	var replaced []string
+	err = t.update(func(r *imagenames.Record) {
+		r.Contents[image.ID] = from.content(r.Contents[image.ID], image)
+		for _, name := range names {
+			next := imagenames.Binding{ID: image.ID, Pulled: from.pulled}
+			// On the classic store, an ID is no digest, and Buildx pushes with further requests.
+			pushed := runimage.Repository(name) + "@" + image.ID
+			if from.pushed && slices.Contains(image.RepoDigests, pushed) {
+				next.Pushed = pushed
+			}
+			old := r.Names[name].ID
+			r.Names[name] = r.Names[name].Replaced(next)
+			if old != "" && !holds(r, old) {
+				replaced = append(replaced, before.HoldName(old))
+			}
+		}
+	})
+	for _, hold := range replaced {
+		// A moved name leaves its image dangling, as Docker does. The end of the attempt removes a hold that remains.
+		if t.p.engine.Tag(ctx, image.ID, hold) == nil {
+			_ = t.p.engine.Untag(ctx, hold)
+		}
+	}
+	return err
+}
+
+// holds reports whether a record needs its hold of an image.
+func holds(r *imagenames.Record, id string) bool { return r.Inherits(id) || len(r.NamesOf(id)) > 0 }
+
+// hold gives an image a name that lasts at least as long as the attempt.
+func (t *nameTable) hold(ctx context.Context, id string) error {
+	r, err := t.record()
+	if err != nil || !isOpen(r) {
+		return err
+	}
+	return t.p.engine.Tag(ctx, id, r.HoldName(id))
 }
 
 // tagNames returns the distinct names among texts, without IDs, digests and Slipway's own names.
@@ -133,90 +239,6 @@ func tagNames(texts ...string) (names []string) {
 	return names
 }
 
-func (t *nameTable) newClaim(reads map[string]string, writes []string) *claim {
-	labels := t.p.cfg.Labels
-	label := fmt.Sprintf("step %s of run %s", labels[labelPrefix+"step"], labels[labelPrefix+"run"])
-	return &claim{owner: t.id, label: label, reads: reads, writes: writes}
-}
-
-// await claims names until the exchange ends, and gives those that it reads the step's images.
-func (t *nameTable) await(ctx context.Context, x *exchange, reads map[string]string, writes []string) error {
-	if t == nil || len(reads)+len(writes) == 0 {
-		return nil
-	}
-	c := t.newClaim(reads, writes)
-	err := t.claims.await(ctx, c, func(name, holder string) {
-		note := fmt.Sprintf("waiting for %s, which uses the image name %s on this host's Docker engine", holder, name)
-		_ = t.update(func(r *imagenames.Record) { // the request works without the note
-			if len(r.Notes) < maxNotes {
-				r.Notes = append(r.Notes, note)
-			}
-		})
-	})
-	if err != nil {
-		return &engineError{http.StatusConflict, "slipway: " + err.Error()}
-	}
-	x.onEnd(func() { t.claims.release(c) })
-	for _, name := range slices.Sorted(maps.Keys(reads)) {
-		err = t.restore(ctx, name, reads[name])
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// try is await for a request that has another way if a name is in use.
-func (t *nameTable) try(x *exchange, reads map[string]string, writes []string) bool {
-	c := t.newClaim(reads, writes)
-	granted := t.claims.try(c)
-	if granted {
-		x.onEnd(func() { t.claims.release(c) })
-	}
-	return granted
-}
-
-// restore gives a claimed name the step's image.
-func (t *nameTable) restore(ctx context.Context, name, id string) error {
-	current, err := t.p.imageID(ctx, name)
-	if err != nil || current == id {
-		return err
-	}
-	tagging, finish, err := t.p.watchRestore(ctx)
-	if err != nil {
-		return err
-	}
-	defer finish()
-	t.p.noteBeforeTagging(tagging, name)
-	err = t.p.tagImage(tagging, id, name)
-	if isNotFound(err) {
-		return &engineError{http.StatusConflict, fmt.Sprintf("slipway: this run's image %s (%.19s) has been deleted from the Docker engine; build it again", name, id)}
-	}
-	return err
-}
-
-// verify returns an error if a program outside the claims has moved a name that a request has read.
-func (t *nameTable) verify(ctx context.Context, reads map[string]string) error {
-	for _, name := range slices.Sorted(maps.Keys(reads)) {
-		current, err := t.p.imageID(ctx, name)
-		if err != nil {
-			return err
-		}
-		if current == reads[name] || current == "" || t.claims.isWriting(t.id, name) {
-			continue
-		}
-		r, err := t.record()
-		if err != nil {
-			return err
-		}
-		if r.Names[name].ID == reads[name] {
-			return fmt.Errorf("slipway: another user of the host's Docker engine has moved the image name %s during this command, "+
-				"which may have used the wrong image; retry the step, or use docker: private", name)
-		}
-	}
-	return nil
-}
-
 // missing returns the error for a name whose image the step lacks. Docker pulls a name after a 404, which would
 // replace a lost image by another one.
 func missing(name string, b imagenames.Binding) error {
@@ -224,108 +246,4 @@ func missing(name string, b imagenames.Binding) error {
 		return &engineError{http.StatusConflict, "slipway: " + b.Lost}
 	}
 	return &engineError{http.StatusNotFound, "No such image: " + name}
-}
-
-// resolve returns a reference that means the step's image until the exchange ends: the given one if possible, and otherwise an ID.
-func (t *nameTable) resolve(ctx context.Context, x *exchange, ref string) (string, error) {
-	r, err := t.record()
-	if err != nil {
-		return "", err
-	}
-	name := runimage.Name(ref)
-	b, bound := r.Names[name]
-	switch {
-	case !bound:
-		return ref, nil
-	case b.ID == "":
-		return "", missing(name, b)
-	case !t.try(x, map[string]string{name: b.ID}, nil):
-		return b.ID, nil
-	}
-	current, err := t.p.imageID(ctx, name)
-	if err != nil || current == b.ID {
-		return ref, err
-	}
-	if !t.mayMove(b, current) {
-		return b.ID, nil
-	}
-	return ref, t.restore(ctx, name, b.ID)
-}
-
-// mayMove reports whether a name may get its binding's image without need. On the host's engine, a pulled tag must not
-// move backwards, because other runs would not pull it again.
-func (t *nameTable) mayMove(b imagenames.Binding, current string) bool {
-	return b.Built() || current == "" || t.p.cfg.Private != nil
-}
-
-// beginBuild claims what a build reads and writes. It returns the names to verify afterwards. Only the engine knows what
-// the build reads, so that is every name that the run has built.
-func (t *nameTable) beginBuild(ctx context.Context, x *exchange, writes []string) (map[string]string, error) {
-	r, err := t.record()
-	if err != nil {
-		return nil, err
-	}
-	reads := map[string]string{}
-	for name, b := range r.Names {
-		switch {
-		case b.Built():
-			reads[name] = b.ID
-		case b.Lost != "" && !slices.Contains(writes, name):
-			return nil, missing(name, b)
-		case b.ID != "":
-			var own exchange
-			_, _ = t.resolve(ctx, &own, name) // otherwise the build pulls it
-			own.end()
-		}
-	}
-	return reads, t.await(ctx, x, reads, writes)
-}
-
-// expand returns the names that a push or a save reads, with the images of those that the run has set.
-// A repository without a tag stands for the run's tags in it, if there are any.
-func (t *nameTable) expand(refs []string) (names []string, reads map[string]string, _ error) {
-	r, err := t.record()
-	if err != nil {
-		return nil, nil, err
-	}
-	reads = map[string]string{}
-	for _, ref := range refs {
-		matching := matchingNames(r, ref)
-		if len(matching) == 0 {
-			names = append(names, ref)
-		}
-		for _, name := range matching {
-			if r.Names[name].ID == "" {
-				return nil, nil, missing(name, r.Names[name])
-			}
-			names = append(names, name)
-			reads[name] = r.Names[name].ID
-		}
-	}
-	return names, reads, nil
-}
-
-func matchingNames(r *imagenames.Record, ref string) (matching []string) {
-	wanted := runimage.Name(ref)
-	hasTag := strings.Contains(ref[strings.LastIndexByte(ref, '/')+1:], ":")
-	for _, name := range slices.Sorted(maps.Keys(r.Names)) {
-		b := r.Names[name]
-		exists := b.ID != "" || b.Lost != ""
-		inRepository := exists && runimage.Repository(name) == runimage.Repository(wanted)
-		if (hasTag && name == wanted) || (!hasTag && inRepository) {
-			matching = append(matching, name)
-		}
-	}
-	return matching
-}
-
-func (p *Proxy) tagImage(ctx context.Context, id, name string) error {
-	repository := runimage.Repository(name)
-	query := url.Values{"repo": {repository}, "tag": {name[len(repository)+1:]}}
-	return p.queryEngine(ctx, http.MethodPost, "/images/"+id+"/tag", query, nil, nil)
-}
-
-func isNotFound(err error) bool {
-	answer, ok := errors.AsType[*engineError](err)
-	return ok && answer.status == http.StatusNotFound
 }

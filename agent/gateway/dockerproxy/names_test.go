@@ -68,7 +68,7 @@ func TestNamesMeanTheStepsImages(t *testing.T) {
 		"list":    `test "$(docker images -q --no-trunc $app:latest)" = $own`,
 		"tag":     `docker tag $app $app:copy; test $(docker run --rm --network none $app:copy) = mine; docker rmi $app:copy`,
 		"prune":   `docker image prune -f --filter label=test=$app; test $(docker run --rm --network none $app) = mine`,
-		"save":    `docker save $app:latest | tar -xO manifest.json | grep ${own#sha256:}`,
+		"save":    `docker save $app:latest | tar -t | grep ${own#sha256:}`,
 	} {
 		other.docker("tag", theirs, app)
 		cmd := mine.command("sh", "-ec", script)

@@ -14,8 +14,9 @@ import (
 // noTag is how engines before API 1.43 list an image without a name.
 const noTag = "<none>:<none>"
 
-// inspect is for an image's details or its history.
-func (q imageRequest) inspect(ctx context.Context, ref, action string) error {
+// inspect is for an image's details, its history or its attestations.
+func (q imageRequest) inspect(ctx context.Context) error {
+	ref, action := q.ref, q.action
 	resolved, err := q.resolve(ctx, q.x, ref)
 	refusal, ok := asEngineError(err)
 	if ok && refusal.status == http.StatusConflict { // a script may ask in order to build the image again
@@ -58,7 +59,7 @@ func parseImage(text []byte) (image shownImage, err error) {
 func (i shownImage) tagsIn(r *imagenames.Record, names []string) []string {
 	tags := slices.DeleteFunc(slices.Clone(i.RepoTags), func(tag string) bool {
 		b, bound := r.Names[runimage.Name(tag)]
-		return imagenames.Internal(tag) || (bound && b.ID != i.ID)
+		return imagenames.Internal(tag) || isCanonical(tag) || (bound && b.ID != i.ID)
 	})
 	for _, name := range names {
 		if r.Names[name].ID == i.ID && !slices.Contains(tags, name) {
@@ -114,7 +115,7 @@ func (q imageRequest) list(ctx context.Context) error {
 	known := parseImages(all)
 	for name, b := range r.Names {
 		inPlace := slices.ContainsFunc(known, func(i shownImage) bool { return i.ID == b.ID && slices.Contains(i.RepoTags, name) })
-		if !inPlace {
+		if b.ID != "" && !inPlace {
 			_, _ = q.resolve(ctx, q.x, name) // a list omits a missing image
 		}
 	}

@@ -19,7 +19,7 @@ func solve(ref string, exporter map[string]string) []byte {
 	str := func(b []byte, n protowire.Number, s string) []byte {
 		return protowire.AppendString(protowire.AppendTag(b, n, protowire.BytesType), s)
 	}
-	m := str(nil, 1, ref)
+	m := str(str(nil, 1, ref), 3, "moby")
 	for k, v := range exporter {
 		m = str(m, 4, string(str(str(nil, 1, k), 2, v)))
 	}

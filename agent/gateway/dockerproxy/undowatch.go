@@ -1,26 +1,17 @@
 package dockerproxy
 
 import (
-	"bytes"
 	"context"
-	"net/http"
 	"time"
 
 	"github.com/docker/docker/api/types/image"
 
-	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// watchWait bounds the queries to the engine after a watched request.
+// watchWait bounds the queries to the engine after a request.
 const watchWait = 30 * time.Second
-
-var (
-	removePath = lazyregexp.New(`^(/v[0-9.]+)?/images/(.+)$`)
-	// resultID matches the image in the answer to a build, a commit, an import or a load.
-	resultID = lazyregexp.New(`(?:"(?:ID|Id|status|stream)":"|Loaded image ID: )(sha256:[0-9a-f]{64})`)
-)
 
 // imageWatch reports one request's changes of images to the UndoLog. A nil watch does nothing.
 type imageWatch struct {
@@ -31,53 +22,23 @@ type imageWatch struct {
 	existed map[string]bool
 
 	changes map[string]*change // by tag; the values are nil if the request is not undone
-	results []string           // image IDs
-	failed  bool
 }
 
-type watchKey struct{}
-
-func watchOf(ctx context.Context) *imageWatch {
-	w, _ := ctx.Value(watchKey{}).(*imageWatch)
-	return w
-}
-
-// watchImages adds a watch to a request that can change images. The caller must finish it.
-func (p *Proxy) watchImages(r *http.Request) (*http.Request, error) {
-	path := r.URL.Path
-	names := imagePath.MatchString(path) || loadPath.MatchString(path) || solvePath.MatchString(path)
-	removes := r.Method == http.MethodDelete && removePath.MatchString(path)
-	changes := names || removes
-	if p.cfg.Undo == nil || !changes {
-		return r, nil
+// newWatch returns the watch of a request that can change images. The caller must finish it.
+// A pull is kept: it gives a tag the registry's image, and a tag must not move backwards.
+func (p *Proxy) newWatch(ctx context.Context, isPull bool) (*imageWatch, error) {
+	if p.cfg.Undo == nil {
+		return nil, nil
 	}
 	w := &imageWatch{proxy: p, changes: map[string]*change{}}
-	// A pull is kept: it gives a tag the registry's image, and a tag must not move backwards.
-	if p.cfg.Debug != "" && r.URL.Query().Get("fromImage") == "" {
-		err := w.snapshot(r.Context())
-		if err != nil {
-			return r, ci.Errorf(ci.Unavailable, "slipway: cannot list the host's images, which a debug run must restore: %w", err)
-		}
+	if p.cfg.Debug == "" || isPull {
+		return w, nil
 	}
-	if removes {
-		w.name(removePath.FindStringSubmatch(path)[2])
+	err := w.snapshot(ctx)
+	if err != nil {
+		return nil, ci.Errorf(ci.Unavailable, "slipway: cannot list the host's images, which a debug run must restore: %w", err)
 	}
-	return r.WithContext(context.WithValue(r.Context(), watchKey{}, w)), nil
-}
-
-// watchRestore is watchImages for a name that the proxy itself gives the step's image again.
-func (p *Proxy) watchRestore(ctx context.Context) (_ context.Context, finish func(), _ error) {
-	var w *imageWatch
-	if p.cfg.Undo != nil && p.cfg.Private == nil {
-		w = &imageWatch{proxy: p, changes: map[string]*change{}}
-	}
-	if w != nil && p.cfg.Debug != "" {
-		err := w.snapshot(ctx)
-		if err != nil {
-			return nil, nil, err
-		}
-	}
-	return context.WithValue(ctx, watchKey{}, w), func() { w.finish(ctx) }, nil
+	return w, nil
 }
 
 func (w *imageWatch) snapshot(ctx context.Context) error {
@@ -108,47 +69,29 @@ func (w *imageWatch) name(name string) {
 	}
 }
 
-// follow reads the engine's answer as it passes.
-func (w *imageWatch) follow(res *http.Response) {
-	if w == nil {
-		return
-	}
-	w.failed = res.StatusCode >= http.StatusBadRequest
-	loads := loadPath.MatchString(res.Request.URL.Path)
-	res.Body = &messages{ReadCloser: res.Body, each: func(message []byte) {
-		// A load names only what it has loaded, even if it fails later.
-		if !loads && bytes.HasPrefix(message, []byte(`{"error`)) {
-			w.failed = true
-		}
-		name := loaded.FindSubmatch(message)
-		if loads && name != nil {
-			w.name(string(name[1]))
-		}
-		id := resultID.FindStringSubmatch(string(message))
-		if id != nil && len(w.results) < maxImages {
-			w.results = append(w.results, id[1])
-		}
-	}}
+// afterRequest returns the context for work that must follow a request, also if its client has gone.
+func afterRequest(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(ctx), watchWait)
 }
 
 // finish records what the request has done, also if its client has gone.
-func (w *imageWatch) finish(ctx context.Context) {
+func (w *imageWatch) finish(ctx context.Context, results []string, failed bool) {
 	if w == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), watchWait)
+	ctx, cancel := afterRequest(ctx)
 	defer cancel()
 	p := w.proxy
 	defer p.api.Close() // only closes idle connections
 	for tag, c := range w.changes {
 		switch {
 		case c != nil:
-			w.results = append(w.results, p.cfg.Undo.finish(ctx, p.api, c, w.failed))
-		case !w.failed:
+			results = append(results, p.cfg.Undo.finish(ctx, p.api, c, failed))
+		case !failed:
 			p.cfg.Undo.keep(ctx, p.api, tag)
 		}
 	}
-	for _, id := range w.results {
+	for _, id := range results {
 		if w.existed != nil && id != "" && !w.existed[id] {
 			w.existed[id] = true
 			p.cfg.Undo.created(p.cfg.Debug, id)

@@ -249,6 +249,8 @@ type Info struct {
 	Root        string // data directory on the engine's host
 	Images      string // directory of images, containers and build cache on that host
 	Rootless    bool   // the engine's networks are in a separate namespace
+	// Containerd says whether the engine uses the containerd image store.
+	Containerd bool
 }
 
 // Ping returns the engine's Info, and records the capabilities that later calls depend on.
@@ -262,7 +264,8 @@ func (r *Runtime) Ping(ctx context.Context) (Info, error) {
 	r.selinux.Store(slices.Contains(info.SecurityOptions, "name=selinux"))
 	config, _ := os.ReadFile(containerdConfig) // the defaults apply if it is missing
 	found := Info{
-		Version: info.ServerVersion, API: r.api().ClientVersion(), CPUs: info.NCPU, Memory: info.MemTotal,
+		Containerd: usesContainerd(info),
+		Version:    info.ServerVersion, API: r.api().ClientVersion(), CPUs: info.NCPU, Memory: info.MemTotal,
 		Driver: info.CgroupDriver, LiveRestore: info.LiveRestoreEnabled, Root: info.DockerRootDir, Images: imagesRoot(info, config),
 		Rootless: slices.Contains(info.SecurityOptions, "name=rootless"),
 	}

@@ -19,7 +19,7 @@ var containerdRoot = regexp.MustCompile(`(?m)^root *= *["'](.+)["']`)
 // engines store them in containerd. The system's containerd has its own root, while one that the
 // engine started uses the engine's data directory.
 func imagesRoot(info system.Info, config []byte) string {
-	if !slices.Contains(info.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"}) {
+	if !usesContainerd(info) {
 		return info.DockerRootDir
 	}
 	// Engines before 27 do not report which containerd they use.
@@ -30,4 +30,8 @@ func imagesRoot(info system.Info, config []byte) string {
 		return string(set[1])
 	}
 	return "/var/lib/containerd"
+}
+
+func usesContainerd(info system.Info) bool {
+	return slices.Contains(info.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"})
 }

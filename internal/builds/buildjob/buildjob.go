@@ -45,6 +45,9 @@ type Job struct {
 	// Registry is the name under which the engine reaches the cluster's registry.
 	Registry string
 	Logins   []ci.RegistryLogin
+	// RunImages has the digests of the names that earlier steps have pushed or pulled, by their full names. The
+	// digest is empty for an image that they have only built, which the engine has under that name.
+	RunImages map[string]string `json:",omitempty"`
 	// Secrets maps the names of the build's secrets to files.
 	Secrets map[string]string
 	// Proxies holds the proxy variables, which are default build arguments.

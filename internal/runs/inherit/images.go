@@ -12,7 +12,7 @@ import (
 // hasImages reports whether any step of a workflow can leave images.
 func hasImages(w *ci.Workflow) bool {
 	for i := range w.Steps {
-		if w.Steps[i].PassesImages() {
+		if runimage.Leaves(&w.Steps[i]) {
 			return true
 		}
 	}
@@ -26,7 +26,7 @@ func mayUseImages(s *ci.Step) bool {
 }
 
 // images returns each name as the last ancestor in the workflow's order has left it. Ancestors on another platform count only
-// for the names that they have built and that no other ancestor has, which the attempt must not take from elsewhere.
+// for the names that they have built or pushed and that no other ancestor has, which the attempt must not take from elsewhere.
 func (h history) images(attempt *ci.Attempt) (found []ci.InheritedImage) {
 	position := map[string]int{}
 	for _, i := range h.ancestors {
@@ -41,7 +41,7 @@ func (h history) images(attempt *ci.Attempt) (found []ci.InheritedImage) {
 				image.Foreign = a.HostPlatform()
 			}
 			hasOwn := seen && found[at].Foreign == ""
-			if image.Foreign != "" && (hasOwn || !result.Built()) {
+			if image.Foreign != "" && (hasOwn || !runimage.Made(result)) {
 				continue
 			}
 			if seen {
@@ -50,6 +50,12 @@ func (h history) images(attempt *ci.Attempt) (found []ci.InheritedImage) {
 			}
 			position[result.Name] = len(found)
 			found = append(found, image)
+		}
+	}
+	for i, image := range found {
+		if image.Foreign != "" && !runimage.OnlyOnHosts(image.Result) { // its registry may have the attempt's platform too
+			found[i].Foreign = ""
+			found[i].Result = ci.ImageResult{Name: image.Result.Name, Pushed: runimage.Published(image.Result)}
 		}
 	}
 	return found
@@ -61,17 +67,21 @@ func ImageInput(r *ci.Run, step *ci.Step) string {
 	if left == nil {
 		return ""
 	}
-	for _, image := range runimage.UsedBy(step, left.Images) {
-		if image.Result.Built() {
+	readable := left.Images
+	if !step.PassesImages() && step.Build == nil {
+		readable = runimage.NamedBy(step, readable)
+	}
+	for _, image := range readable {
+		if runimage.Made(image.Result) {
 			return fmt.Sprintf("it starts with the image %s of step %s", image.Result.Name, image.Step)
 		}
 	}
 	return ""
 }
 
-// LeavesImages reports whether an attempt has left an image that the run has built, and that a later step may use.
+// LeavesImages reports whether an attempt has left an image that the run has built or pushed, and that a later step may use.
 func LeavesImages(w *ci.Workflow, self int, a *ci.Attempt) bool {
-	if !slices.ContainsFunc(a.Images, ci.ImageResult.Built) {
+	if !slices.ContainsFunc(a.Images, runimage.Made) {
 		return false
 	}
 	return slices.ContainsFunc(graphOf(w).descendants(self), func(i int) bool { return mayUseImages(&w.Steps[i]) })

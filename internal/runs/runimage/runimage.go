@@ -40,6 +40,18 @@ func Name(text string) string {
 // Repository returns a Name without its tag.
 func Repository(name string) string { return name[:max(strings.LastIndexByte(name, ':'), 0)] }
 
+// FullName spells a Name as BuildKit does, such as docker.io/library/alpine:3.
+func FullName(name string) string {
+	named, err := reference.ParseNormalizedNamed(name)
+	if err != nil {
+		return name
+	}
+	return named.String()
+}
+
+// Digest returns that of REPOSITORY@DIGEST.
+func Digest(pinned string) string { return pinned[strings.LastIndexByte(pinned, '@')+1:] }
+
 // WithinLimits returns results as the state may store them.
 func WithinLimits(results []ci.ImageResult) []ci.ImageResult {
 	if len(results) > MaxResults {
@@ -52,36 +64,8 @@ func WithinLimits(results []ci.ImageResult) []ci.ImageResult {
 		r.ID = ci.Cut(r.ID, maxID)
 		r.Pulled = ci.Cut(r.Pulled, maxName)
 		r.Pushed = ci.Cut(r.Pushed, maxName)
+		r.PushedBefore = ci.Cut(r.PushedBefore, maxName)
+		r.Platforms = ci.Cut(r.Platforms, maxName)
 	}
 	return results
-}
-
-// UsedBy returns those of the inherited images that a step's host must have. Only the host can tell what a build step reads.
-func UsedBy(step *ci.Step, inherited []ci.InheritedImage) []ci.InheritedImage {
-	if !step.PassesImages() {
-		return RunBy(step, inherited)
-	}
-	return slices.DeleteFunc(slices.Clone(inherited), func(i ci.InheritedImage) bool { return i.Result.ID == "" })
-}
-
-// RunBy returns those of the inherited images that are a step's own image, or that of one of its service containers.
-func RunBy(step *ci.Step, inherited []ci.InheritedImage) []ci.InheritedImage {
-	if len(inherited) == 0 {
-		return nil
-	}
-	names := []string{LocalName(step.Image, step.Pull)}
-	for _, s := range step.Services {
-		names = append(names, LocalName(s.Image, s.Pull))
-	}
-	return slices.DeleteFunc(slices.Clone(inherited), func(i ci.InheritedImage) bool {
-		return !i.Result.Built() || !slices.Contains(names, i.Result.Name)
-	})
-}
-
-// LocalName returns the Name of a container's image, or "" if only a registry decides what it means.
-func LocalName(image string, pull ci.PullPolicy) string {
-	if pull == ci.PullAlways || strings.HasPrefix(image, ci.RegistryHost+"/") {
-		return ""
-	}
-	return Name(image)
 }

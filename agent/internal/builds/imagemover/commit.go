@@ -9,14 +9,15 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/internal/builds/imagenames"
+	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // Ending says what becomes of an attempt's images.
 type Ending struct {
-	// Passes means that later steps start with the attempt's names, and Followed that such steps exist already.
-	Passes, Followed bool
+	// Passes means that later steps start with the attempt's names.
+	Passes bool
 	// Scratch means that nothing is held afterwards, not even what the attempt has inherited.
 	Scratch bool
 	// EngineLost means that its private engine has stopped, and is not worth a start.
@@ -33,20 +34,25 @@ func (m *Mover) Commit(ctx context.Context, id string, how Ending) ([]ci.ImageRe
 	if !r.Ended.IsZero() {
 		return r.Results, nil
 	}
-	if how.Passes {
+	switch {
+	case how.Passes && r.Passive:
+		r.Results, err = readPushes(r.PushLog)
+	case how.Passes:
 		m.addResults(r)
 	}
+	unused := len(r.Names)+len(r.Held) == 0 && !how.Scratch
 	if how.Scratch {
 		r.Held = nil
 	}
 	if !how.EngineLost {
-		err = m.leaveEngine(ctx, r, how)
+		err = errors.Join(err, m.leaveEngine(ctx, r, unused))
 	}
 	return r.Results, errors.Join(err, m.update(id, func(stored *imagenames.Record) {
-		stored.Unused = len(stored.Names)+len(stored.Held) == 0
+		stored.Unused = unused
 		stored.Held = r.Held
 		stored.Results = r.Results
 		stored.Names = nil
+		stored.Unnamed = nil
 		stored.Ended = time.Now()
 	}))
 }
@@ -61,7 +67,11 @@ func (m *Mover) addResults(r *imagenames.Record) {
 		if !b.Own {
 			continue
 		}
-		result := ci.ImageResult{Name: canonical(name), ID: b.ID, Pulled: canonical(b.Pulled), Pushed: canonical(b.Pushed)}
+		result := ci.ImageResult{
+			Name: canonical(name), ID: b.ID, Lost: b.Lost != "",
+			Pulled: canonical(b.Pulled), Pushed: canonical(b.Pushed), PushedBefore: canonical(b.PushedBefore),
+			Platforms: r.Contents[b.ID].Platforms, Attested: r.Contents[b.ID].Attested,
+		}
 		i := slices.IndexFunc(r.Held, func(h imagenames.Held) bool { return h.Local == b.ID })
 		if i >= 0 { // other hosts may have it under that ID
 			result.ID = r.Held[i].ID
@@ -84,7 +94,20 @@ func (m *Mover) addResults(r *imagenames.Record) {
 	}
 }
 
-func (m *Mover) leaveEngine(ctx context.Context, r *imagenames.Record, how Ending) error {
+// readPushes returns the results of a build step. Its image is in the cluster's registry, and no host holds it.
+func readPushes(path string) (results []ci.ImageResult, _ error) {
+	pushes, err := buildjob.ReadPushes(path)
+	for _, push := range pushes {
+		name := runimage.Name(push.Name)
+		results = append(results, ci.ImageResult{
+			Name: name, ID: runimage.Digest(push.Ref), Pulled: push.Ref, Pushed: runimage.Repository(name) + "@" + push.Digest, Immovable: true,
+		})
+	}
+	return runimage.WithinLimits(results), err
+}
+
+// leaveEngine releases the holds that no later step needs. An unused engine has none.
+func (m *Mover) leaveEngine(ctx context.Context, r *imagenames.Record, unused bool) error {
 	ctx, cancel := context.WithTimeout(ctx, resetTimeout)
 	defer cancel()
 	e, err := m.open(ctx, r.Engine)
@@ -92,13 +115,8 @@ func (m *Mover) leaveEngine(ctx context.Context, r *imagenames.Record, how Endin
 		return err
 	}
 	defer e.release()
-	for _, h := range r.Held {
-		if how.Followed && !h.Inherited && !h.Pulled {
-			err = errors.Join(err, e.tag(ctx, h.Local, r.HoldName(h.Local)))
-		}
-	}
-	if how.Scratch {
-		err = errors.Join(err, e.releaseHolds(ctx, r))
+	if !unused {
+		err = e.keepHolds(ctx, r, r.Held)
 	}
 	if r.Engine != "" {
 		err = errors.Join(err, m.keepNames(ctx, e, r))

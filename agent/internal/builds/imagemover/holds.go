@@ -79,7 +79,7 @@ func (m *Mover) push(ctx context.Context, h holding) error {
 	e, err := m.open(ctx, h.record.Engine)
 	if err == nil {
 		defer e.release()
-		err = e.tag(ctx, h.Local, h.record.HoldName(h.Local)) // the image must outlast the transfer's name
+		err = e.Tag(ctx, h.Local, h.record.HoldName(h.Local)) // the image must outlast the transfer's name
 	}
 	if isNotFound(err) {
 		return errDeleted
@@ -87,16 +87,18 @@ func (m *Mover) push(ctx context.Context, h holding) error {
 	if err != nil {
 		return err
 	}
-	repository, tag := transferOf(h.record, h.ID)
-	repository = m.registryHost(h.record) + "/" + repository
-	err = e.tag(ctx, h.Local, repository+":"+tag)
+	image, err := e.Inspect(ctx, h.Local)
 	if err != nil {
 		return err
 	}
-	err = e.push(ctx, repository, tag, m.cfg.Registry(h.record.Run).Login())
-	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), untagTimeout)
-	defer cancel()
-	err = errors.Join(err, e.untag(cleanup, repository+":"+tag))
+	repository, tag := transferOf(h.record, h.ID)
+	name := m.registryHost(h.record) + "/" + repository + ":" + tag
+	err = e.Tag(ctx, h.Local, name)
+	if err != nil {
+		return err
+	}
+	err = e.push(ctx, name, h.record.Contents[h.Local].Selection(image), m.cfg.Registry(h.record.Run).Login())
+	err = errors.Join(err, e.dropName(ctx, name))
 	if err != nil {
 		return fmt.Errorf("cannot upload the image: %w", err)
 	}
@@ -179,7 +181,7 @@ func (m *Mover) release(ctx context.Context, r *imagenames.Record) error {
 		defer cancel()
 		e, err := m.open(ctx, "")
 		if err == nil {
-			err = e.releaseHolds(ctx, r)
+			err = e.keepHolds(ctx, r, nil)
 		}
 		if err != nil {
 			return fmt.Errorf("cannot release the images of attempt %s: %w", r.Attempt, err)

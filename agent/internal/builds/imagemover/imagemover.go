@@ -5,6 +5,7 @@ package imagemover
 import (
 	"cmp"
 	"context"
+	"io"
 	"log/slog"
 	"slices"
 	"sync"
@@ -45,6 +46,8 @@ type PrivateEngines interface {
 type Registry interface {
 	Login() ci.RegistryLogin
 	Resolve(ctx context.Context, repository, reference string) (digest string, err error)
+	// Open reads REPOSITORY/manifests/DIGEST or REPOSITORY/blobs/DIGEST.
+	Open(ctx context.Context, object string) (body io.ReadCloser, mediaType string, err error)
 }
 
 // Mover keeps no state that a restart could lose, and is safe for concurrent use.

@@ -2,6 +2,7 @@ package imagemover
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -24,6 +25,10 @@ func (emptyRegistry) Login() ci.RegistryLogin { return ci.RegistryLogin{Registry
 
 func (emptyRegistry) Resolve(context.Context, string, string) (string, error) {
 	return "", ci.Errorf(ci.NotFound, "no such tag")
+}
+
+func (emptyRegistry) Open(context.Context, string) (io.ReadCloser, string, error) {
+	return nil, "", ci.Errorf(ci.NotFound, "no such object")
 }
 
 // prunedHost returns a host on which a step has left prunedID, and whose engine has no image any more.

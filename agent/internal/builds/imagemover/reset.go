@@ -2,14 +2,15 @@ package imagemover
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
 	"github.com/slipway-ci/slipway/agent/internal/builds/imagenames"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/atomicfile"
@@ -19,48 +20,76 @@ import (
 // resetTimeout bounds the changes of names at the start and the end of an attempt.
 const resetTimeout = 2 * time.Minute
 
-// reset removes a private engine's names, apart from those that its last attempt has kept. Their layers stay.
+// reset removes a private engine's names, apart from those that its last attempt has kept, and deletes its oldest images.
+// The layers of the others stay.
 func (m *Mover) reset(ctx context.Context, e engine, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, resetTimeout)
 	defer cancel()
-	listed, err := e.images(ctx, "")
+	listed, err := e.Images(ctx, "", "")
 	if err != nil {
 		return fmt.Errorf("cannot list the images of the private engine: %w", err)
 	}
-	var kept map[string]string
-	data, _ := os.ReadFile(m.cfg.Private.KeptNames(name)) // without the file, no name stays
-	_ = json.Unmarshal(data, &kept)
+	kept := readJSON[map[string]string](m.cfg.Private.KeptNames(name)) // without the file, no name stays
 	records := m.cfg.Records.All()
-	for _, image := range listed {
+	isLive := func(tag string) bool {
+		return slices.ContainsFunc(records, func(r *imagenames.Record) bool { return r.IsHold(tag) })
+	}
+	for i, image := range listed {
+		var remaining []string
 		for _, tag := range image.RepoTags {
 			switch {
-			case runimage.Repository(tag) == imagenames.HoldRepository:
-				if !slices.ContainsFunc(records, func(r *imagenames.Record) bool { return r.IsHold(tag) }) {
-					err = e.untag(ctx, tag)
-				}
-			case runimage.Name(tag) != "" && !imagenames.Internal(tag) && kept[tag] != image.ID:
+			case runimage.Repository(tag) == imagenames.HoldRepository && !isLive(tag):
+				err = e.Untag(ctx, tag)
+			case isEarlierName(tag) && kept[tag] != image.ID:
+				remaining = append(remaining, cacheName(tag, image.ID))
 				err = retire(ctx, e, tag, image.ID)
+			default:
+				remaining = append(remaining, tag)
 			}
 			if err != nil && !isNotFound(err) {
 				return fmt.Errorf("cannot remove the image name %s of an earlier step: %w", tag, err)
 			}
 		}
+		if !slices.Equal(remaining, image.RepoTags) { // the engine has removed the digests of those names too
+			listed[i] = engineapi.Image{ID: image.ID, RepoTags: remaining}
+		}
 	}
+	e.deleteImages(ctx, surplus(listed, readJSON[[]string](m.recentPath(name))))
 	return nil
 }
 
+// isEarlierName also accepts NAME:TAG@DIGEST, which a canceled build can leave.
+func isEarlierName(tag string) bool {
+	name, _, _ := strings.Cut(tag, "@")
+	return runimage.Name(name) != "" && !imagenames.Internal(name)
+}
+
 func retire(ctx context.Context, e engine, name, id string) error {
-	sum := sha256.Sum256([]byte(name))
-	err := e.tag(ctx, id, fmt.Sprintf("%s:%x", imagenames.CacheRepository, sum[:4]))
+	err := e.Tag(ctx, id, cacheName(name, id))
 	if err != nil {
 		return err
 	}
-	return e.untag(ctx, name)
+	return e.Untag(ctx, name)
 }
 
-// keepNames records the names that later attempts may find in a private engine.
+// recentPath returns the file with the order of a private engine's images.
+func (m *Mover) recentPath(engine string) string { return m.cfg.Private.KeptNames(engine) + ".recent" }
+
+// readJSON returns the zero value for a missing or damaged file.
+func readJSON[T any](path string) (value T) {
+	data, _ := os.ReadFile(path)
+	_ = json.Unmarshal(data, &value)
+	return value
+}
+
+func writeJSON(path string, value any) error {
+	data, _ := json.Marshal(value) // strings always encode
+	return atomicfile.WriteUnsynced(path, data, 0o600)
+}
+
+// keepNames records the names that later attempts may find in a private engine, and which images were used last.
 func (m *Mover) keepNames(ctx context.Context, e engine, r *imagenames.Record) error {
-	listed, err := e.images(ctx, "")
+	listed, err := e.Images(ctx, "", "")
 	if err != nil {
 		return err
 	}
@@ -72,14 +101,16 @@ func (m *Mover) keepNames(ctx context.Context, e engine, r *imagenames.Record) e
 			}
 		}
 	}
-	data, _ := json.Marshal(kept) // strings always encode
-	return atomicfile.WriteUnsynced(m.cfg.Private.KeptNames(r.Engine), data, 0o600)
+	recent := byUse(listed, readJSON[[]string](m.recentPath(r.Engine)), r)
+	return errors.Join(writeJSON(m.cfg.Private.KeptNames(r.Engine), kept), writeJSON(m.recentPath(r.Engine), recent))
 }
 
 // outlives reports whether a name is only a cache: that of a pull, or the bookkeeping of a build step's builder.
 // Tags of the cluster's registry are not, because runs move them.
 func outlives(r *imagenames.Record, tag string, digests []string) bool {
-	if r.Names[tag].Built() {
+	b, bound := r.Names[tag]
+	isOnlyPulled := b.ID != "" && b.Pulled != "" && b.Published() == ""
+	if (bound && !isOnlyPulled) || strings.Contains(tag, "@") {
 		return false
 	}
 	repository := runimage.Repository(tag)

@@ -4,11 +4,14 @@
 package imagenames
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,6 +28,8 @@ const (
 	HoldRepository = "slipway-held"
 	// CacheRepository keeps the layers of the images that earlier runs have left in a private engine.
 	CacheRepository = "slipway-cache"
+	// ReleaseRepository keeps the images of a service's releases.
+	ReleaseRepository = "slipway-release"
 )
 
 // Internal reports whether a tag or a digest reference is in one of Slipway's own repositories.
@@ -33,7 +38,8 @@ func Internal(name string) bool {
 	if !isDigest {
 		repository = runimage.Repository(name)
 	}
-	return repository == HoldRepository || repository == CacheRepository || strings.Contains(repository, "/"+runimage.TransferDir)
+	isOwn := repository == HoldRepository || repository == CacheRepository || repository == ReleaseRepository
+	return isOwn || strings.Contains(repository, "/"+runimage.TransferDir)
 }
 
 // ValidID reports whether text has the form of an image ID. A tenant controls what its private engine reports.
@@ -47,8 +53,8 @@ func Hex(id string) string { return strings.TrimPrefix(id, "sha256:") }
 // Binding is what a name means to an attempt. Without ID and Lost, its run has removed the name.
 type Binding struct {
 	ID string `json:",omitempty"` // in the attempt's engine
-	// Pulled and Pushed are those of a ci.ImageResult.
-	Pulled, Pushed string `json:",omitempty"`
+	// Pulled, Pushed and PushedBefore are those of a ci.ImageResult.
+	Pulled, Pushed, PushedBefore string `json:",omitempty"`
 	// Lost explains why the attempt lacks the image that an ancestor has left.
 	Lost string `json:",omitempty"`
 	// Own means that this attempt has set, pushed or removed the name.
@@ -57,6 +63,40 @@ type Binding struct {
 
 // Built reports whether the run has chosen the name's image, as by a build, a tag or a load.
 func (b Binding) Built() bool { return b.ID != "" && b.Pulled == "" }
+
+// Published returns the REPOSITORY@DIGEST that the run has last pushed under the name, or "".
+func (b Binding) Published() string { return cmp.Or(b.Pushed, b.PushedBefore) }
+
+// Pinned returns the REPOSITORY@DIGEST that a pull of the name must get, or "" if the registry decides. Pulling a name again
+// that the run has only pulled, and still has, asks for the registry's newest image.
+func (b Binding) Pinned() string {
+	if b.ID == "" {
+		return cmp.Or(b.Published(), b.Pulled)
+	}
+	return b.Published()
+}
+
+// Removed returns the binding after docker rmi. Its digests stay.
+func (b Binding) Removed() Binding {
+	return Binding{Pulled: b.Pulled, Pushed: b.Pushed, PushedBefore: b.PushedBefore, Own: true}
+}
+
+// Replaced returns the binding after the step has set the name.
+func (b Binding) Replaced(next Binding) Binding {
+	next.Own = true
+	isSame := next.ID != "" && next.ID == b.ID
+	isPulledBack := next.Pulled != "" && next.Pulled == b.Published()
+	switch {
+	case next.Pushed != "":
+	case isPulledBack:
+		next.Pushed = next.Pulled
+	case isSame && b.Pushed != "":
+		next.Pushed = b.Pushed
+	default:
+		next.PushedBefore = b.Published()
+	}
+	return next
+}
 
 // Held is an image that a step of the record's run has left.
 type Held struct {
@@ -80,9 +120,15 @@ type Record struct {
 	Engine string `json:",omitempty"`
 	// Passive means that the names which the attempt sets are not recorded.
 	Passive bool `json:",omitempty"`
+	// PushLog is the file in which the builder of such an attempt lists its pushes.
+	PushLog string `json:",omitempty"`
 
 	Names map[string]Binding `json:",omitempty"`
 	Held  []Held             `json:",omitempty"`
+	// Contents describes the images of Names, by ID.
+	Contents map[string]Content `json:",omitempty"`
+	// Unnamed has the images that the attempt has created without a name.
+	Unnamed []string `json:",omitempty"`
 	// Notes tell the user what the proxy is waiting for.
 	Notes []string `json:",omitempty"`
 
@@ -120,7 +166,17 @@ func (r *Record) Needed() (ids []string) {
 			ids = append(ids, b.ID)
 		}
 	}
-	return ids
+	return append(ids, r.Unnamed...)
+}
+
+// NamesOf returns the names that mean an image, sorted.
+func (r *Record) NamesOf(id string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.Names)), func(name string) bool { return r.Names[name].ID != id })
+}
+
+// Inherits reports whether the record holds an image for an ancestor.
+func (r *Record) Inherits(id string) bool {
+	return slices.ContainsFunc(r.Held, func(h Held) bool { return h.Local == id })
 }
 
 // Dir is a directory of records.
@@ -139,7 +195,7 @@ func (d Dir) Read(id string) (*Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Record{Names: map[string]Binding{}}
+	r := &Record{Names: map[string]Binding{}, Contents: map[string]Content{}}
 	err = json.Unmarshal(data, r)
 	if err != nil {
 		return nil, err

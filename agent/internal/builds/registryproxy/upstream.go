@@ -145,6 +145,24 @@ func (a Access) Resolve(ctx context.Context, repository, reference string) (stri
 	}
 }
 
+// Open reads REPOSITORY/manifests/REFERENCE or REPOSITORY/blobs/DIGEST.
+func (a Access) Open(ctx context.Context, object string) (body io.ReadCloser, mediaType string, _ error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "/v2/"+object, nil)
+	if err != nil {
+		return nil, "", err
+	}
+	req.Header = http.Header{subjectHeaders[a.kind]: {a.id}, "Accept": {manifestTypes}}
+	res, err := a.endpoint.layers.RoundTrip(req)
+	if err != nil {
+		return nil, "", err
+	}
+	if res.StatusCode != http.StatusOK {
+		_ = res.Body.Close()
+		return nil, "", unavailable(fmt.Errorf("the coordinator answered %s for %s", res.Status, object))
+	}
+	return res.Body, res.Header.Get("Content-Type"), nil
+}
+
 // manifest returns a response, whose body it has closed, and the start of that body.
 func (a Access) manifest(ctx context.Context, method, repository, reference string) (*http.Response, []byte, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "/v2/"+repository+"/manifests/"+reference, nil)

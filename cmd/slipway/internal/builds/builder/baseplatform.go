@@ -32,7 +32,7 @@ func (b *builder) checkBasePlatform(ctx context.Context, use baseUse, digest str
 func (b *builder) baseArch(ctx context.Context, base base, digest string) (string, error) {
 	repository, _ := splitName(base.name)
 	path, inCluster := strings.CutPrefix(repository, ci.RegistryHost+"/")
-	if inCluster {
+	if inCluster && digest != "" {
 		manifest, err := b.registry.manifest(ctx, path, digest)
 		if err != nil || types.MediaType(manifest.mediaType).IsIndex() {
 			return "", err
@@ -40,7 +40,7 @@ func (b *builder) baseArch(ctx context.Context, base base, digest string) (strin
 		config, err := b.registry.config(ctx, path, manifest)
 		return config.Architecture, err
 	}
-	name := base.name
+	name := b.onEngine(base.name)
 	if digest != "" {
 		name = b.pinnedOnEngine(base, repository+"@"+digest)
 	}

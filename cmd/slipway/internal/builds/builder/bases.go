@@ -60,6 +60,12 @@ func (b *builder) onEngine(name string) string {
 // pinBases resolves the bases and rewrites the Dockerfile. It sets the builder's pull and pinned.
 func (b *builder) pinBases(ctx context.Context) error {
 	uses, complete := b.source.dockerfile.baseUses(b.job.Build.Target, b.job.Build.Args)
+	for i, use := range uses {
+		digest := b.job.RunImages[use.name]
+		if digest != "" {
+			uses[i].name += "@" + digest
+		}
+	}
 	firstUse := func(of baseUse) int {
 		return slices.IndexFunc(uses, func(u baseUse) bool { return u.base == of.base })
 	}
@@ -83,12 +89,17 @@ func (b *builder) pinBases(ctx context.Context) error {
 	b.pinned = map[string]baseUse{}
 	for _, use := range uses {
 		digest := digests[firstUse(use)]
+		b.pull = b.pull && digest != ""
+		_, pinned, _ := strings.Cut(use.name, "@")
+		digest = cmp.Or(digest, pinned)
 		err = b.checkBasePlatform(ctx, use, digest)
 		if err != nil {
 			return errors.New(b.headline(&use.at, err.Error()))
 		}
 		if digest == "" {
-			b.pull = false
+			if b.onEngine(use.name) != use.name {
+				use.replaceIn(b.source.lines, b.source.args, b.onEngine(use.name))
+			}
 			continue
 		}
 		name, _, _ := strings.Cut(use.name, "@")
@@ -99,8 +110,12 @@ func (b *builder) pinBases(ctx context.Context) error {
 	return nil
 }
 
-// resolve returns the digest of a base, or "" if the build is to use the image with that name on the host's engine.
+// resolve returns the digest of a base, or "" if the build is to use the image with that name on the engine.
 func (b *builder) resolve(ctx context.Context, base base) (digest string, err error) {
+	_, isBuilt := b.job.RunImages[base.name] // any other name of the run has its digest by now
+	if isBuilt {
+		return "", nil
+	}
 	repository, version := splitName(base.name)
 	path, inCluster := strings.CutPrefix(repository, ci.RegistryHost+"/")
 	if !inCluster {

@@ -97,6 +97,8 @@ type builder struct {
 	mirrored sync.Map
 	// pull makes BuildKit resolve the other bases at their registries, even if the engine has their tags.
 	pull bool
+	// pushes has the targets of build.push that have got the image.
+	pushes []buildjob.Push
 
 	caches     []storedCache // in the order of readableTags
 	generation generation
@@ -170,15 +172,15 @@ func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]stri
 	if err != nil {
 		return nil, err
 	}
+	ref := ci.RegistryHost + "/" + b.path + "@" + digest
 	for _, target := range targets {
-		if err := b.copyTo(ctx, b.uniqueName(tag), image.ID, target); err != nil {
+		if err := b.copyTo(ctx, b.uniqueName(tag), image.ID, ref, target); err != nil {
 			return nil, err
 		}
 	}
 	if current {
 		b.exportStages(ctx, built)
 	}
-	ref := ci.RegistryHost + "/" + b.path + "@" + digest
 	b.say("built %s", ref)
 	return map[string]string{
 		ci.BuildOutputRef: ref, ci.BuildOutputPorts: tcpPorts(image),

@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"golang.org/x/net/http/httpproxy"
 
+	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -41,7 +42,10 @@ func (b *builder) copyIndex(ctx context.Context, digest, target string) error {
 		}
 		return digest, remote.WriteIndex(tag, index, options...)
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return b.logPush(buildjob.Push{Name: target, Digest: digest, Ref: source.String()})
 }
 
 func (b *builder) clusterOptions(ctx context.Context) []remote.Option {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
@@ -116,7 +117,8 @@ func (b *builder) push(ctx context.Context, name string, try func() (string, err
 }
 
 // copyTo pushes the image with an ID, which the engine has as source, to a target of build.push.
-func (b *builder) copyTo(ctx context.Context, source, id, target string) error {
+// ref is the image in the cluster's registry.
+func (b *builder) copyTo(ctx context.Context, source, id, ref, target string) error {
 	if b.job.Trust == ci.TrustUntrusted {
 		b.say("not pushing %s: the run is for a fork", target)
 		return nil
@@ -130,7 +132,7 @@ func (b *builder) copyTo(ctx context.Context, source, id, target string) error {
 	if name != source {
 		defer b.engine.untag(ctx, name)
 	}
-	_, err := b.push(ctx, target, func() (string, error) {
+	pushed, err := b.push(ctx, target, func() (string, error) {
 		if err := b.engine.tag(ctx, source, name); err != nil {
 			return "", err
 		}
@@ -141,5 +143,18 @@ func (b *builder) copyTo(ctx context.Context, source, id, target string) error {
 		}
 		return digest, err
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return b.logPush(buildjob.Push{Name: target, Digest: pushed, Ref: ref})
+}
+
+// logPush makes a pushed name mean this image to the later steps of the run.
+func (b *builder) logPush(push buildjob.Push) error {
+	b.pushes = append(b.pushes, push)
+	err := buildjob.WritePushes(filepath.Join(filepath.Dir(b.job.Report), buildjob.PushLog), b.pushes)
+	if err != nil {
+		return fmt.Errorf("cannot record the push of %s: %w", push.Name, err)
+	}
+	return nil
 }
