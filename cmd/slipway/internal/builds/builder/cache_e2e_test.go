@@ -23,6 +23,7 @@ func TestE2EBuilderCaches(t *testing.T) {
 	t.Run("no cache during another build", func(t *testing.T) { testOvertakenBuild(t, first, second) })
 	t.Run("earlier version", func(t *testing.T) { testEarlierVersion(t, first, second) })
 	t.Run("same size and time", func(t *testing.T) { testSameSizeAndTime(t, first) })
+	t.Run("copy over a file of the same size and time", func(t *testing.T) { testCopyOverSameSizeAndTime(t, first) })
 }
 
 // randomJob returns a job with two stages, whose RUN instructions write other bytes each time that they run.
@@ -145,6 +146,21 @@ func testEarlierVersion(t *testing.T, first, second *testHost) {
 				t.Errorf("%s was not replaced: %v", tag, err)
 			}
 		}
+	}
+}
+
+// A checkout writes many files within one tick of the kernel's clock.
+func testCopyOverSameSizeAndTime(t *testing.T, h *testHost) {
+	job := newJob(t, map[string]string{"Dockerfile": from + "COPY test /setting\nCOPY prod /setting\n", "test": "test", "prod": "prod"})
+	for _, name := range []string{"test", "prod"} {
+		err := os.Chtimes(filepath.Join(job.Workspace, name), time.Time{}, time.Unix(1_600_000_000, 4_000_000))
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	got := h.sh(t, h.build(t, job), "cat /setting")
+	if got != "prod" {
+		t.Errorf("got %q, want the second file", got)
 	}
 }
 

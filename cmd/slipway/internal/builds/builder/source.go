@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/tonistiigi/fsutil"
@@ -186,17 +187,13 @@ func contextFS(dir string, args map[string]string, visible map[string]bool) (fsu
 		return nil, err
 	}
 	keepGit, _ := strconv.ParseBool(args[keepGitArg])
-	// BuildKit keeps the last build's copy of a file whose size and time are unchanged. Each checkout has new times,
-	// unless the file system stores whole seconds. Those get a fraction, which layers do not record.
-	fraction := 1 + rand.Int64N(int64(time.Second/4))
+	times := newFileTimes()
 	return fsutil.NewFilterFS(all, &fsutil.FilterOpt{Map: func(name string, stat *types.Stat) fsutil.MapResult {
 		isSource := visible == nil || visible[name]
 		switch {
 		case isSource && (keepGit || path.Base(name) != ".git"):
 			stat.Uid, stat.Gid = 0, 0
-			if stat.ModTime%int64(time.Second) == 0 {
-				stat.ModTime += fraction
-			}
+			stat.ModTime = times.distinct(name, stat.ModTime)
 			return fsutil.MapResultKeep
 		case stat.IsDir():
 			return fsutil.MapResultSkipDir
@@ -204,6 +201,37 @@ func contextFS(dir string, args map[string]string, visible map[string]bool) (fsu
 			return fsutil.MapResultExclude
 		}
 	}})
+}
+
+// fileTimes gives the files of a context distinct times, because BuildKit takes files of one size and time for equal.
+// It would keep the last build's copy of a file, and with the containerd store it would lose a COPY over another file.
+// Layers record only whole seconds.
+type fileTimes struct {
+	// fraction separates checkouts on a file system that stores whole seconds.
+	fraction int64
+
+	mu sync.Mutex
+	// offsets separate the files that were written within one tick of the kernel's clock.
+	offsets map[string]int64
+}
+
+func newFileTimes() *fileTimes {
+	return &fileTimes{fraction: 1 + rand.Int64N(int64(time.Second/4)), offsets: map[string]int64{}}
+}
+
+// distinct takes and returns nanoseconds. A file gets the same time in each walk.
+func (f *fileTimes) distinct(name string, modTime int64) int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	offset, seen := f.offsets[name]
+	if !seen {
+		offset = int64(len(f.offsets))
+		f.offsets[name] = offset
+	}
+	if modTime%int64(time.Second) == 0 {
+		offset += f.fraction
+	}
+	return modTime + offset
 }
 
 // memoryFS is an fsutil.FS of regular files in one directory.
