@@ -247,6 +247,7 @@ func (p *privateEngines) addTo(ctx context.Context, d *supervisor.Deps) {
 	if p == nil {
 		return
 	}
+	p.manager.NoteHostStore(ctx)
 	d.Engines = p
 	d.Sweeps = append(d.Sweeps, supervisor.Sweep{Name: "private engines", Run: func(live func(ci.AttemptID) bool) error {
 		ctx, cancel := context.WithTimeout(ctx, engineSweepWait)

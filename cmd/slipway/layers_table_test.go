@@ -92,7 +92,7 @@ var libs = []lib{
 	{"go.yaml.in/yaml", []string{"coordinator/internal/aws/stacks", "internal/actions", "shared/spec", "agent/mask", "cmd/*"}, "everything else sees a parsed workflow; the masker finds values in YAML secrets; the command line prints and reads its own configuration; resource types are CloudFormation templates"},
 	{"golang.org/x/crypto", []string{"coordinator/secrets"}, "checks SSH keys and known hosts before they are stored"},
 	{"golang.org/x/mod", []string{"cmd/*"}, "versions of modules"},
-	{"golang.org/x/net", []string{"cmd/slipway/internal/builds/builder", "internal/network/hostnet", "internal/runs/otlp", "agent/internal/runs/toolserver", "agent/gateway/dockerproxy", "agent/internal/builds/engines", "coordinator/internal/network/certificates"}, "frames of HTTP/2, to read along what buildx says to BuildKit; DNS messages; public suffixes; valid HTTP headers; a limit of connections; NO_PROXY"},
+	{"golang.org/x/net", []string{"cmd/slipway/internal/builds/builder", "internal/network/hostnet", "internal/runs/otlp", "agent/internal/runs/toolserver", "agent/gateway/dockerproxy", "agent/internal/builds/engines", "agent/internal/builds/layerguard", "coordinator/internal/network/certificates"}, "frames of HTTP/2, to read along what buildx says to BuildKit and dockerd to containerd; DNS messages; public suffixes; valid HTTP headers; a limit of connections; NO_PROXY"},
 	{"golang.org/x/oauth2", []string{"coordinator/login"}, "the authorization code flow"},
 	{"golang.org/x/sync", []string{"*"}, "errgroup and semaphore"},
 	{"golang.org/x/sys", []string{"*", "internal/runs/stepshell"}, "system calls"},
@@ -102,7 +102,7 @@ var libs = []lib{
 	{"github.com/prometheus/client_golang", []string{"shared/metric"}, "metrics are counted through one small package"},
 	{"go.opentelemetry.io/otel", []string{"agent/internal/hosting/logexport", "coordinator/internal/runs/traces"}, "the official SDK, for the two exporters"},
 	{"go.opentelemetry.io/proto/otlp", []string{"internal/runs/otlp", "agent/internal/hosting/logexport"}, "the messages that the exporters post"},
-	{"google.golang.org/protobuf", []string{"client", "internal/runs/otlp", "internal/cluster/paging", "internal/actions/actionspb", "internal/builds/buildkitpb", "internal/cluster/rpc", "proto/*", "shared/wire", "shared/join", "coordinator/dispatch", "coordinator/join", "coordinator/api", "coordinator/consensus", "coordinator/internal/actions/jobstorage", "agent/session", "agent/gateway/dockerproxy", "cmd/*"}, "the domain is Go; proto is only the wire (dockerproxy reads that of BuildKit, and jobstorage that of GitHub's cache)"},
+	{"google.golang.org/protobuf", []string{"client", "internal/runs/otlp", "internal/cluster/paging", "internal/actions/actionspb", "internal/builds/buildkitpb", "internal/cluster/rpc", "proto/*", "shared/wire", "shared/join", "coordinator/dispatch", "coordinator/join", "coordinator/api", "coordinator/consensus", "coordinator/internal/actions/jobstorage", "agent/session", "agent/gateway/dockerproxy", "agent/internal/builds/grpccall", "cmd/*"}, "the domain is Go; proto is only the wire (dockerproxy reads that of BuildKit, and jobstorage that of GitHub's cache)"},
 	{"mvdan.cc/sh", []string{"internal/actions", "shared/spec"}, "finds the failures that a script hides, and the programs that it needs; agents run scripts with a real shell"},
 	{"pgregory.net/rapid", nil, "property tests"},
 }

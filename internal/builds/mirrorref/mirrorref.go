@@ -22,6 +22,8 @@ const (
 
 	// Hub is Docker Hub's name in the full name of an image.
 	Hub = "docker.io"
+	// HubURL is Docker Hub's registry.
+	HubURL = "https://registry-1.docker.io"
 	// HubPort is the port of HubAddress.
 	HubPort = "5000"
 	// HubAddress is where a private engine asks before Docker Hub. It serves Docker Hub's own paths, but only confirmed tags.
@@ -46,9 +48,15 @@ const (
 )
 
 // HubMirrors returns the end of a private engine's registry-mirrors. Docker Hub is among them,
-// so that the engine tries a step's own login before an unconfirmed tag.
-func HubMirrors() []string {
-	return []string{"http://" + HubAddress, "https://registry-1.docker.io", "http://" + HubFallbackAddress}
+// so that the engine tries a step's own login before an unconfirmed tag. fallback is an address of HubFallbackAddress.
+func HubMirrors(fallback string) []string {
+	return []string{"http://" + HubAddress, HubURL, "http://" + fallback}
+}
+
+// NotFoundMasksOrigin reports whether a request starts a pull into the containerd image store. Such an engine would report
+// a mirror's status 404 instead of Docker Hub's outage or refusal. Of the failures that have no status, it reports the first.
+func NotFoundMasksOrigin(r *http.Request) bool {
+	return r.Method == http.MethodHead && strings.Contains(r.UserAgent(), " containerd-client/")
 }
 
 // Name returns the engine's name for a repository with a full name, such as docker.io/library/alpine.

@@ -73,6 +73,7 @@ func (k *keeper) serve(life context.Context) error {
 		k.changing.Lock()
 		defer k.changing.Unlock()
 		k.detach(life, id)
+		k.forgetBuildsSoon(life)
 		return nil, life.Err()
 	})
 	handle("POST /attempts/{id}/ports", func(r *http.Request, id ci.AttemptID) (any, error) {
@@ -137,6 +138,12 @@ func (k *keeper) attach(ctx context.Context, attempt Attempt) (err error) {
 	if len(k.all()) > 0 {
 		return errors.New("another attempt uses the private engine")
 	}
+	err = k.forgetBuilds(ctx)
+	if err != nil {
+		k.stop(err)
+		return err
+	}
+	k.historyEmpty = false
 	a := &attached{Attempt: attempt, ports: &forwarder{k: k, attempt: attempt, open: map[port]io.Closer{}, refused: map[port]bool{}}}
 	if a.Resources.Disk > 0 { // measuring takes time
 		a.baseline = k.dataSize()

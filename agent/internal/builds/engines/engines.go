@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime/cgroup"
@@ -123,6 +124,8 @@ type Endpoint struct {
 type Manager struct {
 	cfg      Config
 	lifetime time.Duration // see launchConfig
+	// hostContainerd says whether the host's engine has the containerd image store. It is nil while that is unknown.
+	hostContainerd atomic.Pointer[bool]
 
 	mu      sync.Mutex
 	turns   map[string]chan struct{} // by directory; closed when the operation on it ends

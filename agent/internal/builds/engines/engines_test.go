@@ -39,7 +39,7 @@ func TestSweepDeletesStoppedForkEngines(t *testing.T) {
 		if err := os.MkdirAll(p.data(), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m.ensureRecord(key, p); err != nil {
+		if _, err := m.ensureRecord(key, p, false); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -133,7 +133,7 @@ func TestInheritLeavesOutCredentials(t *testing.T) {
 	if got := s.loopback(); !slices.Equal(got, []string{"127.0.0.1:3128", "127.0.0.1:5000"}) {
 		t.Errorf("forwarded from the host's loopback: %v", got)
 	}
-	if env := s.environment(); !slices.Contains(env, "NO_PROXY=corp,"+ci.RegistryHost) {
+	if env := s.environment(); !slices.Contains(env, "NO_PROXY=corp,"+ci.RegistryHost+","+uplinkAddr) {
 		t.Errorf("the cluster's registry goes through the proxy: %v", env)
 	}
 	if got := inherit(info, map[string]string{"https_proxy": "http://step:pw@p"}).HTTPSProxy; got != "http://step:pw@p" {

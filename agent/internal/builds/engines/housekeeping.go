@@ -106,16 +106,21 @@ func (m *Manager) afterStop(ctx context.Context, p paths, deleteData bool) error
 		}
 	}
 	r, err := readRecord(p)
-	isNeeded := func() bool { return m.isReserved(p) || (m.cfg.Holds != nil && m.cfg.Holds(filepath.Base(p.Dir))) }
-	if deleteData || err != nil || (r.Discard && !isNeeded()) {
+	if deleteData || err != nil || (r.Discard && !m.isNeeded(p)) {
 		// The record goes first, so that the next sweep finishes an interrupted deletion.
 		return errors.Join(os.RemoveAll(p.record()), os.RemoveAll(p.Dir))
 	}
 	return nil
 }
 
+// isNeeded reports whether an attempt is about to use an engine, or later steps need its images.
+func (m *Manager) isNeeded(p paths) bool {
+	return m.isReserved(p) || (m.cfg.Holds != nil && m.cfg.Holds(filepath.Base(p.Dir)))
+}
+
 // Sweep detaches the attempts that are not live, and cleans up after engines that have stopped or are obsolete.
 func (m *Manager) Sweep(ctx context.Context, live func(ci.AttemptID) bool) (err error) {
+	m.NoteHostStore(ctx)
 	for _, p := range m.all() {
 		s, stopped := statusOf(ctx, p)
 		for _, id := range slices.Concat(s.Attempts, claims(p)) {
@@ -123,7 +128,7 @@ func (m *Manager) Sweep(ctx context.Context, live func(ci.AttemptID) bool) (err 
 				err = errors.Join(err, m.detach(ctx, p, id))
 			}
 		}
-		if p.obsolete() {
+		if p.obsolete() || (m.hasOtherStore(p) && !m.isNeeded(p)) {
 			err = errors.Join(err, unlessInUse(m.stop(ctx, p, true)))
 			continue
 		}

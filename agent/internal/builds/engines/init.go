@@ -37,13 +37,19 @@ func runInit(ctx context.Context, cfg initConfig) error {
 	// dockerd needs its storage driver while it shuts down.
 	tasks := lifecycle.NewTasks(context.WithoutCancel(ctx))
 	defer func() { _ = tasks.Stop() }()
-	if cfg.Storage == pluginDriver {
+	// dockerd skips AppArmor, which it could not load here, if "container" is set.
+	env := append([]string{"PATH=" + searchPath, "HOME=/root", "container=slipway"}, cfg.Env...)
+	containerd := 0
+	switch cfg.Storage {
+	case pluginDriver:
 		err = serveLayers(tasks)
+	case snapshotter:
+		containerd, err = startContainerd(tasks, env)
 	}
 	if err != nil {
 		return err
 	}
-	return runDockerd(ctx, cfg.Env)
+	return runDockerd(ctx, env, containerd)
 }
 
 // enterRoot makes rootDir the root of the mount namespace, and detaches all other mounts.
@@ -140,11 +146,10 @@ func mountCgroupsV2() error {
 	return err
 }
 
-// runDockerd reaps orphans until dockerd exits. Its exit is no error: its own last message has the cause.
-func runDockerd(ctx context.Context, env []string) error {
+// runDockerd reaps orphans until dockerd or the process containerd exits. That is no error: its own last message has the cause.
+func runDockerd(ctx context.Context, env []string, containerd int) error {
 	cmd := exec.Command("/bin/sh", "-c", "LISTEN_FDS=1 LISTEN_PID=$$ exec dockerd --host fd://")
-	// dockerd skips AppArmor, which it could not load here, if "container" is set.
-	cmd.Env = append([]string{"PATH=" + searchPath, "HOME=/root", "container=slipway"}, env...)
+	cmd.Env = env
 	cmd.Stdout = os.Stderr
 	cmd.Stderr = os.Stderr
 	cmd.ExtraFiles = []*os.File{os.Stdout}
@@ -158,7 +163,7 @@ func runDockerd(ctx context.Context, env []string) error {
 		if errors.Is(err, unix.EINTR) {
 			continue
 		}
-		if err != nil || pid == cmd.Process.Pid {
+		if err != nil || pid == cmd.Process.Pid || pid == containerd {
 			return err
 		}
 	}

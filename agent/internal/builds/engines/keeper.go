@@ -57,6 +57,8 @@ type keeper struct {
 	changing sync.Mutex
 	mounts   mountTable
 	pristine rootListing // before the first attempt
+	// historyEmpty says that BuildKit has no record of an attempt's build.
+	historyEmpty bool
 
 	mu        sync.Mutex
 	attempts  map[ci.AttemptID]*attached
@@ -149,14 +151,15 @@ func (k *keeper) start(ctx context.Context, log io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	storage, err := chooseStorage(ctx)
+	version, err := dockerdVersion(ctx)
 	if err != nil {
 		return err
 	}
+	storage := storageFor(version, k.cfg.Settings.ContainerdStore)
 	if err := errors.Join(ownData(k.cfg.Paths.data(), k.root, storage), k.removeSockets()); err != nil {
 		return err
 	}
-	if err := buildRoot(k.cfg.Paths, k.root, k.cfg.Settings.daemonConfig(mtu, storage), k.cfg.Settings.CABundle); err != nil {
+	if err := buildRoot(k.cfg.Paths, k.root, k.cfg.Settings.daemonConfig(mtu, version, storage), k.cfg.Settings.CABundle); err != nil {
 		return err
 	}
 	if err := k.nest.Create(ctx, k.root); err != nil {
@@ -196,7 +199,7 @@ func (k *keeper) start(ctx context.Context, log io.Writer) (err error) {
 		return err
 	}
 	k.idleSince = time.Now()
-	if err := removeObjects(ctx, k.cfg.Paths.docker()); err != nil {
+	if err := errors.Join(removeObjects(ctx, k.cfg.Paths.docker()), k.forgetBuilds(ctx)); err != nil {
 		return err
 	}
 	k.pristine, err = listRoot(k.cfg.Paths.root())
@@ -214,7 +217,7 @@ func (k *keeper) startDockerd(ctx context.Context, storage string) error {
 		k.daemon.stop(k.nest.Thaw) // this completes its log
 		return fmt.Errorf("dockerd did not start: %s", lastLine(k.cfg.Paths.log()))
 	}
-	return info.check()
+	return info.check(storage)
 }
 
 func lastLine(path string) []byte {

@@ -25,6 +25,8 @@ type record struct {
 	Name    string
 	Discard bool // it served one run
 	Slot    int
+	// ContainerdStore is the kind of store that the host had when the engine was created. It never changes.
+	ContainerdStore bool
 }
 
 func readRecord(p paths) (r record, err error) {
@@ -36,7 +38,7 @@ func readRecord(p paths) (r record, err error) {
 }
 
 // ensureRecord returns an engine's record, and creates it with a slot that no other engine of the agent has.
-func (m *Manager) ensureRecord(key Key, p paths) (record, error) {
+func (m *Manager) ensureRecord(key Key, p paths, containerdStore bool) (record, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if r, err := readRecord(p); err == nil {
@@ -48,7 +50,7 @@ func (m *Manager) ensureRecord(key Key, p paths) (record, error) {
 			taken[r.Slot] = true
 		}
 	}
-	r := record{Name: key.String(), Discard: key.Run != "", Slot: preferredSlot(p.Dir, taken)}
+	r := record{Name: key.String(), Discard: key.Run != "", Slot: preferredSlot(p.Dir, taken), ContainerdStore: containerdStore}
 	text, err := json.Marshal(r)
 	if err != nil {
 		return r, err
@@ -89,20 +91,23 @@ func (m *Manager) start(ctx context.Context, key Key, p paths) error {
 	if err := errors.Join(os.MkdirAll(p.Dir, 0o700), os.MkdirAll(p.Run, 0o700)); err != nil {
 		return err
 	}
-	r, err := m.ensureRecord(key, p)
+	inherited, err := m.settingsFor(ctx, key, p)
 	if err != nil {
 		return err
 	}
+	m.hostContainerd.Store(new(inherited.ContainerdStore))
+	r, err := m.ensureRecord(key, p, inherited.ContainerdStore)
+	if err != nil {
+		return err
+	}
+	inherited.ContainerdStore = r.ContainerdStore // the other store would not have the engine's images
 	m.limitIdle(ctx)
 	cfg := launchConfig{
 		Paths: p, Slot: r.Slot, Idle: m.cfg.Idle, Registry: m.cfg.Registry, Lifetime: m.lifetime,
-		CgroupDriver: m.cfg.CgroupDriver, CgroupOwner: m.cfg.Dir, HostSocket: m.cfg.HostSocket,
+		CgroupDriver: m.cfg.CgroupDriver, CgroupOwner: m.cfg.Dir, HostSocket: m.cfg.HostSocket, Settings: inherited,
 	}
 	if r.Discard {
 		cfg.Idle = min(cfg.Idle, runIdle)
-	}
-	if cfg.Settings, err = m.settingsFor(ctx, key, p); err != nil {
-		return err
 	}
 	if cfg.Uplink.ID, cfg.Uplink.PID, cfg.Uplink.Gateway, err = m.cfg.Uplinks.StartUplink(ctx, uplinkName(p)); err != nil {
 		return err

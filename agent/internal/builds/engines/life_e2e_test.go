@@ -51,8 +51,25 @@ func (closedUplinks) StartAnchor(context.Context, string, string, string, []stri
 
 func (closedUplinks) RemoveUplink(context.Context, string) error { return nil }
 
-// newManager returns a manager whose host engine reports a registry mirror.
+// newManager returns a manager whose host engine reports a registry mirror, and the store of the suite's engine.
 func newManager(t *testing.T, mirror string) *Manager {
+	var containerdStore atomic.Bool
+	containerdStore.Store(suiteHasContainerdStore(t))
+	return newManagerOn(t, mirror, &containerdStore)
+}
+
+func suiteHasContainerdStore(t *testing.T) bool {
+	t.Helper()
+	needs.Docker(t)
+	var info storageInfo
+	err := call(t.Context(), HostSocket(""), http.MethodGet, "/info", nil, &info)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return info.isContainerd()
+}
+
+func newManagerOn(t *testing.T, mirror string, containerdStore *atomic.Bool) *Manager {
 	needs.Root(t)
 	needs.Program(t, "dockerd")
 	runtimeDir, err := os.MkdirTemp("/run", "engines")
@@ -66,8 +83,12 @@ func newManager(t *testing.T, mirror string) *Manager {
 		t.Fatal(err)
 	}
 	host := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		status := `[]`
+		if containerdStore.Load() {
+			status = `[["driver-type","io.containerd.snapshotter.v1"]]`
+		}
 		// The proxy is the mirror too, so no request leaves the test.
-		fmt.Fprintf(w, `{"HttpsProxy":%q,"RegistryConfig":{"Mirrors":[%[1]q]}}`, mirror)
+		fmt.Fprintf(w, `{"HttpsProxy":%q,"RegistryConfig":{"Mirrors":[%[1]q]},"DriverStatus":%s}`, mirror, status)
 	})}
 	go func() { _ = host.Serve(listener) }()
 	t.Cleanup(func() { _ = host.Close() })

@@ -55,6 +55,9 @@ func (k *keeper) forwardFallback(w http.ResponseWriter, r *http.Request) {
 			pr.Out.Host = mirrorref.HubFallbackAddress
 		},
 		ModifyResponse: func(res *http.Response) error {
+			if res.StatusCode != http.StatusOK && mirrorref.NotFoundMasksOrigin(r) {
+				return errors.New(res.Status)
+			}
 			offer := mirrorref.ImageOf(res.Header)
 			if offer.Warning == "" {
 				return nil
@@ -62,7 +65,12 @@ func (k *keeper) forwardFallback(w http.ResponseWriter, r *http.Request) {
 			repository := strings.TrimPrefix(path.Dir(path.Dir(object)), "library/")
 			return k.admitUnconfirmed(r.Context(), repository+":"+path.Base(object), offer, lookup)
 		},
-		ErrorHandler: func(w http.ResponseWriter, r *http.Request, _ error) { http.NotFound(w, r) },
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) {
+			if mirrorref.NotFoundMasksOrigin(r) {
+				panic(http.ErrAbortHandler) // Docker Hub's failure came first
+			}
+			http.NotFound(w, r)
+		},
 	}
 	proxy.ServeHTTP(w, r)
 }

@@ -80,7 +80,10 @@ func (m *Manager) Reserve(key Key, id ci.AttemptID, images map[string]int) (stri
 		return filepath.Base(current.Dir), nil
 	}
 	taken := slices.Collect(maps.Values(reserved))
-	isFree := func(name string) bool { return !slices.Contains(taken, name) && len(claims(m.paths(name))) == 0 }
+	isFree := func(name string) bool {
+		p := m.paths(name)
+		return !slices.Contains(taken, name) && len(claims(p)) == 0 && !m.hasOtherStore(p)
+	}
 	var free []candidate
 	for _, p := range m.all() {
 		name := filepath.Base(p.Dir)

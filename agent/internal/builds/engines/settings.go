@@ -24,6 +24,8 @@ type settings struct {
 	Bridge   string // the default bridge's address
 	Pools    []addressPool
 	CABundle string // a file of the host that replaces its roots, or empty
+	// ContainerdStore selects the containerd image store instead of the classic one.
+	ContainerdStore bool
 
 	HTTPProxy, HTTPSProxy, NoProxy string
 }
@@ -35,6 +37,8 @@ type addressPool struct {
 
 // hostInfo is the part of the host engine's answer to GET /info that matters here.
 type hostInfo struct {
+	storageInfo
+
 	HTTPProxy, HTTPSProxy, NoProxy string
 
 	DefaultAddressPools []addressPool
@@ -84,6 +88,8 @@ func inherit(info hostInfo, stepEnv map[string]string) settings {
 		HTTPProxy:  cmp.Or(variable("HTTP_PROXY"), withoutLogin(info.HTTPProxy)),
 		HTTPSProxy: cmp.Or(variable("HTTPS_PROXY"), withoutLogin(info.HTTPSProxy)),
 		NoProxy:    cmp.Or(variable("NO_PROXY"), info.NoProxy),
+
+		ContainerdStore: info.isContainerd(),
 	}
 	for _, mirror := range info.RegistryConfig.Mirrors {
 		s.Mirrors = append(s.Mirrors, withoutLogin(mirror))
@@ -109,19 +115,35 @@ func withoutLogin(address string) string {
 	return address[at+1:]
 }
 
-// daemonConfig is the content of the engine's daemon.json.
-func (s settings) daemonConfig(mtu int, storage string) map[string]any {
+// sharedMirrorTLSSince is the first Docker version that stops verifying Docker Hub's certificate if any mirror is an insecure
+// registry. It is also the first whose BuildKit takes plain HTTP from a mirror's URL.
+const sharedMirrorTLSSince = 28
+
+// daemonConfig is the content of the engine's daemon.json, for a major version of dockerd.
+func (s settings) daemonConfig(mtu, version int, storage string) map[string]any {
+	// BuildKit uses plain HTTP only if the entry has the scheme. A step's Docker proxy uses the fallback as a registry.
+	insecure := []string{"http://" + ci.RegistryHost, "http://" + mirrorref.HubFallbackAddress}
+	mirrors := mirrorref.HubMirrors(net.JoinHostPort(uplinkAddr, mirrorref.HubFallbackPort))
+	if version < sharedMirrorTLSSince {
+		insecure = append(insecure, "http://"+mirrorref.HubAddress)
+		mirrors = mirrorref.HubMirrors(mirrorref.HubFallbackAddress)
+	}
 	config := map[string]any{
 		"storage-driver": storage,
 		"experimental":   storage == pluginDriver, // required for storage plugins
-		"exec-opts":      []string{"native.cgroupdriver=cgroupfs"},
-		"mtu":            mtu,
-		"log-level":      "warn",
-		"log-opts":       map[string]string{"max-size": "10m", "max-file": "2"},
-		"builder":        map[string]any{"gc": map[string]any{"enabled": true}},
-		// BuildKit uses plain HTTP only if the entry has the scheme.
-		"insecure-registries": append([]string{"http://" + ci.RegistryHost, "http://" + mirrorref.HubAddress, "http://" + mirrorref.HubFallbackAddress}, s.Insecure...),
-		"registry-mirrors":    slices.Concat(s.Mirrors, mirrorref.HubMirrors()),
+		// The default changed in Docker 29.
+		"features":  map[string]bool{"containerd-snapshotter": storage == snapshotter},
+		"exec-opts": []string{"native.cgroupdriver=cgroupfs"},
+		"mtu":       mtu,
+		"log-level": "warn",
+		"log-opts":  map[string]string{"max-size": "10m", "max-file": "2"},
+		"builder":   map[string]any{"gc": map[string]any{"enabled": true}},
+
+		"insecure-registries": slices.Concat(insecure, s.Insecure),
+		"registry-mirrors":    slices.Concat(s.Mirrors, mirrors),
+	}
+	if storage == snapshotter {
+		config["containerd"] = guardedSocket
 	}
 	if len(s.Pools) > 0 {
 		config["default-address-pools"] = s.Pools
@@ -137,7 +159,7 @@ func (s settings) environment() []string {
 	if s.HTTPProxy == "" && s.HTTPSProxy == "" {
 		return nil
 	}
-	direct := strings.TrimPrefix(s.NoProxy+","+ci.RegistryHost, ",")
+	direct := strings.TrimPrefix(s.NoProxy+","+ci.RegistryHost+","+uplinkAddr, ",")
 	return []string{"HTTP_PROXY=" + s.HTTPProxy, "HTTPS_PROXY=" + s.HTTPSProxy, "NO_PROXY=" + direct}
 }
 

@@ -19,7 +19,7 @@ func TestStorageFor(t *testing.T) {
 		"Docker version 27.0.3, build 662f78c":         overlayDriver,
 		"Docker version dev, build HEAD":               overlayDriver,
 	} {
-		got := storageFor(version)
+		got := storageFor(majorVersion(version), false)
 		if got != want {
 			t.Errorf("%s: got %s, want %s", version, got, want)
 		}
@@ -29,15 +29,18 @@ func TestStorageFor(t *testing.T) {
 func TestStorageNeedsNativeDiff(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		info storageInfo
-		ok   bool
+		info   storageInfo
+		wanted string
+		ok     bool
 	}{
-		"plugin":          {storageInfo{Driver: pluginDriver}, true},
-		"native":          {storageInfo{overlayDriver, [][2]string{{"Native Overlay Diff", "true"}}}, true},
-		"sizes and times": {storageInfo{overlayDriver, [][2]string{{"Native Overlay Diff", "false"}}}, false},
-		"unknown":         {storageInfo{Driver: "vfs"}, false},
+		"plugin":          {storageInfo{Driver: pluginDriver}, pluginDriver, true},
+		"native":          {storageInfo{overlayDriver, [][2]string{{"Native Overlay Diff", "true"}}}, overlayDriver, true},
+		"sizes and times": {storageInfo{overlayDriver, [][2]string{{"Native Overlay Diff", "false"}}}, overlayDriver, false},
+		"unknown":         {storageInfo{Driver: "vfs"}, overlayDriver, false},
+		"containerd":      {storageInfo{snapshotter, [][2]string{{"driver-type", "io.containerd.snapshotter.v1"}}}, snapshotter, true},
+		"another store":   {storageInfo{overlayDriver, [][2]string{{"Native Overlay Diff", "true"}}}, snapshotter, false},
 	} {
-		err := c.info.check()
+		err := c.info.check(c.wanted)
 		if (err == nil) != c.ok {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -47,7 +50,7 @@ func TestStorageNeedsNativeDiff(t *testing.T) {
 func TestDataOfAnotherDriverIsDeleted(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)
-	for driver, kept := range map[string]bool{pluginDriver: true, overlayDriver: false} {
+	for driver, kept := range map[string]bool{pluginDriver: true, overlayDriver: false, snapshotter: false} {
 		dir := t.TempDir()
 		images := filepath.Join(dir, "image", pluginDriver)
 		err := errors.Join(os.MkdirAll(images, 0o700), ownData(dir, 0, driver))

@@ -30,31 +30,28 @@ func needsConfirmed(r *http.Request) bool {
 	return r.Host == mirrorref.HubAddress || strings.Contains(r.UserAgent(), mirrorref.ConfirmedOnly)
 }
 
-func (e *Endpoint) mirrorProxy(log *slog.Logger, confirmedOnly bool) http.Handler {
+// mirrorProxy returns the proxy for one request.
+func (e *Endpoint) mirrorProxy(log *slog.Logger, pool *buffers, r *http.Request) http.Handler {
 	return &httputil.ReverseProxy{
-		Rewrite: rewriteMirror, Transport: e.layers, BufferPool: &buffers{}, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		Rewrite: rewriteMirror, Transport: e.layers, BufferPool: pool, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ModifyResponse: func(res *http.Response) error {
 			if res.StatusCode >= http.StatusMultipleChoices {
 				return errors.New(res.Status)
 			}
-			if confirmedOnly && mirrorref.ImageOf(res.Header).Warning != "" {
+			if needsConfirmed(r) && mirrorref.ImageOf(res.Header).Warning != "" {
 				return errors.New("the origin has not confirmed the tag")
 			}
 			return nil
 		},
-		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { notMirrored(w) },
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { notMirrored(w, r) }, // its own argument is rewritten
 	}
 }
 
 // mirrorHandler forwards pulls of public images to the cluster's mirror.
 func (e *Endpoint) mirrorHandler(log *slog.Logger) http.Handler {
-	allTags := e.mirrorProxy(log, false)
-	confirmedTags := e.mirrorProxy(log, true)
+	pool := &buffers{}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		proxy := allTags
-		if needsConfirmed(r) {
-			proxy = confirmedTags
-		}
+		proxy := e.mirrorProxy(log, pool, r)
 		switch r.Method {
 		case http.MethodGet:
 			proxy.ServeHTTP(w, r)
@@ -63,7 +60,7 @@ func (e *Endpoint) mirrorHandler(log *slog.Logger) http.Handler {
 			defer cancel()
 			ofHub := strings.HasPrefix(r.URL.Path, mirrorPrefix+mirrorref.Hub+"/")
 			if ofHub && e.hasHubMirror != nil && e.hasHubMirror(ctx) {
-				notMirrored(w)
+				notMirrored(w, r)
 				return
 			}
 			proxy.ServeHTTP(w, r.WithContext(ctx))
@@ -85,6 +82,10 @@ func rewriteMirror(pr *httputil.ProxyRequest) {
 
 // notMirrored answers every failure. After this status and code, an engine turns to the origin
 // without retries, and reports the origin's error instead of the mirror's.
-func notMirrored(w http.ResponseWriter) {
+func notMirrored(w http.ResponseWriter, r *http.Request) {
+	if r.Host == mirrorref.HubAddress && mirrorref.NotFoundMasksOrigin(r) {
+		http.Redirect(w, r, mirrorref.HubURL+r.URL.EscapedPath(), http.StatusTemporaryRedirect)
+		return
+	}
 	refuse(w, http.StatusNotFound, "NAME_UNKNOWN", "not available from the cluster's mirror")
 }
