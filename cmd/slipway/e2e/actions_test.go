@@ -77,6 +77,7 @@ func actionsWorkflow(jobs string) string { return "on: workflow_dispatch\njobs:"
 func TestE2EActions(t *testing.T) {
 	t.Parallel()
 	f := startActionsFleet(t)
+	f.offerImages(actionsImage)
 	f.must("tenant", "create", "shop", "--restricted")
 	f.seed()
 	for _, part := range []struct {

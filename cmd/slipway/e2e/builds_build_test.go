@@ -93,7 +93,8 @@ func testBuildStep(t *testing.T, f *fleet, private bool) {
 		t.Errorf("the outputs are %v and %v", outputs, again)
 	}
 	for step, want := range map[string]string{"image": " ***\n", "again": "CACHED [2/2] RUN", "host": `"auth":"***`} {
-		if log := f.rawLog(r.ID + "/" + step); !strings.Contains(log, want) {
+		log := strings.ReplaceAll(f.rawLog(r.ID+"/"+step), "[stage-0 ", "[") // newer engines name the only stage
+		if !strings.Contains(log, want) {
 			t.Errorf("the log of %s lacks %q:\n%s", step, want, log)
 		}
 	}

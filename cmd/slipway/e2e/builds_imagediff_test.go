@@ -13,8 +13,11 @@ import (
 	"strings"
 	"testing"
 
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
 	"github.com/slipway-ci/slipway/internal/base/testkit"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
@@ -38,21 +41,22 @@ const (
       cache=
       if PRUNED; then cache=--cache-from=$image; fi
       if PRUNED && [ $buildkit = 0 ]; then CLIENT pull -q $image; fi
+      # With the containerd store, Docker's classic builder fails to take an empty layer from such a cache.
+      if CONTAINERD && [ $buildkit = 0 ]; then cache=; fi
       DOCKER_BUILDKIT=$buildkit CLIENT build --network=none --build-arg BUILDKIT_INLINE_CACHE=1 $cache -t $image app
       CLIENT push -q $image
     done
 `
-	imageStepHost = `
-- id: host
+	imageStepReference = `
+- id: reference
   needs: []
   executor: process
-  docker: host
   run: |
+    export DOCKER_HOST=unix://REFERENCE/d.sock
     for buildkit in 0 1; do
-      image=$SLIPWAY_REGISTRY/NAME:host$buildkit
-      DOCKER_BUILDKIT=$buildkit CLIENT build --network=none --no-cache -t $image app
-      CLIENT --config "$SLIPWAY_REGISTRY_CONFIG" push -q $image
-      CLIENT rmi $image
+      DOCKER_BUILDKIT=$buildkit CLIENT build --network=none --no-cache -t NAME app
+      CLIENT save -o REFERENCE/reference$buildkit.tar NAME
+      CLIENT rmi NAME
     done
 `
 	imageStepPrune = `
@@ -60,7 +64,7 @@ const (
 `
 )
 
-// A build step, and both of Docker's builders on a private engine, push the same files as the host's engine does.
+// A build step, and both of Docker's builders on a private engine, push the same files as a plain engine builds.
 //
 //test:suite e2e core-docker20
 //test:once
@@ -82,12 +86,18 @@ func TestE2EImagesMatch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// A plain engine with the containerd store loses some of the cases' overwrites; see package layerguard.
+	kind := launch.SuiteEngine
+	if f.hasContainerdStore() {
+		kind = launch.ClassicEngine
+	}
+	reference := startEngineOf(t, kind, busybox)
 	for round := range *imageRounds {
-		testImagesMatch(t, f, code, testkit.Seed(t)+round)
+		testImagesMatch(t, f, reference, code, testkit.Seed(t)+round)
 	}
 }
 
-func testImagesMatch(t *testing.T, f *fleet, code *repo, seed uint64) {
+func testImagesMatch(t *testing.T, f *fleet, reference *ownEngine, code *repo, seed uint64) {
 	c := imageCase{rand.New(rand.NewPCG(seed, 0)), t}
 	name := fmt.Sprint("seed", seed)
 	app := &repo{f, filepath.Join(code.dir, "app")}
@@ -111,9 +121,10 @@ func testImagesMatch(t *testing.T, f *fleet, code *repo, seed uint64) {
 		}
 		if phase.sources != nil {
 			app.write(phase.sources)
-			steps += imageStepHost
+			steps += imageStepReference
 		}
-		steps = strings.NewReplacer("NAME", name, "CLIENT", *imageClient, "PRUNED", fmt.Sprint(phase.pruned)).Replace(steps)
+		steps = strings.NewReplacer("NAME", name, "CLIENT", *imageClient, "PRUNED", fmt.Sprint(phase.pruned),
+			"CONTAINERD", fmt.Sprint(f.hasContainerdStore()), "REFERENCE", reference.dir).Replace(steps)
 		r := f.startBuild(code, "# "+phase.name, steps)
 		// On a busy machine, five builds outlast the timeout of a single wait.
 		f.do("runs", "watch", r.ID, "--timeout", "3m")
@@ -121,7 +132,7 @@ func testImagesMatch(t *testing.T, f *fleet, code *repo, seed uint64) {
 		if r.State != "passed" {
 			t.Fatalf("seed %d, %s: the run %s\n%s", seed, phase.name, r.State, f.allLogs(r))
 		}
-		problems := f.compareImages(name)
+		problems := f.compareImages(name, reference)
 		log := f.rawLog(r.ID + "/build")
 		if phase.sources == nil && !strings.Contains(log, "CACHED") {
 			problems = append(problems, "the build step used no cache:\n"+log)
@@ -132,13 +143,13 @@ func testImagesMatch(t *testing.T, f *fleet, code *repo, seed uint64) {
 	}
 }
 
-// compareImages compares each image with the host's from the same builder, because Docker's two builders differ in details.
-func (f *fleet) compareImages(repository string) (problems []string) {
-	for _, pair := range []struct{ tag, host string }{{"build", "host1"}, {"private1", "host1"}, {"private0", "host0"}} {
+// compareImages compares each image with the reference from the same builder, because Docker's two builders differ in details.
+func (f *fleet) compareImages(repository string, reference *ownEngine) (problems []string) {
+	for _, pair := range []struct{ tag, archive string }{{"build", "reference1.tar"}, {"private1", "reference1.tar"}, {"private0", "reference0.tar"}} {
 		got := f.pushedFiles(repository + ":" + pair.tag)
-		want := f.pushedFiles(repository + ":" + pair.host)
+		want := f.filesOf(tarball.ImageFromPath(filepath.Join(reference.dir, pair.archive), nil))
 		if want.sums() == "" || want.sums() != want["/sums"].content {
-			problems = append(problems, pair.host+": the host's own layers differ from the files that its build saw")
+			problems = append(problems, pair.archive+": the reference's own layers differ from the files that its build saw")
 		}
 		for _, line := range got.differences(want) {
 			problems = append(problems, pair.tag+": "+line)
@@ -149,7 +160,11 @@ func (f *fleet) compareImages(repository string) (problems []string) {
 
 func (f *fleet) pushedFiles(image string) imageFiles {
 	f.t.Helper()
-	img, err := remote.Image(imageRef(f.t, f.Registry+"/"+image))
+	return f.filesOf(remote.Image(imageRef(f.t, f.Registry+"/"+image)))
+}
+
+func (f *fleet) filesOf(img v1.Image, err error) imageFiles {
+	f.t.Helper()
 	if err != nil {
 		f.t.Fatal(err)
 	}

@@ -88,6 +88,7 @@ func TestE2EPrivateEngines(t *testing.T) {
 	needs.Image(t, dockerClients)
 	f := startFleet(t)
 	t.Cleanup(func() { f.stop() }) // which stops the engines
+	f.offerImages(busybox, dockerClients)
 	f.must("tenant", "create", "shop", "--restricted")
 	f.must("tenant", "create", "blog", "--restricted")
 	for _, part := range []struct {

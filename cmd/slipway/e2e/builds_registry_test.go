@@ -236,8 +236,13 @@ func checkDockerClient(t *testing.T, f *fleet, program, tenant string) {
 	d.must(nil, "rmi", repo+":stable")
 	login(member.Secret)
 	d.must(nil, "pull", repo+":stable")
-	d.refused("there is no image "+tenant+"/web:absent", "pull", repo+":absent")
-	d.refused("can use only the images of tenant "+tenant, "pull", f.apiHost()+"/default/team/app:v1")
+	absent, foreign := "there is no image "+tenant+"/web:absent", "can use only the images of tenant "+tenant
+	if f.hasContainerdStore() { // it asks with HEAD, whose answer has no text
+		absent, foreign = "absent: not found", "403 Forbidden"
+	}
+	d.refused(absent, "pull", repo+":absent")
+	d.refused(foreign, "pull", f.apiHost()+"/default/team/app:v1")
+	d.importRandom(repo+":stable", 1000) // the containerd store does not push a manifest that the tag already has
 	d.refused("is protected", "push", repo+":stable")
 
 	f.must("tenant", "quota", tenant, "--images", "1Mi")

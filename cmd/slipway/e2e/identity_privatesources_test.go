@@ -63,6 +63,7 @@ func TestE2EPrivateRepository(t *testing.T) {
 		t.Fatal(err)
 	}
 	url := "http://" + address + "/.git"
+	f.offerImages(busybox)
 	f.must("tenant", "create", "trusted")
 	f.must("tenant", "create", "shop", "--restricted")
 	check := func(what, tenant, repo string, passes bool) {

@@ -213,9 +213,10 @@ steps:
 	}
 
 	// A restricted tenant cannot name a cached image by its ID, for a service either.
+	f.offerImages(busybox)
 	f.must("tenant", "create", "guest", "--restricted")
 	image := strings.TrimPrefix(strings.TrimSpace(docker(t, "image", "inspect", "-f", "{{.Id}}", busybox)), "sha256:")[:12]
-	r = f.wait(f.submit(withStepImages(`steps: [{ id: test, image: "$BUSYBOX", pull: never, timeout: 2m, retry: [], services: { db: { image: "`+image+`", pull: never } } }]`),
+	r = f.wait(f.submit(withStepImages(`steps: [{ id: test, image: "$BUSYBOX", timeout: 2m, retry: [], services: { db: { image: "`+image+`", pull: never } } }]`),
 		"--tenant", "guest").ID)
 	if s := r.step(t, "test"); s.Reason != "image_pull" || !strings.Contains(s.Message, "service db: cannot find image") {
 		t.Errorf("the restricted tenant's step: %+v", s)

@@ -1,0 +1,43 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"io"
+	"log"
+	"net/http/httptest"
+	"os/exec"
+	"strings"
+
+	"github.com/google/go-containerregistry/pkg/registry"
+)
+
+// hasContainerdStore reports whether the suite's engine has the containerd image store.
+func (f *fleet) hasContainerdStore() bool {
+	f.t.Helper()
+	out, err := exec.Command("docker", "info", "--format", "{{.DriverStatus}}").CombinedOutput()
+	if err != nil {
+		f.t.Fatalf("%v\n%s", err, out)
+	}
+	return strings.Contains(string(out), "io.containerd.snapshotter")
+}
+
+// offerImages lets runs without host access use test images. Before Docker 29, the containerd store does not show that
+// an image is local, so such a run needs a registry that serves it. Here that is the origin of the cluster's mirror.
+func (f *fleet) offerImages(images ...string) {
+	f.t.Helper()
+	if !f.hasContainerdStore() {
+		return
+	}
+	blobs := registry.WithBlobHandler(registry.NewDiskBlobHandler(f.t.TempDir()))
+	origin := httptest.NewServer(registry.New(blobs, registry.Logger(log.New(io.Discard, "", 0))))
+	f.t.Cleanup(origin.Close)
+	const push = `docker tag $1 $2/$1; trap "docker rmi $2/$1" EXIT; docker push -q $2/$1`
+	for _, image := range images {
+		out, err := exec.Command("sh", "-ec", push, "sh", image, origin.Listener.Addr().String()).CombinedOutput()
+		if err != nil {
+			f.t.Fatalf("cannot push %s: %v\n%s", image, err, out)
+		}
+	}
+	f.must("image", "mirror", "add", "docker.io", "--endpoint", origin.URL)
+}
