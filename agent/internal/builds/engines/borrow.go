@@ -2,12 +2,12 @@ package engines
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"path/filepath"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -72,7 +72,7 @@ func (m *Manager) borrow(ctx context.Context, p paths, start func() error) (rele
 			err = ask()
 		}
 	}
-	if err != nil && !hasStatus(err, http.StatusNotFound) { // a keeper from before 0.7.0 has no loans
+	if err != nil && !engineapi.HasStatus(err, http.StatusNotFound) { // a keeper from before 0.7.0 has no loans
 		release()
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (m *Manager) borrow(ctx context.Context, p paths, start func() error) (rele
 }
 
 func isStopped(err error) bool {
-	return errors.Is(err, errUnreachable) || hasStatus(err, http.StatusServiceUnavailable)
+	return isUnreachable(err) || engineapi.HasStatus(err, http.StatusServiceUnavailable)
 }
 
 // lend keeps the engine running until the request ends.

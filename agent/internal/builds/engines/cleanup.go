@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 )
 
@@ -62,7 +63,7 @@ func deleteAll(ctx context.Context, socket string, paths []string) error {
 	g.SetLimit(4)
 	for _, path := range paths {
 		g.Go(func() error {
-			if err := call(ctx, socket, http.MethodDelete, path, nil, nil); !hasStatus(err, http.StatusNotFound) {
+			if err := call(ctx, socket, http.MethodDelete, path, nil, nil); !engineapi.HasStatus(err, http.StatusNotFound) {
 				return err
 			}
 			return nil

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
 	"github.com/slipway-ci/slipway/agent/internal/builds/grpccall"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 )
@@ -91,7 +92,7 @@ func dialBuildKit(ctx context.Context, socket string) (net.Conn, error) {
 		return nil, err
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	reader := bufio.NewReader(io.LimitReader(conn, 2*maxAnswer))
+	reader := bufio.NewReader(io.LimitReader(conn, 2*engineapi.MaxResponse))
 	var res *http.Response
 	_, err = io.WriteString(conn, upgrade)
 	if err == nil {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/dirsize"
 )
@@ -79,7 +80,7 @@ func (m *Manager) stop(ctx context.Context, p paths, deleteData bool) error {
 	if err != nil {
 		return err
 	}
-	if serves && hasStatus(call(ctx, p.control(), http.MethodPost, "/stop", nil, nil), http.StatusInternalServerError) {
+	if serves && engineapi.HasStatus(call(ctx, p.control(), http.MethodPost, "/stop", nil, nil), http.StatusInternalServerError) {
 		return ErrInUse
 	}
 	return m.afterStop(ctx, p, deleteData)

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/net/netutil"
 
+	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
 	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
 )
 
@@ -125,7 +126,7 @@ func (k *keeper) removeUnconfirmed(ctx context.Context) error {
 func pulledDigests(ctx context.Context, socket, tag string) (digests []string, _ error) {
 	var image struct{ RepoDigests []string }
 	err := call(ctx, socket, http.MethodGet, "/images/"+tag+"/json", nil, &image)
-	if hasStatus(err, http.StatusNotFound) {
+	if engineapi.HasStatus(err, http.StatusNotFound) {
 		return nil, nil
 	}
 	for _, name := range image.RepoDigests {

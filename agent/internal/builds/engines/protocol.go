@@ -7,15 +7,13 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-	"net"
-	"net/http"
 	"net/netip"
+	"net/url"
 	"path/filepath"
-	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -140,29 +138,15 @@ func short(text string) string {
 // shareName is the control group of an attempt's containers inside the engine.
 func shareName(id ci.AttemptID) string { return "step_" + string(id) }
 
-// maxAnswer bounds what is read from a socket. A tenant controls what its engine answers.
-const maxAnswer = 16 << 20
-
-// errUnreachable marks a call that got no answer.
-var errUnreachable = errors.New("no answer")
-
-// refusal is an answer with an error status.
-type refusal struct {
-	status int
-	text   string
+// isUnreachable reports whether a call got no answer.
+func isUnreachable(err error) bool {
+	_, unreachable := errors.AsType[engineapi.UnreachableError](err)
+	return unreachable
 }
 
-func (r *refusal) Error() string { return r.text }
-
-func hasStatus(err error, status int) bool {
-	var r *refusal
-	return errors.As(err, &r) && r.status == status
-}
-
-// call makes one JSON request to a keeper or a Docker engine. In and out may be nil, and a
-// byte slice is sent as it is. Unlike Docker's client library, it limits the response to maxAnswer.
-func call(ctx context.Context, socket, method, path string, in, out any) error {
-	body, err := open(ctx, socket, method, path, in)
+// call makes one JSON request to a keeper or a Docker engine. In and out may be nil, and a byte slice is sent as it is.
+func call(ctx context.Context, socket, method, target string, in, out any) error {
+	body, err := open(ctx, socket, method, target, in)
 	if err != nil {
 		return err
 	}
@@ -170,39 +154,18 @@ func call(ctx context.Context, socket, method, path string, in, out any) error {
 	if out == nil {
 		return nil
 	}
-	return json.NewDecoder(io.LimitReader(body, maxAnswer)).Decode(out)
+	return json.NewDecoder(io.LimitReader(body, engineapi.MaxResponse)).Decode(out)
 }
 
 // open is call, but returns the response's body.
-func open(ctx context.Context, socket, method, path string, in any) (io.ReadCloser, error) {
-	body, raw := in.([]byte)
-	if in != nil && !raw {
-		var err error
-		if body, err = json.Marshal(in); err != nil {
-			return nil, err
-		}
-	}
-	req, err := http.NewRequestWithContext(ctx, method, "http://engine"+path, bytes.NewReader(body))
+func open(ctx context.Context, socket, method, target string, in any) (io.ReadCloser, error) {
+	parsed, err := url.ParseRequestURI(target)
 	if err != nil {
 		return nil, err
 	}
-	req.Header.Set("Content-Type", "application/json")
-	transport := &http.Transport{
-		DisableKeepAlives: true, DisableCompression: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", socket)
-		},
+	r := engineapi.Request{Method: method, Path: parsed.Path, Query: parsed.Query(), JSON: in}
+	if raw, isRaw := in.([]byte); isRaw {
+		r.Body, r.JSON = bytes.NewReader(raw), nil
 	}
-	res, err := transport.RoundTrip(req)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errUnreachable, err)
-	}
-	if res.StatusCode/100 == 2 {
-		return res.Body, nil
-	}
-	defer res.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(res.Body, 4<<10)) // the status says enough without it
-	answer := struct{ Message string }{string(text)}
-	_ = json.Unmarshal(text, &answer) // Docker sends JSON, and a keeper plain text
-	return nil, &refusal{res.StatusCode, strings.TrimSpace(answer.Message)}
+	return engineapi.AtSocket(socket).Open(ctx, r)
 }
