@@ -132,13 +132,22 @@ func (g *grpcRelay) call(w http.ResponseWriter, r *http.Request) error {
 	build := g.builds[r.Header.Get(buildHeader)]
 	hasBegun := build != nil && build.plan != nil
 	g.mu.Unlock()
-	if hasBegun && isBridge && method != "Ping" {
-		err := g.claim(r.Context(), build)
-		if err != nil {
-			return err
-		}
+	if !hasBegun || !isBridge || method == "Ping" {
+		return g.forward(w, r, r.Body, io.Discard)
 	}
-	return g.forward(w, r, r.Body, io.Discard)
+	err := g.claim(r.Context(), build)
+	if err != nil {
+		return err
+	}
+	if method != "Solve" || len(build.plan.pins) == 0 {
+		return g.forward(w, r, r.Body, io.Discard)
+	}
+	call, err := io.ReadAll(io.LimitReader(r.Body, maxSolve))
+	if err != nil {
+		return err
+	}
+	call = withPins(call, fieldBridgeFrontend, fieldBridgeOptions, build.plan.pins)
+	return g.forward(w, r, io.NopCloser(bytes.NewReader(call)), io.Discard)
 }
 
 // status follows its Solve call, because BuildKit waits only seconds for a build that it does not know.

@@ -236,7 +236,7 @@ func (plan *buildPlan) checkBases(ctx context.Context) error {
 
 const digestLength = len("sha256:") + 64
 
-// baseWatch finds the digests of bases in BuildKit's status messages, for builds that get or honor no source policy.
+// baseWatch finds the digests of bases in BuildKit's status messages, for builds that get or honor no named contexts.
 type baseWatch struct {
 	allowed map[string][]string // the digests of each name
 

@@ -100,7 +100,7 @@ func (q imageRequest) unusedImages(ctx context.Context, all bool) (images []unus
 		query = engineapi.Filter("dangling", "true")
 	}
 	query.Set("shared-size", "1")
-	err := q.p.queryEngine(ctx, http.MethodGet, "/images/json", query, nil, &images)
+	err := q.p.unlessAnswered(q.p.engine.List(ctx, "", query, &images))
 	if err != nil {
 		return nil, err
 	}

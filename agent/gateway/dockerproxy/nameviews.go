@@ -107,10 +107,10 @@ func (q imageRequest) list(ctx context.Context) error {
 	}
 	var all []json.RawMessage
 	if len(r.Names) > 0 {
-		err = q.p.callEngine(ctx, http.MethodGet, q.version+"/images/json", nil, &all)
+		err = q.p.engine.List(ctx, q.version, nil, &all)
 	}
 	if err != nil {
-		return err
+		return q.p.unlessAnswered(err)
 	}
 	known := parseImages(all)
 	for name, b := range r.Names {
@@ -119,16 +119,12 @@ func (q imageRequest) list(ctx context.Context) error {
 			_, _ = q.resolve(ctx, q.x, name) // a list omits a missing image
 		}
 	}
-	q.x.rewrite = func(_ context.Context, body []byte) ([]byte, error) {
-		var listed []json.RawMessage
-		err := json.Unmarshal(body, &listed)
-		if err != nil {
-			return nil, err
-		}
-		body, err = json.Marshal(stepList(r, parseImages(listed), known))
-		return append(body, '\n'), err
+	var listed []json.RawMessage
+	err = q.p.engine.List(ctx, q.version, q.query, &listed)
+	if err != nil {
+		return q.p.unlessAnswered(err)
 	}
-	return nil
+	return q.answer(stepList(r, parseImages(listed), known))
 }
 
 func parseImages(texts []json.RawMessage) (parsed []shownImage) {

@@ -19,12 +19,17 @@ const (
 	fieldExporterAttrs = 4
 	fieldFrontend      = 6
 	fieldFrontendAttrs = 7
-	fieldSourcePolicy  = 12
 	fieldExporters     = 13
 	fieldType          = 1 // of an exporter
 	fieldAttrs         = 2
 
 	fieldExporterResponse = 1
+)
+
+// The fields of the SolveRequest in bridgeService.
+const (
+	fieldBridgeFrontend = 2
+	fieldBridgeOptions  = 3
 )
 
 // grpcHeader is the size of what precedes a message: a byte for compression, and the length.
@@ -66,23 +71,24 @@ func solveOptions(call []byte) buildOptions {
 }
 
 // withPlan returns a Solve call whose images get canonical names, and whose pinned bases are read by digest.
-// Protobuf merges a field that a message repeats.
 func withPlan(call []byte, plan *buildPlan) []byte {
-	if !plan.needsCanonical() && len(plan.pins) == 0 {
-		return call
-	}
-	message := slices.Clone(messageOf(call))
 	if plan.needsCanonical() {
-		message = withCanonicalNames(message)
+		call = framed(withCanonicalNames(slices.Clone(messageOf(call))))
 	}
-	if len(plan.pins) > 0 {
-		message = appendField(message, fieldSourcePolicy, sourcePolicy(plan.pins))
-	}
+	return withPins(call, fieldFrontend, fieldFrontendAttrs, plan.pins)
+}
+
+func framed(message []byte) []byte {
 	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message))), message...)
 }
 
+func mapEntry(key, value string) []byte {
+	return appendField(appendField(nil, 1, []byte(key)), 2, []byte(value))
+}
+
+// withCanonicalNames relies on protobuf, which merges a field that a message repeats.
 func withCanonicalNames(message []byte) (changed []byte) {
-	entry := appendField(appendField(nil, 1, []byte(attrCanonical)), 2, []byte("true"))
+	entry := mapEntry(attrCanonical, "true")
 	if (exporter{Type: textField(message, fieldExporter)}).isImage() {
 		message = appendField(message, fieldExporterAttrs, entry)
 	}
@@ -102,26 +108,24 @@ func withCanonicalNames(message []byte) (changed []byte) {
 	return changed
 }
 
-// sourcePolicy encodes BuildKit's rules that convert each name to its digest. Engines before Docker 23 ignore them.
-func sourcePolicy(pins map[string]string) []byte {
-	const version, convert, exact = 1, 2, 1
-	policy := appendNumber(nil, 1, version)
-	for _, name := range slices.Sorted(maps.Keys(pins)) {
-		source := "docker-image://" + runimage.FullName(name)
-		selector := appendNumber(appendField(nil, 1, []byte(source)), 2, exact)
-		update := appendField(nil, 1, []byte(source+"@"+runimage.Digest(pins[name])))
-		rule := appendField(appendField(appendNumber(nil, 1, convert), 2, selector), 3, update)
-		policy = appendField(policy, 2, rule)
+// withPins gives the frontend of a call a named context for each pinned name. The client's own come later, and therefore win.
+// Frontends before version 1.4 ignore them.
+func withPins(call []byte, frontend, options protowire.Number, pins map[string]string) []byte {
+	if len(pins) == 0 || textField(messageOf(call), frontend) == "" {
+		return call
 	}
-	return policy
+	var contexts []byte
+	for _, name := range slices.Sorted(maps.Keys(pins)) {
+		key := strings.TrimSuffix(name, ":latest")
+		if strings.ContainsAny(key, "/:") { // any other could be a stage, which a context replaces
+			contexts = appendField(contexts, options, mapEntry("context:"+key, "docker-image://"+name+"@"+runimage.Digest(pins[name])))
+		}
+	}
+	return framed(append(contexts, messageOf(call)...))
 }
 
 func appendField(message []byte, number protowire.Number, value []byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(message, number, protowire.BytesType), value)
-}
-
-func appendNumber(message []byte, number protowire.Number, value uint64) []byte {
-	return protowire.AppendVarint(protowire.AppendTag(message, number, protowire.VarintType), value)
 }
 
 // runsByItself reports whether a Solve call begins its build without further calls of the client.

@@ -124,8 +124,23 @@ func (c Client) Inspect(ctx context.Context, ref string) (Image, error) {
 
 // Images lists those that match a filter, such as reference or label. An empty filter lists all.
 func (c Client) Images(ctx context.Context, filter, value string) (listed []Image, _ error) {
-	err := c.Call(ctx, Request{Method: http.MethodGet, Path: "/images/json", Query: Filter(filter, value)}, &listed)
+	err := c.List(ctx, "", Filter(filter, value), &listed)
 	return listed, err
+}
+
+// listTries is how often List asks.
+const listTries = 5
+
+// List decodes a list of images in an API version, such as /v1.41, or else in the newest. It repeats a request that
+// the containerd store fails because another one has deleted an image meanwhile.
+func (c Client) List(ctx context.Context, version string, query url.Values, out any) (err error) {
+	for range listTries {
+		err = c.Call(ctx, Request{Method: http.MethodGet, Path: version + "/images/json", Query: query}, out)
+		if !IsNotFound(err) && !HasStatus(err, http.StatusInternalServerError) {
+			break
+		}
+	}
+	return err
 }
 
 // Filter returns the query for one filter of a list, or an empty one.
