@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -133,7 +134,7 @@ func (plan *buildPlan) claim(ctx context.Context, x *exchange) error {
 		}
 		plan.reads[name] = b.ID
 		if b.ID == "" && b.Pinned() != "" {
-			plan.reads[name], err = plan.t.p.imageID(ctx, b.Pinned())
+			plan.reads[name], err = plan.t.pinnedImage(ctx, b.Pinned())
 		}
 		if err != nil {
 			return err
@@ -144,6 +145,15 @@ func (plan *buildPlan) claim(ctx context.Context, x *exchange) error {
 		c = &claim{reads: plan.reads, writes: plan.writes, exposes: append(slices.Clone(plan.writes), layerCache)}
 	}
 	return plan.t.await(ctx, x, c)
+}
+
+// pinnedImage returns the ID of a digest's image, or "" unless the engine has it for its own platform.
+func (t *nameTable) pinnedImage(ctx context.Context, pinned string) (string, error) {
+	image, err := t.p.inspect(ctx, pinned)
+	if err != nil || image.Architecture != runtime.GOARCH {
+		return "", err
+	}
+	return image.ID, nil
 }
 
 // finish checks what a successful build has read, and binds its names to the first of ids that the engine has.

@@ -66,7 +66,16 @@ func (q imageRequest) pullDigest(ctx context.Context, name, digest string) error
 		_, err = q.resolve(ctx, q.x, name)
 		return err
 	}
-	return q.await(ctx, q.x, setting(nil))
+	pinned := runimage.Repository(name) + "@" + digest
+	c := &claim{writes: []string{pinned}}
+	if q.query.Get("platform") != "" {
+		c = exclusive(pinned)
+	}
+	err := q.await(ctx, q.x, c)
+	if err != nil {
+		return err
+	}
+	return q.p.engine.FreeDigest(ctx, pinned, q.query.Get("platform"))
 }
 
 // bindPulled takes the image of tagged if that has the digest, because a digest can stand for several platforms.

@@ -1,6 +1,7 @@
 package engineapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -175,8 +176,29 @@ func (c Client) RemoteDigest(ctx context.Context, name, auth string) (string, er
 	return remote.Descriptor.Digest, err
 }
 
+// FreeDigest prepares a pull of REPOSITORY@DIGEST. The classic store refuses one while that reference means another
+// platform of the same index. An empty platform means this machine's.
+func (c Client) FreeDigest(ctx context.Context, pinned, platform string) error {
+	image, err := c.Inspect(ctx, pinned)
+	isClassic := image.ID != "" && !strings.HasSuffix(pinned, "@"+image.ID)
+	if err != nil || !isClassic {
+		return err
+	}
+	wanted, err := platforms.Parse(cmp.Or(platform, platforms.DefaultString()))
+	if err != nil || wanted.Architecture == image.Architecture {
+		return nil //nolint:nilerr // the pull reports an invalid platform
+	}
+	return c.Untag(ctx, pinned)
+}
+
 // Pull gets a reference, which must have a tag or a digest. An empty platform means the engine's.
 func (c Client) Pull(ctx context.Context, ref, platform, auth string) error {
+	if strings.Contains(ref, "@") {
+		err := c.FreeDigest(ctx, ref, platform)
+		if err != nil {
+			return err
+		}
+	}
 	query := url.Values{"fromImage": {ref}, "platform": {platform}}
 	return c.Stream(ctx, Request{Method: http.MethodPost, Path: "/images/create", Query: query, Auth: auth})
 }
