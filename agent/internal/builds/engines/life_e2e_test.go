@@ -51,7 +51,7 @@ func (closedUplinks) StartAnchor(context.Context, string, string, string, []stri
 
 func (closedUplinks) RemoveUplink(context.Context, string) error { return nil }
 
-// newManager returns a manager whose host engine reports a registry mirror, and the store of the suite's engine.
+// newManager returns a manager whose host engine reports the store of the suite's engine, and a registry mirror unless that is empty.
 func newManager(t *testing.T, mirror string) *Manager {
 	var containerdStore atomic.Bool
 	containerdStore.Store(suiteHasContainerdStore(t))
@@ -86,6 +86,10 @@ func newManagerOn(t *testing.T, mirror string, containerdStore *atomic.Bool) *Ma
 		status := `[]`
 		if containerdStore.Load() {
 			status = `[["driver-type","io.containerd.snapshotter.v1"]]`
+		}
+		if mirror == "" {
+			fmt.Fprintf(w, `{"DriverStatus":%s}`, status)
+			return
 		}
 		// The proxy is the mirror too, so no request leaves the test.
 		fmt.Fprintf(w, `{"HttpsProxy":%q,"RegistryConfig":{"Mirrors":[%[1]q]},"DriverStatus":%s}`, mirror, status)

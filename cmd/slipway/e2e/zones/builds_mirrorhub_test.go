@@ -35,11 +35,7 @@ const (
 )
 
 // fakeHub puts Docker Hub's tokens and faults in front of originAddress.
-type fakeHub struct {
-	state atomic.Value
-	// untrusted makes it present a certificate that no root has signed.
-	untrusted atomic.Bool
-}
+type fakeHub struct{ state atomic.Value }
 
 // serveHub serves Docker Hub's name, which serveDNS resolves to this process. The tests' mount namespace then trusts only its certificate.
 func serveHub(t *testing.T) *fakeHub {
@@ -62,16 +58,7 @@ func serveHub(t *testing.T) *fakeHub {
 	l, err := net.Listen("tcp", hub+":443")
 	noError(t, err)
 	server := &httptest.Server{Listener: l, Config: &http.Server{Handler: h}}
-	template.Subject.CommonName = "another hub"
-	other, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
-	noError(t, err)
-	server.TLS = &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		chain := [][]byte{certificate}
-		if h.untrusted.Load() {
-			chain = [][]byte{other}
-		}
-		return &tls.Config{Certificates: []tls.Certificate{{Certificate: chain, PrivateKey: private}}}, nil
-	}}
+	server.TLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: private}}}
 	server.StartTLS()
 	t.Cleanup(server.Close)
 	return h

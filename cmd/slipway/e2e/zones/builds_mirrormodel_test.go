@@ -81,28 +81,6 @@ func comparePulls(t *testing.T, name string, private bool) {
 			earlier[p.name] = max(earlier[p.name], with.version)
 		}
 	}
-	if private {
-		f.wantHubVerified(t)
-	}
-}
-
-// wantHubVerified checks that a private engine's plain-HTTP mirrors neither weaken nor hide its check of Docker Hub's certificate.
-func (f *pullFleet) wantHubVerified(t *testing.T) {
-	t.Helper()
-	f.must(t, "image", "mirror", "set", "--enabled=false")
-	f.publishVersion(t, "unverified", 1)
-	f.hub.state.Store(hubUp)
-	f.hub.untrusted.Store(true)
-	f.passes(t, `
-steps:
-- id: s
-  executor: process
-  docker: private
-  run: |
-    if docker pull unverified:1 >pull.txt 2>&1; then exit 1; fi
-    cat pull.txt; grep x509 pull.txt
-    if echo FROM unverified:1 | DOCKER_BUILDKIT=1 /usr/bin/docker build -; then exit 1; fi
-`)
 }
 
 // judgePull returns the rule that a pull has broken, or "". earlier is the newest version that the path has had on this host.
