@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -68,5 +69,26 @@ func TestDependentsPreferTheHolder(t *testing.T) {
 				})
 			})
 		})
+	}
+}
+
+func TestAnIndexNeedsTheContainerdStore(t *testing.T) {
+	classic := &Host{Agent: &ci.Agent{ID: "classic", Capabilities: []ci.Capability{ci.CapCacheVersions, ci.CapRegistry}}}
+	containerd := &Host{Agent: &ci.Agent{ID: "containerd", Capabilities: []ci.Capability{ci.CapCacheVersions, ci.CapRegistry, runimage.CapIndexes}}}
+	for name, c := range map[string]struct {
+		left      ci.ImageResult
+		onClassic bool
+	}{
+		"one platform":  {ci.ImageResult{Name: "app:1", ID: "id", Platforms: "linux/amd64"}, true},
+		"two platforms": {ci.ImageResult{Name: "app:1", ID: "id", Platforms: "linux/amd64,linux/arm64"}, false},
+		"attestations":  {ci.ImageResult{Name: "app:1", ID: "id", Platforms: "linux/amd64", Attested: true}, false},
+	} {
+		w := &ci.Workflow{Steps: []ci.Step{{ID: "build", Docker: ci.DockerHost}, {ID: "push", Needs: []string{"build"}, Docker: ci.DockerHost}}}
+		built := &ci.Attempt{Agent: "builder", Images: []ci.ImageResult{c.left}}
+		r := &ci.Run{Workflow: w, Steps: []*ci.StepRun{{ID: "build", State: ci.StepPassed, Attempts: []*ci.Attempt{built}}, {ID: "push"}}}
+		h := holdersOf(r, &w.Steps[1], &ci.Attempt{})
+		if h.serves(classic) != c.onClassic || !h.serves(containerd) {
+			t.Errorf("%s: the classic store serves: %v; the containerd store: %v", name, h.serves(classic), h.serves(containerd))
+		}
 	}
 }

@@ -124,7 +124,7 @@ func (g *grpcRelay) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// call relays any other call. A build waits for its names at the first call that can read or export an image, because
+// call relays any other call. A build waits for its names at the first call that can read an image, because
 // clients and BuildKit limit the time of those before it.
 func (g *grpcRelay) call(w http.ResponseWriter, r *http.Request) error {
 	method, isBridge := strings.CutPrefix(r.URL.Path, bridgeService)
@@ -132,7 +132,7 @@ func (g *grpcRelay) call(w http.ResponseWriter, r *http.Request) error {
 	build := g.builds[r.Header.Get(buildHeader)]
 	hasBegun := build != nil && build.plan != nil
 	g.mu.Unlock()
-	if !hasBegun || !isBridge || method == "Ping" {
+	if !hasBegun || !isBridge || method == "Ping" || method == "Return" {
 		return g.forward(w, r, r.Body, io.Discard)
 	}
 	err := g.claim(r.Context(), build)

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
 	"github.com/slipway-ci/slipway/agent/internal/builds/imagenames"
@@ -229,6 +228,3 @@ func (p *Proxy) patchImage(ctx context.Context, o *object) error {
 	}
 	return o.setAny("Image", resolved)
 }
-
-// isCanonical reports whether an image's tag also has its digest.
-func isCanonical(tag string) bool { return strings.Contains(tag, "@") && !strings.HasPrefix(tag, "<") }

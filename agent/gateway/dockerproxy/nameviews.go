@@ -59,7 +59,7 @@ func parseImage(text []byte) (image shownImage, err error) {
 func (i shownImage) tagsIn(r *imagenames.Record, names []string) []string {
 	tags := slices.DeleteFunc(slices.Clone(i.RepoTags), func(tag string) bool {
 		b, bound := r.Names[runimage.Name(tag)]
-		return imagenames.Internal(tag) || isCanonical(tag) || (bound && b.ID != i.ID)
+		return imagenames.Internal(tag) || runimage.IsCanonical(tag) || (bound && b.ID != i.ID)
 	})
 	for _, name := range names {
 		if r.Names[name].ID == i.ID && !slices.Contains(tags, name) {

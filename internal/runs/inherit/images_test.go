@@ -53,7 +53,12 @@ func TestImagesPreventReuse(t *testing.T) {
 		t.Error("only an image that was built for a later step prevents reuse")
 	}
 	r := &ci.Run{Workflow: w, Steps: []*ci.StepRun{{ID: "build", State: ci.StepPassed}, {ID: "test"}}}
-	for left, want := range map[*ci.Attempt]string{built: "it starts with the image app of step build", pulled: ""} {
+	pushed := &ci.Attempt{Images: []ci.ImageResult{{Name: "app", Pushed: "app@digest"}}}
+	if !LeavesImages(w, 0, pushed) {
+		t.Error("a step that has pushed and removed an image may be reused")
+	}
+	const refusal = "it starts with the image app of step build"
+	for left, want := range map[*ci.Attempt]string{built: refusal, pushed: refusal, pulled: ""} {
 		r.Steps[0].Attempts = []*ci.Attempt{left}
 		got := ImageInput(r, &w.Steps[1])
 		if got != want {
@@ -74,13 +79,13 @@ func TestImagesStayOnTheirPlatform(t *testing.T) {
 		Steps: []*ci.StepRun{
 			passed("arm", "linux/arm64", ci.ImageResult{Name: "app", ID: "arm"}),
 			passed("x86", "", ci.ImageResult{Name: "app", ID: "x86"}, ci.ImageResult{Name: "tool", ID: "x86"},
-				ci.ImageResult{Name: "redis", ID: "x86", Pulled: "redis@digest"}),
+				ci.ImageResult{Name: "redis", ID: "x86", Pulled: "redis@digest"}, ci.ImageResult{Name: "api", ID: "x86", Pushed: "api@digest"}),
 			{ID: "test"},
 		},
 	}
 	for platform, want := range map[string]string{
-		"linux/amd64": "app=x86() tool=x86() redis=x86()",
-		"linux/arm64": "app=arm() tool=x86(linux/amd64)",
+		"linux/amd64": "app=x86() tool=x86() redis=x86() api=x86()",
+		"linux/arm64": "app=arm() tool=x86(linux/amd64) api=()",
 	} {
 		t.Run(platform, func(t *testing.T) {
 			var got []string

@@ -40,6 +40,12 @@ func Name(text string) string {
 // Repository returns a Name without its tag.
 func Repository(name string) string { return name[:max(strings.LastIndexByte(name, ':'), 0)] }
 
+// IsCanonical reports whether a reference has the form NAME:TAG@DIGEST.
+func IsCanonical(ref string) bool {
+	name, _, hasDigest := strings.Cut(ref, "@")
+	return hasDigest && strings.Contains(name[strings.LastIndexByte(name, '/')+1:], ":")
+}
+
 // FullName spells a Name as BuildKit does, such as docker.io/library/alpine:3.
 func FullName(name string) string {
 	named, err := reference.ParseNormalizedNamed(name)

@@ -58,10 +58,9 @@ func (m *Mover) reset(ctx context.Context, e engine, name string) error {
 	return nil
 }
 
-// isEarlierName also accepts NAME:TAG@DIGEST, which a canceled build can leave.
+// isEarlierName also accepts a canonical name, which a canceled build can leave.
 func isEarlierName(tag string) bool {
-	name, _, _ := strings.Cut(tag, "@")
-	return runimage.Name(name) != "" && !imagenames.Internal(name)
+	return (runimage.Name(tag) != "" || runimage.IsCanonical(tag)) && !imagenames.Internal(tag)
 }
 
 func retire(ctx context.Context, e engine, name, id string) error {
