@@ -39,6 +39,9 @@ func (a *agent) wireHosting(ctx context.Context) (err error) {
 		Credentials: func(ctx context.Context, key service.Key, id service.InstanceID) (*ci.Credentials, error) {
 			return a.session.InstanceCredentials(ctx, key, id)
 		},
+		Ask: func(ctx context.Context, path string, request, response any) error {
+			return a.session.Ask(ctx, path, request, response)
+		},
 	}
 	if a.runtimes.engine != nil {
 		cfg.Limits = a.runtimes.engine

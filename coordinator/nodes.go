@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/dispatch"
 	"github.com/slipway-ci/slipway/coordinator/install"
 	"github.com/slipway-ci/slipway/coordinator/internal/builds/mirror"
+	"github.com/slipway-ci/slipway/coordinator/internal/hosting/localimages"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/cachetransfer"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
 	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
@@ -31,6 +32,7 @@ func (c *coordinator) serveNodes(ctx context.Context) error {
 	mux.Handle(c.dispatch.InstanceHandler(countedInstanceSecrets{c.vault, c.metrics}))
 	mux.Handle(c.dispatch.UploadHandler(c.appendSteps))
 	cachetransfer.Service{View: c.store.View, Proposer: c.node, Orders: c.dispatch, AgentOf: c.dispatch.AgentOf, Seed: dispatch.CacheSeed, Root: c.root}.Mount(mux)
+	localimages.Service{View: c.store.View, CatchUp: c.node.CatchUp, AgentOf: c.dispatch.AgentOf}.Mount(mux)
 	mux.Handle(c.dispatch.StoreCredentialHandler(c.issueToAgents))
 	mux.Handle("/v2/", c.images.AgentHandler())
 	mux.Handle(mirrorref.NodePath, c.mirror)

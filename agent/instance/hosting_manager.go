@@ -54,6 +54,8 @@ type Config struct {
 	MetricsDir string
 	// Pull puts an assignment's image on the host.
 	Pull func(context.Context, *service.Assignment, []ci.RegistryLogin) (Image, error)
+	// Ask calls a coordinator. Without it, the host keeps no image beyond its instances. Optional.
+	Ask func(ctx context.Context, path string, request, response any) error
 	// Credentials fetches an instance's secrets. It may wait for a coordinator.
 	Credentials func(context.Context, service.Key, service.InstanceID) (*ci.Credentials, error)
 	// Store follows the presigned links of backups. Optional.
@@ -91,6 +93,7 @@ type Manager struct {
 	router   *router
 	console  *console
 	egress   *enforcer
+	names    *imageNames
 
 	transfers *transfers
 	departure departure
@@ -124,6 +127,7 @@ func New(cfg Config) (*Manager, error) {
 	m.store.load(m.volumes.marks.path, &m.volumes.marks.byID)
 	m.router = &router{m: m, dirty: make(chan struct{}, 1)}
 	m.console = &console{m: m}
+	m.names = newImageNames(m)
 	m.transfers = newTransfers(m)
 	m.egress = newEnforcer(m, filepath.Join(cfg.Dir, "egress.json"))
 	m.routing = m.store.routing()
@@ -177,6 +181,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	g.Add("routes", m.router.run)
 	g.Add("egress", m.egress.run)
 	g.Add("housekeeping", m.housekeep)
+	g.Add("image names", m.keepImageNames)
 	if m.cfg.MetricsDir != "" {
 		g.Add("metrics", m.measure)
 	}
@@ -273,6 +278,7 @@ func (m *Manager) retire(w *worker) bool {
 	}
 	m.store.remove(w.id)
 	delete(m.workers, w.id)
+	signal(m.names.unused)
 	signal(m.tidy)
 	signal(m.changed)
 	return true

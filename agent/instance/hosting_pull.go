@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/image"
 
 	"github.com/slipway-ci/slipway/internal/base/retry"
@@ -17,9 +18,35 @@ import (
 // registryOutage is how long a pull waits for the cluster's registry.
 const registryOutage = 2 * time.Minute
 
-// pull puts an assignment's image on the host. The cluster's own registry is unavailable during
-// an election or a restart of the bucket, which must not fail a deployment.
+// maxResolves limits the tries for a tag whose images keep being deleted.
+const maxResolves = 5
+
+// pull puts an assignment's image on the host, and names it before its ID is recorded. If a build takes the image's
+// only name first, the assignment is resolved again.
 func (m *Manager) pull(ctx context.Context, a *service.Assignment, logins []ci.RegistryLogin) (Image, error) {
+	for try := 1; ; try++ {
+		image, err := m.resolve(ctx, a, logins)
+		if err != nil {
+			return image, err
+		}
+		release, err := m.names.hold(ctx, image.ID)
+		image.Release() // disk clean-up spares a named image
+		if err == nil {
+			image.Release = release
+			return image, nil
+		}
+		if !errdefs.IsNotFound(err) {
+			return Image{}, temporary{err}
+		}
+		if try == maxResolves {
+			return Image{}, err
+		}
+	}
+}
+
+// resolve calls Config.Pull. The cluster's own registry is unavailable during
+// an election or a restart of the bucket, which must not fail a deployment.
+func (m *Manager) resolve(ctx context.Context, a *service.Assignment, logins []ci.RegistryLogin) (Image, error) {
 	_, _, inCluster := ci.ClusterImage(a.Image)
 	deadline := time.Now().Add(registryOutage)
 	delays := newBackoff(5 * time.Second)
@@ -44,8 +71,12 @@ func (t *transfer) image(ctx context.Context, a *service.Assignment) (id string,
 	for _, w := range t.m.all() {
 		rec := w.snapshot()
 		same := w.id == a.ID || (w.key == a.Key && rec.Status.Digest == a.Image)
-		if same && rec.ImageID != "" && running(rec.Status.State) {
-			return rec.ImageID, func() {}, nil
+		if !same || rec.ImageID == "" || !running(rec.Status.State) {
+			continue
+		}
+		release, err = t.m.names.hold(ctx, rec.ImageID)
+		if !errdefs.IsNotFound(err) { // a container can outlive its image
+			return rec.ImageID, release, err
 		}
 	}
 	pulled, err := t.m.pull(ctx, a, t.job.Credentials.Registries)

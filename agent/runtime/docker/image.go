@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
+	"github.com/slipway-ci/slipway/internal/hosting/releaseimage"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -60,26 +62,47 @@ func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (localImage, erro
 		}
 	}
 	before, _ := r.find(ctx, s) // an image that the operator pulled must not count as the agent's
-	proof, unconfirmed, err := r.fetch(ctx, s)
-	if unconfirmed != nil {
-		return r.useUnconfirmed(ctx, s, *unconfirmed, err)
+	previous := ""
+	for range maxResolves {
+		got, unconfirmed, err := r.fetch(ctx, s)
+		if unconfirmed != nil {
+			return r.useUnconfirmed(ctx, s, *unconfirmed, err)
+		}
+		if err == nil && got.proof == "" && s.Restricted {
+			got.proof, err = r.proveAccess(ctx, s)
+		}
+		if err != nil {
+			return localImage{}, err
+		}
+		f, err := r.find(ctx, s)
+		if errdefs.IsNotFound(err) {
+			err = pullProblem(ci.Errorf(ci.NotFound, "cannot find image %s right after it was pulled: another process removes images on this host", name))
+		}
+		if err != nil {
+			return localImage{}, err
+		}
+		// The classic store leaves a digest with the platform that was pulled first, so another shows only by its repetition.
+		if got.is(f) || f.id == previous {
+			f.pulled = f.id != before.id
+			r.ledger.notePull(f.id, got.proof)
+			r.notePulledFrom(name, &f)
+			return f, nil
+		}
+		previous = f.id
 	}
-	if err == nil && proof == "" && s.Restricted {
-		proof, err = r.proveAccess(ctx, s)
-	}
-	if err != nil {
-		return localImage{}, err
-	}
-	f, err := r.find(ctx, s)
-	f.pulled = f.id != before.id
-	if err == nil {
-		r.ledger.notePull(f.id, proof)
-		r.notePulledFrom(name, &f)
-	}
-	if errdefs.IsNotFound(err) {
-		err = pullProblem(ci.Errorf(ci.NotFound, "cannot find image %s right after it was pulled: another process removes images on this host", name))
-	}
-	return f, err
+	return localImage{}, pullProblem(ci.Errorf(ci.Conflict,
+		"cannot use image %s: after each pull, another process on this host has given that name to another image; name it by its digest", name))
+}
+
+// pullResult describes a pull that has succeeded.
+type pullResult struct {
+	proof  string // see pullProof
+	digest string // empty if the engine has reported none
+}
+
+// is reports whether an image is the pulled one. A build can take its tag as soon as the pull ends.
+func (p pullResult) is(img localImage) bool {
+	return p.digest == "" || slices.ContainsFunc(img.repoDigests, func(d string) bool { return strings.HasSuffix(d, "@"+p.digest) })
 }
 
 // inspect describes a local image. It returns not-found errors unwrapped, for resolve, and all
@@ -100,6 +123,7 @@ func (r *Runtime) inspect(ctx context.Context, name string) (localImage, error) 
 	}
 	f := localImage{id: i.ID, digest: pickDigest(mirrorref.Origin(name), originNames(i.RepoDigests), i.ID), repoDigests: i.RepoDigests}
 	f.names = originNames(slices.Concat(i.RepoTags, i.RepoDigests))
+	f.names = slices.DeleteFunc(f.names, releaseimage.IsName) // these say nothing about its origin, or who may use it
 	if i.Os != "" && i.Architecture != "" {
 		f.platform = i.Os + "/" + i.Architecture
 	}
@@ -136,22 +160,22 @@ func pickDigest(name string, digests []string, id string) string {
 	return id
 }
 
-// pull has the engine fetch the step's image, and returns the pullProof. The proof is empty if the engine may not
+// pull has the engine fetch the step's image. The proof is empty if the engine may not
 // have asked the registry: the classic store answers a pull by digest from its cache, whatever the login.
-func (r *Runtime) pull(ctx context.Context, s runtime.Spec) (proof string, err error) {
-	proof, err = r.pullWithin(ctx, s, pullStall)
+func (r *Runtime) pull(ctx context.Context, s runtime.Spec) (pullResult, error) {
+	got, err := r.pullWithin(ctx, s, pullStall)
 	if isDamagedLayer(err) { // the registry proxy has noticed too, and now avoids the bucket
 		return r.pullWithin(ctx, s, pullStall)
 	}
-	return proof, err
+	return got, err
 }
 
 // pullWithin is pull with a limit on the wait for the registry's first answer.
-func (r *Runtime) pullWithin(ctx context.Context, s runtime.Spec, wait time.Duration) (proof string, err error) {
+func (r *Runtime) pullWithin(ctx context.Context, s runtime.Spec, wait time.Duration) (pullResult, error) {
 	name := s.Image
 	named, err := reference.ParseNormalizedNamed(name)
 	if err != nil {
-		return "", pullProblem(ci.Errorf(ci.Invalid, "cannot use the image name %q: %w", name, err))
+		return pullResult{}, pullProblem(ci.Errorf(ci.Invalid, "cannot use the image name %q: %w", name, err))
 	}
 	r.cfg.Log.Info("pulling an image", "image", name)
 	with := loginFor(ctx, s, reference.Domain(named))
@@ -168,20 +192,20 @@ func (r *Runtime) pullWithin(ctx context.Context, s runtime.Spec, wait time.Dura
 	if err == nil {
 		_, pinned := named.(reference.Digested)
 		if pinned && !watch.addedImage() {
-			return "", nil
+			return pullResult{}, nil
 		}
-		return pullProof(s, named, with), nil
+		return pullResult{pullProof(s, named, with), watch.digest}, nil
 	}
 	if ctx.Err() != nil {
-		return "", context.Cause(ctx)
+		return pullResult{}, context.Cause(ctx)
 	}
 	if watched.Err() != nil {
 		err = context.Cause(watched)
 	}
 	if lacksPlatform(err) {
-		return "", r.missingPlatform(ctx, name, with)
+		return pullResult{}, r.missingPlatform(ctx, name, with)
 	}
-	return "", explainPull(name, named, with, err)
+	return pullResult{}, explainPull(name, named, with, err)
 }
 
 // awaitPull reads a progress stream to its end, and returns the failure that its last message reports.

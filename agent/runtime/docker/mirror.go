@@ -35,7 +35,7 @@ func askMirror(ctx context.Context, s runtime.Spec, named reference.Named) (mirr
 
 // fetch is pull, through the cluster's mirror if the origin has confirmed its image. If the origin is
 // unavailable to the step's own login too, fetch returns that error with the mirror's unconfirmed image.
-func (r *Runtime) fetch(ctx context.Context, s runtime.Spec) (proof string, unconfirmed *mirrorref.Image, err error) {
+func (r *Runtime) fetch(ctx context.Context, s runtime.Spec) (got pullResult, unconfirmed *mirrorref.Image, err error) {
 	var image mirrorref.Image
 	offered := false
 	named, err := reference.ParseDockerRef(s.Image)
@@ -46,25 +46,25 @@ func (r *Runtime) fetch(ctx context.Context, s runtime.Spec) (proof string, unco
 	case offered && image.Warning == "":
 		err = r.pullConfirmed(ctx, s, named, image)
 		if err == nil {
-			return pullProof(s, named, login{}), nil, nil
+			return pullResult{pullProof(s, named, login{}), image.Digest}, nil, nil
 		}
 		if ctx.Err() != nil {
-			return "", nil, context.Cause(ctx)
+			return pullResult{}, nil, context.Cause(ctx)
 		}
 		r.cfg.Log.Warn("cannot pull an image from the cluster's mirror", "image", s.Image, "error", err)
 		if s.Say != nil {
 			s.Say("cannot pull " + s.Image + " from the cluster's mirror; trying " + reference.Domain(named))
 		}
 	case offered && s.Say != nil: // only a step has a log for the warning; a deployment must not silently get an older image
-		proof, err = r.pullWithin(ctx, s, originWait)
+		got, err = r.pullWithin(ctx, s, originWait)
 		answered := err == nil || ci.KindOf(err) == ci.NotFound || ci.KindOf(err) == ci.Forbidden
 		if answered || ctx.Err() != nil {
-			return proof, nil, err
+			return got, nil, err
 		}
-		return "", &image, err
+		return pullResult{}, &image, err
 	}
-	proof, err = r.pull(ctx, s)
-	return proof, nil, err
+	got, err = r.pull(ctx, s)
+	return got, nil, err
 }
 
 // pullConfirmed pulls the mirror's image and gives it the step's tag.

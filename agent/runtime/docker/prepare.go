@@ -43,11 +43,34 @@ func (r *Runtime) Prepare(ctx context.Context, s runtime.Spec) (runtime.Handle, 
 	if _, err := containerRef(runtime.Handle{Attempt: s.Attempt}); err != nil {
 		return runtime.Handle{}, err
 	}
-	img, release, err := r.acquireImage(ctx, s)
-	if err != nil {
-		return runtime.Handle{}, err
+	var h runtime.Handle
+	err := r.withImage(ctx, s, func(img localImage, replace bool) (err error) {
+		if replace {
+			err = r.removeUnstarted(ctx, s.Attempt)
+		}
+		if err == nil {
+			h, err = r.prepareWith(ctx, s, img)
+		}
+		return err
+	})
+	return h, err
+}
+
+// removeUnstarted removes the container that a failed Prepare has left.
+func (r *Runtime) removeUnstarted(ctx context.Context, attempt ci.AttemptID) error {
+	ctx, cancel := r.withRequestTimeout(ctx)
+	defer cancel()
+	c, err := r.api().ContainerInspect(ctx, containerName(attempt))
+	if err == nil && c.State.Status == container.StateCreated && r.ownsLabels(c.Config.Labels) {
+		err = r.api().ContainerRemove(ctx, c.ID, container.RemoveOptions{Force: true, RemoveVolumes: true})
 	}
-	defer release()
+	if err != nil && !errdefs.IsNotFound(err) {
+		return infra(err, "remove the container of an earlier try of attempt %s", attempt)
+	}
+	return nil
+}
+
+func (r *Runtime) prepareWith(ctx context.Context, s runtime.Spec, img localImage) (runtime.Handle, error) {
 	img.user = cmp.Or(s.User, img.user)
 	user, err := r.account(ctx, s, img)
 	if err != nil {

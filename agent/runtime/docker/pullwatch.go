@@ -25,6 +25,7 @@ type pullWatch struct {
 	timer  *time.Timer
 	layers map[string]layerProgress
 	sizes  map[string]int64 // of the layers that it has downloaded
+	digest string           // of the image, once the engine has reported it
 }
 
 type layerProgress struct {
@@ -55,6 +56,10 @@ func (w *pullWatch) follow(body io.Reader) error {
 
 // note ignores repetitions: the containerd store reports a stalled layer ten times a second.
 func (w *pullWatch) note(m *progressMessage) {
+	digest, isDigest := strings.CutPrefix(m.Status, "Digest: ")
+	if isDigest {
+		w.digest = digest
+	}
 	now := layerProgress{m.Status, m.ProgressDetail.Current}
 	if w.layers[m.ID] == now {
 		return

@@ -15,6 +15,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/internal/runs/preparation"
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/hosting/releaseimage"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -80,11 +81,12 @@ func (r *Runtime) images(ctx context.Context) ([]runtime.Kept, error) {
 	for _, i := range all {
 		rec, refs := records[i.ID], references(i)
 		k := runtime.Kept{Kind: runtime.KeptImage, ID: i.ID, Bytes: i.Size, Used: rec.Seen, InUse: busy[i.ID] || r.ledger.held(i.ID) || live.mayInclude(i.ID, refs, rec.Pulled)}
+		k.InUse = k.InUse || slices.ContainsFunc(refs, releaseimage.IsName)
 		if rec.Used.After(k.Used) {
 			k.Used = rec.Used
 		}
 		if len(refs) > 0 {
-			k.Name = refs[0]
+			k.Name = refs[max(slices.IndexFunc(refs, func(ref string) bool { return !releaseimage.IsName(ref) }), 0)]
 		} else {
 			k.Kind, k.Name = runtime.KeptDangling, i.ID
 			k.InUse = k.InUse || r.ledger.now().Sub(rec.Seen) < danglingGrace
@@ -139,6 +141,9 @@ func (r *Runtime) removeImage(ctx context.Context, id string) error {
 		return fmt.Errorf("cannot inspect the image: %w", err)
 	}
 	refs := slices.Concat(i.RepoTags, i.RepoDigests)
+	if slices.ContainsFunc(refs, releaseimage.IsName) {
+		return runtime.ErrInUse
+	}
 	if live, _ := r.live(ctx); live.mayInclude(id, refs, r.ledger.pulled(id)) {
 		return runtime.ErrInUse
 	}
@@ -180,6 +185,33 @@ func (r *Runtime) acquireImage(ctx context.Context, s runtime.Spec) (img localIm
 			return img, release, nil
 		}
 	}
+}
+
+// maxResolves limits the tries for a name whose images keep being deleted.
+const maxResolves = 5
+
+// withImage calls create with the image of a spec. With the containerd store, a build that takes an image's only name
+// deletes the image. If that makes create fail, nothing has used or recorded the image yet, so the name is resolved
+// again. create is then told to replace what it has left.
+func (r *Runtime) withImage(ctx context.Context, s runtime.Spec, create func(img localImage, replace bool) error) error {
+	for try := 1; ; try++ {
+		img, release, err := r.acquireImage(ctx, s)
+		if err != nil {
+			return err
+		}
+		err = create(img, try > 1)
+		release()
+		if err == nil || try == maxResolves || !r.isGone(ctx, img.id) {
+			return err
+		}
+	}
+}
+
+func (r *Runtime) isGone(ctx context.Context, id string) bool {
+	ctx, cancel := r.withRequestTimeout(ctx)
+	defer cancel()
+	_, err := r.api().ImageInspect(ctx, id)
+	return errdefs.IsNotFound(err)
 }
 
 // usedTimeout bounds Used. Images that it does not reach count as the operator's.

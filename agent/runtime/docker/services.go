@@ -41,12 +41,10 @@ func (r *Runtime) prepareServices(ctx context.Context, s runtime.Spec) (string, 
 		g.Go(func() error {
 			own := s // with the step's logins and restrictions
 			own.Image, own.Pull = svc.Image, svc.Pull
-			img, release, err := r.acquireImage(ctx, own)
-			if err == nil {
-				defer release()
+			err := r.withImage(ctx, own, func(img localImage, _ bool) error { // createService always replaces
 				digests[i] = img.digest
-				err = r.createService(ctx, own, svc, img)
-			}
+				return r.createService(ctx, own, svc, img)
+			})
 			return ofService(svc, err)
 		})
 	}

@@ -261,6 +261,11 @@ func (f *fleet) sweepEngine() (found bool) {
 		_ = exec.Command("docker", "volume", "rm", name).Run() // the next pass checks again
 		found = true
 	}
+	owner, _ := os.ReadFile(f.path("data/agent/hosting/owner")) // without it, the pattern matches nothing
+	pattern := "slipway-release:" + strings.TrimSpace(string(owner)) + "-*"
+	for _, name := range strings.Fields(docker(f.t, "images", "--format", "{{.Repository}}:{{.Tag}}", pattern)) {
+		_ = exec.Command("docker", "rmi", name).Run() // a leftover name harms no other test
+	}
 	return found
 }
 

@@ -1,0 +1,65 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/slipway-ci/slipway/shared/id"
+)
+
+// TestE2ELocalImageLastsAsLongAsItsRelease deploys images that are in no registry, and builds each under the same name.
+//
+//test:suite e2e core-docker20
+func TestE2ELocalImageLastsAsLongAsItsRelease(t *testing.T) {
+	t.Parallel()
+	f := startPageFleet(t)
+	name := "localhost/app-" + id.New()
+	build := func(page string) (image string) {
+		t.Helper()
+		cmd := exec.Command("docker", "build", "-q", "--label", "test="+name, "-t", name, "-")
+		cmd.Env = append(os.Environ(), "DOCKER_BUILDKIT=1")
+		cmd.Stdin = strings.NewReader("FROM " + busybox + "\nENV PAGE=" + page + "\n")
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("cannot build: %v\n%s", err, out)
+		}
+		image = strings.TrimSpace(docker(t, "inspect", "-f", "{{.Id}}", name))
+		t.Cleanup(func() { _ = exec.Command("docker", "rmi", "-f", image).Run() })
+		return image
+	}
+	file := f.write("web.yaml", "service: web\n"+pageServer)
+	serves := func(page string, command ...string) {
+		t.Helper()
+		f.must(append(command, "--wait")...)
+		var s struct{ URL string }
+		f.must("service", "show", "beta", "-o", "json").decode(t, &s)
+		got := servedAt(t, s.URL)
+		if got != page {
+			t.Fatalf("after %q, the service answers %q, want %q", command, got, page)
+		}
+	}
+	exists := func(image string) bool { return exec.Command("docker", "image", "inspect", image).Run() == nil }
+	f.must("env", "create", "beta")
+
+	first := build("one")
+	serves("one", "deploy", "beta", "--file", file, "--image", name)
+	second := build("two")
+	serves("one", "service", "restart", "beta")
+	serves("two", "deploy", "beta", "--file", file, "--image", name)
+	build("three")
+	f.eventually("the first image has no container", func() bool { return len(f.containers("ancestor="+first)) == 0 })
+	docker(t, "image", "prune", "--force", "--filter", "label=test="+name)
+	serves("one", "rollback", "beta")
+	serves("two", "deploy", "beta", "--release", "r2")
+
+	f.eventually("no instance keeps the first release", func() bool { return f.do("release", "rm", "r1", "--service", "web", "--yes").code == 0 })
+	serves("two", "service", "restart", "beta") // the end of an instance starts a check
+	f.eventually("the host has deleted the image of the deleted release", func() bool { return !exists(first) })
+	if !exists(second) {
+		t.Error("the image of the current release is gone")
+	}
+}
