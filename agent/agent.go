@@ -31,6 +31,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/supervisor"
 	"github.com/slipway-ci/slipway/agent/upgrade"
 	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
+	"github.com/slipway-ci/slipway/internal/fleet/withheld"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/failpoint"
 	"github.com/slipway-ci/slipway/shared/gossip"
@@ -149,6 +150,7 @@ func (a *agent) runIncarnation(ctx context.Context) error {
 		return err
 	}
 	a.wired.Store(true)
+	a.logWithheld()
 	return a.run(ctx)
 }
 
@@ -163,9 +165,10 @@ type agent struct {
 	link      *gateway.Links
 	firewall  *firewall // nil without an engine, or if containers are outside this host's network
 
-	registry *registryproxy.Endpoint // nil if the engine cannot reach it
-	engines  *privateEngines         // nil without a Docker engine
-	wired    atomic.Bool             // wire has returned
+	registry   *registryproxy.Endpoint // nil if the engine cannot reach it
+	noRegistry *withheld.Reason        // why registry is nil
+	engines    *privateEngines         // nil without a Docker engine
+	wired      atomic.Bool             // wire has returned
 
 	proxy     *proxy.Client
 	instances *instance.Manager

@@ -3,7 +3,6 @@ package agent
 import (
 	"maps"
 
-	"github.com/slipway-ci/slipway/internal/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -25,20 +24,15 @@ func (a *agent) describe() ci.Agent {
 		ID: a.id(), Name: name, BootID: a.host.BootID, Version: a.cfg.Version, Queues: a.cfg.Queues,
 		Tags: tags, Capacity: capacity(a.host.Capacity, a.cfg.Capacity),
 		Slots: a.cfg.Slots, Executors: a.runtimes.offeredExecutors(a.cfg.Executors), Temporary: a.cfg.Temporary,
-		Capabilities: append([]ci.Capability{
+		Capabilities: []ci.Capability{
 			ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs,
 			ci.CapCacheRemoval, ci.CapToolCache, ci.CapStepOptions, ci.CapCacheVersions,
 			ci.CapEnvironment, ci.CapStepServices, ci.CapServicePorts, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions, ci.CapServiceData,
 			ci.CapProcesses, ci.CapBeforeOptions, ci.CapHostCheck, ci.CapShardChecks, ci.CapShell,
 			ci.CapServiceMetrics, ci.CapSites, ci.CapTestSplit, ci.CapWorkdir, ci.CapEgress, ci.CapChanges, ci.CapSources,
-		}, a.registryCapabilities()...),
+		},
 	}
-	if a.cfg.Builds {
-		described.Capabilities = append(described.Capabilities, ci.CapDataCare, ci.CapDataInventory, ci.CapLivePassword)
-	}
-	if a.runtimes.info.Containerd {
-		described.Capabilities = append(described.Capabilities, runimage.CapIndexes)
-	}
+	a.declareFeatures(&described)
 	a.declareHealth(&described)
 	return described
 }

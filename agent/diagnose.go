@@ -9,11 +9,14 @@ import (
 	"path/filepath"
 
 	"github.com/slipway-ci/slipway/agent/disk"
+	"github.com/slipway-ci/slipway/agent/internal/builds/registryproxy"
 	"github.com/slipway-ci/slipway/agent/internal/fleet/hostprobe"
 	"github.com/slipway-ci/slipway/agent/runtime/docker"
 	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
+	"github.com/slipway-ci/slipway/internal/fleet/withheld"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
 // Diagnosis has the results of an agent's own probes. A probe that does not apply leaves its fields zero.
@@ -25,6 +28,8 @@ type Diagnosis struct {
 	Blocked       []string // otherwise those that only the host reaches
 	Network       string   // the name of the steps' network
 	MTUs          MTUs
+	// Builds is why the agent would offer neither builds, Actions jobs nor the cluster's registry. It continues "the agent".
+	Builds, BuildsRemedy string
 }
 
 // Diagnose runs the probes of an agent's health check, for `slipway doctor`. The agent may be running.
@@ -85,6 +90,17 @@ func (d *Diagnosis) probeEngine(ctx context.Context, cfg Config) (docker.Info, e
 		return info, err
 	}
 	d.MTUs = compareMTUs(ctx, engine, info)
+	reason := foreignEngine(cfg.DockerHost, info)
+	if reason == nil {
+		reason, err = probeOwnEndpoint(ctx, engine, cfg.Log)
+	}
+	if err != nil {
+		return info, err
+	}
+	if reason != nil {
+		d.Builds = reason.Cause
+		d.BuildsRemedy = reason.Remedy
+	}
 	if cfg.Identity == nil {
 		return info, nil
 	}
@@ -95,4 +111,22 @@ func (d *Diagnosis) probeEngine(ctx context.Context, cfg Config) (docker.Info, e
 	servers := func() []string { return clusterServers(addressbook.Open(cfg.Dir, own.Cluster), cfg.Bucket.Endpoint) }
 	d.Reached, d.Blocked, err = containerNetwork(engine, servers).Compare(ctx)
 	return info, err
+}
+
+// probeOwnEndpoint is probeLoopback with a temporary endpoint, which knows no coordinator.
+func probeOwnEndpoint(ctx context.Context, engine *docker.Runtime, log *slog.Logger) (*withheld.Reason, error) {
+	dir, err := os.MkdirTemp("", "slipway-probe-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	endpoint, err := registryproxy.Open(registryproxy.Config{File: filepath.Join(dir, "registry.json"), Coordinators: func() []string { return nil }, Log: log})
+	if err != nil {
+		return nil, err
+	}
+	tasks := lifecycle.NewTasks(ctx)
+	tasks.Go("registry endpoint", func(ctx context.Context) { _ = endpoint.Run(ctx) }) // the probe notices a failure
+	reason := probeLoopback(ctx, engine, endpoint)
+	endpoint.Close()
+	return reason, tasks.Stop()
 }

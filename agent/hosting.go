@@ -71,13 +71,9 @@ func (a *agent) wireHosting(ctx context.Context) (err error) {
 // cannotHost returns why the agent cannot run services. The proxy and the health checks
 // connect to containers directly, so their networks must be on this host.
 func (a *agent) cannotHost() error {
-	switch host := cmp.Or(a.cfg.DockerHost, os.Getenv("DOCKER_HOST")); {
-	case a.runtimes.engine == nil:
-		return errors.New("hosting needs a Docker engine")
-	case a.runtimes.info.Rootless:
-		return errors.New("hosting does not work with a rootless Docker engine")
-	case host != "" && !strings.HasPrefix(host, "unix://"):
-		return errors.New("hosting needs a Docker engine on the same host, at a unix:// address")
+	problem := a.engineProblem()
+	if problem != nil {
+		return errors.New("the agent " + problem.String())
 	}
 	return nil
 }

@@ -20,7 +20,8 @@ const registryProbeTimeout = 5 * time.Second
 // openRegistry starts the loopback endpoint of the cluster's registry. a.registry stays nil if the
 // engine cannot reach it: a remote or rootless engine has another loopback interface.
 func (a *agent) openRegistry(ctx context.Context) (stop func(), err error) {
-	if a.cannotHost() != nil {
+	a.noRegistry = a.engineProblem()
+	if a.noRegistry != nil {
 		return func() {}, nil
 	}
 	endpoint, err := registryproxy.Open(registryproxy.Config{
@@ -43,12 +44,8 @@ func (a *agent) openRegistry(ctx context.Context) (stop func(), err error) {
 		endpoint.Close()
 		_ = tasks.Stop() // the task logs its own error
 	}
-	probe, cancel := context.WithTimeout(ctx, registryProbeTimeout)
-	defer cancel()
-	// A timeout is inconclusive, because the engine may just be busy.
-	if err := a.runtimes.engine.CheckLogin(probe, endpoint.ForAttempt("probe").Login()); err != nil && probe.Err() == nil {
-		a.cfg.Log.Warn("the Docker engine cannot reach this agent on loopback: no build steps and no images of the cluster's registry",
-			"endpoint", endpoint.Addr(), "error", err)
+	a.noRegistry = probeLoopback(ctx, a.runtimes.engine, endpoint)
+	if a.noRegistry != nil {
 		stop()
 		return func() {}, nil
 	}
@@ -99,18 +96,4 @@ func (a *agent) builder() func() (supervisor.Builder, error) {
 		a.binary = &builderFiles{dir: filepath.Join(a.cfg.Dir, "builder")}
 	}
 	return a.binary.install
-}
-
-// registryCapabilities returns the capabilities that depend on the registry endpoint.
-func (a *agent) registryCapabilities() []ci.Capability {
-	switch {
-	case a.registry == nil:
-		return nil
-	case a.cfg.Builds && a.registry.ServesJobs():
-		return []ci.Capability{
-			ci.CapRegistry, ci.CapBuild, ci.CapNoCache, ci.CapBuildSources, ci.CapBuildPlatforms, ci.CapActions, ci.CapActionsOnHost, ci.CapActionsSyntax,
-		}
-	default:
-		return []ci.Capability{ci.CapRegistry}
-	}
 }

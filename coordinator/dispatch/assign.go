@@ -13,6 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/stepinputs"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/fleet/platform"
+	"github.com/slipway-ci/slipway/internal/fleet/withheld"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
@@ -83,7 +84,7 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 	for _, c := range requires {
 		// The agent may have been downgraded, or the grant revoked, since the placement.
 		if at.State < ci.AttemptAccepted && !slices.Contains(agent.Capabilities, c) {
-			return nil, ci.Errorf(ci.Unsupported, "agent %s lacks the capability %s: upgrade it", agent.Name, c)
+			return nil, ci.Errorf(ci.Unsupported, "the step needs a capability that its agent lacks: %s", withheld.Sentence(agent, c))
 		}
 	}
 	// Only the coordinator reads RepoSubject, and an older agent refuses a field that it does not know.

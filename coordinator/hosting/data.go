@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/fleet/withheld"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -56,7 +57,7 @@ func (j *jobPlan) placeRepair() *service.Instance {
 	d := j.View.Deployment(j.service.Key, j.service.Current)
 	hosts, _ := j.hosts(j.current, d.Config.Volumes)
 	if len(hosts) > 0 && !slices.Contains(hosts[0].Capabilities, ci.CapDataCare) {
-		j.op.Waiting = "agent " + hosts[0].Name + " cannot give a command the volumes; upgrade it"
+		j.op.Waiting = "the command cannot get the volumes: " + withheld.Sentence(hosts[0], ci.CapDataCare)
 		return nil
 	}
 	return j.placeWith(j.current, service.WantRun, true, d.Config.Volumes)

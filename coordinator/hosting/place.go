@@ -8,6 +8,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/fleet/platform"
+	"github.com/slipway-ci/slipway/internal/fleet/withheld"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -183,8 +184,7 @@ func (p *planner) hosts(d *service.Deployment, mounts []service.Mount) (hosts []
 func (p *planner) lacks(a *ci.Agent, d *service.Deployment) string {
 	if r := p.View.Release(d.Release); r != nil && !slices.Contains(a.Capabilities, ci.CapRegistry) {
 		if _, _, inCluster := ci.ClusterImage(r.Image); inCluster {
-			return fmt.Sprintf("agent %s cannot pull from the cluster's registry; upgrade the agent, "+
-				"and run it in the network namespace of its Docker engine", a.Name)
+			return "a host cannot pull from the cluster's registry: " + withheld.Sentence(a, ci.CapRegistry)
 		}
 	}
 	need := d.Config.Requires()
@@ -196,7 +196,7 @@ func (p *planner) lacks(a *ci.Agent, d *service.Deployment) string {
 	}
 	for _, c := range need {
 		if !slices.Contains(a.Capabilities, c) {
-			return fmt.Sprintf("agent %s lacks the capability %s, which the service needs; upgrade the agent", a.Name, c)
+			return "a host lacks a feature of the service: " + withheld.Sentence(a, c)
 		}
 	}
 	return ""

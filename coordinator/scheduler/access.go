@@ -3,8 +3,8 @@ package scheduler
 import (
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/slipway-ci/slipway/internal/fleet/withheld"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -93,14 +93,20 @@ func (capabilityRule) refuses(_ *Fleet, n *Need, h *Host) bool { return h.missin
 
 func (capabilityRule) explain(s *survey, h *Host) WhyNot {
 	missing := h.missingCapability(s.need)
-	problem := h.Agent.Tags[ci.TagPrivateEngines]
-	if missing == ci.CapPrivateEngine && problem != "" {
-		return h.explainNoFallback(s.need, noPrivateEngine(h.Agent.Name, problem))
+	feature, reason := withheld.Explain(h.Agent, missing)
+	if feature == nil {
+		return WhyNot{
+			Code: ci.WaitUpgrade, Message: fmt.Sprintf("no matching agent supports %s: upgrade the agents with `slipway agent upgrade`", missing),
+			Detail: fmt.Sprintf("agent %s runs slipway %s", h.Agent.Name, h.Agent.Version),
+		}
 	}
-	return WhyNot{
-		Code: ci.WaitUpgrade, Message: fmt.Sprintf("no matching agent supports %s: upgrade the agents with `slipway agent upgrade`", missing),
-		Detail: fmt.Sprintf("agent %s runs slipway %s", h.Agent.Name, h.Agent.Version),
+	why := WhyNot{
+		Code: ci.WaitNoAgent, Message: fmt.Sprintf("the step needs %s, and agent %s %s", feature.Name, h.Agent.Name, reason.Cause), Detail: reason.Remedy,
 	}
+	if !slices.Contains(s.need.Requires, missing) { // the step would also accept the host's engine
+		return h.explainNoFallback(s.need, why)
+	}
+	return why
 }
 
 func (n *Need) fallback() ci.Capability {
@@ -134,7 +140,6 @@ func (h *Host) privateEngines() bool {
 // explainNoFallback adds why a build or an Actions job cannot use the host's engine instead.
 func (h *Host) explainNoFallback(n *Need, why WhyNot) WhyNot {
 	switch {
-	case n.fallback() == "":
 	case n.Untrusted:
 		why.Message += "; pull requests from forks never use the host's engine"
 	case h.restricts(n):
@@ -143,25 +148,6 @@ func (h *Host) explainNoFallback(n *Need, why WhyNot) WhyNot {
 	default:
 		why.Message += "; that agent is too old to use the host's engine instead"
 		why.Detail += ", or upgrade the agent with `slipway agent upgrade`"
-	}
-	return why
-}
-
-// noPrivateEngine explains an agent's ci.TagPrivateEngines.
-func noPrivateEngine(agent, problem string) WhyNot {
-	why := WhyNot{
-		Code:    ci.WaitNoAgent,
-		Message: fmt.Sprintf("the step needs a private Docker engine, and agent %s %s", agent, strings.ReplaceAll(problem, "-", " ")),
-		Detail:  "run `slipway doctor` on that host for the remedy",
-	}
-	cause, failing := strings.CutPrefix(problem, ci.PrivateEnginesFailing)
-	if failing {
-		why.Message = fmt.Sprintf("the step needs a private Docker engine, and those of agent %s keep failing: %s", agent, cause)
-		why.Detail = "fix the host and check it with `slipway doctor`; the agent then recovers within minutes"
-	}
-	if problem == "off" {
-		why.Message = fmt.Sprintf("the step needs a private Docker engine, and agent %s has them turned off", agent)
-		why.Detail = "remove `private_engines: false` from its agent.yaml, or --no-private-engines from `slipway dev`"
 	}
 	return why
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/fleet/withheld"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -48,6 +49,44 @@ func TestPlaceByPrivateEngine(t *testing.T) {
 		with.Slots = 4
 		if agent, why := place(c.need, &Fleet{hosts: c.hosts}); agent != c.agent || !strings.Contains(why.Message, c.why) {
 			t.Errorf("%s: got %q, %+v; want %q, %q", name, agent, why, c.agent, c.why)
+		}
+	}
+}
+
+func TestWithheldCapabilityIsExplained(t *testing.T) {
+	t.Parallel()
+	rootless := &withheld.Reason{Cause: "uses a rootless Docker engine", Remedy: "use another"}
+	agent := func(registry, builds *withheld.Reason) *Host {
+		return host("a", func(h *Host) {
+			h.Agent.Tags = map[string]string{}
+			h.Agent.Capabilities = []ci.Capability{ci.CapCacheVersions}
+			withheld.Registry.Declare(h.Agent, registry)
+			withheld.Builds.Declare(h.Agent, builds)
+		})
+	}
+	with := func(capabilities ...ci.Capability) *Host {
+		return host("a", func(h *Host) { h.Agent.Capabilities = capabilities })
+	}
+	for name, c := range map[string]struct {
+		requires        ci.Capability
+		host            *Host
+		message, remedy string
+	}{
+		"an image on a rootless engine": {ci.CapRegistry, agent(rootless, nil), "needs the cluster's registry, and agent a uses a rootless", "use another"},
+		"a build on a rootless engine":  {ci.CapBuild, agent(rootless, nil), "builds and Actions jobs, and agent a uses a rootless", "use another"},
+		"a job on a rootless engine":    {ci.CapActions, agent(rootless, nil), "agent a uses a rootless", "use another"},
+		"a cause with a semicolon":      {ci.CapNoCache, agent(nil, &withheld.Reason{Cause: "says: a; b", Remedy: "c"}), "agent a says: a; b", "c"},
+		"an agent that gives no reason": {ci.CapBuild, with(ci.CapCacheVersions), "does not offer that", "rootless"},
+		"an agent without a newer part": {ci.CapNoCache, with(ci.CapCacheVersions, ci.CapBuild), "upgrade the agents", ""},
+		"an agent from before builds":   {ci.CapBuild, with(ci.CapSecrets), "upgrade the agents", ""},
+		"a reason for something else":   {ci.CapShell, agent(rootless, nil), "upgrade the agents", ""},
+	} {
+		need := Need{Tenant: "t", Executor: "docker", Queue: "default", Requires: []ci.Capability{c.requires}}
+		_, why := place(need, &Fleet{hosts: []*Host{c.host}})
+		isOld := c.remedy == ""
+		asksForUpgrade := why.Code == ci.WaitUpgrade || strings.Contains(why.Message+why.Detail, "upgrade")
+		if !strings.Contains(why.Message, c.message) || !strings.Contains(why.Detail, c.remedy) || asksForUpgrade != isOld {
+			t.Errorf("%s: got %+v", name, why)
 		}
 	}
 }

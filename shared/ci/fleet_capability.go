@@ -105,6 +105,7 @@ func Capabilities() []Capability {
 		CapServiceData, CapCacheRemoval, CapActionsSyntax, CapDataInventory, CapBeforeOptions, CapLivePassword,
 		CapServiceMetrics, CapProcesses, CapActions, CapActionsOnHost, CapTestSplit, CapWorkdir, CapNoCache, CapDataCare,
 		CapHostCheck, CapShardChecks, CapShell, CapCacheVersions, CapBuildPlatforms,
+		"image_indexes", // runimage.CapIndexes
 	}
 }
 

@@ -26,8 +26,8 @@ type Settings struct {
 	// Default: `[default]`
 	Queues []string `key:"queues"`
 	// Tags that steps can require. They override the detected tags: `os`, `arch`, `hostname`, `cpu` (cores), `memory` (whole GiB,
-	// such as `31Gi`), `docker` (version), `private_engines` (why there are none), `instance_type` and EC2's `instance_id` (if the
-	// firmware or cloud-init recorded them in a file). The join token's tags override both.
+	// such as `31Gi`), `docker` (version), `private_engines` and `without_*` (why a feature is missing), `instance_type` and EC2's
+	// `instance_id` (if the firmware or cloud-init recorded them in a file). The join token's tags override both.
 	// Example: { disk: nvme }
 	Tags map[string]string `key:"tags"`
 	// How steps may run: `docker`, `process` or both. `process` runs steps as the agent's user, and is required for repositories

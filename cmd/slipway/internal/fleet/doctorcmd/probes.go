@@ -38,6 +38,9 @@ func agentProbes(ctx context.Context, cfg agent.Config, docker doctor.Finding) [
 	if containers && cfg.Identity != nil {
 		found = append(found, judgeContainers(d))
 	}
+	if containers && (d.Containers == nil || d.Builds != "") {
+		found = append(found, judgeBuilds(d))
+	}
 	if d.MTUs.Host > 0 {
 		found = append(found, judgeMTU(d))
 	}
@@ -74,6 +77,17 @@ func judgeContainers(d agent.Diagnosis) doctor.Finding {
 		f.Found += "; their network is not tested, because no server of the cluster answers on another host"
 	}
 	return f
+}
+
+// judgeBuilds only warns, because the agent still runs other steps.
+func judgeBuilds(d agent.Diagnosis) doctor.Finding {
+	if d.Builds == "" {
+		return doctor.Finding{Check: "builds", State: doctor.OK, Found: "the engine reaches a registry endpoint on loopback"}
+	}
+	return doctor.Finding{
+		Check: "builds", State: doctor.Warn, Do: d.BuildsRemedy,
+		Found: "no `build` steps, Actions jobs or images of the cluster's registry: the agent " + d.Builds,
+	}
 }
 
 func judgeMTU(d agent.Diagnosis) doctor.Finding {
