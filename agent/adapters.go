@@ -227,5 +227,3 @@ func sweeps(work *checkout.Manager, caches *cache.Manager, log *slog.Logger) []s
 		}},
 	}
 }
-
-var _ supervisor.MaskingStore = (*logship.Shipper)(nil)

@@ -15,14 +15,6 @@ type MaskingStore interface {
 	) ([]ci.Artifact, error)
 }
 
-// jobStore is a Store that also lists the artifacts that a GitHub Actions job has uploaded itself.
-type jobStore interface {
-	JobArtifacts(
-		ctx context.Context, at logpath.Path, workspace string, specs []ci.ArtifactSpec,
-		mask func(data []byte, isXML bool) ([]byte, bool), warn func(format string, args ...any),
-	) ([]ci.Artifact, error)
-}
-
 // putArtifacts uploads a step's files. If a restart has lost the step's secrets, its reports
 // are stored as they are, and coordinators hide them from viewers.
 func (w *worker) putArtifacts(ctx context.Context, e *Entry, specs []ci.ArtifactSpec) ([]ci.Artifact, error) {
@@ -32,10 +24,10 @@ func (w *worker) putArtifacts(ctx context.Context, e *Entry, specs []ci.Artifact
 			mask = masker.Report
 		}
 	}
-	if store, ok := w.sup.deps.Store.(jobStore); ok && e.Assignment.Step.Actions != nil {
+	if store := w.sup.ext.jobStore; store != nil && e.Assignment.Step.Actions != nil {
 		return store.JobArtifacts(ctx, w.path, e.Workspace.Dir, specs, mask, w.log.Say)
 	}
-	if store, ok := w.sup.deps.Store.(MaskingStore); ok && mask != nil {
+	if store := w.sup.ext.maskingStore; store != nil && mask != nil {
 		return store.MaskedArtifacts(ctx, w.path, e.Workspace.Dir, specs, mask, w.log.Say)
 	}
 	return w.sup.deps.Store.Artifacts(ctx, w.path, e.Workspace.Dir, specs, w.log.Say)

@@ -70,7 +70,7 @@ func (m *monitor) diskUsed(ctx context.Context, a *Assignment, handle runtime.Ha
 	for _, dir := range dirs {
 		add(sizeWithout(dir, skipped))
 	}
-	if meter, ok := m.rt.(runtime.DiskMeter); ok {
+	if meter := m.w.sup.ext.runtimeOf(a).diskMeter; meter != nil {
 		add(meter.Written(ctx, handle))
 	}
 	if engines := m.w.engines(a); engines != nil {

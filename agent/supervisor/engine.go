@@ -30,13 +30,10 @@ func (w *worker) attributeToEngine(ctx context.Context, o *Outcome) {
 	}
 }
 
-// resultCounter is optionally implemented by Engines, to detect that they cannot run containers.
-type resultCounter interface{ StepFinished(passed bool) }
-
 // countResult reports the outcome of a step to its private engine, if it has one.
 func (w *worker) countResult(o *Outcome) {
-	counter, ok := w.engines(&w.entry.Assignment).(resultCounter)
-	if ok {
+	counter := w.sup.ext.resultCounter
+	if counter != nil && w.engines(&w.entry.Assignment) != nil {
 		counter.StepFinished(o.State == ci.AttemptSucceeded)
 	}
 }

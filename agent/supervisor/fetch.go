@@ -12,14 +12,9 @@ import (
 	"github.com/slipway-ci/slipway/shared/expr"
 )
 
-// imagePuller is a runtime that can get the images of a spec ahead of Prepare. It keeps them until keep ends.
-type imagePuller interface {
-	PullAhead(ctx, keep context.Context, s runtime.Spec) error
-}
-
 // fetchAll concurrently provides the step's code, inputs, caches and images, and records them in e. The first
 // failure cancels the rest. The images stay on the host at least until ctx ends.
-func (w *worker) fetchAll(ctx context.Context, rt runtime.Runtime, e *Entry, creds *ci.Credentials, logLine func(string)) error {
+func (w *worker) fetchAll(ctx context.Context, e *Entry, creds *ci.Credentials, logLine func(string)) error {
 	a := &e.Assignment
 	err := w.checkEngines(a)
 	if err != nil {
@@ -27,8 +22,8 @@ func (w *worker) fetchAll(ctx context.Context, rt runtime.Runtime, e *Entry, cre
 	}
 	if len(a.Step.Caches) > 0 {
 		// A failed try may still hold them.
-		versioned, ok := w.sup.deps.Caches.(versionedCaches)
-		if ok {
+		versioned := w.sup.ext.versionedCaches
+		if versioned != nil {
 			versioned.Commit(ctx, w.id, endingOf(e, &Outcome{}), logLine)
 		}
 		w.sup.deps.Caches.Release(w.id, false)
@@ -48,7 +43,7 @@ func (w *worker) fetchAll(ctx context.Context, rt runtime.Runtime, e *Entry, cre
 	}
 	pulled := w.pullSpec(e, creds, logLine)
 	g.Go(func() error { return w.provideImages(fetching, ctx, a, use) })
-	g.Go(func() error { return w.pullAhead(fetching, ctx, rt, a, pulled, use) })
+	g.Go(func() error { return w.pullAhead(fetching, ctx, a, pulled, use) })
 	g.Go(func() error { return w.acquireCaches(fetching, *a, "", early, leases, logLine) })
 	g.Go(func() error {
 		err := w.fillWorkspace(fetching, e, creds, logLine)
@@ -71,12 +66,12 @@ func (w *worker) fetchAll(ctx context.Context, rt runtime.Runtime, e *Entry, cre
 }
 
 // pullAhead gets the images of the step's own containers, if the step has other parts to wait for.
-func (w *worker) pullAhead(ctx, keep context.Context, rt runtime.Runtime, a *Assignment, spec runtime.Spec, use ImageUse) error {
+func (w *worker) pullAhead(ctx, keep context.Context, a *Assignment, spec runtime.Spec, use ImageUse) error {
 	err := w.findOwnImages(ctx, a, use)
-	puller, ok := rt.(imagePuller)
+	puller := w.sup.ext.runtimeOf(a).imagePuller
 	hasOwnImage := a.Step.Build == nil && a.Step.Actions == nil
 	hasOtherParts := checksOut(a) || len(a.Step.Caches)+len(a.Step.Inputs)+len(a.Step.Services) > 0
-	if err != nil || !ok || !hasOwnImage || !hasOtherParts {
+	if err != nil || puller == nil || !hasOwnImage || !hasOtherParts {
 		return err
 	}
 	w.useOwnImages(&spec)

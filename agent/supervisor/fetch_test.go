@@ -55,10 +55,11 @@ func TestPreparationIsConcurrent(t *testing.T) {
 		e := Entry{Assignment: assignment()}
 		e.Assignment.Source.Repo = "https://git.example.com/app"
 		e.Assignment.Step.Inputs = []ci.Input{{Step: "build"}}
-		w := &worker{id: e.Assignment.Attempt, sup: &Supervisor{deps: deps}}
+		deps.Runtimes = map[string]runtime.Runtime{executorOf(&e.Assignment.Step): slowRuntime{}}
+		w := &worker{id: e.Assignment.Attempt, sup: &Supervisor{deps: deps, ext: extensionsOf(deps)}}
 
 		began := time.Now()
-		err := w.fetchAll(t.Context(), slowRuntime{}, &e, &ci.Credentials{}, func(string) {})
+		err := w.fetchAll(t.Context(), &e, &ci.Credentials{}, func(string) {})
 		if err != nil || time.Since(began) != time.Minute || e.Caches[0].Target != "/c" {
 			t.Fatalf("after %s of virtual time: caches %v, %v", time.Since(began), e.Caches, err)
 		}

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -29,12 +28,6 @@ type Health interface {
 	ProbeDisk() error
 	// StepFailed reports that an attempt has failed, timed out, or was lost or rejected. It must not block.
 	StepFailed()
-}
-
-// startPreventer is a runtime that can abort a start in progress.
-type startPreventer interface {
-	// PreventStart returns true if the step's command has not run, and now never will.
-	PreventStart(h runtime.Handle) bool
 }
 
 // launch decides between the start of a step and its interruption.
@@ -126,10 +119,10 @@ func (w *worker) interrupt(spawn func(string, func(context.Context)) bool, cause
 }
 
 // beginStart reports whether the step may start, and limits the time that this may take.
-func (w *worker) beginStart(rt runtime.Runtime) (done func(), ok bool) {
+func (w *worker) beginStart() (done func(), ok bool) {
 	handle := w.entry.Handle
-	preventer, can := rt.(startPreventer)
-	if !w.launch.begin(func() bool { return can && preventer.PreventStart(handle) }) {
+	preventer := w.sup.ext.runtimeOf(&w.entry.Assignment).startPreventer
+	if !w.launch.begin(func() bool { return preventer != nil && preventer.PreventStart(handle) }) {
 		return nil, false
 	}
 	timer := time.AfterFunc(startTimeout, func() {

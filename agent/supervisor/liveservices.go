@@ -35,8 +35,8 @@ func (s *Supervisor) ServiceLog(ctx context.Context, q logpath.ServiceLogQuery) 
 	s.mu.Lock()
 	w := s.workers[q.Attempt]
 	s.mu.Unlock()
-	runner, ok := s.deps.Runtimes[ci.ExecutorDocker].(runtime.ServiceFollower)
-	if page.Total = q.From; w == nil || !ok || !w.secrets.isKnown() {
+	runner := s.ext.runtimes[ci.ExecutorDocker].serviceFollower
+	if page.Total = q.From; w == nil || runner == nil || !w.secrets.isKnown() {
 		return page, nil
 	}
 	masker, lost := w.secrets.current()

@@ -135,11 +135,11 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 		return err
 	}
 	w.secrets.set(w.maskerFor(a, creds))
-	err = w.fetchAll(ctx, rt, e, creds, logLine)
+	err = w.fetchAll(ctx, e, creds, logLine)
 	if err != nil {
 		return err
 	}
-	aliases, err := w.aliasWorkspace(ctx, rt, e)
+	aliases, err := w.aliasWorkspace(ctx, e)
 	if err != nil {
 		return err
 	}
@@ -305,7 +305,7 @@ var errStartAbandoned = errors.New("the start was canceled")
 func (w *worker) start(ctx, wantCtx context.Context, rt runtime.Runtime) (*Outcome, error) {
 	ran := w.maybeStarted
 	if !ran {
-		done, ok := w.beginStart(rt)
+		done, ok := w.beginStart()
 		if !ok {
 			return w.launch.rejected(), nil
 		}

@@ -21,17 +21,6 @@ type EarlyCaches interface {
 	MarkPassed(attempt ci.AttemptID)
 }
 
-// versionedCaches are Caches that name what an attempt leaves for its dependents; see package cache.
-type versionedCaches interface {
-	// Aliases returns the paths of other workspaces that the files in the attempt's caches refer to.
-	Aliases(attempt ci.AttemptID, workspace string) ([]string, error)
-	Commit(ctx context.Context, attempt ci.AttemptID, how caches.Ending, logLine func(string)) []ci.CacheResult
-	Unmount(attempt ci.AttemptID)
-	Unsaved(attempt ci.AttemptID) []string
-	// HandOver uploads what later steps need of the attempt's caches, if the host is draining.
-	HandOver(ctx context.Context, attempt ci.AttemptID)
-}
-
 // leftCaches is the part of a report that describes the caches.
 type leftCaches struct {
 	results []ci.CacheResult
@@ -91,12 +80,12 @@ func (w *worker) timeForCaches(e *Entry) time.Duration {
 
 // commitCaches stores what the step has left. It precedes the report of the outcome, which names the versions.
 func (w *worker) commitCaches(ctx context.Context, e *Entry, o *Outcome) {
-	early, ok := w.sup.deps.Caches.(EarlyCaches)
-	if ok && shouldKeepCaches(&e.Assignment.Step, o) {
+	early := w.sup.ext.earlyCaches
+	if early != nil && shouldKeepCaches(&e.Assignment.Step, o) {
 		early.MarkPassed(w.id)
 	}
-	versioned, ok := w.sup.deps.Caches.(versionedCaches)
-	if !ok || len(e.Assignment.Step.Caches) == 0 {
+	versioned := w.sup.ext.versionedCaches
+	if versioned == nil || len(e.Assignment.Step.Caches) == 0 {
 		return
 	}
 	if e.Stage == StageShipped { // an earlier process has committed them
@@ -121,13 +110,12 @@ func savesCaches(e *Entry, o *Outcome) bool {
 
 // releaseCaches uploads the committed caches of a step whose container is gone, and releases them.
 func (w *worker) releaseCaches(ctx context.Context, e *Entry, o *Outcome) {
-	all := w.sup.deps.Caches
-	versioned, isVersioned := all.(versionedCaches)
-	if isVersioned {
+	versioned := w.sup.ext.versionedCaches
+	if versioned != nil {
 		versioned.Unmount(w.id)
 	}
-	remote, ok := all.(RemoteCaches)
-	if ok && savesCaches(e, o) {
+	remote := w.sup.ext.remoteCaches
+	if remote != nil && savesCaches(e, o) {
 		remote.Save(ctx, w.id, w.uploadLog(e))
 	}
 	left := w.left.Load()
@@ -135,10 +123,10 @@ func (w *worker) releaseCaches(ctx context.Context, e *Entry, o *Outcome) {
 		w.left.Store(&leftCaches{left.results, versioned.Unsaved(w.id)})
 	}
 	close(w.cachesSaved)
-	if isVersioned {
+	if versioned != nil {
 		versioned.HandOver(ctx, w.id)
 	}
-	all.Release(w.id, shouldKeepCaches(&e.Assignment.Step, o))
+	w.sup.deps.Caches.Release(w.id, shouldKeepCaches(&e.Assignment.Step, o))
 }
 
 // dependentsNeedArchive reports whether the step's dependents may be unable to ask this host for its versions.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/optional"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -49,8 +50,9 @@ func (w *worker) startServices(ctx, wantCtx context.Context) error {
 	if len(services) == 0 {
 		return nil
 	}
-	runner, ok := w.sup.deps.Runtimes[w.executor()].(runtime.ServiceRunner)
-	if !ok {
+	ext := w.sup.ext.runtimes[w.executor()]
+	runner := ext.serviceRunner
+	if runner == nil {
 		return ci.Errorf(ci.Unsupported, "the %s executor cannot run services", w.executor())
 	}
 	defer w.updateProgress(func(p *Progress) { p.Note = "" })
@@ -64,7 +66,7 @@ func (w *worker) startServices(ctx, wantCtx context.Context) error {
 			}
 			return err
 		}
-		if isUnchecked(wantCtx, runner, w.id, s.ID, s.Ready) {
+		if isUnchecked(wantCtx, ext.healthInspector, w.id, s.ID, s.Ready) {
 			w.log.Say("service %s has started, but its readiness was not checked; to wait for it, set ready: { tcp: PORT } or ready: { cmd: COMMAND }", s.ID)
 			continue
 		}
@@ -73,26 +75,20 @@ func (w *worker) startServices(ctx, wantCtx context.Context) error {
 	return nil
 }
 
-// healthInspector is a runtime whose images can define their own readiness check.
-type healthInspector interface {
-	ServiceLacksHealthCheck(ctx context.Context, attempt ci.AttemptID, id string) bool
-}
-
 // isUnchecked reports whether neither the workflow nor the image has a readiness check for a started service.
-func isUnchecked(ctx context.Context, runner runtime.ServiceRunner, attempt ci.AttemptID, id string, ready ci.Readiness) bool {
+func isUnchecked(ctx context.Context, inspector optional.HealthInspector, attempt ci.AttemptID, id string, ready ci.Readiness) bool {
 	if len(ready.Command) > 0 || ready.TCP != 0 {
 		return false
 	}
-	inspector, ok := runner.(healthInspector)
-	return ok && inspector.ServiceLacksHealthCheck(ctx, attempt, id)
+	return inspector != nil && inspector.ServiceLacksHealthCheck(ctx, attempt, id)
 }
 
 // appendServiceLogs adds the end of each service's log to the attempt's log. The last lines of
 // the service named failed are repeated outside its group, where every reader sees them.
 func (w *worker) appendServiceLogs(ctx context.Context, failed string) {
 	services := w.entry.Assignment.Step.Services
-	runner, ok := w.sup.deps.Runtimes[w.executor()].(runtime.ServiceRunner)
-	if len(services) == 0 || !ok {
+	runner := w.sup.ext.runtimes[w.executor()].serviceRunner
+	if len(services) == 0 || runner == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, serviceLogWait)

@@ -29,17 +29,6 @@ const (
 	toolCacheWait = 5 * time.Second
 )
 
-// toolCacheEndpoints are Doors that serve tool caches.
-type toolCacheEndpoints interface {
-	// FinishToolCaches returns once the attempt's entries are in the bucket. It precedes Close.
-	FinishToolCaches(ctx context.Context, attempt ci.AttemptID, passed bool) (uses []ci.ToolCacheUse, warnings []string, err error)
-}
-
-// toolCacheExplainer extends toolCacheEndpoints.
-type toolCacheExplainer interface {
-	ToolCacheNotes(ctx context.Context, attempt ci.AttemptID) ([]string, error)
-}
-
 // toolContext adds the step's environment to the coordinator's conditions. Until the digests of the images
 // are known, the attempt shares no results.
 func toolContext(e *Entry, network hostnet.Network) string {
@@ -120,8 +109,8 @@ func savesToolCaches(e *Entry) bool {
 // saveToolCaches sets w.toolUses, before w.endpointsClosed is closed. It returns false if the agent stops
 // meanwhile. The endpoints must then stay open, so that the gateway continues the uploads.
 func (w *worker) saveToolCaches(ctx context.Context, e *Entry, o *Outcome) bool {
-	endpoints, ok := w.sup.deps.Doors.(toolCacheEndpoints)
-	if !ok || !savesToolCaches(e) {
+	endpoints := w.sup.ext.toolCacheEndpoints
+	if endpoints == nil || !savesToolCaches(e) {
 		return true
 	}
 	uses, warnings, err := endpoints.FinishToolCaches(ctx, w.id, shouldKeepCaches(&e.Assignment.Step, o))
@@ -135,8 +124,8 @@ func (w *worker) saveToolCaches(ctx context.Context, e *Entry, o *Outcome) bool 
 		w.log.Say("warning: %s", warning)
 	}
 	var notes []string
-	explainer, ok := endpoints.(toolCacheExplainer)
-	if ok && err == nil {
+	explainer := w.sup.ext.toolCacheExplainer
+	if explainer != nil && err == nil {
 		notes, _ = explainer.ToolCacheNotes(ctx, w.id) // the counts are enough
 	}
 	for _, u := range uses {

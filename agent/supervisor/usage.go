@@ -29,10 +29,8 @@ type meter struct {
 	sum ci.Usage
 }
 
-func newMeter(w *worker, rt runtime.Runtime) *meter {
-	m := &meter{w: w, handle: w.entry.Handle, sum: w.entry.Usage}
-	m.sampler, _ = rt.(runtime.Sampler)
-	return m
+func newMeter(w *worker) *meter {
+	return &meter{w: w, sampler: w.sup.ext.runtimes[w.executor()].sampler, handle: w.entry.Handle, sum: w.entry.Usage}
 }
 
 // run measures until ctx ends, or there is nothing to measure.

@@ -70,7 +70,7 @@ func (w *worker) newMonitor(ctx context.Context, rt runtime.Runtime) *monitor {
 		w: w, rt: rt, tasks: lifecycle.NewTasks(ctx),
 		exit: make(chan runtime.Exit, 1), logDone: make(chan error, 1),
 		files: newReportDir(w.reportDir(), w.secrets), stateAt: time.Now(), stale: true,
-		used: newMeter(w, rt), overDisk: make(chan Outcome, 1),
+		used: newMeter(w), overDisk: make(chan Outcome, 1),
 	}
 	// Copy these values, because a transition replaces w.entry while the tasks still run.
 	handle, log := w.entry.Handle, w.log

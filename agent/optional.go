@@ -1,0 +1,36 @@
+package agent
+
+import (
+	"github.com/slipway-ci/slipway/agent/internal/runs/optional"
+	"github.com/slipway-ci/slipway/agent/logship"
+	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/agent/runtime/process"
+	"github.com/slipway-ci/slipway/agent/supervisor"
+)
+
+// An adapter that stopped matching one of the supervisor's optional interfaces would still compile, and turn that feature off.
+// supervisor.EarlyCaches is absent, because a commit of versions replaces it.
+var (
+	_ supervisor.CredentialWorkspaces = workspaces{}
+	_ optional.WorkspaceLinker        = workspaces{}
+	_ supervisor.RemoteCaches         = cacheLeases{}
+	_ optional.VersionedCaches        = cacheLeases{}
+	_ supervisor.MaskingStore         = (*logship.Shipper)(nil)
+	_ optional.JobStore               = (*logship.Shipper)(nil)
+	_ optional.ToolCacheEndpoints     = stepEndpoints{}
+	_ optional.ToolCacheExplainer     = stepEndpoints{}
+	_ optional.ResultCounter          = (*privateEngines)(nil)
+
+	_ optional.ImagePuller     = dockerRuntime{}
+	_ optional.StartPreventer  = dockerRuntime{}
+	_ optional.HealthInspector = dockerRuntime{}
+	_ runtime.ServiceRunner    = dockerRuntime{}
+	_ runtime.ServiceFollower  = dockerRuntime{}
+	_ runtime.DiskMeter        = dockerRuntime{}
+	_ runtime.Sampler          = dockerRuntime{}
+	_ runtime.Sweeper          = dockerRuntime{}
+
+	_ optional.AliasProber = (*process.Runtime)(nil)
+	_ runtime.Sampler      = (*process.Runtime)(nil)
+	_ runtime.Sweeper      = (*process.Runtime)(nil)
+)
