@@ -419,16 +419,19 @@ bench-up: build ## measure slipway up after a one-line change, against docker bu
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkUp$$' -benchtime 9x ./cmd/slipway/e2e
 
 .PHONY: bench-new-host
-bench-new-host: build test-images ## measure this repository's builds on a new and a warm host (root; npm, zstd; RUN=go ARGS="-newhost.rounds 1")
+bench-new-host: build test-images $(UI)/node_modules ## measure this repository's builds on a new and a warm host (root; npm, zstd; RUN=dockerfile ARGS="-newhost.rounds 1")
 	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkNewHost$$/$(value RUN)' -benchtime 1x -timeout 2h $(ARGS)
+	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(CURDIR)/.ci/test-host \
+		$(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkNewHostBuild$$/$(value RUN)' -benchtime 1x -timeout 1h $(ARGS)
 
 .PHONY: bench-caches
 bench-caches: build ## measure a snapshot cache's time, disk and memory, against cp and tar (zstd; ARGS="-caches.files 300000 -caches.base /PATH/slipway")
 	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkCaches$$' -benchtime 1x -timeout 2h $(ARGS)
 
 .PHONY: bench-images
-bench-images: build test-images ## measure a build, a test and a push, and an image's transfer to another host against a push and a pull (root; ARGS="-runimages.base /PATH/slipway")
-	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkImages$$' -benchtime 1x -timeout 1h $(ARGS)
+bench-images: build test-images ## measure a build, a test and a push, and an image's transfer to another host against a push and a pull (root; RUN=steps ARGS="-runimages.base /PATH/slipway")
+	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(CURDIR)/.ci/test-host \
+		$(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkImages$$/$(value RUN)' -benchtime 1x -timeout 1h $(ARGS)
 
 .PHONY: bench-gossip
 bench-gossip: ## measure the gossip of a thousand nodes in one process (GOSSIP_NODES=N)

@@ -92,12 +92,15 @@ func (m *imageModel) compare(r *imageRun, op *imagemodel.Op, output string) stri
 			name = push.Repository + "@" + digests[push.Tag]
 		}
 		delete(digests, push.Tag)
-		pushed, err := m.readStamps(name)
+		pushed, attested, err := m.readStamps(name)
 		if err != nil {
 			return fmt.Sprintf("has not pushed %s: %v", name, err)
 		}
 		if !maps.EqualFunc(pushed, push.Image, maps.Equal) {
 			return fmt.Sprintf("has pushed another image as %s:\n  got %v\nalone %v", name, pushed, push.Image)
+		}
+		if attested != push.Attested {
+			return fmt.Sprintf("has pushed %s with attestations: %t, and alone: %t", name, attested, push.Attested)
 		}
 	}
 	if len(digests) > 0 {
@@ -115,7 +118,7 @@ func (m *imageModel) compareRefusal(r *imageRun, op *imagemodel.Op, output strin
 		if push.Shared {
 			continue
 		}
-		_, err := m.readStamps(push.Repository + ":" + push.Tag)
+		_, err := m.platformImages(push.Repository + ":" + push.Tag)
 		answer, answered := errors.AsType[*transport.Error](err)
 		if !answered || answer.StatusCode != http.StatusNotFound {
 			return fmt.Sprintf("has failed, but the tag %s is not absent (%v)", push.Tag, err)
@@ -134,23 +137,24 @@ func submatches(pattern *regexp.Regexp, text string) map[string]string {
 }
 
 // readStamps reads all platforms of one of the tenant's images from the registry.
-func (f *fleet) readStamps(name string) (imagemodel.Image, error) {
+func (f *fleet) readStamps(name string) (stamps imagemodel.Image, attested bool, _ error) {
 	images, err := f.platformImages(name)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	stamps := imagemodel.Image{}
+	stamps = imagemodel.Image{}
 	for _, image := range images {
 		config, err := image.ConfigFile()
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
-		if config.OS == "unknown" { // an attestation
+		if config.OS == "unknown" {
+			attested = true
 			continue
 		}
 		files, err := unpackImage(image)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		stamps[config.Architecture] = imagemodel.Files{}
 		for path, file := range files {
@@ -159,7 +163,7 @@ func (f *fleet) readStamps(name string) (imagemodel.Image, error) {
 			}
 		}
 	}
-	return stamps, nil
+	return stamps, attested, nil
 }
 
 // platformImages returns the members of an index, or else the image itself.

@@ -59,7 +59,7 @@ func TestE2EReadmeWorkflowForEightCommits(t *testing.T) {
 		builders[builder] = true
 		want := imagemodel.Files{stamp: fmt.Sprint("commit-", i)}
 		tested := submatches(stampInLog, f.currentLog(id, "smoke-test"))
-		pushed, err := f.readStamps("app:" + run.SHA)
+		pushed, _, err := f.readStamps("app:" + run.SHA)
 		report := t.Logf
 		if err != nil || !maps.Equal(tested, want) || !maps.Equal(pushed[imagemodel.Native], want) {
 			report = t.Errorf

@@ -36,47 +36,81 @@ const benchTest = "docker run --rm --network none app test -s /layer"
 func BenchmarkImages(b *testing.B) {
 	needs.Root(b)
 	needs.Image(b, dockerClients)
+	b.Run("steps", benchImageSteps)
+	b.Run("transfer", benchImageTransfer)
+}
+
+// interleaveRounds reports the median seconds of each kind, and returns them.
+func interleaveRounds(b *testing.B, measure func(round int, record func(kind string, seconds float64))) map[string]float64 {
+	times := map[string][]float64{}
+	for round := range *imageBenchRounds + 1 {
+		measure(round, func(kind string, seconds float64) {
+			if round > 0 { // the first one starts the engines
+				times[kind] = append(times[kind], seconds)
+			}
+		})
+	}
+	b.ReportMetric(0, "ns/op")
+	return reportMedians(b, times)
+}
+
+func reportMedians(b *testing.B, times map[string][]float64) map[string]float64 {
+	medians := map[string]float64{}
+	for kind, seconds := range times {
+		all := slices.Sorted(slices.Values(seconds))
+		medians[kind] = (all[len(all)/2] + all[(len(all)-1)/2]) / 2
+		b.ReportMetric(medians[kind], "s/"+kind)
+	}
+	return medians
+}
+
+func benchImageSteps(b *testing.B) {
 	fleets := map[string]*fleet{"": startFleet(b)}
 	if *imageBenchBase != "" {
 		fleets["base-"] = startFleet(b, func(f *fleet) { f.bin = *imageBenchBase })
 	}
-	two := startFleet(b, noDocker())
-	hosts := []*host{two.dockerHost("one"), two.dockerHost("two")}
-	times := map[string][]float64{}
-	for round := range *imageBenchRounds + 1 {
-		record := func(kind string, seconds float64) {
-			if round > 0 { // the first one starts the engines
-				times[kind] = append(times[kind], seconds)
-			}
+	modes := []string{"private", "host"}
+	medians := interleaveRounds(b, func(round int, record func(string, float64)) {
+		order := slices.Sorted(maps.Keys(fleets))
+		if round%2 == 1 {
+			slices.Reverse(order)
 		}
-		for _, mode := range []string{"private", "host"} {
-			for prefix, f := range fleets {
-				_, run := timeImageRun(f, mode, [2]string{"", benchBuild}, [2]string{"", benchTest}, [2]string{"", benchPush})
+		for _, mode := range modes {
+			for _, prefix := range order {
+				_, run := timeImageRun(fleets[prefix], mode, [2]string{"", benchBuild}, [2]string{"", benchTest}, [2]string{"", benchPush})
 				record(prefix+mode, run.FinishedAt.Sub(run.CreatedAt).Seconds())
 			}
 		}
-		_, run := timeImageRun(two, "private", [2]string{"one", benchBuild}, [2]string{"two", benchTest})
+	})
+	for _, f := range fleets {
+		f.stop() // which stops the engines
+	}
+	for _, mode := range modes {
+		if *imageBenchBase != "" {
+			b.ReportMetric(medians[mode]/medians["base-"+mode], mode+"/base")
+		}
+	}
+}
+
+func benchImageTransfer(b *testing.B) {
+	f := startFleet(b, noDocker())
+	hosts := []*host{f.dockerHost("one"), f.dockerHost("two")}
+	medians := interleaveRounds(b, func(_ int, record func(string, float64)) {
+		_, run := timeImageRun(f, "private", [2]string{"one", benchBuild}, [2]string{"two", benchTest})
 		var waited float64
 		for _, part := range run.Steps[1].Attempts[0].Preparation {
 			waited = max(waited, part.Seconds)
 		}
 		record("transfer", waited)
-		pushed, _ := timeImageRun(two, "private", [2]string{"one", benchBuild + "\n" + benchPush})
-		pulled, _ := timeImageRun(two, "private", [2]string{"two", "echo plain-begin; docker pull -q $SLIPWAY_REGISTRY/app:1; echo plain-end"})
-		record("plain", plainSeconds(two, pushed)+plainSeconds(two, pulled))
-	}
+		pushed, _ := timeImageRun(f, "private", [2]string{"one", benchBuild + "\n" + benchPush})
+		pulled, _ := timeImageRun(f, "private", [2]string{"two", "echo plain-begin; docker pull -q $SLIPWAY_REGISTRY/app:1; echo plain-end"})
+		record("plain", plainSeconds(f, pushed)+plainSeconds(f, pulled))
+	})
 	for _, h := range hosts {
-		two.must("agent", "remove", h.name, "--yes", "-m", "measured")
+		f.must("agent", "remove", h.name, "--yes", "-m", "measured")
 		h.over()
 	}
-	for _, f := range fleets {
-		f.stop() // which stops the engines
-	}
-	for _, kind := range slices.Sorted(maps.Keys(times)) {
-		slices.Sort(times[kind])
-		b.ReportMetric(times[kind][len(times[kind])/2], "s/"+kind)
-	}
-	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(medians["transfer"]/medians["plain"], "transfer/plain")
 }
 
 // timeImageRun takes the host and the script of each step.

@@ -65,7 +65,7 @@ func startNewHostBench(b *testing.B) *newHostBench {
 }
 
 func (f *newHostBench) measure(p newHostProject) {
-	f.pushToolchain(p.pack)
+	f.image = f.pushToolchain("toolchain", p.pack)
 	workflow := p.workflow(f)
 	warm := f.newHost()
 	f.change("first", p, workflow, warm)
@@ -77,19 +77,20 @@ func (f *newHostBench) measure(p newHostProject) {
 		f.destroy(fresh)
 		f.plain("clone", `git clone -q --depth 1 "$2" "$1"`, f.url)
 		f.plainRestore()
+		if p.plain != nil {
+			p.plain(f)
+		}
 	}
 	f.destroy(warm)
 	f.removeImage()
 
-	medians := map[string]float64{}
-	for _, kind := range slices.Sorted(maps.Keys(f.times)) {
-		all := slices.Sorted(slices.Values(f.times[kind]))
-		medians[kind] = (all[len(all)/2] + all[(len(all)-1)/2]) / 2
-		f.b.ReportMetric(medians[kind], "s/"+kind)
-	}
+	medians := reportMedians(f.b, f.times)
 	f.b.ReportMetric(medians["new"]/medians["warm"], "new/warm")
 	if medians["plain-restore"] > 0 {
 		f.b.ReportMetric(medians["new-cache"]/medians["plain-restore"], "restore/plain")
+	}
+	if medians["plain-build"] > 0 {
+		f.b.ReportMetric(medians["new"]/medians["plain-build"], "new/plain")
 	}
 	f.b.ReportMetric(0, "ns/op")
 }
@@ -146,8 +147,14 @@ func (f *newHostBench) change(kind string, p newHostProject, workflow string, h 
 	var r timedRun
 	f.must("runs", "show", started.ID, "-o", "json").decode(f.b, &r)
 	f.record(kind, r.FinishedAt.Sub(r.CreatedAt).Seconds(), "the agent's peak memory: "+peakResident(h.proc.PID()))
+	seconds := map[string]float64{}
+	bytes := map[string]float64{}
 	for _, part := range r.Steps[0].Attempts[0].Preparation {
-		f.record(kind+"-"+part.Kind, part.Seconds, fmt.Sprintf("%.1f MiB", part.Bytes/(1<<20)))
+		seconds[part.Kind] += part.Seconds
+		bytes[part.Kind] += part.Bytes
+	}
+	for _, part := range slices.Sorted(maps.Keys(seconds)) {
+		f.record(kind+"-"+part, seconds[part], fmt.Sprintf("%.1f MiB", bytes[part]/(1<<20)))
 	}
 }
 

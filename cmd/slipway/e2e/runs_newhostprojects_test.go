@@ -29,23 +29,24 @@ type newHostProject struct {
 	// A change appends line, with a new number, to file.
 	file, line string
 	workflow   func(*newHostBench) string
+	// plain, if set, times the last change with the plain tools.
+	plain func(*newHostBench)
 }
 
 const (
 	webUI      = "coordinator/web/ui"
+	webScript  = webUI + "/src/main.tsx"
 	packGoRoot = `cp -rL "$(go env GOROOT)" go; rm -rf go/test; ln -s /go/bin/go bin/go`
 	packNode   = `cp -L "$(which node)" bin/; cp -rL "$(dirname "$(realpath "$(which npm)")")/.." npm; ln -s /npm/bin/npm-cli.js bin/npm
 		cp -L --parents -t . $(ldd bin/node | grep -o '/[^ ]*') /lib/*-linux-gnu/librt.so.1`
 )
 
 func newHostProjects() []newHostProject {
-	const script = webUI + "/src/main.tsx"
 	return []newHostProject{
-		{"go", packGoRoot, "shared/spec/workflow_steps.go", "const Change%d = 1", (*newHostBench).goWorkflow},
-		{"npm", packNode, script, "console.debug(%d);", (*newHostBench).npmWorkflow},
-		{"dockerfile", packNode, script, "console.debug(%d);", (*newHostBench).buildWorkflow},
-		{"restore-1x", "", "README.md", "%d", restoreWorkflow(30)},
-		{"restore-10x", "", "README.md", "%d", restoreWorkflow(300)},
+		{"go", packGoRoot, "shared/spec/workflow_steps.go", "const Change%d = 1", (*newHostBench).goWorkflow, nil},
+		{"npm", packNode, webScript, "console.debug(%d);", (*newHostBench).npmWorkflow, nil},
+		{"restore-1x", "", "README.md", "%d", restoreWorkflow(30), nil},
+		{"restore-10x", "", "README.md", "%d", restoreWorkflow(300), nil},
 	}
 }
 
@@ -73,19 +74,6 @@ func (f *newHostBench) npmWorkflow() string {
 	return head + "npm ci --no-audit\n      npm run build\n"
 }
 
-func (f *newHostBench) buildWorkflow() string {
-	f.code.write(map[string]string{webUI + "/Dockerfile": "FROM " + f.image + ` AS build
-WORKDIR /app
-COPY package.json package-lock.json ./
-RUN npm ci --no-audit
-COPY . .
-RUN npm run build
-FROM scratch
-COPY --from=build /dist /srv
-`})
-	return "steps:\n  - id: image\n    timeout: 30m\n    checkout: { depth: 1 }\n    build: { name: ui, context: " + webUI + " }\n"
-}
-
 // restoreWorkflow only has a cache, with some thousand files of 4 KiB.
 func restoreWorkflow(thousands int) func(*newHostBench) string {
 	return func(*newHostBench) string {
@@ -106,7 +94,8 @@ func restoreWorkflow(thousands int) func(*newHostBench) string {
 }
 
 // pushToolchain builds an image from the host's programs and CA certificates, so that no public registry is needed.
-func (f *newHostBench) pushToolchain(pack string) {
+// It returns the image's name.
+func (f *newHostBench) pushToolchain(repository, pack string) string {
 	archive := filepath.Join(f.b.TempDir(), "layer.tar.gz")
 	f.shell(`cd "$1"; mkdir -p bin usr root; mkdir -m 1777 tmp; ln -s ../bin usr/bin; cp "$(which busybox)" bin/
 		for name in $(busybox --list | grep -vx busybox); do ln -s busybox "bin/$name"; done
@@ -129,8 +118,8 @@ func (f *newHostBench) pushToolchain(pack string) {
 	if err != nil {
 		f.b.Fatal(err)
 	}
-	f.pushRecipeImage("default/toolchain:1", image)
-	f.image = ci.RegistryHost + "/default/toolchain:1"
+	f.pushRecipeImage("default/"+repository+":1", image)
+	return ci.RegistryHost + "/default/" + repository + ":1"
 }
 
 func (f *newHostBench) removeImage() {

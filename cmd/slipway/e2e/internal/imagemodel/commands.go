@@ -130,6 +130,7 @@ func (b *runBuilder) containerStep(name string) {
 // push completes an operation with a push, and reports whether that succeeds.
 func (b *runBuilder) push(op *Op, pushed *binding, to Push) bool {
 	to.Image = pushed.image
+	to.Attested = pushed.attested
 	op.Pushes = append(op.Pushes, to)
 	command := fmt.Sprintf("docker push %s%s:%s", registryPrefix, to.Repository, to.Tag)
 	if !pushed.fits(b.step.Host) {
@@ -172,7 +173,7 @@ func (b *runBuilder) pushAll(name string) {
 	b.allTags = []string{op.ID + "-x", op.ID + "-y"}
 	for _, tag := range b.allTags {
 		op.Command += fmt.Sprintf("docker tag %s %sall:%s; ", name, registryPrefix, tag)
-		op.Pushes = append(op.Pushes, Push{Repository: "all", Tag: tag, Image: b.names[name].image})
+		op.Pushes = append(op.Pushes, Push{Repository: "all", Tag: tag, Image: b.names[name].image, Attested: b.names[name].attested})
 	}
 	op.Command += "docker push --all-tags " + registryPrefix + "all"
 }

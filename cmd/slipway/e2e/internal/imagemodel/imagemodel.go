@@ -76,6 +76,8 @@ type Push struct {
 	// Shared means that other runs write the tag too, so only the reported digest identifies the image.
 	Shared bool
 	Image  Image
+	// Attested means that the image also has a manifest with its provenance.
+	Attested bool
 }
 
 // Op is one command of a script, or a step without a script.
