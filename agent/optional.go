@@ -21,6 +21,8 @@ var (
 	_ optional.ToolCacheExplainer     = stepEndpoints{}
 	_ optional.ResultCounter          = (*privateEngines)(nil)
 
+	_ optional.LayerFetcher[supervisor.Assignment] = (*privateEngines)(nil)
+
 	_ optional.ImagePuller     = dockerRuntime{}
 	_ optional.StartPreventer  = dockerRuntime{}
 	_ optional.HealthInspector = dockerRuntime{}

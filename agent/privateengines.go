@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/gateway"
 	"github.com/slipway-ci/slipway/agent/gateway/dockerproxy"
 	"github.com/slipway-ci/slipway/agent/internal/builds/engines"
+	"github.com/slipway-ci/slipway/agent/internal/builds/registryproxy"
 	"github.com/slipway-ci/slipway/agent/runtime/docker"
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/agent/stepinit"
@@ -53,6 +54,7 @@ type privateEngines struct {
 	health   *engines.Health
 	problem  string // what the host lacked when the agent started, or ""
 	registry string // the address of the agent's registry endpoint
+	endpoint *registryproxy.Endpoint
 }
 
 // newPrivateEngines returns nil for an agent without a Docker engine.
@@ -61,7 +63,7 @@ func (a *agent) newPrivateEngines() *privateEngines {
 	if host == nil {
 		return nil
 	}
-	p := &privateEngines{health: engines.NewHealth()}
+	p := &privateEngines{health: engines.NewHealth(), endpoint: a.registry}
 	if a.registry != nil {
 		p.registry = a.registry.Addr()
 	}

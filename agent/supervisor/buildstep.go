@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"path/filepath"
@@ -24,6 +25,20 @@ var proxyVariables = []string{"HTTP_PROXY", "HTTPS_PROXY", "FTP_PROXY", "NO_PROX
 type Builder struct {
 	Mount   runtime.Mount
 	Command []string // in the container
+}
+
+// fetchLayers cannot fail the step, because the builder downloads whatever its engine lacks.
+func (w *worker) fetchLayers(ctx, checkout context.Context, a *Assignment, say func(string)) {
+	fetcher := w.sup.ext.layerFetcher
+	logins := w.registryLogins(a)
+	usesLayers := a.Step.Build != nil && !a.Step.Build.PushesIndex() && !a.NoCache && w.engines(a) != nil
+	if fetcher == nil || !usesLayers || logins == nil || checkout.Err() != nil {
+		return
+	}
+	err := fetcher.FetchLayers(ctx, checkout, a, logins[0], say)
+	if err != nil && ctx.Err() == nil {
+		w.logger.Warn("cannot fetch a build's layer cache during the checkout", "error", err)
+	}
 }
 
 // runBuilder turns the spec of a build step into that of its builder. Other specs stay unchanged.

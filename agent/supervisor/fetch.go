@@ -42,7 +42,15 @@ func (w *worker) fetchAll(ctx context.Context, e *Entry, creds *ci.Credentials, 
 		return e.Workspace.Dir, nil
 	}
 	pulled := w.pullSpec(e, creds, logLine)
-	g.Go(func() error { return w.provideImages(fetching, ctx, a, use) })
+	checkout, endCheckout := context.WithCancel(fetching)
+	defer endCheckout()
+	g.Go(func() error {
+		err := w.provideImages(fetching, ctx, a, use)
+		if err == nil {
+			w.fetchLayers(fetching, checkout, a, logLine)
+		}
+		return err
+	})
 	g.Go(func() error { return w.pullAhead(fetching, ctx, a, pulled, use) })
 	g.Go(func() error { return w.acquireCaches(fetching, *a, "", early, leases, logLine) })
 	g.Go(func() error {
@@ -51,6 +59,7 @@ func (w *worker) fetchAll(ctx context.Context, e *Entry, creds *ci.Credentials, 
 			return err
 		}
 		close(filled)
+		endCheckout()
 		return w.acquireCaches(fetching, *a, e.Workspace.Dir, late, leases, logLine)
 	})
 	err = g.Wait()

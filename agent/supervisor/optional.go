@@ -17,6 +17,7 @@ type extensions struct {
 	toolCacheEndpoints   optional.ToolCacheEndpoints
 	toolCacheExplainer   optional.ToolCacheExplainer
 	resultCounter        optional.ResultCounter
+	layerFetcher         optional.LayerFetcher[Assignment]
 	runtimes             map[string]runtimeExtensions // by executor
 }
 
@@ -45,6 +46,7 @@ func extensionsOf(d Deps) extensions {
 		toolCacheEndpoints:   as[optional.ToolCacheEndpoints](d.Doors),
 		toolCacheExplainer:   as[optional.ToolCacheExplainer](d.Doors),
 		resultCounter:        as[optional.ResultCounter](d.Engines),
+		layerFetcher:         as[optional.LayerFetcher[Assignment]](d.Engines),
 		runtimes:             map[string]runtimeExtensions{},
 	}
 	for executor, rt := range d.Runtimes {

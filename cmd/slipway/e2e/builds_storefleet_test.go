@@ -75,11 +75,16 @@ type layerFaults struct {
 	downUntil atomic.Int64 // in Unix nanoseconds
 
 	delayed, refused atomic.Int64
+	downloaded       atomic.Int64 // in bytes
 }
 
 func (l *layerFaults) failFor(d time.Duration) { l.downUntil.Store(time.Now().Add(d).UnixNano()) }
 
 func (l *layerFaults) isDown() bool { return time.Now().UnixNano() < l.downUntil.Load() }
+
+func isLayer(r *http.Request) bool {
+	return strings.Contains(r.URL.Path, "/images/") && strings.Contains(r.URL.Path, "/data/")
+}
 
 // serve returns the proxy's URL.
 func (l *layerFaults) serve(t testing.TB, endpoint string) string {
@@ -93,17 +98,22 @@ func (l *layerFaults) serve(t testing.TB, endpoint string) string {
 			r.SetURL(target)
 			r.Out.Host = r.In.Host // it is signed
 		},
+		ModifyResponse: func(res *http.Response) error {
+			if res.Request.Method == http.MethodGet && isLayer(res.Request) {
+				l.downloaded.Add(res.ContentLength)
+			}
+			return nil
+		},
 		ErrorHandler: func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
 	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		isLayer := strings.Contains(r.URL.Path, "/images/") && strings.Contains(r.URL.Path, "/data/")
-		if isLayer && l.isDown() {
+		if isLayer(r) && l.isDown() {
 			l.refused.Add(1)
 			w.WriteHeader(http.StatusServiceUnavailable)
 			fmt.Fprintf(w, "<Error><Code>ServiceUnavailable</Code><Message>%s</Message></Error>", outageMessage)
 			return
 		}
-		if isLayer && l.slow.Load() {
+		if isLayer(r) && l.slow.Load() {
 			l.delayed.Add(1)
 			<-time.After(layerDelay)
 		}

@@ -120,10 +120,10 @@ func (a Access) Resolve(ctx context.Context, repository, reference string) (stri
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
 	// HEAD keeps the image from garbage collection while the run lasts. Only GET returns the reason of a refusal.
-	res, _, err := a.manifest(ctx, http.MethodHead, repository, reference)
+	res, _, err := a.request(ctx, http.MethodHead, repository+"/manifests/"+reference)
 	var data []byte
 	if err == nil && res.StatusCode != http.StatusOK {
-		res, data, err = a.manifest(ctx, http.MethodGet, repository, reference)
+		res, data, err = a.request(ctx, http.MethodGet, repository+"/manifests/"+reference)
 	}
 	if err != nil {
 		return "", err
@@ -163,9 +163,25 @@ func (a Access) Open(ctx context.Context, object string) (body io.ReadCloser, me
 	return res.Body, res.Header.Get("Content-Type"), nil
 }
 
-// manifest returns a response, whose body it has closed, and the start of that body.
-func (a Access) manifest(ctx context.Context, method, repository, reference string) (*http.Response, []byte, error) {
-	req, err := http.NewRequestWithContext(ctx, method, "/v2/"+repository+"/manifests/"+reference, nil)
+// Tags returns the first page of a repository's tags that sort after a text. A repository that does not exist has none.
+func (a Access) Tags(ctx context.Context, repository, after string) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
+	defer cancel()
+	res, data, err := a.request(ctx, http.MethodGet, repository+"/tags/list?n=100&last="+after)
+	switch {
+	case err != nil, res.StatusCode == http.StatusNotFound:
+		return nil, err
+	case res.StatusCode != http.StatusOK:
+		return nil, fmt.Errorf("cannot list the tags of %s: the coordinator answered %s", repository, res.Status)
+	}
+	var list struct{ Tags []string }
+	err = json.Unmarshal(data, &list)
+	return list.Tags, err
+}
+
+// request returns a response, whose body it has closed, and the start of that body.
+func (a Access) request(ctx context.Context, method, path string) (*http.Response, []byte, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "/v2/"+path, nil)
 	if err != nil {
 		return nil, nil, ci.Errorf(ci.NotFound, "invalid image name: %w", err)
 	}

@@ -49,6 +49,12 @@ type ToolCacheExplainer interface {
 // ResultCounter is optionally implemented by Engines, to detect that they cannot run containers.
 type ResultCounter interface{ StepFinished(passed bool) }
 
+// LayerFetcher is optionally implemented by Engines. It pulls a build's layer caches into the attempt's running engine, and
+// starts no pull after checkout has ended. The type parameter avoids an import cycle with the supervisor.
+type LayerFetcher[Assignment any] interface {
+	FetchLayers(ctx, checkout context.Context, a *Assignment, login ci.RegistryLogin, say func(string)) error
+}
+
 // AliasProber is a runtime that cannot always provide Spec.Aliases.
 type AliasProber interface{ CanAlias() bool }
 

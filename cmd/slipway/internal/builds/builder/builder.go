@@ -136,6 +136,7 @@ func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]stri
 	if err != nil {
 		return nil, err
 	}
+	defer b.dropFetchedCaches(ctx)
 	err = b.pinBases(ctx)
 	if err != nil {
 		return nil, err
@@ -147,7 +148,7 @@ func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]stri
 	}
 	defer b.session.close()
 
-	tag := cacheTag(job.Trust, b.arch(), "")
+	tag := buildjob.CacheTag(job.Trust, b.arch(), "")
 	built, err := b.build(ctx, b.uniqueName(tag))
 	if err != nil && len(job.Build.Sources) > 0 && strings.Contains(err.Error(), "not found") {
 		err = fmt.Errorf("%w; if the repository has that file, add it to sources in the service file", err)

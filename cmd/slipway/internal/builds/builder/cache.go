@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
+	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 	"github.com/slipway-ci/slipway/internal/builds/dockerfile"
-	"github.com/slipway-ci/slipway/internal/fleet/platform"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -31,38 +31,6 @@ type stageCache struct {
 
 // file returns the name under which the engine finds the Dockerfile up to the cache's last instruction.
 func (c stageCache) file() string { return c.name + "." + definitionName }
-
-// cacheTag returns the tag that a run writes for a stage, or for the image if stage is empty.
-func cacheTag(trust ci.Trust, arch, stage string) string {
-	switch {
-	case trust == ci.TrustUntrusted:
-		return "build"
-	case stage == "":
-		return "cache-" + trust.String() + archSuffix(arch)
-	default:
-		return "cache-" + trust.String() + archSuffix(arch) + "-" + stage
-	}
-}
-
-// archSuffix separates the layer caches of architectures. That of amd64 has the names from before there were others.
-func archSuffix(arch string) string {
-	if arch == platform.AMD64 {
-		return ""
-	}
-	return "." + arch
-}
-
-// readableCaches returns the trust levels whose caches a run may import.
-func readableCaches(trust ci.Trust) []ci.Trust {
-	switch trust {
-	case ci.TrustProtected:
-		return []ci.Trust{ci.TrustProtected}
-	case ci.TrustMember:
-		return []ci.Trust{ci.TrustMember, ci.TrustProtected}
-	default:
-		return nil
-	}
-}
 
 // stageCaches returns the caches of the stages before the target. It stops at the first instruction
 // that mounts a secret: authors rely on the files of an earlier stage staying out of the registry.
@@ -137,7 +105,7 @@ func (b *builder) needsExport(built *progress, c stageCache) bool {
 	if v == nil {
 		return false
 	}
-	tag := cacheTag(b.job.Trust, b.arch(), c.name)
+	tag := buildjob.CacheTag(b.job.Trust, b.arch(), c.name)
 	return !v.cached || slices.ContainsFunc(b.caches, func(stored storedCache) bool { return stored.tag == tag && stored.obsolete })
 }
 
@@ -147,7 +115,7 @@ func (b *builder) exportStages(ctx context.Context, built *progress) {
 		if b.job.Trust == ci.TrustUntrusted || !b.needsExport(built, c) {
 			continue
 		}
-		began, name := time.Now(), b.uniqueName(cacheTag(b.job.Trust, b.arch(), c.name))
+		began, name := time.Now(), b.uniqueName(buildjob.CacheTag(b.job.Trust, b.arch(), c.name))
 		b.say("saving stage %s up to line %d for other hosts", c.name, c.last.Last)
 		_, err := b.solve(ctx, c.file(), "", io.Discard, name)
 		if err == nil {

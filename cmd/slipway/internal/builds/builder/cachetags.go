@@ -8,6 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/docker/docker/api/types/filters"
+	imagetypes "github.com/docker/docker/api/types/image"
+
+	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -45,10 +49,10 @@ func (b *builder) readCache(ctx context.Context, tag string) (storedCache, error
 
 // readableTags returns the caches that a run may import, with only their names set. The run's own image is first.
 func readableTags(trust ci.Trust, arch string, stages []stageCache) (caches []storedCache) {
-	for _, level := range readableCaches(trust) {
-		caches = append(caches, storedCache{tag: cacheTag(level, arch, "")})
+	for _, level := range buildjob.ReadableCaches(trust) {
+		caches = append(caches, storedCache{tag: buildjob.CacheTag(level, arch, "")})
 		for _, c := range stages {
-			caches = append(caches, storedCache{tag: cacheTag(level, arch, c.name), stage: c.name})
+			caches = append(caches, storedCache{tag: buildjob.CacheTag(level, arch, c.name), stage: c.name})
 		}
 	}
 	return caches
@@ -107,6 +111,24 @@ func (b *builder) cacheSources() []string {
 	return sources
 }
 
+// dropFetchedCaches removes the names of the caches that the agent has pulled for an engine's first build. They would keep
+// their layers permanently, whereas BuildKit keeps those that builds use.
+func (b *builder) dropFetchedCaches(ctx context.Context) {
+	if !b.job.PrivateEngine || b.earlier.local != nil {
+		return
+	}
+	prefix := b.repository + ":" + buildjob.CachePrefix
+	// Disk clean-up takes care of what a failure leaves.
+	fetched, _ := b.engine.api.ImageList(ctx, imagetypes.ListOptions{Filters: filters.NewArgs(filters.Arg("reference", prefix+"*"))})
+	for _, image := range fetched {
+		for _, name := range image.RepoTags {
+			if strings.HasPrefix(name, prefix) {
+				b.engine.untag(ctx, name)
+			}
+		}
+	}
+}
+
 // dropStaleStages deletes the stage caches of the run's trust level that no build will import again, so that they
 // stop counting against the quota. The image's own tag needs no deletion, because the push moves it.
 func (b *builder) dropStaleStages(ctx context.Context) {
@@ -140,7 +162,7 @@ func (b *builder) dropIfStale(ctx context.Context, tag string) error {
 // pushImage pushes the image that has name on the engine, and makes it the cache of the run's trust level.
 // If a build without a cache has finished since this one began, that cache stays and current is false.
 func (b *builder) pushImage(ctx context.Context, name string) (digest string, current bool, err error) {
-	stored, err := b.readCache(ctx, cacheTag(b.job.Trust, b.arch(), ""))
+	stored, err := b.readCache(ctx, buildjob.CacheTag(b.job.Trust, b.arch(), ""))
 	if err != nil {
 		return "", false, err
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"strings"
+
+	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 )
 
 // An image that BuildKit assembles from an imported cache has a poorer inline cache than the original,
@@ -19,7 +21,7 @@ type earlier struct {
 
 // latestName keeps the last image on the engine.
 func (b *builder) latestName() string {
-	return b.repository + ":last-" + b.job.Trust.String() + archSuffix(b.arch())
+	return b.repository + ":" + buildjob.LastTag(b.job.Trust, b.arch())
 }
 
 // builtHere reports whether the registry's last image is this engine's.

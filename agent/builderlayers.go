@@ -1,0 +1,38 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"runtime"
+	"strings"
+
+	"github.com/docker/docker/api/types/registry"
+
+	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
+	"github.com/slipway-ci/slipway/agent/internal/builds/layerfetch"
+	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// FetchLayers reads the registry with the attempt's own access, so it gets only what the builder could pull.
+func (p *privateEngines) FetchLayers(ctx, checkout context.Context, a *supervisor.Assignment, login ci.RegistryLogin, say func(string)) error {
+	name, err := p.manager.Reserve(engineKey(a), a.Attempt, nil) // the attempt has its engine already
+	if err != nil {
+		return err
+	}
+	socket, release, err := p.manager.Borrow(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer release()
+	auth, _ := registry.EncodeAuthConfig(registry.AuthConfig{Username: login.Username, Password: login.Password}) // strings always encode
+	path := string(a.Tenant) + "/" + a.Step.Build.Name
+	return layerfetch.Fetch(ctx, layerfetch.Request{
+		Engine: engineapi.AtSocket(socket), Repository: login.Registry + "/" + path, Auth: auth,
+		Trust: a.Trust, Arch: cmp.Or(strings.TrimPrefix(a.Step.Build.Platform, "linux/"), runtime.GOARCH),
+		Tags: func(ctx context.Context, after string) ([]string, error) {
+			return p.endpoint.ForAttempt(a.Attempt).Tags(ctx, path, after)
+		},
+		Checkout: checkout, Say: say,
+	})
+}
