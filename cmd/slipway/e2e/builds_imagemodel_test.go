@@ -80,6 +80,11 @@ type imageRun struct {
 	resumed bool
 }
 
+// isExplainedBy reports whether a text names a fault that has reached the run.
+func (r *imageRun) isExplainedBy(text string) bool {
+	return r.cause != nil && r.cause.MatchString(text)
+}
+
 var (
 	removalCause = regexp.MustCompile(`(slipway: |cannot start: ).*(slipway runs retry|has been deleted)`)
 	outageCause  = regexp.MustCompile(`(?i)` + outageMessage + `|unavailable|\b50[0-4]\b`)

@@ -19,9 +19,10 @@ import (
 )
 
 var (
-	stampInLog   = regexp.MustCompile(`(?m)^(` + imagemodel.StampDir + `/\S+):(\S+)$`)
-	pushInLog    = regexp.MustCompile(`(?m)^(\S+): digest: (sha256:[0-9a-f]{64})`)
-	refusalInLog = regexp.MustCompile(`slipway: .*platform`)
+	stampInLog     = regexp.MustCompile(`(?m)^(` + imagemodel.StampDir + `/\S+):(\S+)$`)
+	pushInLog      = regexp.MustCompile(`(?m)^(\S+): digest: (sha256:[0-9a-f]{64})`)
+	refusalInLog   = regexp.MustCompile(`slipway: .*(platform|attestations)`)
+	otherBaseInLog = regexp.MustCompile(`slipway: the build has taken \S+ from its registry`)
 )
 
 // judge compares a finished run with its plan. It reports the first difference, from which the later ones may follow.
@@ -55,8 +56,7 @@ func (m *imageModel) judgeStep(r *imageRun, planned *imagemodel.Step, step stepJ
 	for _, op := range planned.Ops {
 		output, finished := op.Output(log)
 		if !finished && !passed {
-			isExplained := r.cause != nil && r.cause.MatchString(output+step.Message)
-			if !isExplained {
+			if !r.isExplainedBy(output + step.Message) {
 				report(op, fmt.Sprintf("has not passed: %s %s %s", step.State, step.Reason, step.Message))
 			}
 			return false
@@ -79,6 +79,9 @@ func (m *imageModel) judgeStep(r *imageRun, planned *imagemodel.Step, step stepJ
 // compare returns how a finished operation differs from its prediction, or "".
 func (m *imageModel) compare(r *imageRun, op *imagemodel.Op, output string) string {
 	seen := imagemodel.Files(submatches(stampInLog, output))
+	if op.Unpinnable && len(seen) == 0 && (otherBaseInLog.MatchString(output) || r.isExplainedBy(output)) {
+		return ""
+	}
 	if !maps.Equal(seen, op.Sees) {
 		return fmt.Sprintf("has run another image:\n  got %v\nalone %v", seen, op.Sees)
 	}
@@ -99,8 +102,8 @@ func (m *imageModel) compare(r *imageRun, op *imagemodel.Op, output string) stri
 		if !maps.EqualFunc(pushed, push.Image, maps.Equal) {
 			return fmt.Sprintf("has pushed another image as %s:\n  got %v\nalone %v", name, pushed, push.Image)
 		}
-		if attested != push.Attested {
-			return fmt.Sprintf("has pushed %s with attestations: %t, and alone: %t", name, attested, push.Attested)
+		if !push.Provenance.Allows(attested) {
+			return fmt.Sprintf("has pushed %s with attestations: %t; its provenance is %q", name, attested, push.Provenance)
 		}
 	}
 	if len(digests) > 0 {
@@ -110,9 +113,8 @@ func (m *imageModel) compare(r *imageRun, op *imagemodel.Op, output string) stri
 }
 
 func (m *imageModel) compareRefusal(r *imageRun, op *imagemodel.Op, output string) string {
-	isExplained := refusalInLog.MatchString(output) || (r.cause != nil && r.cause.MatchString(output))
-	if !isExplained {
-		return "has failed without naming the platform that its engine lacks"
+	if !refusalInLog.MatchString(output) && !r.isExplainedBy(output) {
+		return "has failed without naming what its engine lacks"
 	}
 	for _, push := range op.Pushes {
 		if push.Shared {

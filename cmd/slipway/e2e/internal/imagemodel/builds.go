@@ -1,6 +1,7 @@
 package imagemodel
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"strings"
@@ -74,8 +75,12 @@ func (b *runBuilder) twoPlatformBuild() {
 
 func (b *runBuilder) build(r recipe) *Op {
 	op, image := b.addBuild(r)
+	op.Unpinnable = b.isUnpinnable(r.client, r.base) || b.isUnpinnable(r.client, r.source)
+	if op.Unpinnable {
+		r.name = nameProbe
+	}
 	flags := fmt.Sprintf("--network none --build-arg R=$R -f %s.Dockerfile -t %s .", op.ID, r.name)
-	attested := false
+	provenance := NoProvenance
 	switch r.client {
 	case kindClassic:
 		op.Command = "DOCKER_BUILDKIT=0 docker20 build " + flags
@@ -84,24 +89,40 @@ func (b *runBuilder) build(r recipe) *Op {
 	case kindCompose:
 		const service = `services: { image: { image: "%s", build: { dockerfile: %s.Dockerfile, network: none, args: { R: "$R" } } } }`
 		b.run.Files[op.ID+".yaml"] = fmt.Sprintf(service, r.name, op.ID)
-		op.Command = fmt.Sprintf("R=$R BUILDX_NO_DEFAULT_ATTESTATIONS=1 docker compose -f %s.yaml build # %s", op.ID, r.name)
+		op.Command = fmt.Sprintf("R=$R BUILDX_NO_DEFAULT_ATTESTATIONS=1 docker compose -f %s.yaml build", op.ID)
 	default:
 		if r.twoPlatforms {
 			flags = fmt.Sprintf("--platform linux/%s,linux/%s %s", Native, Foreign, flags)
 		}
-		// Buildx attests by default if the engine can store that.
-		attested = b.step.Host.Containerd
-		if r.common || b.oneIn(2) {
-			flags = "--provenance=false " + flags
-			attested = false
+		if b.step.Host.Containerd && !r.common {
+			provenance = rarest(b.generator, "provenance", []Provenance{NoProvenance, RequestedProvenance, DefaultProvenance})
+		}
+		if provenance != DefaultProvenance {
+			flags = fmt.Sprintf("--provenance=%t %s", provenance == RequestedProvenance, flags)
 		}
 		op.Command = "docker build " + flags
 	}
-	if r.base != "" {
-		op.Command += " # FROM " + strings.TrimSpace(r.source+" "+r.base)
+	if op.Unpinnable {
+		op.Command = fmt.Sprintf("if %s; then docker run --rm --network none %s %s; fi", op.Command, r.name, printStamps)
+		op.Sees = image[Native]
+	} else {
+		b.names[r.name] = &binding{image: image, provenance: provenance, origin: kindFromBuilt, setBy: []*Op{op}}
 	}
-	b.names[r.name] = &binding{image: image, attested: attested, origin: kindFromBuilt, setBy: []*Op{op}}
+	op.Command += fmt.Sprintf(" # %s FROM %s", r.name, cmp.Or(strings.TrimSpace(r.source+" "+r.base), "scratch"))
 	return op
+}
+
+// isUnpinnable reports whether a build looks a name up in the registry, where other runs move it. Only Buildx on a
+// current engine accepts a digest for a name. On the containerd store, Docker 20.10's client even ignores local images.
+func (b *runBuilder) isUnpinnable(client, name string) bool {
+	switch {
+	case isLocalName(name), client == kindClassic:
+		return false
+	case b.step.Host.Containerd:
+		return client == kindBuildKit && b.names[name].origin != kindFromPulled
+	default:
+		return b.names[name].removed
+	}
 }
 
 // buildStep reads only a name that the run has pushed, because a build step takes its bases from registries.

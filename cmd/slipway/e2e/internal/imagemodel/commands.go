@@ -13,10 +13,10 @@ const printStamps = "/busybox grep -r . " + StampDir
 // possibleOps returns the operations that the run's names and the step's engine allow.
 func (b *runBuilder) possibleOps() map[string]func() {
 	ops := map[string]func(){
-		kindPull:        func() { b.pull(b.pick([]string{nameBase, nameBase, nameMulti}), Native) },
-		kindPullForeign: func() { b.pull(nameMulti, Foreign) },
-		kindLoad:        b.loadArchive,
-		kindPrune:       b.prune,
+		kindPull:      func() { b.pull(nameBase, Native) },
+		kindPullIndex: b.pullIndex,
+		kindLoad:      b.loadArchive,
+		kindPrune:     b.prune,
 	}
 	for _, client := range []string{kindClassic, kindBuildKit, kindBuildx, kindCompose} {
 		ops[client] = func() { b.randomBuild(client) }
@@ -63,9 +63,19 @@ func (b *runBuilder) fitsHere(_ string, bound *binding) bool { return bound.fits
 
 func (b *runBuilder) exceedsEngine(_ string, bound *binding) bool { return !bound.fits(b.step.Host) }
 
-// pull gets only one platform of an index.
+// pullIndex gets the same platform throughout a run. After two different pulls, Docker's stores disagree about the name.
+func (b *runBuilder) pullIndex() {
+	if b.pulledArch == "" {
+		b.pulledArch = rarest(b.generator, kindPullIndex, []string{Native, Foreign})
+	}
+	b.pull(nameMulti, b.pulledArch)
+}
+
 func (b *runBuilder) pull(name, arch string) {
 	op := b.addOp(kindPull)
+	if name == nameMulti {
+		op.cover(kindPullIndex)
+	}
 	op.Command = "docker pull -q " + name
 	if arch != Native {
 		op.cover(kindPullForeign)
@@ -85,7 +95,7 @@ func (b *runBuilder) tag(source, target string) {
 	op := b.addOp(kindTag, source)
 	op.Command = fmt.Sprintf("docker tag %s %s", source, target)
 	from := b.names[source]
-	b.names[target] = &binding{image: from.image, attested: from.attested, origin: kindFromBuilt, setBy: []*Op{op}}
+	b.names[target] = &binding{image: from.image, provenance: from.provenance.on(b.step.Host), origin: kindFromBuilt, setBy: []*Op{op}}
 }
 
 // saveAndLoad removes the name in between, so that only the archive can restore it.
@@ -97,7 +107,7 @@ func (b *runBuilder) saveAndLoad(name string) {
 		return
 	}
 	op.Command = fmt.Sprintf("docker save %[1]s | gzip -1 >/tmp/saved; docker rmi %[1]s; docker load -q </tmp/saved", name)
-	b.names[name] = &binding{image: saved.image, attested: saved.attested, origin: kindFromLoaded, setBy: []*Op{op}}
+	b.names[name] = &binding{image: saved.image, provenance: saved.provenance.on(b.step.Host), origin: kindFromLoaded, setBy: []*Op{op}}
 }
 
 func (o *Op) refuse(command string) {
@@ -130,7 +140,7 @@ func (b *runBuilder) containerStep(name string) {
 // push completes an operation with a push, and reports whether that succeeds.
 func (b *runBuilder) push(op *Op, pushed *binding, to Push) bool {
 	to.Image = pushed.image
-	to.Attested = pushed.attested
+	to.Provenance = pushed.provenance.on(b.step.Host)
 	op.Pushes = append(op.Pushes, to)
 	command := fmt.Sprintf("docker push %s%s:%s", registryPrefix, to.Repository, to.Tag)
 	if !pushed.fits(b.step.Host) {
@@ -161,6 +171,7 @@ func (b *runBuilder) pushShared(name string) {
 		return
 	}
 	bound.origin = kindFromPushed
+	bound.provenance = bound.provenance.on(b.step.Host)
 	bound.setBy = append(bound.setBy, op)
 	if b.oneIn(2) {
 		b.remove(nameShared)
@@ -170,10 +181,11 @@ func (b *runBuilder) pushShared(name string) {
 // pushAll must not push the tags that other runs have left in the repository on a host's engine.
 func (b *runBuilder) pushAll(name string) {
 	op := b.addOp(kindPushAll, name)
+	pushed := b.names[name]
 	b.allTags = []string{op.ID + "-x", op.ID + "-y"}
 	for _, tag := range b.allTags {
 		op.Command += fmt.Sprintf("docker tag %s %sall:%s; ", name, registryPrefix, tag)
-		op.Pushes = append(op.Pushes, Push{Repository: "all", Tag: tag, Image: b.names[name].image, Attested: b.names[name].attested})
+		op.Pushes = append(op.Pushes, Push{Repository: "all", Tag: tag, Image: pushed.image, Provenance: pushed.provenance.on(b.step.Host)})
 	}
 	op.Command += "docker push --all-tags " + registryPrefix + "all"
 }

@@ -72,6 +72,8 @@ type runBuilder struct {
 	step  *Step
 	names map[string]*binding
 	ops   int
+	// pulledArch is the platform of nameMulti that the run pulls.
+	pulledArch string
 	// allTags has the run's tags in the repository that it pushes with --all-tags.
 	allTags []string
 }

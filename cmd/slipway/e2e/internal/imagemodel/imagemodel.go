@@ -74,10 +74,34 @@ const (
 type Push struct {
 	Repository, Tag string
 	// Shared means that other runs write the tag too, so only the reported digest identifies the image.
-	Shared bool
-	Image  Image
-	// Attested means that the image also has a manifest with its provenance.
-	Attested bool
+	Shared     bool
+	Image      Image
+	Provenance Provenance
+}
+
+// Provenance says whether an image has a manifest with an attestation.
+type Provenance string
+
+// Buildx adds a provenance by default if the engine can store one. The same run alone on the classic store would have none, so
+// that one becomes optional there.
+const (
+	NoProvenance        Provenance = ""
+	RequestedProvenance Provenance = "requested"
+	DefaultProvenance   Provenance = "default"
+	OptionalProvenance  Provenance = "optional"
+)
+
+// Allows reports whether a pushed image may be attested, or not attested.
+func (p Provenance) Allows(attested bool) bool {
+	return p == OptionalProvenance || attested == (p != NoProvenance)
+}
+
+// on returns the provenance of an image that a command on a host has tagged, saved or pushed.
+func (p Provenance) on(h Host) Provenance {
+	if p == DefaultProvenance && !h.Containerd {
+		return OptionalProvenance
+	}
+	return p
 }
 
 // Op is one command of a script, or a step without a script.
@@ -91,6 +115,9 @@ type Op struct {
 	Pushes []Push
 	// Refused means that the engine cannot hold all of the image. The command must fail, say so, and write none of Pushes.
 	Refused bool
+	// Unpinnable means that the command's BuildKit asks the registry for a base, and cannot be told the digest. Instead of
+	// printing Sees, the command may say that it has taken another image. The script continues either way.
+	Unpinnable bool
 
 	step  *Step
 	order int

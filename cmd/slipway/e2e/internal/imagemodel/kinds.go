@@ -13,6 +13,7 @@ const (
 // The other commands and steps.
 const (
 	kindPull        = "pull"
+	kindPullIndex   = "pull of one platform of an index"
 	kindPullForeign = "pull of another platform"
 	kindTag         = "tag"
 	kindRun         = "run"
@@ -65,7 +66,7 @@ func moveKind(from, to bool) string {
 func Kinds() []string {
 	kinds := []string{
 		kindClassic, kindBuildKit, kindBuildx, kindCompose,
-		kindPull, kindPullForeign, kindTag, kindRun, kindRunListed, kindSave, kindLoad, kindPush, kindPushShared, kindPushAll,
+		kindPull, kindPullIndex, kindPullForeign, kindTag, kindRun, kindRunListed, kindSave, kindLoad, kindPush, kindPushShared, kindPushAll,
 		kindRemove, kindPrune, kindPruneAll, kindBuildStep, kindStepImage, kindShards,
 		kindFromBuilt, kindFromPulled, kindFromLoaded, kindFromPushed, kindMultiStage, kindTwoPlatforms, kindSlowUnpacking,
 		kindCommonBuild, kindUseAfterRemoval, kindUseOfBuildStep, kindPushBoth, kindRefusal,

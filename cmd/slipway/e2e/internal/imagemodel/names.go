@@ -17,6 +17,8 @@ const (
 	nameBase   = registryPrefix + "base:1"
 	nameMulti  = registryPrefix + "multi:1"
 	nameShared = registryPrefix + "api:ci"
+	// nameProbe is that of a build that may fail, so no later operation reads it.
+	nameProbe = "probe"
 )
 
 // writable has the names that builds and tags set.
@@ -24,9 +26,8 @@ var writable = []string{nameApp, nameLib, nameBase, nameShared}
 
 // binding is what a name means to a run. A run never uses a name without one, because the result would depend on the engine.
 type binding struct {
-	image Image
-	// attested means that the image also has a manifest with its provenance.
-	attested bool
+	image      Image
+	provenance Provenance
 	// origin is the kind that a FROM of the name covers.
 	origin string
 	// removed means that the run has pushed the name and then removed it. Only the commands that pull can use it.
@@ -36,7 +37,7 @@ type binding struct {
 
 // fits reports whether an engine can hold all of the image's manifests.
 func (b *binding) fits(h Host) bool {
-	return h.Containerd || (len(b.image) == 1 && !b.attested)
+	return h.Containerd || (len(b.image) == 1 && b.provenance != RequestedProvenance)
 }
 
 func isPresent(_ string, b *binding) bool { return !b.removed }
