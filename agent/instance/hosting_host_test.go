@@ -107,9 +107,6 @@ func newHost(t *testing.T, change ...func(*Config)) *host {
 				}
 			}
 		}
-		for _, name := range strings.Fields(h.docker("images", "--format", "{{.Repository}}:{{.Tag}}", "slipway-release:"+shortHash(h.cfg.Dir)+"-*")) {
-			h.docker("rmi", name)
-		}
 	})
 	h.start()
 	return h

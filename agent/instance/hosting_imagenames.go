@@ -28,7 +28,7 @@ const (
 // in no registry keeps the name for as long as one of its releases can be deployed. The names are the only state.
 type imageNames struct {
 	engine *engine
-	ask    func(ctx context.Context, path string, request, response any) error // may be nil
+	ask    func(ctx context.Context, path string, request, response any) error // nil turns the names off
 	inUse  func() []string                                                     // see Manager.Images
 	unused chan struct{}                                                       // signals that an image may have lost its last user
 
@@ -51,6 +51,9 @@ func (n *imageNames) nameOf(id string) string {
 
 // hold names an image, at least until release is called. The error is the engine's "not found" if the image is gone.
 func (n *imageNames) hold(ctx context.Context, ref string) (release func(), _ error) {
+	if n.ask == nil {
+		return func() {}, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	n.mu.Lock()
@@ -135,9 +138,6 @@ func (n *imageNames) list(ctx context.Context) (named map[string]bool, _ error) 
 }
 
 func (n *imageNames) askLocal(ctx context.Context) (local []releaseimage.Local, _ error) {
-	if n.ask == nil {
-		return nil, nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, imageAskTimeout)
 	defer cancel()
 	err := n.ask(ctx, releaseimage.Path, struct{}{}, &local)

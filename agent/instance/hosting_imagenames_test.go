@@ -94,6 +94,7 @@ func TestImageIsDeletedBeforeItHasAName(t *testing.T) {
 	rebuilt := derive(t, "echo rebuilt >/v")
 	var pulls atomic.Int64
 	h := newHost(t, func(cfg *Config) {
+		cfg.Ask = func(context.Context, string, any, any) error { return nil }
 		cfg.Pull = func(context.Context, *service.Assignment, []ci.RegistryLogin) (Image, error) {
 			id := rebuilt
 			if pulls.Add(1) == 1 {

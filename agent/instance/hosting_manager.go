@@ -54,7 +54,7 @@ type Config struct {
 	MetricsDir string
 	// Pull puts an assignment's image on the host.
 	Pull func(context.Context, *service.Assignment, []ci.RegistryLogin) (Image, error)
-	// Ask calls a coordinator. Without it, the host keeps no image beyond its instances. Optional.
+	// Ask calls a coordinator. Without it, images get no names of their own, because nothing would release those. Optional.
 	Ask func(ctx context.Context, path string, request, response any) error
 	// Credentials fetches an instance's secrets. It may wait for a coordinator.
 	Credentials func(context.Context, service.Key, service.InstanceID) (*ci.Credentials, error)
@@ -181,7 +181,9 @@ func (m *Manager) Run(ctx context.Context) error {
 	g.Add("routes", m.router.run)
 	g.Add("egress", m.egress.run)
 	g.Add("housekeeping", m.housekeep)
-	g.Add("image names", m.keepImageNames)
+	if m.cfg.Ask != nil {
+		g.Add("image names", m.keepImageNames)
+	}
 	if m.cfg.MetricsDir != "" {
 		g.Add("metrics", m.measure)
 	}

@@ -26,7 +26,7 @@ const maxResolves = 5
 func (m *Manager) pull(ctx context.Context, a *service.Assignment, logins []ci.RegistryLogin) (Image, error) {
 	for try := 1; ; try++ {
 		image, err := m.resolve(ctx, a, logins)
-		if err != nil {
+		if err != nil || m.cfg.Ask == nil {
 			return image, err
 		}
 		release, err := m.names.hold(ctx, image.ID)
