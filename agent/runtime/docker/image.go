@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/image"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
 	"github.com/slipway-ci/slipway/internal/hosting/releaseimage"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -164,8 +165,13 @@ func pickDigest(name string, digests []string, id string) string {
 // have asked the registry: the classic store answers a pull by digest from its cache, whatever the login.
 func (r *Runtime) pull(ctx context.Context, s runtime.Spec) (pullResult, error) {
 	got, err := r.pullWithin(ctx, s, pullStall)
-	if isDamagedLayer(err) { // the registry proxy has noticed too, and now avoids the bucket
-		return r.pullWithin(ctx, s, pullStall)
+	// The registry proxy has noticed a damaged layer too, and now avoids the bucket. The containerd store resumes
+	// the damaged download until its garbage collector has run, which the failure has scheduled.
+	for _, pause := range []time.Duration{time.Second, 3 * time.Second} {
+		if !isDamagedLayer(err) || !retry.Pause(ctx, pause) {
+			break
+		}
+		got, err = r.pullWithin(ctx, s, pullStall)
 	}
 	return got, err
 }

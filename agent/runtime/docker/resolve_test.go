@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/docker/docker/api/types/versions"
 	"github.com/google/go-containerregistry/pkg/registry"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
@@ -29,8 +30,9 @@ func TestResolveImage(t *testing.T) {
 	cli(t, "tag", local, bare)
 
 	r := open(t, newConfig())
+	restricted := map[ci.TenantID]bool{"a": true, "b": true}
 	resolve := func(tenant ci.TenantID, image string) (id, digest string, err error) {
-		id, digest, release, err := r.ResolveImage(t.Context(), runtime.Spec{Image: image, Tenant: tenant, Restricted: true})
+		id, digest, release, err := r.ResolveImage(t.Context(), runtime.Spec{Image: image, Tenant: tenant, Restricted: restricted[tenant]})
 		if err == nil {
 			release()
 		}
@@ -39,6 +41,19 @@ func TestResolveImage(t *testing.T) {
 	id, digest, err := resolve("a", pushed)
 	if err != nil || id != newer || !strings.HasPrefix(digest, host+"/app@sha256:") {
 		t.Fatalf("a tag: %s, %s, %v", id, digest, err)
+	}
+	// Before API 1.53, the containerd store does not say whether an image is local, so only host access allows one.
+	info, err := r.Ping(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	api := strings.TrimSpace(cli(t, "version", "-f", "{{.Server.APIVersion}}"))
+	if info.Containerd && versions.LessThan(api, "1.53") {
+		_, _, err = resolve("a", unpushed)
+		if err == nil {
+			t.Error("a restricted tenant used an image of unknown origin")
+		}
+		restricted["a"] = false
 	}
 	for _, image := range []string{unpushed, bare, local} {
 		if id, digest, err := resolve("a", image); err != nil || id != local || digest != local {
@@ -49,6 +64,7 @@ func TestResolveImage(t *testing.T) {
 	// The local image loses its names. Only the tenant that deployed it can still use it.
 	cli(t, "tag", private, unpushed)
 	cli(t, "tag", private, bare)
+	restricted["a"] = true
 	if _, _, err := resolve("a", local); err != nil {
 		t.Errorf("a rollback: %v", err)
 	}
