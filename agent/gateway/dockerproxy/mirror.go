@@ -15,6 +15,7 @@ import (
 
 	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
 	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
+	"github.com/slipway-ci/slipway/internal/runs/runimage"
 )
 
 // A private engine cannot tell its client that a tag is unconfirmed, or complete a pull with the image that it has.
@@ -117,11 +118,15 @@ func (p *Proxy) useUnconfirmed(ctx context.Context, tag reference.NamedTagged, p
 
 // pulledDigest returns the digest of the engine's image with a tag, or "" if it has none from that repository.
 func (p *Proxy) pulledDigest(ctx context.Context, tag reference.NamedTagged, platform string) (string, error) {
+	r, err := p.names.record()
+	if err != nil || r.Names[runimage.Name(tag.String())].Built() { // the containerd store gives any image a digest
+		return "", err
+	}
 	var own struct {
 		RepoDigests  []string
 		Architecture string
 	}
-	err := p.callEngine(ctx, http.MethodGet, "/images/"+tag.String()+"/json", nil, &own)
+	err = p.callEngine(ctx, http.MethodGet, "/images/"+tag.String()+"/json", nil, &own)
 	answer, ok := asEngineError(err)
 	if ok && answer.status == http.StatusNotFound {
 		return "", nil

@@ -45,6 +45,9 @@ func TestNameRules(t *testing.T) {
 			"mine: build buildx $app one",
 			`user: [ "$(docker inspect -f '{{range .RepoTags}}{{println .}}{{end}}' $app | grep -v '^slipway-held:' | xargs)" = $app:latest ]`,
 		},
+		"a list has a name that the engine lacks": {
+			"mine: build buildx $app one", "other: build buildx $app two; docker rmi $app", "mine: says $(docker images -q $app) one; docker images | grep -c $label",
+		},
 		"a removal deletes the image": {
 			"mine: build buildx $app one; docker inspect -f '{{.Id}}' $app >id; docker rmi $app", "user: fails 'o such' docker inspect $(cat id)",
 		},

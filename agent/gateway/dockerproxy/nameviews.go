@@ -5,7 +5,11 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
+	"net/url"
+	"path"
 	"slices"
+
+	"github.com/docker/docker/api/types/filters"
 
 	"github.com/slipway-ci/slipway/agent/internal/builds/imagenames"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
@@ -99,32 +103,67 @@ func (i shownImage) withNames(r *imagenames.Record, names []string) json.RawMess
 	return i.fields.encode()
 }
 
-// list restores the step's names first, so that the engine's filters find them.
+// list matches the step's names against the filter reference itself, because the engine may lack them just now.
 func (q imageRequest) list(ctx context.Context) error {
 	r, err := q.record()
 	if err != nil {
 		return err
 	}
-	var all []json.RawMessage
-	if len(r.Names) > 0 {
-		err = q.p.engine.List(ctx, q.version, nil, &all)
+	asked, _ := filters.FromJSON(q.query.Get("filters")) // the engine refuses invalid ones
+	for _, ref := range append(asked.Get("before"), asked.Get("since")...) {
+		_, _ = q.resolve(ctx, q.x, ref) // the engine reports a missing image
 	}
+	listed, err := q.listImages(ctx, q.query)
 	if err != nil {
-		return q.p.unlessAnswered(err)
+		return err
 	}
-	known := parseImages(all)
-	for name, b := range r.Names {
-		inPlace := slices.ContainsFunc(known, func(i shownImage) bool { return i.ID == b.ID && slices.Contains(i.RepoTags, name) })
-		if b.ID != "" && !inPlace {
-			_, _ = q.resolve(ctx, q.x, name) // a list omits a missing image
+	patterns := asked.Get("reference")
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(r.Names)), func(name string) bool { return !matchesAny(patterns, name) })
+	isUnlisted := func(name string) bool { return r.Names[name].ID != "" && !hasImage(listed, r.Names[name].ID) }
+	if len(patterns) == 0 || !slices.ContainsFunc(names, isUnlisted) {
+		return q.answer(stepList(r, listed, names))
+	}
+	for _, pattern := range patterns {
+		asked.Del("reference", pattern)
+	}
+	text, _ := filters.ToJSON(asked) // strings always encode
+	q.query.Set("filters", text)
+	others, err := q.listImages(ctx, q.query)
+	if err != nil {
+		return err
+	}
+	for _, image := range others {
+		hasName := slices.ContainsFunc(names, func(name string) bool { return r.Names[name].ID == image.ID })
+		if hasName && !hasImage(listed, image.ID) {
+			image.RepoTags = nil
+			listed = append(listed, image)
 		}
 	}
-	var listed []json.RawMessage
-	err = q.p.engine.List(ctx, q.version, q.query, &listed)
-	if err != nil {
-		return q.p.unlessAnswered(err)
+	return q.answer(stepList(r, listed, names))
+}
+
+func (q imageRequest) listImages(ctx context.Context, query url.Values) ([]shownImage, error) {
+	var texts []json.RawMessage
+	err := q.p.engine.List(ctx, q.version, query, &texts)
+	return parseImages(texts), q.p.unlessAnswered(err)
+}
+
+func hasImage(images []shownImage, id string) bool {
+	return slices.ContainsFunc(images, func(image shownImage) bool { return image.ID == id })
+}
+
+// matchesAny applies the filter reference as Docker 29 does. Without patterns, every name matches.
+func matchesAny(patterns []string, name string) bool {
+	full := runimage.FullName(name)
+	for _, pattern := range patterns {
+		for _, spelling := range []string{name, runimage.Repository(name), full, runimage.Repository(full)} {
+			matches, _ := path.Match(pattern, spelling) // the engine refuses an invalid pattern
+			if matches {
+				return true
+			}
+		}
 	}
-	return q.answer(stepList(r, parseImages(listed), known))
+	return len(patterns) == 0
 }
 
 func parseImages(texts []json.RawMessage) (parsed []shownImage) {
@@ -137,20 +176,8 @@ func parseImages(texts []json.RawMessage) (parsed []shownImage) {
 	return parsed
 }
 
-// stepList moves each listed name to the step's image, which it takes from all if the engine's filters have omitted it.
-func stepList(r *imagenames.Record, listed, all []shownImage) []json.RawMessage {
-	var names []string
-	for _, image := range listed {
-		names = append(names, image.RepoTags...)
-	}
-	for _, image := range all {
-		isListed := slices.ContainsFunc(listed, func(other shownImage) bool { return other.ID == image.ID })
-		hasName := slices.ContainsFunc(names, func(name string) bool { return r.Names[name].ID == image.ID })
-		if hasName && !isListed {
-			image.RepoTags = nil
-			listed = append(listed, image)
-		}
-	}
+// stepList shows the given names of the step on their images, and on no others.
+func stepList(r *imagenames.Record, listed []shownImage, names []string) []json.RawMessage {
 	shown := []json.RawMessage{}
 	needed := r.Needed()
 	for _, image := range listed {

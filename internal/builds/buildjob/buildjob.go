@@ -60,6 +60,16 @@ type Job struct {
 	Outbound *Outbound `json:",omitempty"`
 }
 
+// PushLog is the file beside Job.Report in which the builder lists its pushes in JSON, also if a later one fails.
+const PushLog = "pushes.json"
+
+// Push is a target of build.push that has got the image.
+type Push struct {
+	Name, Digest string
+	// Ref is the same image in the cluster's registry, by digest.
+	Ref string
+}
+
 // Outbound is how a builder reaches other registries. An engine cannot push an index of images that it does not have.
 type Outbound struct {
 	Roots   []byte // PEM

@@ -2,9 +2,12 @@ package imagemover
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
+	"os"
 	"slices"
 	"time"
 
@@ -96,14 +99,24 @@ func (m *Mover) addResults(r *imagenames.Record) {
 
 // readPushes returns the results of a build step. Its image is in the cluster's registry, and no host holds it.
 func readPushes(path string) (results []ci.ImageResult, _ error) {
-	pushes, err := buildjob.ReadPushes(path)
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var pushes []buildjob.Push
+	if err == nil {
+		err = json.Unmarshal(data, &pushes)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot read which tags the build has pushed: %w", err)
+	}
 	for _, push := range pushes {
 		name := runimage.Name(push.Name)
 		results = append(results, ci.ImageResult{
 			Name: name, ID: runimage.Digest(push.Ref), Pulled: push.Ref, Pushed: runimage.Repository(name) + "@" + push.Digest, Immovable: true,
 		})
 	}
-	return runimage.WithinLimits(results), err
+	return runimage.WithinLimits(results), nil
 }
 
 // leaveEngine releases the holds that no later step needs. An unused engine has none.

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
+	"github.com/slipway-ci/slipway/internal/hosting/releaseimage"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/atomicfile"
@@ -28,8 +29,6 @@ const (
 	HoldRepository = "slipway-held"
 	// CacheRepository keeps the layers of the images that earlier runs have left in a private engine.
 	CacheRepository = "slipway-cache"
-	// ReleaseRepository keeps the images of a service's releases.
-	ReleaseRepository = "slipway-release"
 )
 
 // Internal reports whether a tag or a digest reference is in one of Slipway's own repositories.
@@ -38,7 +37,7 @@ func Internal(name string) bool {
 	if !isDigest {
 		repository = runimage.Repository(name)
 	}
-	isOwn := repository == HoldRepository || repository == CacheRepository || repository == ReleaseRepository
+	isOwn := repository == HoldRepository || repository == CacheRepository || repository == releaseimage.Repository
 	return isOwn || strings.Contains(repository, "/"+runimage.TransferDir)
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/internal/builds/buildjob"
+	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -152,7 +153,8 @@ func (b *builder) copyTo(ctx context.Context, source, id, ref, target string) er
 // logPush makes a pushed name mean this image to the later steps of the run.
 func (b *builder) logPush(push buildjob.Push) error {
 	b.pushes = append(b.pushes, push)
-	err := buildjob.WritePushes(filepath.Join(filepath.Dir(b.job.Report), buildjob.PushLog), b.pushes)
+	data, _ := json.Marshal(b.pushes) // strings always encode
+	err := atomicfile.WriteUnsynced(filepath.Join(filepath.Dir(b.job.Report), buildjob.PushLog), data, 0o644)
 	if err != nil {
 		return fmt.Errorf("cannot record the push of %s: %w", push.Name, err)
 	}
