@@ -6,8 +6,6 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/docker/docker/api/types/registry"
-
 	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
 	"github.com/slipway-ci/slipway/agent/internal/builds/layerfetch"
 	"github.com/slipway-ci/slipway/agent/supervisor"
@@ -25,10 +23,9 @@ func (p *privateEngines) FetchLayers(ctx, checkout context.Context, a *superviso
 		return err
 	}
 	defer release()
-	auth, _ := registry.EncodeAuthConfig(registry.AuthConfig{Username: login.Username, Password: login.Password}) // strings always encode
 	path := string(a.Tenant) + "/" + a.Step.Build.Name
 	return layerfetch.Fetch(ctx, layerfetch.Request{
-		Engine: engineapi.AtSocket(socket), Repository: login.Registry + "/" + path, Auth: auth,
+		Engine: engineapi.AtSocket(socket), Repository: login.Registry + "/" + path, Auth: engineapi.Auth(login.Username, login.Password),
 		Trust: a.Trust, Arch: cmp.Or(strings.TrimPrefix(a.Step.Build.Platform, "linux/"), runtime.GOARCH),
 		Tags: func(ctx context.Context, after string) ([]string, error) {
 			return p.endpoint.ForAttempt(a.Attempt).Tags(ctx, path, after)
