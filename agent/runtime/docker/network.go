@@ -25,7 +25,11 @@ func (r *Runtime) Gateway(ctx context.Context) (string, error) {
 		return r.gateway, nil
 	}
 	// Steps can reach the gateway and external hosts, but not each other.
-	options, err := bridge.Options(ctx, r.api(), map[string]string{"com.docker.network.bridge.enable_icc": "false"})
+	options, err := bridge.Options(ctx, r.api(), map[string]string{
+		"com.docker.network.bridge.enable_icc": "false",
+		// Docker 28 would announce a new address twice more, and a sandbox that has sent a packet is not reused.
+		"com.docker.network.advertise_addr_nmsgs": "1",
+	})
 	var n network.Summary
 	if err == nil {
 		n, err = r.findNetwork(ctx)

@@ -53,6 +53,12 @@ func TestRestrictedStepsAndCachedImages(t *testing.T) {
 	if err := r.Named(t.Context(), map[string]string{built: "", preloaded: id}); err != nil {
 		t.Fatal(err)
 	}
+	// Before API 1.53, the containerd store does not show that an image is local.
+	ofPreloaded := ""
+	containerdStore := strings.Contains(cli(t, "info", "--format", "{{.DriverStatus}}"), "io.containerd.snapshotter")
+	if containerdStore && cli(t, "version", "--format", "{{.Server.APIVersion}}") < "1.53" {
+		ofPreloaded = "without host access"
+	}
 	for _, c := range []struct {
 		tenant   ci.TenantID
 		image    string
@@ -70,7 +76,7 @@ func TestRestrictedStepsAndCachedImages(t *testing.T) {
 		{"b", id, "", ci.PullNever, "without host access"},
 		{"b", id[7:19], "", ci.PullNever, "without host access"},
 		{"b", built, "", ci.PullNever, "without host access"},
-		{"b", preloaded, "", ci.PullNever, ""},
+		{"b", preloaded, "", ci.PullNever, ofPreloaded},
 	} {
 		s := runtime.Spec{
 			Attempt: ci.AttemptID("test-" + random()), Tenant: c.tenant, Restricted: true,

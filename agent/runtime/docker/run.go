@@ -176,8 +176,12 @@ func (r *Runtime) classifyExit(ctx context.Context, h runtime.Handle, c containe
 	if c.Path == initTarget && (e.Code == 126 || e.Code == 127) {
 		return r.explainExecFailure(ctx, e, c)
 	}
-	if e.Code == 1 && rec == nil && len(wrappedCommand(c)) > 0 {
-		return r.checkInitPlatform(ctx, e, c)
+	// Older versions of runc exit with 1 if they cannot execute the entry point, and newer ones with 255.
+	if (e.Code == 1 || e.Code == 255) && rec == nil && len(wrappedCommand(c)) > 0 {
+		checked, err := r.checkInitPlatform(ctx, e, c)
+		if err != nil || checked.Reason != "" || e.Code == 1 {
+			return checked, err
+		}
 	}
 	if e.Code == exitUnobserved && exitedByItself(rec) && rec.Code != exitUnobserved {
 		return preferRecord(e, rec), nil
