@@ -22,6 +22,7 @@ USER runner`)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	f.offerImages(image)
 	f.must("actions", "runner", "set", "user", "--image", image, "--first")
 	r := f.submit(actionsWorkflow(`
   job:
@@ -112,6 +113,7 @@ RUN mkdir -p /opt/hostedtoolcache/tool && cd /opt/hostedtoolcache/tool && cp /bi
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	f.offerImages(image)
 	f.must("actions", "runner", "set", "tools", "--image", image, "--first")
 	f.publish("acme/install", map[string]string{"action.yml": "runs: { using: node20, main: main.mjs }", "main.mjs": `
 import fs, { renameSync } from "fs";

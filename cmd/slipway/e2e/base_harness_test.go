@@ -79,6 +79,8 @@ func TestMain(m *testing.M) {
 
 // fleet is a `slipway dev` of its own.
 type fleet struct {
+	imageOrigin string // the address of the registry that offerImages has started
+
 	t     testing.TB
 	bin   string
 	home  string // of everything; short, since sockets may lie below it

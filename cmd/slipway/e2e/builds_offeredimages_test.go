@@ -22,22 +22,35 @@ func (f *fleet) hasContainerdStore() bool {
 	return strings.Contains(string(out), "io.containerd.snapshotter")
 }
 
-// offerImages lets runs without host access use test images. Before Docker 29, the containerd store does not show that
-// an image is local, so such a run needs a registry that serves it. Here that is the origin of the cluster's mirror.
+// hidesLocalImages reports whether the suite's engine cannot show that an image is in no registry, as the containerd store before Docker 29.
+func (f *fleet) hidesLocalImages() bool {
+	f.t.Helper()
+	out, err := exec.Command("docker", "version", "--format", "{{.Server.APIVersion}}").Output()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return strings.TrimSpace(string(out)) < "1.53" && f.hasContainerdStore()
+}
+
+// offerImages lets runs without host access use test images. If the engine hidesLocalImages,
+// such a run needs a registry that serves them. Here that is the origin of the cluster's mirror.
 func (f *fleet) offerImages(images ...string) {
 	f.t.Helper()
-	if !f.hasContainerdStore() {
+	if !f.hidesLocalImages() {
 		return
 	}
-	blobs := registry.WithBlobHandler(registry.NewDiskBlobHandler(f.t.TempDir()))
-	origin := httptest.NewServer(registry.New(blobs, registry.Logger(log.New(io.Discard, "", 0))))
-	f.t.Cleanup(origin.Close)
+	if f.imageOrigin == "" {
+		blobs := registry.WithBlobHandler(registry.NewDiskBlobHandler(f.t.TempDir()))
+		origin := httptest.NewServer(registry.New(blobs, registry.Logger(log.New(io.Discard, "", 0))))
+		f.t.Cleanup(origin.Close)
+		f.imageOrigin = origin.Listener.Addr().String()
+		f.must("image", "mirror", "add", "docker.io", "--endpoint", origin.URL)
+	}
 	const push = `docker tag $1 $2/$1; trap "docker rmi $2/$1" EXIT; docker push -q $2/$1`
 	for _, image := range images {
-		out, err := exec.Command("sh", "-ec", push, "sh", image, origin.Listener.Addr().String()).CombinedOutput()
+		out, err := exec.Command("sh", "-ec", push, "sh", image, f.imageOrigin).CombinedOutput()
 		if err != nil {
 			f.t.Fatalf("cannot push %s: %v\n%s", image, err, out)
 		}
 	}
-	f.must("image", "mirror", "add", "docker.io", "--endpoint", origin.URL)
 }

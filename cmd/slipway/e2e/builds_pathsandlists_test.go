@@ -54,7 +54,7 @@ docker create --name $name $image true; docker network create $name; docker volu
 `
 
 const keepsItsObjects = "name=other" + createUnused + `
-printf 'FROM %s\nRUN sleep 600\n' $image | docker20 build --network none - &
+printf 'FROM %s\nRUN sleep 600\n' $image | DOCKER_BUILDKIT=0 docker20 build --network none - &
 until build=$(docker ps --no-trunc | grep 'sleep 600'); do sleep 0.2; done
 ` + waitForSignal + `
 for kind in container network volume; do docker $kind inspect other >/dev/null; done

@@ -140,7 +140,7 @@ refused get http://localhost:8080
 `
 	r := f.submit(privateWorkflow(
 		privateStep("old", "cache: [{ path: /var/cache/tool, key: tool }, { path: vendor, key: vendor }],", `client=docker20
-echo source >in; name=classic`+build+`
+export DOCKER_BUILDKIT=0; echo source >in; name=classic`+build+`
 export DOCKER_BUILDKIT=1; name=buildkit`+build+ports+`
 echo 1 >/var/cache/tool/f; echo 2 >vendor/f
 docker20 run --rm -v $PWD:/w -v /var/cache/tool:/c base sh -ec 'cat /c/f /w/vendor/f >/w/by-root; touch /w/by-user; chown 1000 /w/by-user'

@@ -84,6 +84,7 @@ func mergeQueueStory(t *testing.T, host forgetest.Host) {
 	t.Cleanup(proxy.Close)
 	cfg.URL = proxy.URL
 	p.project = newProject(t, startFleet(t), host, cfg)
+	p.f.offerImages(busybox) // for the fork
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(p.f.do("pr", "ls", "--all").stdout, p.f.do("runs", "ls").stdout)

@@ -160,6 +160,7 @@ func (p *project) pullRequestIsRetried(main string) {
 func (p *project) forkWaitsForApproval(main string) {
 	t := p.t
 	const check = "docs (pull_request)"
+	p.f.offerImages(busybox)
 	fork := p.host.Fork(t, p.repo, forgetest.Reader)
 	push := func(files map[string]string) string {
 		commit := p.work.Commit("Contribute", files)

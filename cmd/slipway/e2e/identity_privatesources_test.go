@@ -128,7 +128,11 @@ steps:
 	check("pull with a login", "team", "image: "+private+", pull: always, registry_auth: [reg]", "")
 	check("another tenant's cached image", "shop", "image: "+private, "image_pull")
 	check("another tenant's local build", "shop", "image: "+unpushed+", pull: never", "image_pull")
-	check("the operator's image", "shop", "image: "+busybox+", pull: never", "")
+	operators := ""
+	if f.hidesLocalImages() {
+		operators = "image_pull"
+	}
+	check("the operator's image", "shop", "image: "+busybox+", pull: never", operators)
 	login("shop")
 	check("its own login", "shop", "image: "+private+", registry_auth: [reg]", "")
 	f.nowhere(password, "ci:"+password)

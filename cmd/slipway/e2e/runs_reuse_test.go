@@ -259,4 +259,5 @@ DOCKER_BUILDKIT=0 docker build --quiet --tag %s .`, id.New(), busybox, tag)
 		p.t.Fatalf("cannot build %s: %v", tag, err)
 	}
 	p.t.Cleanup(func() { _ = exec.Command("docker", "rmi", "--force", strings.TrimSpace(string(out))).Run() })
+	p.f.offerImages(tag) // for the fork
 }
