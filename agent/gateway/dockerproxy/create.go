@@ -46,6 +46,10 @@ func (p *Proxy) create(r *http.Request, version, noun string) error {
 			return err
 		}
 	}
+	platform := exchangeOf(r.Context()).platform
+	if platform != "" && r.URL.Query().Get("platform") == "" {
+		r.URL.RawQuery = "platform=" + url.QueryEscape(platform) + "&" + r.URL.RawQuery
+	}
 	r.Body, r.ContentLength, r.TransferEncoding = io.NopCloser(bytes.NewReader(body)), int64(len(body)), nil
 	r.Header.Del("Content-Length") // r.ContentLength takes precedence
 	return nil

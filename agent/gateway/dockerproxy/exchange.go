@@ -19,6 +19,8 @@ type exchange struct {
 	finish func(context.Context) error
 	// rewrite, if set, replaces the body of a successful response, and excludes the other functions.
 	rewrite func(context.Context, []byte) ([]byte, error)
+	// platform, if set, is that of a new container whose client has chosen none.
+	platform string
 
 	mu       sync.Mutex
 	cleanups []func()

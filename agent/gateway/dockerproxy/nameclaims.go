@@ -213,6 +213,21 @@ func (t *nameTable) mayMove(b imagenames.Binding, current string) bool {
 	return b.Built() || current == "" || t.p.cfg.Private != nil
 }
 
+// pulledPlatform returns the only platform that the run has of a name, if the engine would run another run's instead.
+func (t *nameTable) pulledPlatform(ctx context.Context, ref string) (string, error) {
+	r, err := t.record()
+	if err != nil {
+		return "", err
+	}
+	id := r.Names[runimage.Name(ref)].ID
+	platforms := r.Contents[id].PlatformList()
+	if len(platforms) != 1 || engineapi.IsNative(platforms[0]) {
+		return "", nil
+	}
+	image, err := t.p.inspect(ctx, id)
+	return r.Contents[id].Selection(image), err
+}
+
 // patchImage gives a new container the step's image.
 func (p *Proxy) patchImage(ctx context.Context, o *object) error {
 	if p.names == nil {
@@ -222,7 +237,11 @@ func (p *Proxy) patchImage(ctx context.Context, o *object) error {
 	if err != nil {
 		return err
 	}
-	resolved, err := p.names.resolve(ctx, exchangeOf(ctx), image)
+	x := exchangeOf(ctx)
+	resolved, err := p.names.resolve(ctx, x, image)
+	if err == nil {
+		x.platform, err = p.names.pulledPlatform(ctx, image)
+	}
 	if err != nil || resolved == image {
 		return asRefusal(err)
 	}

@@ -87,14 +87,19 @@ func (q imageRequest) bindPulled(ctx context.Context, name, digest, tagged strin
 		return q.lose([]string{name}, errors.New("the Docker engine has reported no digest"))
 	}
 	from := origin{pulled: runimage.Repository(name) + "@" + digest, platform: q.query.Get("platform")}
-	references := []string{from.pulled, digest}
-	if tagged != "" {
-		image, _ := q.p.inspect(ctx, tagged) // bindFirst reports an engine that fails
-		if image.ID != "" && (from.platform != "" || image.HasDigest(from.pulled)) {
-			references = []string{image.ID}
-		}
+	if tagged == "" {
+		return q.bindFirst(ctx, []string{name}, from, from.pulled, digest)
 	}
-	return q.bindFirst(ctx, []string{name}, from, references...)
+	image, _ := q.p.inspect(ctx, tagged) // bindFirst reports an engine that fails
+	if image.ID != "" && (from.platform != "" || image.HasDigest(from.pulled)) {
+		return q.bindFirst(ctx, []string{name}, from, image.ID)
+	}
+	// Either the tag has moved again, or the classic store has left the digest with another platform.
+	err := q.p.engine.Pull(ctx, from.pulled, from.platform, q.r.Header.Get(engineapi.AuthHeader))
+	if err != nil {
+		return q.lose([]string{name}, err)
+	}
+	return q.bindPulled(ctx, name, digest, "")
 }
 
 func (q imageRequest) bindAllTags(ctx context.Context, repository string) (err error) {

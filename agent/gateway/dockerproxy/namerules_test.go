@@ -16,11 +16,12 @@ import (
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
-// rulesScript defines the commands of TestNameRules. An image has a word in /word.
+// rulesScript defines the commands of TestNameRules. An image has a word in /word. On the containerd store, the classic
+// builder's search of its cache fails if a parallel test deletes an image.
 const rulesScript = `
 dockerfile() { printf 'FROM %s\nLABEL test=%s\n%s\n' "$1" $label "$2"; }
 buildx() { name=$1; shift; $BUILDX build -q --network none -t $name "$@" -; }
-classic() { name=$1; shift; DOCKER_BUILDKIT=0 docker build -q --network none -t $name "$@" -; }
+classic() { name=$1; shift; DOCKER_BUILDKIT=0 docker build -q --no-cache --network none -t $name "$@" -; }
 build() { dockerfile $BASE "RUN echo $3 >/word; echo $label >/label" | $1 $2; }
 derive() { builder=$1 from=$2; shift 2; dockerfile $from "LABEL derived=1" | $builder $app:derived "$@"; }
 says() { got=$(docker run --rm --network none $1 cat /word); [ "$got" = $2 ] || { echo "$1 says $got, not $2"; exit 1; }; }
@@ -64,7 +65,7 @@ func TestNameRules(t *testing.T) {
 			"user: says $app:mine one; fails 'o such' docker inspect $app:other",
 		},
 		"a prune spares an image without a name": {
-			`mine: dockerfile $BASE "RUN echo one >/word" | DOCKER_BUILDKIT=0 docker build -q --network none - >id`,
+			`mine: dockerfile $BASE "RUN echo one >/word" | DOCKER_BUILDKIT=0 docker build -q --no-cache --network none - >id`,
 			"other: docker image prune -f --filter label=test=$label", "mine: says $(cat id) one",
 		},
 		"a release keeps its image": {

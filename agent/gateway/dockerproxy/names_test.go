@@ -42,7 +42,7 @@ func namedSteps(t *testing.T) (mine, other *fixture, records imagenames.Dir, rep
 
 func (b *fixture) buildCommand(name, dockerfile string) *exec.Cmd {
 	repository, _, _ := strings.Cut(name, ":")
-	cmd := b.command("docker", "build", "-q", "--network=none", "--label", "test="+repository, "-t", name, "-")
+	cmd := b.command("docker", "build", "-q", "--no-cache", "--network=none", "--label", "test="+repository, "-t", name, "-")
 	cmd.Stdin = strings.NewReader(dockerfile)
 	cmd.Env = append(cmd.Env, "DOCKER_BUILDKIT=0")
 	return cmd

@@ -24,9 +24,9 @@ images() {
 }
 `
 
+// It needs the classic builder's cache, whose search fails on the containerd store if a parallel test deletes an image.
 func TestUndo(t *testing.T) {
 	testkit.Integration(t)
-	t.Parallel()
 	needs.Program(t, "docker")
 	needs.Image(t, testImage)
 	// The host starts with latest=old. a and b are debug runs, step is an ordinary step, and user bypasses the gateway.

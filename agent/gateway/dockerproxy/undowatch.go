@@ -2,10 +2,10 @@ package dockerproxy
 
 import (
 	"context"
+	"net/url"
 	"time"
 
-	"github.com/docker/docker/api/types/image"
-
+	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -42,7 +42,8 @@ func (p *Proxy) newWatch(ctx context.Context, isPull bool) (*imageWatch, error) 
 }
 
 func (w *imageWatch) snapshot(ctx context.Context) error {
-	all, err := w.proxy.api.ImageList(ctx, image.ListOptions{All: true})
+	var all []engineapi.Image
+	err := w.proxy.engine.List(ctx, "", url.Values{"all": {"1"}}, &all)
 	w.before = map[string]string{}
 	w.existed = map[string]bool{}
 	for _, found := range all {

@@ -84,11 +84,16 @@ func PlatformParameter(platform string) string {
 	return string(text)
 }
 
+// IsNative reports whether a platform is this machine's.
+func IsNative(platform string) bool {
+	parsed, err := platforms.Parse(platform)
+	return err == nil && platforms.DefaultStrict().Match(parsed)
+}
+
 // HostPlatform returns the one of several platforms that this machine runs, or else the first.
 func HostPlatform(among []string) string {
 	for _, platform := range among {
-		parsed, err := platforms.Parse(platform)
-		if err == nil && platforms.DefaultStrict().Match(parsed) {
+		if IsNative(platform) {
 			return platform
 		}
 	}
