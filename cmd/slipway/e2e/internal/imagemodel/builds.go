@@ -112,16 +112,16 @@ func (b *runBuilder) build(r recipe) *Op {
 	return op
 }
 
-// isUnpinnable reports whether a build looks a name up in the registry, where other runs move it. Only Buildx on a
-// current engine accepts a digest for a name. On the containerd store, Docker 20.10's client even ignores local images.
+// isUnpinnable reports whether a build looks a name up where other runs move it. Only Buildx on a current engine accepts a
+// digest for a name that the run has removed. On the containerd store, Docker 20.10's BuildKit client even ignores local images.
 func (b *runBuilder) isUnpinnable(client, name string) bool {
 	switch {
-	case isLocalName(name), client == kindClassic:
+	case isLocalName(name):
 		return false
-	case b.step.Host.Containerd:
-		return client == kindBuildKit && b.names[name].origin != kindFromPulled
-	default:
+	case client == kindClassic, !b.step.Host.Containerd:
 		return b.names[name].removed
+	default:
+		return client == kindBuildKit && b.names[name].origin != kindFromPulled
 	}
 }
 

@@ -32,7 +32,7 @@ func (b *runBuilder) possibleOps() map[string]func() {
 	}
 	present := b.namesWhere(isPresent)
 	withName(kindTag, present, func(name string) { b.tag(name, b.pick(without(writable, name))) })
-	withName(kindSave, present, b.saveAndLoad)
+	withName(kindSave, b.namesWhere(isPresent, b.isSavable), b.saveAndLoad)
 	withName(kindPush, present, b.publish)
 	withName(kindPushShared, present, b.pushShared)
 	withName(kindRefusal, b.namesWhere(isPresent, b.exceedsEngine), func(name string) {
@@ -62,6 +62,11 @@ func without(names []string, name string) []string {
 func (b *runBuilder) fitsHere(_ string, bound *binding) bool { return bound.fits(b.step.Host) }
 
 func (b *runBuilder) exceedsEngine(_ string, bound *binding) bool { return !bound.fits(b.step.Host) }
+
+// isSavable is false for a foreign platform of an index on the containerd store, whose save fails without Slipway too.
+func (b *runBuilder) isSavable(name string, bound *binding) bool {
+	return !b.step.Host.Containerd || isRunnable(name, bound)
+}
 
 // pullIndex gets the same platform throughout a run. After two different pulls, Docker's stores disagree about the name.
 func (b *runBuilder) pullIndex() {

@@ -115,7 +115,7 @@ type Op struct {
 	Pushes []Push
 	// Refused means that the engine cannot hold all of the image. The command must fail, say so, and write none of Pushes.
 	Refused bool
-	// Unpinnable means that the command's BuildKit asks the registry for a base, and cannot be told the digest. Instead of
+	// Unpinnable means that the command's builder asks the registry for a base, and cannot be told the digest. Instead of
 	// printing Sees, the command may say that it has taken another image. The script continues either way.
 	Unpinnable bool
 
