@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/google/go-containerregistry/pkg/registry"
+
+	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
 )
 
 // hasContainerdStore reports whether the suite's engine has the containerd image store.
@@ -44,6 +46,7 @@ func (f *fleet) offerImages(images ...string) {
 		origin := httptest.NewServer(registry.New(blobs, registry.Logger(log.New(io.Discard, "", 0))))
 		f.t.Cleanup(origin.Close)
 		f.imageOrigin = origin.Listener.Addr().String()
+		f.t.Cleanup(f.removeMirroredNames)
 		f.must("image", "mirror", "add", "docker.io", "--endpoint", origin.URL)
 	}
 	const push = `docker tag $1 $2/$1; trap "docker rmi $2/$1" EXIT; docker push -q $2/$1`
@@ -52,5 +55,15 @@ func (f *fleet) offerImages(images ...string) {
 		if err != nil {
 			f.t.Fatalf("cannot push %s: %v\n%s", image, err, out)
 		}
+	}
+}
+
+// removeMirroredNames keeps the next test on this engine from taking the test images for a registry's.
+func (f *fleet) removeMirroredNames() {
+	const remove = `docker images --quiet | xargs docker image inspect --format '{{join .RepoDigests "\n"}}' |
+		grep -F /` + mirrorref.Namespace + `/docker.io/slipway-test/ | sort -u | xargs -r docker rmi`
+	out, err := exec.Command("sh", "-c", remove).CombinedOutput()
+	if err != nil {
+		f.t.Errorf("cannot remove the mirror's names: %v\n%s", err, out)
 	}
 }
