@@ -131,7 +131,9 @@ func (b *runBuilder) runContainer(name string) *Op {
 func (b *runBuilder) runListed(name string) {
 	op := b.runContainer(name)
 	op.cover(kindRunListed)
-	op.Command = fmt.Sprintf("docker run --rm --network none $(docker images -q %s) %s", name, printStamps)
+	// A list omits a lost image, and only an inspection gives the cause.
+	const command = `id=$(docker images -q %s); [ "$id" ] || { docker image inspect %[1]s; exit 1; }; docker run --rm --network none $id %s`
+	op.Command = fmt.Sprintf(command, name, printStamps)
 }
 
 func (b *runBuilder) containerStep(name string) {
