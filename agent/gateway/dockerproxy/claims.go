@@ -12,6 +12,9 @@ import (
 // Claims keeps the attempts of one engine from moving an image name while another one relies on it.
 // The zero value is ready for use, and is safe for concurrent use.
 type Claims struct {
+	// restoring serializes the readers that give a name the same image. The containerd store moves a name in two steps.
+	restoring sync.Mutex
+
 	mu      sync.Mutex
 	granted []*claim
 	waiting []*claim      // oldest first

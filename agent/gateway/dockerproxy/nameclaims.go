@@ -85,6 +85,8 @@ func (t *nameTable) release(ctx context.Context, c *claim) {
 
 // restore gives a claimed name the step's image, or removes it if id is empty.
 func (t *nameTable) restore(ctx context.Context, name, id string) error {
+	t.claims.restoring.Lock()
+	defer t.claims.restoring.Unlock()
 	current, err := t.p.imageID(ctx, name)
 	if err != nil || current == id {
 		return err

@@ -111,7 +111,7 @@ func (q imageRequest) bindAllTags(ctx context.Context, repository string) (err e
 	return err
 }
 
-// tag changes only the step's own names while another attempt relies on the target. A later use restores it.
+// tag changes only the step's own names while another attempt uses the target. A later use restores it.
 func (q imageRequest) tag(ctx context.Context) error {
 	source, err := q.resolve(ctx, q.x, q.ref)
 	if err != nil {
@@ -131,7 +131,7 @@ func (q imageRequest) tag(ctx context.Context) error {
 		return q.await(ctx, q.x, &claim{writes: names})
 	}
 	err = q.bind(ctx, names, origin{}, image)
-	if err != nil || q.try(ctx, q.x, &claim{writes: names}) {
+	if err != nil || q.try(ctx, q.x, exclusive(names[0])) {
 		return err
 	}
 	q.w.WriteHeader(http.StatusCreated)

@@ -4,9 +4,11 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
+	"net/http"
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -126,6 +128,27 @@ func TestBuildKeepsItsBase(t *testing.T) {
 	got := []string{mine.docker("run", "--rm", "--network=none", app+":derived"), other.docker("run", "--rm", "--network=none", app)}
 	if !slices.Equal(got, []string{"mine", "again"}) {
 		t.Errorf("the images say %q", got)
+	}
+}
+
+func TestReadersRestoreANameTogether(t *testing.T) {
+	testkit.Integration(t)
+	t.Parallel()
+	mine, other, _, app := namedSteps(t)
+	mine.buildSaying(app, "mine")
+	theirs := other.buildSaying(app, "other")
+	for range 5 {
+		other.docker("tag", theirs, app)
+		var readers sync.WaitGroup
+		for range 6 {
+			readers.Go(func() {
+				status, body := mine.send(http.MethodGet, "/images/"+app+"/json", "")
+				if status != http.StatusOK || !strings.Contains(body, "echo mine") {
+					t.Errorf("%d %s", status, body)
+				}
+			})
+		}
+		readers.Wait()
 	}
 }
 
