@@ -125,7 +125,7 @@ func (w *worker) untagComposeImages(ctx context.Context, e *Entry, endpoints Ope
 	if endpoints.Docker == "" || step.Build != nil || !e.Assignment.UsesHostEngine() {
 		return
 	}
-	err := composeimages.Untag(ctx, endpoints.Docker, composeProject(step.ID, e.Workspace.Dir))
+	err := composeimages.Untag(ctx, endpoints.Docker, composeimages.Project(step.ID, e.Workspace.Dir))
 	if err != nil {
 		w.log.Say("warning: without --build, Docker Compose may use the images of an earlier run: %v", err)
 	}

@@ -1,8 +1,6 @@
 package supervisor
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"maps"
 	"net/url"
 	"path/filepath"
@@ -10,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/slipway-ci/slipway/agent/internal/builds/composeimages"
 	"github.com/slipway-ci/slipway/agent/internal/runs/noproxy"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/stepupload"
@@ -80,7 +79,7 @@ func defaultEnv(in envInput) map[string]string {
 		env["RUN_STATE"] = string(in.RunState)
 	}
 	if in.Step.Docker.Reaches() || in.Step.Docker == ci.DockerPrivate {
-		env["COMPOSE_PROJECT_NAME"] = composeProject(in.Step.ID, in.Workspace.Dir)
+		env["COMPOSE_PROJECT_NAME"] = composeimages.Project(in.Step.ID, in.Workspace.Dir)
 	}
 	if in.Step.Docker == ci.DockerPrivate || in.Step.Actions != nil {
 		env["TESTCONTAINERS_HOST_OVERRIDE"] = "localhost" // in a container, it would try the bridge's gateway
@@ -103,14 +102,6 @@ func defaultEnv(in envInput) map[string]string {
 		env["AWS_ENDPOINT_URL_S3"] = in.S3.Endpoint // S3 only: other AWS services keep their endpoints
 	}
 	return env
-}
-
-// composeProject returns a Compose project name that is unique per workspace and stable across runs. By
-// default Compose uses the directory's name, which is the step's ID, so steps with the same ID would remove
-// each other's containers.
-func composeProject(step, workspace string) string {
-	sum := sha256.Sum256([]byte(workspace))
-	return strings.ReplaceAll(strings.ToLower(step), ".", "-") + "-" + hex.EncodeToString(sum[:4]) // Compose rejects dots
 }
 
 // awsIdentityVar returns the variable that gives a step its own AWS identity, or "". Such a step must not get

@@ -49,6 +49,10 @@ func TestNameRules(t *testing.T) {
 		"a list has a name that the engine lacks": {
 			"mine: build buildx $app one", "other: build buildx $app two; docker rmi $app", "mine: says $(docker images -q $app) one; docker images | grep -c $label",
 		},
+		"Compose finds only the run's own build": {
+			"other: dockerfile $BASE 'LABEL com.docker.compose.project=test-0123abcd' | buildx $app; docker image inspect $app",
+			"mine: fails 'o such' docker image inspect $app",
+		},
 		"a removal deletes the image": {
 			"mine: build buildx $app one; docker inspect -f '{{.Id}}' $app >id; docker rmi $app", "user: fails 'o such' docker inspect $(cat id)",
 		},

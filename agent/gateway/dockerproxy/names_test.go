@@ -27,7 +27,7 @@ func namedSteps(t *testing.T) (mine, other *fixture, records imagenames.Dir, rep
 	repository = "names-" + id.New()
 	claims := new(Claims)
 	step := func(name string) *fixture {
-		record := &imagenames.Record{ID: repository + name}
+		record := &imagenames.Record{ID: repository + name, Step: "test"}
 		err := records.Write(record)
 		if err != nil {
 			t.Fatal(err)

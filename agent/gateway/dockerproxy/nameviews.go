@@ -11,6 +11,7 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 
+	"github.com/slipway-ci/slipway/agent/internal/builds/composeimages"
 	"github.com/slipway-ci/slipway/agent/internal/builds/imagenames"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
 )
@@ -39,6 +40,11 @@ func (q imageRequest) inspect(ctx context.Context) error {
 		if err != nil {
 			return nil, err
 		}
+		name := runimage.Name(ref)
+		_, bound := r.Names[name]
+		if !bound && slices.Contains(image.RepoTags, name) && composeimages.IsStale(r.Step, name, image.Config.Labels) {
+			return nil, missing(name, imagenames.Binding{})
+		}
 		return append(image.withNames(r, slices.Sorted(maps.Keys(r.Names))), '\n'), nil
 	}
 	return nil
@@ -49,6 +55,7 @@ type shownImage struct {
 	fields                object
 	ID                    string
 	RepoTags, RepoDigests []string
+	Config                struct{ Labels map[string]string } // of an inspection
 }
 
 func parseImage(text []byte) (image shownImage, err error) {
