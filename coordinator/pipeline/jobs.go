@@ -74,7 +74,7 @@ func (s *Service) requestJob(ctx context.Context, r *ci.Run, ref promotion.StepR
 			return ci.Errorf(ci.Unavailable, "promotion %s of job %s has not ended", p.ID, other.ID)
 		}
 	}
-	release, err := s.release(r, jobFile(v, r), "")
+	release, err := s.release(r, jobFile(v, r), "", "")
 	if err != nil {
 		return err
 	}

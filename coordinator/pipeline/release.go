@@ -21,6 +21,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/overrides"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/delivery/evidence"
+	ancestry "github.com/slipway-ci/slipway/internal/runs/inherit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 	"github.com/slipway-ci/slipway/shared/id"
@@ -158,11 +159,11 @@ func (s *Service) BuiltBy(r *ci.Run, f *service.File) bool {
 // ReleaseOf returns the release that a run of the release workflow has built. Its ID
 // depends only on the run and the content, and it is not stored yet.
 func (s *Service) ReleaseOf(r *ci.Run, f *service.File) (*service.Release, error) {
-	return s.release(r, f, "")
+	return s.release(r, f, "", "")
 }
 
-// release uses the file's image template unless image is set.
-func (s *Service) release(r *ci.Run, f *service.File, image string) (_ *service.Release, err error) {
+// release uses the file's image template unless image is set. step is the deploy step, if there is one.
+func (s *Service) release(r *ci.Run, f *service.File, step, image string) (_ *service.Release, err error) {
 	if err := s.cfg.Store.View().CheckSource(f.Service, linkOf(r)); err != nil {
 		return nil, err
 	}
@@ -183,6 +184,10 @@ func (s *Service) release(r *ci.Run, f *service.File, image string) (_ *service.
 		Run: r.ID, Repo: linkOf(r), Source: r.Source, Manual: r.ManualInputs(),
 	}
 	if out.Image != "" {
+		out.Image, err = ancestry.ReleaseImage(r, step, out.Image)
+		if err != nil {
+			return nil, err
+		}
 		if err := checkImage(r.Tenant, out.Image); err != nil {
 			return nil, err
 		}

@@ -67,7 +67,7 @@ func (s *Service) requestStep(ctx context.Context, r *ci.Run, ref promotion.Step
 	case step.Image == "" && (f.Release == nil || f.Release.Image == "") && f.For(step.Environment).Config.Workflow == "":
 		return ci.Errorf(ci.Invalid, "there is no image to deploy: set image on the step, or release.image in %s", name)
 	}
-	release, err := s.release(r, f, step.Image)
+	release, err := s.release(r, f, ref.Step, step.Image)
 	if err != nil {
 		return err
 	}

@@ -61,6 +61,30 @@ func (h history) images(attempt *ci.Attempt) (found []ci.InheritedImage) {
 	return found
 }
 
+// ReleaseImage returns the reference under which a release records an image. For a name that a step's ancestors have built or
+// pushed, that is the ID or the digest, because other runs move the name. Without a step, the whole run counts.
+func ReleaseImage(r *ci.Run, step, image string) (string, error) {
+	g := graphOf(r.Workflow)
+	h := history{run: r, graph: g}
+	if step != "" {
+		h.ancestors = g.ancestors(g.index[step])
+	}
+	for i := 0; step == "" && i < len(r.Steps); i++ {
+		h.ancestors = append(h.ancestors, i)
+	}
+	name := runimage.Name(image)
+	for _, left := range h.images(&ci.Attempt{}) {
+		switch {
+		case name == "" || left.Result.Name != name || !runimage.Made(left.Result):
+		case left.Result.Lost:
+			return "", ci.Errorf(ci.Invalid, "step %s has lost its image %s; run `slipway runs retry %s --from %[1]s`", left.Step, name, r.ID)
+		default:
+			return cmp.Or(runimage.InRegistry(left.Result), left.Result.ID), nil
+		}
+	}
+	return image, nil
+}
+
 // ImageInput says why a step may not reuse a result, or returns "". The key of a result has no inherited images.
 func ImageInput(r *ci.Run, step *ci.Step) string {
 	left := Of(r, step, &ci.Attempt{})

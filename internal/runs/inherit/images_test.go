@@ -98,3 +98,26 @@ func TestImagesStayOnTheirPlatform(t *testing.T) {
 		})
 	}
 }
+
+func TestReleaseImage(t *testing.T) {
+	for name, c := range map[string]struct {
+		left       ci.ImageResult
+		step, want string
+	}{
+		"built":              {ci.ImageResult{Name: "app:latest", ID: "id"}, "test", "id"},
+		"pushed":             {ci.ImageResult{Name: "app:latest", ID: "id", Pushed: "app@digest"}, "test", "app@digest"},
+		"pushed and removed": {ci.ImageResult{Name: "app:latest", Pushed: "app@digest"}, "test", "app@digest"},
+		"only pulled":        {ci.ImageResult{Name: "app:latest", ID: "id", Pulled: "app@digest"}, "test", "app"},
+		"another name":       {ci.ImageResult{Name: "app:1", ID: "id"}, "test", "app"},
+		"a parallel step":    {ci.ImageResult{Name: "app:latest", ID: "id"}, "lint", "app"},
+		"the whole run":      {ci.ImageResult{Name: "app:latest", ID: "id"}, "", "id"},
+		"lost":               {ci.ImageResult{Name: "app:latest", Lost: true}, "test", ""},
+	} {
+		r := diamond()
+		r.Step("build").Last().Images = []ci.ImageResult{c.left}
+		got, err := ReleaseImage(r, c.step, "app")
+		if got != c.want || (err != nil) != (c.want == "") {
+			t.Errorf("%s: got %q and %v, want %q", name, got, err, c.want)
+		}
+	}
+}
