@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
 	"github.com/slipway-ci/slipway/shared/id"
 )
 
@@ -61,5 +62,47 @@ func TestE2ELocalImageLastsAsLongAsItsRelease(t *testing.T) {
 	f.eventually("the host has deleted the image of the deleted release", func() bool { return !exists(first) })
 	if !exists(second) {
 		t.Error("the image of the current release is gone")
+	}
+}
+
+// TestE2EDeployStepUsesTheRunsImage moves each name, as another branch would, between a run's build and its deploy step.
+func TestE2EDeployStepUsesTheRunsImage(t *testing.T) {
+	t.Parallel()
+	f := startPageFleet(t)
+	f.must("env", "create", "beta")
+	name := "localhost/app-" + id.New()
+	t.Cleanup(func() { _ = exec.Command("docker", "rmi", "-f", name).Run() })
+	build := func(page, tag string) string {
+		return `printf "FROM ` + busybox + `\nENV PAGE=` + page + `\n" | docker build -q -t ` + tag + ` -`
+	}
+	const push = `; docker --config $SLIPWAY_REGISTRY_CONFIG push -q $SLIPWAY_REGISTRY/web:ci`
+	work := forgetest.NewClone(t, f.path("unused.git"))
+	workflow := func(own, other, image string) string {
+		return `defaults: { executor: process }
+steps:
+  - { id: build, docker: host, run: '` + own + `' }
+  - { id: other, needs: [], docker: host, run: 'until [ -e ` + f.path("built") + ` ]; do sleep 0.1; done; ` + other + `; mv ` + f.path("built") + ` ` + f.path("moved") + `' }
+  - { id: wait, needs: [build], run: 'touch ` + f.path("built") + `; until rm ` + f.path("moved") + ` 2>/dev/null; do sleep 0.1; done' }
+  - { id: ship, needs: [wait], deploy: beta, image: "` + image + `" }
+`
+	}
+	work.Commit("Add the service", map[string]string{
+		".slipway/service.yaml": "service: web\n" + pageServer,
+		".slipway/built.yaml":   workflow(build("built", name), build("other", name), name),
+		".slipway/pushed.yaml": workflow(build("pushed", "$SLIPWAY_REGISTRY/web:ci")+push, build("other", "$SLIPWAY_REGISTRY/web:ci")+push,
+			"registry.slipway.internal/default/web:ci"),
+	})
+	work.Git("remote", "remove", "origin")
+	for _, page := range []string{"built", "pushed"} {
+		r := f.in(work.Dir, "run", page, "--follow")
+		if r.code != 0 {
+			t.Fatal(r)
+		}
+		var s struct{ URL string }
+		f.must("service", "show", "beta", "--service", "web", "-o", "json").decode(t, &s)
+		got := servedAt(t, s.URL)
+		if got != page {
+			t.Errorf("the service answers %q, want %q", got, page)
+		}
 	}
 }
