@@ -95,13 +95,22 @@ func (m *Mover) keepNames(ctx context.Context, e engine, r *imagenames.Record) e
 	kept := map[string]string{}
 	for _, image := range listed {
 		for _, tag := range image.RepoTags {
-			if outlives(r, tag, image.RepoDigests) {
+			if outlives(r, tag, digestsOf(image, tag)) {
 				kept[tag] = image.ID
 			}
 		}
 	}
 	recent := byUse(listed, readJSON[[]string](m.recentPath(r.Engine)), r)
 	return errors.Join(writeJSON(m.cfg.Private.KeptNames(r.Engine), kept), writeJSON(m.recentPath(r.Engine), recent))
+}
+
+// digestsOf completes a listed image's digests. The containerd store derives one from each tag, but lists only that of one tag.
+func digestsOf(image engineapi.Image, tag string) []string {
+	isDerived := slices.ContainsFunc(image.RepoDigests, func(digest string) bool { return strings.HasSuffix(digest, "@"+image.ID) })
+	if !isDerived || runimage.Repository(tag) == imagenames.HoldRepository {
+		return image.RepoDigests
+	}
+	return append(slices.Clone(image.RepoDigests), runimage.Repository(tag)+"@"+image.ID)
 }
 
 // outlives reports whether a name is only a cache: that of a pull, or the bookkeeping of a build step's builder.
