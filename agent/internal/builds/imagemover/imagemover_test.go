@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
 	"github.com/slipway-ci/slipway/agent/internal/builds/imagenames"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -34,11 +35,12 @@ func TestReadBy(t *testing.T) {
 func TestOnlyPulledNamesOutliveAScript(t *testing.T) {
 	r := &imagenames.Record{Names: map[string]imagenames.Binding{"acme/pushed:1": {ID: "id"}, "redis:8": {ID: "id", Pulled: "redis@digest"}}}
 	for tag, want := range map[string]bool{"redis:8": true, "pulled-earlier:1": true, "acme/pushed:1": false, ci.RegistryHost + "/t/app:1": false} {
-		if outlives(r, tag, []string{runimage.Repository(tag) + "@digest"}) != want {
+		if outlives(r, tag, true) != want {
 			t.Errorf("%s outlives its step: %v", tag, !want)
 		}
 	}
-	if outlives(r, "loaded:1", nil) {
+	unbound := engineapi.Image{ID: "sha256:1", RepoDigests: []string{"canceled@sha256:1"}}
+	if outlives(r, "canceled:1", hasBeenPulled(unbound, "canceled:1")) {
 		t.Error("a name without a registry outlives its step")
 	}
 }

@@ -92,10 +92,11 @@ func (m *Mover) keepNames(ctx context.Context, e engine, r *imagenames.Record) e
 	if err != nil {
 		return err
 	}
+	before := readJSON[map[string]string](m.cfg.Private.KeptNames(r.Engine))
 	kept := map[string]string{}
 	for _, image := range listed {
 		for _, tag := range image.RepoTags {
-			if outlives(r, tag, digestsOf(image, tag)) {
+			if outlives(r, tag, before[tag] == image.ID || hasBeenPulled(image, tag)) {
 				kept[tag] = image.ID
 			}
 		}
@@ -104,24 +105,22 @@ func (m *Mover) keepNames(ctx context.Context, e engine, r *imagenames.Record) e
 	return errors.Join(writeJSON(m.cfg.Private.KeptNames(r.Engine), kept), writeJSON(m.recentPath(r.Engine), recent))
 }
 
-// digestsOf completes a listed image's digests. The containerd store derives one from each tag, but lists only that of one tag.
-func digestsOf(image engineapi.Image, tag string) []string {
-	isDerived := slices.ContainsFunc(image.RepoDigests, func(digest string) bool { return strings.HasSuffix(digest, "@"+image.ID) })
-	if !isDerived || runimage.Repository(tag) == imagenames.HoldRepository {
-		return image.RepoDigests
-	}
-	return append(slices.Clone(image.RepoDigests), runimage.Repository(tag)+"@"+image.ID)
+// hasBeenPulled is false on the containerd store, which derives a digest from any name, also that of a canceled build.
+func hasBeenPulled(image engineapi.Image, tag string) bool {
+	return slices.ContainsFunc(image.RepoDigests, func(digest string) bool {
+		return strings.HasPrefix(digest, runimage.Repository(tag)+"@") && runimage.Digest(digest) != image.ID
+	})
 }
 
 // outlives reports whether a name is only a cache: that of a pull, or the bookkeeping of a build step's builder.
-// Tags of the cluster's registry are not, because runs move them.
-func outlives(r *imagenames.Record, tag string, digests []string) bool {
+// Tags of the cluster's registry are not, because runs move them. pulled counts if the attempt has not bound the name.
+func outlives(r *imagenames.Record, tag string, pulled bool) bool {
 	b, bound := r.Names[tag]
-	isOnlyPulled := b.ID != "" && b.Pulled != "" && b.Published() == ""
-	if (bound && !isOnlyPulled) || strings.Contains(tag, "@") {
+	if bound {
+		pulled = b.ID != "" && b.Pulled != "" && b.Published() == ""
+	}
+	if (bound && !pulled) || strings.Contains(tag, "@") {
 		return false
 	}
-	repository := runimage.Repository(tag)
-	pulled := slices.ContainsFunc(digests, func(digest string) bool { return strings.HasPrefix(digest, repository+"@") })
-	return r.Passive || (pulled && !strings.HasPrefix(repository, ci.RegistryHost+"/"))
+	return r.Passive || (pulled && !strings.HasPrefix(tag, ci.RegistryHost+"/"))
 }
