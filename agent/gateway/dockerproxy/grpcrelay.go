@@ -160,7 +160,7 @@ func (g *grpcRelay) status(w http.ResponseWriter, r *http.Request) error {
 	if !build.reporting.Swap(true) {
 		defer close(build.reported)
 	}
-	var log io.Writer = io.Discard
+	log := io.Discard
 	select {
 	case <-build.seen:
 		select {
