@@ -166,6 +166,9 @@ func attempt(r *ci.Run, step string, def *ci.Step, a *ci.Attempt, c RunContext) 
 	m.Preparation = preparation(a.Preparation)
 	m.Caches = attemptCaches(def, a)
 	for _, image := range a.Images {
+		if def != nil && def.Build != nil { // only its dependents pull it
+			image.Pulled = ""
+		}
 		if image.ID != "" {
 			m.Images = append(m.Images, &pb.AttemptImage{Name: image.Name, Id: image.ID, PulledFrom: image.Pulled})
 		}

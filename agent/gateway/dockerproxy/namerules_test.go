@@ -70,7 +70,7 @@ func TestNameRules(t *testing.T) {
 		},
 		"a prune spares an image without a name": {
 			`mine: dockerfile $BASE "RUN echo one >/word" | DOCKER_BUILDKIT=0 docker build -q --no-cache --network none - >id`,
-			"other: docker image prune -f --filter label=test=$label", "mine: says $(cat id) one",
+			"other: docker image prune -f --filter label=test=$label", "mine: says $(cat id) one; docker images -q --no-trunc --filter dangling=true | grep $(cat id)",
 		},
 		"a release keeps its image": {
 			"user: build classic $app one; docker tag $app slipway-release:$label",

@@ -186,12 +186,11 @@ func parseImages(texts []json.RawMessage) (parsed []shownImage) {
 // stepList shows the given names of the step on their images, and on no others.
 func stepList(r *imagenames.Record, listed []shownImage, names []string) []json.RawMessage {
 	shown := []json.RawMessage{}
-	needed := r.Needed()
 	for _, image := range listed {
 		tags := image.tagsIn(r, names)
 		lostAll := len(tags) == 0 && len(image.RepoTags) > 0
 		unnamed := len(tags) == 0 || tags[0] == noTag
-		if lostAll || (unnamed && slices.Contains(needed, image.ID)) {
+		if lostAll || (unnamed && holds(r, image.ID)) {
 			continue
 		}
 		shown = append(shown, image.withNames(r, names))
