@@ -60,11 +60,17 @@ func (q imageRequest) load(ctx context.Context) {
 	}
 }
 
+// claimLoaded shares a name that has the archive's image already. It checks that under the claim, because others may delete the image.
 func (q imageRequest) claimLoaded(ctx context.Context, name, id string) error {
-	current, _ := q.p.imageID(ctx, name) // without it, the load counts as a change
-	if current == id {
-		return q.await(ctx, q.x, &claim{reads: map[string]string{name: id}})
+	shared := new(exchange)
+	if q.try(ctx, shared, &claim{reads: map[string]string{name: id}}) {
+		current, _ := q.p.imageID(ctx, name) // without it, the load counts as a change
+		if current == id {
+			q.x.onEnd(shared.end)
+			return nil
+		}
 	}
+	shared.end()
 	return q.await(ctx, q.x, exclusive(name))
 }
 
