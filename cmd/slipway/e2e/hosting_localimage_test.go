@@ -10,6 +10,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
 	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/shared/needs"
 )
 
 // TestE2ELocalImageLastsAsLongAsItsRelease deploys images that are in no registry, and builds each under the same name.
@@ -17,11 +18,12 @@ import (
 //test:suite e2e core-docker20
 func TestE2ELocalImageLastsAsLongAsItsRelease(t *testing.T) {
 	t.Parallel()
+	client := needs.Program(t, "/usr/bin/docker") // Debian's client uses BuildKit without a plugin
 	f := startPageFleet(t)
 	name := "localhost/app-" + id.New()
 	build := func(page string) (image string) {
 		t.Helper()
-		cmd := exec.Command("docker", "build", "-q", "--label", "test="+name, "-t", name, "-")
+		cmd := exec.Command(client, "build", "-q", "--label", "test="+name, "-t", name, "-")
 		cmd.Env = append(os.Environ(), "DOCKER_BUILDKIT=1")
 		cmd.Stdin = strings.NewReader("FROM " + busybox + "\nENV PAGE=" + page + "\n")
 		out, err := cmd.CombinedOutput()
