@@ -151,6 +151,11 @@ func (f *fleet) compareImages(repository string, reference *ownEngine) (problems
 		if want.sums() == "" || want.sums() != want["/sums"].content {
 			problems = append(problems, pair.archive+": the reference's own layers differ from the files that its build saw")
 		}
+		if f.hasContainerdStore() {
+			// The reference has the classic store. A plain engine with the containerd store records a hard link to a file
+			// of an earlier layer as a copy (BuildKit), or in the other direction (the classic builder).
+			got, want = got.withLinksAsCopies(), want.withLinksAsCopies()
+		}
 		for _, line := range got.differences(want) {
 			problems = append(problems, pair.tag+": "+line)
 		}

@@ -98,6 +98,16 @@ func (files imageFiles) removeBelow(prefix string) {
 	maps.DeleteFunc(files, func(name string, _ imageFile) bool { return strings.HasPrefix(name, prefix) })
 }
 
+// withLinksAsCopies returns the files with each hard link replaced by a file with the same content, mode and owner.
+func (files imageFiles) withLinksAsCopies() imageFiles {
+	copies := imageFiles{}
+	for name, file := range files {
+		file.linkedTo = ""
+		copies[name] = file
+	}
+	return copies
+}
+
 // sums returns what sha256sum prints for the regular files below /w.
 func (files imageFiles) sums() string {
 	var text strings.Builder
