@@ -224,11 +224,21 @@ func TestRegisterRoundTrip(t *testing.T) {
 	}
 }
 
+func TestBuildStepsImageIsNotShownAsPulled(t *testing.T) {
+	t.Parallel()
+	run := filled[ci.Run]()
+	run.Workflow.Steps[0].ID = run.Steps[0].ID
+	image := Run(run, RunContext{}).Steps[0].Attempts[0].Images[0]
+	if image.Id == "" || image.PulledFrom != "" {
+		t.Errorf("got %v, want an image without a source", image)
+	}
+}
+
 func TestNothingForgotten(t *testing.T) {
 	t.Parallel()
 	run := filled[ci.Run]()
 	run.State, run.Change.Verified = ci.RunFailed, false
-	run.Workflow.Steps[0].ID = run.Steps[0].ID
+	run.Workflow.Steps[0].ID, run.Workflow.Steps[0].Build = run.Steps[0].ID, nil // a build step pulls no image
 	s := run.Steps[0]
 	s.Message = "m"
 	run.Reason, s.Reason = ci.ReasonOOM, ci.ReasonOOM
