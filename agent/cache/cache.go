@@ -159,6 +159,7 @@ func (m *Manager) addUses(req Request, tell func(string)) (wanted, added []*use)
 // strictest combines two caches with one key.
 func strictest(spec, other ci.CacheSpec) ci.CacheSpec {
 	spec.Remote = spec.Remote || other.Remote
+	spec.Required = spec.Required || other.Required
 	if other.OwnCopy() && spec.Mode != ci.CacheExclusive {
 		spec.Mode = other.Mode
 	}

@@ -366,6 +366,9 @@ type CacheSpec struct {
 	Home bool `json:",omitempty" level:"3"`
 	// Remote keeps a copy in the bucket, from which other hosts start.
 	Remote bool `json:",omitempty" level:"3"`
+	// Required means that the step does not start without the files that its ancestors have left here.
+	// The workflow asks for that by writing the mode snapshot or exclusive.
+	Required bool `json:",omitempty" level:"9"`
 }
 
 // InHome reports whether Path starts with "~/", which the agent replaces with the home

@@ -224,6 +224,7 @@ func (p *parser) cache(m *mapping, u use) ci.CacheSpec {
 	if v := m.at("mode"); v != nil {
 		if s, ok := p.oneOf(v, "mode", ci.CacheSnapshot, ci.CacheExclusive, ci.CacheShared); ok {
 			c.Mode = s
+			c.Required = c.OwnCopy()
 		}
 	}
 	if v := m.at("max_size"); v != nil {
