@@ -96,7 +96,7 @@ func (a *API) RetryRun(ctx context.Context, req *pb.RetryRunRequest) (*pb.RetryR
 var envForm = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
 func retryOp(r *ci.Run, req *pb.RetryRunRequest) (*state.RetryRun, error) {
-	op := &state.RetryRun{Run: r.ID, Mode: state.RetryFailed, From: req.GetFrom(), Steps: req.GetSteps(), Env: req.GetEnv()}
+	op := &state.RetryRun{Run: r.ID, Mode: state.RetryFailed, From: req.GetFrom(), Steps: req.GetSteps(), Env: req.GetEnv(), Clean: req.GetClean()}
 	chosen := 0
 	if req.GetFailed() {
 		chosen++

@@ -94,7 +94,7 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 	}
 	workflowKey, partition := cacheNames(v, r.ForReading(), at.Trust)
 	var removals []ci.CacheRemoval
-	if len(def.Caches) > 0 {
+	if len(def.Caches) > 0 || def.Workspace != "" {
 		removals = state.CacheRemovalsOf(v, r.Tenant)
 	}
 	ancestors := cacheAncestors(r.Workflow, &def)

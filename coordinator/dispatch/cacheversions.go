@@ -3,10 +3,10 @@ package dispatch
 import (
 	"slices"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/workspaceplan"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/fleet/platform"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
-	"github.com/slipway-ci/slipway/internal/runs/inherit"
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -19,11 +19,12 @@ func knowsVersions(a *ci.Agent) bool { return slices.Contains(a.Capabilities, ci
 
 // inheritance returns what the ancestors of an attempt have left for it.
 func inheritance(v *state.View, r *ci.Run, def *ci.Step, at *ci.Attempt) *ci.Inheritance {
-	left := inherit.Of(r, def, at)
+	left := workspaceplan.Inheritance(v, r, def, at, at.Trust)
 	if left == nil {
 		return nil
 	}
 	left = new(*left) // that of a debug run is part of the state
+	workspaceplan.AddConditions(v, r, def, at, left)
 	left.KnowsImages = v.Level() >= versionsLevel
 	hasRemote := slices.ContainsFunc(def.Caches, func(c ci.CacheSpec) bool { return c.Remote })
 	if hasRemote && r.Debug == nil {

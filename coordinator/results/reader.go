@@ -17,6 +17,7 @@ import (
 	"github.com/slipway-ci/slipway/internal/base/glob"
 	"github.com/slipway-ci/slipway/internal/runs/reporttext"
 	"github.com/slipway-ci/slipway/internal/runs/testreport"
+	"github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -334,6 +335,9 @@ func (r *Report) repoPath(name string) string {
 		if parts := strings.SplitN(rest, "/", 3); len(parts) == 3 {
 			name = parts[2]
 		}
+	}
+	if r.Def.Workspace != "" {
+		name = strings.TrimPrefix(name, workspaces.ContainerPath+"/")
 	}
 	return strings.TrimPrefix(name, path.Clean(r.Def.Checkout.Path)+"/")
 }

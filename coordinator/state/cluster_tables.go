@@ -106,6 +106,7 @@ const (
 	runsListed   = 5 // filter, value, run; see runs_runlist.go
 	runsLinked   = 6 // see linkKeys
 	runsReusing  = 7 // see reuseKeys
+	runsEarlier  = 8 // see earlierKeys
 
 	tokensByHash = 0
 	tokensByEnd  = 1 // by expiry, of tokens that expire
@@ -201,6 +202,7 @@ var tableSpecs = []registeredTable{
 			listKeys,
 			linkKeys,
 			reuseKeys,
+			allKeys(earlierKeys),
 		},
 		events: (*recorder).run,
 	}),

@@ -54,6 +54,8 @@ type RetryRun struct {
 	Params   map[string]string
 	Env      map[string]string
 	Supplier *Supplier `json:",omitempty" level:"4" optional:"true"`
+	// Clean makes the run give up the files of its earlier run, and also reopens the steps that may have used them.
+	Clean bool `json:",omitempty" level:"9"`
 }
 
 // SkipStep treats a waiting or failed step as passed, without outputs. A running one is canceled first. Note is

@@ -31,6 +31,11 @@ func (o *RetryRun) apply(x *tx) error {
 	if err != nil {
 		return err
 	}
+	if o.Clean {
+		if err := addIncremental(r, set); err != nil {
+			return err
+		}
+	}
 	if x.t.level.Level >= retryLevel {
 		addConditional(r, set)
 		addNotUploaded(r, set)
@@ -55,6 +60,11 @@ func (o *RetryRun) apply(x *tx) error {
 	}
 	e := x.edit(r)
 	supplied := e.recordInput(r, o.Supplier, inputs...)
+	if o.Clean {
+		e.run.EarlierRun = ""
+		e.run.CleanRetry = true
+		supplied += "; clean"
+	}
 	named := o.named(r)
 	if o.Mode != RetryFailed {
 		e.includeSteps(r, named)

@@ -96,6 +96,8 @@ const (
 	CapBuildPlatforms Capability = "build_platforms"
 )
 
+const capWorkspaces Capability = "workspaces" // workspaces.Capability
+
 // Capabilities lists the capabilities that this version knows.
 func Capabilities() []Capability {
 	return []Capability{
@@ -106,6 +108,7 @@ func Capabilities() []Capability {
 		CapServiceMetrics, CapProcesses, CapActions, CapActionsOnHost, CapTestSplit, CapWorkdir, CapNoCache, CapDataCare,
 		CapHostCheck, CapShardChecks, CapShell, CapCacheVersions, CapBuildPlatforms,
 		"image_indexes", // runimage.CapIndexes
+		capWorkspaces,
 	}
 }
 
@@ -179,6 +182,9 @@ func (s *Step) Requires() []Capability {
 	}
 	if s.After != nil || s.User != "" || s.SilenceTimeout > 0 || s.Annotates {
 		need = append(need, CapStepOptions)
+	}
+	if s.Workspace != "" {
+		need = append(need, capWorkspaces)
 	}
 	if s.usesClusterImage() {
 		need = append(need, CapRegistry)

@@ -36,6 +36,8 @@ type CacheResult struct {
 	Provisional bool `json:",omitempty"`
 	// Immovable means that the version is too large for a transfer to another host.
 	Immovable bool `json:",omitempty"`
+	// Latest is set for a workspace. It is the host's time of the commit, or that of a slightly later file, in Unix nanoseconds.
+	Latest int64 `json:",omitempty" level:"9"`
 }
 
 // LacksCacheResults reports whether an attempt of a step has used caches without naming their versions, as before 0.7.0.
@@ -60,6 +62,8 @@ type Inheritance struct {
 	Merged bool `json:",omitempty"`
 	// OlderAgents means that those steps may run on an agent without CapCacheVersions.
 	OlderAgents bool `json:",omitempty"`
+	// Workspace has the coordinator's decisions for a step whose workspace is not fresh.
+	Workspace []byte `json:",omitempty" level:"9"`
 }
 
 // InheritedCache is a version that an ancestor has left.

@@ -164,6 +164,12 @@ type Run struct {
 
 	// Debug is set for a debug run.
 	Debug *DebugRun `json:",omitempty" level:"6"`
+
+	// EarlierRun is the run whose files the incremental steps start with, and SourceTime is later than those files.
+	// The state chooses both. CleanRetry means that a retry has given up those files.
+	EarlierRun RunID     `json:",omitempty" level:"9"`
+	SourceTime time.Time `json:",omitzero" level:"9"`
+	CleanRetry bool      `json:",omitempty" level:"9"`
 }
 
 // Warning is a likely mistake in a file. Line and Column are 0 if unknown.

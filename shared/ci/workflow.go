@@ -182,6 +182,9 @@ type Step struct {
 	// UsesPlatform is set for a step with AnyArch or with host.platform in a cache key. It keeps the step from
 	// coordinators that know neither.
 	UsesPlatform bool `json:",omitempty" level:"8" agent:"-"`
+
+	// Workspace is continue or incremental. It is empty for a fresh workspace.
+	Workspace string `json:",omitempty" level:"9"`
 }
 
 // AfterScript is the key after of a step.

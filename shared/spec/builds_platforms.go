@@ -106,6 +106,7 @@ func splitBuild(s *ci.Step) (builds []ci.Step) {
 	s.Checkout = ci.Checkout{Disabled: true, Path: "."}
 	s.Resources = ci.Resources{}
 	s.Inputs = nil
+	s.Workspace = ""
 	s.Secrets = nil
 	return builds
 }

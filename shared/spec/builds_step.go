@@ -9,6 +9,7 @@ import (
 	"github.com/distribution/reference"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 )
@@ -72,13 +73,17 @@ func readBuildStep(p *parser, m *mapping, s *ci.Step, index int) {
 	if v := m.at("checkout"); v != nil {
 		p.checkout(v, &s.Checkout)
 	}
+	readWorkspace(p, m, s)
+	if s.Workspace != "" { // it leaves nothing that could return
+		s.Workspace = workspaces.Continue
+	}
 	n := m.at("build")
 	if n == nil {
 		return // the mapping has reported the missing value
 	}
 	s.SetBuild(readBuild(p, n, s.ID, index))
 	checkPlatformTag(p, m, s)
-	if s.Checkout.Disabled && !m.has("inputs") {
+	if s.Checkout.Disabled && !m.has("inputs") && s.Workspace == "" {
 		p.errorf(m.keys["build"], codeValue, "set checkout: true, or name inputs", "step %s has nothing to build: its workspace is empty", s.ID)
 	}
 }

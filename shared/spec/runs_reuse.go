@@ -62,6 +62,8 @@ func cannotReuse(s *ci.Step) (obstacle, hint string) {
 		return "it runs beside a deployed service", remove
 	case len(s.IDTokens) > 0:
 		return "its ID tokens differ in every run", remove
+	case s.Workspace != "":
+		return "it has workspace: " + s.Workspace, useFresh
 	case s.Finally:
 		return "the steps of finally always execute", remove
 	}
@@ -78,7 +80,7 @@ func checkSkipIfPassed(p *parser, workflow *mapping) {
 			return
 		}
 	}
-	p.warnf(workflow.keys["skip_if_passed"], codeUnusedReuse, "a step qualifies if it has an image, and no docker, runs_in or id_tokens",
+	p.warnf(workflow.keys["skip_if_passed"], codeUnusedReuse, "a step qualifies if it has an image and a fresh workspace, and no docker, runs_in or id_tokens",
 		"skip_if_passed applies to no step of this workflow")
 }
 

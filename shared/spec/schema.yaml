@@ -41,6 +41,9 @@ properties:
   tool_cache: &tool_cache
     description: Build tools whose caches all hosts share
     anyOf: [&tool { anyOf: [enum: [bazel, go, gradle, nx, sccache, turbo], *expression] }, { type: array, items: *tool }]
+  workspace: &workspace
+    description: "What a step starts with: a checkout, what earlier steps have left, or also what it built in an earlier run"
+    anyOf: [enum: [fresh, continue, incremental], *expression]
   priority: &priority { description: "Order in the tenant's queue, from -100 to 100", <<: *integer }
   checkout: &checkout { description: Workspace contents; false leaves it empty, anyOf: [*boolean, { $ref: "#/definitions/checkout" }] }
   secrets: &secrets { description: "Secrets by name, or by variable", anyOf: [{ $ref: "#/definitions/secrets" }, { type: array, items: { $ref: "#/definitions/secrets" } }] }
@@ -118,6 +121,7 @@ definitions:
       sources: { description: "The only files of the repository that the workspace has, as globs from its root", <<: *globs }
       skip_if_passed: { description: Reuse the result of an earlier run with the same inputs, <<: *boolean }
       tool_cache: *tool_cache
+      workspace: *workspace
       skip_with: { description: Skip the step if one of these steps or groups is skipped, <<: *texts }
       skip: { description: Skip the step and show this reason, <<: *text }
       run: { description: Script or list of commands; never templated, type: [string, number, boolean, array] }

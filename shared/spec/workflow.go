@@ -60,6 +60,7 @@ func (p *parser) workflow(root *yaml.Node) {
 	if v := m.at("checkout"); v != nil {
 		p.checkout(v, &p.defaults.Checkout)
 	}
+	readWorkspace(p, m, &p.defaults)
 	p.credentials(m, &p.defaults)
 	p.stepServices(m, &p.defaults, noStep)
 	p.ordering(m, &p.defaults)

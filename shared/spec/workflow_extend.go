@@ -80,6 +80,7 @@ func (p *parser) upload(root *yaml.Node, w *ci.Workflow, from *ci.Step) {
 	d.Image, d.Executor, d.Pull, d.Queue, d.Tags = from.Image, from.Executor, from.Pull, from.Queue, from.Tags
 	d.Checkout, d.Timeout, d.Priority = from.Checkout, from.Timeout, from.Priority
 	d.User = from.User
+	d.Workspace = from.Workspace
 	list := root
 	if root.Kind != yaml.SequenceNode {
 		m := p.mapping(root, uploadKeys)

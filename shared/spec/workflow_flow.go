@@ -81,6 +81,7 @@ func (p *parser) flowStep(m *mapping, s *ci.Step, index int) bool {
 	s.Secrets, s.IDTokens, s.RegistryAuth, s.Retry, s.Shell, s.Timeout = nil, nil, nil, nil, nil, 0
 	s.Services, s.Workdir = nil, ""
 	s.User = ""
+	s.Workspace = ""
 	s.SilenceTimeout = 0
 	p.stepStatus(m, s)
 	p.ordering(m, s)

@@ -22,7 +22,7 @@ var (
 		what: "a workflow", extensions: true,
 		known: words(`version name description on concurrency params env timeout queue_timeout fail_fast checkout
 			defaults steps finally notify secrets id_tokens registry_auth priority
-			include templates environments services skip_if_passed tool_cache`),
+			include templates environments services skip_if_passed tool_cache workspace`),
 	}
 	paramKeys = keySet{
 		what:  "a parameter",
@@ -35,7 +35,7 @@ var (
 			tests annotations checkout s3 network on_disconnect lost_after secrets id_tokens registry_auth
 			block trigger deploy build priority manual_retry
 			runs_in service sandbox before after user silence_timeout status
-			matrix shards uses with if_changed skip_with sources skip_if_passed tool_cache`),
+			matrix shards uses with if_changed skip_with sources skip_if_passed tool_cache workspace`),
 		later: words(`environment concurrency notify affinity
 			exclusive`),
 	}
@@ -48,6 +48,7 @@ var (
 		hints: map[string]string{
 			"skip_if_passed": "write it at the top of the workflow, or in a step",
 			"tool_cache":     "write it at the top of the workflow, or in a step",
+			"workspace":      "write it at the top of the workflow, or in a step",
 		},
 	}
 	resourcesKeys = keySet{what: "resources", known: words(`cpu memory disk pids`)}

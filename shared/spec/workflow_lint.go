@@ -37,6 +37,7 @@ type use struct {
 func (p *parser) lint() {
 	p.environmentSkips()
 	p.collisions()
+	checkWorkspaceChains(p)
 	p.limitStatuses()
 	p.expressions()
 	p.timeouts()

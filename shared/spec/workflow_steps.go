@@ -74,12 +74,14 @@ func (p *parser) step(m *mapping, number int, finally bool) {
 	if v := m.at("checkout"); v != nil {
 		p.checkout(v, &s.Checkout)
 	}
+	readWorkspace(p, m, &s)
 	p.distinctVariables(m, &s)
 	p.settle(m, &s)
 	p.settleServices(m, &s)
 	settleWorkdir(p, m, &s)
 	p.runsIn(m, &s, index)
 	readSources(p, m, &s)
+	checkWorkspace(p, m, &s)
 	readSkipIfPassed(p, m, &s)
 	s.ToolCache = readToolCache(p, m, p.toolCache)
 	p.w.Steps = append(p.w.Steps, s)

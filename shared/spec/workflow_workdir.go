@@ -29,7 +29,7 @@ func readWorkdir(p *parser, n *yaml.Node, u use) string {
 // settleWorkdir drops the default workdir of a step that runs its image's entry point, and
 // refuses a workdir of its own for a step whose workspace is empty.
 func settleWorkdir(p *parser, m *mapping, s *ci.Step) {
-	empty := s.Checkout.Disabled && !m.has("inputs")
+	empty := s.Checkout.Disabled && !m.has("inputs") && s.Workspace == ""
 	switch {
 	case !m.has("workdir") && (empty || s.Run == "" && len(s.Command) == 0):
 		s.Workdir = ""

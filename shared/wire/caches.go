@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -34,9 +35,25 @@ func attemptCaches(def *ci.Step, a *ci.Attempt) (all []*pb.AttemptCache) {
 		}
 	}
 	for _, c := range a.Caches {
-		all = append(all, &pb.AttemptCache{Path: c.Path, Key: c.Key, Origin: c.Origin, Warning: c.Warning})
+		if c.Path != workspaces.CachePath {
+			all = append(all, &pb.AttemptCache{Path: c.Path, Key: c.Key, Origin: c.Origin, Warning: c.Warning})
+		}
 	}
 	return all
+}
+
+func attemptWorkspace(def *ci.Step, a *ci.Attempt) *pb.AttemptWorkspace {
+	for _, c := range a.Caches {
+		if def != nil && c.Path == workspaces.CachePath && c.Origin != "" {
+			return &pb.AttemptWorkspace{Mode: def.Workspace, Origin: c.Origin, Warning: c.Warning}
+		}
+	}
+	return nil
+}
+
+// offersCleanRetry reports whether an earlier run's files may have made a step fail.
+func offersCleanRetry(r *ci.Run, s *ci.StepRun) bool {
+	return r.EarlierRun != "" && s.State.Failing() && len(s.Attempts) > 0 && r.Workflow != nil && workspaces.IsIncremental(r.Workflow)
 }
 
 const maxCacheWarnings = 5

@@ -113,6 +113,7 @@ func step(r *ci.Run, s *ci.StepRun, def *ci.Step, c RunContext) *pb.Step {
 		m.Expands = def.Actions != nil && def.Actions.Expands
 		started := s.Last() != nil && !s.Last().StartedAt.IsZero()
 		m.Debuggable = s.State.Failing() && started && def.Build == nil && r.Debug == nil
+		m.CleanRetry = offersCleanRetry(r, s)
 		if def.Deploy != nil {
 			m.Deploy = def.Deploy.Environment
 		}
@@ -165,6 +166,7 @@ func attempt(r *ci.Run, step string, def *ci.Step, a *ci.Attempt, c RunContext) 
 	m.ToolCaches = toolCaches(a.ToolCaches)
 	m.Preparation = preparation(a.Preparation)
 	m.Caches = attemptCaches(def, a)
+	m.Workspace = attemptWorkspace(def, a)
 	for _, image := range a.Images {
 		if def != nil && def.Build != nil { // only its dependents pull it
 			image.Pulled = ""

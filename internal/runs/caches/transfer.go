@@ -66,6 +66,8 @@ type Location struct {
 type Producer struct {
 	Run  ci.RunID
 	Step string
+	// Later means the step's workspace, as far as later runs need it.
+	Later bool `json:",omitempty"`
 }
 
 // Need says which steps may still start from a version. Its values are stored on agents.
@@ -78,6 +80,8 @@ const (
 	ForRerun Need = "rerun"    // steps that a user could repeat or debug
 	Unneeded Need = "unneeded" // none
 	Unknown  Need = "unknown"  // the run is archived
+	// ForLaterRuns means the incremental steps of runs that start from this one.
+	ForLaterRuns Need = "later"
 )
 
 // RetryWindow is how long the versions of a finished run are kept at most. It spans a weekend.

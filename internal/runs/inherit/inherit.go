@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/internal/runs/caches"
+	"github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -17,7 +18,7 @@ func Of(r *ci.Run, step *ci.Step, attempt *ci.Attempt) *ci.Inheritance {
 		return r.Debug.Inheritance
 	}
 	usesImages := mayUseImages(step) && hasImages(r.Workflow)
-	if len(step.Caches) == 0 && !usesImages {
+	if !hasCaches(step) && !usesImages {
 		return nil
 	}
 	g := graphOf(r.Workflow)
@@ -27,19 +28,31 @@ func Of(r *ci.Run, step *ci.Step, attempt *ci.Attempt) *ci.Inheritance {
 	if usesImages {
 		out.Images = h.images(attempt)
 	}
-	if len(step.Caches) == 0 {
+	if !hasCaches(step) {
 		return out
 	}
 	out.Merged = isMerged(r.Workflow, g, self)
 	for _, i := range h.ancestors {
 		result := resultBefore(r.Steps[i], attempt)
-		if result != nil && len(r.Workflow.Steps[i].Caches) > 0 {
+		if result != nil && hasCaches(&r.Workflow.Steps[i]) {
 			h.results[i] = result
 			out.Writers = append(out.Writers, result.ID)
 		}
 	}
 	out.Caches = h.caches()
 	return out
+}
+
+func hasCaches(step *ci.Step) bool { return len(step.Caches) > 0 || step.Workspace != "" }
+
+// Lineage returns a step and the steps that it follows, directly or not.
+func Lineage(w *ci.Workflow, step string) []*ci.Step {
+	g := graphOf(w)
+	all := []*ci.Step{w.Step(step)}
+	for _, i := range g.ancestors(g.index[step]) {
+		all = append(all, &w.Steps[i])
+	}
+	return all
 }
 
 // resultBefore returns the attempt of a step that another attempt follows, or nil if the step has left nothing.
@@ -86,6 +99,9 @@ func (h history) left(step int) (left []ci.CacheResult) {
 		for _, spec := range def.Caches {
 			left = append(left, ci.CacheResult{Path: spec.Path})
 		}
+	}
+	if workspaces.LeavesFiles(def) && a.Decided() == ci.AttemptSucceeded && workspaces.ResultOf(a) == nil {
+		left = append(left, ci.CacheResult{Path: workspaces.CachePath, Lost: "its agent has not reported them"})
 	}
 	for _, c := range a.Caches {
 		if c.Version != "" || c.Lost != "" {
@@ -172,7 +188,7 @@ func NeedOf(r *ci.Run, step string) (need caches.Need, awaited bool) {
 	for _, i := range g.descendants(self) {
 		state := r.Steps[i].State
 		def := &r.Workflow.Steps[i]
-		inherits := len(def.Caches) > 0 || (leavesImages && mayUseImages(def))
+		inherits := hasCaches(def) || (leavesImages && mayUseImages(def))
 		// Any unfinished step may upload steps that inherit.
 		if inherits || !state.Terminal() {
 			used = true

@@ -1105,6 +1105,7 @@ type RetryRunRequest struct {
 	Params         map[string]string      `protobuf:"bytes,5,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Env            map[string]string      `protobuf:"bytes,6,rep,name=env,proto3" json:"env,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	IdempotencyKey string                 `protobuf:"bytes,7,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	Clean          bool                   `protobuf:"varint,8,opt,name=clean,proto3" json:"clean,omitempty"` // use no files of an earlier run, and also retry the steps that may have used them
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1186,6 +1187,13 @@ func (x *RetryRunRequest) GetIdempotencyKey() string {
 		return x.IdempotencyKey
 	}
 	return ""
+}
+
+func (x *RetryRunRequest) GetClean() bool {
+	if x != nil {
+		return x.Clean
+	}
+	return false
 }
 
 type RetryRunResponse struct {
@@ -3746,7 +3754,7 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x04hard\x18\x03 \x01(\bR\x04hard\x12'\n" +
 	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\"6\n" +
 	"\x11CancelRunResponse\x12!\n" +
-	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\"\xfa\x02\n" +
+	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\"\x90\x03\n" +
 	"\x0fRetryRunRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\bR\x06failed\x12\x12\n" +
@@ -3754,7 +3762,8 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x05steps\x18\x04 \x03(\tR\x05steps\x12?\n" +
 	"\x06params\x18\x05 \x03(\v2'.slipway.v1.RetryRunRequest.ParamsEntryR\x06params\x126\n" +
 	"\x03env\x18\x06 \x03(\v2$.slipway.v1.RetryRunRequest.EnvEntryR\x03env\x12'\n" +
-	"\x0fidempotency_key\x18\a \x01(\tR\x0eidempotencyKey\x1a9\n" +
+	"\x0fidempotency_key\x18\a \x01(\tR\x0eidempotencyKey\x12\x14\n" +
+	"\x05clean\x18\b \x01(\bR\x05clean\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a6\n" +

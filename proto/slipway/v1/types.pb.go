@@ -792,10 +792,11 @@ type Step struct {
 	Deploy        string                 `protobuf:"bytes,51,opt,name=deploy,proto3" json:"deploy,omitempty"`                                      // the environment of a deploy step, as written in the workflow
 	RunsIn        string                 `protobuf:"bytes,52,opt,name=runs_in,json=runsIn,proto3" json:"runs_in,omitempty"`                        // "environment", or empty for a build host
 	Services      []*StepService         `protobuf:"bytes,53,rep,name=services,proto3" json:"services,omitempty"`
-	Expands       bool                   `protobuf:"varint,60,opt,name=expands,proto3" json:"expands,omitempty"`        // it runs on no agent, and adds the steps of a job whose matrix is computed
-	Excerpt       *LogExcerpt            `protobuf:"bytes,130,opt,name=excerpt,proto3" json:"excerpt,omitempty"`        // only from GetRun, on request
-	Reuse         *StepReuse             `protobuf:"bytes,61,opt,name=reuse,proto3" json:"reuse,omitempty"`             // set for a step with skip_if_passed, once its lookup has ended
-	Debuggable    bool                   `protobuf:"varint,120,opt,name=debuggable,proto3" json:"debuggable,omitempty"` // its command has failed, and `slipway step shell` can repeat it
+	Expands       bool                   `protobuf:"varint,60,opt,name=expands,proto3" json:"expands,omitempty"`                          // it runs on no agent, and adds the steps of a job whose matrix is computed
+	Excerpt       *LogExcerpt            `protobuf:"bytes,130,opt,name=excerpt,proto3" json:"excerpt,omitempty"`                          // only from GetRun, on request
+	Reuse         *StepReuse             `protobuf:"bytes,61,opt,name=reuse,proto3" json:"reuse,omitempty"`                               // set for a step with skip_if_passed, once its lookup has ended
+	Debuggable    bool                   `protobuf:"varint,120,opt,name=debuggable,proto3" json:"debuggable,omitempty"`                   // its command has failed, and `slipway step shell` can repeat it
+	CleanRetry    bool                   `protobuf:"varint,121,opt,name=clean_retry,json=cleanRetry,proto3" json:"clean_retry,omitempty"` // it has failed in a run that may use an earlier run's files, so a retry with clean may pass
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1057,6 +1058,13 @@ func (x *Step) GetReuse() *StepReuse {
 func (x *Step) GetDebuggable() bool {
 	if x != nil {
 		return x.Debuggable
+	}
+	return false
+}
+
+func (x *Step) GetCleanRetry() bool {
+	if x != nil {
+		return x.CleanRetry
 	}
 	return false
 }
@@ -1517,6 +1525,7 @@ type Attempt struct {
 	Preparation   []*PreparationPart     `protobuf:"bytes,22,rep,name=preparation,proto3" json:"preparation,omitempty"`                 // set once the attempt has finished
 	Caches        []*AttemptCache        `protobuf:"bytes,23,rep,name=caches,proto3" json:"caches,omitempty"`                           // set once the attempt has finished
 	Images        []*AttemptImage        `protobuf:"bytes,24,rep,name=images,proto3" json:"images,omitempty"`                           // set once the attempt has finished
+	Workspace     *AttemptWorkspace      `protobuf:"bytes,25,opt,name=workspace,proto3" json:"workspace,omitempty"`                     // set once an attempt whose workspace is not fresh has finished
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1726,6 +1735,13 @@ func (x *Attempt) GetImages() []*AttemptImage {
 	return nil
 }
 
+func (x *Attempt) GetWorkspace() *AttemptWorkspace {
+	if x != nil {
+		return x.Workspace
+	}
+	return nil
+}
+
 // AttemptImage is an image name that an attempt has set through its Docker socket, and that its dependents start with.
 type AttemptImage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1856,10 +1872,71 @@ func (x *AttemptCache) GetWarning() string {
 	return ""
 }
 
+// AttemptWorkspace describes the directory that an attempt started in.
+type AttemptWorkspace struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Mode          string                 `protobuf:"bytes,1,opt,name=mode,proto3" json:"mode,omitempty"`       // continue or incremental
+	Origin        string                 `protobuf:"bytes,2,opt,name=origin,proto3" json:"origin,omitempty"`   // as in the log: the steps that it continues, and the earlier run with the number of changed sources, or why it built clean
+	Warning       string                 `protobuf:"bytes,3,opt,name=warning,proto3" json:"warning,omitempty"` // why the step could not pass on its files
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AttemptWorkspace) Reset() {
+	*x = AttemptWorkspace{}
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttemptWorkspace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttemptWorkspace) ProtoMessage() {}
+
+func (x *AttemptWorkspace) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttemptWorkspace.ProtoReflect.Descriptor instead.
+func (*AttemptWorkspace) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *AttemptWorkspace) GetMode() string {
+	if x != nil {
+		return x.Mode
+	}
+	return ""
+}
+
+func (x *AttemptWorkspace) GetOrigin() string {
+	if x != nil {
+		return x.Origin
+	}
+	return ""
+}
+
+func (x *AttemptWorkspace) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
 // PreparationPart is one thing that an agent provided before a step started. The parts of an attempt overlap.
 type PreparationPart struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
-	Kind            string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // checkout, image, inputs or cache
+	Kind            string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // checkout, image, inputs, cache or workspace
 	Name            string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // of the image, or the cache's path
 	StartedAt       *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	Seconds         float64                `protobuf:"fixed64,4,opt,name=seconds,proto3" json:"seconds,omitempty"`
@@ -1870,7 +1947,7 @@ type PreparationPart struct {
 
 func (x *PreparationPart) Reset() {
 	*x = PreparationPart{}
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1882,7 +1959,7 @@ func (x *PreparationPart) String() string {
 func (*PreparationPart) ProtoMessage() {}
 
 func (x *PreparationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1895,7 +1972,7 @@ func (x *PreparationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreparationPart.ProtoReflect.Descriptor instead.
 func (*PreparationPart) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PreparationPart) GetKind() string {
@@ -1948,7 +2025,7 @@ type ToolCacheUse struct {
 
 func (x *ToolCacheUse) Reset() {
 	*x = ToolCacheUse{}
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1960,7 +2037,7 @@ func (x *ToolCacheUse) String() string {
 func (*ToolCacheUse) ProtoMessage() {}
 
 func (x *ToolCacheUse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1973,7 +2050,7 @@ func (x *ToolCacheUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToolCacheUse.ProtoReflect.Descriptor instead.
 func (*ToolCacheUse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ToolCacheUse) GetTool() string {
@@ -2033,7 +2110,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2122,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2135,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Usage) GetCpuSeconds() float64 {
@@ -2117,7 +2194,7 @@ type LogManifest struct {
 
 func (x *LogManifest) Reset() {
 	*x = LogManifest{}
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2129,7 +2206,7 @@ func (x *LogManifest) String() string {
 func (*LogManifest) ProtoMessage() {}
 
 func (x *LogManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2142,7 +2219,7 @@ func (x *LogManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogManifest.ProtoReflect.Descriptor instead.
 func (*LogManifest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LogManifest) GetLines() float64 {
@@ -2198,7 +2275,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2210,7 +2287,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2223,7 +2300,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Artifact) GetPath() string {
@@ -2295,7 +2372,7 @@ type WaitReason struct {
 
 func (x *WaitReason) Reset() {
 	*x = WaitReason{}
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2307,7 +2384,7 @@ func (x *WaitReason) String() string {
 func (*WaitReason) ProtoMessage() {}
 
 func (x *WaitReason) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2320,7 +2397,7 @@ func (x *WaitReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitReason.ProtoReflect.Descriptor instead.
 func (*WaitReason) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WaitReason) GetCode() string {
@@ -2384,7 +2461,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2396,7 +2473,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2409,7 +2486,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Agent) GetId() string {
@@ -2594,7 +2671,7 @@ type AgentHealth struct {
 
 func (x *AgentHealth) Reset() {
 	*x = AgentHealth{}
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2606,7 +2683,7 @@ func (x *AgentHealth) String() string {
 func (*AgentHealth) ProtoMessage() {}
 
 func (x *AgentHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2619,7 +2696,7 @@ func (x *AgentHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentHealth.ProtoReflect.Descriptor instead.
 func (*AgentHealth) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AgentHealth) GetSource() string {
@@ -2672,7 +2749,7 @@ type AgentDrain struct {
 
 func (x *AgentDrain) Reset() {
 	*x = AgentDrain{}
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2684,7 +2761,7 @@ func (x *AgentDrain) String() string {
 func (*AgentDrain) ProtoMessage() {}
 
 func (x *AgentDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2697,7 +2774,7 @@ func (x *AgentDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentDrain.ProtoReflect.Descriptor instead.
 func (*AgentDrain) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AgentDrain) GetBy() string {
@@ -2762,7 +2839,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2774,7 +2851,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2787,7 +2864,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Upgrade) GetId() string {
@@ -2881,7 +2958,7 @@ type AgentUpgrade struct {
 
 func (x *AgentUpgrade) Reset() {
 	*x = AgentUpgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2893,7 +2970,7 @@ func (x *AgentUpgrade) String() string {
 func (*AgentUpgrade) ProtoMessage() {}
 
 func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2906,7 +2983,7 @@ func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentUpgrade.ProtoReflect.Descriptor instead.
 func (*AgentUpgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AgentUpgrade) GetId() string {
@@ -2957,7 +3034,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2969,7 +3046,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2982,7 +3059,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DiskReport) GetFileSystems() []*FileSystem {
@@ -3032,7 +3109,7 @@ type FileSystem struct {
 
 func (x *FileSystem) Reset() {
 	*x = FileSystem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[28]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3044,7 +3121,7 @@ func (x *FileSystem) String() string {
 func (*FileSystem) ProtoMessage() {}
 
 func (x *FileSystem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[28]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3057,7 +3134,7 @@ func (x *FileSystem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSystem.ProtoReflect.Descriptor instead.
 func (*FileSystem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FileSystem) GetPath() string {
@@ -3144,7 +3221,7 @@ type DiskKind struct {
 
 func (x *DiskKind) Reset() {
 	*x = DiskKind{}
-	mi := &file_slipway_v1_types_proto_msgTypes[29]
+	mi := &file_slipway_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3156,7 +3233,7 @@ func (x *DiskKind) String() string {
 func (*DiskKind) ProtoMessage() {}
 
 func (x *DiskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[29]
+	mi := &file_slipway_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3169,7 +3246,7 @@ func (x *DiskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskKind.ProtoReflect.Descriptor instead.
 func (*DiskKind) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DiskKind) GetKind() string {
@@ -3221,7 +3298,7 @@ type DiskEviction struct {
 
 func (x *DiskEviction) Reset() {
 	*x = DiskEviction{}
-	mi := &file_slipway_v1_types_proto_msgTypes[30]
+	mi := &file_slipway_v1_types_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3233,7 +3310,7 @@ func (x *DiskEviction) String() string {
 func (*DiskEviction) ProtoMessage() {}
 
 func (x *DiskEviction) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[30]
+	mi := &file_slipway_v1_types_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3246,7 +3323,7 @@ func (x *DiskEviction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskEviction.ProtoReflect.Descriptor instead.
 func (*DiskEviction) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{30}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DiskEviction) GetKind() string {
@@ -3297,7 +3374,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_slipway_v1_types_proto_msgTypes[31]
+	mi := &file_slipway_v1_types_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3309,7 +3386,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[31]
+	mi := &file_slipway_v1_types_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3322,7 +3399,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{31}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Resources) GetCpu() float64 {
@@ -3373,7 +3450,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_slipway_v1_types_proto_msgTypes[32]
+	mi := &file_slipway_v1_types_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3385,7 +3462,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[32]
+	mi := &file_slipway_v1_types_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3398,7 +3475,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{32}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AuditEntry) GetIndex() string {
@@ -3491,7 +3568,7 @@ type LogRecord struct {
 
 func (x *LogRecord) Reset() {
 	*x = LogRecord{}
-	mi := &file_slipway_v1_types_proto_msgTypes[33]
+	mi := &file_slipway_v1_types_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3503,7 +3580,7 @@ func (x *LogRecord) String() string {
 func (*LogRecord) ProtoMessage() {}
 
 func (x *LogRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[33]
+	mi := &file_slipway_v1_types_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3516,7 +3593,7 @@ func (x *LogRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRecord.ProtoReflect.Descriptor instead.
 func (*LogRecord) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{33}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LogRecord) GetAt() *timestamppb.Timestamp {
@@ -3559,7 +3636,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_slipway_v1_types_proto_msgTypes[34]
+	mi := &file_slipway_v1_types_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3571,7 +3648,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[34]
+	mi := &file_slipway_v1_types_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3584,7 +3661,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{34}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ErrorDetail) GetKind() string {
@@ -3625,7 +3702,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[35]
+	mi := &file_slipway_v1_types_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3637,7 +3714,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[35]
+	mi := &file_slipway_v1_types_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3650,7 +3727,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{35}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Problem) GetFile() string {
@@ -3722,7 +3799,7 @@ type RunFailure struct {
 
 func (x *RunFailure) Reset() {
 	*x = RunFailure{}
-	mi := &file_slipway_v1_types_proto_msgTypes[36]
+	mi := &file_slipway_v1_types_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3734,7 +3811,7 @@ func (x *RunFailure) String() string {
 func (*RunFailure) ProtoMessage() {}
 
 func (x *RunFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[36]
+	mi := &file_slipway_v1_types_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3747,7 +3824,7 @@ func (x *RunFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunFailure.ProtoReflect.Descriptor instead.
 func (*RunFailure) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{36}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RunFailure) GetStep() string {
@@ -3797,7 +3874,7 @@ type LogExcerpt struct {
 
 func (x *LogExcerpt) Reset() {
 	*x = LogExcerpt{}
-	mi := &file_slipway_v1_types_proto_msgTypes[37]
+	mi := &file_slipway_v1_types_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3809,7 +3886,7 @@ func (x *LogExcerpt) String() string {
 func (*LogExcerpt) ProtoMessage() {}
 
 func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[37]
+	mi := &file_slipway_v1_types_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3822,7 +3899,7 @@ func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogExcerpt.ProtoReflect.Descriptor instead.
 func (*LogExcerpt) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{37}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LogExcerpt) GetAttempt() int32 {
@@ -3899,7 +3976,7 @@ type ExcerptLine struct {
 
 func (x *ExcerptLine) Reset() {
 	*x = ExcerptLine{}
-	mi := &file_slipway_v1_types_proto_msgTypes[38]
+	mi := &file_slipway_v1_types_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3911,7 +3988,7 @@ func (x *ExcerptLine) String() string {
 func (*ExcerptLine) ProtoMessage() {}
 
 func (x *ExcerptLine) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[38]
+	mi := &file_slipway_v1_types_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3924,7 +4001,7 @@ func (x *ExcerptLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExcerptLine.ProtoReflect.Descriptor instead.
 func (*ExcerptLine) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{38}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ExcerptLine) GetLine() float64 {
@@ -3955,7 +4032,7 @@ type CriticalPath struct {
 
 func (x *CriticalPath) Reset() {
 	*x = CriticalPath{}
-	mi := &file_slipway_v1_types_proto_msgTypes[39]
+	mi := &file_slipway_v1_types_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3967,7 +4044,7 @@ func (x *CriticalPath) String() string {
 func (*CriticalPath) ProtoMessage() {}
 
 func (x *CriticalPath) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[39]
+	mi := &file_slipway_v1_types_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3980,7 +4057,7 @@ func (x *CriticalPath) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CriticalPath.ProtoReflect.Descriptor instead.
 func (*CriticalPath) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{39}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CriticalPath) GetTotalSeconds() float64 {
@@ -4034,7 +4111,7 @@ type PathSegment struct {
 
 func (x *PathSegment) Reset() {
 	*x = PathSegment{}
-	mi := &file_slipway_v1_types_proto_msgTypes[40]
+	mi := &file_slipway_v1_types_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4046,7 +4123,7 @@ func (x *PathSegment) String() string {
 func (*PathSegment) ProtoMessage() {}
 
 func (x *PathSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[40]
+	mi := &file_slipway_v1_types_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4059,7 +4136,7 @@ func (x *PathSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathSegment.ProtoReflect.Descriptor instead.
 func (*PathSegment) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{40}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PathSegment) GetStep() string {
@@ -4199,7 +4276,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
 	"\x04what\x18\x03 \x01(\tR\x04what\x12\x10\n" +
 	"\x03run\x18\x04 \x01(\tR\x03run\x12*\n" +
-	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xef\t\n" +
+	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\x90\n" +
+	"\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -4244,7 +4322,9 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x05reuse\x18= \x01(\v2\x15.slipway.v1.StepReuseR\x05reuse\x12\x1e\n" +
 	"\n" +
 	"debuggable\x18x \x01(\bR\n" +
-	"debuggable\x1a:\n" +
+	"debuggable\x12\x1f\n" +
+	"\vclean_retry\x18y \x01(\bR\n" +
+	"cleanRetry\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
@@ -4289,7 +4369,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x06fields\x18\x04 \x03(\v2%.slipway.v1.BlockApproval.FieldsEntryR\x06fields\x1a9\n" +
 	"\vFieldsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc0\a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfc\a\n" +
 	"\aAttempt\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x05R\x06number\x12\x1e\n" +
@@ -4321,7 +4401,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"toolCaches\x12=\n" +
 	"\vpreparation\x18\x16 \x03(\v2\x1b.slipway.v1.PreparationPartR\vpreparation\x120\n" +
 	"\x06caches\x18\x17 \x03(\v2\x18.slipway.v1.AttemptCacheR\x06caches\x120\n" +
-	"\x06images\x18\x18 \x03(\v2\x18.slipway.v1.AttemptImageR\x06imagesB\f\n" +
+	"\x06images\x18\x18 \x03(\v2\x18.slipway.v1.AttemptImageR\x06images\x12:\n" +
+	"\tworkspace\x18\x19 \x01(\v2\x1c.slipway.v1.AttemptWorkspaceR\tworkspaceB\f\n" +
 	"\n" +
 	"_exit_code\"S\n" +
 	"\fAttemptImage\x12\x12\n" +
@@ -4333,7 +4414,11 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x16\n" +
 	"\x06origin\x18\x03 \x01(\tR\x06origin\x12\x18\n" +
-	"\awarning\x18\x04 \x01(\tR\awarning\"\xb9\x01\n" +
+	"\awarning\x18\x04 \x01(\tR\awarning\"X\n" +
+	"\x10AttemptWorkspace\x12\x12\n" +
+	"\x04mode\x18\x01 \x01(\tR\x04mode\x12\x16\n" +
+	"\x06origin\x18\x02 \x01(\tR\x06origin\x12\x18\n" +
+	"\awarning\x18\x03 \x01(\tR\awarning\"\xb9\x01\n" +
 	"\x0fPreparationPart\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x129\n" +
@@ -4571,7 +4656,7 @@ func file_slipway_v1_types_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_types_proto_rawDescData
 }
 
-var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_slipway_v1_types_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: slipway.v1.Run
 	(*ActionsRun)(nil),            // 1: slipway.v1.ActionsRun
@@ -4589,116 +4674,118 @@ var file_slipway_v1_types_proto_goTypes = []any{
 	(*Attempt)(nil),               // 13: slipway.v1.Attempt
 	(*AttemptImage)(nil),          // 14: slipway.v1.AttemptImage
 	(*AttemptCache)(nil),          // 15: slipway.v1.AttemptCache
-	(*PreparationPart)(nil),       // 16: slipway.v1.PreparationPart
-	(*ToolCacheUse)(nil),          // 17: slipway.v1.ToolCacheUse
-	(*Usage)(nil),                 // 18: slipway.v1.Usage
-	(*LogManifest)(nil),           // 19: slipway.v1.LogManifest
-	(*Artifact)(nil),              // 20: slipway.v1.Artifact
-	(*WaitReason)(nil),            // 21: slipway.v1.WaitReason
-	(*Agent)(nil),                 // 22: slipway.v1.Agent
-	(*AgentHealth)(nil),           // 23: slipway.v1.AgentHealth
-	(*AgentDrain)(nil),            // 24: slipway.v1.AgentDrain
-	(*Upgrade)(nil),               // 25: slipway.v1.Upgrade
-	(*AgentUpgrade)(nil),          // 26: slipway.v1.AgentUpgrade
-	(*DiskReport)(nil),            // 27: slipway.v1.DiskReport
-	(*FileSystem)(nil),            // 28: slipway.v1.FileSystem
-	(*DiskKind)(nil),              // 29: slipway.v1.DiskKind
-	(*DiskEviction)(nil),          // 30: slipway.v1.DiskEviction
-	(*Resources)(nil),             // 31: slipway.v1.Resources
-	(*AuditEntry)(nil),            // 32: slipway.v1.AuditEntry
-	(*LogRecord)(nil),             // 33: slipway.v1.LogRecord
-	(*ErrorDetail)(nil),           // 34: slipway.v1.ErrorDetail
-	(*Problem)(nil),               // 35: slipway.v1.Problem
-	(*RunFailure)(nil),            // 36: slipway.v1.RunFailure
-	(*LogExcerpt)(nil),            // 37: slipway.v1.LogExcerpt
-	(*ExcerptLine)(nil),           // 38: slipway.v1.ExcerptLine
-	(*CriticalPath)(nil),          // 39: slipway.v1.CriticalPath
-	(*PathSegment)(nil),           // 40: slipway.v1.PathSegment
-	nil,                           // 41: slipway.v1.Run.ParamsEntry
-	nil,                           // 42: slipway.v1.Run.VarsEntry
-	nil,                           // 43: slipway.v1.Run.LabelsEntry
-	nil,                           // 44: slipway.v1.Step.OutputsEntry
-	nil,                           // 45: slipway.v1.Step.MatrixEntry
-	nil,                           // 46: slipway.v1.BlockApproval.FieldsEntry
-	nil,                           // 47: slipway.v1.Agent.TagsEntry
-	nil,                           // 48: slipway.v1.Upgrade.BinariesEntry
-	(*timestamppb.Timestamp)(nil), // 49: google.protobuf.Timestamp
+	(*AttemptWorkspace)(nil),      // 16: slipway.v1.AttemptWorkspace
+	(*PreparationPart)(nil),       // 17: slipway.v1.PreparationPart
+	(*ToolCacheUse)(nil),          // 18: slipway.v1.ToolCacheUse
+	(*Usage)(nil),                 // 19: slipway.v1.Usage
+	(*LogManifest)(nil),           // 20: slipway.v1.LogManifest
+	(*Artifact)(nil),              // 21: slipway.v1.Artifact
+	(*WaitReason)(nil),            // 22: slipway.v1.WaitReason
+	(*Agent)(nil),                 // 23: slipway.v1.Agent
+	(*AgentHealth)(nil),           // 24: slipway.v1.AgentHealth
+	(*AgentDrain)(nil),            // 25: slipway.v1.AgentDrain
+	(*Upgrade)(nil),               // 26: slipway.v1.Upgrade
+	(*AgentUpgrade)(nil),          // 27: slipway.v1.AgentUpgrade
+	(*DiskReport)(nil),            // 28: slipway.v1.DiskReport
+	(*FileSystem)(nil),            // 29: slipway.v1.FileSystem
+	(*DiskKind)(nil),              // 30: slipway.v1.DiskKind
+	(*DiskEviction)(nil),          // 31: slipway.v1.DiskEviction
+	(*Resources)(nil),             // 32: slipway.v1.Resources
+	(*AuditEntry)(nil),            // 33: slipway.v1.AuditEntry
+	(*LogRecord)(nil),             // 34: slipway.v1.LogRecord
+	(*ErrorDetail)(nil),           // 35: slipway.v1.ErrorDetail
+	(*Problem)(nil),               // 36: slipway.v1.Problem
+	(*RunFailure)(nil),            // 37: slipway.v1.RunFailure
+	(*LogExcerpt)(nil),            // 38: slipway.v1.LogExcerpt
+	(*ExcerptLine)(nil),           // 39: slipway.v1.ExcerptLine
+	(*CriticalPath)(nil),          // 40: slipway.v1.CriticalPath
+	(*PathSegment)(nil),           // 41: slipway.v1.PathSegment
+	nil,                           // 42: slipway.v1.Run.ParamsEntry
+	nil,                           // 43: slipway.v1.Run.VarsEntry
+	nil,                           // 44: slipway.v1.Run.LabelsEntry
+	nil,                           // 45: slipway.v1.Step.OutputsEntry
+	nil,                           // 46: slipway.v1.Step.MatrixEntry
+	nil,                           // 47: slipway.v1.BlockApproval.FieldsEntry
+	nil,                           // 48: slipway.v1.Agent.TagsEntry
+	nil,                           // 49: slipway.v1.Upgrade.BinariesEntry
+	(*timestamppb.Timestamp)(nil), // 50: google.protobuf.Timestamp
 }
 var file_slipway_v1_types_proto_depIdxs = []int32{
-	41, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
-	49, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
-	49, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
-	49, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
+	42, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
+	50, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
+	50, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
+	50, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
 	6,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
-	35, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
-	36, // 6: slipway.v1.Run.failure:type_name -> slipway.v1.RunFailure
-	21, // 7: slipway.v1.Run.wait_reason:type_name -> slipway.v1.WaitReason
-	39, // 8: slipway.v1.Run.critical_path:type_name -> slipway.v1.CriticalPath
+	36, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
+	37, // 6: slipway.v1.Run.failure:type_name -> slipway.v1.RunFailure
+	22, // 7: slipway.v1.Run.wait_reason:type_name -> slipway.v1.WaitReason
+	40, // 8: slipway.v1.Run.critical_path:type_name -> slipway.v1.CriticalPath
 	5,  // 9: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
 	3,  // 10: slipway.v1.Run.change:type_name -> slipway.v1.ChangeSummary
-	42, // 11: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
+	43, // 11: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
 	1,  // 12: slipway.v1.Run.actions:type_name -> slipway.v1.ActionsRun
 	4,  // 13: slipway.v1.Run.debug:type_name -> slipway.v1.DebugRun
-	43, // 14: slipway.v1.Run.labels:type_name -> slipway.v1.Run.LabelsEntry
+	44, // 14: slipway.v1.Run.labels:type_name -> slipway.v1.Run.LabelsEntry
 	2,  // 15: slipway.v1.ActionsRun.pins:type_name -> slipway.v1.ActionPin
-	49, // 16: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
-	21, // 17: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
-	44, // 18: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
-	49, // 19: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
-	49, // 20: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
+	50, // 16: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
+	22, // 17: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
+	45, // 18: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
+	50, // 19: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
+	50, // 20: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
 	13, // 21: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
-	45, // 22: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
+	46, // 22: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
 	10, // 23: slipway.v1.Step.block:type_name -> slipway.v1.Block
 	9,  // 24: slipway.v1.Step.services:type_name -> slipway.v1.StepService
-	37, // 25: slipway.v1.Step.excerpt:type_name -> slipway.v1.LogExcerpt
+	38, // 25: slipway.v1.Step.excerpt:type_name -> slipway.v1.LogExcerpt
 	7,  // 26: slipway.v1.Step.reuse:type_name -> slipway.v1.StepReuse
 	8,  // 27: slipway.v1.StepReuse.from:type_name -> slipway.v1.ReusedAttempt
 	11, // 28: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
 	12, // 29: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
-	49, // 30: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
-	46, // 31: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
-	49, // 32: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
-	49, // 33: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	49, // 34: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	19, // 35: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
-	20, // 36: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
-	18, // 37: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
+	50, // 30: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
+	47, // 31: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
+	50, // 32: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
+	50, // 33: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	50, // 34: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	20, // 35: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
+	21, // 36: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
+	19, // 37: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
 	8,  // 38: slipway.v1.Attempt.reused:type_name -> slipway.v1.ReusedAttempt
-	17, // 39: slipway.v1.Attempt.tool_caches:type_name -> slipway.v1.ToolCacheUse
-	16, // 40: slipway.v1.Attempt.preparation:type_name -> slipway.v1.PreparationPart
+	18, // 39: slipway.v1.Attempt.tool_caches:type_name -> slipway.v1.ToolCacheUse
+	17, // 40: slipway.v1.Attempt.preparation:type_name -> slipway.v1.PreparationPart
 	15, // 41: slipway.v1.Attempt.caches:type_name -> slipway.v1.AttemptCache
 	14, // 42: slipway.v1.Attempt.images:type_name -> slipway.v1.AttemptImage
-	49, // 43: slipway.v1.PreparationPart.started_at:type_name -> google.protobuf.Timestamp
-	49, // 44: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
-	49, // 45: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
-	47, // 46: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
-	31, // 47: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
-	31, // 48: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
-	49, // 49: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
-	49, // 50: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
-	24, // 51: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
-	23, // 52: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
-	49, // 53: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
-	49, // 54: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
-	49, // 55: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
-	49, // 56: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
-	26, // 57: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
-	49, // 58: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
-	48, // 59: slipway.v1.Upgrade.binaries:type_name -> slipway.v1.Upgrade.BinariesEntry
-	28, // 60: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
-	29, // 61: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
-	49, // 62: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
-	49, // 63: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
-	49, // 64: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	49, // 65: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
-	35, // 66: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
-	38, // 67: slipway.v1.LogExcerpt.lines:type_name -> slipway.v1.ExcerptLine
-	40, // 68: slipway.v1.CriticalPath.segments:type_name -> slipway.v1.PathSegment
-	69, // [69:69] is the sub-list for method output_type
-	69, // [69:69] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	16, // 43: slipway.v1.Attempt.workspace:type_name -> slipway.v1.AttemptWorkspace
+	50, // 44: slipway.v1.PreparationPart.started_at:type_name -> google.protobuf.Timestamp
+	50, // 45: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
+	50, // 46: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
+	48, // 47: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
+	32, // 48: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
+	32, // 49: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
+	50, // 50: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
+	50, // 51: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
+	25, // 52: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
+	24, // 53: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
+	50, // 54: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
+	50, // 55: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
+	50, // 56: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
+	50, // 57: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
+	27, // 58: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
+	50, // 59: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
+	49, // 60: slipway.v1.Upgrade.binaries:type_name -> slipway.v1.Upgrade.BinariesEntry
+	29, // 61: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
+	30, // 62: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
+	50, // 63: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
+	50, // 64: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
+	50, // 65: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	50, // 66: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
+	36, // 67: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
+	39, // 68: slipway.v1.LogExcerpt.lines:type_name -> slipway.v1.ExcerptLine
+	41, // 69: slipway.v1.CriticalPath.segments:type_name -> slipway.v1.PathSegment
+	70, // [70:70] is the sub-list for method output_type
+	70, // [70:70] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_types_proto_init() }
@@ -4714,7 +4801,7 @@ func file_slipway_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_types_proto_rawDesc), len(file_slipway_v1_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   49,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -13,7 +13,7 @@ import (
 const needsTimeout = 10 * time.Second
 
 // urgency orders the needs.
-var urgency = []caches.Need{caches.Unneeded, caches.ForRerun, caches.Unknown, caches.ForRetry, caches.Pending}
+var urgency = []caches.Need{caches.Unneeded, caches.ForRerun, caches.Unknown, caches.ForRetry, caches.ForLaterRuns, caches.Pending}
 
 // Needs says which steps may still need what some producers have left on this host.
 type Needs struct {

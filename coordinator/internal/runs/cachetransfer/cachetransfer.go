@@ -9,9 +9,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/workspaceplan"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/internal/runs/inherit"
+	"github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -117,7 +119,7 @@ func (s Service) locate(ctx context.Context, agent ci.AgentID, wanted caches.Wan
 	}
 	r := v.Run(ref.Run)
 	attempt := r.Step(ref.Step).Attempt(wanted.Attempt)
-	inheritance := inherit.Of(r, r.Workflow.Step(ref.Step), attempt)
+	inheritance := workspaceplan.Inheritance(v, r, r.Workflow.Step(ref.Step), attempt, attempt.Trust)
 	if inheritance == nil {
 		return caches.Location{}, ci.Errorf(ci.Conflict, "attempt %s inherits nothing", wanted.Attempt)
 	}
@@ -133,9 +135,15 @@ func (s Service) locate(ctx context.Context, agent ci.AgentID, wanted caches.Wan
 		}
 		return s.export(ctx, v, holders, caches.Transfer{Access: caches.Access{Tenant: r.Tenant, Run: inheritance.Run}, Image: wanted.Image})
 	}
+	transfer := caches.Transfer{Access: s.access(v, r, attempt.Trust), Name: wanted.Name, Version: wanted.Version, Have: wanted.Have}
+	plan := workspaces.PlanOf(inheritance)
+	if plan.Earlier != nil && plan.Earlier.Files.Result.Version == wanted.Version {
+		transfer.Run = plan.Earlier.Run
+		return s.export(ctx, v, plan.Earlier.Files.Agents, transfer)
+	}
+	_, foreign := plan.Foreign[wanted.Version] // its name depends on the reader's trust level
 	for _, c := range slices.Concat(inheritance.Caches, caches.Starts(r)) {
-		if c.Result.Name == wanted.Name && c.Result.Version == wanted.Version {
-			transfer := caches.Transfer{Access: s.access(v, r, attempt.Trust), Name: wanted.Name, Version: wanted.Version, Have: wanted.Have}
+		if (c.Result.Name == wanted.Name || foreign) && c.Result.Version == wanted.Version {
 			transfer.Run = inheritance.Run
 			return s.export(ctx, v, c.Agents, transfer)
 		}
@@ -176,19 +184,29 @@ func (s Service) needs(_ context.Context, agent ci.AgentID, producers []caches.P
 	asking := v.Agent(agent)
 	answer := caches.Needs{Draining: asking != nil && asking.Drain != nil}
 	for _, p := range producers {
-		verdict := caches.Verdict{Need: caches.Unknown}
-		r := v.Run(p.Run)
-		attempt := attemptOn(r, agent)
-		awaited := false
-		if attempt != nil {
-			verdict.Need, awaited = inherit.NeedOf(r, p.Step)
-		}
-		if awaited {
-			verdict.Access = new(s.access(v, r, attempt.Trust))
-		}
-		answer.Verdicts = append(answer.Verdicts, verdict)
+		answer.Verdicts = append(answer.Verdicts, s.verdict(v, agent, p))
 	}
 	return answer, nil
+}
+
+func (s Service) verdict(v *state.View, agent ci.AgentID, p caches.Producer) caches.Verdict {
+	r := v.Run(p.Run)
+	attempt := attemptOn(r, agent)
+	if attempt == nil {
+		return caches.Verdict{Need: caches.Unknown}
+	}
+	if p.Later {
+		need, reader := workspaceplan.NeedOf(v, r, p.Step)
+		if reader == nil {
+			return caches.Verdict{Need: need}
+		}
+		return caches.Verdict{Need: need, Access: new(s.access(v, r, *reader))}
+	}
+	need, awaited := inherit.NeedOf(r, p.Step)
+	if !awaited {
+		return caches.Verdict{Need: need}
+	}
+	return caches.Verdict{Need: need, Access: new(s.access(v, r, attempt.Trust))}
 }
 
 // attemptOn returns an agent's latest attempt in a run, which may be nil.

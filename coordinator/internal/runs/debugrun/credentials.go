@@ -5,9 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/workspaceplan"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/runs/inherit"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
+	"github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -27,9 +28,10 @@ func noteLack(run *ci.Run, what string) {
 
 // inheritCaches gives the step the versions and images that the original attempt started with. If it has other caches than
 // the original had, it reports that instead, because a failure from a cache may not recur.
-func inheritCaches(original, run *ci.Run, step *ci.Step, at *ci.Attempt) {
+func inheritCaches(v *state.View, original, run *ci.Run, step *ci.Step, at *ci.Attempt) {
 	separate := original.Trust != run.Trust || original.Promotion() != nil
-	left := inherit.Of(original, step, at)
+	left := workspaceplan.Inheritance(v, original, step, at, run.Trust)
+	workspaceplan.AddConditions(v, original, step, at, left)
 	if !separate {
 		run.Debug.Inheritance = left
 		return
@@ -40,6 +42,20 @@ func inheritCaches(original, run *ci.Run, step *ci.Step, at *ci.Attempt) {
 	if left != nil && len(runimage.UsedBy(step, left.Images)) > 0 {
 		noteLack(run, "the images of earlier steps")
 	}
+	if step.Workspace != "" {
+		inheritWorkspace(original, run, left)
+	}
+}
+
+// inheritWorkspace gives a debug run that has other caches than its original the workspace, if that can hold no secret.
+func inheritWorkspace(original, run *ci.Run, left *ci.Inheritance) {
+	versions := slices.DeleteFunc(left.Caches, func(c ci.InheritedCache) bool { return c.Result.Path != workspaces.CachePath })
+	withheld := slices.ContainsFunc(versions, func(c ci.InheritedCache) bool { return c.Result.Lost != "" || original.Promotion() != nil })
+	if withheld {
+		noteLack(run, "the workspace that earlier steps have left")
+		versions = nil
+	}
+	run.Debug.Inheritance = &ci.Inheritance{Run: left.Run, Writers: left.Writers, Caches: versions, Workspace: left.Workspace}
 }
 
 // withholdOverrides removes the variables of another user's retry from s, because they may hold that user's credentials.

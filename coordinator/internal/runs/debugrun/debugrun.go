@@ -67,7 +67,7 @@ func Plan(v *state.View, req Request) (*ci.Run, Decision, error) {
 		step.After = nil
 	}
 	run.Manual = []ci.ManualInput{decision.input(req.By)}
-	inheritCaches(r, run, &step, at)
+	inheritCaches(v, r, run, &step, at)
 	run.Workflow = &ci.Workflow{Version: r.Workflow.Version, Name: r.Workflow.Name, Actions: r.Workflow.Actions, Steps: []ci.Step{step}}
 	return run, decision, nil
 }
@@ -182,7 +182,7 @@ func render(r *ci.Run, at *ci.Attempt, req Request) (ci.Step, error) {
 		Pull: s.Pull, Run: s.Run, Shell: s.Shell, Command: s.Command, Workdir: s.Workdir, User: s.User, After: s.After, Annotates: s.Annotates,
 		Env: env, Withheld: reuse.Withheld(r, &s), Secrets: s.Secrets, RegistryAuth: s.RegistryAuth,
 		Checkout: s.Checkout, Sources: s.Sources, SkipIfPassed: s.SkipIfPassed, Inputs: stepinputs.Locate(req.Root, r, s.Inputs),
-		Caches: s.Caches, ToolCache: s.ToolCache, Services: s.Services,
+		Caches: s.Caches, Workspace: s.Workspace, ToolCache: s.ToolCache, Services: s.Services,
 		Docker: s.Docker, PrivateEngine: s.PrivateEngine, Network: s.Network, RunsIn: s.RunsIn, S3: s.S3, OnDisconnect: s.OnDisconnect,
 		Completion: ci.CompletionExit, Timeout: maxLifetime, QueueTimeout: maxQueued, CancelSignal: "SIGTERM", CancelGrace: stopGrace,
 		Debug: &ci.DebugStep{Timeout: s.Timeout},

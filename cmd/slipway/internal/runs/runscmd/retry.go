@@ -18,12 +18,14 @@ type RetryOptions struct {
 	params []string
 	env    []string
 	follow bool
+	clean  bool
 }
 
 // AddFlags binds the options to flags of cmd.
 func (r *RetryOptions) AddFlags(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&r.params, "param", nil, "override a parameter for the retried steps, as `NAME=VALUE` (repeatable)")
 	cmd.Flags().StringArrayVar(&r.env, "env", nil, "override an environment variable for the retried steps, as `NAME=VALUE` (repeatable)")
+	cmd.Flags().BoolVar(&r.clean, "clean", false, "build without an earlier run's files; also repeats the steps with workspace: incremental")
 	cmd.Flags().BoolVarP(&r.follow, "follow", "f", false, "stream the logs and exit with the run's exit code")
 }
 
@@ -64,6 +66,7 @@ func Retry(ctx context.Context, env *cli.Env, req *pb.RetryRunRequest, flags Ret
 	if req.Env, err = cli.Pairs("--env", flags.env); err != nil {
 		return err
 	}
+	req.Clean = flags.clean
 	chosen := 0
 	for _, set := range []bool{req.Failed, req.From != "", len(req.Steps) > 0} {
 		if set {

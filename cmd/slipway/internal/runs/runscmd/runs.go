@@ -253,6 +253,9 @@ func showRun(env *cli.Env, r *pb.Run) error {
 	if command := runview.ShellCommand(r); command != "" && !env.Quiet {
 		fmt.Fprintf(env.Out, "debug     %s\n", command)
 	}
+	if command := runview.CleanRetryCommand(r); command != "" && !env.Quiet {
+		fmt.Fprintf(env.Out, "clean     %s\n", command)
+	}
 	return nil
 }
 

@@ -152,6 +152,9 @@ func finish(env *cli.Env, run *pb.Run) error {
 		if command := ShellCommand(run); command != "" {
 			fmt.Fprintln(env.Out, "debug: "+command)
 		}
+		if command := CleanRetryCommand(run); command != "" {
+			fmt.Fprintln(env.Out, "build clean: "+command)
+		}
 		text := fmt.Sprintf("run %s %s", run.GetId(), env.Style(env.Out).State(run.GetState()))
 		if run.GetReason() != "" {
 			text += " (" + run.GetReason() + ")"

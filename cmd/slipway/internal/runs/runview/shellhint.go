@@ -1,6 +1,8 @@
 package runview
 
 import (
+	"slices"
+
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
@@ -21,6 +23,14 @@ func ShellCommand(r *pb.Run) string {
 		}
 	}
 	return other
+}
+
+// CleanRetryCommand returns the command that repeats a run without an earlier run's files, if those may have made it fail, or "".
+func CleanRetryCommand(r *pb.Run) string {
+	if !slices.ContainsFunc(r.GetSteps(), (*pb.Step).GetCleanRetry) {
+		return ""
+	}
+	return "slipway runs retry " + ShortID(r.GetId()) + " --clean"
 }
 
 // loggedStep returns RUN/STEP for the log that explains a step. That of a trigger step is in a child run.

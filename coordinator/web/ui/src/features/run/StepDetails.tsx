@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "wouter";
-import type { Attempt, AttemptCache, AttemptImage, Run, Step, ToolCacheUse, Usage } from "@proto/types_pb";
+import type { Attempt, AttemptCache, AttemptImage, AttemptWorkspace, Run, Step, ToolCacheUse, Usage } from "@proto/types_pb";
 import { WorkflowService } from "@proto/views_pb";
 import { Snippet } from "@/components/Button";
 import { Card, Facts, Stat } from "@/components/Layout";
@@ -25,6 +25,7 @@ export function StepDetails({ run, step, attempt }: { run: Run; step: Step; atte
   return (
     <div className="run-scroll stack">
       {attempt?.usage && <Resources usage={attempt.usage} seconds={attempt.finishedAt && elapsed(attempt, 0)} />}
+      {attempt?.workspace && <Workspace workspace={attempt.workspace} />}
       {attempt && attempt.caches.length > 0 && <Caches caches={attempt.caches} />}
       {attempt && attempt.images.length > 0 && <Images images={attempt.images} />}
       {attempt && attempt.toolCaches.length > 0 && <ToolCaches uses={attempt.toolCaches} />}
@@ -113,6 +114,20 @@ export function StepDetails({ run, step, attempt }: { run: Run; step: Step; atte
         <Loaded query={definition}>{({ resolved }) => <Yaml text={resolved} label="the definition" />}</Loaded>
       </Card>
     </div>
+  );
+}
+
+function Workspace({ workspace: { mode, origin, warning } }: { workspace: AttemptWorkspace }) {
+  return (
+    <Card title="Workspace" padded>
+      <Facts
+        rows={[
+          ["Mode", <code>{mode}</code>],
+          ["Start", origin],
+          ["Warning", warning],
+        ]}
+      />
+    </Card>
   );
 }
 

@@ -1,6 +1,7 @@
 import {
   Ban,
   Ellipsis,
+  Eraser,
   FastForward,
   Hourglass,
   RotateCw,
@@ -232,7 +233,7 @@ function StepActions({ run, step }: { run: Run; step: Step }) {
   const finished = isFinished(step.state);
   const ofPromotion = run.event === "promotion";
   const forbidden = step.attempts.length > 0 ? step.noManualRetry : "";
-  const retry = (scope: { steps: string[] } | { from: string }) =>
+  const retry = (scope: { steps: string[]; clean?: boolean } | { from: string }) =>
     report(act(RunService.method.retryRun, { run: run.id, ...scope }).then(() => navigate(paths.step(run.id, step.id))));
   return (
     <>
@@ -246,6 +247,16 @@ function StepActions({ run, step }: { run: Run; step: Step }) {
           }
         >
           Retry step
+        </Button>
+      )}
+      {step.cleanRetry && (
+        <Button
+          icon={Eraser}
+          disabled={forbidden !== "" || refusal !== ""}
+          title="Repeat the run’s incremental steps without the files of an earlier run"
+          onClick={() => retry({ steps: [step.id], clean: true })}
+        >
+          Retry clean
         </Button>
       )}
       <Menu trigger={<Button icon={Ellipsis} label="More step actions" />}>
