@@ -153,7 +153,8 @@ func derive(t *testing.T, script string, instructions ...string) string {
 	needs.Image(t, busybox)
 	// The label keeps tests from sharing a layer, which the first to finish would delete.
 	file := fmt.Sprintf("FROM %s\nLABEL test=%s\nRUN %s\n%s\n", busybox, id.New(), script, strings.Join(instructions, "\n"))
-	build := exec.Command("docker", "build", "-q", "--force-rm", "--network", "none", "-")
+	// The classic builder's cache lookup fails if a parallel test deletes another child of the base.
+	build := exec.Command("docker", "build", "-q", "--no-cache", "--force-rm", "--network", "none", "-")
 	build.Env, build.Stdin, build.Stderr = append(os.Environ(), "DOCKER_BUILDKIT=0"), strings.NewReader(file), t.Output()
 	out, err := build.Output()
 	if err != nil {

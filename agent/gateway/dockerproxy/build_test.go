@@ -50,7 +50,7 @@ func TestBuild(t *testing.T) {
 			b, dir := tt.bed.with(t), buildDir(t, tt.dockerfile)
 			tag := "slipway-test/dp-" + strings.ToLower(rand.Text())
 			t.Cleanup(func() { _ = exec.Command("docker", "rmi", "-f", tag).Run() })
-			cmd := b.command("docker", "build", "-t", tag, dir)
+			cmd := b.command("docker", "build", "--no-cache", "-t", tag, dir)
 			if tt.kit == "1" {
 				// Debian's CLI includes the BuildKit client; newer ones need a plugin.
 				cmd = b.command(needs.Program(t, "/usr/bin/docker"), "build", "--progress=plain", "-t", tag, dir)
@@ -79,7 +79,7 @@ func TestBuildLeavesNoContainer(t *testing.T) {
 		mark := strings.ToLower(rand.Text())
 		tag := "slipway-test/dp-" + mark
 		t.Cleanup(func() { _ = exec.Command("docker", "rmi", "-f", tag).Run() })
-		cmd := b.command("docker", "build", tt.rm, "-t", tag, buildDir(t, "FROM "+testImage+"\nRUN echo "+mark+"; "+tt.run+"\n"))
+		cmd := b.command("docker", "build", "--no-cache", tt.rm, "-t", tag, buildDir(t, "FROM "+testImage+"\nRUN echo "+mark+"; "+tt.run+"\n"))
 		cmd.Env = append(cmd.Env, "DOCKER_BUILDKIT=0")
 		if out, err := cmd.CombinedOutput(); (err == nil) != (tt.run == "true") {
 			t.Errorf("%s: %v\n%s", name, err, out)

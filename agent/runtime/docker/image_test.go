@@ -44,7 +44,8 @@ func derive(t testing.TB, changes ...string) string {
 			file += "LABEL test=" + random() + "\n"
 		}
 	}
-	cmd := exec.Command("docker", "build", "-q", "--force-rm", "-")
+	// The classic builder's cache lookup fails if a parallel test deletes another child of the base.
+	cmd := exec.Command("docker", "build", "-q", "--no-cache", "--force-rm", "-")
 	cmd.Env = append(os.Environ(), "DOCKER_BUILDKIT=0")
 	cmd.Stdin = strings.NewReader(file)
 	var said bytes.Buffer

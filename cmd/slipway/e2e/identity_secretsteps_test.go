@@ -158,7 +158,7 @@ func TestE2ESecretsInSteps(t *testing.T) {
 // buildImage derives an image from busybox.
 func buildImage(t testing.TB, name, instruction string) {
 	t.Helper()
-	cmd := exec.Command("docker", "build", "-q", "--force-rm", "-t", name, "-")
+	cmd := exec.Command("docker", "build", "-q", "--no-cache", "--force-rm", "-t", name, "-")
 	cmd.Stdin = strings.NewReader("FROM " + busybox + "\nLABEL test=" + rand.Text() + "\n" + instruction + "\n")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("cannot build %s: %v\n%s", name, err, out)
