@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -158,9 +159,14 @@ func checkSteps(t *testing.T, f *fleet, r *runJSON, executor string) {
 	if u := r.step(t, "build").last(t).Usage; u.CPUSeconds <= 0 || u.CPUSeconds > 60 || u.MaxMemory < 100<<10 || int(u.WriteBytes) < least || u.WriteBytes > 64<<20 {
 		t.Errorf("the step that writes 8 MiB used %+v; nothing of a container is known by a slipway without its init, which `make build` puts in", u)
 	}
+	digests := []string{""}
+	if executor == "docker" {
+		// The containerd store also lists a digest for a local image, and before Docker 29 does not show that no registry has it.
+		digests = strings.Fields(docker(t, "image", "inspect", "--format", "{{.Id}}{{range .RepoDigests}} {{.}}{{end}}", busybox))
+	}
 	digest := r.step(t, "build").last(t).ImageDigest
-	if (executor == "docker") != strings.HasPrefix(digest, "sha256:") {
-		t.Errorf("image digest %q under %s", digest, executor)
+	if !slices.Contains(digests, digest) {
+		t.Errorf("image digest %q under %s, want one of %q", digest, executor, digests)
 	}
 }
 
