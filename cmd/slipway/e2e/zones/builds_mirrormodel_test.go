@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -198,7 +199,7 @@ func (f *pullFleet) setMirrorLogin(t *testing.T, login bool) {
 	noError(t, err)
 }
 
-// removeImages makes the host's engine and the private one forget the tag.
+// removeImages makes the host's engine forget the tag, and deletes the private one.
 func (f *pullFleet) removeImages(t *testing.T) {
 	t.Helper()
 	_, _ = f.try("", "service", "rm", "beta", "--service", "web", "--wait", "--yes") // it may not exist
@@ -211,7 +212,10 @@ func (f *pullFleet) removeImages(t *testing.T) {
 		}
 		return err == nil && len(pulled) == 0
 	})
-	if f.private {
-		f.passes(t, `steps: [{ id: s, executor: process, docker: private, run: "docker system prune --all --force" }]`)
-	}
+	// A step's prune would spare the images that the agent still holds for the last runs.
+	until(t, "the host has no private engine", func() bool {
+		f.must(t, "agent", "gc", h.host.name, "--kind", "engine", "--all", "--yes")
+		left, _ := filepath.Glob(h.dir + "/engines/*/data") // the pattern is valid
+		return len(left) == 0
+	})
 }
