@@ -8,14 +8,11 @@ import (
 	"net/http/cgi"
 	"net/http/httptest"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/e2e/internal/imagemodel"
-	"github.com/slipway-ci/slipway/internal/builds/buildjob"
-	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
@@ -76,8 +73,6 @@ COPY --from=build /stamps /stamps
 			defer checkouts.Unlock()
 			id = start(h.Name, "second")
 			f.eventually(h.Name+" asks for the layer", func() bool { return f.storage.downloaded.Load() >= layerSize })
-			// BuildKit 0.25 can overlook a stage's cache beside the image's. TestE2EBuilderCaches imports both.
-			f.must("image", "rm", h.Name+":"+buildjob.CacheTag(ci.TrustMember, runtime.GOARCH, ""))
 		}()
 		second, log := finish(id)
 		downloaded := f.storage.downloaded.Load()

@@ -14,6 +14,7 @@ import (
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -78,6 +79,29 @@ func TestCollectKeepsWhatIsNeeded(t *testing.T) {
 		b.collect(true)
 		check(false, built, used)
 		check(true, kept...)
+	})
+}
+
+func TestMergedCacheKeepsNoLayerAndIsNotListed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		b.member.push(web, "", "config", "layer")
+		time.Sleep(expired)
+		step, _ := b.attempt(ci.TrustMember)
+		step.pushBlob(web, "records")
+		merged := encode(oci.MediaTypeImageIndex, map[string]any{
+			"artifactType": buildjob.MergedCacheType,
+			"manifests":    []oci.Descriptor{describe(oci.MediaTypeImageLayerGzip, "layer"), describe(buildjob.CacheConfigType, "records")},
+		})
+		step.put(web, "", merged).want(201)
+		b.collect(false)
+		step.get(web, sum(merged)).want(200)
+		step.send("GET", web+"/blobs/"+sum("records"), "").want(200)
+		step.send("GET", web+"/blobs/"+sum("layer"), "").want(404)
+		images, err := b.nodes[0].Images(t.Context(), b.shop(), "")
+		if err != nil || len(images) > 0 {
+			t.Errorf("got %+v and %v, want no image", images, err)
+		}
 	})
 }
 

@@ -37,7 +37,7 @@ func (g *Registry) Used(ctx context.Context, t *ci.Tenant) (int64, error) {
 }
 
 // Images lists the images of a repository, given as NAME or TENANT/NAME, or of all if that is empty.
-// It omits the children of an index unless they have a tag or a release of their own.
+// It omits the children of an index and the merged caches of builds, unless they have a tag or a release of their own.
 func (g *Registry) Images(ctx context.Context, t *ci.Tenant, repo string) ([]Image, error) {
 	if repo != "" {
 		repo = strings.TrimPrefix(repo, string(t.ID)+"/")
@@ -67,7 +67,7 @@ func (g *Registry) Images(ctx context.Context, t *ci.Tenant, repo string) ([]Ima
 	released := g.releasesOf(g.cfg.Source.View(), t.ID)
 	var list []Image
 	for i, e := range manifests {
-		if nested[i] && len(names[i]) == 0 && len(released.of(i)) == 0 {
+		if (nested[i] || e.doc.mergedCache) && len(names[i]) == 0 && len(released.of(i)) == 0 {
 			continue
 		}
 		slices.Sort(names[i])

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"encoding/json"
 	"mime"
+	"slices"
+	"strings"
 
 	"github.com/opencontainers/go-digest"
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -17,6 +20,7 @@ const (
 
 	dockerManifest = "application/vnd.docker.distribution.manifest.v2+json"
 	dockerList     = "application/vnd.docker.distribution.manifest.list.v2+json"
+	dockerLayer    = "application/vnd.docker.image.rootfs.diff.tar"
 )
 
 func isImage(mediaType string) bool {
@@ -25,6 +29,10 @@ func isImage(mediaType string) bool {
 
 func isIndex(mediaType string) bool {
 	return mediaType == oci.MediaTypeImageIndex || mediaType == dockerList
+}
+
+func isLayer(mediaType string) bool {
+	return strings.HasPrefix(mediaType, oci.MediaTypeImageLayer) || strings.HasPrefix(mediaType, dockerLayer)
 }
 
 // link is a manifest's reference to a blob or to another manifest.
@@ -43,6 +51,8 @@ type document struct {
 	subject      digest.Digest
 	blobs        []link
 	children     []link
+	// mergedCache marks a manifest of buildjob.MergedCacheType. Its blobs leave out the layers.
+	mergedCache bool
 }
 
 func invalidManifest(format string, args ...any) error {
@@ -81,6 +91,10 @@ func parseManifest(contentType string, body []byte) (document, error) {
 		return document{}, invalidManifest("the manifest has %d entries; the limit is %d", len(m.Layers)+len(m.Manifests), maxReferences)
 	}
 	entries := m.Manifests
+	doc.mergedCache = index && m.ArtifactType == buildjob.MergedCacheType
+	if doc.mergedCache {
+		entries = slices.DeleteFunc(entries, func(e oci.Descriptor) bool { return isLayer(e.MediaType) })
+	}
 	if !index {
 		entries = append([]oci.Descriptor{*m.Config}, m.Layers...)
 		doc.artifactType = cmp.Or(m.ArtifactType, m.Config.MediaType)

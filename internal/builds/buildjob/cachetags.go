@@ -8,6 +8,14 @@ import (
 // CachePrefix begins the tags of layer caches.
 const CachePrefix = "cache-"
 
+const (
+	// MergedCacheType is the artifact type of the index through which one build imports several caches.
+	// It only points at their layers, and does not keep them in the registry.
+	MergedCacheType = "application/vnd.slipway.merged-cache.v1"
+	// CacheConfigType is the media type of the blob with the records of such an index.
+	CacheConfigType = "application/vnd.buildkit.cacheconfig.v0"
+)
+
 // CacheTag returns the tag that a run writes for a stage, or for the image if stage is empty.
 func CacheTag(trust ci.Trust, arch, stage string) string {
 	switch {

@@ -101,6 +101,7 @@ type builder struct {
 	pushes []buildjob.Push
 
 	caches     []storedCache // in the order of readableTags
+	cacheFrom  []string      // the result of cacheSources
 	generation generation
 	reset      bool // the build starts its generation, and reuses nothing
 	earlier    earlier
@@ -141,6 +142,7 @@ func run(ctx context.Context, job *buildjob.Job, out io.Writer) (map[string]stri
 	if err != nil {
 		return nil, err
 	}
+	b.cacheFrom = b.cacheSources(ctx)
 	b.useHostNetwork()
 	b.session, err = openSession(ctx, b.engine, job, b.source)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ func TestE2EBuilderCaches(t *testing.T) {
 	first := startHost(t, cluster, newTestRegistry())
 	second := startHost(t, cluster, newTestRegistry())
 	t.Run("no cache", func(t *testing.T) { testNoCache(t, first, second) })
+	t.Run("several caches", func(t *testing.T) { testSeveralCaches(t, first, second) })
 	t.Run("no cache during another build", func(t *testing.T) { testOvertakenBuild(t, first, second) })
 	t.Run("earlier version", func(t *testing.T) { testEarlierVersion(t, first, second) })
 	t.Run("same size and time", func(t *testing.T) { testSameSizeAndTime(t, first) })
@@ -88,6 +90,25 @@ func testNoCache(t *testing.T, first, second *testHost) {
 	job.Trust = ci.TrustProtected
 	if first.randomBytes(t, job, "5") != fresh {
 		t.Error("a branch has replaced the protected cache")
+	}
+}
+
+// BuildKit chooses at random among imported caches that describe the same instruction, so one build proves little.
+func testSeveralCaches(t *testing.T, first, second *testHost) {
+	job := randomJob(t)
+	job.Trust = ci.TrustProtected
+	want := first.randomBytes(t, job, "0")
+	for i, trust := range []ci.Trust{ci.TrustProtected, ci.TrustProtected, ci.TrustMember, ci.TrustMember, ci.TrustMember} {
+		for id := range strings.FieldsSeq(second.docker(t, "images", "--quiet", endpoint+"/shop/"+job.Build.Name)) {
+			_ = second.command("rmi", "--force", id).Run() // an ID can be listed twice
+		}
+		second.docker(t, "system", "prune", "--force")
+		second.docker(t, "builder", "prune", "--all", "--force")
+		job.Trust = trust
+		got := second.randomBytes(t, job, strconv.Itoa(i+1))
+		if got != want {
+			t.Fatalf("build %d has repeated an instruction: got %q, want %q", i+1, got, want)
+		}
 	}
 }
 

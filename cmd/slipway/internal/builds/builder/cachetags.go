@@ -20,6 +20,7 @@ type storedCache struct {
 	tag        string
 	stage      string   // empty for the image itself
 	manifest   document // empty if the tag does not exist
+	image      imageConfig
 	generation generation
 	// obsolete marks a layer cache that an earlier version of Slipway wrote.
 	obsolete bool
@@ -33,12 +34,12 @@ func (b *builder) readCache(ctx context.Context, tag string) (storedCache, error
 		if err != nil {
 			return err
 		}
-		config, err := b.registry.config(ctx, b.path, c.manifest)
+		c.image, err = b.registry.config(ctx, b.path, c.manifest)
 		if err != nil {
 			return err
 		}
-		c.generation = parseGeneration(config.Config.Labels[generationLabel], b.path)
-		c.obsolete = c.generation == unlabeled && config.InlineCache != nil
+		c.generation = parseGeneration(c.image.Config.Labels[generationLabel], b.path)
+		c.obsolete = c.generation == unlabeled && c.image.InlineCache != nil
 		return nil
 	}, unavailable)
 	if unavailable(err) {
@@ -99,16 +100,26 @@ func (b *builder) findCaches(ctx context.Context) error {
 	return nil
 }
 
-// cacheSources returns the caches to import. It names them by digest, because an older agent can move a tag.
-func (b *builder) cacheSources() []string {
+// cacheSources returns the caches to import, merged if there are several. It names them by digest, because an older agent can move a tag.
+func (b *builder) cacheSources(ctx context.Context) []string {
+	var usable []storedCache
 	sources := []string{}
 	for _, c := range b.caches {
 		onEngine := c.stage == "" && b.earlier.builtHere()
 		if c.generation == b.generation && !onEngine {
+			usable = append(usable, c)
 			sources = append(sources, b.repository+"@"+c.manifest.digest)
 		}
 	}
-	return sources
+	if len(usable) < 2 {
+		return sources
+	}
+	merged, err := b.pushMerged(ctx, usable)
+	if err != nil {
+		b.say("warning: cannot merge the layer caches, so the build may repeat cached instructions: %s", err)
+		return sources
+	}
+	return []string{b.repository + "@" + merged}
 }
 
 // dropFetchedCaches removes the names of the caches that the agent has pulled for an engine's first build. They would keep

@@ -12,6 +12,8 @@ import (
 	"net/http"
 	"time"
 
+	oci "github.com/opencontainers/image-spec/specs-go/v1"
+
 	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -106,13 +108,24 @@ func (r *clusterRegistry) manifest(ctx context.Context, repository, version stri
 type imageConfig struct {
 	Architecture string
 	Config       struct{ Labels map[string]string }
-	InlineCache  json.RawMessage `json:"moby.buildkit.cache.v0"`
+	RootFS       oci.RootFS
+	History      []historyEntry
+	InlineCache  []byte `json:"moby.buildkit.cache.v0"`
+
+	layers []oci.Descriptor // from the manifest
+}
+
+type historyEntry struct {
+	Created    string
+	CreatedBy  string `json:"created_by"`
+	EmptyLayer bool   `json:"empty_layer"`
 }
 
 // config returns the configuration of an image, or of the first image of an index.
 func (r *clusterRegistry) config(ctx context.Context, repository string, manifest document) (imageConfig, error) {
 	var parts struct {
 		Config    struct{ Digest string }
+		Layers    []oci.Descriptor
 		Manifests []struct{ Digest string }
 	}
 	err := json.Unmarshal(manifest.data, &parts)
@@ -122,7 +135,7 @@ func (r *clusterRegistry) config(ctx context.Context, repository string, manifes
 	if err != nil {
 		return imageConfig{}, err
 	}
-	var config imageConfig
+	config := imageConfig{layers: parts.Layers}
 	err = r.getJSON(ctx, repository+"/blobs/"+parts.Config.Digest, &config)
 	return config, err
 }
@@ -132,6 +145,12 @@ func (r *clusterRegistry) tagsAfter(ctx context.Context, repository, tag string)
 	var list struct{ Tags []string }
 	err := r.getJSON(ctx, repository+"/tags/list?last="+tag, &list)
 	return list.Tags, err
+}
+
+func (r *clusterRegistry) putBlob(ctx context.Context, repository string, blob document) error {
+	blob.mediaType = "application/octet-stream"
+	_, err := r.call(ctx, http.MethodPost, repository+"/blobs/uploads/?digest="+blob.digest, blob)
+	return err
 }
 
 func (r *clusterRegistry) tag(ctx context.Context, repository, tag string, manifest document) error {

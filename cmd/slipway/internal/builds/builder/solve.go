@@ -59,7 +59,7 @@ func (b *builder) notes() []string {
 func (b *builder) solve(ctx context.Context, file, target string, out io.Writer, name string) (*progress, error) {
 	options := build.ImageBuildOptions{
 		Version: build.BuilderBuildKit, SessionID: b.session.id, RemoteContext: "client-session", Remove: true,
-		Dockerfile: file, Target: target, Tags: []string{name}, CacheFrom: b.cacheSources(), PullParent: b.pull,
+		Dockerfile: file, Target: target, Tags: []string{name}, CacheFrom: b.cacheFrom, PullParent: b.pull,
 		Platform: b.job.Build.Platform, BuildArgs: map[string]*string{}, Labels: map[string]string{generationLabel: b.generation.label(b.path)},
 		// A stage cache must hold the layers that the image was built from.
 		NoCache: b.reset && file == definitionName,
