@@ -44,6 +44,8 @@ type Manager struct {
 	cfg   Config
 	gates gates
 	sizes sizes
+	// missing has a ci.CacheResult for each attempt that lacks required files.
+	missing sync.Map
 
 	mu       sync.Mutex // guards the following fields, and all records
 	uses     map[ci.AttemptID][]*use
@@ -116,6 +118,7 @@ func (m *Manager) Acquire(ctx context.Context, req Request, tell func(string)) (
 	wanted, added := m.addUses(req, tell)
 	err := prepareAll(ctx, added, tell)
 	if err != nil {
+		m.noteMissing(req.Attempt, err)
 		m.release(added)
 		return nil, err
 	}
@@ -218,6 +221,7 @@ func (m *Manager) Adopt(req Request) {
 // Commit stores what an attempt has left, once its processes have ended, and returns that for its report.
 // A repeated call returns the same, also in a later agent process.
 func (m *Manager) Commit(ctx context.Context, attempt ci.AttemptID, how caches.Ending, tell func(string)) (results []ci.CacheResult) {
+	results = m.missingOf(attempt)
 	for _, u := range m.usesOf(attempt) {
 		results = append(results, u.end(ctx, how, tell))
 	}
@@ -261,6 +265,7 @@ func (m *Manager) Release(attempt ci.AttemptID, passed bool) {
 	}
 	m.mark(attempt, how)
 	m.release(m.usesOf(attempt))
+	m.missing.Delete(attempt)
 }
 
 func (m *Manager) release(uses []*use) {

@@ -18,21 +18,35 @@ import (
 const maxDownloads = 3
 
 // fetchAll stores the versions of ancestors in the volume, and returns the IDs of those that it could get.
-func (p *preparer) fetchAll(ctx context.Context, ancestors []ci.InheritedCache) (ids []string) {
+// For a required cache, the first that it cannot get is an error.
+func (p *preparer) fetchAll(ctx context.Context, ancestors []ci.InheritedCache) (ids []string, _ error) {
 	for _, c := range ancestors {
 		err := p.fetch(ctx, c)
 		switch {
 		case err == nil:
 			p.include(c)
 			ids = append(ids, c.Result.Version)
-		case ctx.Err() == nil:
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case p.spec.Required:
+			return nil, p.missing(c, err)
+		default:
 			p.Lacks = true
 			p.Result.Provisional = p.Result.Provisional || p.spec.OwnCopy()
 			p.warn(p.tell, fmt.Sprintf("the step starts without the files that step %s left on %s: %s; to get them, run `slipway runs retry %s --from %[1]s`",
-				c.Step, c.Host, ci.Cut(err.Error(), 150), p.remote.Run))
+				c.Step, c.Host, ci.Cut(err.Error(), maxCause), p.remote.Run))
 		}
 	}
-	return ids
+	return ids, nil
+}
+
+// mergeAll returns the combination of the ancestors' versions.
+func (p *preparer) mergeAll(ctx context.Context, ancestors []ci.InheritedCache) (string, error) {
+	ids, err := p.fetchAll(ctx, ancestors)
+	if err != nil {
+		return "", err
+	}
+	return p.merge(ctx, ids)
 }
 
 func (p *preparer) fetch(ctx context.Context, c ci.InheritedCache) error {

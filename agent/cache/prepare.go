@@ -76,28 +76,14 @@ func (p *preparer) run(ctx context.Context) error {
 	var id string
 	var err error
 	if len(ancestors) > 0 {
-		id, err = p.merge(ctx, p.fetchAll(ctx, ancestors))
+		id, err = p.mergeAll(ctx, ancestors)
 	} else {
-		p.warnOfOtherPlatform()
 		id, err = p.commonStart(ctx)
 	}
 	if err != nil {
 		return err
 	}
 	return p.checkOut(ctx, id, func(*record) {})
-}
-
-// warnOfOtherPlatform reports an ancestor that has left this cache on another platform, whose files the step does not get.
-func (p *preparer) warnOfOtherPlatform() {
-	own := cmp.Or(p.req.Platform, ci.DefaultPlatform)
-	for _, c := range p.inherited {
-		foreign := c.Platform != "" && c.Platform != own
-		if foreign && c.Result.Path == p.spec.Path {
-			p.warn(p.tell, fmt.Sprintf("step %s left this cache on %s, and this step runs on %s, so it starts without those files; "+
-				"give both steps the same tag arch", c.Step, c.Platform, own))
-			return
-		}
-	}
 }
 
 // share joins the host's copy. If that lacks files which the step must have, it starts another.
@@ -114,7 +100,10 @@ func (p *preparer) share(ctx context.Context, ancestors []ci.InheritedCache) err
 			return err
 		}
 	}
-	ids := p.fetchAll(ctx, ancestors)
+	ids, err := p.fetchAll(ctx, ancestors)
+	if err != nil {
+		return err
+	}
 	if len(ids) == 0 {
 		p.mayBeOutdated = p.mayBeOutdated || len(ancestors) > 0
 		return p.shareLatest(ctx, rec.Shared.Name != "" && !p.req.Scratch)
@@ -286,6 +275,9 @@ func (p *preparer) latest(ctx context.Context) (string, error) {
 			p.Result.Restored = from.restored
 			return id, ctx.Err()
 		}
+		if from.ancestors != nil && p.spec.Required {
+			return "", err
+		}
 		p.tell(fmt.Sprintf("warning: cannot restore the cache %q %v", p.spec.Key, err))
 	}
 	return versionstore.Empty, ctx.Err()
@@ -329,7 +321,7 @@ func (p *preparer) obtain(ctx context.Context, from source) (string, error) {
 	case from.stored != "":
 		return from.stored, nil
 	case from.ancestors != nil:
-		return p.merge(ctx, p.fetchAll(ctx, from.ancestors))
+		return p.mergeAll(ctx, from.ancestors)
 	case from.volume != nil:
 		id, err := p.copyFrom(ctx, *from.volume, "")
 		if err != nil {

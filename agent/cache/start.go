@@ -15,6 +15,10 @@ import (
 // commonStart is latest for a step with a copy of its own. Steps whose changes will be merged must start from one
 // version, or a file that one has found up to date could be replaced by another's outdated one.
 func (p *preparer) commonStart(ctx context.Context) (string, error) {
+	err := p.checkPlatform()
+	if err != nil {
+		return "", err
+	}
 	id, err := p.latest(ctx)
 	fromAncestors := len(p.Inherited) > 0 || p.Lacks || p.mayBeOutdated
 	if err != nil || fromAncestors || !p.inheritance().Merged || p.req.Scratch {

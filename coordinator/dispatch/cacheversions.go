@@ -39,6 +39,7 @@ func inheritance(v *state.View, r *ci.Run, def *ci.Step, at *ci.Attempt) *ci.Inh
 func cachesFor(agent *ci.Agent, specs []ci.CacheSpec) []ci.CacheSpec {
 	specs = slices.Clone(specs)
 	for i := range specs {
+		specs[i].Required = specs[i].Required && slices.Contains(agent.Capabilities, caches.CapRequired)
 		if specs[i].OwnCopy() && !knowsVersions(agent) && platform.UnlessDefault(agent) != "" {
 			specs[i].Remote = false
 		}

@@ -12,6 +12,7 @@ import (
 //
 //	SUCCEEDED ---------------------------------------------> passed
 //	UNACCEPTED ------------------------- free -------------> queued
+//	REJECTED for unavailable files ----- free, 10 times ---> queued
 //	REJECTED by a further host --------- free, 8 times ----> queued
 //	REJECTED otherwise ----------------- free, 3 times ----> queued, then as retry says
 //	FAILED, TIMED_OUT, LOST, CANCELED -- as retry says ----> queued
@@ -131,6 +132,13 @@ const maxFurtherHosts = 8
 // soon.
 var rejectedBackoff = ci.Backoff{Initial: time.Second, Factor: 2}
 
+// maxUnavailable is how often a step is queued again for files that it could not fetch. The scheduler holds it while their host
+// is unreachable, so that outage counts once, however long it is. The limit is for a host that cannot upload them.
+const maxUnavailable = 10
+
+// unavailableBackoff spreads those attempts over a short outage of the bucket.
+var unavailableBackoff = ci.Backoff{Initial: time.Second, Factor: 2, Max: time.Minute}
+
 // retry says whether and how a step is retried after its last attempt.
 type retry struct {
 	again bool
@@ -150,10 +158,11 @@ func (r retry) resources(base ci.Resources) ci.Resources {
 // attempt uses the first rule that matches its failure and has not reached its limit.
 func planRetry(def *ci.Step, s *ci.StepRun) retry {
 	var (
-		re       retry
-		rejected int
-		hosts    []ci.AgentID // that have rejected the step
-		used     = make([]int, len(def.Retry))
+		re          retry
+		rejected    int
+		unavailable int
+		hosts       []ci.AgentID // that have rejected the step
+		used        = make([]int, len(def.Retry))
 	)
 	for _, a := range s.Attempts {
 		if a.Generation != s.Generation {
@@ -171,6 +180,10 @@ func planRetry(def *ci.Step, s *ci.StepRun) retry {
 		switch {
 		case a.Decided() == ci.AttemptUnaccepted:
 			re.again, re.other = true, true
+		case f.reason == ci.ReasonFilesUnavailable && unavailable < maxUnavailable:
+			re.again = true
+			re.after = unavailableBackoff.After(unavailable)
+			unavailable++
 		case further && hostfault.Likely(a):
 			re.again = true
 			re.other = true

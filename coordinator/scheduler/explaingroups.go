@@ -12,7 +12,7 @@ import (
 
 // explainScaling adds the latest forecast for a step to the explanation of the present hosts.
 func (t *planner) explainScaling(v *state.View, w *waiting, present WhyNot) WhyNot {
-	if len(t.fleet.groups) == 0 || present.Code == ci.WaitTenantQuota {
+	if len(t.fleet.groups) == 0 || present.Code == ci.WaitTenantQuota || present.Code == ci.WaitFiles {
 		return present
 	}
 	host, packed := t.packed[w.attempt.ID]

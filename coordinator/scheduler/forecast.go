@@ -51,8 +51,8 @@ func (t *planner) forecast(v *state.View, now ci.ClusterTime) scale.Forecast {
 			return taken
 		}
 		n := w.request(quota)
-		why, exceeded := quota.exceeded(n)
-		if exceeded {
+		why, withheld := p.fleet.withholds(&n, quota)
+		if withheld {
 			t.unpacked[w.lane] = &why
 			return false
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/internal/fleet/platform"
+	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/internal/runs/inherit"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -18,6 +19,9 @@ type holders struct {
 	only ci.AgentID
 	// mustFetch means that a host needs CapCacheVersions, because it would use another run's files otherwise.
 	mustFetch bool
+	// required means that a host without caches.CapRequired would start the step even if a version were lost.
+	required bool
+	awaited  awaited
 	// images has the agent of each inherited image that the run has built. Another one needs CapRegistry.
 	images []ci.AgentID
 	// hasIndex means that a host without runimage.CapIndexes could not push one of those images.
@@ -48,6 +52,7 @@ func holdersOf(r *ci.Run, step *ci.Step, a *ci.Attempt) (h holders) {
 		return h
 	}
 	h.versions = map[ci.AgentID]int{}
+	h.awaited = awaitedBy(r, step)
 	for _, image := range used {
 		if image.Foreign != "" {
 			continue
@@ -70,6 +75,7 @@ func holdersOf(r *ci.Run, step *ci.Step, a *ci.Attempt) (h holders) {
 		for _, agent := range c.Agents {
 			h.versions[agent]++
 		}
+		h.required = h.required || inherit.Requires(step, c)
 		// Only an agent can resolve a key, but a wait is too costly for a cache that the step may not use.
 		i := slices.IndexFunc(step.Caches, func(spec ci.CacheSpec) bool { return spec.Path == c.Result.Path })
 		if i < 0 {
@@ -110,6 +116,11 @@ func (h holders) serves(host *Host) bool {
 	return !h.mustFetch || slices.Contains(host.Agent.Capabilities, ci.CapCacheVersions)
 }
 
+// guards reports whether a host that serves the step would also refuse to start it without its required versions.
+func (h holders) guards(host *Host) bool {
+	return h.serves(host) && (!h.required || slices.Contains(host.Agent.Capabilities, caches.CapRequired))
+}
+
 // rate ranks a host by the versions that it has. One that cannot fetch the others comes last.
 func (h holders) rate(host *Host) int {
 	has := h.versions[host.Agent.ID]
@@ -126,21 +137,33 @@ const holderRecheck = 5 * time.Second
 type holderRule struct{}
 
 func (holderRule) key(n *Need) string {
-	if n.holders.mustFetch {
-		return fmt.Sprint("fetch ", n.holders.only, n.holders.images, n.holders.hasIndex)
+	h := &n.holders
+	if h.mustFetch || h.required || h.awaited.step != "" {
+		return fmt.Sprint("fetch ", h.only, h.images, h.hasIndex, h.required, h.awaited)
 	}
-	return string(n.holders.only)
+	return string(h.only)
 }
 
 func (holderRule) refuses(f *Fleet, n *Need, h *Host) bool {
-	if n.holders.serves(h) {
+	if n.holders.guards(h) {
 		return false
 	}
 	f.wakeAt(f.now.Add(holderRecheck))
-	return slices.ContainsFunc(f.hosts, func(other *Host) bool { return n.holders.serves(other) && f.couldTake(n, other) })
+	isBetter := n.holders.serves
+	if n.holders.serves(h) {
+		isBetter = n.holders.guards
+	}
+	return slices.ContainsFunc(f.hosts, func(other *Host) bool { return isBetter(other) && f.couldTake(n, other) })
 }
 
-func (holderRule) explain(s *survey, _ *Host) WhyNot {
+func (holderRule) explain(s *survey, h *Host) WhyNot {
+	if s.need.holders.serves(h) {
+		return WhyNot{
+			Code:    ci.WaitCache,
+			Message: "the free agents would start it even without the files that an earlier step has left",
+			Detail:  "it starts when an agent has capacity that is of 0.8.0 or later",
+		}
+	}
 	if s.need.holders.only == "" && s.need.holders.hasIndex {
 		return WhyNot{
 			Code:    ci.WaitCache,
@@ -163,5 +186,5 @@ func (holderRule) explain(s *survey, _ *Host) WhyNot {
 }
 
 func (holderRule) unchanged(_, next *request) bool {
-	return next.holders.only == "" && !next.holders.mustFetch
+	return next.holders.only == "" && !next.holders.mustFetch && !next.holders.required
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -14,7 +15,8 @@ import (
 // gives no preference by itself.
 func (b *fixture) install(mode string, left ci.CacheResult) {
 	step := func(id string, needs ...string) ci.Step {
-		return ci.Step{ID: id, Needs: needs, Executor: "process", Queue: "default", Run: "x", Caches: []ci.CacheSpec{{Path: "deps", Key: id, Mode: mode}}}
+		cache := ci.CacheSpec{Path: "deps", Key: id, Mode: mode, Required: mode != ""}
+		return ci.Step{ID: id, Needs: needs, Executor: "process", Queue: "default", Run: "x", Caches: []ci.CacheSpec{cache}}
 	}
 	hash, parts, err := state.PackWorkflow(&ci.Workflow{Version: 1, Name: "w", Steps: []ci.Step{step("s"), step("lint", "s"), step("test", "s")}})
 	if err != nil {
@@ -70,6 +72,34 @@ func TestDependentsPreferTheHolder(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRequiredFilesPreferAnAgentThatChecksThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newFixture(t)
+		register := func(id string, capabilities ...ci.Capability) {
+			b.must(&state.RegisterAgent{Agent: ci.Agent{
+				ID: ci.AgentID(id), Name: id, BootID: "b", Queues: []string{"default"}, Executors: []string{"process"}, Slots: 8,
+				Capacity: ci.Resources{MilliCPU: 8000, Memory: 8 << 30}, State: ci.AgentReady, Capabilities: capabilities,
+			}})
+		}
+		expect := func(step string, want ci.AgentID) {
+			t.Helper()
+			b.must(&state.QueueAttempt{Run: "r", Step: step, Attempt: ci.AttemptID(step)})
+			synctest.Wait()
+			got := b.store.View().Run("r").Step(step).Last().Agent
+			if got != want {
+				t.Errorf("step %s is on %q, want %q", step, got, want)
+			}
+		}
+		register("older", ci.CapCacheVersions)
+		b.schedule(func(*Scheduler) {
+			b.install(ci.CacheSnapshot, ci.CacheResult{Path: "deps", Name: "deps", Version: "v"})
+			expect("lint", "older")
+			register("current", ci.CapCacheVersions, caches.CapRequired)
+			expect("test", "current")
+		})
+	})
 }
 
 func TestAnIndexNeedsTheContainerdStore(t *testing.T) {

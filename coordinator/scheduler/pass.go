@@ -64,7 +64,7 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 		*n = w.request(quota)
 		f.resolve(n)
 		known := l.blocked && l.refusedPass == t.passes-1 && refusedSame(&l.refused, current)
-		if why, exceeded := quota.exceeded(*n); exceeded {
+		if why, withheld := f.withholds(n, quota); withheld {
 			l.blocked, l.refusedPass, t.settled = false, t.passes, false
 			l.why = why
 			l.explainedPass = t.passes
@@ -161,8 +161,8 @@ func (t *planner) reason(v *state.View, w *waiting) ci.WaitReason {
 func (t *planner) explainRefusal(v *state.View, w *waiting) WhyNot {
 	quota := &quotas{view: v}
 	n := w.request(quota)
-	why, exceeded := quota.exceeded(n)
-	if exceeded {
+	why, withheld := t.fleet.withholds(&n, quota)
+	if withheld {
 		return why
 	}
 	return t.fleet.explain(n)

@@ -283,6 +283,7 @@ func (t *planner) addWaiting(v *state.View, r *ci.Run, i int) {
 	}
 	w.holders = holdersOf(r, &rendered, a)
 	n.holders.only = w.holders.only
+	n.holders.awaited = w.holders.awaited
 	n.preferredArch = preferredArch(r, &rendered, w.holders)
 	w.lane = t.joinLane(n)
 	w.identity = r.WorkflowID()

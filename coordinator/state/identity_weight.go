@@ -52,7 +52,7 @@ func stepWeight(s *ci.StepRun) int {
 			n += partBytes + len(part.Name)
 		}
 		for _, c := range a.Caches {
-			n += cacheBytes + len(c.Path) + len(c.Key) + len(c.Origin) + len(c.Warning) + len(c.Lost)
+			n += cacheBytes + len(c.Path) + len(c.Key) + len(c.Origin) + len(c.Warning) + len(c.Lost) + len(c.Missing)
 		}
 		for _, image := range a.Images {
 			n += partBytes + len(image.Name) + len(image.ID) + len(image.Pulled) + len(image.Pushed)

@@ -37,6 +37,7 @@ type CancelRun struct {
 // The modes of RetryRun.
 const (
 	// RetryFailed reopens every step that did not pass: failed, timed out, expired, lost, canceled, not run.
+	// It also reopens the producers of lost files.
 	RetryFailed = "failed"
 	// RetryFrom reopens the step From and all its dependents.
 	RetryFrom = "from"

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	inheritance "github.com/slipway-ci/slipway/internal/runs/inherit"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -153,6 +154,11 @@ func (o *RetryRun) choose(r *ci.Run) (steps, error) {
 	if err != nil {
 		return nil, err
 	}
+	if o.Mode == RetryFailed {
+		if err := addProducers(r, seeds); err != nil {
+			return nil, err
+		}
+	}
 	set := maps.Clone(seeds)
 	// As on GitHub, all dependents of a job run again: their conditions read its result.
 	all := o.Mode == RetryFrom || r.Workflow.Actions != nil
@@ -171,6 +177,21 @@ func (o *RetryRun) choose(r *ci.Run) (steps, error) {
 	}
 	addFailFast(r, seeds, set)
 	return set, addAllowFailure(r, set)
+}
+
+// addProducers adds the steps that create the files again for whose loss steps of the set have failed.
+func addProducers(r *ci.Run, set steps) error {
+	for _, i := range inheritance.ToRepeat(r, slices.Sorted(maps.Keys(set))) {
+		s := r.Steps[i]
+		switch {
+		case s.State.Terminal():
+			set[i] = true
+		case s.State != ci.StepPending && s.State != ci.StepBlocked:
+			return ci.Errorf(ci.Conflict, "cannot retry run %s: step %s, which must be repeated for lost files, is %s; cancel it or wait until it has finished",
+				r.ID, s.ID, s.State)
+		}
+	}
+	return nil
 }
 
 // addConditional adds the dependents that were skipped by a condition on a step of the set, as with skip_with.

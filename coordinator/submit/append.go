@@ -33,10 +33,14 @@ func (s *Submitter) Append(ctx context.Context, ref state.AttemptRef, fence uint
 		if try == 0 {
 			warnings = s.uploadWarnings(ctx, r, ref.Step, upload)
 		}
-		hash, err := state.HashWorkflow(w)
-		if err == nil {
-			err = s.storeWorkflow(ctx, Request{Actor: ci.System, Workflow: w})
-		}
+		var hash string
+		err = orBestEffort(w, func(stored *ci.Workflow) (err error) {
+			hash, err = state.HashWorkflow(stored)
+			if err != nil {
+				return err
+			}
+			return s.storeWorkflow(ctx, Request{Actor: ci.System, Workflow: stored})
+		})
 		if err != nil {
 			return nil, err
 		}

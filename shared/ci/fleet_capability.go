@@ -107,8 +107,9 @@ func Capabilities() []Capability {
 		CapServiceData, CapCacheRemoval, CapActionsSyntax, CapDataInventory, CapBeforeOptions, CapLivePassword,
 		CapServiceMetrics, CapProcesses, CapActions, CapActionsOnHost, CapTestSplit, CapWorkdir, CapNoCache, CapDataCare,
 		CapHostCheck, CapShardChecks, CapShell, CapCacheVersions, CapBuildPlatforms,
-		"image_indexes", // runimage.CapIndexes
 		capWorkspaces,
+		"image_indexes",   // runimage.CapIndexes
+		"required_caches", // caches.CapRequired
 	}
 }
 

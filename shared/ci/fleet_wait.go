@@ -20,6 +20,7 @@ const (
 	WaitUnhealthy   WaitCode = "agents_unhealthy"       // the matching hosts are withdrawn or report a fault
 	WaitOtherHost   WaitCode = "waiting_for_other_host" // the hosts with free slots have failed the step
 	WaitCache       WaitCode = "cache_in_use"           // another step holds its exclusive cache on the hosts with free slots
+	WaitFiles       WaitCode = "files_unavailable"      // the host that has an earlier step's files is unreachable
 	WaitFairShare   WaitCode = "fair_share"
 	WaitFor         WaitCode = "waiting_for" // other steps
 	WaitBackoff     WaitCode = "backoff"     // an automatic retry's pause

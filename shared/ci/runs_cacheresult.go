@@ -25,6 +25,8 @@ type CacheResult struct {
 	Generation int64  `json:",omitempty"` // see CacheRemoval
 	Version    string `json:",omitempty"`
 	Lost       string `json:",omitempty"` // why the version could not be stored
+	// Missing is the step whose version of a required cache the attempt could not get. Name is then that version's.
+	Missing string `json:",omitempty" level:"9" optional:"true"`
 
 	// Changed means that the version has writes of this run.
 	Changed bool `json:",omitempty"`

@@ -49,6 +49,14 @@ var hints = map[Reason]hint{
 		"the agent could not prepare a cache volume",
 		"check the cache's key and path; `slipway agent ls` shows whether the host's disk is full",
 	},
+	ReasonFilesUnavailable: {
+		"the agent could not fetch the files that an earlier step left on another host",
+		"check that host and the bucket, and retry; `slipway runs retry --from` the earlier step creates the files again",
+	},
+	ReasonFilesLost: {
+		"the files that an earlier step left for this one no longer exist",
+		"retry the run's failed steps with `slipway runs retry`, which also repeats the earlier step",
+	},
 	ReasonServiceUnready: {
 		"one of the step's services did not become ready",
 		"check the service's log and its `ready` check",

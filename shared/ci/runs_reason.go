@@ -49,6 +49,9 @@ const (
 	ReasonDeployment       Reason = "deployment"    // the promotion of a deploy step was refused or failed
 
 	ReasonImagePlatform Reason = "image_platform" // the image is for another CPU architecture or operating system
+
+	ReasonFilesUnavailable Reason = "files_unavailable" // required files of an earlier step cannot be fetched now
+	ReasonFilesLost        Reason = "files_lost"        // they no longer exist
 )
 
 // Reasons lists every reason that a retry rule may name.
@@ -65,7 +68,7 @@ func (r Reason) Infrastructure() bool {
 	switch r {
 	case ReasonAgentLost, ReasonAgentShutdown, ReasonImagePull, ReasonCheckout, ReasonCache,
 		ReasonNoAgent, ReasonInfra, ReasonArtifactUpload, ReasonLogUpload,
-		ReasonDiskFull, ReasonDockerRestarted, ReasonSelfFenced:
+		ReasonDiskFull, ReasonDockerRestarted, ReasonSelfFenced, ReasonFilesUnavailable, ReasonFilesLost:
 		return true
 	default:
 		return false

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -56,4 +57,64 @@ func TestE2ECacheOutlivesItsHost(t *testing.T) {
 		f.must("agent", "drain", "drained", "--wait")
 		f.must("agent", "remove", "drained", "--yes", "-m", "test")
 	}))
+}
+
+// requiredInstall needs the files of install on another host, and allows no retry.
+const requiredInstall = `
+timeout: 10m
+x-cache: &cache { path: deps, key: deps, mode: snapshot }
+defaults: { executor: process, retry: [] }
+steps:
+  - { id: install, tags: { host: HOST }, cache: *cache, run: echo $SLIPWAY_RUN_ID >deps/library }
+  - { id: pause, block: Continue }
+  - { id: test, tags: { host: tester }, cache: *cache, run: 'echo "found $(cat deps/library)."' }
+`
+
+func TestE2ERequiredCacheWaitsOrFails(t *testing.T) {
+	t.Parallel()
+	f := startFleet(t)
+	join := func(name, dir string) *host {
+		f.kit(f.path(dir))
+		return f.host(name, f.path(dir), true)
+	}
+	join("tester", "tester")
+	leave := func(h *host) string {
+		run := f.submit(strings.Replace(requiredInstall, "HOST", h.name, 1))
+		f.awaitStep(run.ID, "pause", "blocked")
+		h.end(syscall.SIGTERM)
+		f.must("step", "approve", run.ID+"/pause")
+		return run.ID
+	}
+	expectFiles := func(id string, installs int) {
+		t.Helper()
+		run := f.wait(id)
+		log := f.allLogs(run)
+		if run.State != "passed" || !strings.Contains(log, "found "+id+".") || len(run.step(t, "install").Attempts) != installs {
+			t.Errorf("the run has %s, and should have passed after %d installs:\n%s", run.State, installs, log)
+		}
+	}
+	rebooting := join("rebooting", "rebooting")
+	delayed := leave(rebooting)
+	lost := leave(join("lost", "lost"))
+	for _, id := range []string{delayed, lost} {
+		f.eventually("the step has tried to fetch the files", func() bool { return len(f.show(id).step(t, "test").Attempts) > 1 })
+		f.eventually("the step waits for their host", func() bool {
+			return strings.Contains(f.do("runs", "show", id).String(), "it needs the files that step install left on agent")
+		})
+	}
+
+	rebooting.start(true)
+	expectFiles(delayed, 1)
+
+	f.must("agent", "remove", "lost", "--yes", "-m", "test")
+	failed := f.wait(lost)
+	shown := f.do("runs", "show", lost).String()
+	if failed.State != "failed" || !strings.Contains(shown, "are lost: its host has left the fleet") || strings.Contains(f.allLogs(failed), "found .") {
+		t.Fatalf("after the loss of the host:\n%s", shown)
+	}
+	join("lost", "replacement")
+	f.must("runs", "retry", lost)
+	f.awaitStep(lost, "pause", "blocked")
+	f.must("step", "approve", lost+"/pause")
+	expectFiles(lost, 2)
 }

@@ -24,6 +24,8 @@ func sameEverywhere(reason ci.Reason) bool {
 	switch reason {
 	case ci.ReasonSecretMissing, ci.ReasonPolicy, ci.ReasonInvalidPath, ci.ReasonInvalidUser, ci.ReasonServiceUnready:
 		return true
+	case ci.ReasonFilesLost, ci.ReasonFilesUnavailable: // another host has failed
+		return true
 	default:
 		return false
 	}

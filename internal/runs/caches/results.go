@@ -25,6 +25,7 @@ func WithinLimits(results []ci.CacheResult) []ci.CacheResult {
 		c.Path = ci.Cut(c.Path, maxShortText)
 		c.Key = ci.Cut(c.Key, MaxKeyInName+8) // a transfer's name has the start of the key
 		c.Lost = ci.Cut(c.Lost, maxShortText)
+		c.Missing = ci.Cut(c.Missing, maxText)
 		c.Scope = ci.Cut(c.Scope, maxDigest)
 		c.Name = ci.Cut(c.Name, maxDigest)
 		c.Version = ci.Cut(c.Version, maxDigest)

@@ -18,10 +18,11 @@ func isMerged(w *ci.Workflow, g *graph, self int) bool {
 }
 
 // MustExecute says why a step may not reuse a result, or returns "". A reused step leaves no files. If it is the first
-// with a snapshot, its dependents would get those of another run.
+// with a snapshot or a required cache, its dependents would get those of another run.
 func MustExecute(w *ci.Workflow, self int) string {
 	for _, own := range w.Steps[self].Caches {
-		if own.Mode != ci.CacheSnapshot || own.Scope == "step" {
+		passesOn := own.Mode == ci.CacheSnapshot || own.Required
+		if !passesOn || own.Scope == "step" {
 			continue
 		}
 		uses := func(i int) bool {

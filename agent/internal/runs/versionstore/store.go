@@ -18,10 +18,11 @@ import (
 	"path/filepath"
 
 	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
+	"github.com/slipway-ci/slipway/internal/runs/caches"
 )
 
 // Empty is the ID of the version without files. Every store has it.
-const Empty = "empty"
+const Empty = caches.EmptyVersion
 
 // ErrDamaged means that stored data is missing or does not match its checksum.
 var ErrDamaged = errors.New("the stored files are damaged")
