@@ -65,7 +65,9 @@ type model struct {
 
 // facts are what the model knows about an attempt.
 type facts struct {
-	wrote  map[string]string // an empty content is a deletion
+	wrote map[string]string // an empty content is a deletion
+	// stale has the deleted files that no ancestor had written.
+	stale  map[string]bool
 	found  map[string]string // the entire copy, at the start
 	left   map[string]string // the entire copy
 	ending caches.Ending
@@ -142,7 +144,7 @@ func (m *model) startStep() {
 	m.slow.delay = 0
 	m.located = nil
 	m.running = append(m.running, j)
-	m.facts[j.ID] = &facts{wrote: map[string]string{}, warned: strings.Contains(j.log, "starts without the files that step")}
+	m.facts[j.ID] = &facts{wrote: map[string]string{}, stale: map[string]bool{}, warned: strings.Contains(j.log, "starts without the files that step")}
 	m.checkStart(j)
 	m.write(j)
 	m.facts[j.ID].left = filesIn(m.t, j.dir)
@@ -180,6 +182,7 @@ func (m *model) write(j *job) {
 		if len(content) > 0 && string(content) != string(j.ID) && m.IntN(3) == 0 {
 			must(m.t, os.Remove(path))
 			m.facts[j.ID].wrote[name] = ""
+			m.facts[j.ID].stale[name] = !slices.Contains(m.ancestors(j), m.jobs[ci.AttemptID(content)])
 			continue
 		}
 		must(m.t, os.WriteFile(path, []byte(j.ID), 0o644))
@@ -226,14 +229,14 @@ func (m *model) checkStart(j *job) {
 	if m.facts[j.ID].warned {
 		return
 	}
-	want := map[string]string{}
+	var sources []*job
 	for _, a := range ancestors {
 		promised := !m.exposed[j.run.ID] && (m.spec.Remote || a.host == j.host)
 		if m.spec.OwnCopy() || promised {
-			maps.Copy(want, m.facts[a.ID].wrote)
+			sources = append(sources, a)
 		}
 	}
-	for name, content := range want {
+	for name, content := range m.changesOf(sources) {
 		if got[name] != content {
 			m.fail(j, "%s has %q, want %q", name, got[name], content)
 		}
@@ -244,6 +247,20 @@ func (m *model) checkStart(j *job) {
 	m.checkAlone(j, ancestors)
 }
 
+// changesOf applies the changes of attempts in order. Deleting another run's file never undoes a write.
+func (m *model) changesOf(attempts []*job) map[string]string {
+	changes := map[string]string{}
+	for _, a := range attempts {
+		for name, content := range m.facts[a.ID].wrote {
+			if content == "" && m.facts[a.ID].stale[name] {
+				content = changes[name]
+			}
+			changes[name] = content
+		}
+	}
+	return changes
+}
+
 // checkAlone compares a snapshot with one directory in which the ancestors have run in turn, whichever of them began.
 func (m *model) checkAlone(j *job, ancestors []*job) {
 	warned := slices.ContainsFunc(ancestors, func(a *job) bool { return strings.Contains(a.log, "warning") })
@@ -252,9 +269,7 @@ func (m *model) checkAlone(j *job, ancestors []*job) {
 	}
 	for _, first := range ancestors {
 		want := maps.Clone(m.facts[first.ID].found)
-		for _, a := range ancestors {
-			maps.Copy(want, m.facts[a.ID].wrote)
-		}
+		maps.Copy(want, m.changesOf(ancestors))
 		maps.DeleteFunc(want, func(_, content string) bool { return content == "" })
 		if !maps.Equal(m.facts[j.ID].found, want) {
 			m.fail(j, "it has %v, but the start of %s leads to %v", m.facts[j.ID].found, first.ID, want)

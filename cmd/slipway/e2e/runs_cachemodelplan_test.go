@@ -249,11 +249,11 @@ func (p *cachePlan) install(s *plannedStep, cache string) []string {
 	own := cache + "/installed/" + s.id
 	s.changes[own] = s.id
 	commands := []string{"forget " + cache, "write " + own}
-	if s.group.expansion != "" { // it may or may not start from a sibling's version
-		return commands
-	}
 	if p.oneIn(3) {
 		commands[0] = "rm -rf " + cache + "/*/" // as npm ci does
+	}
+	if s.group.expansion != "" { // it may or may not start from a sibling's version
+		return commands
 	}
 	return append(commands, p.edit(s, cache, nil, 4)...)
 }
@@ -262,16 +262,18 @@ func (p *cachePlan) install(s *plannedStep, cache string) []string {
 func (p *cachePlan) edit(s *plannedStep, cache string, visible map[string]string, n int) (commands []string) {
 	for _, i := range p.random.Perm(6)[:n] {
 		file := fmt.Sprintf("%s/pkg%d/file%d", cache, i%2, i)
-		verbs := []string{"write", "replace"}
+		verbs := []string{"write", "replace", "delete"}
 		if visible[file] != "" {
-			verbs = append(verbs, "extend", "extend", "delete", "delete")
+			verbs = append(verbs, "extend", "extend", "delete")
 		}
 		verb := verbs[p.random.IntN(len(verbs))]
 		switch verb {
 		case "extend":
 			s.changes[file] = visible[file] + "," + s.id
 		case "delete":
-			s.changes[file] = ""
+			if visible[file] != "" { // otherwise only another run's file can be there
+				s.changes[file] = ""
+			}
 		default:
 			s.changes[file] = s.id
 		}

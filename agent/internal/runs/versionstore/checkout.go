@@ -127,7 +127,7 @@ func (c *checkout) create(ctx context.Context, parent descriptor, name string, e
 	c.created = true
 	switch {
 	case e.isDir():
-		return pathError("mkdir", e.path, unix.Mkdirat(int(parent), name, e.mode&0o777|0o700))
+		err = pathError("mkdir", e.path, unix.Mkdirat(int(parent), name, e.mode&0o777|0o700))
 	case e.isSymlink():
 		err = pathError("symlink", e.path, unix.Symlinkat(e.target, int(parent), name))
 		if err == nil && privileged {
@@ -136,7 +136,7 @@ func (c *checkout) create(ctx context.Context, parent descriptor, name string, e
 	default:
 		err = c.createFile(ctx, parent, name, e)
 	}
-	if err == nil {
+	if err == nil && !e.isDir() {
 		err = parent.setTime(name, e.modified)
 	}
 	if err != nil {

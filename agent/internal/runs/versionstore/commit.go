@@ -14,7 +14,7 @@ type Change struct {
 	Copy   string
 	Base   string // the version from which the copy started
 	Writer string
-	// Earlier are the writers whose deletions a later Merge may need.
+	// Earlier are the writers that this one follows. A later Merge may need their deletions, and any other file is only left over.
 	Earlier []string
 	// OthersSince is the result of Now when the oldest other process began that may still write to the copy, or Never.
 	OthersSince int64
@@ -122,7 +122,7 @@ func (c *committer) add(ctx context.Context, parent descriptor, name string, e *
 		}
 	}
 	// Unpacking an archive again restores the same contents and times, but is a write all the same.
-	recreated := indexed.inode.born != 0 && indexed.inode.born != e.inode.born && !e.isDir()
+	recreated := indexed.inode.born != 0 && indexed.inode.born != e.inode.born && e.path != ""
 	e.writer = old.writer
 	if recreated || !old.matches(e) {
 		e.writer = c.stamp
@@ -139,7 +139,11 @@ func (c *committer) addMissing(old entry) error {
 	switch {
 	case !old.isDeleted():
 		c.changed = true
-		return c.out.add(&entry{path: old.path, writer: c.stamp})
+		deleted := entry{path: old.path, writer: c.stamp}
+		if c.earlier[old.writer] == 0 {
+			deleted.modified = weakDeletion
+		}
+		return c.out.add(&deleted)
 	case c.earlier[old.writer] > 0:
 		return c.out.add(&old)
 	default:

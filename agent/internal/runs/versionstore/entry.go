@@ -13,7 +13,7 @@ type entry struct {
 	path     string // empty for the root, which is the first entry
 	mode     uint32 // type and permissions, as in stat(2); 0 for a deletion
 	uid, gid uint32
-	modified int64  // Unix time in nanoseconds
+	modified int64  // Unix time in nanoseconds; weakDeletion or 0 for a deletion
 	target   string // of a symbolic link
 	writer   uint64 // the stamp of the writer that changed it last
 	group    uint64 // equal for the hard links of one file; otherwise 0
@@ -60,6 +60,21 @@ func (e *entry) isFile() bool     { return e.kind() == unix.S_IFREG }
 func (e *entry) isSymlink() bool  { return e.kind() == unix.S_IFLNK }
 func (e *entry) isDeleted() bool  { return e.mode == 0 }
 func (e *entry) linkKey() linkKey { return linkKey{e.group, e.sum, e.modified, e.mode} }
+
+// weakDeletion marks the deletion of an entry that neither its writer nor an earlier one had written. The file was only left
+// over, so its deletion must not undo a parallel write. Agents before 0.8.0 ignore the mark, as a deletion's time.
+const weakDeletion = 1
+
+// deletion returns the record that e has deleted a path, which is its own or one below it.
+func (e *entry) deletion(path string) entry {
+	deleted := entry{path: path, writer: e.writer}
+	if e.isWeakDeletion() {
+		deleted.modified = weakDeletion
+	}
+	return deleted
+}
+
+func (e *entry) isWeakDeletion() bool { return e.isDeleted() && e.modified == weakDeletion }
 
 // prefix begins the paths below a directory.
 func (e *entry) prefix() string {

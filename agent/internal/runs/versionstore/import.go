@@ -223,7 +223,7 @@ func (m *importer) complete(out *manifestWriter, original *cursor) (err error) {
 	for err == nil && (draft.ok || original.ok) {
 		if !draft.ok || original.before(draft.at.path) {
 			deleted := original.take()
-			err = out.add(&entry{path: deleted.path, writer: deleted.writer})
+			err = out.add(new(deleted.deletion(deleted.path)))
 			continue
 		}
 		e := m.resolveLink(draft.take())

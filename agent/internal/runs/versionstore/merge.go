@@ -15,7 +15,8 @@ import (
 )
 
 // Merge combines versions as if their writers had run one after another, in the given order. For each path,
-// the change of the last writer wins. A path that none of them has changed comes from the last version that has it.
+// the change of the last writer wins, except that a weakDeletion loses to any other change. A path that none of them has
+// changed comes from the last version that has it.
 // If the result equals one of the versions, it has that version's ID. Equal merges have the same ID on every host.
 func (s Store) Merge(ctx context.Context, ids, writers []string) (Version, error) {
 	out, err := s.create()
@@ -39,7 +40,7 @@ func (s Store) Merge(ctx context.Context, ids, writers []string) (Version, error
 	err = s.zip(ctx, ids, func(candidates []entry) error {
 		e := m.choose(candidates)
 		for i := range candidates {
-			same := e.matches(&candidates[i]) && m.ranks[e.writer] == m.ranks[candidates[i].writer]
+			same := e.matches(&candidates[i]) && m.priority(&e) == m.priority(&candidates[i])
 			differs[i] = differs[i] || !same
 		}
 		if e.isDeleted() && m.ranks[e.writer] == 0 {
@@ -98,13 +99,22 @@ type merger struct {
 	revived map[string]uint64
 }
 
+// priority is lowest for what no writer has changed, followed by weak deletions, and then by all other changes.
+func (m *merger) priority(e *entry) int {
+	rank := m.ranks[e.writer]
+	if rank == 0 || e.isWeakDeletion() {
+		return rank
+	}
+	return len(m.ranks) + rank
+}
+
 // choose returns the entry of the result for one path.
 func (m *merger) choose(candidates []entry) entry {
 	winner := entry{path: candidates[0].path}
 	var dir entry
 	for _, e := range candidates {
 		absent := e.isDeleted() && m.ranks[e.writer] == 0
-		if !absent && m.ranks[e.writer] >= m.ranks[winner.writer] {
+		if !absent && m.priority(&e) >= m.priority(&winner) {
 			winner = e
 		}
 		if e.isDir() {
@@ -113,8 +123,8 @@ func (m *merger) choose(candidates []entry) entry {
 	}
 	m.removed = slices.DeleteFunc(m.removed, func(above entry) bool { return !strings.HasPrefix(winner.path, above.prefix()) })
 	for _, above := range m.removed {
-		if m.ranks[above.writer] >= m.ranks[winner.writer] {
-			winner = entry{path: winner.path, writer: above.writer}
+		if m.priority(&above) >= m.priority(&winner) {
+			winner = above.deletion(winner.path)
 		}
 	}
 	if !winner.isDeleted() {

@@ -53,11 +53,11 @@ func (h host) shell(script string) {
 }
 
 // change commits what a script does to a version.
-func (h host) change(base, writer, script string) string {
+func (h host) change(base, writer, script string, earlier ...string) string {
 	h.t.Helper()
 	must(h.t, h.Checkout(h.t.Context(), base, h.copy))
 	h.shell(script)
-	c, err := h.Commit(h.t.Context(), Change{Copy: h.copy, Base: base, Writer: writer, OthersSince: Never})
+	c, err := h.Commit(h.t.Context(), Change{Copy: h.copy, Base: base, Writer: writer, Earlier: earlier, OthersSince: Never})
 	must(h.t, err)
 	return c.ID
 }
@@ -168,7 +168,7 @@ func TestMerge(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			here, there := newHost(t), newHost(t)
 			base := here.change(Empty, "base", "mkdir -p d/e; echo 0 | tee f d/f d/e/f; cp -p f original")
-			ids := []string{here.change(base, scripts[0], scripts[0]), here.change(base, scripts[1], scripts[1])}
+			ids := []string{here.change(base, scripts[0], scripts[0], "base"), here.change(base, scripts[1], scripts[1], "base")}
 			there.receive(here, ids[0], Empty)
 			there.receive(here, ids[1], ids[0])
 			for _, order := range [][]string{{"base", scripts[0], scripts[1]}, {"base", scripts[1], scripts[0]}} {
@@ -181,6 +181,36 @@ func TestMerge(t *testing.T) {
 					t.Errorf("the hosts have merged %s and %s: %v", again.ID, merged.ID, err)
 				}
 			}
+		})
+	}
+}
+
+// Each script first empties the copy, so the result must not depend on what another run has left in it.
+func TestLeftOverFilesDoNotDecideAMerge(t *testing.T) {
+	t.Parallel()
+	for name, scripts := range map[string][2]string{
+		"files":              {"echo 1 >a", "echo 2 >b"},
+		"in one directory":   {"mkdir d; echo 1 >d/a", "mkdir d; echo 2 >d/b"},
+		"in two directories": {"mkdir -p d/e; echo 1 >d/e/a", "mkdir g; ln -s a g/b"},
+		"an empty directory": {"mkdir d", "echo 2 >b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			here, there := newHost(t), newHost(t)
+			run := func(base, id string) string {
+				writers := []string{id + " a", id + " b"}
+				var ids []string
+				for i, script := range scripts {
+					ids = append(ids, here.change(base, writers[i], "rm -rf ./*; "+script))
+					there.receive(here, ids[i], Empty)
+				}
+				merged, err := there.Merge(t.Context(), ids, writers)
+				must(t, err, there.Checkout(t.Context(), merged.ID, there.copy))
+				return merged.ID
+			}
+			first := run(Empty, "first")
+			want := there.tree(false)
+			here.receive(there, first, Empty)
+			there.expect(run(here.change(first, "other", "touch stale"), "second"), want, false)
 		})
 	}
 }

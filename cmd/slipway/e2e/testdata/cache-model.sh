@@ -23,14 +23,15 @@ replace() {
 	mv "$1.new" "$1"
 }
 
-# delete spares the files of other runs. Deleting one would be a change that the run alone does not make.
 delete() {
-	if owns "$1"; then rm "$1"; fi
+	rm -f "$1"
 }
 
 # forget deletes what later steps wrote before a retry, because a first step may start from any version.
 forget() {
-	for file in "$1"/pkg*/*; do delete "$file"; done
+	for file in "$1"/pkg*/*; do
+		if owns "$file"; then delete "$file"; fi
+	done
 }
 
 # report prints a digest and a list of the files that this run wrote in the step's caches.
