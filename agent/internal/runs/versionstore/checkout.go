@@ -103,7 +103,10 @@ func (c *checkout) keepOrRemove(parent descriptor, name string, e *entry) (kept 
 		found.sum = indexed.sum
 	}
 	bothDirs := e.isDir() && found.isDir()
-	usable := e.matches(&found) && c.hasRightLinks(e, &found)
+	usable := e.matches(&found) && c.hasRightLinks(e, &found) && !found.hasOmitted
+	if usable && !bothDirs && e.size == 0 { // the index covers only files with contents
+		usable = !parent.mayHaveAttributes(name)
+	}
 	if !bothDirs && !usable {
 		return false, parent.removeAll(name, c.buffer)
 	}
@@ -202,6 +205,10 @@ func (c *checkout) directory(ctx context.Context, parent descriptor, name string
 	var names []string
 	if existed {
 		names, err = c.listForWriting(dir)
+		if err != nil {
+			return err
+		}
+		err = dir.removeAttributes() // new files would inherit a default ACL
 		if err != nil {
 			return err
 		}

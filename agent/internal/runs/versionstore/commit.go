@@ -128,7 +128,7 @@ func (c *committer) add(ctx context.Context, parent descriptor, name string, e *
 		e.writer = c.stamp
 		c.changed = true
 	}
-	if e.inode.changed >= c.quietBefore {
+	if e.inode.changed >= c.quietBefore || e.hasOmitted { // the next checkout then writes the file again
 		e.inode.changed = 0
 	}
 	return c.out.add(e)
@@ -171,6 +171,7 @@ func (c *committer) store(ctx context.Context, parent descriptor, name string, e
 	if err != nil {
 		return err
 	}
+	e.hasOmitted = e.hasOmitted || file.mayHaveAttributes("")
 	stored, err = c.read(ctx, file, e.size, old.content)
 	stored.mentions = c.pack.finder.finish()
 	err = errors.Join(err, checkUnwritten(file, e))

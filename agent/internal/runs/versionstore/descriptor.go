@@ -93,6 +93,7 @@ func (d descriptor) stat(name string) (entry, error) {
 	if !e.isFile() {
 		return e, err
 	}
+	e.hasOmitted = e.mode&setID != 0
 	e.mode &^= setID
 	e.size = int64(st.Size)
 	if st.Nlink > 1 {

@@ -19,6 +19,8 @@ type entry struct {
 	group    uint64 // equal for the hard links of one file; otherwise 0
 	content
 	inode inode // meaningful only in an index
+	// hasOmitted means that a file in a working copy has a setID bit or extended attributes. It is not stored.
+	hasOmitted bool
 }
 
 // content locates the bytes of a file. An empty file has the zero value.
