@@ -16,6 +16,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/filetimes"
 	"github.com/slipway-ci/slipway/agent/internal/runs/preparation"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -198,7 +199,7 @@ func extractOne(root *os.Root, in io.Reader, h *tar.Header) error {
 			f.Close()
 			return err
 		}
-		return f.Close()
+		return errors.Join(filetimes.TouchOpen(f), f.Close())
 	}
 	return fmt.Errorf("a source archive may contain only files, directories and links, not type %q", h.Typeflag)
 }

@@ -6,7 +6,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -31,6 +33,35 @@ func sent(t *testing.T) (*Manager, *objectstoretest.Fake, Request) {
 		return bucket.Get(ctx, sha256, 0, -1)
 	}})
 	return m, bucket, Request{Attempt: "1", Tenant: "t", Workflow: "w", Step: "s", Source: ci.Source{Archive: sum}}
+}
+
+func TestUnpackedFilesHaveTimesOfTheirOwn(t *testing.T) {
+	t.Parallel()
+	var headers []*tar.Header
+	for i := range 20 {
+		headers = append(headers, &tar.Header{Name: strconv.Itoa(i), Typeflag: tar.TypeReg, Mode: 0o644})
+	}
+	data, _ := archive(t, headers...)
+	root, err := os.OpenRoot(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	_, err = extract(t.Context(), root, bytes.NewReader(data), func(*tar.Header) bool { return true })
+	if err != nil {
+		t.Fatal(err)
+	}
+	times := map[int64]bool{}
+	for _, h := range headers {
+		info, err := root.Stat(h.Name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		times[info.ModTime().UnixNano()] = true
+	}
+	if len(times) != len(headers) {
+		t.Errorf("%d files have %d times", len(headers), len(times))
+	}
 }
 
 // The second step of a run needs no bucket, and what it needs goes as mirrors do.

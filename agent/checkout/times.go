@@ -4,23 +4,21 @@ import (
 	"context"
 	"crypto/sha256"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/slipway-ci/slipway/agent/internal/runs/filetimes"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Date sets the modification time of an attempt's files to now. Call it after the attempt has got its caches, for
+// Date gives each of an attempt's files a new time of its own. Call it after the attempt has got its caches, for
 // which it may have waited: make, ninja and cargo reuse any output that is newer than its sources, which must not
 // apply to another commit's.
 func (m *Manager) Date(ctx context.Context, attempt ci.AttemptID) error {
 	m.mu.Lock()
 	dir := m.dirs[attempt]
 	m.mu.Unlock()
-	size, err := stamp(dir, time.Now())
+	size, err := filetimes.Renew(dir)
 	if err != nil {
 		return err
 	}
@@ -72,22 +70,3 @@ func (m *Manager) refreshIndex(ctx context.Context, attempt ci.AttemptID, size i
 // maxRefreshedBytes is the size of the largest work tree whose index is refreshed after its times have changed, which
 // reads all files. In a larger one, the first `git status` does that.
 const maxRefreshedBytes = 256 << 20
-
-// stamp sets the modification time of every file, and returns their total size.
-func stamp(dir string, at time.Time) (size int64, err error) {
-	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case d.IsDir() && d.Name() == ".git":
-			return fs.SkipDir
-		case d.Type()&fs.ModeSymlink != 0:
-			return nil // Chtimes would follow it
-		}
-		if info, err := d.Info(); err == nil && !d.IsDir() {
-			size += info.Size()
-		}
-		return os.Chtimes(path, at, at)
-	})
-	return size, err
-}

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/filetimes"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
@@ -131,7 +132,10 @@ func (w *worker) fillWorkspace(ctx context.Context, e *Entry, creds *ci.Credenti
 	if !moved {
 		err = w.restoreInputs(ctx, &e.Assignment, e.Workspace.Dir, logLine)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return filetimes.Touch(e.Workspace.Dir, w.restored) // make must find an input newer than the sources that it was built from
 }
 
 // splitCaches returns the indexes of the caches that need no workspace, and of those that must wait for it.

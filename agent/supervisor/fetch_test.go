@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -85,4 +86,32 @@ func TestCachesWaitOnlyForTheirKeys(t *testing.T) {
 			t.Errorf("%s: caches %v wait, want %v", name, late, c.late)
 		}
 	}
+}
+
+func TestInputsHaveTimesOfTheirOwn(t *testing.T) {
+	t.Parallel()
+	names := []string{"1.0", "2.0"}
+	inputs := func(_ context.Context, _ time.Duration, _ []ci.Input, dir string, _ func(string)) (_ []string, err error) {
+		for _, name := range names {
+			err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte(name), 0o644))
+		}
+		return names, err
+	}
+	synctest.Test(t, func(t *testing.T) {
+		deps := Deps{Dir: t.TempDir(), Workspaces: slowWorkspaces{dir: t.TempDir()}, InputsWithin: inputs}
+		e := Entry{Assignment: assignment()}
+		e.Assignment.Source.Repo = "https://git.example.com/app"
+		e.Assignment.Step.Inputs = []ci.Input{{Step: "build"}}
+		w := &worker{id: e.Assignment.Attempt, sup: &Supervisor{deps: deps, ext: extensionsOf(deps)}}
+		err := w.fillWorkspace(t.Context(), &e, &ci.Credentials{}, func(string) {})
+		first, firstErr := os.Stat(filepath.Join(e.Workspace.Dir, names[0]))
+		second, secondErr := os.Stat(filepath.Join(e.Workspace.Dir, names[1]))
+		err = errors.Join(err, firstErr, secondErr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if first.ModTime().Equal(second.ModTime()) {
+			t.Errorf("both inputs have the time %s", first.ModTime())
+		}
+	})
 }

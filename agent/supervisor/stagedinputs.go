@@ -63,10 +63,5 @@ func move(from, to *os.Root, dir, base string) error {
 		return err
 	}
 	defer target.Close()
-	err = unix.Renameat(int(source.Fd()), base, int(target.Fd()), base)
-	if err != nil {
-		return err
-	}
-	// make must find an input newer than the sources that it was built from.
-	return unix.UtimesNanoAt(int(target.Fd()), base, nil, unix.AT_SYMLINK_NOFOLLOW)
+	return unix.Renameat(int(source.Fd()), base, int(target.Fd()), base)
 }

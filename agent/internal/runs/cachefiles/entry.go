@@ -13,6 +13,8 @@ import (
 	"os"
 	"path"
 	"syscall"
+
+	"github.com/slipway-ci/slipway/agent/internal/runs/filetimes"
 )
 
 // entry is a path in a workspace or a cache.
@@ -45,7 +47,7 @@ func (e entry) copyFrom(ctx context.Context, from entry) error {
 		if err != nil {
 			return err
 		}
-		return errors.Join(from.writeTo(f), f.Chmod(info.Mode().Perm()), f.Close())
+		return errors.Join(from.writeTo(f), f.Chmod(info.Mode().Perm()), filetimes.TouchOpen(f), f.Close())
 	})
 }
 

@@ -1,5 +1,6 @@
-// Package filetimes derives the modification times of a checkout's files from their contents.
+// Package filetimes sets the modification times of a workspace's files. No two different files get the same one.
 //
+// Next gives the current time, and Apply derives times from contents.
 // Go repeats a test if a file that it opened has another time, and requires that time to be in the past.
 // But make, Cargo and `aws s3 sync` take an old file for an unchanged one, so most files must stay new.
 package filetimes

@@ -49,6 +49,14 @@ func TestReleasedArchiveOpens(t *testing.T) {
 	h.change(v.ID, "reader", `test soft/f -ef d.hard; test "$(stat -c '%a %s' d/f)" = '755 3'`)
 }
 
+func TestTimesOfAFastClockStayDistinct(t *testing.T) {
+	t.Parallel()
+	ahead, h := newHost(t), newHost(t)
+	id := ahead.change(Empty, "w", "echo 1 >a; echo 2 >b; touch -d '1 hour' a; touch -d '2 hours' b")
+	h.receive(ahead, id, Empty)
+	h.change(id, "reader", `test "$(stat -c %y a)" != "$(stat -c %y b)"; sleep 0.02; touch now; test now -nt a; test now -nt b`)
+}
+
 func TestTarReadsAnArchive(t *testing.T) {
 	t.Parallel()
 	h := newHost(t)

@@ -19,6 +19,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
+
+	"github.com/slipway-ci/slipway/agent/internal/runs/filetimes"
 )
 
 // Archive describes an archive for Import.
@@ -42,7 +44,6 @@ type importer struct {
 	in      *tar.Reader
 	signer  *signer
 	limit   int64
-	now     int64
 	like    *cursor
 	pack    *packWriter
 	draft   *manifestWriter // in which a hard link is a file with a target
@@ -58,7 +59,7 @@ func (s Store) Import(ctx context.Context, a Archive) (_ Version, label string, 
 		return Version{}, "", err
 	}
 	defer plain.Close()
-	m := &importer{signer: newSigner(a.MAC), limit: a.Limit, now: time.Now().UnixNano(), like: s.read(a.Like), linked: map[string]entry{}}
+	m := &importer{signer: newSigner(a.MAC), limit: a.Limit, like: s.read(a.Like), linked: map[string]entry{}}
 	defer m.like.close()
 	m.in = tar.NewReader(io.TeeReader(plain, m.signer))
 	m.draft, err = s.create()
@@ -139,8 +140,7 @@ func (m *importer) readEntry(ctx context.Context, h *tar.Header) (err error) {
 	if !inData || !m.mayFollow(name) {
 		return errors.New("the path is outside the cache")
 	}
-	// A time from a host whose clock is ahead would make stale output look newer than the workspace.
-	e := entry{path: name, mode: uint32(h.Mode & 0o7777), uid: uint32(h.Uid), gid: uint32(h.Gid), modified: min(h.ModTime.UnixNano(), m.now)}
+	e := entry{path: name, mode: uint32(h.Mode & 0o7777), uid: uint32(h.Uid), gid: uint32(h.Gid), modified: m.timeOf(h)}
 	switch h.Typeflag {
 	case tar.TypeDir:
 		e.mode |= unix.S_IFDIR
@@ -164,6 +164,14 @@ func (m *importer) readEntry(ctx context.Context, h *tar.Header) (err error) {
 		return err
 	}
 	return m.add(e)
+}
+
+// timeOf replaces a time from a host whose clock is ahead, which would make stale output look newer than the workspace.
+func (m *importer) timeOf(h *tar.Header) int64 {
+	if h.ModTime.After(time.Now()) {
+		return filetimes.Next().UnixNano()
+	}
+	return h.ModTime.UnixNano()
 }
 
 // mayFollow reports whether a path is in order, and directly in a directory that the archive has listed.
