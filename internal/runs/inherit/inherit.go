@@ -67,10 +67,23 @@ func resultBefore(s *ci.StepRun, other *ci.Attempt) *ci.Attempt {
 			}
 		}
 	}
+	// A step can start during the retry of an indirect ancestor, and must not take that for one without files.
+	if last != nil && last.Generation > 1 && last.Generation == s.Generation && !s.State.Terminal() {
+		last = lastOfEarlierGeneration(s)
+	}
 	if last == nil || last.Reused != nil || s.State == ci.StepSkipped {
 		return nil
 	}
 	return last
+}
+
+func lastOfEarlierGeneration(s *ci.StepRun) *ci.Attempt {
+	for _, a := range slices.Backward(s.Attempts) {
+		if a.Generation < s.Generation {
+			return a
+		}
+	}
+	return nil
 }
 
 // history has the results of one step's ancestors.

@@ -50,7 +50,13 @@ func TestOf(t *testing.T) {
 		"a writer that lacked files": {"test", func(r *ci.Run) { left(r, "build").Replaces = false }, "install:install build:build"},
 		"an older agent":             {"test", func(r *ci.Run) { r.Step("build").Last().Caches = nil }, "install:install build:"},
 		"a retry before the step":    {"test", func(r *ci.Run) { retry(r, 35) }, "install:again lint:install build:build"},
-		"a retry after the step":     {"test", func(r *ci.Run) { retry(r, 45) }, "build:build"},
+		"a retry that still runs": {"test", func(r *ci.Run) {
+			s := r.Step("build")
+			s.State = ci.StepRunning
+			s.Generation = 2
+			s.Attempts = append(s.Attempts, &ci.Attempt{Fence: 35, Generation: 2})
+		}, "build:build"},
+		"a retry after the step": {"test", func(r *ci.Run) { retry(r, 45) }, "build:build"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := diamond()
