@@ -25,11 +25,12 @@ func TestContract(t *testing.T) {
 	t.Parallel()
 	seed := testkit.Seed(t)
 	for name, spec := range map[string]ci.CacheSpec{
-		"snapshot":         {Mode: ci.CacheSnapshot},
-		"remote snapshot":  {Mode: ci.CacheSnapshot, Remote: true},
-		"remote exclusive": {Mode: ci.CacheExclusive, Remote: true},
-		"shared":           {Mode: ci.CacheShared},
-		"remote shared":    {Mode: ci.CacheShared, Remote: true},
+		"snapshot":          {Mode: ci.CacheSnapshot},
+		"remote snapshot":   {Mode: ci.CacheSnapshot, Remote: true},
+		"required snapshot": {Mode: ci.CacheSnapshot, Required: true},
+		"remote exclusive":  {Mode: ci.CacheExclusive, Remote: true},
+		"shared":            {Mode: ci.CacheShared},
+		"remote shared":     {Mode: ci.CacheShared, Remote: true},
 	} {
 		for n := range *histories {
 			t.Run(fmt.Sprint(name, " ", n), func(t *testing.T) {
@@ -140,15 +141,37 @@ func (m *model) startStep() {
 	if m.IntN(2) == 0 {
 		m.slowDown()
 	}
-	j := m.start(r, pick(m.Rand, ready).ID, host)
+	j := m.assign(r, pick(m.Rand, ready).ID, host)
+	mounts, err := m.hosts[host].Acquire(m.t.Context(), j.req, j.say)
 	m.slow.delay = 0
 	m.located = nil
+	if err != nil {
+		m.rejectStep(j, err)
+		return
+	}
+	j.dir = mounts[0].Source
 	m.running = append(m.running, j)
 	m.facts[j.ID] = &facts{wrote: map[string]string{}, stale: map[string]bool{}, warned: strings.Contains(j.log, "starts without the files that step")}
 	m.checkStart(j)
 	m.write(j)
 	m.facts[j.ID].left = filesIn(m.t, j.dir)
 	m.note("%s starts on %s in %s, and writes %v: %s", j.ID, host, filepath.Base(j.dir), m.facts[j.ID].wrote, strings.TrimSpace(j.log))
+}
+
+// rejectStep ends the run of a step whose required files are lost, and lets any other try again.
+func (m *model) rejectStep(j *job, err error) {
+	hasCause := m.down || m.exposed[j.run.ID]
+	if !m.spec.Required || !hasCause {
+		m.fail(j, "it does not start: %v", err)
+	}
+	m.reject(j, err)
+	m.note("%s does not start on %s: %v", j.ID, j.host, err)
+	m.facts[j.ID] = &facts{ending: caches.NotStarted}
+	j.run.Step(j.req.Step).State = ci.StepPending
+	if j.Reason == ci.ReasonFilesLost {
+		j.run.State = ci.RunFailed
+		m.active = slices.DeleteFunc(m.active, func(r *ci.Run) bool { return r == j.run })
+	}
 }
 
 // slowDown makes the next step's transfers slow. Before each of them ends, steps on other hosts end, and may replace
@@ -226,7 +249,7 @@ func (m *model) checkStart(j *job) {
 	if strings.Contains(j.log, "warning") && !m.down && !m.exposed[j.run.ID] {
 		m.fail(j, "it warns without a fault")
 	}
-	if m.facts[j.ID].warned {
+	if m.facts[j.ID].warned && !m.spec.Required {
 		return
 	}
 	var sources []*job
