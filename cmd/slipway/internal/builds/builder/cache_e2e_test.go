@@ -98,13 +98,14 @@ func testSeveralCaches(t *testing.T, first, second *testHost) {
 	job := randomJob(t)
 	job.Trust = ci.TrustProtected
 	want := first.randomBytes(t, job, "0")
-	for i, trust := range []ci.Trust{ci.TrustProtected, ci.TrustProtected, ci.TrustMember, ci.TrustMember, ci.TrustMember} {
+	// A member leaves the protected caches as they are. Docker 20.10 omits imported layers from the cache that it exports.
+	job.Trust = ci.TrustMember
+	for i := range 5 {
 		for id := range strings.FieldsSeq(second.docker(t, "images", "--quiet", endpoint+"/shop/"+job.Build.Name)) {
 			_ = second.command("rmi", "--force", id).Run() // an ID can be listed twice
 		}
 		second.docker(t, "system", "prune", "--force")
 		second.docker(t, "builder", "prune", "--all", "--force")
-		job.Trust = trust
 		got := second.randomBytes(t, job, strconv.Itoa(i+1))
 		if got != want {
 			t.Fatalf("build %d has repeated an instruction: got %q, want %q", i+1, got, want)
