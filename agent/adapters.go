@@ -11,11 +11,13 @@ import (
 	"github.com/slipway-ci/slipway/agent/cache"
 	"github.com/slipway-ci/slipway/agent/checkout"
 	"github.com/slipway-ci/slipway/agent/internal/runs/filetimes"
+	"github.com/slipway-ci/slipway/agent/internal/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/agent/logship"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/agent/supervisor"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
+	carried "github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/internal/testsplit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -108,6 +110,10 @@ func (w workspaces) Date(ctx context.Context, attempt ci.AttemptID) error {
 	return w.m.Date(ctx, attempt)
 }
 
+func (w workspaces) RefreshIndex(ctx context.Context, attempt ci.AttemptID, size int64) error {
+	return w.m.RefreshIndex(ctx, attempt, size)
+}
+
 func (w workspaces) Link(ctx context.Context, attempt ci.AttemptID, paths []string, onWait func(string)) error {
 	return w.m.Link(ctx, attempt, paths, onWait)
 }
@@ -138,6 +144,16 @@ func (c cacheLeases) Acquire(ctx context.Context, a *supervisor.Assignment, work
 		leases = append(leases, supervisor.CacheLease{Spec: specs[i], Source: m.Source, Target: m.Target})
 	}
 	return leases, nil
+}
+
+func (c cacheLeases) AcquireWorkspace(ctx context.Context, a *supervisor.Assignment, start *workspacefiles.Start, logLine func(string)) (string, error) {
+	req := cacheRequest(a, []ci.CacheSpec{carried.Cache()})
+	req.Workspace = start
+	mounts, err := c.m.Acquire(ctx, req, logLine)
+	if err != nil {
+		return "", err
+	}
+	return mounts[0].Source, nil
 }
 
 func (c cacheLeases) Adopt(a *supervisor.Assignment, leases []supervisor.CacheLease) {
@@ -188,7 +204,7 @@ func cacheRequest(a *supervisor.Assignment, specs []ci.CacheSpec) cache.Request 
 	return cache.Request{
 		Attempt: a.Attempt, Seed: []byte(a.CacheSeed), Tenant: a.Tenant,
 		Workflow: cmp.Or(a.WorkflowKey, a.Workflow), Step: a.Step.ID, Caches: specs, Partition: cachePartition(a), Platform: a.Platform,
-		Trust: a.Trust, Root: rootOf(a), Removals: a.CacheRemovals, Scratch: a.Step.Debug != nil,
+		Trust: a.Trust, Root: rootOf(a), Removals: a.CacheRemovals, Scratch: a.Step.Debug != nil || a.Step.Build != nil,
 		Run: a.Run, Inheritance: a.Inheritance, Needs: a.Step.Needs, Finally: a.Step.Finally,
 		CacheAncestors: a.CacheAncestors, UnsavedCaches: a.UnsavedCaches,
 	}

@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/slipway-ci/slipway/internal/runs/caches"
+	carried "github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -27,7 +28,7 @@ func (a *agent) describe() ci.Agent {
 		Slots: a.cfg.Slots, Executors: a.runtimes.offeredExecutors(a.cfg.Executors), Temporary: a.cfg.Temporary,
 		Capabilities: []ci.Capability{
 			ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs,
-			ci.CapCacheRemoval, ci.CapToolCache, ci.CapStepOptions, ci.CapCacheVersions, caches.CapRequired,
+			ci.CapCacheRemoval, ci.CapToolCache, ci.CapStepOptions, ci.CapCacheVersions, caches.CapRequired, carried.Capability,
 			ci.CapEnvironment, ci.CapStepServices, ci.CapServicePorts, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions, ci.CapServiceData,
 			ci.CapProcesses, ci.CapBeforeOptions, ci.CapHostCheck, ci.CapShardChecks, ci.CapShell,
 			ci.CapServiceMetrics, ci.CapSites, ci.CapTestSplit, ci.CapWorkdir, ci.CapEgress, ci.CapChanges, ci.CapSources,

@@ -13,6 +13,7 @@ import (
 var (
 	_ supervisor.CredentialWorkspaces = workspaces{}
 	_ optional.WorkspaceLinker        = workspaces{}
+	_ optional.WorkspaceIndexer       = workspaces{}
 	_ supervisor.RemoteCaches         = cacheLeases{}
 	_ optional.VersionedCaches        = cacheLeases{}
 	_ supervisor.MaskingStore         = (*logship.Shipper)(nil)
@@ -21,7 +22,8 @@ var (
 	_ optional.ToolCacheExplainer     = stepEndpoints{}
 	_ optional.ResultCounter          = (*privateEngines)(nil)
 
-	_ optional.LayerFetcher[supervisor.Assignment] = (*privateEngines)(nil)
+	_ optional.LayerFetcher[supervisor.Assignment]     = (*privateEngines)(nil)
+	_ optional.WorkspaceCarrier[supervisor.Assignment] = cacheLeases{}
 
 	_ optional.ImagePuller     = dockerRuntime{}
 	_ optional.StartPreventer  = dockerRuntime{}

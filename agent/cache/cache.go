@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slipway-ci/slipway/agent/internal/runs/preparation"
+	"github.com/slipway-ci/slipway/agent/internal/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -99,6 +100,8 @@ type Request struct {
 	// has what Unsaved has returned for them. Both matter only for ancestors that have named no versions.
 	CacheAncestors []string
 	UnsavedCaches  []string
+	// Workspace is required with the cache of a workspace. It selects the files of the earlier run.
+	Workspace *workspacefiles.Start
 }
 
 // Mount is a working copy and where the step wants it.
@@ -175,13 +178,20 @@ func prepareAll(ctx context.Context, uses []*use, tell func(string)) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrentRestores)
 	for _, u := range uses {
-		ctx, finish := preparation.Start(ctx, "cache", u.spec.Path)
+		kind, name := "cache", u.spec.Path
+		if isWorkspace(u.spec) {
+			kind, name = "workspace", ""
+		}
+		ctx, finish := preparation.Start(ctx, kind, name)
 		err := u.lock(ctx, tell)
 		g.Go(func() error {
 			defer close(u.prepared)
 			defer finish()
 			if err == nil {
 				err = u.prepare(ctx, tell)
+			}
+			if err != nil && isWorkspace(u.spec) {
+				return fmt.Errorf("cannot continue the workspace: %w", err)
 			}
 			if err != nil {
 				return fmt.Errorf("cannot prepare the cache %q for %s: %w", u.spec.Key, u.spec.Path, err)

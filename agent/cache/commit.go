@@ -56,7 +56,7 @@ func (u *use) storeCopy(ctx context.Context, how caches.Ending) (*commit, error)
 	}
 	change := versionstore.Change{
 		Copy: u.path(u.Copy), Base: u.Base, Writer: string(u.Attempt), Earlier: u.writers(), OthersSince: rec.othersSince(&u.started),
-		Workspaces: u.Workspaces,
+		Workspaces: u.Workspaces, AnyOwner: isWorkspace(u.spec),
 	}
 	if rec.Shared.Name == u.Copy {
 		change.Base = cmp.Or(rec.Shared.Version, u.Base)
@@ -67,7 +67,11 @@ func (u *use) storeCopy(ctx context.Context, how caches.Ending) (*commit, error)
 	c := &commit{
 		started: u.started, origin: originOf(u.req.Step, u.req.Run, u.m.cfg.Host), run: u.req.Run, spec: u.spec, passed: how == caches.Passed,
 	}
-	c.stored, err = u.commitCopy(ctx, change)
+	if isWorkspace(u.spec) {
+		err = u.commitWorkspace(ctx, change, c)
+	} else {
+		c.stored, err = u.commitCopy(ctx, change)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -127,5 +131,10 @@ func (u *use) recordEnd(r *record, stored *commit, how caches.Ending, spoiled bo
 			Producer: caches.Producer{Run: u.req.Run, Step: u.req.Step}, Attempt: u.Attempt, Result: u.Result, At: r.Used,
 			Shared: !u.spec.OwnCopy(), Remote: u.spec.Remote,
 		})
+		if u.keepsForLaterRuns(how) {
+			later := r.Holds[len(r.Holds)-1]
+			later.Later = true
+			r.Holds = append(r.Holds, later)
+		}
 	}
 }

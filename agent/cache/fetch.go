@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/slipway-ci/slipway/agent/internal/runs/transfer"
 	"github.com/slipway-ci/slipway/agent/internal/runs/versionstore"
@@ -66,7 +67,10 @@ func (p *preparer) fetch(ctx context.Context, c ci.InheritedCache) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	return p.transfer(ctx, holder, c)
+	if !p.spec.OwnCopy() { // it does not wait for an outage to end
+		return p.transfer(ctx, holder, c, 0)
+	}
+	return p.transfer(ctx, holder, c, transfer.MaxOutage)
 }
 
 // storeOnce calls get unless the volume has an ancestor's version, so that parallel steps get it once.
@@ -100,8 +104,8 @@ func (p *preparer) copyFromPeer(ctx context.Context, id string) error {
 	return err
 }
 
-// transfer gets a version from another host. A step with a shared cache does not wait for an outage to end.
-func (p *preparer) transfer(ctx context.Context, holder remote, c ci.InheritedCache) error {
+// transfer gets a version from another host.
+func (p *preparer) transfer(ctx context.Context, holder remote, c ci.InheritedCache, maxOutage time.Duration) error {
 	if holder.bucket == nil {
 		return transfer.Lost("this host has no bucket")
 	}
@@ -111,7 +115,7 @@ func (p *preparer) transfer(ctx context.Context, holder remote, c ci.InheritedCa
 	}
 	id := c.Result.Version
 	fetch := transfer.Fetch{
-		Ask:    p.m.cfg.Ask,
+		Ask: p.m.cfg.Ask, MaxOutage: maxOutage,
 		Wanted: caches.Wanted{Attempt: p.Attempt, Name: c.Result.Name, Version: id, Have: rec.bases(p.remote.Run)},
 		Find: func(ctx context.Context) (caches.Location, error) {
 			existing, err := holder.stat(ctx, holder.transfer(id, ""), lookupTimeout)
@@ -123,9 +127,6 @@ func (p *preparer) transfer(ctx context.Context, holder remote, c ci.InheritedCa
 		Waiting: func() {
 			p.tell(fmt.Sprintf("waiting for %s to upload the cache %q of step %s", c.Host, p.spec.Key, c.Step))
 		},
-	}
-	if p.spec.OwnCopy() {
-		fetch.MaxOutage = transfer.MaxOutage
 	}
 	failure := fetch.Run(ctx)
 	if failure == nil {
@@ -215,7 +216,7 @@ func (p *preparer) download(ctx context.Context, object objectstore.Object, base
 }
 
 func (p *preparer) importObject(ctx context.Context, object objectstore.Object, like string) (string, error) {
-	archive := versionstore.Archive{MAC: p.remote.signer(object.Key), Limit: maxRemote, Like: like}
+	archive := versionstore.Archive{MAC: p.remote.signer(object.Key), Limit: maxRemote, Like: like, ExactTimes: isWorkspace(p.spec)}
 	rec, err := p.read(archive.Like)
 	if !rec.has(archive.Like) {
 		archive.Like = versionstore.Empty
@@ -293,8 +294,12 @@ func (p *preparer) copyFrom(ctx context.Context, from found, id string) (string,
 	if !ok {
 		return "", errors.New("it has been deleted")
 	}
+	own, err := p.read()
+	if err != nil {
+		return "", err
+	}
 	id, err = p.add(func() (version, error) {
-		_, err := p.store().CopyFrom(ctx, other.store(), original.ID)
+		_, err := p.store().CopyLike(ctx, other.store(), original.ID, cmp.Or(own.Newest, versionstore.Empty))
 		return original, err
 	})
 	other.dropIfDamaged(err)

@@ -9,14 +9,16 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // scopeOf names the steps that share a cache within its tenant. Installed packages and build directories hold
 // machine code, so their scope includes the platform, and with it the names of their volumes, versions and archives.
+// A workspace follows its run to any platform.
 func scopeOf(req Request, spec ci.CacheSpec) string {
 	partition := req.Partition
-	if req.Platform != "" && spec.OwnCopy() {
+	if req.Platform != "" && spec.OwnCopy() && !isWorkspace(spec) {
 		partition = cmp.Or(partition, ci.TrustMember.String()) + " " + req.Platform
 	}
 	if partition != "" {
@@ -27,6 +29,8 @@ func scopeOf(req Request, spec ci.CacheSpec) string {
 	switch spec.Scope {
 	case "tenant":
 		return "tenant"
+	case workspaces.CacheScope:
+		return spec.Scope + "/" + req.Workflow
 	case "step":
 		return "step/" + req.Workflow + "/" + req.Step
 	default:

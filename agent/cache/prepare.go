@@ -51,6 +51,9 @@ func (u *use) prepare(ctx context.Context, tell func(string)) error {
 	if err != nil || nothingToSay {
 		return err
 	}
+	if isWorkspace(u.spec) { // the supervisor describes it
+		return nil
+	}
 	if u.Result.Origin == "" {
 		tell(fmt.Sprintf("cache %q starts empty", u.spec.Key))
 		return nil
@@ -62,6 +65,9 @@ func (u *use) prepare(ctx context.Context, tell func(string)) error {
 }
 
 func (p *preparer) run(ctx context.Context) error {
+	if isWorkspace(p.spec) {
+		return p.prepareWorkspace(ctx)
+	}
 	p.inherited, p.mayBeOutdated = p.withOlderAncestors(p.tell)
 	ancestors := ancestorsOf(p.inherited, p.Result.Name)
 	if !p.spec.OwnCopy() {
@@ -202,7 +208,7 @@ func (p *preparer) checkOut(ctx context.Context, id string, shared func(*record)
 	if copyIsAtFault { // an earlier step can have left anything in it
 		err = errors.Join(p.m.cfg.RemoveAll(path), checkOut())
 	}
-	if errors.Is(err, unix.ENOSPC) && len(p.Inherited) == 0 { // a dependent should try another host instead
+	if errors.Is(err, unix.ENOSPC) && len(p.Inherited) == 0 && !isWorkspace(p.spec) { // a dependent should try another host instead
 		p.warn(p.tell, "the step starts without it, because the host's disk is full")
 		p.Result.Provisional = true
 		id = versionstore.Empty

@@ -243,6 +243,7 @@ func (c *sharedCopy) noteCommit(id string, run ci.RunID, changed bool) {
 const (
 	maxForRetry = 10
 	maxForRerun = 3
+	maxForLater = 10
 )
 
 // expireHolds drops the holds that no step is likely to need.
@@ -251,7 +252,7 @@ func (r *record) expireHolds(now time.Time) {
 	for _, h := range r.Holds {
 		reasons = append(reasons, h.reason())
 	}
-	expired := transfer.Limits{caches.ForRetry: maxForRetry, caches.ForRerun: maxForRerun}.Expired(reasons, now)
+	expired := transfer.Limits{caches.ForRetry: maxForRetry, caches.ForRerun: maxForRerun, caches.ForLaterRuns: maxForLater}.Expired(reasons, now)
 	r.Holds = slices.DeleteFunc(r.Holds, func(h hold) bool { return expired(h.reason()) })
 }
 

@@ -22,7 +22,7 @@ func (m *Manager) Date(ctx context.Context, attempt ci.AttemptID) error {
 	if err != nil {
 		return err
 	}
-	return m.refreshIndex(ctx, attempt, size)
+	return m.RefreshIndex(ctx, attempt, size)
 }
 
 func (m *Manager) setContentTimes(ctx context.Context, req Request, target string) error {
@@ -30,7 +30,7 @@ func (m *Manager) setContentTimes(ctx context.Context, req Request, target strin
 	if err != nil || size == 0 {
 		return err
 	}
-	return m.refreshIndex(ctx, req.Attempt, size)
+	return m.RefreshIndex(ctx, req.Attempt, size)
 }
 
 // checkedOut is a work tree, with its git configuration as the checkout left it.
@@ -55,9 +55,9 @@ func configOf(dir string) string {
 	return string(sum.Sum(nil))
 }
 
-// refreshIndex tells git that files of this total size are unchanged. It does nothing if the step's inputs
+// RefreshIndex tells git that files of this total size are unchanged. It does nothing if the step's inputs
 // have replaced the configuration, whose filters would run on the host.
-func (m *Manager) refreshIndex(ctx context.Context, attempt ci.AttemptID, size int64) error {
+func (m *Manager) RefreshIndex(ctx context.Context, attempt ci.AttemptID, size int64) error {
 	m.mu.Lock()
 	tree := m.trees[attempt]
 	m.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 // It returns the aliases for the runtime. If that cannot provide them, the step takes the paths on the host instead.
 func (w *worker) aliasWorkspace(ctx context.Context, e *Entry) (aliases []runtime.Mount, _ error) {
 	versioned := w.sup.ext.versionedCaches
-	if versioned == nil || len(e.Caches) == 0 {
+	if versioned == nil || (len(e.Caches) == 0 && w.carrying == nil) {
 		return nil, nil
 	}
 	paths, err := versioned.Aliases(w.id, e.Workspace.Dir)
@@ -20,12 +20,13 @@ func (w *worker) aliasWorkspace(ctx context.Context, e *Entry) (aliases []runtim
 	}
 	prober := w.sup.ext.runtimeOf(&e.Assignment).aliasProber
 	if len(paths) > 0 && prober != nil && w.sup.ext.workspaceLinker != nil && !prober.CanAlias() {
-		return nil, w.linkWorkspace(ctx, e, paths)
+		err = w.linkWorkspace(ctx, e, paths)
+		return w.placeCarried(e, nil, paths), err
 	}
 	for _, path := range paths {
 		aliases = append(aliases, runtime.Mount{Source: e.Workspace.Dir, Target: path})
 	}
-	return aliases, nil
+	return w.placeCarried(e, aliases, paths), nil
 }
 
 func (w *worker) linkWorkspace(ctx context.Context, e *Entry, paths []string) error {

@@ -76,7 +76,7 @@ func (w *worker) dockerPaths(e *Entry) *DockerPaths {
 		return nil
 	}
 	paths := &DockerPaths{
-		Mounts: map[string]string{e.Workspace.Dir: e.Workspace.Dir, w.reportDir(): w.reportDir()},
+		Mounts: map[string]string{e.Workspace.Dir: e.Workspace.Dir, seenAt(e): e.Workspace.Dir, w.reportDir(): w.reportDir()},
 		Links:  map[string]string{},
 	}
 	caches := paths.Links
@@ -87,6 +87,9 @@ func (w *worker) dockerPaths(e *Entry) *DockerPaths {
 	for _, c := range e.Caches {
 		if !c.Moved {
 			caches[filepath.Clean(cacheTarget(e, c))] = c.Source
+		}
+		if !c.Moved && inWorkspace(c) {
+			caches[filepath.Join(seenAt(e), c.Target)] = c.Source
 		}
 	}
 	return paths

@@ -44,4 +44,8 @@ func (w *worker) releaseWorkspaceEarly(uploading context.Context, artifactsDone 
 }
 
 // markReleased records that the attempt no longer holds a workspace or caches.
-func (e *Entry) markReleased() { e.Workspace, e.Caches = Workspace{}, nil }
+func (e *Entry) markReleased() {
+	e.Workspace = Workspace{}
+	e.Caches = nil
+	e.Carried = nil
+}

@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"maps"
 	"net/url"
 	"path/filepath"
@@ -22,6 +23,7 @@ type envInput struct {
 	Token     string
 	ReportDir string
 	Workspace Workspace
+	SeenAt    string  // the workspace's path for the step, if that is not its Dir
 	S3        S3Grant // without an endpoint: no credentials
 	Docker    string  // DOCKER_HOST; empty: not set
 	// SecretPaths are the variables that hold paths of secret files.
@@ -130,7 +132,7 @@ func fixedEnv(in envInput) map[string]string {
 		"SLIPWAY_FENCE":      strconv.FormatUint(in.Fence, 10),
 		"SLIPWAY_REPORT_DIR": in.ReportDir,
 		stepupload.ToolsEnv:  filepath.Join(in.ReportDir, toolsName),
-		"SLIPWAY_WORKSPACE":  in.Workspace.Dir,
+		"SLIPWAY_WORKSPACE":  cmp.Or(in.SeenAt, in.Workspace.Dir),
 		"SLIPWAY_REPO":       in.Source.Repo,
 		"SLIPWAY_SHA":        in.Source.SHA,
 		"SLIPWAY_REF":        in.Source.Ref,
@@ -140,6 +142,9 @@ func fixedEnv(in envInput) map[string]string {
 	}
 	if ci.IsMergeTestRef(in.Source.Ref) {
 		env["SLIPWAY_PR"] = in.Step.Env["SLIPWAY_PR"] // set by the coordinator, over the workflow's value
+	}
+	if in.Step.Workspace != "" && executorOf(&in.Step) == ci.ExecutorProcess { // an alias is a symbolic link
+		env["PWD"] = filepath.Join(env["SLIPWAY_WORKSPACE"], in.Step.Workdir)
 	}
 	if in.Docker != "" {
 		env["DOCKER_HOST"] = in.Docker

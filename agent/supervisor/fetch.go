@@ -9,6 +9,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/internal/runs/filetimes"
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 )
@@ -21,7 +22,11 @@ func (w *worker) fetchAll(ctx context.Context, e *Entry, creds *ci.Credentials, 
 	if err != nil {
 		return err
 	}
-	if len(a.Step.Caches) > 0 {
+	err = w.beginCarrying(a)
+	if err != nil {
+		return err
+	}
+	if len(workspaces.CachesOf(&a.Step)) > 0 {
 		// A failed try may still hold them.
 		versioned := w.sup.ext.versionedCaches
 		if versioned != nil {
@@ -116,12 +121,18 @@ func (w *worker) fillWorkspace(ctx context.Context, e *Entry, creds *ci.Credenti
 		defer w.dropStagedInputs()
 		g.Go(func() error { return w.stageInputs(filling, &e.Assignment, logLine) })
 	}
-	g.Go(func() (err error) {
-		e.Workspace, err = w.checkout(filling, e, creds.Git, logLine)
+	checkOut := func(ctx context.Context) (err error) {
+		e.Workspace, err = w.checkout(ctx, e, creds.Git, logLine)
 		if err != nil {
 			return withReason(ci.ReasonCheckout, fmt.Errorf("cannot check out: %w", err))
 		}
 		return nil
+	}
+	g.Go(func() error {
+		if w.carrying != nil {
+			return w.checkOutCarried(filling, e, checkOut, logLine)
+		}
+		return checkOut(filling)
 	})
 	err := g.Wait()
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -56,6 +57,9 @@ type Entry struct {
 	Told       bool // the exited report, with the outputs, was sent
 	// RepoLoginOmitted: the repository URL was assigned with a password, which is not journaled.
 	RepoLoginOmitted bool `json:",omitempty"`
+
+	// Carried is set for a workspace that is not fresh.
+	Carried *workspacefiles.Workspace `json:",omitempty"`
 
 	ToolCaches  []ci.ToolCacheUse    `json:",omitempty"`
 	Preparation []ci.PreparationPart `json:",omitempty"`

@@ -9,6 +9,8 @@ import (
 type extensions struct {
 	credentialWorkspaces CredentialWorkspaces
 	workspaceLinker      optional.WorkspaceLinker
+	workspaceIndexer     optional.WorkspaceIndexer
+	workspaceCarrier     optional.WorkspaceCarrier[Assignment]
 	remoteCaches         RemoteCaches
 	earlyCaches          EarlyCaches
 	versionedCaches      optional.VersionedCaches
@@ -38,6 +40,8 @@ func extensionsOf(d Deps) extensions {
 	e := extensions{
 		credentialWorkspaces: as[CredentialWorkspaces](d.Workspaces),
 		workspaceLinker:      as[optional.WorkspaceLinker](d.Workspaces),
+		workspaceIndexer:     as[optional.WorkspaceIndexer](d.Workspaces),
+		workspaceCarrier:     as[optional.WorkspaceCarrier[Assignment]](d.Caches),
 		remoteCaches:         as[RemoteCaches](d.Caches),
 		earlyCaches:          as[EarlyCaches](d.Caches),
 		versionedCaches:      as[optional.VersionedCaches](d.Caches),

@@ -37,7 +37,7 @@ func (w *worker) prepare(ctx, wantCtx context.Context) (finished bool, err error
 	var provisionErr error
 	g.Go(func() error {
 		recorded, record := preparation.New(gctx)
-		provisionErr = w.provision(recorded, &next)
+		provisionErr = w.provisionFit(recorded, &next)
 		next.Preparation = record.Parts()
 		return provisionErr
 	})
@@ -143,12 +143,11 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(e.Caches, func(c CacheLease) bool { return c.Spec.OwnCopy() }) {
-		if err := d.Workspaces.Date(ctx, w.id); err != nil {
-			return withReason(ci.ReasonCheckout, err)
-		}
+	err = w.dateSources(ctx, e, logLine)
+	if err != nil {
+		return err
 	}
-	moveCachesIn(e) // after Date, which must not reach their files
+	moveCachesIn(e) // after dateSources, which must not reach their files
 	err = w.createDirs(a)
 	if err != nil {
 		return err
@@ -169,7 +168,7 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 	env, refused := environment(envInput{
 		Assignment: a, StepEnv: d.StepEnv, URL: apiURL(w.executor(), endpoints.Folder), Token: e.Token,
 		ReportDir: w.reportDir(), Workspace: e.Workspace, S3: endpoints.S3, Docker: dockerURL(w.executor(), endpoints.Docker),
-		SecretPaths: secrets.paths,
+		SecretPaths: secrets.paths, SeenAt: seenAt(e),
 	})
 	if len(refused) > 0 {
 		w.log.Say("env: %s cannot be set by a workflow; the values of the fleet are used", joinNames(refused))
@@ -218,7 +217,22 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 		return withReason(ci.ReasonInfra, err)
 	}
 	w.updateProgress(func(p *Progress) { p.ImageDigest = e.Handle.ImageDigest })
+	err = w.finishCarrying(e)
+	if err != nil {
+		return err
+	}
 	return w.reportImagesToToolCaches(ctx, e)
+}
+
+// dateSources keeps build tools from taking the outputs of other sources for current.
+func (w *worker) dateSources(ctx context.Context, e *Entry, logLine func(string)) error {
+	switch {
+	case w.carrying != nil:
+		return w.dateCarried(ctx, e, logLine)
+	case slices.ContainsFunc(e.Caches, func(c CacheLease) bool { return c.Spec.OwnCopy() }):
+		return withReason(ci.ReasonCheckout, w.sup.deps.Workspaces.Date(ctx, w.id))
+	}
+	return nil
 }
 
 // createDirs creates the step's directories outside its workspace.

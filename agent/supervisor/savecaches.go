@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/internal/runs/caches"
+	"github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -85,7 +86,7 @@ func (w *worker) commitCaches(ctx context.Context, e *Entry, o *Outcome) {
 		early.MarkPassed(w.id)
 	}
 	versioned := w.sup.ext.versionedCaches
-	if versioned == nil || len(e.Assignment.Step.Caches) == 0 {
+	if versioned == nil || len(workspaces.CachesOf(&e.Assignment.Step)) == 0 {
 		return
 	}
 	if e.Stage == StageShipped { // an earlier process has committed them
@@ -96,6 +97,7 @@ func (w *worker) commitCaches(ctx context.Context, e *Entry, o *Outcome) {
 	limited, cancel := context.WithTimeout(ctx, max(w.timeForCaches(e), minCommitTime))
 	defer cancel()
 	results := versioned.Commit(limited, w.id, endingOf(e, o), w.say)
+	describeCarried(e, results)
 	w.left.Store(&leftCaches{results, versioned.Unsaved(w.id)})
 	if removed && ctx.Err() == nil { // the next step can then have the same copy
 		versioned.Unmount(w.id)

@@ -61,7 +61,7 @@ func specOf(e *Entry, dir, reportDir string, endpoints Opened, env []string) run
 		Attempt: a.Attempt, Tenant: a.Tenant, Run: a.Run, Step: step.ID,
 		Image: step.Image, Pull: step.Pull, User: step.User,
 		Script: step.Run, Shell: step.Shell, Command: step.Command,
-		Env: env, WorkDir: e.Workspace.Dir, Resources: step.Resources, StopSignal: step.CancelSignal, Network: step.Network,
+		Env: env, WorkDir: seenAt(e), Resources: step.Resources, StopSignal: step.CancelSignal, Network: step.Network,
 		Dir:      dir,
 		Mounts:   []runtime.Mount{samePathMount(e.Workspace.Dir, false), samePathMount(reportDir, false)},
 		Writable: []string{e.Workspace.Dir}, Workspace: e.Workspace.Dir,

@@ -183,12 +183,12 @@ func (w *worker) stopStep(ctx context.Context) error {
 }
 
 // readFinalReports reads the report directory of an exited step. It first gains access to files that only the
-// step's user can read, including the workspace if the step has artifacts.
+// step's user can read, including the workspace if the step has artifacts or passes it on.
 func (m *monitor) readFinalReports(ctx context.Context) error {
 	w := m.w
 	if takeOver := w.sup.deps.TakeOver; takeOver != nil && w.executor() != ci.ExecutorProcess {
 		dirs := []string{w.reportDir()}
-		if len(w.entry.Assignment.Step.Artifacts) > 0 {
+		if len(w.entry.Assignment.Step.Artifacts) > 0 || w.entry.Carried != nil {
 			dirs = append(dirs, w.entry.Workspace.Dir)
 		}
 		err := takeOver(ctx, dirs...)
@@ -200,7 +200,8 @@ func (m *monitor) readFinalReports(ctx context.Context) error {
 		}
 	}
 	m.pollReports()
-	return nil
+	w.leaveCarried(ctx)
+	return ctx.Err()
 }
 
 // exitAfterStop returns the exit of a stopped step, or a ci.Conflict error if the step never ran.

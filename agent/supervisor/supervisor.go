@@ -42,6 +42,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/internal/runs/relay"
 	"github.com/slipway-ci/slipway/internal/fleet/hostfault"
+	"github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
@@ -109,8 +110,12 @@ func New(d Deps) (*Supervisor, error) {
 		if e.Workspace.Dir != "" {
 			d.Workspaces.Adopt(e.Assignment.Attempt, e.Workspace)
 		}
-		if len(e.Caches) > 0 {
-			d.Caches.Adopt(&e.Assignment, e.Caches)
+		leases := e.Caches
+		if e.Carried != nil {
+			leases = append(slices.Clip(leases), CacheLease{Spec: workspaces.Cache()})
+		}
+		if len(leases) > 0 {
+			d.Caches.Adopt(&e.Assignment, leases)
 		}
 		w := newWorker(s, e)
 		w.maybeStarted = e.Stage == StageStarted

@@ -40,7 +40,7 @@ func (w *worker) checkShare(ctx context.Context, o *Outcome, files *reportDir) e
 		fail(err.Error())
 		return nil
 	}
-	reports, err := readJUnit(ctx, w.entry.Workspace.Dir, step.Artifacts[junit].Paths)
+	reports, err := readJUnit(ctx, w.entry.Workspace.Dir, seenAt(&w.entry), step.Artifacts[junit].Paths)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -93,7 +93,7 @@ func (d *reportDir) share() (req testsplit.Request, answer testsplit.Answer, _ e
 }
 
 // readJUnit reads the reports in a workspace, within the limits of coordinators. With an error, it returns what it could read.
-func readJUnit(ctx context.Context, workspace string, patterns []string) (reports shardcheck.Reports, problem error) {
+func readJUnit(ctx context.Context, workspace, seenAt string, patterns []string) (reports shardcheck.Reports, problem error) {
 	root, err := os.OpenRoot(workspace)
 	if err != nil {
 		return reports, err
@@ -103,7 +103,9 @@ func readJUnit(ctx context.Context, workspace string, patterns []string) (report
 	if err != nil {
 		return reports, err
 	}
-	relative := func(name string) string { return strings.TrimPrefix(name, workspace+"/") }
+	relative := func(name string) string {
+		return strings.TrimPrefix(strings.TrimPrefix(name, workspace+"/"), seenAt+"/")
+	}
 	weight := 0
 	add := func(t testreport.Test) error {
 		reports.Cases = append(reports.Cases, shardcheck.Case{File: relative(t.File), Suite: t.Suite, SuiteFile: relative(t.SuiteFile), Name: t.Name})

@@ -31,6 +31,6 @@ func enterWorkdir(e *Entry, spec *runtime.Spec) error {
 	case !info.IsDir():
 		return withReason(ci.ReasonInvalidPath, fmt.Errorf("workdir %s is not a directory", dir))
 	}
-	spec.WorkDir = filepath.Join(e.Workspace.Dir, dir)
+	spec.WorkDir = filepath.Join(seenAt(e), dir)
 	return nil
 }

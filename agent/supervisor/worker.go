@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -87,6 +88,9 @@ type worker struct {
 
 	// restored has the paths of the inputs. It is not journaled, because a restart repeats the preparation.
 	restored []string
+	// carrying prepares a workspace that is not fresh. unfit is why it must do without the earlier run's files.
+	carrying *workspacefiles.Start
+	unfit    string
 }
 
 // errUnwanted is the cause of wantCtx when the attempt is canceled or timed out.

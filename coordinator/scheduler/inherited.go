@@ -5,10 +5,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/workspaceplan"
+	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/fleet/platform"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/internal/runs/inherit"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
+	"github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -71,18 +74,19 @@ func holdersOf(r *ci.Run, step *ci.Step, a *ci.Attempt) (h holders) {
 			h.only = image.Agent
 		}
 	}
+	specs := workspaces.CachesOf(step)
 	for _, c := range left.Caches {
 		for _, agent := range c.Agents {
 			h.versions[agent]++
 		}
 		h.required = h.required || inherit.Requires(step, c)
 		// Only an agent can resolve a key, but a wait is too costly for a cache that the step may not use.
-		i := slices.IndexFunc(step.Caches, func(spec ci.CacheSpec) bool { return spec.Path == c.Result.Path })
+		i := slices.IndexFunc(specs, func(spec ci.CacheSpec) bool { return spec.Path == c.Result.Path })
 		if i < 0 {
 			continue
 		}
-		h.mustFetch = h.mustFetch || (step.Caches[i].OwnCopy() && c.Result.Version != "")
-		if step.Caches[i].OwnCopy() {
+		h.mustFetch = h.mustFetch || (specs[i].OwnCopy() && c.Result.Version != "")
+		if specs[i].OwnCopy() {
 			h.arch = platform.ArchOf(c.Platform)
 		}
 		if c.Result.Immovable {
@@ -90,6 +94,21 @@ func holdersOf(r *ci.Run, step *ci.Step, a *ci.Attempt) (h holders) {
 		}
 	}
 	return h
+}
+
+// addEarlierRun prefers the host that has what an incremental step has built in the earlier run.
+func (h *holders) addEarlierRun(v *state.View, r *ci.Run, step *ci.Step) {
+	if step.Workspace != workspaces.Incremental || r.EarlierRun == "" {
+		return
+	}
+	earlier, _ := workspaceplan.Earlier(v, r, step.ID, r.Trust)
+	if earlier == nil {
+		return
+	}
+	if h.versions == nil {
+		h.versions = map[ci.AgentID]int{}
+	}
+	h.versions[earlier.Files.Agents[0]]++
 }
 
 // archOfStep returns the architecture of a step's latest attempt. The ancestors of a debug run are in another run, and have none.

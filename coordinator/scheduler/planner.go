@@ -282,6 +282,7 @@ func (t *planner) addWaiting(v *state.View, r *ci.Run, i int) {
 		w.commit = commitOf(r)
 	}
 	w.holders = holdersOf(r, &rendered, a)
+	w.holders.addEarlierRun(v, r, def)
 	n.holders.only = w.holders.only
 	n.holders.awaited = w.holders.awaited
 	n.preferredArch = preferredArch(r, &rendered, w.holders)

@@ -113,7 +113,12 @@ func chownTree(ctx context.Context, dir string, uid, gid int) error {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok && int(st.Uid) == uid {
 		return nil
 	}
-	err = walkConfined(ctx, dir, func(in *os.Root, e fs.DirEntry) error { return in.Lchown(e.Name(), uid, gid) })
+	err = walkConfined(ctx, dir, func(in *os.Root, e fs.DirEntry) error {
+		if owns(in, e, uid) { // a new change time would make a commit read the file again
+			return nil
+		}
+		return in.Lchown(e.Name(), uid, gid)
+	})
 	if err != nil {
 		return err
 	}

@@ -83,6 +83,9 @@ func (r *Runtime) prepareWith(ctx context.Context, s runtime.Spec, img localImag
 		return runtime.Handle{}, infra(err, "give the step's directories to the image's user %s", img.user)
 	}
 	s.Mounts = withAliases(s.Mounts, s.Aliases)
+	if err := checkWorkDir(s); err != nil {
+		return runtime.Handle{}, err
+	}
 	if err := r.shareDirs(ctx, s.Shared, img); err != nil {
 		return runtime.Handle{}, infra(err, "open the step's caches for the image's user %s", img.user)
 	}

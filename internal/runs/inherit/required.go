@@ -4,13 +4,14 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/internal/runs/caches"
+	"github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // Requires reports whether a step does not start without an inherited version. Only an agent can resolve a key, so the path decides.
 func Requires(step *ci.Step, c ci.InheritedCache) bool {
-	hasFiles := c.Result.Name != "" && c.Result.Version != caches.EmptyVersion
-	return hasFiles && slices.ContainsFunc(step.Caches, func(spec ci.CacheSpec) bool { return spec.Required && spec.Path == c.Result.Path })
+	hasFiles := (c.Result.Name != "" || c.Result.Lost != "") && c.Result.Version != caches.EmptyVersion
+	return hasFiles && slices.ContainsFunc(workspaces.CachesOf(step), func(spec ci.CacheSpec) bool { return spec.Required && spec.Path == c.Result.Path })
 }
 
 // Missed returns the inherited versions for whose lack an attempt of a step was rejected.

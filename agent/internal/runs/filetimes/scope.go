@@ -26,6 +26,9 @@ var separators = strings.NewReplacer("2>&1", "", "&&", "\n", ";", "\n", "|", "\n
 
 // ScopeOf returns the files that can be old without misleading a step.
 func ScopeOf(step *ci.Step, grants []ci.ToolCacheGrant) Scope {
+	if step.Workspace != "" { // it has times of its own
+		return None
+	}
 	if !slices.ContainsFunc(grants, func(g ci.ToolCacheGrant) bool { return g.Tool == "go" }) {
 		return None
 	}

@@ -5,6 +5,7 @@ package optional
 import (
 	"context"
 
+	"github.com/slipway-ci/slipway/agent/internal/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/agent/runtime"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -14,6 +15,17 @@ import (
 // WorkspaceLinker are Workspaces that can lend the paths of other workspaces to an attempt; see checkout.Manager.Link.
 type WorkspaceLinker interface {
 	Link(ctx context.Context, attempt ci.AttemptID, paths []string, onWait func(path string)) error
+}
+
+// WorkspaceIndexer are Workspaces that can tell git that the sources, of some total size, only have new times.
+type WorkspaceIndexer interface {
+	RefreshIndex(ctx context.Context, attempt ci.AttemptID, size int64) error
+}
+
+// WorkspaceCarrier are VersionedCaches that store workspaces. The type parameter avoids an import cycle with the supervisor.
+type WorkspaceCarrier[Assignment any] interface {
+	// AcquireWorkspace returns a working copy with the files that the attempt's workspace has beside its checkout.
+	AcquireWorkspace(ctx context.Context, a *Assignment, start *workspacefiles.Start, logLine func(string)) (string, error)
 }
 
 // VersionedCaches are Caches that name what an attempt leaves for its dependents; see package cache.

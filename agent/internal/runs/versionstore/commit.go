@@ -20,6 +20,8 @@ type Change struct {
 	OthersSince int64
 	// Workspaces are the absolute paths at which the writer has seen its workspace.
 	Workspaces []string
+	// AnyOwner means that a new owner alone is no write, because the runtime has given the files to the step's user.
+	AnyOwner bool
 }
 
 // Committed is the result of Commit.
@@ -41,6 +43,7 @@ type committer struct {
 	// A file that has changed from quietBefore on could change again without a new change time.
 	quietBefore int64
 	linked      map[inode]content
+	anyOwner    bool
 	changed     bool
 	skipped     bool
 }
@@ -54,7 +57,7 @@ func (s Store) Commit(ctx context.Context, change Change) (Committed, error) {
 	c := &committer{
 		base: s.read(change.Base), index: openManifest(change.Copy + IndexSuffix),
 		stamp: stampOf(change.Writer), earlier: ranksOf(change.Earlier),
-		quietBefore: min(now, change.OthersSince), linked: map[inode]content{},
+		quietBefore: min(now, change.OthersSince), linked: map[inode]content{}, anyOwner: change.AnyOwner,
 	}
 	defer c.base.close()
 	defer c.index.close()
@@ -123,6 +126,10 @@ func (c *committer) add(ctx context.Context, parent descriptor, name string, e *
 	}
 	// Unpacking an archive again restores the same contents and times, but is a write all the same.
 	recreated := indexed.inode.born != 0 && indexed.inode.born != e.inode.born && e.path != ""
+	if c.anyOwner {
+		old.uid = e.uid
+		old.gid = e.gid
+	}
 	e.writer = old.writer
 	if recreated || !old.matches(e) {
 		e.writer = c.stamp

@@ -33,6 +33,8 @@ type Archive struct {
 	// Prefill is a working copy that receives the files during the download, or empty. It still needs a Checkout,
 	// which then has little to do.
 	Prefill string
+	// ExactTimes also keeps the times that lie in this host's future.
+	ExactTimes bool
 }
 
 // maxManifest limits what is read of a manifest before its signature.
@@ -41,6 +43,8 @@ const maxManifest = 2 << 30
 var errSignature = errors.New("the archive's signature is invalid")
 
 type importer struct {
+	exactTimes bool
+
 	in      *tar.Reader
 	signer  *signer
 	limit   int64
@@ -59,7 +63,7 @@ func (s Store) Import(ctx context.Context, a Archive) (_ Version, label string, 
 		return Version{}, "", err
 	}
 	defer plain.Close()
-	m := &importer{signer: newSigner(a.MAC), limit: a.Limit, like: s.read(a.Like), linked: map[string]entry{}}
+	m := &importer{signer: newSigner(a.MAC), limit: a.Limit, like: s.read(a.Like), linked: map[string]entry{}, exactTimes: a.ExactTimes}
 	defer m.like.close()
 	m.in = tar.NewReader(io.TeeReader(plain, m.signer))
 	m.draft, err = s.create()
@@ -168,7 +172,7 @@ func (m *importer) readEntry(ctx context.Context, h *tar.Header) (err error) {
 
 // timeOf replaces a time from a host whose clock is ahead, which would make stale output look newer than the workspace.
 func (m *importer) timeOf(h *tar.Header) int64 {
-	if h.ModTime.After(time.Now()) {
+	if h.ModTime.After(time.Now()) && !m.exactTimes {
 		return filetimes.Next().UnixNano()
 	}
 	return h.ModTime.UnixNano()

@@ -146,6 +146,13 @@ func (m *merger) choose(candidates []entry) entry {
 
 // CopyFrom adds a version of another store, under the same ID.
 func (s Store) CopyFrom(ctx context.Context, other Store, id string) (Version, error) {
+	return s.CopyLike(ctx, other, id, Empty)
+}
+
+// CopyLike is CopyFrom, except that it copies no file that is equal in the stored version like.
+func (s Store) CopyLike(ctx context.Context, other Store, id, like string) (Version, error) {
+	similar := s.read(like)
+	defer similar.close()
 	out, err := s.create()
 	if err != nil {
 		return Version{}, err
@@ -163,6 +170,9 @@ func (s Store) CopyFrom(ctx context.Context, other Store, id string) (Version, e
 		e := &entries[0]
 		copied, ok := linked[e.linkKey()]
 		if !ok {
+			copied = similar.seek(e.path).content
+		}
+		if !ok && !e.equals(copied) {
 			err := packs.read(e, func(r io.Reader) (_ xxh3.Uint128, err error) {
 				copied, err = pack.add(ctx, r, e.size, content{})
 				return copied.sum, err

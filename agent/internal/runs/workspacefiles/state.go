@@ -1,0 +1,118 @@
+// Package workspacefiles turns a checkout into the workspace that earlier steps have left, and takes the difference
+// out again when the step has ended. Package cache stores and moves that difference. DESIGN.md has the contract.
+package workspacefiles
+
+import (
+	"bufio"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// The directories of a working copy, which are a stored format.
+const (
+	// filesDir has what differs from the checkout. It is missing while those files are in the workspace.
+	filesDir = "files"
+	// removedDir has a symbolic link to each source that has been deleted.
+	removedDir = "removed"
+	// stateDir has a file for each of the last attempts. There are several after a merge.
+	stateDir = "state"
+)
+
+// Workspace is that of one attempt. It is part of the agent's journal.
+type Workspace struct {
+	Attempt ci.AttemptID
+	Dir     string // on the host
+	Copy    string // the working copy of its cache
+	Path    string // at which the step sees Dir
+	Origin  string // what it started with, for users
+}
+
+// state describes an attempt's workspace. It is a stored format, in gob.
+type state struct {
+	Sources []source
+	// Floor, if set, replaces the times of all sources in this run. Dated names the caches that the times account for.
+	Floor int64
+	Dated []string
+	// Path is Workspace.Path of a process step, in hex. A version that mentioned it would give later steps an alias.
+	Path       string
+	Conditions map[string]string
+	// Since is the file system's time when the step got the workspace.
+	Since  int64
+	Inputs []string
+
+	// Left is nil until the step has ended.
+	Left *difference
+	// Ignored has the outermost of its new paths that git ignores.
+	Ignored []string
+}
+
+// tick separates the times of two sources.
+const tick = int64(time.Microsecond)
+
+// timeOf returns the modification time of the source with an index.
+func (s *state) timeOf(i int) int64 {
+	switch {
+	case s.Floor != 0:
+		return s.Floor + int64(i)*tick
+	case s.Sources[i].Changed != 0:
+		return s.Sources[i].Changed
+	}
+	return s.Sources[i].First
+}
+
+// StateName returns the path of an attempt's state in a version.
+func StateName(attempt ci.AttemptID) string { return path.Join(stateDir, string(attempt)) }
+
+func decodeState(r io.Reader) (*state, error) {
+	var s state
+	err := gob.NewDecoder(bufio.NewReader(r)).Decode(&s)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the list of the workspace's sources: %w", err)
+	}
+	return &s, nil
+}
+
+func readState(name string) (*state, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return decodeState(f)
+}
+
+func (w Workspace) statePath() string { return filepath.Join(w.Copy, StateName(w.Attempt)) }
+
+func (w Workspace) writeState(s *state) error {
+	err := os.MkdirAll(filepath.Join(w.Copy, stateDir), 0o755)
+	if err != nil {
+		return err
+	}
+	partial := filepath.Join(w.Copy, "state.new")
+	f, err := os.Create(partial)
+	if err != nil {
+		return err
+	}
+	err = errors.Join(gob.NewEncoder(f).Encode(s), f.Close())
+	if err != nil {
+		return err
+	}
+	return os.Rename(partial, w.statePath())
+}
+
+// CheckLeft returns an error unless a working copy has what its step has left.
+func CheckLeft(workingCopy string) error {
+	_, err := os.Lstat(filepath.Join(workingCopy, filesDir))
+	if errors.Is(err, os.ErrNotExist) {
+		return errors.New("the files could not be taken out of the workspace")
+	}
+	return err
+}
