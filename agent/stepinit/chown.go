@@ -78,7 +78,7 @@ func chownEntry(in *os.Root, e fs.DirEntry, chown chownFunc) error {
 }
 
 func giveEntry(in *os.Root, e fs.DirEntry, uid int) error {
-	access := fs.FileMode(0o600)
+	access := fs.FileMode(0o400) // the agent only reads or replaces a file, and a later step must get its mode
 	switch {
 	case e.IsDir():
 		access = 0o700

@@ -29,7 +29,7 @@ func TestGive(t *testing.T) {
 	}
 	for path, want := range map[string]os.FileMode{
 		filepath.Join(in, "shut"):                 0o700,
-		filepath.Join(in, "shut", "deep", "file"): 0o600,
+		filepath.Join(in, "shut", "deep", "file"): 0o400,
 		filepath.Join(in, "program"):              0o755,
 		filepath.Join(out, "secret"):              0,
 	} {

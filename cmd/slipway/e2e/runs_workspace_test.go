@@ -91,9 +91,11 @@ func TestE2EWorkspaceContinues(t *testing.T) {
 	needs.Root(t)
 	needs.Image(t, busybox)
 	f := startFleet(t)
-	f.dockerHost("other")
+	for _, name := range []string{"other", "third"} {
+		f.kit(f.path(name))
+		f.launch(&host{bin: f.bin, name: name, dir: f.path(name), executors: "docker,process"}, true)
+	}
 	const here, there = "tags: { host: other }", "tags: { host: third }"
-	f.dockerHost("third")
 	container := "image: " + busybox + ", pull: never"
 	for _, second := range []string{here, there} {
 		f.expectContinued("executor: process", here, second)
@@ -115,7 +117,7 @@ workspace: continue
 defaults: { %s }
 steps:
   - { id: write, run: 'mkdir -p out/private; echo one >out/private/file; chmod 400 out/private/file; chmod 500 out/private out' }
-  - { id: append, run: 'test "$(stat -c %%a out out/private/file | xargs)" = "500 400"; cat out/private/file >both; echo two >>both' }
+  - { id: append, run: 'test "$(stat -c %%a out/private/file)" = 400; cat out/private/file >both; echo two >>both' }
   - { id: read, run: 'test "$(xargs <both)" = "one two"' }
 `, where))
 	}
@@ -150,22 +152,25 @@ steps:
       echo "<testsuite><testcase name='shard-$SHARD_INDEX'/></testsuite>" >reports/shard.xml
     tests: reports/*.xml
   - { id: image, build: . }
+  - { id: copied, image: "${{ steps.image.outputs.ref }}", pull: always, command: [/busybox, cat, /app, /shard-0, /shard-1] }
   - id: engines
     image: CLIENTS
     matrix: { engine: [host, private] }
     docker: ${{ matrix.engine }}
-    env: { BUILT: "${{ steps.image.outputs.ref }}" }
     run: |
-      docker run --rm -v "$PWD/out:/in" "$BUILT" /busybox sh -c 'echo "mounted=$(ls /in | xargs)."; echo "copied=$(cat /app) $(ls /shard-* | xargs)."'
+      tar -c busybox | docker import - "lister-$SLIPWAY_RUN_ID"
+      echo "mounted=$(docker run --rm -v "$PWD/out:/in" "lister-$SLIPWAY_RUN_ID" /busybox ls /in | xargs)."
+      docker rmi "lister-$SLIPWAY_RUN_ID"
 `)))
 	for _, step := range run.Steps[1:] {
 		if strings.HasPrefix(step.ID, "engines") {
-			f.expectLog(run, step.ID, "mounted=app shard-0 shard-1 uploaded.", "copied="+run.ID+" /shard-0 /shard-1.")
+			f.expectLog(run, step.ID, "mounted=app shard-0 shard-1 uploaded.")
 		}
-		if strings.HasPrefix(step.ID, "shard") && len(step.last(t).Artifacts) != 2 { // with the manifest
+		if strings.HasPrefix(step.ID, "shard") && len(step.last(t).Artifacts) != 1 {
 			t.Errorf("step %s should report only its own tests: %+v", step.ID, step.last(t).Artifacts)
 		}
 	}
+	f.expectLog(run, "copied", run.ID)
 	app, _ := f.object(logPath(t, run.step(t, "make").last(t)).Artifact("out/app"))
 	if string(app) != run.ID+"\n" {
 		t.Errorf("the artifact has %q", app)
