@@ -191,6 +191,7 @@ func newJob(t testing.TB, files map[string]string) buildjob.Job {
 	job := buildjob.Job{
 		Build: ci.Build{Name: strings.ToLower(rand.Text()[:8]), Context: "."}, Tenant: "shop", Workspace: t.TempDir(), Registry: endpoint,
 		Logins: []ci.RegistryLogin{{Registry: endpoint, Username: "attempt", Password: "right"}},
+		Report: filepath.Join(t.TempDir(), "report.json"),
 	}
 	writeFiles(t, job.Workspace, files)
 	return job
