@@ -70,8 +70,9 @@ func (f *newHostBench) goWorkflow() string {
 
 // npmWorkflow builds the pages, because their tests need a browser.
 func (f *newHostBench) npmWorkflow() string {
-	head, _, _ := strings.Cut(f.initWorkflow(webUI), "npm ci")
-	return head + "npm ci --no-audit\n      npm run build\n"
+	head, _, _ := strings.Cut(f.initWorkflow(webUI), "    run:")
+	head = strings.Replace(head, "workspace: incremental", "workspace: fresh", 1) // BenchmarkPush measures workspaces
+	return head + "    run: cd " + webUI + " && npm ci --no-audit && npm run build\n"
 }
 
 // restoreWorkflow only has a cache, with some thousand files of 4 KiB.

@@ -26,6 +26,11 @@ type Starter struct {
 	Test     string
 	HasTests bool
 	Notes    []string
+	// Incremental says that the step has `workspace: incremental`.
+	Incremental bool
+
+	// output is the directory below Dir that the tool builds or installs into, or "". outputCache names a cache that takes its place.
+	output, outputCache string
 }
 
 // StarterCache is a directory in /cache. Tools are pointed there, so that they keep working in an image with another user or home.
@@ -150,6 +155,7 @@ func scriptStarter(s source) []*Starter {
 		t.Manifest = "CMakeLists.txt"
 		t.Test = "YOUR-TEST-COMMAND"
 		t.HasTests = false
+		t.output = "build"
 	case makeTest.MatchString(s.read("Makefile")):
 		t.Manifest = "Makefile"
 		t.Test = "make test"

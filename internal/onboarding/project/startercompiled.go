@@ -75,7 +75,11 @@ func rustStarter(s source) *Starter {
 		t.Test += " --locked"
 	}
 	t.cache("CARGO_HOME", StarterCache{Name: "cargo"})
-	t.cache("CARGO_TARGET_DIR", StarterCache{Name: "cargo-target", Snapshot: true, Compiled: true})
+	t.outputCache = "cargo-target"
+	t.cache("CARGO_TARGET_DIR", StarterCache{Name: t.outputCache, Snapshot: true, Compiled: true})
+	if !strings.Contains(s.read(".cargo/config.toml")+s.read(".cargo/config"), "target-dir") {
+		t.output = "target"
+	}
 	t.assets(s)
 	t.noteServers(s.read("Cargo.toml"))
 	if isCargoWorkspace(s) {

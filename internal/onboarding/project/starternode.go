@@ -44,7 +44,7 @@ func nodeStarter(s source) *Starter {
 	pkg, _ := readPackage(s) // an invalid file has no scripts
 	version, _ := nodeVersion(s, pkg)
 	manager := nodeManager(s, pkg)
-	t := &Starter{Manifest: s.first(manager.lock), Image: "node:" + version, Env: manager.env}
+	t := &Starter{Manifest: s.first(manager.lock), Image: "node:" + version, Env: manager.env, output: "node_modules"}
 	t.run(manager.provide)
 	t.installPackages(manager)
 	for _, tool := range []string{"nx", "turbo"} {

@@ -29,7 +29,7 @@ func phpStarter(s source) *Starter {
 	_ = s.decode("composer.json", &manifest) // Composer reports an invalid file
 	_ = s.decode("composer.lock", &lock)
 	packages := slices.Concat([]composerPackage{manifest.composerPackage, {Require: manifest.Dev}}, lock.Packages, lock.Dev)
-	t := &Starter{Manifest: s.first("composer.lock"), Image: phpImage(phpVersion(packages))}
+	t := &Starter{Manifest: s.first("composer.lock"), Image: phpImage(phpVersion(packages)), output: "vendor"}
 	t.Env = []string{`COMPOSER_ALLOW_SUPERUSER: "1"`, `COMPOSER_NO_INTERACTION: "1"`}
 	t.cache("COMPOSER_CACHE_DIR", StarterCache{Name: "composer"})
 	t.run("if ! command -v composer; then",

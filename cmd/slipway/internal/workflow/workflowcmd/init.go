@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -36,6 +37,7 @@ func InitCommand(env *cli.Env) *cobra.Command {
 		Long: `Create .slipway/workflow.yaml, which tests the project in this directory, with triggers for
 pushes and pull requests and caches for its dependencies. It recognizes Go, Node (npm, Yarn,
 pnpm, Bun), Python (pip, uv, Poetry), Ruby, PHP, Rust, Java (Maven, Gradle) and make.
+A step gets "workspace: incremental" if git ignores the directory that its tool builds into.
 
 If the project has GitHub Actions workflows, say which of their jobs run, are held back or fail,
 and print the commands that run and link them. If a push or pull request starts one of them, only
@@ -112,7 +114,7 @@ func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 	}
 	result := &initResult{Written: []starterFile{}, Kept: []string{}, force: o.force}
 	dir := strings.TrimSuffix(prefix, "/")
-	tested := workflow.fillWorkflow(found.tests, path.Join(dir, found.testsDir), defaultBranch(ctx))
+	tested := workflow.fillWorkflow(found.tests, path.Join(dir, found.testsDir), defaultBranch(ctx), ignoredInClones(ctx))
 	result.existingCI = findCI(ctx, dir)
 	if !o.workflowOnly && !exists(workflow.Path) {
 		result.adopted = result.onPush()
@@ -207,6 +209,22 @@ func (r *initResult) warnOfIgnored(ctx context.Context) {
 		}
 	}
 }
+
+// ignoredInClones returns a function that reports whether a .gitignore covers the contents of a directory of the repository.
+// The user's own patterns do not count, because an agent's checkout lacks them.
+func ignoredInClones(ctx context.Context) func(dir string) bool {
+	return func(dir string) bool {
+		top, err := worktree.Git(ctx, ".", "rev-parse", "--show-toplevel")
+		if err != nil {
+			return false
+		}
+		match, err := worktree.Git(ctx, top, "-c", "core.excludesFile=", "check-ignore", "--verbose", "--", "./"+path.Join(dir, "file"))
+		return err == nil && ignoringPattern.MatchString(match)
+	}
+}
+
+// ignoringPattern matches git's SOURCE:LINE:PATTERN for a pattern of a .gitignore that is not negated. Git quotes an unusual SOURCE.
+var ignoringPattern = regexp.MustCompile(`^([^:]*/)?\.gitignore"?:\d+:[^!]`)
 
 // workflowIn returns the path of a directory's workflow.
 func workflowIn(dir string) string {

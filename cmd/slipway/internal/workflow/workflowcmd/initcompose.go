@@ -88,7 +88,7 @@ func (r *initResult) addTests(ctx context.Context, f compose.File, prefix string
 	if len(r.adopted) > 0 && !exists(workflow.Path) {
 		return false
 	}
-	tested := workflow.fillWorkflow(f.Project, path.Join(prefix, f.Context), defaultBranch(ctx))
+	tested := workflow.fillWorkflow(f.Project, path.Join(prefix, f.Context), defaultBranch(ctx), ignoredInClones(ctx))
 	return tested && r.add(workflow)
 }
 

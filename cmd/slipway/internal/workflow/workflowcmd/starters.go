@@ -18,12 +18,17 @@ var plainPath = regexp.MustCompile(`^[\w.][\w./-]*$`)
 const missingTests = `echo "this workflow runs no tests; add their command to it" >&2; exit 1`
 
 // workflowText builds a workflow file.
-type workflowText struct{ strings.Builder }
+type workflowText struct {
+	strings.Builder
+	// incremental says that a step written so far has that workspace.
+	incremental bool
+}
 
 func (w *workflowText) line(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
 
 // fillWorkflow sets the text of a workflow for the project in a directory of the repository, and reports whether it runs tests.
-func (f *starterFile) fillWorkflow(found *project.Project, dir, branch string) (tested bool) {
+// ignored reports whether git ignores a directory of the repository.
+func (f *starterFile) fillWorkflow(found *project.Project, dir, branch string, ignored func(dir string) bool) (tested bool) {
 	starters := found.Starters()
 	if len(starters) == 0 {
 		starters = []*project.Starter{{Image: "debian:bookworm", Manifest: "no known kind of project found", Test: "YOUR-TEST-COMMAND"}}
@@ -46,6 +51,7 @@ func (f *starterFile) fillWorkflow(found *project.Project, dir, branch string) (
 	var manifests []string
 	for i, id := range stepIDs(starters) {
 		s := starters[i]
+		s.KeepOutput(func(output string) bool { return ignored(path.Join(dir, output)) })
 		w.step(id, s, path.Join(dir, s.Dir), found.Checkout(s))
 		manifests = append(manifests, path.Join(s.Dir, s.Manifest))
 		if !tested {
@@ -83,6 +89,13 @@ func stepIDs(starters []*project.Starter) (ids []string) {
 
 func (w *workflowText) step(id string, s *project.Starter, dir string, checkout []string) {
 	w.line("  - id: %s\n    image: %s\n    timeout: 30m", id, s.Image)
+	if s.Incremental {
+		if w.incremental {
+			w.line("    needs: [] # otherwise it would continue in the workspace of a step above")
+		}
+		w.line("    workspace: incremental # on branches, the files that git ignores return from an earlier run")
+		w.incremental = true
+	}
 	if len(checkout) > 0 {
 		w.line("    checkout: { %s } # without a depth, the tests get all commits and tags", strings.Join(checkout, ", "))
 	}

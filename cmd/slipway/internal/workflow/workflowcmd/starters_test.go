@@ -77,6 +77,8 @@ var starterCases = map[string]struct {
 	},
 }
 
+func ignoresNothing(string) bool { return false }
+
 func TestStarters(t *testing.T) {
 	t.Parallel()
 	for name, c := range starterCases {
@@ -88,7 +90,7 @@ func TestStarters(t *testing.T) {
 			found := project.Inspect(fsys, slices.Collect(maps.Keys(fsys)), nil, project.Options{})
 			for dir, cd := range map[string]string{"": "", "svc/api": "cd svc/api", "it's [new]": `cd './it'\''s [new]`} {
 				var f starterFile
-				tested := f.fillWorkflow(found, dir, "trunk")
+				tested := f.fillWorkflow(found, dir, "trunk", ignoresNothing)
 				checkStarter(t, f.text, cd, len(c.want) > 0)
 				if tested != (len(c.want) > 0) || tested == strings.Contains(strings.Join(f.Notes, "\n"), "no tests were found") {
 					t.Errorf("tested is %t, with the notes %q", tested, f.Notes)
@@ -124,7 +126,7 @@ func TestStarterNotes(t *testing.T) {
 				fsys[file] = &fstest.MapFile{Data: []byte(text)}
 			}
 			var f starterFile
-			f.fillWorkflow(project.Inspect(fsys, slices.Collect(maps.Keys(fsys)), nil, project.Options{}), "", "main")
+			f.fillWorkflow(project.Inspect(fsys, slices.Collect(maps.Keys(fsys)), nil, project.Options{}), "", "main", ignoresNothing)
 			if !strings.Contains(strings.Join(f.Notes, "\n"), c.want) {
 				t.Errorf("want %q, got %q", c.want, f.Notes)
 			}
