@@ -1,6 +1,7 @@
 package cache
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,11 +28,14 @@ func (p *preparer) prepareWorkspace(ctx context.Context) error {
 	p.prefill = plan.Earlier == nil
 	var ids []string
 	for _, c := range ancestors {
+		producer := p.req
 		trust, foreign := plan.Foreign[c.Result.Version]
-		if !foreign {
-			trust = p.req.Trust
+		if foreign {
+			producer = p.at(trust)
+		} else if c.Result.Name != p.Result.Name {
+			producer.Workflow = cmp.Or(plan.CheckedWorkflow, producer.Workflow)
 		}
-		err := p.fetchWorkspace(ctx, c, p.remote.Run, trust, transfer.MaxOutage)
+		err := p.fetchWorkspace(ctx, c, p.remote.Run, producer, transfer.MaxOutage)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -53,17 +57,22 @@ func (p *preparer) prepareWorkspace(ctx context.Context) error {
 	return p.checkOut(ctx, earlier.start, func(*record) {})
 }
 
-// fetchWorkspace stores a version that a step of some run and trust level has left.
-func (p *preparer) fetchWorkspace(ctx context.Context, c ci.InheritedCache, run ci.RunID, trust ci.Trust, maxOutage time.Duration) error {
+// at returns the step's request at its own trust level, or at a higher one.
+func (p *preparer) at(trust ci.Trust) Request {
+	req := p.req
+	if trust != req.Trust {
+		req.Trust = trust
+		req.Partition = string(trust)
+	}
+	return req
+}
+
+// fetchWorkspace stores a version that a step of some run has left.
+func (p *preparer) fetchWorkspace(ctx context.Context, c ci.InheritedCache, run ci.RunID, producer Request, maxOutage time.Duration) error {
 	holder := p.remote
 	holder.Run = run
-	if trust != p.req.Trust {
-		producer := p.req
-		producer.Partition = string(trust)
-		producer.Trust = trust
-		holder.scope = scopeOf(producer, p.spec)
-		holder.generation = generationOf(producer, holder.scope, holder.key)
-	}
+	holder.scope = scopeOf(producer, p.spec)
+	holder.generation = generationOf(producer, holder.scope, holder.key)
 	switch {
 	case c.Result.Lost != "":
 		return transfer.Lost(c.Result.Lost)
@@ -71,15 +80,15 @@ func (p *preparer) fetchWorkspace(ctx context.Context, c ci.InheritedCache, run 
 		return transfer.Lost("they have been removed with `slipway cache rm`")
 	}
 	c.Result.Name = holder.name()
-	err := p.storeOnce(ctx, c, func() error { return p.copyFromLevel(ctx, holder.scope, c.Result.Version) })
+	err := p.storeOnce(ctx, c, func() error { return p.copyFromScope(ctx, holder.scope, c.Result.Version) })
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
 	return p.transfer(ctx, holder, c, maxOutage)
 }
 
-// copyFromLevel stores a version that this host has for another trust level.
-func (p *preparer) copyFromLevel(ctx context.Context, scope, id string) error {
+// copyFromScope stores a version that this host has in another volume.
+func (p *preparer) copyFromScope(ctx context.Context, scope, id string) error {
 	volumes := p.m.volumes()
 	i := slices.IndexFunc(volumes, func(v found) bool { return v.Tenant == p.req.Tenant && v.Scope == scope && v.has(id) })
 	if i < 0 {
@@ -97,7 +106,7 @@ type earlierFiles struct {
 }
 
 func (e *earlierFiles) ReadFile(ctx context.Context, name string) ([]byte, error) {
-	err := e.fetchWorkspace(ctx, e.from.Files, e.from.Run, e.from.Trust, 0)
+	err := e.fetchWorkspace(ctx, e.from.Files, e.from.Run, e.at(e.from.Trust), 0)
 	if err != nil {
 		return nil, fmt.Errorf("they are on %s: %w", e.from.Files.Host, err)
 	}

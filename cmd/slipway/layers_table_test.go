@@ -32,7 +32,7 @@ var libs = []lib{
 	{"connectrpc.com/connect", []string{"client", "shared/wire", "shared/join", "coordinator/dispatch", "coordinator/join", "coordinator/api", "coordinator/auth", "coordinator/consensus", "coordinator/secrets", "agent/session", "proto/*", "cmd/*"}, "only edges speak RPC; what decides must not know of a wire"},
 	{"connectrpc.com/grpcreflect", []string{"coordinator/api"}, "one place mounts the API"},
 	{"filippo.io/age", []string{"agent/cache", "agent/internal/data/backupstream", "coordinator/internal/data/backups"}, "encrypts and authenticates backups and the transfers of caches as a stream"},
-	{"github.com/zeebo/xxh3", []string{"agent/internal/runs/versionstore"}, "a checksum of cached files that costs far less than copying them"},
+	{"github.com/zeebo/xxh3", []string{"agent/internal/runs/versionstore", "agent/internal/runs/workspacefiles"}, "a checksum of cached files that costs far less than copying them"},
 	{"github.com/KimMachineGun/automemlimit", []string{"internal/cluster/memorybudget"}, "reads the memory limit of both cgroup versions"},
 	{"github.com/Masterminds/semver", []string{"internal/onboarding/project"}, "generated Dockerfiles follow the version ranges of Node and Python projects"},
 	{"github.com/Shopify/toxiproxy", nil, "faults of a network, in tests"},

@@ -1,12 +1,15 @@
 package dispatch
 
 import (
+	"cmp"
 	"slices"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/reuse"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/workspaceplan"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/fleet/platform"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
+	"github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -24,7 +27,13 @@ func inheritance(v *state.View, r *ci.Run, def *ci.Step, at *ci.Attempt) *ci.Inh
 		return nil
 	}
 	left = new(*left) // that of a debug run is part of the state
-	workspaceplan.AddConditions(v, r, def, at, left)
+	reuse.AddWorkspaceConditions(v, r, def, at, left)
+	if def.Workspace != "" && at.Trust == ci.TrustProtected {
+		plan := workspaces.PlanOf(left)
+		checked, _ := cacheNames(v, r, ci.TrustMember)
+		plan.CheckedWorkflow = cmp.Or(checked, r.Workflow.Name)
+		left.Workspace = plan.Encode()
+	}
 	left.KnowsImages = v.Level() >= versionsLevel
 	hasRemote := slices.ContainsFunc(def.Caches, func(c ci.CacheSpec) bool { return c.Remote })
 	if hasRemote && r.Debug == nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/distribution/reference"
 	"go.yaml.in/yaml/v4"
 
-	"github.com/slipway-ci/slipway/internal/runs/workspaces"
+	"github.com/slipway-ci/slipway/internal/base/workspacekey"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/expr"
 )
@@ -75,7 +75,7 @@ func readBuildStep(p *parser, m *mapping, s *ci.Step, index int) {
 	}
 	readWorkspace(p, m, s)
 	if s.Workspace != "" { // it leaves nothing that could return
-		s.Workspace = workspaces.Continue
+		s.Workspace = workspacekey.Continue
 	}
 	n := m.at("build")
 	if n == nil {

@@ -7,7 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/slipway-ci/slipway/internal/runs/workspaces"
+	"github.com/slipway-ci/slipway/internal/base/workspacekey"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -21,9 +21,9 @@ func readWorkspace(p *parser, m *mapping, s *ci.Step) {
 		p.errorf(n, codeType, "for the directory of the sources, use checkout.path", "workspace must be fresh, continue or incremental, not a mapping")
 		return
 	}
-	mode, ok := p.oneOf(n, "workspace", workspaces.Fresh, workspaces.Continue, workspaces.Incremental)
+	mode, ok := p.oneOf(n, "workspace", workspacekey.Fresh, workspacekey.Continue, workspacekey.Incremental)
 	s.Workspace = ""
-	if ok && mode != workspaces.Fresh {
+	if ok && mode != workspacekey.Fresh {
 		s.Workspace = mode
 	}
 }
@@ -38,13 +38,13 @@ func checkWorkspace(p *parser, m *mapping, s *ci.Step) {
 	at := func(key string) *yaml.Node { return cmp.Or(m.keys[key], m.keys["workspace"], m.node) }
 	if s.Docker == ci.DockerRaw {
 		p.errorf(at("docker"), codeValue, "use docker: host or private, or "+useFresh,
-			"step %s cannot have docker: raw with workspace: %s: the engine would not know the path %s", s.ID, s.Workspace, workspaces.ContainerPath)
+			"step %s cannot have docker: raw with workspace: %s: the engine would not know the path %s", s.ID, s.Workspace, workspacekey.ContainerPath)
 	}
 	if len(s.Sources) > 0 {
 		p.errorf(at("sources"), codeValue, "remove sources, or "+useFresh, "step %s cannot have sources with workspace: %s", s.ID, s.Workspace)
 	}
 	for _, c := range s.Caches {
-		if strings.HasPrefix(path.Clean(c.Path)+"/", workspaces.ContainerPath+"/") {
+		if strings.HasPrefix(path.Clean(c.Path)+"/", workspacekey.ContainerPath+"/") {
 			p.errorf(at("cache"), codeValue, "write it relative to the workspace", "the cache at %s is in the workspace of step %s", short(c.Path), s.ID)
 		}
 	}
@@ -73,7 +73,7 @@ func checkWorkspaceChains(p *parser) {
 		s := &p.w.Steps[i]
 		for _, j := range carrying {
 			earlier := &p.w.Steps[j]
-			if files(s) != files(earlier) && workspaces.LeavesFiles(earlier) && p.order.waitsFor(i, j) {
+			if files(s) != files(earlier) && earlier.Build == nil && p.order.waitsFor(i, j) {
 				m := p.steps[i].m
 				p.errorf(cmp.Or(m.keys["checkout"], m.node), codeValue, "give both the same checkout, or set workspace: fresh on one",
 					"step %s continues the workspace of step %s, but has another checkout", writtenID(s), writtenID(earlier))

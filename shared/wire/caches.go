@@ -3,8 +3,9 @@ package wire
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
-	"github.com/slipway-ci/slipway/internal/runs/workspaces"
+	"github.com/slipway-ci/slipway/internal/base/workspacekey"
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -35,7 +36,7 @@ func attemptCaches(def *ci.Step, a *ci.Attempt) (all []*pb.AttemptCache) {
 		}
 	}
 	for _, c := range a.Caches {
-		if c.Path != workspaces.CachePath {
+		if c.Path != workspacekey.CachePath {
 			all = append(all, &pb.AttemptCache{Path: c.Path, Key: c.Key, Origin: c.Origin, Warning: c.Warning})
 		}
 	}
@@ -44,7 +45,7 @@ func attemptCaches(def *ci.Step, a *ci.Attempt) (all []*pb.AttemptCache) {
 
 func attemptWorkspace(def *ci.Step, a *ci.Attempt) *pb.AttemptWorkspace {
 	for _, c := range a.Caches {
-		if def != nil && c.Path == workspaces.CachePath && c.Origin != "" {
+		if def != nil && c.Path == workspacekey.CachePath && c.Origin != "" {
 			return &pb.AttemptWorkspace{Mode: def.Workspace, Origin: c.Origin, Warning: c.Warning}
 		}
 	}
@@ -53,7 +54,10 @@ func attemptWorkspace(def *ci.Step, a *ci.Attempt) *pb.AttemptWorkspace {
 
 // offersCleanRetry reports whether an earlier run's files may have made a step fail.
 func offersCleanRetry(r *ci.Run, s *ci.StepRun) bool {
-	return r.EarlierRun != "" && s.State.Failing() && len(s.Attempts) > 0 && r.Workflow != nil && workspaces.IsIncremental(r.Workflow)
+	if r.EarlierRun == "" || !s.State.Failing() || len(s.Attempts) == 0 {
+		return false
+	}
+	return slices.ContainsFunc(r.Workflow.Steps, func(def ci.Step) bool { return def.Workspace == workspacekey.Incremental })
 }
 
 const maxCacheWarnings = 5

@@ -244,6 +244,7 @@ func TestNothingForgotten(t *testing.T) {
 	run.Reason, s.Reason = ci.ReasonOOM, ci.ReasonOOM
 	for _, a := range s.Attempts {
 		a.Reason, a.Usage.MaxMemory = ci.ReasonOOM, a.Resources.Memory
+		a.Caches = append(a.Caches, ci.CacheResult{Path: ".", Origin: "the workspace's origin", Warning: "its warning"})
 	}
 	last := s.Attempts[len(s.Attempts)-1]
 	last.Generation, last.State = s.Generation, ci.AttemptReporting
@@ -257,7 +258,7 @@ func TestNothingForgotten(t *testing.T) {
 	})
 	// One attempt still reports, modes and expiry times are in the bucket, and a run stores only a warning's place and message.
 	wantAllSet(t, m, "final steps.attempts.artifacts.mode steps.attempts.artifacts.expires_at steps.attempts.artifacts.expired",
-		"steps.excerpt steps.debuggable warnings.hint warnings.excerpt failure wait_reason critical_path altered") // no step has failed, and the API adds the diagnosis
+		"steps.excerpt steps.debuggable steps.clean_retry warnings.hint warnings.excerpt failure wait_reason critical_path altered") // no step has failed, and the API adds the diagnosis
 	if a := m.Steps[0].Attempts[0]; a.Agent != "builder" || a.LogPath != "s3://b/p" {
 		t.Errorf("attempt: %v", a)
 	}

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -232,6 +233,29 @@ func TestE2EWorkspaceBuildsIncrementally(t *testing.T) {
 	image = "slipway-test/workspace:" + strings.ToLower(run.ID)
 	buildImage(t, image, "ENV RUN="+run.ID)
 	expect(push(nil), "built= b c.", "the image differs from run ci#6")
+}
+
+func TestE2EWorkspaceSurvivesTheAgentsRestart(t *testing.T) {
+	t.Parallel()
+	f := startFleet(t, noDocker())
+	gate := filepath.Join(f.DataDir, "agent", "gate")
+	run := f.submit(`
+timeout: 10m
+workspace: continue
+defaults: { executor: process }
+steps:
+  - { id: first, run: echo one >file }
+  - { id: second, run: 'echo waiting; until test -e ` + gate + `; do sleep 0.1; done; echo two >>file', artifacts: [file] }
+  - { id: third, run: 'echo "file=$(xargs <file)."' }
+`)
+	f.awaitLog(run.ID+"/second", "waiting")
+	f.restart()
+	f.touch("gate")
+	run = f.mustPass(f.wait(run.ID))
+	f.expectLog(run, "third", "file=one two.")
+	if len(run.step(t, "second").Attempts) != 1 {
+		t.Errorf("the step was repeated:\n%s", f.allLogs(run))
+	}
 }
 
 // TestE2EWorkspaceOutlivesItsHosts runs every step on a host of its own, which then leaves.

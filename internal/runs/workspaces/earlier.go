@@ -32,7 +32,7 @@ func BranchLine(r *ci.Run) Line {
 // LinesOf returns the lines to which a run belongs once it has passed. The files of a deployment, and of a protected
 // run with a member's free text, are stored apart from those of its workflow.
 func LinesOf(r *ci.Run) []Line {
-	if !IsIncremental(r.Workflow) || r.Debug != nil || r.Promotion() != nil || r.Target != nil {
+	if !isIncremental(r.Workflow) || r.Debug != nil || r.Promotion() != nil || r.Target != nil {
 		return nil
 	}
 	switch {

@@ -17,6 +17,8 @@ type Plan struct {
 	Time time.Time
 	// Foreign has the trust level of each inherited version that was left at another level than the attempt's.
 	Foreign map[string]ci.Trust `json:",omitempty"`
+	// CheckedWorkflow names the run's caches before a member gave it free text. Its earlier steps may have used those.
+	CheckedWorkflow string `json:",omitempty"`
 
 	// An incremental step has either Earlier, or the reason why it builds clean.
 	Earlier *Earlier `json:",omitempty"`

@@ -1,31 +1,26 @@
-// Package workspaces has the rules of the workflow key workspace that parsers, coordinators and agents share.
+// Package workspaces has the rules of the workflow key workspace that coordinators and agents share.
 // agent/internal/runs/workspacefiles/DESIGN.md has the contract.
 package workspaces
 
 import (
 	"slices"
 
+	"github.com/slipway-ci/slipway/internal/base/workspacekey"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// The values of the key. ci.Step.Workspace is empty for Fresh.
+// See package workspacekey.
 const (
-	Fresh       = "fresh"
-	Continue    = "continue"
-	Incremental = "incremental"
+	Incremental   = workspacekey.Incremental
+	ContainerPath = workspacekey.ContainerPath
+	CachePath     = workspacekey.CachePath
 )
 
-// Capability means that an agent knows Continue and Incremental.
+// Capability means that an agent knows the key.
 const Capability ci.Capability = "workspaces"
 
-// ContainerPath is where a container step sees a workspace that is not fresh.
-const ContainerPath = "/workspace"
-
-// The files that differ from the checkout are stored as a cache. No workflow can give a cache this path or scope.
-const (
-	CachePath  = "."
-	CacheScope = "workspace"
-)
+// CacheScope is the scope of the cache that holds a workspace. No workflow can give a cache this scope.
+const CacheScope = "workspace"
 
 // Cache returns the cache that holds a workspace.
 func Cache() ci.CacheSpec {
@@ -53,8 +48,8 @@ func ResultOf(a *ci.Attempt) *ci.CacheResult {
 	return nil
 }
 
-// IsIncremental reports whether any step of a workflow is.
-func IsIncremental(w *ci.Workflow) bool {
+// isIncremental reports whether any step of a workflow is.
+func isIncremental(w *ci.Workflow) bool {
 	for i := range w.Steps {
 		if w.Steps[i].Workspace == Incremental {
 			return true

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/runs/reuse"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/workspaceplan"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/runs/runimage"
@@ -31,7 +32,7 @@ func noteLack(run *ci.Run, what string) {
 func inheritCaches(v *state.View, original, run *ci.Run, step *ci.Step, at *ci.Attempt) {
 	separate := original.Trust != run.Trust || original.Promotion() != nil
 	left := workspaceplan.Inheritance(v, original, step, at, run.Trust)
-	workspaceplan.AddConditions(v, original, step, at, left)
+	reuse.AddWorkspaceConditions(v, original, step, at, left)
 	if !separate {
 		run.Debug.Inheritance = left
 		return

@@ -89,6 +89,8 @@ func Earlier(v *state.View, r *ci.Run, step string, reader ci.Trust) (_ *workspa
 	switch {
 	case at == nil:
 		return nil, fmt.Sprintf("the step has left no files in run %s", name)
+	case workspaces.ResultOf(at).Immovable: // outputs pile up
+		return nil, fmt.Sprintf("the files of run %s exceed the limits of a cache", name)
 	case at.Shell:
 		return nil, fmt.Sprintf("a user opened a shell in the step in run %s", name)
 	case !mayLeave(earlier, step, at, reader):

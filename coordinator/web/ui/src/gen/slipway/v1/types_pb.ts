@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/types.proto.
  */
 export const file_slipway_v1_types: GenFile = /*@__PURE__*/
-  fileDesc("ChZzbGlwd2F5L3YxL3R5cGVzLnByb3RvEgpzbGlwd2F5LnYxIrEKCgNSdW4SCgoCaWQYASABKAkSDgoGdGVuYW50GAIgASgJEhAKCHdvcmtmbG93GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBHJlcG8YByABKAkSCwoDc2hhGAggASgJEgsKA3JlZhgJIAEoCRIOCgZicmFuY2gYCiABKAkSCwoDdGFnGAsgASgJEg0KBWRpcnR5GAwgASgIEisKBnBhcmFtcxgNIAMoCzIbLnNsaXB3YXkudjEuUnVuLlBhcmFtc0VudHJ5EhIKCmNyZWF0ZWRfYnkYDiABKAkSLgoKY3JlYXRlZF9hdBgPIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXJvdW5kGBIgASgFEhEKCWV4aXRfY29kZRgTIAEoDRINCgVmaW5hbBgUIAEoCBIfCgVzdGVwcxgVIAMoCzIQLnNsaXB3YXkudjEuU3RlcBITCgtkZXNjcmlwdGlvbhgWIAEoCRIMCgRoaW50GBcgASgJEg0KBXRydXN0GBggASgJEg0KBWV2ZW50GBkgASgJEhQKDHB1bGxfcmVxdWVzdBgaIAEoBRIZChFjb25jdXJyZW5jeV9ncm91cBgbIAEoCRITCgtlbnZpcm9ubWVudBgoIAEoCRIlCgh3YXJuaW5ncxgpIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIUCgxpZGxlX3NlY29uZHMYRiABKAESKAoHZmFpbHVyZRiCASABKAsyFi5zbGlwd2F5LnYxLlJ1bkZhaWx1cmUSLAoLd2FpdF9yZWFzb24YgwEgASgLMhYuc2xpcHdheS52MS5XYWl0UmVhc29uEjAKDWNyaXRpY2FsX3BhdGgYhAEgASgLMhguc2xpcHdheS52MS5Dcml0aWNhbFBhdGgSEAoHYWx0ZXJlZBiLASABKAkSLgoNbWFudWFsX2lucHV0cxgtIAMoCzIXLnNsaXB3YXkudjEuTWFudWFsSW5wdXQSDgoGbnVtYmVyGFogASgFEgwKBG5hbWUYWyABKAkSKQoGY2hhbmdlGFwgASgLMhkuc2xpcHdheS52MS5DaGFuZ2VTdW1tYXJ5EicKBHZhcnMYZCADKAsyGS5zbGlwd2F5LnYxLlJ1bi5WYXJzRW50cnkSJwoHYWN0aW9ucxhlIAEoCzIWLnNsaXB3YXkudjEuQWN0aW9uc1J1bhIQCghub19jYWNoZRhmIAEoCBIRCglkaXJlY3RvcnkYZyABKAkSDwoHc2VydmljZRhoIAEoCRIVCg1zYXZlZF9zZWNvbmRzGGkgASgBEiMKBWRlYnVnGHggASgLMhQuc2xpcHdheS52MS5EZWJ1Z1J1bhIsCgZsYWJlbHMYlgEgAygLMhsuc2xpcHdheS52MS5SdW4uTGFiZWxzRW50cnkaLQoLUGFyYW1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARorCglWYXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIkAKCkFjdGlvbnNSdW4SDQoFZXZlbnQYASABKAkSIwoEcGlucxgCIAMoCzIVLnNsaXB3YXkudjEuQWN0aW9uUGluIjYKCUFjdGlvblBpbhIMCgRyZXBvGAEgASgJEgsKA3JlZhgCIAEoCRIOCgZjb21taXQYAyABKAkidAoNQ2hhbmdlU3VtbWFyeRIPCgdzdWJqZWN0GAEgASgJEg4KBmF1dGhvchgCIAEoCRISCgpyZXBvc2l0b3J5GAMgASgJEhoKEnB1bGxfcmVxdWVzdF90aXRsZRgEIAEoCRISCgp1bnZlcmlmaWVkGAUgASgIIjgKCERlYnVnUnVuEgsKA3J1bhgBIAEoCRIQCghydW5fbmFtZRgCIAEoCRINCgVsYWNrcxgDIAMoCSJqCgtNYW51YWxJbnB1dBIMCgRraW5kGAEgASgJEgoKAmJ5GAIgASgJEgwKBHdoYXQYAyABKAkSCwoDcnVuGAQgASgJEiYKAmF0GAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKmBwoEU3RlcBIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXRlGAMgASgJEg4KBnJlYXNvbhgEIAEoCRIPCgdtZXNzYWdlGAUgASgJEisKC3dhaXRfcmVhc29uGAYgASgLMhYuc2xpcHdheS52MS5XYWl0UmVhc29uEhIKCmdlbmVyYXRpb24YByABKAUSDQoFbmVlZHMYCCADKAkSDwoHZmluYWxseRgJIAEoCBIuCgdvdXRwdXRzGAogAygLMh0uc2xpcHdheS52MS5TdGVwLk91dHB1dHNFbnRyeRIuCgpzdGFydGVkX2F0GAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJQoIYXR0ZW1wdHMYDSADKAsyEy5zbGlwd2F5LnYxLkF0dGVtcHQSEgoKc2tpcHBlZF9ieRgOIAEoCRIQCghwcm9ncmVzcxgPIAEoARIMCgRub3RlGBAgASgJEhEKCXVwbG9hZGluZxgRIAEoCBIMCgRoaW50GBIgASgJEg0KBWdyb3VwGCggASgJEiwKBm1hdHJpeBgpIAMoCzIcLnNsaXB3YXkudjEuU3RlcC5NYXRyaXhFbnRyeRITCgtzaGFyZF9pbmRleBgqIAEoBRITCgtzaGFyZF9jb3VudBgrIAEoBRIgCgVibG9jaxgeIAEoCzIRLnNsaXB3YXkudjEuQmxvY2sSEQoJY2hpbGRfcnVuGB8gASgJEhEKCXByb21vdGlvbhgyIAEoCRIXCg9ub19tYW51YWxfcmV0cnkYICABKAkSDgoGZGVwbG95GDMgASgJEg8KB3J1bnNfaW4YNCABKAkSKQoIc2VydmljZXMYNSADKAsyFy5zbGlwd2F5LnYxLlN0ZXBTZXJ2aWNlEg8KB2V4cGFuZHMYPCABKAgSKAoHZXhjZXJwdBiCASABKAsyFi5zbGlwd2F5LnYxLkxvZ0V4Y2VycHQSJAoFcmV1c2UYPSABKAsyFS5zbGlwd2F5LnYxLlN0ZXBSZXVzZRISCgpkZWJ1Z2dhYmxlGHggASgIGi4KDE91dHB1dHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGi0KC01hdHJpeEVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiVQoJU3RlcFJldXNlEicKBGZyb20YASABKAsyGS5zbGlwd2F5LnYxLlJldXNlZEF0dGVtcHQSDAoEbWlzcxgCIAEoCRIRCglub3Rfc2F2ZWQYAyABKAkiUAoNUmV1c2VkQXR0ZW1wdBILCgNydW4YASABKAkSEAoIcnVuX25hbWUYAiABKAkSDwoHYXR0ZW1wdBgDIAEoBRIPCgdzZWNvbmRzGAQgASgBIjsKC1N0ZXBTZXJ2aWNlEgoKAmlkGAEgASgJEg0KBWltYWdlGAIgASgJEhEKCWNvbmRpdGlvbhgDIAEoCSKyAQoFQmxvY2sSJgoGZmllbGRzGAEgAygLMhYuc2xpcHdheS52MS5CbG9ja0ZpZWxkEhAKCHJlcXVpcmVkGAIgASgFEg8KB2d1YXJkZWQYAyABKAgSDQoFdGVhbXMYBCADKAkSDQoFdXNlcnMYBSADKAkSEgoKbm90X2F1dGhvchgGIAEoCBIsCglhcHByb3ZhbHMYByADKAsyGS5zbGlwd2F5LnYxLkJsb2NrQXBwcm92YWwicAoKQmxvY2tGaWVsZBIMCgRuYW1lGAEgASgJEgwKBHR5cGUYAiABKAkSEwoLZGVzY3JpcHRpb24YAyABKAkSFAoHZGVmYXVsdBgEIAEoCUgAiAEBEg8KB29wdGlvbnMYBSADKAlCCgoIX2RlZmF1bHQitwEKDUJsb2NrQXBwcm92YWwSCgoCYnkYASABKAkSJgoCYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBG5vdGUYAyABKAkSNQoGZmllbGRzGAQgAygLMiUuc2xpcHdheS52MS5CbG9ja0FwcHJvdmFsLkZpZWxkc0VudHJ5Gi0KC0ZpZWxkc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEi5AUKB0F0dGVtcHQSCgoCaWQYASABKAkSDgoGbnVtYmVyGAIgASgFEhIKCmdlbmVyYXRpb24YAyABKAUSDQoFc3RhdGUYBCABKAkSDgoGcmVhc29uGAUgASgJEg8KB21lc3NhZ2UYBiABKAkSFgoJZXhpdF9jb2RlGAcgASgFSACIAQESDQoFYWdlbnQYCCABKAkSEAoIYWdlbnRfaWQYCSABKAkSFAoMaW1hZ2VfZGlnZXN0GAogASgJEhAKCGxvZ19wYXRoGAsgASgJEi0KCXF1ZXVlZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiQKA2xvZxgPIAEoCzIXLnNsaXB3YXkudjEuTG9nTWFuaWZlc3QSJwoJYXJ0aWZhY3RzGBAgAygLMhQuc2xpcHdheS52MS5BcnRpZmFjdBINCgVmZW5jZRgRIAEoARIgCgV1c2FnZRgSIAEoCzIRLnNsaXB3YXkudjEuVXNhZ2USDAoEaGludBgTIAEoCRIpCgZyZXVzZWQYFCABKAsyGS5zbGlwd2F5LnYxLlJldXNlZEF0dGVtcHQSDAoEem9uZRgVIAEoCRItCgt0b29sX2NhY2hlcxg7IAMoCzIYLnNsaXB3YXkudjEuVG9vbENhY2hlVXNlEjAKC3ByZXBhcmF0aW9uGBYgAygLMhsuc2xpcHdheS52MS5QcmVwYXJhdGlvblBhcnQSKAoGY2FjaGVzGBcgAygLMhguc2xpcHdheS52MS5BdHRlbXB0Q2FjaGUSKAoGaW1hZ2VzGBggAygLMhguc2xpcHdheS52MS5BdHRlbXB0SW1hZ2VCDAoKX2V4aXRfY29kZSI9CgxBdHRlbXB0SW1hZ2USDAoEbmFtZRgBIAEoCRIKCgJpZBgCIAEoCRITCgtwdWxsZWRfZnJvbRgDIAEoCSJKCgxBdHRlbXB0Q2FjaGUSDAoEcGF0aBgBIAEoCRILCgNrZXkYAiABKAkSDgoGb3JpZ2luGAMgASgJEg8KB3dhcm5pbmcYBCABKAkiiAEKD1ByZXBhcmF0aW9uUGFydBIMCgRraW5kGAEgASgJEgwKBG5hbWUYAiABKAkSLgoKc3RhcnRlZF9hdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHc2Vjb25kcxgEIAEoARIYChBkb3dubG9hZGVkX2J5dGVzGAUgASgBIn8KDFRvb2xDYWNoZVVzZRIMCgR0b29sGAEgASgJEgwKBGhpdHMYAiABKAESDgoGbWlzc2VzGAMgASgBEhEKCWhpdF9ieXRlcxgEIAEoARIYChBkb3dubG9hZGVkX2J5dGVzGAUgASgBEhYKDnVwbG9hZGVkX2J5dGVzGAYgASgBIoABCgVVc2FnZRITCgtjcHVfc2Vjb25kcxgBIAEoARISCgptYXhfbWVtb3J5GAIgASgBEhQKDG1lbW9yeV9saW1pdBgDIAEoARISCgpyZWFkX2J5dGVzGAQgASgBEhMKC3dyaXRlX2J5dGVzGAUgASgBEg8KB3dhcm5pbmcYBiABKAkiXgoLTG9nTWFuaWZlc3QSDQoFbGluZXMYASABKAESDQoFYnl0ZXMYAiABKAESDgoGY2h1bmtzGAMgASgFEg4KBnNoYTI1NhgEIAEoCRIRCgl0cnVuY2F0ZWQYBSABKAgipAEKCEFydGlmYWN0EgwKBHBhdGgYASABKAkSDAoEc2l6ZRgCIAEoARIOCgZzaGEyNTYYAyABKAkSDAoEc3RlcBgEIAEoCRIPCgdhdHRlbXB0GAUgASgFEgwKBG1vZGUYBiABKA0SLgoKZXhwaXJlc19hdBgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHZXhwaXJlZBgIIAEoCCJmCgpXYWl0UmVhc29uEgwKBGNvZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIpCgVzaW5jZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGZGV0YWlsGAQgASgJIvoECgVBZ2VudBIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXRlGAMgASgJEg8KB3ZlcnNpb24YBCABKAkSDgoGcXVldWVzGAUgAygJEikKBHRhZ3MYBiADKAsyGy5zbGlwd2F5LnYxLkFnZW50LlRhZ3NFbnRyeRInCghjYXBhY2l0eRgHIAEoCzIVLnNsaXB3YXkudjEuUmVzb3VyY2VzEiMKBHVzZWQYCCABKAsyFS5zbGlwd2F5LnYxLlJlc291cmNlcxINCgVzbG90cxgJIAEoBRIPCgdydW5uaW5nGAogASgFEhEKCWV4ZWN1dG9ycxgLIAMoCRItCglqb2luZWRfYXQYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEisKB3NlZW5fYXQYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCGF0dGVtcHRzGA4gAygJEg8KB3JlZnVzZXMYDyABKAkSJQoFZHJhaW4YECABKAsyFi5zbGlwd2F5LnYxLkFnZW50RHJhaW4SDAoEcG9vbBgRIAEoCRIOCgZ0ZW5hbnQYEiABKAkSFAoMY2FwYWJpbGl0aWVzGBMgAygJEhEKCXRlbXBvcmFyeRgZIAEoCBInCgZoZWFsdGgYGiABKAsyFy5zbGlwd2F5LnYxLkFnZW50SGVhbHRoEhAKCHdhcm5pbmdzGBsgAygJEhIKCWluc3RhbmNlcxiMASABKAUSEgoJZGF0YWJhc2VzGI0BIAEoBRorCglUYWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKXAQoLQWdlbnRIZWFsdGgSDgoGc291cmNlGAEgASgJEg0KBWNhdXNlGAIgASgJEg4KBmRldGFpbBgDIAEoCRIpCgVzaW5jZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKbmV4dF9jaGVjaxgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiogEKCkFnZW50RHJhaW4SCgoCYnkYASABKAkSDgoGcmVhc29uGAIgASgJEikKBXNpbmNlGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghkZWFkbGluZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEc3RvcBgFIAEoCBIRCgltb3ZlX2RhdGEYBiABKAgi1QIKB1VwZ3JhZGUSCgoCaWQYASABKAkSDwoHdmVyc2lvbhgCIAEoCRIOCgZzaGEyNTYYAyABKAkSDQoFc3RhdGUYBCABKAkSDgoGcmVhc29uGAUgASgJEhQKDG1heF9wYXJhbGxlbBgGIAEoBRIUCgxtYXhfZmFpbHVyZXMYByABKAUSKAoGYWdlbnRzGAggAygLMhguc2xpcHdheS52MS5BZ2VudFVwZ3JhZGUSEgoKc3RhcnRlZF9ieRgJIAEoCRIuCgpzdGFydGVkX2F0GAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIzCghiaW5hcmllcxgLIAMoCzIhLnNsaXB3YXkudjEuVXBncmFkZS5CaW5hcmllc0VudHJ5Gi8KDUJpbmFyaWVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJVCgxBZ2VudFVwZ3JhZGUSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVzdGF0ZRgDIAEoCRIOCgZyZWFzb24YBCABKAkSDAoEZnJvbRgFIAEoCSKCAQoKRGlza1JlcG9ydBIsCgxmaWxlX3N5c3RlbXMYASADKAsyFi5zbGlwd2F5LnYxLkZpbGVTeXN0ZW0SIwoFa2luZHMYAiADKAsyFC5zbGlwd2F5LnYxLkRpc2tLaW5kEg8KB3JlZnVzZXMYAyABKAkSEAoIcHJvYmxlbXMYBCADKAkizgEKCkZpbGVTeXN0ZW0SDAoEcGF0aBgBIAEoCRIMCgR3aGF0GAIgASgJEgwKBHNpemUYAyABKAESDAoEZnJlZRgEIAEoARIUCgx1c2VkX3BlcmNlbnQYBSABKAESGwoTaW5vZGVzX3VzZWRfcGVyY2VudBgGIAEoARIVCg1zdGFydF9wZXJjZW50GAcgASgBEhQKDGhhcmRfcGVyY2VudBgIIAEoARIWCg5yZWZ1c2VfcGVyY2VudBgJIAEoARIQCghtaW5fZnJlZRgKIAEoASJ7CghEaXNrS2luZBIMCgRraW5kGAEgASgJEg0KBWl0ZW1zGAIgASgFEg0KBWJ5dGVzGAMgASgBEhMKC3JlY2xhaW1hYmxlGAQgASgBEi4KCm9sZGVzdF91c2UYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInkKDERpc2tFdmljdGlvbhIMCgRraW5kGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFYnl0ZXMYAyABKAESLQoJbGFzdF91c2VkGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdwcm9ibGVtGAUgASgJIkQKCVJlc291cmNlcxILCgNjcHUYASABKAESDgoGbWVtb3J5GAIgASgBEgwKBGRpc2sYAyABKAESDAoEcGlkcxgEIAEoASLJAQoKQXVkaXRFbnRyeRINCgVpbmRleBgBIAEoCRImCgJhdBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDQoFYWN0b3IYAyABKAkSDgoGYWN0aW9uGAQgASgJEg4KBnRlbmFudBgFIAEoCRILCgNydW4YBiABKAkSDAoEc3RlcBgHIAEoCRILCgNzaGEYCCABKAkSDgoGcmVhc29uGAkgASgJEg4KBmJlZm9yZRgKIAEoCRINCgVhZnRlchgLIAEoCSJiCglMb2dSZWNvcmQSJgoCYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnN0cmVhbRgCIAEoCRIMCgRkYXRhGAMgASgMEg8KB3BhcnRpYWwYBCABKAgiUQoLRXJyb3JEZXRhaWwSDAoEa2luZBgBIAEoCRINCgVmaWVsZBgCIAEoCRIlCghwcm9ibGVtcxgDIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbSKFAQoHUHJvYmxlbRIMCgRmaWxlGAEgASgJEgwKBGxpbmUYAiABKAUSDgoGY29sdW1uGAMgASgFEhAKCHNldmVyaXR5GAQgASgJEgwKBGNvZGUYBSABKAkSDwoHbWVzc2FnZRgGIAEoCRIMCgRoaW50GAcgASgJEg8KB2V4Y2VycHQYCCABKAkiUAoKUnVuRmFpbHVyZRIMCgRzdGVwGAEgASgJEg4KBnJlYXNvbhgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEhMKC290aGVyX3N0ZXBzGAQgASgFIsIBCgpMb2dFeGNlcnB0Eg8KB2F0dGVtcHQYASABKAUSDAoEbGluZRgCIAEoARIPCgdtYXRjaGVkGAMgASgIEiYKBWxpbmVzGAQgAygLMhcuc2xpcHdheS52MS5FeGNlcnB0TGluZRIYChB1bnNlYXJjaGVkX2xpbmVzGAUgASgBEhMKC3VuYXZhaWxhYmxlGAYgASgJEgsKA3J1bhgHIAEoCRIMCgRzdGVwGAggASgJEhIKCmRlYnVnZ2FibGUYCSABKAgiKQoLRXhjZXJwdExpbmUSDAoEbGluZRgBIAEoARIMCgR0ZXh0GAIgASgJIp0BCgxDcml0aWNhbFBhdGgSFQoNdG90YWxfc2Vjb25kcxgBIAEoARIXCg93YWl0aW5nX3NlY29uZHMYAiABKAESGQoRcHJlcGFyaW5nX3NlY29uZHMYAyABKAESFwoPcnVubmluZ19zZWNvbmRzGAQgASgBEikKCHNlZ21lbnRzGAUgAygLMhcuc2xpcHdheS52MS5QYXRoU2VnbWVudCJzCgtQYXRoU2VnbWVudBIMCgRzdGVwGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFcGhhc2UYAyABKAkSDQoFY2F1c2UYBCABKAkSFgoOb2Zmc2V0X3NlY29uZHMYBSABKAESDwoHc2Vjb25kcxgGIAEoAUI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp]);
+  fileDesc("ChZzbGlwd2F5L3YxL3R5cGVzLnByb3RvEgpzbGlwd2F5LnYxIrEKCgNSdW4SCgoCaWQYASABKAkSDgoGdGVuYW50GAIgASgJEhAKCHdvcmtmbG93GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBHJlcG8YByABKAkSCwoDc2hhGAggASgJEgsKA3JlZhgJIAEoCRIOCgZicmFuY2gYCiABKAkSCwoDdGFnGAsgASgJEg0KBWRpcnR5GAwgASgIEisKBnBhcmFtcxgNIAMoCzIbLnNsaXB3YXkudjEuUnVuLlBhcmFtc0VudHJ5EhIKCmNyZWF0ZWRfYnkYDiABKAkSLgoKY3JlYXRlZF9hdBgPIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXJvdW5kGBIgASgFEhEKCWV4aXRfY29kZRgTIAEoDRINCgVmaW5hbBgUIAEoCBIfCgVzdGVwcxgVIAMoCzIQLnNsaXB3YXkudjEuU3RlcBITCgtkZXNjcmlwdGlvbhgWIAEoCRIMCgRoaW50GBcgASgJEg0KBXRydXN0GBggASgJEg0KBWV2ZW50GBkgASgJEhQKDHB1bGxfcmVxdWVzdBgaIAEoBRIZChFjb25jdXJyZW5jeV9ncm91cBgbIAEoCRITCgtlbnZpcm9ubWVudBgoIAEoCRIlCgh3YXJuaW5ncxgpIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIUCgxpZGxlX3NlY29uZHMYRiABKAESKAoHZmFpbHVyZRiCASABKAsyFi5zbGlwd2F5LnYxLlJ1bkZhaWx1cmUSLAoLd2FpdF9yZWFzb24YgwEgASgLMhYuc2xpcHdheS52MS5XYWl0UmVhc29uEjAKDWNyaXRpY2FsX3BhdGgYhAEgASgLMhguc2xpcHdheS52MS5Dcml0aWNhbFBhdGgSEAoHYWx0ZXJlZBiLASABKAkSLgoNbWFudWFsX2lucHV0cxgtIAMoCzIXLnNsaXB3YXkudjEuTWFudWFsSW5wdXQSDgoGbnVtYmVyGFogASgFEgwKBG5hbWUYWyABKAkSKQoGY2hhbmdlGFwgASgLMhkuc2xpcHdheS52MS5DaGFuZ2VTdW1tYXJ5EicKBHZhcnMYZCADKAsyGS5zbGlwd2F5LnYxLlJ1bi5WYXJzRW50cnkSJwoHYWN0aW9ucxhlIAEoCzIWLnNsaXB3YXkudjEuQWN0aW9uc1J1bhIQCghub19jYWNoZRhmIAEoCBIRCglkaXJlY3RvcnkYZyABKAkSDwoHc2VydmljZRhoIAEoCRIVCg1zYXZlZF9zZWNvbmRzGGkgASgBEiMKBWRlYnVnGHggASgLMhQuc2xpcHdheS52MS5EZWJ1Z1J1bhIsCgZsYWJlbHMYlgEgAygLMhsuc2xpcHdheS52MS5SdW4uTGFiZWxzRW50cnkaLQoLUGFyYW1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARorCglWYXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIkAKCkFjdGlvbnNSdW4SDQoFZXZlbnQYASABKAkSIwoEcGlucxgCIAMoCzIVLnNsaXB3YXkudjEuQWN0aW9uUGluIjYKCUFjdGlvblBpbhIMCgRyZXBvGAEgASgJEgsKA3JlZhgCIAEoCRIOCgZjb21taXQYAyABKAkidAoNQ2hhbmdlU3VtbWFyeRIPCgdzdWJqZWN0GAEgASgJEg4KBmF1dGhvchgCIAEoCRISCgpyZXBvc2l0b3J5GAMgASgJEhoKEnB1bGxfcmVxdWVzdF90aXRsZRgEIAEoCRISCgp1bnZlcmlmaWVkGAUgASgIIjgKCERlYnVnUnVuEgsKA3J1bhgBIAEoCRIQCghydW5fbmFtZRgCIAEoCRINCgVsYWNrcxgDIAMoCSJqCgtNYW51YWxJbnB1dBIMCgRraW5kGAEgASgJEgoKAmJ5GAIgASgJEgwKBHdoYXQYAyABKAkSCwoDcnVuGAQgASgJEiYKAmF0GAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCK7BwoEU3RlcBIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXRlGAMgASgJEg4KBnJlYXNvbhgEIAEoCRIPCgdtZXNzYWdlGAUgASgJEisKC3dhaXRfcmVhc29uGAYgASgLMhYuc2xpcHdheS52MS5XYWl0UmVhc29uEhIKCmdlbmVyYXRpb24YByABKAUSDQoFbmVlZHMYCCADKAkSDwoHZmluYWxseRgJIAEoCBIuCgdvdXRwdXRzGAogAygLMh0uc2xpcHdheS52MS5TdGVwLk91dHB1dHNFbnRyeRIuCgpzdGFydGVkX2F0GAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJQoIYXR0ZW1wdHMYDSADKAsyEy5zbGlwd2F5LnYxLkF0dGVtcHQSEgoKc2tpcHBlZF9ieRgOIAEoCRIQCghwcm9ncmVzcxgPIAEoARIMCgRub3RlGBAgASgJEhEKCXVwbG9hZGluZxgRIAEoCBIMCgRoaW50GBIgASgJEg0KBWdyb3VwGCggASgJEiwKBm1hdHJpeBgpIAMoCzIcLnNsaXB3YXkudjEuU3RlcC5NYXRyaXhFbnRyeRITCgtzaGFyZF9pbmRleBgqIAEoBRITCgtzaGFyZF9jb3VudBgrIAEoBRIgCgVibG9jaxgeIAEoCzIRLnNsaXB3YXkudjEuQmxvY2sSEQoJY2hpbGRfcnVuGB8gASgJEhEKCXByb21vdGlvbhgyIAEoCRIXCg9ub19tYW51YWxfcmV0cnkYICABKAkSDgoGZGVwbG95GDMgASgJEg8KB3J1bnNfaW4YNCABKAkSKQoIc2VydmljZXMYNSADKAsyFy5zbGlwd2F5LnYxLlN0ZXBTZXJ2aWNlEg8KB2V4cGFuZHMYPCABKAgSKAoHZXhjZXJwdBiCASABKAsyFi5zbGlwd2F5LnYxLkxvZ0V4Y2VycHQSJAoFcmV1c2UYPSABKAsyFS5zbGlwd2F5LnYxLlN0ZXBSZXVzZRISCgpkZWJ1Z2dhYmxlGHggASgIEhMKC2NsZWFuX3JldHJ5GHkgASgIGi4KDE91dHB1dHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGi0KC01hdHJpeEVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiVQoJU3RlcFJldXNlEicKBGZyb20YASABKAsyGS5zbGlwd2F5LnYxLlJldXNlZEF0dGVtcHQSDAoEbWlzcxgCIAEoCRIRCglub3Rfc2F2ZWQYAyABKAkiUAoNUmV1c2VkQXR0ZW1wdBILCgNydW4YASABKAkSEAoIcnVuX25hbWUYAiABKAkSDwoHYXR0ZW1wdBgDIAEoBRIPCgdzZWNvbmRzGAQgASgBIjsKC1N0ZXBTZXJ2aWNlEgoKAmlkGAEgASgJEg0KBWltYWdlGAIgASgJEhEKCWNvbmRpdGlvbhgDIAEoCSKyAQoFQmxvY2sSJgoGZmllbGRzGAEgAygLMhYuc2xpcHdheS52MS5CbG9ja0ZpZWxkEhAKCHJlcXVpcmVkGAIgASgFEg8KB2d1YXJkZWQYAyABKAgSDQoFdGVhbXMYBCADKAkSDQoFdXNlcnMYBSADKAkSEgoKbm90X2F1dGhvchgGIAEoCBIsCglhcHByb3ZhbHMYByADKAsyGS5zbGlwd2F5LnYxLkJsb2NrQXBwcm92YWwicAoKQmxvY2tGaWVsZBIMCgRuYW1lGAEgASgJEgwKBHR5cGUYAiABKAkSEwoLZGVzY3JpcHRpb24YAyABKAkSFAoHZGVmYXVsdBgEIAEoCUgAiAEBEg8KB29wdGlvbnMYBSADKAlCCgoIX2RlZmF1bHQitwEKDUJsb2NrQXBwcm92YWwSCgoCYnkYASABKAkSJgoCYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBG5vdGUYAyABKAkSNQoGZmllbGRzGAQgAygLMiUuc2xpcHdheS52MS5CbG9ja0FwcHJvdmFsLkZpZWxkc0VudHJ5Gi0KC0ZpZWxkc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEilQYKB0F0dGVtcHQSCgoCaWQYASABKAkSDgoGbnVtYmVyGAIgASgFEhIKCmdlbmVyYXRpb24YAyABKAUSDQoFc3RhdGUYBCABKAkSDgoGcmVhc29uGAUgASgJEg8KB21lc3NhZ2UYBiABKAkSFgoJZXhpdF9jb2RlGAcgASgFSACIAQESDQoFYWdlbnQYCCABKAkSEAoIYWdlbnRfaWQYCSABKAkSFAoMaW1hZ2VfZGlnZXN0GAogASgJEhAKCGxvZ19wYXRoGAsgASgJEi0KCXF1ZXVlZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiQKA2xvZxgPIAEoCzIXLnNsaXB3YXkudjEuTG9nTWFuaWZlc3QSJwoJYXJ0aWZhY3RzGBAgAygLMhQuc2xpcHdheS52MS5BcnRpZmFjdBINCgVmZW5jZRgRIAEoARIgCgV1c2FnZRgSIAEoCzIRLnNsaXB3YXkudjEuVXNhZ2USDAoEaGludBgTIAEoCRIpCgZyZXVzZWQYFCABKAsyGS5zbGlwd2F5LnYxLlJldXNlZEF0dGVtcHQSDAoEem9uZRgVIAEoCRItCgt0b29sX2NhY2hlcxg7IAMoCzIYLnNsaXB3YXkudjEuVG9vbENhY2hlVXNlEjAKC3ByZXBhcmF0aW9uGBYgAygLMhsuc2xpcHdheS52MS5QcmVwYXJhdGlvblBhcnQSKAoGY2FjaGVzGBcgAygLMhguc2xpcHdheS52MS5BdHRlbXB0Q2FjaGUSKAoGaW1hZ2VzGBggAygLMhguc2xpcHdheS52MS5BdHRlbXB0SW1hZ2USLwoJd29ya3NwYWNlGBkgASgLMhwuc2xpcHdheS52MS5BdHRlbXB0V29ya3NwYWNlQgwKCl9leGl0X2NvZGUiPQoMQXR0ZW1wdEltYWdlEgwKBG5hbWUYASABKAkSCgoCaWQYAiABKAkSEwoLcHVsbGVkX2Zyb20YAyABKAkiSgoMQXR0ZW1wdENhY2hlEgwKBHBhdGgYASABKAkSCwoDa2V5GAIgASgJEg4KBm9yaWdpbhgDIAEoCRIPCgd3YXJuaW5nGAQgASgJIkEKEEF0dGVtcHRXb3Jrc3BhY2USDAoEbW9kZRgBIAEoCRIOCgZvcmlnaW4YAiABKAkSDwoHd2FybmluZxgDIAEoCSKIAQoPUHJlcGFyYXRpb25QYXJ0EgwKBGtpbmQYASABKAkSDAoEbmFtZRgCIAEoCRIuCgpzdGFydGVkX2F0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdzZWNvbmRzGAQgASgBEhgKEGRvd25sb2FkZWRfYnl0ZXMYBSABKAEifwoMVG9vbENhY2hlVXNlEgwKBHRvb2wYASABKAkSDAoEaGl0cxgCIAEoARIOCgZtaXNzZXMYAyABKAESEQoJaGl0X2J5dGVzGAQgASgBEhgKEGRvd25sb2FkZWRfYnl0ZXMYBSABKAESFgoOdXBsb2FkZWRfYnl0ZXMYBiABKAEigAEKBVVzYWdlEhMKC2NwdV9zZWNvbmRzGAEgASgBEhIKCm1heF9tZW1vcnkYAiABKAESFAoMbWVtb3J5X2xpbWl0GAMgASgBEhIKCnJlYWRfYnl0ZXMYBCABKAESEwoLd3JpdGVfYnl0ZXMYBSABKAESDwoHd2FybmluZxgGIAEoCSJeCgtMb2dNYW5pZmVzdBINCgVsaW5lcxgBIAEoARINCgVieXRlcxgCIAEoARIOCgZjaHVua3MYAyABKAUSDgoGc2hhMjU2GAQgASgJEhEKCXRydW5jYXRlZBgFIAEoCCKkAQoIQXJ0aWZhY3QSDAoEcGF0aBgBIAEoCRIMCgRzaXplGAIgASgBEg4KBnNoYTI1NhgDIAEoCRIMCgRzdGVwGAQgASgJEg8KB2F0dGVtcHQYBSABKAUSDAoEbW9kZRgGIAEoDRIuCgpleHBpcmVzX2F0GAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdleHBpcmVkGAggASgIImYKCldhaXRSZWFzb24SDAoEY29kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEikKBXNpbmNlGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZkZXRhaWwYBCABKAki+gQKBUFnZW50EgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFc3RhdGUYAyABKAkSDwoHdmVyc2lvbhgEIAEoCRIOCgZxdWV1ZXMYBSADKAkSKQoEdGFncxgGIAMoCzIbLnNsaXB3YXkudjEuQWdlbnQuVGFnc0VudHJ5EicKCGNhcGFjaXR5GAcgASgLMhUuc2xpcHdheS52MS5SZXNvdXJjZXMSIwoEdXNlZBgIIAEoCzIVLnNsaXB3YXkudjEuUmVzb3VyY2VzEg0KBXNsb3RzGAkgASgFEg8KB3J1bm5pbmcYCiABKAUSEQoJZXhlY3V0b3JzGAsgAygJEi0KCWpvaW5lZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoHc2Vlbl9hdBgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIYXR0ZW1wdHMYDiADKAkSDwoHcmVmdXNlcxgPIAEoCRIlCgVkcmFpbhgQIAEoCzIWLnNsaXB3YXkudjEuQWdlbnREcmFpbhIMCgRwb29sGBEgASgJEg4KBnRlbmFudBgSIAEoCRIUCgxjYXBhYmlsaXRpZXMYEyADKAkSEQoJdGVtcG9yYXJ5GBkgASgIEicKBmhlYWx0aBgaIAEoCzIXLnNsaXB3YXkudjEuQWdlbnRIZWFsdGgSEAoId2FybmluZ3MYGyADKAkSEgoJaW5zdGFuY2VzGIwBIAEoBRISCglkYXRhYmFzZXMYjQEgASgFGisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIpcBCgtBZ2VudEhlYWx0aBIOCgZzb3VyY2UYASABKAkSDQoFY2F1c2UYAiABKAkSDgoGZGV0YWlsGAMgASgJEikKBXNpbmNlGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpuZXh0X2NoZWNrGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKiAQoKQWdlbnREcmFpbhIKCgJieRgBIAEoCRIOCgZyZWFzb24YAiABKAkSKQoFc2luY2UYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGRlYWRsaW5lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgRzdG9wGAUgASgIEhEKCW1vdmVfZGF0YRgGIAEoCCLVAgoHVXBncmFkZRIKCgJpZBgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEg4KBnNoYTI1NhgDIAEoCRINCgVzdGF0ZRgEIAEoCRIOCgZyZWFzb24YBSABKAkSFAoMbWF4X3BhcmFsbGVsGAYgASgFEhQKDG1heF9mYWlsdXJlcxgHIAEoBRIoCgZhZ2VudHMYCCADKAsyGC5zbGlwd2F5LnYxLkFnZW50VXBncmFkZRISCgpzdGFydGVkX2J5GAkgASgJEi4KCnN0YXJ0ZWRfYXQYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjMKCGJpbmFyaWVzGAsgAygLMiEuc2xpcHdheS52MS5VcGdyYWRlLkJpbmFyaWVzRW50cnkaLwoNQmluYXJpZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIlUKDEFnZW50VXBncmFkZRIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXRlGAMgASgJEg4KBnJlYXNvbhgEIAEoCRIMCgRmcm9tGAUgASgJIoIBCgpEaXNrUmVwb3J0EiwKDGZpbGVfc3lzdGVtcxgBIAMoCzIWLnNsaXB3YXkudjEuRmlsZVN5c3RlbRIjCgVraW5kcxgCIAMoCzIULnNsaXB3YXkudjEuRGlza0tpbmQSDwoHcmVmdXNlcxgDIAEoCRIQCghwcm9ibGVtcxgEIAMoCSLOAQoKRmlsZVN5c3RlbRIMCgRwYXRoGAEgASgJEgwKBHdoYXQYAiABKAkSDAoEc2l6ZRgDIAEoARIMCgRmcmVlGAQgASgBEhQKDHVzZWRfcGVyY2VudBgFIAEoARIbChNpbm9kZXNfdXNlZF9wZXJjZW50GAYgASgBEhUKDXN0YXJ0X3BlcmNlbnQYByABKAESFAoMaGFyZF9wZXJjZW50GAggASgBEhYKDnJlZnVzZV9wZXJjZW50GAkgASgBEhAKCG1pbl9mcmVlGAogASgBInsKCERpc2tLaW5kEgwKBGtpbmQYASABKAkSDQoFaXRlbXMYAiABKAUSDQoFYnl0ZXMYAyABKAESEwoLcmVjbGFpbWFibGUYBCABKAESLgoKb2xkZXN0X3VzZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAieQoMRGlza0V2aWN0aW9uEgwKBGtpbmQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVieXRlcxgDIAEoARItCglsYXN0X3VzZWQYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB3Byb2JsZW0YBSABKAkiRAoJUmVzb3VyY2VzEgsKA2NwdRgBIAEoARIOCgZtZW1vcnkYAiABKAESDAoEZGlzaxgDIAEoARIMCgRwaWRzGAQgASgBIskBCgpBdWRpdEVudHJ5Eg0KBWluZGV4GAEgASgJEiYKAmF0GAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVhY3RvchgDIAEoCRIOCgZhY3Rpb24YBCABKAkSDgoGdGVuYW50GAUgASgJEgsKA3J1bhgGIAEoCRIMCgRzdGVwGAcgASgJEgsKA3NoYRgIIAEoCRIOCgZyZWFzb24YCSABKAkSDgoGYmVmb3JlGAogASgJEg0KBWFmdGVyGAsgASgJImIKCUxvZ1JlY29yZBImCgJhdBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGc3RyZWFtGAIgASgJEgwKBGRhdGEYAyABKAwSDwoHcGFydGlhbBgEIAEoCCJRCgtFcnJvckRldGFpbBIMCgRraW5kGAEgASgJEg0KBWZpZWxkGAIgASgJEiUKCHByb2JsZW1zGAMgAygLMhMuc2xpcHdheS52MS5Qcm9ibGVtIoUBCgdQcm9ibGVtEgwKBGZpbGUYASABKAkSDAoEbGluZRgCIAEoBRIOCgZjb2x1bW4YAyABKAUSEAoIc2V2ZXJpdHkYBCABKAkSDAoEY29kZRgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBGhpbnQYByABKAkSDwoHZXhjZXJwdBgIIAEoCSJQCgpSdW5GYWlsdXJlEgwKBHN0ZXAYASABKAkSDgoGcmVhc29uGAIgASgJEg8KB21lc3NhZ2UYAyABKAkSEwoLb3RoZXJfc3RlcHMYBCABKAUiwgEKCkxvZ0V4Y2VycHQSDwoHYXR0ZW1wdBgBIAEoBRIMCgRsaW5lGAIgASgBEg8KB21hdGNoZWQYAyABKAgSJgoFbGluZXMYBCADKAsyFy5zbGlwd2F5LnYxLkV4Y2VycHRMaW5lEhgKEHVuc2VhcmNoZWRfbGluZXMYBSABKAESEwoLdW5hdmFpbGFibGUYBiABKAkSCwoDcnVuGAcgASgJEgwKBHN0ZXAYCCABKAkSEgoKZGVidWdnYWJsZRgJIAEoCCIpCgtFeGNlcnB0TGluZRIMCgRsaW5lGAEgASgBEgwKBHRleHQYAiABKAkinQEKDENyaXRpY2FsUGF0aBIVCg10b3RhbF9zZWNvbmRzGAEgASgBEhcKD3dhaXRpbmdfc2Vjb25kcxgCIAEoARIZChFwcmVwYXJpbmdfc2Vjb25kcxgDIAEoARIXCg9ydW5uaW5nX3NlY29uZHMYBCABKAESKQoIc2VnbWVudHMYBSADKAsyFy5zbGlwd2F5LnYxLlBhdGhTZWdtZW50InMKC1BhdGhTZWdtZW50EgwKBHN0ZXAYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgVwaGFzZRgDIAEoCRINCgVjYXVzZRgEIAEoCRIWCg5vZmZzZXRfc2Vjb25kcxgFIAEoARIPCgdzZWNvbmRzGAYgASgBQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp]);
 
 /**
  * Run is one run of a workflow.
@@ -709,6 +709,13 @@ export type Step = Message<"slipway.v1.Step"> & {
    * @generated from field: bool debuggable = 120;
    */
   debuggable: boolean;
+
+  /**
+   * it has failed in a run that may use an earlier run's files, so a retry with clean may pass
+   *
+   * @generated from field: bool clean_retry = 121;
+   */
+  cleanRetry: boolean;
 };
 
 /**
@@ -1104,6 +1111,13 @@ export type Attempt = Message<"slipway.v1.Attempt"> & {
    * @generated from field: repeated slipway.v1.AttemptImage images = 24;
    */
   images: AttemptImage[];
+
+  /**
+   * set once an attempt whose workspace is not fresh has finished
+   *
+   * @generated from field: slipway.v1.AttemptWorkspace workspace = 25;
+   */
+  workspace?: AttemptWorkspace | undefined;
 };
 
 /**
@@ -1187,13 +1201,48 @@ export const AttemptCacheSchema: GenMessage<AttemptCache> = /*@__PURE__*/
   messageDesc(file_slipway_v1_types, 15);
 
 /**
+ * AttemptWorkspace describes the directory that an attempt started in.
+ *
+ * @generated from message slipway.v1.AttemptWorkspace
+ */
+export type AttemptWorkspace = Message<"slipway.v1.AttemptWorkspace"> & {
+  /**
+   * continue or incremental
+   *
+   * @generated from field: string mode = 1;
+   */
+  mode: string;
+
+  /**
+   * as in the log: the steps that it continues, and the earlier run with the number of changed sources, or why it built clean
+   *
+   * @generated from field: string origin = 2;
+   */
+  origin: string;
+
+  /**
+   * why the step could not pass on its files
+   *
+   * @generated from field: string warning = 3;
+   */
+  warning: string;
+};
+
+/**
+ * Describes the message slipway.v1.AttemptWorkspace.
+ * Use `create(AttemptWorkspaceSchema)` to create a new message.
+ */
+export const AttemptWorkspaceSchema: GenMessage<AttemptWorkspace> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_types, 16);
+
+/**
  * PreparationPart is one thing that an agent provided before a step started. The parts of an attempt overlap.
  *
  * @generated from message slipway.v1.PreparationPart
  */
 export type PreparationPart = Message<"slipway.v1.PreparationPart"> & {
   /**
-   * checkout, image, inputs or cache
+   * checkout, image, inputs, cache or workspace
    *
    * @generated from field: string kind = 1;
    */
@@ -1229,7 +1278,7 @@ export type PreparationPart = Message<"slipway.v1.PreparationPart"> & {
  * Use `create(PreparationPartSchema)` to create a new message.
  */
 export const PreparationPartSchema: GenMessage<PreparationPart> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 16);
+  messageDesc(file_slipway_v1_types, 17);
 
 /**
  * ToolCacheUse counts what an attempt did with the cache of one tool.
@@ -1279,7 +1328,7 @@ export type ToolCacheUse = Message<"slipway.v1.ToolCacheUse"> & {
  * Use `create(ToolCacheUseSchema)` to create a new message.
  */
 export const ToolCacheUseSchema: GenMessage<ToolCacheUse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 17);
+  messageDesc(file_slipway_v1_types, 18);
 
 /**
  * Usage is an attempt's sampled resource usage. Its values never decrease.
@@ -1335,7 +1384,7 @@ export type Usage = Message<"slipway.v1.Usage"> & {
  * Use `create(UsageSchema)` to create a new message.
  */
 export const UsageSchema: GenMessage<Usage> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 18);
+  messageDesc(file_slipway_v1_types, 19);
 
 /**
  * LogManifest summarizes a complete log.
@@ -1374,7 +1423,7 @@ export type LogManifest = Message<"slipway.v1.LogManifest"> & {
  * Use `create(LogManifestSchema)` to create a new message.
  */
 export const LogManifestSchema: GenMessage<LogManifest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 19);
+  messageDesc(file_slipway_v1_types, 20);
 
 /**
  * Artifact is a file saved from an attempt.
@@ -1436,7 +1485,7 @@ export type Artifact = Message<"slipway.v1.Artifact"> & {
  * Use `create(ArtifactSchema)` to create a new message.
  */
 export const ArtifactSchema: GenMessage<Artifact> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 20);
+  messageDesc(file_slipway_v1_types, 21);
 
 /**
  * WaitReason explains why a step is not running yet.
@@ -1472,7 +1521,7 @@ export type WaitReason = Message<"slipway.v1.WaitReason"> & {
  * Use `create(WaitReasonSchema)` to create a new message.
  */
 export const WaitReasonSchema: GenMessage<WaitReason> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 21);
+  messageDesc(file_slipway_v1_types, 22);
 
 /**
  * Agent is a build host.
@@ -1626,7 +1675,7 @@ export type Agent = Message<"slipway.v1.Agent"> & {
  * Use `create(AgentSchema)` to create a new message.
  */
 export const AgentSchema: GenMessage<Agent> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 22);
+  messageDesc(file_slipway_v1_types, 23);
 
 /**
  * AgentHealth explains why a host is unhealthy.
@@ -1673,7 +1722,7 @@ export type AgentHealth = Message<"slipway.v1.AgentHealth"> & {
  * Use `create(AgentHealthSchema)` to create a new message.
  */
 export const AgentHealthSchema: GenMessage<AgentHealth> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 23);
+  messageDesc(file_slipway_v1_types, 24);
 
 /**
  * AgentDrain records who drained an agent, and why.
@@ -1721,7 +1770,7 @@ export type AgentDrain = Message<"slipway.v1.AgentDrain"> & {
  * Use `create(AgentDrainSchema)` to create a new message.
  */
 export const AgentDrainSchema: GenMessage<AgentDrain> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 24);
+  messageDesc(file_slipway_v1_types, 25);
 
 /**
  * Upgrade is a rolling upgrade of agents to a new binary.
@@ -1800,7 +1849,7 @@ export type Upgrade = Message<"slipway.v1.Upgrade"> & {
  * Use `create(UpgradeSchema)` to create a new message.
  */
 export const UpgradeSchema: GenMessage<Upgrade> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 25);
+  messageDesc(file_slipway_v1_types, 26);
 
 /**
  * AgentUpgrade is the upgrade status of one agent.
@@ -1843,7 +1892,7 @@ export type AgentUpgrade = Message<"slipway.v1.AgentUpgrade"> & {
  * Use `create(AgentUpgradeSchema)` to create a new message.
  */
 export const AgentUpgradeSchema: GenMessage<AgentUpgrade> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 26);
+  messageDesc(file_slipway_v1_types, 27);
 
 /**
  * DiskReport describes an agent's disk usage.
@@ -1879,7 +1928,7 @@ export type DiskReport = Message<"slipway.v1.DiskReport"> & {
  * Use `create(DiskReportSchema)` to create a new message.
  */
 export const DiskReportSchema: GenMessage<DiskReport> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 27);
+  messageDesc(file_slipway_v1_types, 28);
 
 /**
  * FileSystem is a disk that holds agent or Docker data.
@@ -1957,7 +2006,7 @@ export type FileSystem = Message<"slipway.v1.FileSystem"> & {
  * Use `create(FileSystemSchema)` to create a new message.
  */
 export const FileSystemSchema: GenMessage<FileSystem> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 28);
+  messageDesc(file_slipway_v1_types, 29);
 
 /**
  * DiskKind totals the items of one kind.
@@ -1998,7 +2047,7 @@ export type DiskKind = Message<"slipway.v1.DiskKind"> & {
  * Use `create(DiskKindSchema)` to create a new message.
  */
 export const DiskKindSchema: GenMessage<DiskKind> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 29);
+  messageDesc(file_slipway_v1_types, 30);
 
 /**
  * DiskEviction is an item that cleanup deleted, or would delete in a dry run.
@@ -2039,7 +2088,7 @@ export type DiskEviction = Message<"slipway.v1.DiskEviction"> & {
  * Use `create(DiskEvictionSchema)` to create a new message.
  */
 export const DiskEvictionSchema: GenMessage<DiskEviction> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 30);
+  messageDesc(file_slipway_v1_types, 31);
 
 /**
  * Resources are amounts of CPU in cores, memory and disk in bytes, and processes.
@@ -2073,7 +2122,7 @@ export type Resources = Message<"slipway.v1.Resources"> & {
  * Use `create(ResourcesSchema)` to create a new message.
  */
 export const ResourcesSchema: GenMessage<Resources> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 31);
+  messageDesc(file_slipway_v1_types, 32);
 
 /**
  * AuditEntry is one change made by a user or a token.
@@ -2142,7 +2191,7 @@ export type AuditEntry = Message<"slipway.v1.AuditEntry"> & {
  * Use `create(AuditEntrySchema)` to create a new message.
  */
 export const AuditEntrySchema: GenMessage<AuditEntry> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 32);
+  messageDesc(file_slipway_v1_types, 33);
 
 /**
  * LogRecord is one line of a log.
@@ -2182,7 +2231,7 @@ export type LogRecord = Message<"slipway.v1.LogRecord"> & {
  * Use `create(LogRecordSchema)` to create a new message.
  */
 export const LogRecordSchema: GenMessage<LogRecord> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 33);
+  messageDesc(file_slipway_v1_types, 34);
 
 /**
  * ErrorDetail is attached to every error.
@@ -2215,7 +2264,7 @@ export type ErrorDetail = Message<"slipway.v1.ErrorDetail"> & {
  * Use `create(ErrorDetailSchema)` to create a new message.
  */
 export const ErrorDetailSchema: GenMessage<ErrorDetail> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 34);
+  messageDesc(file_slipway_v1_types, 35);
 
 /**
  * Problem is an error or warning in a workflow file.
@@ -2273,7 +2322,7 @@ export type Problem = Message<"slipway.v1.Problem"> & {
  * Use `create(ProblemSchema)` to create a new message.
  */
 export const ProblemSchema: GenMessage<Problem> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 35);
+  messageDesc(file_slipway_v1_types, 36);
 
 /**
  * RunFailure names the step of a run that failed first.
@@ -2311,7 +2360,7 @@ export type RunFailure = Message<"slipway.v1.RunFailure"> & {
  * Use `create(RunFailureSchema)` to create a new message.
  */
 export const RunFailureSchema: GenMessage<RunFailure> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 36);
+  messageDesc(file_slipway_v1_types, 37);
 
 /**
  * LogExcerpt is the part of a log that most likely explains a failure.
@@ -2384,7 +2433,7 @@ export type LogExcerpt = Message<"slipway.v1.LogExcerpt"> & {
  * Use `create(LogExcerptSchema)` to create a new message.
  */
 export const LogExcerptSchema: GenMessage<LogExcerpt> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 37);
+  messageDesc(file_slipway_v1_types, 38);
 
 /**
  * ExcerptLine is a line of a log as plain text.
@@ -2412,7 +2461,7 @@ export type ExcerptLine = Message<"slipway.v1.ExcerptLine"> & {
  * Use `create(ExcerptLineSchema)` to create a new message.
  */
 export const ExcerptLineSchema: GenMessage<ExcerptLine> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 38);
+  messageDesc(file_slipway_v1_types, 39);
 
 /**
  * CriticalPath is the chain of steps that determined a run's duration. It covers the time from submission to the end, or to now.
@@ -2455,7 +2504,7 @@ export type CriticalPath = Message<"slipway.v1.CriticalPath"> & {
  * Use `create(CriticalPathSchema)` to create a new message.
  */
 export const CriticalPathSchema: GenMessage<CriticalPath> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 39);
+  messageDesc(file_slipway_v1_types, 40);
 
 /**
  * PathSegment is a part of a critical path.
@@ -2509,5 +2558,5 @@ export type PathSegment = Message<"slipway.v1.PathSegment"> & {
  * Use `create(PathSegmentSchema)` to create a new message.
  */
 export const PathSegmentSchema: GenMessage<PathSegment> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 40);
+  messageDesc(file_slipway_v1_types, 41);
 

@@ -1,1 +1,0 @@
-import{$ as e}from"./index-BHJDzaV6.js";import{t}from"./RunsTab-Cvkhx4_l.js";import{Tn as n}from"./vendor-BMTCZu3L.js";var r=n();function i(){return r.jsx(e,{title:`Runs`,lead:`The runs of all your tenants, newest first.`,children:r.jsx(t,{})})}export{i as default};
