@@ -424,6 +424,11 @@ bench-new-host: build test-images $(UI)/node_modules ## measure this repository'
 	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(CURDIR)/.ci/test-host \
 		$(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkNewHostBuild$$/$(value RUN)' -benchtime 1x -timeout 1h $(ARGS)
 
+.PHONY: bench-push
+bench-push: build test-images ## measure a build and a test after a one-line change, against a warm directory (root; mmdebstrap, micromamba, zstd; RUN='c|go' ARGS="-push.base /PATH/slipway")
+	@.ci/push-bench-image
+	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkPush$$/^($(or $(value RUN),.*))$$' -benchtime 1x -timeout 2h $(ARGS)
+
 .PHONY: bench-caches
 bench-caches: build ## measure a snapshot cache's time, disk and memory, against cp and tar (zstd; ARGS="-caches.files 300000 -caches.base /PATH/slipway")
 	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkCaches$$' -benchtime 1x -timeout 2h $(ARGS)
