@@ -57,11 +57,25 @@ func (r *Runtime) Usage(ctx context.Context) ([]runtime.Kept, error) {
 	return append(images, builds...), errors.Join(err, berr)
 }
 
+// listTries is how often listImages asks.
+const listTries = 5
+
+// listImages repeats a request that the containerd store fails because another one has deleted an image meanwhile.
+func (r *Runtime) listImages(ctx context.Context) (all []image.Summary, err error) {
+	for range listTries {
+		all, err = r.api().ImageList(ctx, image.ListOptions{})
+		if !errdefs.IsNotFound(err) && !errdefs.IsInternal(err) {
+			break
+		}
+	}
+	return all, err
+}
+
 func (r *Runtime) images(ctx context.Context) ([]runtime.Kept, error) {
 	// Read this first: a step that ends in between has then recorded its last use in the ledger.
 	live, liveErr := r.live(ctx)
 	listed := r.ledger.now()
-	all, err := r.api().ImageList(ctx, image.ListOptions{})
+	all, err := r.listImages(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the engine's images: %w", err)
 	}
