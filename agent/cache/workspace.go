@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -114,10 +115,12 @@ func (e *earlierFiles) ReadFile(ctx context.Context, name string) ([]byte, error
 }
 
 func (e *earlierFiles) Restore(ctx context.Context, selects func(string) bool, before int64) error {
+	_, err := e.store().ReadFile(e.start, workspacefiles.UnawareName)
+	unaware := !errors.Is(err, fs.ErrNotExist)
 	id, err := e.add(func() (version, error) {
 		combined, err := e.store().Overlay(ctx, versionstore.Overlay{
 			Base: e.start, From: e.from.Files.Result.Version, Writer: string(e.from.Attempt), Selects: selects,
-			NewWriter: string(e.Attempt), Before: before,
+			NewWriter: string(e.Attempt), Before: before, Unaware: unaware,
 		})
 		return version{Version: combined, Origin: originOf(e.req.Step, e.req.Run, e.m.cfg.Host)}, err
 	})

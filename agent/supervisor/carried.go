@@ -48,7 +48,7 @@ func (w *worker) beginCarrying(a *Assignment) error {
 			reports = append(reports, spec.Paths...)
 		}
 	}
-	w.carrying = workspacefiles.NewStart(w.id, a.Inheritance, reports)
+	w.carrying = workspacefiles.NewStart(w.id, a.Step.ID, a.Inheritance, reports)
 	if w.unfit != "" {
 		w.carrying.BuildClean(w.unfit)
 	}
@@ -150,7 +150,7 @@ func (w *worker) finishCarrying(e *Entry) error {
 	a := &e.Assignment
 	plan := workspaces.PlanOf(a.Inheritance)
 	conditions, err := w.conditionsOf(e, plan)
-	if err != nil && a.Step.Workspace == workspaces.Incremental { // no other attempt has this condition
+	if err != nil { // no other attempt has this condition
 		conditions = stepenv.Parts{"the image": string(w.id)}
 	}
 	unfit := w.carrying.WhyUnfit(conditions)

@@ -18,12 +18,22 @@ func earlierKeys(r *ci.Run, emit func(string)) {
 	if r.EarlierRun != "" && !r.State.Terminal() {
 		emit(join(earlierInUse, string(r.EarlierRun), string(r.ID)))
 	}
-	if r.State != ci.RunPassed || r.Workflow == nil {
+	if r.State != ci.RunPassed || r.Workflow == nil || !hasBuilt(r) {
 		return
 	}
 	for _, line := range workspaces.LinesOf(r) {
 		emit(join(earlierPassed, line.Key(r), sortable(r.Created), string(r.ID)))
 	}
+}
+
+// hasBuilt is false for a run that has skipped all incremental steps, as after a change to the documentation.
+func hasBuilt(r *ci.Run) bool {
+	for i, s := range r.Steps {
+		if s.State == ci.StepPassed && r.Workflow.Steps[i].Workspace == workspaces.Incremental {
+			return true
+		}
+	}
+	return false
 }
 
 // newestOf returns the newest passed run in some lines of r's workflow, or nil.
@@ -92,6 +102,9 @@ func addIncremental(r *ci.Run, set steps) error {
 		default:
 			return ci.Errorf(ci.Conflict, "cannot retry run %s with a clean build: step %s is %s; cancel it or wait until it has finished", r.ID, s.ID, s.State)
 		}
+	}
+	if len(set) == 0 {
+		return ci.Errorf(ci.Conflict, "cannot retry run %s: none of its steps has failed or built incrementally", r.ID)
 	}
 	return nil
 }

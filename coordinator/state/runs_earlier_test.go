@@ -86,4 +86,11 @@ func TestCleanRetryRepeatsWhatMayHaveEarlierFiles(t *testing.T) {
 	if r.EarlierRun != "" || workspaces.WhyClean(r) == "" {
 		t.Errorf("the run still starts from %q", r.EarlierRun)
 	}
+
+	w.create("passed", incremental("build"))
+	w.pass("passed", "build")
+	w.must(&SetRun{Run: "passed", State: ci.RunPassed})
+	w.must(&RetryRun{Run: "passed", Mode: RetryFailed, Clean: true})
+	w.want("passed", "running build:pending@2")
+	w.fails(&RetryRun{Run: "earlier", Mode: RetryFailed, Clean: true}, ci.Conflict)
 }

@@ -274,7 +274,7 @@ func (o *RetryRun) seeds(r *ci.Run) (steps, error) {
 				set[i] = true
 			}
 		}
-		if len(set) == 0 {
+		if len(set) == 0 && (!o.Clean || r.EarlierRun == "") {
 			return nil, ci.Errorf(ci.Conflict, "cannot retry run %s: none of its steps has failed; name a step to run it again", r.ID)
 		}
 		return set, nil

@@ -235,6 +235,20 @@ func TestE2EWorkspaceBuildsIncrementally(t *testing.T) {
 	expect(push(nil), "built= b c.", "the image differs from run ci#6")
 }
 
+func TestE2EWorkspaceFollowsItsCombination(t *testing.T) {
+	t.Parallel()
+	f := startFleet(t, noDocker())
+	f.passes(`
+timeout: 10m
+workspace: continue
+defaults: { executor: process }
+steps:
+  - { id: build, matrix: { cc: [gcc, clang, tcc] }, run: 'echo $MATRIX_CC >app; touch $MATRIX_CC' }
+  - { id: test, matrix: { cc: [gcc, clang], suite: [a, b] }, run: 'test $(cat app) = $MATRIX_CC; touch $MATRIX_SUITE' }
+  - { id: pack, run: 'ls gcc clang tcc a b' }
+`)
+}
+
 func TestE2EWorkspaceSurvivesTheAgentsRestart(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker())

@@ -39,6 +39,10 @@ func Of(r *ci.Run, step *ci.Step, attempt *ci.Attempt) *ci.Inheritance {
 			out.Writers = append(out.Writers, result.ID)
 		}
 	}
+	if step.Workspace != "" {
+		h.unrelated = otherCombinations(r.Workflow, self, h.ancestors)
+		h.partial = laterMatrices(r.Workflow, h.ancestors)
+	}
 	out.Caches = h.caches()
 	return out
 }
@@ -92,6 +96,8 @@ type history struct {
 	graph     *graph
 	ancestors []int
 	results   map[int]*ci.Attempt
+	// unrelated has the ancestors whose workspaces the step does not continue, and partial those that may lack an ancestor's.
+	unrelated, partial map[int]bool
 }
 
 // version identifies what a step has left in a cache. Each lost version is a different one.
@@ -120,8 +126,12 @@ func (h history) left(step int) (left []ci.CacheResult) {
 		if c.Version != "" || c.Lost != "" {
 			c.Origin = ""
 			c.Warning = ""
+			c.Replaces = c.Replaces && (c.Path != workspaces.CachePath || !h.partial[step])
 			left = append(left, c)
 		}
+	}
+	if h.unrelated[step] {
+		return slices.DeleteFunc(left, func(c ci.CacheResult) bool { return c.Path == workspaces.CachePath })
 	}
 	return left
 }

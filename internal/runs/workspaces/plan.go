@@ -23,7 +23,8 @@ type Plan struct {
 	// An incremental step has either Earlier, or the reason why it builds clean.
 	Earlier *Earlier `json:",omitempty"`
 	Clean   string   `json:",omitempty"`
-	// Conditions must equal those of the earlier attempt. The agent adds those of Platform and Pool, and its images.
+	// Conditions must equal those of the earlier run, also for the step's incremental dependents.
+	// The agent adds those of Platform and Pool, and its images.
 	Conditions     map[string]string `json:",omitempty"`
 	Platform, Pool string            `json:",omitempty"`
 	// Keep means that later runs may use what the attempt leaves.

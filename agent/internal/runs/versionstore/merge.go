@@ -114,7 +114,8 @@ func (m *merger) choose(candidates []entry) entry {
 	var dir entry
 	for _, e := range candidates {
 		absent := e.isDeleted() && m.ranks[e.writer] == 0
-		if !absent && m.priority(&e) >= m.priority(&winner) {
+		superseded := e.hasReturned() && winner.hasReturned() && e.modified < winner.modified // by a later step of the earlier run
+		if !absent && !superseded && m.priority(&e) >= m.priority(&winner) {
 			winner = e
 		}
 		if e.isDir() {

@@ -12,20 +12,32 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// ErrTooNew means that a file is not older than Overlay.Before.
-var ErrTooNew = errors.New("has a time in the future")
+// The reasons for which Overlay refuses a file. The error's text starts with its path.
+var (
+	ErrTooNew   = errors.New("has a time in the future")
+	ErrConflict = errors.New("has been written by both")
+)
 
-// Overlay describes the addition of one writer's files to a version.
+// Overlay describes how the files that a step has written in an earlier run return to a version of its ancestors.
+// The result is what one directory would hold: they replace files that have only returned themselves, and no others.
 type Overlay struct {
-	Base string // its entries win, and so do its deletions
-	From string
-	// Writer selects the entries of From that it has changed last, and Selects chooses among those.
-	Writer  string
-	Selects func(path string) bool
-	// NewWriter counts as the writer of all that is added.
+	Base, From string
+	// Writer selects the entries of From that it has changed last or that have returned to it, and Selects chooses among those.
+	Writer    string
+	Selects   func(path string) bool
 	NewWriter string
 	Before    int64 // Unix time in nanoseconds
+	// Unaware means that a writer of Base has started without its own earlier files. It may then have created a file that
+	// it would have left alone, and a new directory is no sign of a deletion.
+	Unaware bool
 }
+
+// returnedMark is the upper half of the stamp of an entry that has returned, and that no writer has changed since.
+const returnedMark = 0x72657475
+
+func returnedTo(writer string) uint64 { return returnedMark<<32 | stampOf(writer)>>32 }
+
+func (e *entry) hasReturned() bool { return e.writer>>32 == returnedMark }
 
 // Overlay stores the result as a new version. It copies no contents.
 func (s Store) Overlay(ctx context.Context, o Overlay) (Version, error) {
@@ -34,44 +46,71 @@ func (s Store) Overlay(ctx context.Context, o Overlay) (Version, error) {
 		return Version{}, err
 	}
 	defer out.discard()
-	writer := stampOf(o.Writer)
-	var parents []entry // the directories of From that are added with their first entry
-	var hidden string   // the prefix below a path that is no directory in Base
-	err = s.zip(ctx, []string{o.Base, o.From}, func(entries []entry) error {
-		base, from := &entries[0], entries[1]
-		parents = slices.DeleteFunc(parents, func(dir entry) bool { return !strings.HasPrefix(from.path, dir.prefix()) })
-		isHidden := hidden != "" && strings.HasPrefix(from.path, hidden)
-		inBase := !base.isDeleted() || base.writer != 0
-		if inBase && !base.isDir() && !isHidden {
-			hidden = base.prefix()
-		}
-		if inBase {
-			return out.add(base)
-		}
-		selected := !isHidden && !from.isDeleted() && from.writer == writer && o.Selects(from.path)
-		if selected && from.isFile() && from.modified >= o.Before {
-			return fmt.Errorf("%q %w", from.path, ErrTooNew)
-		}
-		if selected || from.isDir() {
-			from.writer = stampOf(o.NewWriter)
-			parents = append(parents, from)
-		}
-		if !selected {
-			return nil
-		}
-		for i := range parents {
-			err := out.add(&parents[i])
-			if err != nil {
-				return err
-			}
-		}
-		parents = parents[:0]
-		return nil
-	})
+	v := &overlayer{Overlay: o, out: out, own: []uint64{stampOf(o.Writer), returnedTo(o.Writer)}, stamp: returnedTo(o.NewWriter)}
+	err = s.zip(ctx, []string{o.Base, o.From}, func(entries []entry) error { return v.add(&entries[0], entries[1]) })
 	if err != nil {
 		return Version{}, err
 	}
 	return s.publish(out, nil, newID())
+}
+
+type overlayer struct {
+	Overlay
+	out     *manifestWriter
+	own     []uint64
+	stamp   uint64
+	parents []entry // the directories of From that are added with their first entry
+	hidden  string  // the prefix below a directory that Base has deleted or replaced
+}
+
+func (v *overlayer) add(base *entry, from entry) error {
+	v.parents = slices.DeleteFunc(v.parents, func(dir entry) bool { return !strings.HasPrefix(from.path, dir.prefix()) })
+	inBase := !base.isDeleted() || base.writer != 0
+	isHidden := v.hidden != "" && strings.HasPrefix(from.path, v.hidden)
+	if from.isDeleted() || isHidden {
+		if inBase {
+			return v.out.add(base)
+		}
+		return nil
+	}
+	isOwn := slices.Contains(v.own, from.writer)
+	selected := isOwn && v.Selects(from.path)
+	switch {
+	case !inBase:
+		return v.addFrom(from, selected)
+	case from.isDir():
+		recreated := !v.Unaware && !isOwn && !base.hasReturned() && v.Selects(from.path)
+		if !base.isDir() || recreated {
+			v.hidden = from.prefix()
+		}
+	case !selected || base.isDir():
+	case base.hasReturned():
+		return v.addFrom(from, true)
+	case v.Unaware && !base.isDeleted() && (!base.equals(from.content) || base.target != from.target):
+		return fmt.Errorf("%q %w", from.path, ErrConflict)
+	}
+	return v.out.add(base)
+}
+
+func (v *overlayer) addFrom(e entry, selected bool) error {
+	if selected && e.isFile() && e.modified >= v.Before {
+		return fmt.Errorf("%q %w", e.path, ErrTooNew)
+	}
+	if selected || e.isDir() {
+		e.writer = v.stamp
+		v.parents = append(v.parents, e)
+	}
+	if !selected {
+		return nil
+	}
+	for i := range v.parents {
+		err := v.out.add(&v.parents[i])
+		if err != nil {
+			return err
+		}
+	}
+	v.parents = v.parents[:0]
+	return nil
 }
 
 // ReadFile returns the content of a file in a version.

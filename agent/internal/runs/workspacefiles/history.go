@@ -67,6 +67,7 @@ func (s *state) followAncestor(ancestor *state) error {
 	}
 	s.Floor = max(s.Floor, ancestor.Floor)
 	s.Dated = slices.Compact(slices.Sorted(slices.Values(append(s.Dated, ancestor.Dated...))))
+	maps.Copy(s.Conditions, ancestor.Conditions)
 	if ancestor.Path != "" {
 		s.Path = ancestor.Path
 	}

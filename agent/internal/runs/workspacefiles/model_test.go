@@ -49,15 +49,18 @@ type result struct {
 	version string
 	writers []string
 	origin  string
+	unfit   string
 }
 
 type step struct {
-	sources   map[string]string
-	time      time.Time
-	ancestors []result
-	earlier   *result
-	caches    []Cache
-	run       func(dir string)
+	id         string
+	conditions map[string]string
+	sources    map[string]string
+	time       time.Time
+	ancestors  []result
+	earlier    *result
+	caches     []Cache
+	run        func(dir string)
 }
 
 type stored struct {
@@ -72,8 +75,10 @@ func (s *stored) ReadFile(_ context.Context, name string) ([]byte, error) {
 }
 
 func (s *stored) Restore(ctx context.Context, selects func(string) bool, before int64) error {
+	_, err := s.store.ReadFile(s.start, UnawareName)
 	combined, err := s.store.Overlay(ctx, versionstore.Overlay{
 		Base: s.start, From: s.earlier.version, Writer: string(s.earlier.attempt), Selects: selects, NewWriter: string(s.attempt), Before: before,
+		Unaware: err == nil,
 	})
 	if err == nil {
 		s.start = combined.ID
@@ -112,14 +117,15 @@ func (h *host) run(s step) result {
 		must(t, err)
 		versions.start = merged.ID
 	}
-	start := NewStart(left.attempt, &ci.Inheritance{Workspace: plan.Encode()}, []string{"out/reports"})
+	start := NewStart(left.attempt, s.id, &ci.Inheritance{Workspace: plan.Encode()}, []string{"out/reports"})
 	must(t, start.Scan(ctx, dir))
 	must(t, start.UseEarlier(ctx, versions))
 	must(t, h.store.Checkout(ctx, versions.start, workingCopy))
 	must(t, start.MoveIn(ctx, workingCopy))
 	start.Outdate(s.caches)
 	_, err := start.SetTimes(ctx, func(string) {})
-	must(t, errors.Join(err, start.Finish(nil, nil)))
+	left.unfit = start.WhyUnfit(s.conditions)
+	must(t, errors.Join(err, start.Finish(s.conditions, nil)))
 	s.run(dir)
 	how := Leaving{Repository: ".", Save: func(time.Time) error { return nil }, Warn: func(text string) { t.Error(text) }}
 	must(t, errors.Join(start.Leave(ctx, how), start.Leave(ctx, how)))
@@ -348,6 +354,59 @@ func TestOutputsOfOtherSourcesAreOutdated(t *testing.T) {
 			t.Errorf("the steps have built %v", built)
 		}
 	})
+}
+
+// TestStepsShareADirectory has a first step that prepares a directory, and a second that overwrites one of its files.
+func TestStepsShareADirectory(t *testing.T) {
+	t.Parallel()
+	sources := map[string]string{".gitignore": "out\n"}
+	placeholder := func(dir string) {
+		_, err := os.Stat(filepath.Join(dir, "out/dependencies"))
+		if err != nil {
+			write(t, dir, map[string]string{"out/dependencies": "none"})
+		}
+	}
+	for name, c := range map[string]struct {
+		configure      func(dir string)
+		startsClean    bool
+		flags          string
+		want, wantNote string
+	}{
+		"a file that the first has left alone": {configure: placeholder, want: "headers object"},
+		"a file that the first has written":    {configure: func(dir string) { write(t, dir, map[string]string{"out/dependencies": "new"}) }, want: "new object"},
+		"the first starts clean":               {configure: placeholder, startsClean: true, want: "none ", wantNote: "written by both"},
+		"the first has other flags":            {configure: placeholder, flags: "-O2", want: "headers object", wantNote: "in step configure, CFLAGS differs"},
+		"a directory that the first has emptied": {
+			configure: func(dir string) { must(t, os.RemoveAll(filepath.Join(dir, "out"))); placeholder(dir) }, want: "none ",
+		},
+	} {
+		h := newHost(t)
+		created := time.Now()
+		configured := h.run(step{id: "configure", sources: sources, time: created, run: c.configure})
+		built := h.run(step{id: "build", sources: sources, time: created, ancestors: []result{configured}, run: func(dir string) {
+			write(t, dir, map[string]string{"out/dependencies": "headers", "out/object": "object"})
+		}})
+		for range 2 {
+			first := step{id: "configure", sources: sources, time: time.Now(), earlier: new(configured), run: c.configure, conditions: map[string]string{"CFLAGS": c.flags}}
+			if c.startsClean {
+				first.earlier = nil
+			}
+			configured = h.run(first)
+			var got string
+			second := h.run(step{id: "build", sources: sources, time: first.time, ancestors: []result{configured}, earlier: &built, run: func(dir string) {
+				dependencies, _ := os.ReadFile(filepath.Join(dir, "out/dependencies"))
+				object, _ := os.ReadFile(filepath.Join(dir, "out/object"))
+				got = string(dependencies) + " " + string(object)
+			}})
+			if got != c.want || !strings.Contains(second.origin+second.unfit, c.wantNote) {
+				t.Errorf("%s: the second step has got %q, want %q; %s %s", name, got, c.want, second.origin, second.unfit)
+			}
+			if c.wantNote != "" {
+				break
+			}
+			built = second
+		}
+	}
 }
 
 func TestAwaitClock(t *testing.T) {

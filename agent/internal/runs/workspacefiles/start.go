@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/slipway-ci/slipway/agent/internal/runs/versionstore"
@@ -23,6 +25,7 @@ var ErrOtherCheckout = errors.New("an earlier step had other sources; give both 
 // UseEarlier runs concurrently with the checkout and Scan.
 type Start struct {
 	Workspace
+	step      string
 	plan      workspaces.Plan
 	ancestors []ci.InheritedCache
 	reports   []string
@@ -39,8 +42,9 @@ type Start struct {
 }
 
 // NewStart takes what the coordinator has sent, and the patterns of the step's reports.
-func NewStart(attempt ci.AttemptID, left *ci.Inheritance, reports []string) *Start {
-	s := &Start{Workspace: Workspace{Attempt: attempt}, plan: workspaces.PlanOf(left), reports: reports, scanned: make(chan struct{})}
+func NewStart(attempt ci.AttemptID, step string, left *ci.Inheritance, reports []string) *Start {
+	s := &Start{Workspace: Workspace{Attempt: attempt}, step: step, plan: workspaces.PlanOf(left), reports: reports, scanned: make(chan struct{})}
+	s.state.Conditions = map[string]map[string]string{}
 	for _, c := range left.Caches {
 		if c.Result.Path == workspaces.CachePath {
 			s.ancestors = append(s.ancestors, c)
@@ -91,6 +95,8 @@ func (s *Start) UseEarlier(ctx context.Context, stored Stored) error {
 		return ctx.Err()
 	case errors.Is(err, versionstore.ErrTooNew):
 		s.BuildClean(fmt.Sprintf("in run %s, %v; check the clocks of the hosts", name, err))
+	case errors.Is(err, versionstore.ErrConflict):
+		s.BuildClean(fmt.Sprintf("an earlier step has started without the files of run %s, and %v", name, err))
 	case err != nil:
 		s.BuildClean(fmt.Sprintf("the files of run %s are unavailable: %s", name, ci.Cut(err.Error(), maxCause)))
 	case reason != "":
@@ -181,21 +187,34 @@ func (s *Start) WhyUnfit(conditions map[string]string) string {
 	if s.earlier == nil {
 		return ""
 	}
-	differs := firstDifference(s.earlier.Conditions, conditions)
-	if differs == "" {
-		return ""
+	differs := firstDifference(s.earlier.Conditions[s.step], conditions)
+	if differs != "" {
+		return fmt.Sprintf("%s differs from run %s", differs, s.plan.Earlier.Name)
 	}
-	return fmt.Sprintf("%s differs from run %s", differs, s.plan.Earlier.Name)
+	for _, step := range slices.Sorted(maps.Keys(s.state.Conditions)) { // a step such as configure decides what this one builds
+		earlier, ran := s.earlier.Conditions[step]
+		differs = firstDifference(earlier, s.state.Conditions[step])
+		if ran && differs != "" {
+			return fmt.Sprintf("in step %s, %s differs from run %s", step, differs, s.plan.Earlier.Name)
+		}
+	}
+	return ""
 }
 
 // Finish stores what Leave needs, and sets Origin.
 func (s *Start) Finish(conditions map[string]string, inputs []string) error {
-	s.state.Conditions = conditions
+	s.state.Conditions[s.step] = conditions
 	s.state.Inputs = inputs
 	if s.Path != workspaces.ContainerPath {
 		s.state.Path = hex.EncodeToString([]byte(s.Path))
 	}
 	s.Origin = s.describe()
+	if s.earlier == nil {
+		err := os.WriteFile(filepath.Join(s.Copy, UnawareName), nil, 0o644)
+		if err != nil {
+			return err
+		}
+	}
 	return s.writeState(&s.state)
 }
 

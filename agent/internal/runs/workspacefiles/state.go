@@ -16,7 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// The directories of a working copy, which are a stored format.
+// The contents of a working copy, which are a stored format.
 const (
 	// filesDir has what differs from the checkout. It is missing while those files are in the workspace.
 	filesDir = "files"
@@ -24,6 +24,8 @@ const (
 	removedDir = "removed"
 	// stateDir has a file for each of the last attempts. There are several after a merge.
 	stateDir = "state"
+	// UnawareName is a file that a step leaves, and all after it, if it has started without an earlier run's files.
+	UnawareName = "unaware"
 )
 
 // Workspace is that of one attempt. It is part of the agent's journal.
@@ -42,8 +44,9 @@ type state struct {
 	Floor int64
 	Dated []string
 	// Path is Workspace.Path of a process step, in hex. A version that mentioned it would give later steps an alias.
-	Path       string
-	Conditions map[string]string
+	Path string
+	// Conditions has those of the step and of its ancestors, by step.
+	Conditions map[string]map[string]string
 	// Since is the file system's time when the step got the workspace.
 	Since  int64
 	Inputs []string

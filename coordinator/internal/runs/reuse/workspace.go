@@ -11,10 +11,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/id"
 )
 
-// AddWorkspaceConditions completes the plan of an incremental step, which is rendered. It has the conditions of cached results.
+// AddWorkspaceConditions completes the plan of a rendered step's workspace. It has the conditions of cached results.
 // make and its like have no keys of their own, so the written commands and variables count too.
 func AddWorkspaceConditions(v *state.View, r *ci.Run, step *ci.Step, at *ci.Attempt, left *ci.Inheritance) {
-	if step.Workspace != workspaces.Incremental || r.Debug != nil {
+	if !workspaces.LeavesFiles(step) || r.Debug != nil {
 		return
 	}
 	plan := workspaces.PlanOf(left)
@@ -35,7 +35,7 @@ func AddWorkspaceConditions(v *state.View, r *ci.Run, step *ci.Step, at *ci.Atte
 			plan.Conditions["variable "+name] += id.Hash(template)
 		}
 	}
-	if shared.Unshared != "" {
+	if shared.Unshared != "" && step.Workspace == workspaces.Incremental {
 		plan.Earlier = nil
 		plan.Clean = shared.Unshared
 		plan.Keep = false
