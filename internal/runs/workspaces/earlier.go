@@ -71,6 +71,8 @@ func WhyClean(r *ci.Run) string {
 		return "the run belongs to the merge queue"
 	case r.Trust == ci.TrustProtected:
 		return "the run is protected"
+	case r.Source.Tag != "":
+		return "the run is for a tag"
 	case r.NoCache:
 		return "the run was started with --no-cache"
 	case r.CleanRetry:

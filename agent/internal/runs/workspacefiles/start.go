@@ -232,6 +232,9 @@ func (s *Start) describe() string {
 			}
 		}
 		parts = append(parts, fmt.Sprintf("incremental from run %s; %d of %d sources changed", s.plan.Earlier.Name, s.changed, files))
+		if len(s.earlier.Ignored) == 0 {
+			parts = append(parts, "no file has returned, because git ignores none that the step left")
+		}
 	case s.plan.Clean != "":
 		parts = append(parts, "clean build, because "+s.plan.Clean)
 	}

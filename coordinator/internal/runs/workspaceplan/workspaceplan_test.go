@@ -71,6 +71,7 @@ func TestWhatShipsIsBuiltClean(t *testing.T) {
 		"a protected run":          {func(r *ci.Run) { r.Trust = ci.TrustProtected }, "protected"},
 		"the merge queue":          {func(r *ci.Run) { r.Source.Ref = ci.MergeTestRefPrefix + "queue/main" }, "merge queue"},
 		"an environment":           {func(r *ci.Run) { r.Environment = "staging" }, "environment"},
+		"a tag":                    {func(r *ci.Run) { r.Source.Tag = "v1" }, "tag"},
 		"--no-cache":               {func(r *ci.Run) { r.NoCache = true }, "--no-cache"},
 		"a deploy step":            {deploy(""), "step login of the run deploys"},
 		"one that may yet deploy":  {deploy(`steps.test.state == "passed"`), "step login of the run deploys"},
