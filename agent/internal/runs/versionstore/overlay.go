@@ -15,11 +15,12 @@ import (
 // The reasons for which Overlay refuses a file. The error's text starts with its path.
 var (
 	ErrTooNew   = errors.New("has a time in the future")
-	ErrConflict = errors.New("has been written by both")
+	ErrConflict = errors.New("has been written by an earlier step")
 )
 
 // Overlay describes how the files that a step has written in an earlier run return to a version of its ancestors.
-// The result is what one directory would hold: they replace files that have only returned themselves, and no others.
+// They replace files that have only returned themselves. If an ancestor has written one, it could not see the step's
+// other files, which a tool may keep consistent with it, so that is ErrConflict.
 type Overlay struct {
 	Base, From string
 	// Writer selects the entries of From that it has changed last or that have returned to it, and Selects chooses among those.
@@ -27,8 +28,7 @@ type Overlay struct {
 	Selects   func(path string) bool
 	NewWriter string
 	Before    int64 // Unix time in nanoseconds
-	// Unaware means that a writer of Base has started without its own earlier files. It may then have created a file that
-	// it would have left alone, and a new directory is no sign of a deletion.
+	// Unaware means that a writer of Base has started without its own earlier files, so a new directory is no sign of a deletion.
 	Unaware bool
 }
 
@@ -86,7 +86,7 @@ func (v *overlayer) add(base *entry, from entry) error {
 	case !selected || base.isDir():
 	case base.hasReturned():
 		return v.addFrom(from, true)
-	case v.Unaware && !base.isDeleted() && (!base.equals(from.content) || base.target != from.target):
+	case !base.isDeleted() && (!base.equals(from.content) || base.target != from.target):
 		return fmt.Errorf("%q %w", from.path, ErrConflict)
 	}
 	return v.out.add(base)

@@ -373,9 +373,11 @@ func TestStepsShareADirectory(t *testing.T) {
 		want, wantNote string
 	}{
 		"a file that the first has left alone": {configure: placeholder, want: "headers object"},
-		"a file that the first has written":    {configure: func(dir string) { write(t, dir, map[string]string{"out/dependencies": "new"}) }, want: "new object"},
-		"the first starts clean":               {configure: placeholder, startsClean: true, want: "none ", wantNote: "written by both"},
-		"the first has other flags":            {configure: placeholder, flags: "-O2", want: "headers object", wantNote: "in step configure, CFLAGS differs"},
+		"a file that the first has written": {
+			configure: func(dir string) { write(t, dir, map[string]string{"out/dependencies": "new"}) }, want: "new ", wantNote: `"out/dependencies" has been written`,
+		},
+		"the first starts clean":    {configure: placeholder, startsClean: true, want: "none ", wantNote: "has been written by an earlier step"},
+		"the first has other flags": {configure: placeholder, flags: "-O2", want: "headers object", wantNote: "in step configure, CFLAGS differs"},
 		"a directory that the first has emptied": {
 			configure: func(dir string) { must(t, os.RemoveAll(filepath.Join(dir, "out"))); placeholder(dir) }, want: "none ",
 		},

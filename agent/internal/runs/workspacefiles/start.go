@@ -94,9 +94,9 @@ func (s *Start) UseEarlier(ctx context.Context, stored Stored) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case errors.Is(err, versionstore.ErrTooNew):
-		s.BuildClean(fmt.Sprintf("in run %s, %v; check the clocks of the hosts", name, err))
+		s.BuildClean(fmt.Sprintf("in run %s, %s; check the clocks of the hosts", name, inWorkspace(err)))
 	case errors.Is(err, versionstore.ErrConflict):
-		s.BuildClean(fmt.Sprintf("an earlier step has started without the files of run %s, and %v", name, err))
+		s.BuildClean(fmt.Sprintf("%s, and by this one in run %s", inWorkspace(err), name))
 	case err != nil:
 		s.BuildClean(fmt.Sprintf("the files of run %s are unavailable: %s", name, ci.Cut(err.Error(), maxCause)))
 	case reason != "":
@@ -106,6 +106,9 @@ func (s *Start) UseEarlier(ctx context.Context, stored Stored) error {
 }
 
 const maxCause = 150
+
+// inWorkspace turns the path at the start of an error of versionstore.Overlay into one of the workspace.
+func inWorkspace(err error) string { return strings.Replace(err.Error(), `"`+filesDir+"/", `"`, 1) }
 
 func (s *Start) restore(ctx context.Context, stored Stored) (whyNot string, _ error) {
 	data, err := stored.ReadFile(ctx, StateName(s.plan.Earlier.Attempt))
@@ -208,7 +211,7 @@ func (s *Start) Finish(conditions map[string]string, inputs []string) error {
 	if s.Path != workspaces.ContainerPath {
 		s.state.Path = hex.EncodeToString([]byte(s.Path))
 	}
-	s.Origin = s.describe()
+	s.Origin = s.origin()
 	if s.earlier == nil {
 		err := os.WriteFile(filepath.Join(s.Copy, UnawareName), nil, 0o644)
 		if err != nil {
@@ -221,7 +224,7 @@ func (s *Start) Finish(conditions map[string]string, inputs []string) error {
 // maxNamed is the number of ancestors that Origin names.
 const maxNamed = 4
 
-func (s *Start) describe() string {
+func (s *Start) origin() string {
 	var parts []string
 	switch {
 	case s.earlier != nil:
