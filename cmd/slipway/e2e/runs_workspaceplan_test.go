@@ -405,7 +405,10 @@ func (r *historyRun) allClean() bool {
 }
 
 func (r *historyRun) start(s historyStep) historyStart {
-	if r.allClean() || r.flavor(s) != r.earlier.flavor(s) {
+	if r.allClean() {
+		return startClean
+	}
+	if slices.ContainsFunc(s.withAncestors(), func(a historyStep) bool { return r.flavor(a) != r.earlier.flavor(a) }) {
 		return startClean
 	}
 	if r.earlier.protected() && s.followsSecret() {

@@ -133,6 +133,9 @@ func (c *committer) add(ctx context.Context, parent descriptor, name string, e *
 	e.writer = old.writer
 	if recreated || !old.matches(e) {
 		e.writer = c.stamp
+		if old.hasReturned() && e.equals(old.content) {
+			e.writer = withMark(resetMark, c.stamp)
+		}
 		c.changed = true
 	}
 	if e.inode.changed >= c.quietBefore || e.hasOmitted { // the next checkout then writes the file again

@@ -133,6 +133,7 @@ func ranksOf(writers []string) map[uint64]int {
 	ranks := make(map[uint64]int, len(writers))
 	for i, writer := range writers {
 		ranks[stampOf(writer)] = i + 1
+		ranks[withMark(resetMark, stampOf(writer))] = i + 1
 	}
 	return ranks
 }

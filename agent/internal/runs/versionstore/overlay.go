@@ -15,12 +15,12 @@ import (
 // The reasons for which Overlay refuses a file. The error's text starts with its path.
 var (
 	ErrTooNew   = errors.New("has a time in the future")
-	ErrConflict = errors.New("has been written by an earlier step")
+	ErrConflict = errors.New("has been reset by an earlier step")
 )
 
 // Overlay describes how the files that a step has written in an earlier run return to a version of its ancestors.
-// They replace files that have only returned themselves. If an ancestor has written one, it could not see the step's
-// other files, which a tool may keep consistent with it, so that is ErrConflict.
+// They replace files that have only returned themselves, and lose to those that an ancestor has written. If that write
+// has merely undone the step's, the step's other files no longer fit, which is ErrConflict.
 type Overlay struct {
 	Base, From string
 	// Writer selects the entries of From that it has changed last or that have returned to it, and Selects chooses among those.
@@ -28,16 +28,23 @@ type Overlay struct {
 	Selects   func(path string) bool
 	NewWriter string
 	Before    int64 // Unix time in nanoseconds
-	// Unaware means that a writer of Base has started without its own earlier files, so a new directory is no sign of a deletion.
+	// Unaware means that a writer of Base has started without its own earlier files. Any file of its may then undo
+	// the step's, and a new directory is no sign of a deletion.
 	Unaware bool
 }
 
-// returnedMark is the upper half of the stamp of an entry that has returned, and that no writer has changed since.
-const returnedMark = 0x72657475
+// These marks replace the upper half of a stamp.
+const (
+	// returnedMark is on an entry that has returned, and that no writer has changed since.
+	returnedMark = 0x72657475
+	// resetMark is on a returned entry that its writer has written again, with the same content.
+	resetMark = 0x72657365
+)
 
-func returnedTo(writer string) uint64 { return returnedMark<<32 | stampOf(writer)>>32 }
+func withMark(mark, stamp uint64) uint64 { return mark<<32 | stamp>>32 }
 
 func (e *entry) hasReturned() bool { return e.writer>>32 == returnedMark }
+func (e *entry) isReset() bool     { return e.writer>>32 == resetMark }
 
 // Overlay stores the result as a new version. It copies no contents.
 func (s Store) Overlay(ctx context.Context, o Overlay) (Version, error) {
@@ -46,7 +53,9 @@ func (s Store) Overlay(ctx context.Context, o Overlay) (Version, error) {
 		return Version{}, err
 	}
 	defer out.discard()
-	v := &overlayer{Overlay: o, out: out, own: []uint64{stampOf(o.Writer), returnedTo(o.Writer)}, stamp: returnedTo(o.NewWriter)}
+	writer := stampOf(o.Writer)
+	own := []uint64{writer, withMark(returnedMark, writer), withMark(resetMark, writer)}
+	v := &overlayer{Overlay: o, out: out, own: own, stamp: withMark(returnedMark, stampOf(o.NewWriter))}
 	err = s.zip(ctx, []string{o.Base, o.From}, func(entries []entry) error { return v.add(&entries[0], entries[1]) })
 	if err != nil {
 		return Version{}, err
@@ -86,7 +95,8 @@ func (v *overlayer) add(base *entry, from entry) error {
 	case !selected || base.isDir():
 	case base.hasReturned():
 		return v.addFrom(from, true)
-	case !base.isDeleted() && (!base.equals(from.content) || base.target != from.target):
+	case base.isDeleted() || (base.equals(from.content) && base.target == from.target):
+	case v.Unaware || base.isReset():
 		return fmt.Errorf("%q %w", from.path, ErrConflict)
 	}
 	return v.out.add(base)

@@ -373,10 +373,13 @@ func TestStepsShareADirectory(t *testing.T) {
 		want, wantNote string
 	}{
 		"a file that the first has left alone": {configure: placeholder, want: "headers object"},
-		"a file that the first has written": {
-			configure: func(dir string) { write(t, dir, map[string]string{"out/dependencies": "new"}) }, want: "new ", wantNote: `"out/dependencies" has been written`,
+		"a file that the first has changed": {
+			configure: func(dir string) { write(t, dir, map[string]string{"out/dependencies": "new" + filepath.Base(dir)}) }, want: "new object",
 		},
-		"the first starts clean":    {configure: placeholder, startsClean: true, want: "none ", wantNote: "has been written by an earlier step"},
+		"a file that the first has reset": {
+			configure: func(dir string) { write(t, dir, map[string]string{"out/dependencies": "none"}) }, want: "none ", wantNote: `"out/dependencies" has been reset`,
+		},
+		"the first starts clean":    {configure: placeholder, startsClean: true, want: "none ", wantNote: "has been reset by an earlier step"},
 		"the first has other flags": {configure: placeholder, flags: "-O2", want: "headers object", wantNote: "in step configure, CFLAGS differs"},
 		"a directory that the first has emptied": {
 			configure: func(dir string) { must(t, os.RemoveAll(filepath.Join(dir, "out"))); placeholder(dir) }, want: "none ",
@@ -398,7 +401,8 @@ func TestStepsShareADirectory(t *testing.T) {
 			second := h.run(step{id: "build", sources: sources, time: first.time, ancestors: []result{configured}, earlier: &built, run: func(dir string) {
 				dependencies, _ := os.ReadFile(filepath.Join(dir, "out/dependencies"))
 				object, _ := os.ReadFile(filepath.Join(dir, "out/object"))
-				got = string(dependencies) + " " + string(object)
+				kind, _, _ := strings.Cut(string(dependencies), "attempt-")
+				got = kind + " " + string(object)
 			}})
 			if got != c.want || !strings.Contains(second.origin+second.unfit, c.wantNote) {
 				t.Errorf("%s: the second step has got %q, want %q; %s %s", name, got, c.want, second.origin, second.unfit)

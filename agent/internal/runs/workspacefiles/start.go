@@ -96,7 +96,7 @@ func (s *Start) UseEarlier(ctx context.Context, stored Stored) error {
 	case errors.Is(err, versionstore.ErrTooNew):
 		s.BuildClean(fmt.Sprintf("in run %s, %s; check the clocks of the hosts", name, inWorkspace(err)))
 	case errors.Is(err, versionstore.ErrConflict):
-		s.BuildClean(fmt.Sprintf("%s, and by this one in run %s", inWorkspace(err), name))
+		s.BuildClean(fmt.Sprintf("%s, and this one had changed it in run %s", inWorkspace(err), name))
 	case err != nil:
 		s.BuildClean(fmt.Sprintf("the files of run %s are unavailable: %s", name, ci.Cut(err.Error(), maxCause)))
 	case reason != "":
