@@ -130,6 +130,26 @@ func TestWarningsOfExpressionsElsewhere(t *testing.T) {
 	}
 }
 
+func TestServicePortsAreOnLocalhost(t *testing.T) {
+	t.Parallel()
+	const warning = "use the host name postgres"
+	for name, c := range map[string]struct{ step, ports, want string }{
+		"in a script":            {step: `run: "psql -h localhost:5432"`, ports: "5432"},
+		"in a URL":               {step: `run: x, env: {URL: "postgres://127.0.0.1:5432"}`, ports: "5432"},
+		"without a port":         {step: `run: x, env: {PGHOST: localhost}`, ports: "5432"},
+		"with the port apart":    {step: `run: x, env: {PGHOST: localhost, PGPORT: "15432"}`, ports: `"15432:5432"`},
+		"at another local port":  {step: `run: "psql -h localhost:5432"`, ports: `"15432:5432"`, want: warning},
+		"only another is listed": {step: `run: "psql -h localhost:5432"`, ports: "8008", want: warning},
+	} {
+		t.Run(name, func(t *testing.T) {
+			warns(t, `steps: [{`+c.step+`, services: [{image: "postgres:17", ports: [`+c.ports+`]}]}]`, c.want)
+		})
+	}
+	t.Run("of another service", func(t *testing.T) {
+		warns(t, `steps: [{run: "psql -h localhost:5432", services: ["postgres:17", {image: "pgbouncer:1", ports: ["5432:6432"]}]}]`, "")
+	})
+}
+
 func TestBareBooleanIsACondition(t *testing.T) {
 	t.Parallel()
 	w, problems := Parse([]byte(preamble+`params: {p: {type: boolean, default: true}}

@@ -146,7 +146,7 @@ var wellKnownServices = map[string]struct{ port, clients string }{
 
 var loopbackAddress = regexp.MustCompile(`\b(?:localhost|127\.0\.0\.1)\b(?::(\d+))?`)
 
-// localServices warns of a step that looks for one of its services on its own loopback address.
+// localServices warns of a step that looks for one of its services on a loopback port that no service has in its ports.
 // inherited names the variables of the workflow to check.
 func (p *parser) localServices(m *mapping, s *ci.Step, inherited []string) {
 	if len(s.Services) == 0 {
@@ -155,6 +155,9 @@ func (p *parser) localServices(m *mapping, s *ci.Step, inherited []string) {
 	check := func(at *yaml.Node, name, text string) {
 		for _, address := range loopbackAddress.FindAllStringSubmatch(text, 8) {
 			for _, service := range s.Services {
+				if answersLocally(s.Services, service, address[1]) {
+					continue
+				}
 				image, _, _ := strings.Cut(path.Base(service.Image), ":")
 				known, port := wellKnownServices[image], address[1]
 				forClient := func(prefix string) bool { return strings.HasPrefix(strings.ToLower(name), prefix) }
@@ -174,6 +177,18 @@ func (p *parser) localServices(m *mapping, s *ci.Step, inherited []string) {
 			check(firstKey(m, "services"), name, p.w.Env[name])
 		}
 	}
+}
+
+// answersLocally reports whether a port of localhost leads to one of a step's services. An empty port can be set
+// elsewhere, as in PGPORT, so any local port of the wanted service counts.
+func answersLocally(all []ci.StepService, wanted ci.StepService, port string) bool {
+	if port == "" {
+		return len(wanted.Ports) > 0
+	}
+	number := portNumber(port)
+	return slices.ContainsFunc(all, func(service ci.StepService) bool {
+		return slices.ContainsFunc(service.Ports, func(p ci.ServicePort) bool { return p.Local == number })
+	})
 }
 
 // loopbackEnv returns the first few variables that have a loopback address.
