@@ -164,7 +164,23 @@ func (l *composeListing) addsVariable(service, name string) bool {
 			return true
 		}
 	}
-	return l.omits("*.environment", name) || l.omits(service+".environment", name)
+	return l.omits("*.environment", name) || l.notes("", "its task "+service+" also gets these variables: ", name)
+}
+
+// notes reports whether a note on a service file lists a word after a prefix. Without a service, any file counts.
+func (l *composeListing) notes(service, prefix, word string) bool {
+	for _, file := range l.Written {
+		if service != "" && !strings.HasSuffix("/"+file.Path, "/"+strings.ReplaceAll(service, "_", "-")+"/.slipway/service.yaml") {
+			continue
+		}
+		for _, note := range file.Notes {
+			list, found := strings.CutPrefix(note, prefix)
+			if found && slices.Contains(strings.Split(list, ", "), word) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (l *composeListing) loses(service, kind, name, value string) bool {
@@ -175,7 +191,7 @@ func (l *composeListing) loses(service, kind, name, value string) bool {
 	case kind == "host" && value == service+"\n":
 		return l.omits("*.networks", "itself")
 	case kind == "host":
-		return l.omits(service+".networks", name)
+		return l.omits(service+".networks", name) || l.notes(service, "it reaches only its peers, and not these names: ", name)
 	case kind == "file":
 		return slices.ContainsFunc(l.Warnings, func(warning string) bool {
 			return strings.HasPrefix(warning, service+": the service does not get") && strings.Contains(warning, " "+strings.TrimPrefix(name, "/mnt/")+";")

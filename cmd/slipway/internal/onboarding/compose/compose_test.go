@@ -176,7 +176,7 @@ func TestTasks(t *testing.T) {
 			want:     []string{"x-depends-on: [shop-one]"},
 		},
 		"a seed":   {services: "\n  seed: { image: a }", want: []string{"replicas: 0", "seems to be a task"}},
-		"a worker": {services: "\n  mailer: { image: a }", want: []string{"!replicas", "services.mailer.restart"}},
+		"a worker": {services: "\n  mailer: { image: a }", want: []string{"!replicas", "services.*.restart", "!services.mailer.restart"}},
 	})
 }
 
@@ -308,6 +308,35 @@ func TestLocalFiles(t *testing.T) {
 			services: "\n  a: { image: a, volumes: ['./site:/srv/site'] }",
 			files:    []string{"site/blank.sqlite", "", "site/index.php", ""},
 			want:     []string{`COPY ["site"`},
+		},
+	})
+}
+
+func TestOmissionsNameOnlyKeysThatExist(t *testing.T) {
+	const app = "\n  app: { image: a, environment: { MODE: fast }, depends_on: { job: { condition: service_completed_successfully } } }"
+	check(t, map[string]conversion{
+		"no restart": {services: "\n  a: { image: a }", want: []string{"!services.a.", "services.*.restart: a service restarts"}},
+		"restart":    {services: "\n  a: { image: a, restart: on-failure }", want: []string{"services.a.restart", "!services.*.restart"}},
+		"no networks": {
+			services: "\n  a: { image: a }\n  b: { image: b }",
+			want:     []string{"!services.a.", "!services.b.", "not these names: b"},
+		},
+		"networks": {
+			services: "\n  a: { image: a, networks: [back] }\n  b: { image: b, networks: [back] }\nnetworks: { back: {} }",
+			want:     []string{"services.a.networks: it reaches only its peers, and not these names: b"},
+		},
+		"a task without keys": {
+			services: app + "\n  job: { image: a, command: [migrate] }",
+			want:     []string{"!services.job.", "its task job also gets these variables: MODE", "services.*.restart: a task is not retried"},
+		},
+		"a task with keys": {
+			services: app + "\n  job: { image: b, command: [migrate], restart: on-failure, expose: [80] }",
+			want:     []string{"services.job.restart", "services.job.expose", "!services.job.ports"},
+		},
+		"a database with env_file": {
+			services: "\n  a: { image: a, environment: { DB_URL: 'postgres://db/app' } }\n  db: { image: 'postgres:16', env_file: db.env }",
+			files:    []string{"db.env", "POSTGRES_DB=app"},
+			want:     []string{"services.db.env_file", "!services.db.environment"},
 		},
 	})
 }

@@ -59,9 +59,18 @@ func (c *converter) absorbDatabase(db *unit) {
 	client.note("%s is the resource %s, which starts empty and has a generated password; `backup` there turns on backups", db.Name, name)
 	db.absorbed = true
 	if len(db.env) > 0 {
-		c.omit(db, "environment", "the resource has its own login and settings")
+		c.omit(db, c.environmentKey(db), "the resource has its own login and settings")
 	}
 	c.omitRest(db, "the resource has its own", "volumes")
+}
+
+// environmentKey returns the key that gives a service its variables. Compose adds those of env_file to environment.
+func (c *converter) environmentKey(u *unit) string {
+	written := c.position("services", u.Name, "environment") != c.position("services", u.Name)
+	if len(u.EnvFiles) > 0 && !written {
+		return "env_file"
+	}
+	return "environment"
 }
 
 func (u *unit) customized() bool {

@@ -106,6 +106,11 @@ func unreadKeys(key string, value any, read []string) (unread []string) {
 	return unread
 }
 
+const (
+	serviceRestarts = "a service restarts whenever it exits; a task belongs in `before` or `jobs`"
+	taskRestarts    = "a task is not retried, and fails the deployment if it fails or exceeds before.timeout, which is 10m"
+)
+
 // defaults are the differences between Compose and Slipway that no key of a Compose file shows.
 var defaults = []struct {
 	key, reason string
@@ -126,6 +131,8 @@ var defaults = []struct {
 		"deploy", "a new container starts before the old one stops, unless it has volumes or `update: { order: stop-first }`",
 		func(u *unit) bool { return !u.task && len(u.out.Deploy.Volumes) == 0 },
 	},
+	{"restart", serviceRestarts, func(u *unit) bool { return !u.task && u.Restart == "" }},
+	{"restart", taskRestarts, func(u *unit) bool { return u.task || u.before != nil }},
 }
 
 func (c *converter) listDefaults() {

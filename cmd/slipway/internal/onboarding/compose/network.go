@@ -256,8 +256,11 @@ func narrow(candidates, evidence []int) []int {
 
 func (c *converter) convertPort(u *unit) {
 	if u.task {
-		if len(u.Ports)+len(u.Expose) > 0 {
+		if len(u.Ports) > 0 {
 			c.omit(u, "ports", "a task receives no connections")
+		}
+		if len(u.Expose) > 0 {
+			c.omit(u, "expose", "a task receives no connections")
 		}
 		return
 	}

@@ -72,8 +72,13 @@ func (c *converter) listLostNames(u *unit) {
 			lost = append(lost, slices.DeleteFunc(target.hostNames(u), u.reaches)...)
 		}
 	}
-	if len(lost) > 0 {
-		c.omit(u, "networks", "it reaches only its peers, and not these names: %s", strings.Join(lost, ", "))
+	const onlyPeers = "it reaches only its peers, and not these names: %s"
+	switch {
+	case len(lost) == 0:
+	case u.choosesNetworks():
+		c.omit(u, "networks", onlyPeers, strings.Join(lost, ", "))
+	default:
+		u.note(onlyPeers, strings.Join(lost, ", "))
 	}
 	own := &call{}
 	settings := &unit{ServiceConfig: u.ServiceConfig, env: u.env} // its source is often also that of its callers
@@ -86,6 +91,16 @@ func (c *converter) listLostNames(u *unit) {
 		c.warn(u, "its variables or command have its own name %s, which does not resolve in its container; "+
 			"if it calls or binds that name, use localhost or 0.0.0.0", strings.Join(own.names, " and "))
 	}
+}
+
+// choosesNetworks reports whether a service has other networks than the one that Compose gives it without the key.
+func (u *unit) choosesNetworks() bool {
+	for name, settings := range u.Networks {
+		if name != "default" || settings != nil {
+			return true
+		}
+	}
+	return false
 }
 
 // checkOnLoopback replaces a service's own names in its health check. A name leads to the proxy, which serves only healthy instances.

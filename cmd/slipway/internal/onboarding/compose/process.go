@@ -43,8 +43,8 @@ func (c *converter) convertProcess(u *unit) {
 	if u.GetScale() != 1 {
 		d.Replicas = new(u.GetScale())
 	}
-	if !u.task && !u.alwaysRestarts() {
-		c.omit(u, "restart", "a service restarts whenever it exits; a task belongs in `before` or `jobs`")
+	if !u.task && u.Restart != "" && !u.alwaysRestarts() {
+		c.omit(u, "restart", serviceRestarts)
 	}
 }
 

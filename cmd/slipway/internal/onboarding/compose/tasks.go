@@ -31,8 +31,8 @@ func (c *converter) findTask(u *unit) {
 	if u.task && !awaited {
 		c.warn(u, "it seems to be a task, so it runs once in each deployment; if it should keep running, give it `restart: always` and convert again")
 	}
-	if u.task {
-		c.omit(u, "restart", "a task is not retried, and fails the deployment if it fails or exceeds before.timeout, which is 10m")
+	if u.task && u.Restart != "" {
+		c.omit(u, "restart", taskRestarts)
 	}
 }
 
@@ -52,7 +52,7 @@ func (c *converter) absorbTask(task *unit) {
 	u.before = task
 	inherited := slices.DeleteFunc(keys(u.env), func(name string) bool { return task.Environment[name] != nil })
 	if len(inherited) > 0 {
-		c.omit(task, "environment", "it also gets these variables of %s: %s", u.Name, strings.Join(inherited, ", "))
+		u.note("its task %s also gets these variables: %s", task.Name, strings.Join(inherited, ", "))
 	}
 	prefix := u.adoptVariables(task)
 	if len(task.entrypoint()) > 0 {
