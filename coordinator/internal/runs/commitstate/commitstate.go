@@ -5,6 +5,7 @@ package commitstate
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -102,17 +103,25 @@ func (c Commit) Heads(links []Link) (heads []*ci.Head) {
 }
 
 // Unstarted describes each workflow that should have a run of the commit, but has none. It knows those only while
-// the commit is the head of a ref.
+// the commit is the head of a ref. A file that its link leaves out would run no job, so it is never among them.
 func (c Commit) Unstarted(links []Link) (problems []string) {
-	for _, head := range c.Heads(links) {
-		for _, check := range head.Checks {
-			if slices.Contains([]ci.CheckState{ci.CheckInvalid, ci.CheckRefused, ci.CheckApproval}, check.State) {
-				problems = append(problems, fmt.Sprintf("%s did not start: %s", check.File, cmp.Or(check.Message, string(check.State))))
+	for _, link := range links {
+		for _, head := range c.Heads([]Link{link}) {
+			for _, check := range head.Checks {
+				unstarted := slices.Contains([]ci.CheckState{ci.CheckInvalid, ci.CheckRefused, ci.CheckApproval}, check.State)
+				if unstarted && !link.leavesOut(check.File) {
+					problems = append(problems, fmt.Sprintf("%s did not start: %s", check.File, cmp.Or(check.Message, string(check.State))))
+				}
 			}
 		}
 	}
 	slices.Sort(problems)
 	return slices.Compact(problems)
+}
+
+// leavesOut reports whether the link leaves out all jobs of a GitHub Actions workflow by the name of its file.
+func (l Link) leavesOut(file string) bool {
+	return ci.ActionsPath(file) != "" && slices.Contains(l.Repo.LeaveOut, path.Base(file))
 }
 
 // work identifies a workflow, and occasion the reason to run it.

@@ -75,6 +75,20 @@ func TestUnstarted(t *testing.T) {
 	}
 }
 
+func TestUnstartedOmitsLeftOutFiles(t *testing.T) {
+	t.Parallel()
+	l := link("api", "b2")
+	l.Repo.LeaveOut = []string{"scan.yml", "ci.yml:scan"}
+	for _, file := range []string{".github/workflows/scan.yml", ".github/workflows/ci.yml", ".slipway/scan.yml"} {
+		l.Heads[0].Checks = append(l.Heads[0].Checks, ci.Check{File: file, State: ci.CheckInvalid})
+	}
+	got := Commit{SHA: "b2"}.Unstarted([]Link{l})
+	want := []string{".github/workflows/ci.yml did not start: invalid", ".slipway/scan.yml did not start: invalid"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestReplaced(t *testing.T) {
 	t.Parallel()
 	superseded := run("1", "ci.yaml", ci.OnPush)

@@ -30,13 +30,18 @@ type CommitRuns struct {
 	// runs are those that count, ordered by byResult. The first has the commit's result.
 	runs  []*pb.Run
 	state *pb.CommitState // nil from an older server
+	// leftOut has the IDs of the runs in which no job ran, because they were left out.
+	leftOut []string
 }
 
-// byResult orders runs by their say in a commit's result: failed, canceled, unfinished, passed. Among equals, the
-// newest comes first.
-func byResult(a, b *pb.Run) int {
+// byResult orders runs by their say in a commit's result: failed, canceled, unfinished, passed, left out.
+// Among equals, the newest comes first. A run that is left out decides only if there is no other, so that such a
+// commit does not pass.
+func (c *CommitRuns) byResult(a, b *pb.Run) int {
 	rank := func(run *pb.Run) int {
 		switch state := ci.RunState(run.GetState()); {
+		case slices.Contains(c.leftOut, run.GetId()):
+			return 4
 		case state == ci.RunPassed:
 			return 3
 		case !state.Terminal():
@@ -47,6 +52,20 @@ func byResult(a, b *pb.Run) int {
 		return 0
 	}
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), strings.Compare(b.GetId(), a.GetId()))
+}
+
+// isLeftOut reports whether a listed run was canceled only because its jobs were left out. A job for another system
+// that nothing leaves out gives its run the same state and reason, so only the steps show the difference.
+func (r resolver) isLeftOut(row *pb.Run) (bool, error) {
+	if row.GetState() != string(ci.RunCanceled) || row.GetReason() != string(ci.ReasonUnsupported) {
+		return false, nil
+	}
+	run, _, err := GetRun(r.ctx, r.cl, row.GetId())
+	if err != nil {
+		return false, err
+	}
+	unsupported := func(s *pb.Step) bool { return s.GetReason() == string(ci.ReasonUnsupported) }
+	return !slices.ContainsFunc(run.GetSteps(), unsupported), nil
 }
 
 // CommitOf returns the commit that a name such as HEAD or a commit ID stands for, or "" if it names one run.
@@ -188,7 +207,11 @@ func printDocument(ctx context.Context, env *cli.Env, cl *slipway.Client, id str
 func (c *CommitRuns) summary(st render.Style) string {
 	var results []string
 	for _, run := range c.runs {
-		results = append(results, Name(run)+" "+st.State(run.GetState()))
+		result := st.State(run.GetState())
+		if slices.Contains(c.leftOut, run.GetId()) {
+			result = "left out"
+		}
+		results = append(results, Name(run)+" "+result)
 	}
 	return fmt.Sprintf("commit %.8s has %d runs: %s", c.sha, len(c.runs), strings.Join(results, ", "))
 }

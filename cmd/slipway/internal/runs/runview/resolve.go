@@ -251,7 +251,16 @@ func (r resolver) readCommit(sha string) (*CommitRuns, error) {
 	if len(exact) > 0 {
 		commit.runs = exact
 	}
-	slices.SortFunc(commit.runs, byResult)
+	for _, run := range commit.runs {
+		leftOut, err := r.isLeftOut(run)
+		if err != nil {
+			return nil, err
+		}
+		if leftOut {
+			commit.leftOut = append(commit.leftOut, run.GetId())
+		}
+	}
+	slices.SortFunc(commit.runs, commit.byResult)
 	return commit, nil
 }
 
