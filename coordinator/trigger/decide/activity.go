@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/internal/base/glob"
+	"github.com/slipway-ci/slipway/internal/forges/triggerfilter"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -50,7 +51,7 @@ func Lists(f File, kind string) bool {
 // InMergeGroup reports whether the merge queue of a branch runs a file with the event merge_group.
 func InMergeGroup(f File, base string) bool {
 	w := f.Workflow
-	return w != nil && w.Actions != nil && w.Actions.MergeGroup != nil && matcher(w, glob.Refs, w.Actions.MergeGroup.Names, 1)(base)
+	return w != nil && w.Actions != nil && w.Actions.MergeGroup != nil && triggerfilter.Matcher(w, glob.Refs, w.Actions.MergeGroup.Names, 1)(base)
 }
 
 // WithMergeGroups adds a run to create for each such file. It replaces the file's run for pull_request, unless that exists.

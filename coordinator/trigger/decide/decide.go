@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/internal/base/glob"
+	"github.com/slipway-ci/slipway/internal/forges/triggerfilter"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -86,24 +87,6 @@ func Trust(r *ci.Repo, h *ci.Head) ci.Trust {
 // Match reports whether a filter selects a branch or tag name. The empty filter selects every name.
 func Match(f ci.Filter, name string) bool { return glob.NewFilter(glob.Refs, f).Match(name) }
 
-func includes(f ci.Filter) bool {
-	return slices.ContainsFunc(f, func(pattern string) bool { return !strings.HasPrefix(pattern, "!") })
-}
-
-// filters returns a workflow's filters for an event, and false if it does not list the event.
-func filters(w *ci.Workflow, event ci.TriggerEvent) (names, paths ci.Filter, listed bool) {
-	switch on := w.On; {
-	case on == nil:
-	case event == ci.OnPush && on.Push != nil:
-		return on.Push.Names, on.Push.Paths, true
-	case event == ci.OnTag && on.Tag != nil:
-		return on.Tag.Names, nil, true
-	case event == ci.OnPullRequest && on.PullRequest != nil:
-		return on.PullRequest.Branches, on.PullRequest.Paths, true
-	}
-	return nil, nil, false
-}
-
 // NeedsChanges reports whether Checks reads Event.Changes, which costs a request.
 func NeedsChanges(r *ci.Repo, h *ci.Head, files []File) bool {
 	if r.Dir != "" && h.Pull != nil {
@@ -113,7 +96,7 @@ func NeedsChanges(r *ci.Repo, h *ci.Head, files []File) bool {
 		if f.Workflow == nil {
 			return r.Dir != "" && !f.Service
 		}
-		_, paths, listed := filters(f.Workflow, Kind(h))
+		_, paths, listed := triggerfilter.Of(f.Workflow, Kind(h))
 		return listed && (len(paths) > 0 || r.Dir != "" || slices.ContainsFunc(f.Workflow.Steps, func(s ci.Step) bool { return len(s.IfChanged) > 0 }))
 	})
 }
@@ -131,7 +114,7 @@ func Checks(r *ci.Repo, e Event, files []File) (checks []ci.Check) {
 			c.State, c.Message = ci.CheckSkipped, Unaffected(r, e)+"; the file is invalid: "+Describe(f)
 		} else if f.Workflow == nil {
 			c.State, c.Problems, c.Message = ci.CheckInvalid, f.Problems, Describe(f)
-		} else if _, _, listed := filters(f.Workflow, Kind(e.Head)); !listed {
+		} else if _, _, listed := triggerfilter.Of(f.Workflow, Kind(e.Head)); !listed {
 			continue
 		} else if c.Run = keptRun(e, f); c.Run != "" {
 			c.State = ci.CheckRun
@@ -192,7 +175,6 @@ func keptRun(e Event, f File) ci.RunID {
 
 func verdict(r *ci.Repo, e Event, f File) (ci.CheckState, string) {
 	event, pull := Kind(e.Head), e.Head.Pull
-	names, _, _ := filters(f.Workflow, event)
 	name, subject := ShortName(e.Head.Ref), map[ci.TriggerEvent]string{ci.OnPush: "branch", ci.OnTag: "tag", ci.OnPullRequest: "base branch"}[event]
 	if pull != nil {
 		name = pull.BaseBranch
@@ -206,11 +188,11 @@ func verdict(r *ci.Repo, e Event, f File) (ci.CheckState, string) {
 			return ci.CheckApproval, "waiting for a maintainer to comment /ok-to-test"
 		case pull.Fork && on.NoForks:
 			return ci.CheckSkipped, "the workflow does not run for forks"
-		case !slices.ContainsFunc(pull.Actions, func(a string) bool { return slices.Contains(on.Actions, a) }):
+		case !triggerfilter.ListsAction(f.Workflow, pull.Actions...):
 			return ci.CheckSkipped, "types does not list " + strings.Join(pull.Actions, " or ")
 		}
 	}
-	if !matcher(f.Workflow, glob.Refs, names, 1)(name) {
+	if !triggerfilter.MatchesRef(f.Workflow, event, name) {
 		return ci.CheckSkipped, fmt.Sprintf("the %s filter does not match %s", subject, name)
 	}
 	why := unchanged(r, e, f)

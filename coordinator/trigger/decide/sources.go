@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/internal/base/glob"
+	"github.com/slipway-ci/slipway/internal/forges/triggerfilter"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -30,13 +31,13 @@ func unchanged(r *ci.Repo, e Event, f File) string {
 		ofLink := e
 		e.IsSource = func(file string) bool { return ofLink.isSource(r, file) || f.Reads(file) }
 	}
-	_, paths, _ := filters(f.Workflow, Kind(e.Head))
+	_, paths, _ := triggerfilter.Of(f.Workflow, Kind(e.Head))
 	if len(paths) == 0 || e.Changes.Incomplete {
 		return Unaffected(r, e)
 	}
 	// The sources are the default for what a filter includes.
-	replacesSources := includes(paths) && !ignoresOnly(f.Workflow, paths)
-	matches := matcher(f.Workflow, glob.Paths, paths, len(e.Changes.Paths))
+	replacesSources := triggerfilter.Includes(paths) && !ignoresOnly(f.Workflow, paths)
+	matches := triggerfilter.Matcher(f.Workflow, glob.Paths, paths, len(e.Changes.Paths))
 	selected := func(file string) bool { return (replacesSources || e.isSource(r, file)) && matches(file) }
 	if slices.ContainsFunc(e.Changes.Paths, selected) {
 		return ""

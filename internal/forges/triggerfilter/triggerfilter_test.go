@@ -1,4 +1,4 @@
-package decide
+package triggerfilter
 
 import (
 	"strings"
@@ -32,7 +32,7 @@ func TestActionsFilters(t *testing.T) {
 		{"größe/*", "größe/a", "grösse/a"},
 		{"c++", "c++", "c cc"},
 	} {
-		matches := matcher(w, glob.Paths, strings.Fields(c.filter), 1)
+		matches := Matcher(w, glob.Paths, strings.Fields(c.filter), 1)
 		for want, names := range map[bool]string{true: c.matches, false: c.others} {
 			for name := range strings.FieldsSeq(names) {
 				if matches(name) != want {
