@@ -16,7 +16,7 @@ import (
 // This file warns of steps that rely on GitHub's runner image or on its token, and records them for the forecast.
 
 const (
-	// CodeImage is the code of the warnings that apply only to the default images.
+	// CodeImage is the code of the warnings that apply only to the default images and to that of BuildRunner.
 	CodeImage    = "runner_image"
 	platformHint = "Slipway runs Linux jobs only, and Arm jobs only on an administrator's runner"
 	ownTokenHint = "store a token of the forge as a secret, and use that"
@@ -50,7 +50,7 @@ func ClusterProblems(problems spec.Problems, runners []ci.ActionsRunner) spec.Pr
 // machine is what is known of the place where a job's scripts run.
 type machine struct {
 	defaultImage, container, unknownVersion bool
-	olderImage                              bool
+	olderImage, builtImage                  bool
 
 	job *ci.ActionsJob
 	// combinations has those that may run on Linux.
@@ -96,8 +96,13 @@ func (c *compiler) defaultShell(defaults *yaml.Node) string {
 	return c.settings(c.entries(defaults).at("run"))["shell"]
 }
 
-func (c *compiler) noteDefaultImage(n *yaml.Node, labels []string) {
-	c.machine.defaultImage = true
+func (c *compiler) noteImage(n *yaml.Node, runner *ci.ActionsRunner, labels []string) {
+	image := c.runners.imageFor(labels)
+	c.machine.defaultImage = c.machine.defaultImage || image == defaultImage
+	c.machine.builtImage = c.machine.builtImage || image == builtImage
+	if image == ownImage || !slices.Contains(runner.Labels, "ubuntu-*") {
+		return // an administrator has chosen the version
+	}
 	for _, label := range labels {
 		version := ubuntuVersion.FindString(label)
 		c.machine.olderImage = c.machine.olderImage || olderImages[version] != ""
@@ -117,6 +122,8 @@ type obstacle struct {
 	needsGitHub bool
 	// ofImage means that another runner image removes it. silenced means that a comment says that the cluster has one.
 	ofImage, silenced bool
+	// removedByBuild means that the image of BuildRunner is such an image.
+	removedByBuild bool
 
 	// These are the step's.
 	line                       int

@@ -201,7 +201,7 @@ func (u *setUp) addAction(s *advisedStep) {
 func (c *compiler) checkCommand(s *advisedStep, run command) {
 	u := &s.setUp
 	text := run.String()
-	o := obstacle{hint: builtRunnerHint, uncertain: run.guarded, ofImage: true}
+	o := obstacle{hint: builtRunnerHint, uncertain: run.guarded, ofImage: true, removedByBuild: true}
 	switch {
 	case downloadsPackages(run) && !u.packageLists && !u.anything:
 		o.message = "the default runner image has no package lists"
@@ -217,8 +217,9 @@ func (c *compiler) checkCommand(s *advisedStep, run command) {
 		o.message = "pip refuses to change the Python of the default runner image"
 		o.hint += ", or use actions/setup-python first"
 	case startsDatabase.MatchString(text) && !u.names("mysql", "mariadb", "postgresql"):
-		o.message = "the default runner image has no database server"
+		o.message = c.imageName(s) + " has no database server"
 		o.hint = "use services"
+		o.removedByBuild = false
 	default:
 		c.needProgram(s, run.words[0], run.guarded)
 		return
@@ -243,10 +244,11 @@ func (c *compiler) needProgram(s *advisedStep, program string, guarded bool) {
 	if name == "" || name == "slipway" || strings.ContainsAny(name, `/\`+computedText) || imagePrograms()[name] {
 		return
 	}
-	o := obstacle{message: "the default runner image lacks the program for " + brief(program), hint: "install it in an earlier step", uncertain: guarded}
+	o := obstacle{message: c.imageName(s) + " lacks the program for " + brief(program), hint: "install it in an earlier step", uncertain: guarded}
 	o.ofImage = true
 	if slices.Contains(BuiltPrograms, name) {
 		o.hint = builtRunnerHint + ", or " + o.hint
+		o.removedByBuild = true
 	}
 	providers := hostedPrograms()[versionSuffix.ReplaceAllString(name, "")]
 	switch {
@@ -260,7 +262,16 @@ func (c *compiler) needProgram(s *advisedStep, program string, guarded bool) {
 // reportOnImage records an obstacle, and warns of it once in a job.
 func (c *compiler) reportOnImage(s *advisedStep, o obstacle) {
 	c.record(s, o)
-	if s.defaultImage {
+	if s.defaultImage || (s.builtImage && o.appliesTo(builtImage)) {
 		c.warnOnce(s, CodeImage, o)
 	}
+}
+
+// imageName names the image that a step's obstacles are about.
+func (c *compiler) imageName(s *advisedStep) string {
+	built := s.builtImage || c.runners.imageFor(nil) == builtImage
+	if built && !s.defaultImage {
+		return "the built runner image"
+	}
+	return "the default runner image"
 }

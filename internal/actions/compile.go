@@ -32,6 +32,7 @@ type compiler struct {
 	machine      machine // of the job that is being read
 	constants    scope   // evaluates the matrices without expressions, within one limit
 
+	runners    Runners
 	obstacles  map[*ci.ActionsJob][]obstacle
 	lines      map[*ci.ActionsJob]jobLines
 	adviceWork int

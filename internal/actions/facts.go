@@ -16,6 +16,8 @@ type facts struct {
 	wholeMatrix bool
 	// events has the possible values of github.event_name, or none if they are unknown.
 	events []string
+	// github has the other members of that context that are known for the events.
+	github object
 	// work is the budget of all evaluations, or nil if each has its own.
 	work *int
 }
@@ -81,7 +83,9 @@ func (f facts) predict(condition string, status map[string]bool) actionsexpr.Tru
 	}
 	var results []actionsexpr.Truth
 	for _, event := range f.events {
-		results = append(results, under(f.with("github", object{"event_name": event})))
+		github := object{"event_name": event}
+		maps.Copy(github, f.github)
+		results = append(results, under(f.with("github", github)))
 	}
 	if slices.Min(results) != slices.Max(results) {
 		return actionsexpr.Maybe
@@ -130,5 +134,6 @@ func (f facts) inCalled(job *ci.ActionsJob, file *ci.ActionsFile) facts {
 	}
 	called := linuxFacts().with("inputs", inputs)
 	called.events = f.events
+	called.github = f.github
 	return called
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
-// Verdict says what becomes of a job on a cluster with the default runners, for a link that leaves out nothing.
+// Verdict says what becomes of a job on the assumed Runners, for a link that leaves out nothing.
 type Verdict string
 
 // The verdicts. `slipway lint -o json` prints them.
@@ -44,6 +44,8 @@ type Forecast struct {
 	// Reusable means that only other workflows start this one. Calls has the paths of those that it calls.
 	Reusable bool     `json:"-"`
 	Calls    []string `json:"-"`
+
+	compiled *compiler // nil for an invalid file
 }
 
 // JobForecast covers the combinations of a job that have one verdict.
@@ -64,15 +66,23 @@ type JobForecast struct {
 	lines     jobLines
 }
 
-// Predict returns the forecast for a GitHub Actions workflow. With CodeImage among the ignored codes,
-// it assumes that the runner's image has what the jobs need.
+// Predict returns the forecast for a GitHub Actions workflow on the default runners.
 func Predict(src []byte, opt spec.Options, ignored ...string) *Forecast {
+	result, _ := Runners{}.Predict(src, opt, ignored...)
+	return result
+}
+
+// Predict returns the forecast for a GitHub Actions workflow, and its problems on these runners, except for CodeUnread.
+// With CodeImage among the ignored codes, it assumes that the runner's image has what the jobs need.
+func (r Runners) Predict(src []byte, opt spec.Options, ignored ...string) (*Forecast, spec.Problems) {
 	result := &Forecast{File: opt.File, Jobs: []JobForecast{}}
 	problems := spec.ReadDocument(src, opt.File, func(d *spec.Document, root *yaml.Node) {
 		c := newCompiler(d, FromIncludes(opt.Include, nil))
 		c.skipUnread = true
+		c.runners = r
 		c.compile(opt.File, root)
 		if !c.Failed() {
+			result.compiled = c
 			(&forecaster{compiled: c, Forecast: result, anyImage: slices.Contains(ignored, CodeImage)}).workflow()
 		}
 	})
@@ -80,14 +90,16 @@ func Predict(src []byte, opt spec.Options, ignored ...string) *Forecast {
 	if len(invalid) > 0 {
 		result.Error = invalid[0].Msg
 	}
-	return result
+	return result, problems
 }
 
 type forecaster struct {
 	*Forecast
 	compiled *compiler
 	anyImage bool
-	visits   int // of combinations
+	// undeployed skips the jobs that have an environment.
+	undeployed bool
+	visits     int // of combinations
 }
 
 func (p *forecaster) workflow() {
@@ -188,6 +200,9 @@ func (p *forecaster) job(file *ci.ActionsFile, job *ci.ActionsJob, name string, 
 		return p.add(JobForecast{Job: name, Verdict: Unknown, Reason: errTooManyJobs.Error()})
 	}
 	stopped := stoppedBy(job, known, before)
+	if p.undeployed && job.Environment != "" {
+		stopped = JobForecast{Verdict: Skipped}
+	}
 	for _, combination := range known.combinations(job) {
 		p.visits++
 		var own JobForecast
@@ -239,14 +254,17 @@ func (p *forecaster) onRunner(file *ci.ActionsFile, job *ci.ActionsJob, known fa
 	_ = json.Unmarshal([]byte(job.RunsOn), &written) // the compiler has encoded it
 	labels, err := runsOn(job, newScope(known.contexts))
 	placed := err == nil && known.decidesValue(written)
-	runner, unsupported := MatchRunner(nil, labels)
+	runner, unsupported := MatchRunner(p.compiled.runners.Configured, labels)
 	if placed && unsupported != "" {
 		return JobForecast{Verdict: Unsupported, Reason: unsupported}
 	}
 	if placed && runner == nil {
 		return JobForecast{Verdict: Fails, Reason: "an administrator must add a runner for " + brief(strings.Join(labels, ", "))}
 	}
-	result := p.atObstacles(file, job, known)
+	if !placed {
+		labels = nil
+	}
+	result := p.atObstacles(file, job, known, p.compiled.runners.imageFor(labels))
 	if !placed && result.Verdict == Runs {
 		return JobForecast{Verdict: Unknown, Reason: "only a run computes its runs-on"}
 	}
@@ -254,7 +272,7 @@ func (p *forecaster) onRunner(file *ci.ActionsFile, job *ci.ActionsJob, known fa
 }
 
 // atObstacles finds the first obstacle that a combination reaches, or else the first that it may reach.
-func (p *forecaster) atObstacles(file *ci.ActionsFile, job *ci.ActionsJob, known facts) JobForecast {
+func (p *forecaster) atObstacles(file *ci.ActionsFile, job *ci.ActionsJob, known facts, image imageKind) JobForecast {
 	tolerates := func(template string) actionsexpr.Truth {
 		return known.predict(actionsexpr.Unwrap(cmp.Or(template, "false")), nil)
 	}
@@ -262,7 +280,7 @@ func (p *forecaster) atObstacles(file *ci.ActionsFile, job *ci.ActionsJob, known
 	for _, o := range p.compiled.obstacles[job] {
 		fails := min(known.predict(o.condition, afterSuccess), actionsexpr.Always-tolerates(o.continueOnError))
 		removed := o.ofImage && (o.silenced || p.anyImage)
-		if fails == actionsexpr.Never || removed {
+		if fails == actionsexpr.Never || removed || !o.appliesTo(image) {
 			continue
 		}
 		reason := fmt.Sprintf("%s (%s:%d)", o.message, path.Base(file.Path), o.line)

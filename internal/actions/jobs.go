@@ -289,14 +289,14 @@ func (c *compiler) runsOn(job *ci.ActionsJob, n *yaml.Node, combinations frames)
 			c.machine.combinations = append(c.machine.combinations, linuxFacts())
 			continue // it needs contexts of the run
 		}
-		runner, why := MatchRunner(nil, labels)
+		runner, why := MatchRunner(c.runners.Configured, labels)
 		if why == "" {
 			known := linuxFacts().inCombination(f)
 			known.wholeMatrix = !computed(job)
 			c.machine.combinations = append(c.machine.combinations, known)
 		}
 		if runner != nil {
-			c.noteDefaultImage(n, labels)
+			c.noteImage(n, runner, labels)
 		}
 		if text := strings.Join(labels, " "); why != "" && !slices.Contains(unsupported, text) {
 			unsupported = append(unsupported, text)

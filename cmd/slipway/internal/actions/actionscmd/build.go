@@ -17,6 +17,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/runcmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/runview"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/worktree"
+	"github.com/slipway-ci/slipway/internal/actions"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -29,7 +30,7 @@ var runnerDockerfile string
 
 const (
 	// runnerName names the build's workflow and its repository in the registry.
-	runnerName = "actions-runner"
+	runnerName = actions.BuiltRunnerName
 	// runnerUser is the user that the Dockerfile creates.
 	runnerUser    = "runner"
 	cancelTimeout = 10 * time.Second
