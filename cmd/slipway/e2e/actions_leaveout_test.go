@@ -34,3 +34,24 @@ func actionsLeaveOut(t *testing.T, f *actionsFleet) {
 	expect(true, "ci.yml:scna matches no job", "repo", "link", code.dir, "--leave-out", "ci.yml:scna")
 	expect(true, "GitHub Actions\n", "repo", "link", code.dir, "--leave-out=")
 }
+
+// TestE2ELeftOutWorkflowsDoNotFailCommit leaves out workflows by name and by system, beside one that passes.
+func TestE2ELeftOutWorkflowsDoNotFailCommit(t *testing.T) {
+	t.Parallel()
+	f := startFleet(t, noDocker())
+	code := f.newRepo(map[string]string{
+		".slipway/tests.yaml":          "on: push\ntimeout: 1m\nsteps: [{ id: test, executor: process, run: 'true' }]",
+		".github/workflows/scan.yml":   "on: push\njobs: { scan: { runs-on: ubuntu-latest, steps: [run: exit 1] } }",
+		".github/workflows/mac.yml":    "on: push\njobs: { mac: { runs-on: macos-15, steps: [run: exit 1] } }",
+		".github/workflows/broken.yml": "on: push",
+	})
+	f.must("repo", "link", code.dir, "--poll", "1s", "--actions", "--leave-out", "scan.yml,broken.yml", "--leave-out-unsupported")
+	userShell(t, code, "git commit -q --allow-empty -m Change")
+	f.in(code.dir, "runs", "watch", "HEAD").want(t, 0, "tests#1 passed", "scan#1 left out", "mac#1 left out")
+	f.in(code.dir, "runs", "show", "HEAD").want(t, 0, "tests#1", "passed")
+	f.in(code.dir, "logs", "HEAD", "--follow").want(t, 0)
+	status := f.in(code.dir, "status")
+	if status.code != 0 || strings.Contains(status.stdout, "Failed") {
+		t.Errorf("want no failure: %s", status)
+	}
+}
