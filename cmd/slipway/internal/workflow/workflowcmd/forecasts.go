@@ -141,7 +141,7 @@ func jobLine(verdicts []actions.JobForecast, problems spec.Problems) (name, text
 func withHint(text, hint string) string { return strings.TrimSuffix(text+"; "+hint, "; ") }
 
 // table prints one line for each job, which includes the warnings that it covers.
-func (all forecasts) table(problems spec.Problems) string {
+func (all forecasts) table(problems spec.Problems, a *advisor) string {
 	if len(all) == 0 {
 		return ""
 	}
@@ -167,6 +167,6 @@ func (all forecasts) table(problems spec.Problems) string {
 			fmt.Fprintf(&others, "; %s: %d", verdictText(verdict), n)
 		}
 	}
-	fmt.Fprintf(&b, "%d of %s can run on the default runners%s\n", all.count(actions.Runs), render.Count(total, "job"), &others)
+	fmt.Fprintf(&b, "%d of %s can run on %s%s\n", all.count(actions.Runs), render.Count(total, "job"), a.assumption(), &others)
 	return b.String()
 }

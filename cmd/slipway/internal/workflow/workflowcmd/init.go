@@ -17,7 +17,6 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/localfile"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/worktree"
-	"github.com/slipway-ci/slipway/internal/actions"
 	"github.com/slipway-ci/slipway/internal/onboarding/project"
 	"github.com/slipway-ci/slipway/shared/service"
 	"github.com/slipway-ci/slipway/shared/spec"
@@ -40,8 +39,8 @@ pnpm, Bun), Python (pip, uv, Poetry), Ruby, PHP, Rust, Java (Maven, Gradle) and 
 A step gets "workspace: incremental" if git ignores the directory that its tool builds into.
 
 If the project has GitHub Actions workflows, say which of their jobs run, are held back or fail,
-and print the commands that run and link them. If a push or pull request starts one of them, only
---workflow-only creates another workflow.
+and print the command that links them. If a pull request or a push of a new branch starts a job
+that can run here, only --workflow-only creates another workflow.
 
 For a project that can be deployed, also create .slipway/service.yaml from its Dockerfile
 and Procfile. A static site or a Go, Node, Bun, Python, Ruby, PHP, Java or Rust service without
@@ -51,9 +50,10 @@ Beside a compose.yaml, create a service file for each of its services instead, a
 keys that were not carried over. Values from files that git ignores become secrets, as do
 the passwords that the command recognizes elsewhere.
 
-The command keeps the files that exist, and prints what it chose.`,
+The command keeps the files that exist, and prints what it chose. If it cannot create a service,
+it says why, and still creates the workflow.`,
 		Example: `  slipway init
-  slipway run --local --follow
+  slipway try
   slipway up`,
 		Args: cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error { return initProject(cmd.Context(), env, o) },
@@ -73,9 +73,10 @@ type initResult struct {
 	Refusal string         `json:"refusal,omitempty"`
 	Compose *composeResult `json:"compose,omitempty"`
 	existingCI
-	// Run has the commands that start the workflows, after Runner if that is set.
-	Run    []string `json:"run"`
-	Runner string   `json:"runner,omitempty"`
+	// Run has the one command that runs the tests.
+	Run []string `json:"run"`
+	// Runner is a released field. It is never set, because that command builds the runner.
+	Runner string `json:"runner,omitempty"`
 
 	force bool
 	// adopted has the GitHub Actions workflows that take the place of a generated one.
@@ -112,38 +113,49 @@ func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 	if err != nil {
 		return err
 	}
-	result := &initResult{Written: []starterFile{}, Kept: []string{}, force: o.force}
+	result := &initResult{Written: []starterFile{}, Kept: []string{}, Run: []string{"slipway try"}, force: o.force}
 	dir := strings.TrimSuffix(prefix, "/")
-	tested := workflow.fillWorkflow(found.tests, path.Join(dir, found.testsDir), defaultBranch(ctx), ignoredInClones(ctx))
-	result.existingCI = findCI(ctx, dir)
+	branch := defaultBranch(ctx)
+	tested := workflow.fillWorkflow(found.tests, path.Join(dir, found.testsDir), branch, ignoredInClones(ctx))
+	result.existingCI = findCI(ctx, env, dir)
 	if !o.workflowOnly && !exists(workflow.Path) {
-		result.adopted = result.onPush()
+		result.adopted = result.triedFor(branch)
 	}
 	gated := false
 	if len(result.adopted) == 0 {
-		gated = result.add(workflow) && tested
+		// An earlier init may have written the workflow, and refused the services that it would have guarded.
+		old, _ := os.ReadFile(workflow.Path) // it need not exist
+		current := result.add(workflow) || string(old) == workflow.text
+		gated = current && tested
 	}
-	result.planRuns(workflow.Path, dir)
 	if outsideGit != nil {
 		result.Run[0] = "git init && " + result.Run[0]
 	}
+	var servicesErr error
 	if !o.workflowOnly {
-		if err := result.addServices(ctx, o, found, gated); err != nil {
-			result.printExisting(env)
-			return err
-		}
+		servicesErr = result.addServicesOrRefuse(ctx, o, found, gated)
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	nothingNew := len(result.Written) == 0 && len(result.adopted) == 0
+	if servicesErr != nil && nothingNew {
+		result.printExisting(env)
+		return servicesErr
 	}
 	result.warnOfIgnored(ctx)
 	for _, warning := range result.Warnings {
 		fmt.Fprintln(env.Err, "warning:", warning)
 	}
-	if result.Refusal != "" && !env.Quiet {
+	if servicesErr != nil {
+		fmt.Fprintln(env.Err, "warning: wrote no service file: "+result.Refusal)
+	} else if result.Refusal != "" && !env.Quiet {
 		fmt.Fprintln(env.Err, "note: wrote no service file, because "+result.Refusal)
 	}
 	if !o.workflowOnly && project.HasMisnamedService(os.DirFS(".")) && !env.Quiet {
 		fmt.Fprintf(env.Err, "note: `slipway up` and pushes read only %s; rename %s to use it\n", spec.ServicePath, project.MisnamedService)
 	}
-	if len(result.Written) == 0 && len(result.adopted) == 0 {
+	if nothingNew {
 		result.printExisting(env)
 		return cli.Usagef("%s already exists; edit it, and check it with `slipway lint`", filepath.FromSlash(workflow.Path))
 	}
@@ -159,10 +171,7 @@ func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 	}
 	return env.PrintValue(result, strings.Join(paths, "\n"), func() error {
 		text := result.String() + "check it with: slipway lint"
-		if result.Runner != "" {
-			text += "\nset up once:   " + result.Runner + "   # as a cluster administrator, for a runner like GitHub's"
-		}
-		text += "\nrun it with:   " + strings.Join(result.Run, "\n               ")
+		text += "\nrun it with:   " + result.Run[0]
 		if result.Link != "" {
 			text += "\nlink it with:  " + result.Link
 		}
@@ -171,22 +180,6 @@ func initProject(ctx context.Context, env *cli.Env, o initOptions) error {
 		}
 		return env.Line("%s", text)()
 	})
-}
-
-// planRuns sets the commands that start the adopted workflows, or else the project's own. dir is its directory in the repository.
-func (r *initResult) planRuns(own, dir string) {
-	const run = "slipway run --local --follow"
-	for _, f := range r.adopted {
-		r.Run = append(r.Run, run+runArguments(f))
-	}
-	switch {
-	case len(r.adopted) > 0:
-		r.Runner = actions.BuildRunner
-	case dir != "":
-		r.Run = []string{run + " -f " + filepath.FromSlash(own)}
-	default:
-		r.Run = []string{run}
-	}
 }
 
 // printExisting describes the project's CI when the command fails, because that does not depend on the failure.
@@ -303,6 +296,18 @@ type inspection struct {
 	testsDir string
 }
 
+// addServicesOrRefuse is addServices, except that an error withdraws what it has planned and becomes the Refusal.
+// The tests do not depend on the services, so their workflow stays.
+func (r *initResult) addServicesOrRefuse(ctx context.Context, o initOptions, found *inspection, gated bool) error {
+	before := *r
+	err := r.addServices(ctx, o, found, gated)
+	if err != nil {
+		*r = before
+		r.Refusal = err.Error()
+	}
+	return err
+}
+
 // addServices plans the files of the Compose project or of the directory's one service, or records why there are none.
 func (r *initResult) addServices(ctx context.Context, o initOptions, found *inspection, gated bool) error {
 	if !o.noCompose {
@@ -407,7 +412,7 @@ func (r *initResult) String() string {
 	var b strings.Builder
 	b.WriteString(r.summary())
 	if len(r.adopted) > 0 {
-		fmt.Fprintf(&b, "wrote no workflow, because a push or pull request starts %s\n"+
+		fmt.Fprintf(&b, "wrote no workflow, because a pull request or a push of a new branch starts %s\n"+
 			"  - if that does not run your tests, `slipway init --workflow-only` writes a workflow for them\n", r.adopted.names())
 	}
 	for _, f := range r.Written {

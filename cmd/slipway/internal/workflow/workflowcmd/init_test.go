@@ -3,6 +3,7 @@ package workflowcmd
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,9 +13,20 @@ import (
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
+// withoutCluster hides the user's contexts and dev fleet.
+func withoutCluster(t *testing.T) {
+	t.Helper()
+	for _, name := range []string{"XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_RUNTIME_DIR"} {
+		t.Setenv(name, t.TempDir())
+	}
+	t.Setenv("SLIPWAY_URL", "")
+	t.Setenv("SLIPWAY_TOKEN", "")
+}
+
 // initIn runs `slipway init` in a new working directory with the files, and returns what it printed.
 func initIn(t *testing.T, o initOptions, files map[string]string) string {
 	t.Helper()
+	withoutCluster(t)
 	t.Chdir(t.TempDir())
 	for name, text := range files {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(text), 0o644)); err != nil {
@@ -95,5 +107,30 @@ func TestInitNamesIgnoredFiles(t *testing.T) {
 	})
 	if !strings.Contains(out, "git add --force deploy/shop/.slipway/service.yaml") || strings.Contains(out, "ignores deploy/mailer") {
 		t.Error(out)
+	}
+}
+
+func TestServiceProblemWithholdsOnlyServices(t *testing.T) {
+	for name, c := range map[string]struct {
+		files map[string]string
+		want  string
+	}{
+		"missing env_file": {map[string]string{"compose.yaml": "services: { app: { build: ., env_file: .env } }"}, ".env"},
+		"invalid Compose":  {map[string]string{"compose.yaml": "services: ["}, "compose.yaml"},
+		"refused key":      {map[string]string{"compose.yaml": "services: { app: { build: ., privileged: true } }"}, "privileged"},
+		"invalid Procfile": {map[string]string{"Procfile": "web node server.js"}, "Procfile"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			files := map[string]string{"package.json": `{"scripts": {"start": "node .", "test": "node --test"}}`, "a.test.js": ""}
+			maps.Copy(files, c.files)
+			out := initIn(t, initOptions{}, files)
+			_, refusal, _ := strings.Cut(out, "wrote no service file")
+			if !strings.Contains(refusal, c.want) || !strings.HasSuffix(out, "git init && slipway try\n") {
+				t.Errorf("want a refusal with %q, and the command:\n%s", c.want, out)
+			}
+			if !exists(workflowPath) || exists("Dockerfile") || exists(".dockerignore") {
+				t.Errorf("want only the workflow:\n%s", out)
+			}
+		})
 	}
 }

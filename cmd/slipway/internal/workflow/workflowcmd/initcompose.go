@@ -43,7 +43,7 @@ func (r *initResult) addCompose(ctx context.Context, found *inspection, gated bo
 		return false, nil
 	}
 	if err != nil {
-		return false, cli.Usagef("%v\n`slipway init --workflow-only` writes only the test workflow, and `slipway init --no-compose` ignores the Compose file", err)
+		return false, cli.Usagef("%v\n`slipway init --no-compose` ignores the Compose file", err)
 	}
 	for _, f := range converted.Files {
 		file := starterFile{Path: f.Path, Notes: f.Notes, text: f.Text}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/kballard/go-shellquote"
 
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/worktree"
 	"github.com/slipway-ci/slipway/internal/actions"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -22,6 +23,8 @@ type existingCI struct {
 	// Link is the command that makes pushes start the Workflows.
 	Link  string     `json:"link,omitempty"`
 	Other []pipeline `json:"other_ci,omitempty"`
+
+	advisor *advisor // nil without Workflows
 }
 
 // pipeline is a file of a CI system whose language Slipway does not run.
@@ -59,15 +62,20 @@ func portingNotes(pipelines []pipeline) string {
 }
 
 // findCI reads the CI of the working directory, which is dir in its repository.
-func findCI(ctx context.Context, dir string) existingCI {
+func findCI(ctx context.Context, env *cli.Env, dir string) existingCI {
 	found := existingCI{Other: otherCI()}
-	for _, file := range actionsFiles(".") {
+	files := actionsFiles(".")
+	if len(files) > 0 {
+		found.advisor = newAdvisor(ctx, env)
+	}
+	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			found.Workflows = append(found.Workflows, unreadable(file, err))
 			continue
 		}
-		found.Workflows = append(found.Workflows, worktree.IncludesOfFile(ctx, file).Predict(ctx, file, text))
+		forecast, _ := found.advisor.examine(ctx, worktree.IncludesOfFile(ctx, file), file, text) // `slipway lint` reports the problems
+		found.Workflows = append(found.Workflows, forecast)
 	}
 	found.Workflows = found.Workflows.withoutCalled()
 	if len(found.Workflows) == 0 {
@@ -83,20 +91,12 @@ func findCI(ctx context.Context, dir string) existingCI {
 	return found
 }
 
-// onPush returns the workflows that a push or a pull request starts, and that have a job for the fleet.
-// Their text does not show which of them test the project.
-func (e existingCI) onPush() forecasts {
-	forFleet := func(job actions.JobForecast) bool {
-		return job.Verdict != actions.Unsupported && job.Verdict != actions.Skipped && !skippedAtFirst(job)
-	}
-	return slices.DeleteFunc(slices.Clone(e.Workflows), func(f *actions.Forecast) bool {
-		return !f.OnPush || !slices.ContainsFunc(f.Jobs, forFleet)
-	})
+// triedFor returns the workflows in which `slipway try` can start a job, for a pull request to base or for a push of its
+// new branch. Their text does not show which of them test the project.
+func (e existingCI) triedFor(base string) forecasts {
+	const newBranch = "slipway-try"
+	return slices.DeleteFunc(slices.Clone(e.Workflows), func(f *actions.Forecast) bool { return !f.RunsForChange(newBranch, base) })
 }
-
-// skippedAtFirst reports whether a first run leaves a job out: it needs GitHub, or it may deploy
-// before its environment has any gates here.
-func skippedAtFirst(job actions.JobForecast) bool { return job.LeaveOut != "" || job.HasEnvironment }
 
 func (all forecasts) names() string {
 	var names []string
@@ -106,29 +106,10 @@ func (all forecasts) names() string {
 	return strings.Join(names, ", ")
 }
 
-// runArguments returns those with which `slipway run` starts a workflow.
-func runArguments(f *actions.Forecast) string {
-	arguments := " -f " + shellquote.Join(f.File)
-	if (forecasts{f}).count(actions.Unsupported) > 0 {
-		arguments += " --leave-out-unsupported"
-	}
-	var skipped []string
-	for _, job := range f.Jobs {
-		called := strings.Contains(job.Job, "/") // its step's id depends on the caller's matrix
-		if skippedAtFirst(job) && !called {
-			skipped = append(skipped, strings.Trim(strings.ToLower(job.Job), "_-"))
-		}
-	}
-	if len(skipped) > 0 {
-		arguments += " --skip " + strings.Join(slices.Compact(skipped), ",")
-	}
-	return arguments
-}
-
 func (e existingCI) summary() string {
 	var text string
 	if len(e.Workflows) > 0 {
-		text = "found GitHub Actions workflows:\n" + e.Workflows.table(nil)
+		text = "found GitHub Actions workflows:\n" + e.Workflows.table(nil, e.advisor)
 	}
 	return text + strings.TrimPrefix(portingNotes(e.Other)+"\n", "\n")
 }

@@ -43,7 +43,8 @@ The default is every file in the nearest .slipway/, in those below the current d
 .github/workflows and .gitea/workflows; a FILE of - reads standard input.
 
 Each job of a GitHub Actions workflow gets one line, which says whether it runs, is held back or
-fails on the default runners. The last line starts with "ok" only if every workflow can pass.
+fails. That is for the runners of the configured cluster, if it answers, and otherwise for the one
+that "slipway try" builds. The last line starts with "ok" only if every workflow can pass.
 
 A warning ends with its code. Silence it with --ignore CODE, or with the comment
 "# slipway-ignore: CODE" on its line, above it, or at the top of its file.
@@ -90,6 +91,7 @@ type lintReport struct {
 
 	problems  spec.Problems
 	workflows forecasts
+	advisor   *advisor // nil before the first GitHub Actions workflow
 }
 
 func (r *lintReport) lint(ctx context.Context, env *cli.Env, files []string, format string) error {
@@ -111,6 +113,7 @@ func (r *lintReport) lint(ctx context.Context, env *cli.Env, files []string, for
 		found, err := r.check(ctx, env, file)
 		switch {
 		case slices.Contains(optional, file) && err != nil:
+			r.askCluster(ctx, env)
 			r.workflows = append(r.workflows, unreadable(file, err))
 		case slices.Contains(optional, file):
 			for i := range found {
@@ -145,8 +148,9 @@ func (r *lintReport) lint(ctx context.Context, env *cli.Env, files []string, for
 var blockingCodes = []string{"unsupported_system", "foreign_command"}
 
 func (r *lintReport) printSummary(env *cli.Env, files int) {
-	fmt.Fprint(env.Out, r.workflows.table(r.problems))
-	if slices.ContainsFunc(r.problems, func(p spec.Problem) bool { return p.Code == actions.CodeImage }) {
+	fmt.Fprint(env.Out, r.workflows.table(r.problems, r.advisor))
+	ofImage := slices.ContainsFunc(r.problems, func(p spec.Problem) bool { return p.Code == actions.CodeImage })
+	if ofImage && !r.advisor.fromCluster {
 		fmt.Fprintln(env.Out, "if the cluster has a runner image of its own, check with: slipway lint --ignore "+actions.CodeImage)
 	}
 	flags := r.workflows.linkFlags()
@@ -208,11 +212,21 @@ func (r *lintReport) checkText(ctx context.Context, env *cli.Env, file string, t
 	if !env.Quiet {
 		in.Fetching = func(repo, ref string) { fmt.Fprintf(env.Err, "fetching %s at %s\n", repo, ref) }
 	}
-	problems := in.Parse(ctx, file, text)
-	if isActions {
-		r.workflows = append(r.workflows, in.Predict(ctx, file, text, r.ignored...))
+	if !isActions {
+		problems := in.Parse(ctx, file, text)
+		return append(problems, lintFilters(ctx, file, in.Workflow)...)
 	}
+	r.askCluster(ctx, env)
+	forecast, problems := r.advisor.examine(ctx, in, file, text, r.ignored...)
+	r.workflows = append(r.workflows, forecast)
 	return append(problems, lintFilters(ctx, file, in.Workflow)...)
+}
+
+// askCluster sets the advisor once. Only GitHub Actions workflows need it, so other files cause no request.
+func (r *lintReport) askCluster(ctx context.Context, env *cli.Env) {
+	if r.advisor == nil {
+		r.advisor = newAdvisor(ctx, env)
+	}
 }
 
 func (r *lintReport) printProblems(env *cli.Env, format string) error {
