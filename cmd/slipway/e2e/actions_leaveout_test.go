@@ -46,7 +46,7 @@ func TestE2ELeftOutWorkflowsDoNotFailCommit(t *testing.T) {
 		".github/workflows/broken.yml": "on: push",
 	})
 	f.must("repo", "link", code.dir, "--poll", "1s", "--actions", "--leave-out", "scan.yml,broken.yml", "--leave-out-unsupported")
-	userShell(t, code, "git commit -q --allow-empty -m Change")
+	code.commit(map[string]string{"file": "changed"})
 	f.in(code.dir, "runs", "watch", "HEAD").want(t, 0, "tests#1 passed", "scan#1 left out", "mac#1 left out")
 	f.in(code.dir, "runs", "show", "HEAD").want(t, 0, "tests#1", "passed")
 	f.in(code.dir, "logs", "HEAD", "--follow").want(t, 0)
