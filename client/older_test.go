@@ -45,3 +45,25 @@ func TestNoCacheIsNeverIgnored(t *testing.T) {
 		}
 	}
 }
+
+func TestOlderServerStartsALabeledRun(t *testing.T) {
+	t.Parallel()
+	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
+		for _, field := range []string{"parentSha", "checkTriggers"} {
+			if strings.Contains(string(body), field) {
+				w.WriteHeader(http.StatusBadRequest)
+				_, _ = io.WriteString(w, `{"code":"invalid_argument","message":"unknown field \"`+field+`\""}`)
+				return
+			}
+		}
+		_, _ = io.WriteString(w, `{"run":`+string(body)+`}`)
+	}))
+	t.Cleanup(old.Close)
+	req := &pb.SubmitRunRequest{Labels: map[string]string{"order": "1"}, ParentSha: "abc", CheckTriggers: true}
+	res, err := newClient(t, old.URL).Runs().SubmitRun(t.Context(), req)
+	if err != nil || res.GetRun().GetLabels()["order"] != "1" {
+		t.Errorf("got %v, %v", res, err)
+	}
+}

@@ -2,8 +2,10 @@ package client
 
 import (
 	"context"
+	"strings"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -67,9 +69,28 @@ func sendJSON[Response, Request any](c *Client, msg *Request) connect.UnaryFunc 
 		req := connect.NewRequest(msg)
 		c.setHeaders(req.Header())
 		res, err := client.CallUnary(ctx, req)
-		if err != nil {
-			return nil, err
+		if err == nil {
+			return res, nil
 		}
-		return res, nil
+		plainer, ok := withoutRefusedField(any(msg).(proto.Message), err)
+		if ok {
+			return sendJSON[Response](c, any(plainer).(*Request))(ctx, original)
+		}
+		return nil, err
 	}
+}
+
+// withoutRefusedField returns a copy of msg without the field that an older coordinator has refused, if it is
+// one that such a coordinator may ignore, as it does in the binary encoding.
+func withoutRefusedField(msg proto.Message, refusal error) (proto.Message, bool) {
+	for _, name := range []string{"checkTriggers", "parentSha"} {
+		field := msg.ProtoReflect().Descriptor().Fields().ByJSONName(name)
+		refused := connect.CodeOf(refusal) == connect.CodeInvalidArgument && strings.Contains(refusal.Error(), `unknown field "`+name+`"`)
+		if refused && field != nil && msg.ProtoReflect().Has(field) {
+			plainer := proto.Clone(msg)
+			plainer.ProtoReflect().Clear(field)
+			return plainer, true
+		}
+	}
+	return nil, false
 }

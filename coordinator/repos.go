@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/childrun"
 	"github.com/slipway-ci/slipway/coordinator/forge/drivers"
 	"github.com/slipway-ci/slipway/coordinator/internal/actions/actionsource"
+	"github.com/slipway-ci/slipway/coordinator/internal/forges/uploadcopy"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/logs"
 	"github.com/slipway-ci/slipway/coordinator/merge"
@@ -53,6 +54,7 @@ func (c *coordinator) wireRepos() {
 		triggers: trigger.New(trigger.Config{
 			Store: c.store, Proposer: c.node, Submitter: c.submit, Links: l, Archived: c.archive.Archive.Run, Fencing: cfg.Fencing,
 			Remote: c.remoteWorkflowsOfLink, RetryPromotion: c.retryPromotion,
+			Uploads: uploadcopy.Source{Bucket: c.bucket, Root: c.root, Git: c.plainGit},
 		}),
 		reporter: report.New(report.Config{
 			Store: c.store, Proposer: c.node, Links: l, Archived: c.archive.Archive.Run, ReadLog: c.logs.read, Results: c.results,

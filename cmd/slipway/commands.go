@@ -38,6 +38,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/identity/tracecmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/identity/usercmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/network/certificatecmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/onboarding/trycmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/onboarding/upcmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/artifactcmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/badgecmd"
@@ -63,6 +64,8 @@ type serverCommands struct {
 	coordinator, clusterRecover *cobra.Command
 	agentJoin, agentRun, gate   *cobra.Command
 	proxy                       *cobra.Command
+	// ownFleet is nil on other systems.
+	ownFleet trycmd.OwnFleet
 }
 
 // newRoot builds the command tree, in the groups that `slipway help all` shows.
@@ -74,6 +77,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 
 	root := cli.Root(env)
 	addGroup(root, "start", "Get started:",
+		trycmd.Command(env, server.ownFleet),
 		server.demo,
 		server.dev,
 		server.doctor,

@@ -38,5 +38,6 @@ func newServerCommands(env *cli.Env) serverCommands {
 		agentRun:       agentd.RunCommand(env),
 		gate:           agentd.GateCommand(env),
 		proxy:          agentd.ProxyCommand(),
+		ownFleet:       dev.WithFleet,
 	}
 }

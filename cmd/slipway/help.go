@@ -12,7 +12,8 @@ const overview = `Slipway builds, tests and hosts your services on your own flee
 
 Usage: slipway COMMAND [flags]
 
-Start     dev          Run a complete fleet on this machine
+Start     try          Run this project's tests, as a pull request would
+          dev          Run a complete fleet on this machine
           login        Sign in to a fleet
           init         Create this project's workflow and service file
           repo         Link a repository, so that pushes start runs
@@ -28,8 +29,7 @@ Operate   coordinator  Install or run a coordinator
           pool         Group hosts, and scale them with the queue
           doctor       Check this host and suggest fixes
 
-"slipway help all" lists every command and the global flags.
-"slipway COMMAND --help" describes one command.
+"slipway help all" lists every command. "slipway COMMAND --help" describes one.
 `
 
 // shortenHelp makes the overview the root's help, and moves the complete list to `slipway help all`.

@@ -110,6 +110,7 @@ func (a *API) services() http.Handler {
 	if a.cfg.Links != nil {
 		mux.mount(slipwayv1connect.NewForgeServiceHandler(forgeService{a}, opts...))
 		mux.mount(slipwayv1connect.NewRepoServiceHandler(repoService{a}, opts...))
+		mux.mount(slipwayv1connect.NewTryServiceHandler(tryService{a}, opts...))
 	}
 	a.mountSignIn(mux, opts)
 	a.mountHosting(mux, opts)

@@ -16,6 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/trigger"
 	"github.com/slipway-ci/slipway/internal/cluster/paging"
+	"github.com/slipway-ci/slipway/internal/forges/triggerfilter"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 
@@ -186,6 +187,9 @@ func (s repoService) RunRepo(ctx context.Context, req *pb.RunRepoRequest) (*pb.S
 	// A protected ref gives the run secrets that the file's own events may never get.
 	if run.Trigger != nil && !run.Workflow.Dispatch {
 		return nil, ci.FieldErrorf(ci.Conflict, "workflow", "cannot start %s: it does not list workflow_dispatch under on", found.File)
+	}
+	if req.GetCheckTriggers() && triggerfilter.ExcludesRef(run.Workflow, run.Source) {
+		return nil, excludedRef(found.File, run.Source)
 	}
 	if run.Workflow, err = found.WithBuild(run.Workflow); err != nil {
 		return nil, err

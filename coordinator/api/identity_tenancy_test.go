@@ -31,6 +31,7 @@ type crossing struct {
 // here what it shows of another tenant.
 var crossings = map[string]crossing{
 	"RunService/SubmitRun":     {`{"tenant":"shop","workflow_yaml":"version: 1"}`, notFound},
+	"TryService/StartTry":      {`{"tenant":"shop"}`, notFound},
 	"RunService/GetRun":        {`{"run":"RUN"}`, notFound},
 	"RunService/ListRuns":      {`{"tenant":"shop"}`, notFound},
 	"RunService/WatchRun":      {`{"run":"RUN"}`, notFound},

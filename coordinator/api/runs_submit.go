@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/internal/actions"
+	"github.com/slipway-ci/slipway/internal/forges/triggerfilter"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 	"github.com/slipway-ci/slipway/shared/wire"
@@ -39,7 +41,7 @@ func (a *API) SubmitRun(ctx context.Context, req *pb.SubmitRunRequest) (*pb.Subm
 		}
 	}
 	who, key := a.cfg.Caller(ctx), req.GetIdempotencyKey()
-	return a.submit(ctx, req.GetFile(), warnings, submit.Request{
+	run := submit.Request{
 		Tenant: tenant.ID, Actor: who.Actor, Key: key, MayDiffer: true, Workflow: w, HostPaths: who.Tenant == "",
 		Source: ci.Source{
 			Repo: req.GetRepo(), SHA: req.GetSha(), Ref: req.GetRef(),
@@ -47,9 +49,19 @@ func (a *API) SubmitRun(ctx context.Context, req *pb.SubmitRunRequest) (*pb.Subm
 		},
 		Params: req.GetParams(), Only: req.GetOnly(), Skip: req.GetSkip(), Dir: directoryOf(req.GetFile()),
 		Environment: req.GetEnvironment(), Changes: sentChanges(req.GetChanges()), NoCache: req.GetNoCache(),
-		ExcludeUnsupported: req.GetLeaveOutUnsupported(), Labels: req.GetLabels(),
+		ExcludeUnsupported: req.GetLeaveOutUnsupported(), Labels: req.GetLabels(), Parent: req.GetParentSha(),
 		Change: ci.NewChange(ci.Change{Subject: req.GetCommitSubject(), Author: req.GetCommitAuthor(), Repo: req.GetRepositoryName()}),
-	})
+	}
+	if req.GetCheckTriggers() && triggerfilter.ExcludesRef(w, run.Source) {
+		return nil, excludedRef(req.GetFile(), run.Source)
+	}
+	return a.submit(ctx, req.GetFile(), warnings, run)
+}
+
+// excludedRef is the refusal that check_triggers asks for.
+func excludedRef(file string, src ci.Source) error {
+	return ci.FieldErrorf(ci.Conflict, "check_triggers", "the triggers of %s are not for %s; `slipway try` runs what a pull request would, "+
+		"and `slipway run %s` starts this workflow regardless", file, cmp.Or(src.Branch, src.Tag, "this commit"), strings.TrimSuffix(path.Base(file), path.Ext(file)))
 }
 
 // submit creates a run of a parsed workflow file and renders the answer.

@@ -111,6 +111,7 @@ func NewRun(in *ci.Run, w *ci.Workflow, by ci.Actor, at Stamp) *ci.Run {
 	r.Labels = in.Labels
 	r.Filtered = in.Filtered
 	r.Debug = in.Debug
+	r.Try = in.Try
 	for i := range r.Manual {
 		if r.Manual[i].Run == "" {
 			r.Manual[i].At = at.Wall

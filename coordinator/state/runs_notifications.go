@@ -112,7 +112,7 @@ func (x *tx) fixes(r *ci.Run) bool {
 // entry that changes the run. old is nil for a run that is new or returns from the archive.
 // The leader evaluates conditions: the result of an expression could differ between versions.
 func (x *tx) queueNotifications(old, r *ci.Run) {
-	if old == nil || r.Workflow == nil || len(r.Workflow.Notify) == 0 || r.Trust == ci.TrustUntrusted {
+	if old == nil || r.Workflow == nil || len(r.Workflow.Notify) == 0 || r.Trust == ci.TrustUntrusted || r.Try != nil {
 		return
 	}
 	base := ci.Notification{

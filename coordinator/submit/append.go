@@ -30,6 +30,10 @@ func (s *Submitter) Append(ctx context.Context, ref state.AttemptRef, fence uint
 		if err := granted(w, s.cfg.Store.View().Tenant(r.Tenant)); err != nil {
 			return nil, err
 		}
+		err = checkUploadOfTry(r, w)
+		if err != nil {
+			return nil, err
+		}
 		if try == 0 {
 			warnings = s.uploadWarnings(ctx, r, ref.Step, upload)
 		}

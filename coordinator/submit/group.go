@@ -30,7 +30,9 @@ func group(v *state.View, run ci.Run, w *ci.Workflow) (string, error) {
 	case run.Trust == ci.TrustUntrusted && run.Trigger != nil:
 		// A fork chooses its group freely, and must not cancel or delay other runs.
 		return fmt.Sprintf("%s (fork %s#%d)", name, run.Trigger.Repo, run.Trigger.PullRequest), nil
-	case namesWorkflow(w) && run.Source.Repo != "":
+	case run.Try != nil: // nor must a try
+		return name + " (try " + run.Source.SHA + ")", nil
+	case namesWorkflow(w) && run.Source.Repo != "" && run.Source.Archive == "":
 		return name + " (" + identity(v, &run) + ")", nil
 	default:
 		return name, nil

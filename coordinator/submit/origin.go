@@ -9,7 +9,8 @@ import (
 
 // withCommitTrust makes a user's run of a fork's commit untrusted, and explains that in a warning.
 func withCommitTrust(v *state.View, req Request) Request {
-	if req.Trigger == nil && req.Source.SHA != "" && onlyInFork(v, req.Tenant, req.Source.SHA) {
+	ofFork := func(commit string) bool { return commit != "" && onlyInFork(v, req.Tenant, commit) }
+	if req.Trigger == nil && (ofFork(req.Source.SHA) || ofFork(req.Parent)) {
 		req.Trust = ci.TrustUntrusted
 	}
 	ofPullRequest := req.Trigger != nil && req.Trigger.PullRequest != 0

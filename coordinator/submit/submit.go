@@ -99,6 +99,10 @@ type Request struct {
 	Dir string
 	// Labels is ci.Run.Labels.
 	Labels map[string]string
+	// Parent is the commit to which an upload adds its local changes, or empty.
+	Parent string
+	// Try is ci.Run.Try. Such a run leaves out the steps that deploy, wait for a user or start other runs.
+	Try *ci.Try
 }
 
 // Result identifies the run of a request.
@@ -130,26 +134,42 @@ func (s *Submitter) Submit(ctx context.Context, req Request) (Result, error) {
 }
 
 func (s *Submitter) submit(ctx context.Context, req Request) (Result, error) {
-	req = withCommitTrust(s.cfg.Store.View(), req)
-	req.Workflow = withEnvironments(s.cfg.Store.View(), req.Workflow)
-	run, err := s.check(ctx, req)
-	if err != nil {
-		return Result{}, err
-	}
-	run.Trigger, run.Warnings, run.Change = req.Trigger, req.Warnings, req.Change
-	link := state.LinkOf(s.cfg.Store.View(), &run)
-	run.Vars = state.VariablesOf(s.cfg.Store.View()).ValuesFor(run.Tenant, link.Key(), req.Workflow.Vars)
-	recordInput(s.cfg.Store.View(), req, &run)
-	warnOfUnusedNoCache(req, &run, link)
-	if req.Workflow.Actions != nil {
-		err = bindActions(s.cfg.Store.View(), &req, &run)
-	} else {
-		run.Group, err = group(s.cfg.Store.View(), run, req.Workflow)
-	}
+	run, err := s.draft(ctx, &req)
 	if err != nil {
 		return Result{}, err
 	}
 	return s.createOnce(ctx, req, run)
+}
+
+// Draft validates a request, and returns the run that Submit would create, without its steps.
+func (s *Submitter) Draft(ctx context.Context, req Request) (*ci.Run, error) {
+	run, err := s.draft(ctx, &req)
+	run.Workflow = req.Workflow
+	return &run, err
+}
+
+// draft returns the fields that state.CreateRun takes, and replaces the request's workflow by the run's.
+func (s *Submitter) draft(ctx context.Context, req *Request) (ci.Run, error) {
+	*req = withCommitTrust(s.cfg.Store.View(), *req)
+	req.Workflow = withEnvironments(s.cfg.Store.View(), req.Workflow)
+	if req.Try != nil {
+		req.Workflow = forTry(req.Workflow)
+	}
+	run, err := s.check(ctx, *req)
+	if err != nil {
+		return run, err
+	}
+	run.Trigger, run.Warnings, run.Change, run.Try = req.Trigger, req.Warnings, req.Change, req.Try
+	link := state.LinkOf(s.cfg.Store.View(), &run)
+	run.Vars = state.VariablesOf(s.cfg.Store.View()).ValuesFor(run.Tenant, link.Key(), req.Workflow.Vars)
+	recordInput(s.cfg.Store.View(), *req, &run)
+	warnOfUnusedNoCache(*req, &run, link)
+	if req.Workflow.Actions != nil {
+		err = bindActions(s.cfg.Store.View(), req, &run)
+	} else {
+		run.Group, err = group(s.cfg.Store.View(), run, req.Workflow)
+	}
+	return run, err
 }
 
 // createOnce creates the run, unless the request's key belongs to an earlier one.

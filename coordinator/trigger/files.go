@@ -84,7 +84,7 @@ func (c *fileCache) clear() { *c = fileCache{} }
 // workflows reads and parses the link's workflow files at a head.
 func (w *worker) workflows(ctx context.Context, h *ci.Head) (files []decide.File, _ error) {
 	r, commit, trust := w.repo(), h.Commit, ci.TrustMember
-	if r.Actions { // the trust level decides which reusable workflows a file may read
+	if r.Actions && w.upload == nil { // the trust level decides which reusable workflows a file may read
 		trust = decide.Trust(r, h)
 	}
 	if w.files.commit == commit && w.files.trust == trust {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/forges/uploadcopy"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
@@ -44,6 +45,8 @@ type Config struct {
 	// Archived returns a run that has left the state, or ci.NotFound.
 	Archived func(context.Context, ci.TenantID, ci.RunID) (*ci.Run, error)
 	Fencing  ci.Fencing
+	// Uploads has the work trees of `slipway try`.
+	Uploads uploadcopy.Source
 	// Remote returns the reader of other repositories' reusable workflows for a link's runs at a trust level. It
 	// may be nil. The reader returns ci.Unavailable for a failure that may pass.
 	Remote func(context.Context, *ci.Repo, ci.Trust) actions.Reader
@@ -74,6 +77,8 @@ type worker struct {
 	cfg      *Config
 	id       ci.RepoID
 	handlers []links.CommandHandler
+	// upload takes the place of the stored link while a try reads its files.
+	upload *ci.Repo
 
 	forge     forge.Forge
 	refreshed time.Time
@@ -99,6 +104,9 @@ func (w *worker) view() *state.View { return w.cfg.Store.View() }
 
 // repo returns the current link. After an unlink it returns an empty one, on which every op fails.
 func (w *worker) repo() *ci.Repo {
+	if w.upload != nil {
+		return w.upload
+	}
 	if r := w.view().Repo(w.id); r != nil {
 		return r
 	}

@@ -21,7 +21,7 @@ func Bind(r *ci.Run, given map[string]string, runners []ci.ActionsRunner, defaul
 		a = *r.Actions
 	}
 	a.Event, a.Actor = cmp.Or(a.Event, w.Actions.Event), cmp.Or(a.Actor, r.CreatedBy.Name)
-	a.Repository = cmp.Or(a.Repository, repositoryName(r))
+	a.Repository = cmp.Or(a.Repository, RepositoryName(r))
 	a.Runners, a.Pins, r.Actions = runners, pins(w.Actions), &a
 	a.Payload = cmp.Or(a.Payload, defaultPayload(r, cmp.Or(defaultBranch, "main")))
 	file := &w.Actions.Files[0]
@@ -54,8 +54,8 @@ func Bind(r *ci.Run, given map[string]string, runners []ci.ActionsRunner, defaul
 
 var notInName = regexp.MustCompile(`[^\w.-]+|^\.+$`)
 
-// repositoryName returns OWNER/NAME for any source. The tenant stands in for a missing owner.
-func repositoryName(r *ci.Run) string {
+// RepositoryName returns OWNER/NAME for any source. The tenant stands in for a missing owner.
+func RepositoryName(r *ci.Run) string {
 	owner, name := path.Split(ci.RepoName(r.Source, r.Change))
 	owner = cmp.Or(strings.TrimSuffix(owner, "/"), string(r.Tenant))
 	return notInName.ReplaceAllString(owner, "-") + "/" + notInName.ReplaceAllString(cmp.Or(name, "workspace"), "-")
@@ -106,6 +106,9 @@ func concurrency(r *ci.Run, c *ci.ActionsConcurrency, s scope) (group string, pr
 		return "", false, fmt.Errorf("cancel-in-progress: %w", err)
 	}
 	group += " (" + brief(r.Actions.Repository) + ")"
+	if r.Try != nil { // it must not cancel or delay another run
+		group += " (try " + r.Source.SHA + ")"
+	}
 	if r.Trust == ci.TrustUntrusted && r.Trigger != nil {
 		group += fmt.Sprintf(" (fork #%d)", r.Trigger.PullRequest)
 	}

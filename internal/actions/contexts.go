@@ -76,6 +76,8 @@ func workflowIdentity(r *ci.Run, file *ci.ActionsFile) object {
 // VirtualRef returns github.ref if it is one that only GitHub would create, and otherwise "".
 func VirtualRef(r *ci.Run) string {
 	switch {
+	case r.Try != nil && r.Try.Event == ci.OnPullRequest:
+		return "refs/pull/0/merge"
 	case r.Trigger == nil || r.Trigger.PullRequest == 0 || r.Actions == nil:
 		return ""
 	case r.Actions.Event == eventMergeGroup:

@@ -17,6 +17,10 @@ func (e *Evaluator) leaveOut(l level, d Decision) Decision {
 	if d.Reason == ci.ReasonIfFalse || d.Reason == ci.ReasonDependencyFailed {
 		return d
 	}
+	why := e.leftOutOfTry(l, d)
+	if why != "" {
+		return Decision{State: ci.StepSkipped, Reason: ci.ReasonExcluded, Message: why}
+	}
 	for _, name := range e.run.Actions.LeaveOut {
 		if namesJob(name, l.file.Path, l.job.ID) {
 			return Decision{State: ci.StepSkipped, Reason: ci.ReasonExcluded, Message: "the link leaves out " + name}

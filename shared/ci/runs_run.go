@@ -170,6 +170,9 @@ type Run struct {
 	EarlierRun RunID     `json:",omitempty" level:"9"`
 	SourceTime time.Time `json:",omitzero" level:"9"`
 	CleanRetry bool      `json:",omitempty" level:"9"`
+
+	// Try is set for a run of `slipway try`.
+	Try *Try `json:",omitempty" level:"9"`
 }
 
 // Warning is a likely mistake in a file. Line and Column are 0 if unknown.

@@ -245,7 +245,7 @@ func (r *renderer) env(run *ci.Run, s *ci.Step) map[string]string {
 	}
 	merged = r.textMap("env", merged)
 	maps.Copy(merged, override)
-	maps.Copy(merged, triggerEnv(run.Trigger, run.Source.Ref))
+	maps.Copy(merged, triggerEnv(run))
 	if run.Dir != "" {
 		merged["SLIPWAY_REPO_DIR"] = "./" + run.Dir
 	}

@@ -191,7 +191,7 @@ func (s Scope) value(r Ref) (any, error) {
 
 func (s Scope) text(r Ref) string {
 	src := s.run.Source
-	trigger := cmp.Or(s.run.Trigger, &ci.Trigger{})
+	trigger := cmp.Or(eventOf(s.run), &ci.Trigger{Event: ci.OnDispatch})
 	switch r.String() {
 	case "workflow.name":
 		return s.run.Workflow.Name
@@ -206,7 +206,7 @@ func (s Scope) text(r Ref) string {
 	case "run.short_sha":
 		return src.SHA[:min(7, len(src.SHA))]
 	case "run.event":
-		return string(s.run.Event())
+		return string(trigger.Event)
 	case "run.actor":
 		return actor(s.run)
 	case "run.repo":

@@ -6,9 +6,22 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
+// eventOf returns the event that a run's workflow sees, or nil. A try imitates one.
+func eventOf(run *ci.Run) *ci.Trigger {
+	if run.Try == nil {
+		return run.Trigger
+	}
+	imitated := &ci.Trigger{Event: run.Try.Event, Dir: run.Dir}
+	if imitated.Event == ci.OnPullRequest {
+		imitated.BaseBranch = run.Try.BaseBranch
+	}
+	return imitated
+}
+
 // triggerEnv returns the variables that describe the event of a triggered run. They
 // travel in the step's environment, which agents of every version pass on.
-func triggerEnv(t *ci.Trigger, ref string) map[string]string {
+func triggerEnv(run *ci.Run) map[string]string {
+	t := eventOf(run)
 	if t == nil {
 		return nil
 	}
@@ -16,7 +29,7 @@ func triggerEnv(t *ci.Trigger, ref string) map[string]string {
 		"SLIPWAY_EVENT": string(t.Event), "SLIPWAY_REPO_DIR": "./" + t.Dir,
 		"SLIPWAY_BASE_BRANCH": t.BaseBranch, "SLIPWAY_UPSTREAM_RUN": string(t.Upstream),
 	}
-	if t.PullRequest != 0 && ci.IsMergeTestRef(ref) { // for other runs, the agent reads the number from the ref
+	if t.PullRequest != 0 && ci.IsMergeTestRef(run.Source.Ref) { // for other runs, the agent reads the number from the ref
 		env["SLIPWAY_PR"] = strconv.Itoa(t.PullRequest)
 	}
 	if p := t.Promotion; p != nil {

@@ -34,6 +34,9 @@ func RunRow(r *ci.Run) *pb.Run {
 	if r.Trigger != nil {
 		m.PullRequest = int32(r.Trigger.PullRequest)
 	}
+	if r.Try != nil {
+		m.Event, m.IsTry = string(r.Try.Event), true
+	}
 	if d := r.Debug; d != nil {
 		m.Debug = &pb.DebugRun{Run: string(d.Run), RunName: d.RunName, Lacks: d.Lacks}
 	}

@@ -116,7 +116,7 @@ func quickStart(t *testing.T, f *actionsFleet) {
 	}
 
 	const localImage = "sed -Ei 's#image: [^ ]+#image: " + busybox + "#' .slipway/workflow.yaml\n"
-	userShell(t, project, readmeCommands(t, "slipway init")+"\n"+localImage+readmeCommands(t, "slipway run"))
+	userShell(t, project, readmeCommands(t, "slipway init")+"\n"+localImage+readmeLine(t, "slipway try"))
 	userShell(t, project, readmeCommands(t, "--actions"))
 	f.do("repo", "ls").want(t, 0, "poll every 2s")
 

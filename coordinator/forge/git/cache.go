@@ -31,6 +31,9 @@ var cacheLocks sync.Map
 // withCommit makes sure that the repository's cache has the commit, and returns
 // the cache's directory.
 func (c *client) withCommit(ctx context.Context, repo, commit string) (string, error) {
+	if c.only != "" {
+		return string(c.only), check.Commits(commit)
+	}
 	a, err := c.address(repo)
 	if err = errors.Join(err, check.Commits(commit)); err != nil {
 		return "", err

@@ -29,6 +29,8 @@ type client struct {
 	cfg forge.Config
 	// scope is cfg.URL, or nil.
 	scope *address
+	// only is set for a client of ForCopy.
+	only localCopy
 }
 
 // New returns a forge whose repositories are named by their clone URLs. It creates

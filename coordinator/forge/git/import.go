@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/internal/runs/sourcearchive"
 )
 
 const maxImportFiles = 1_000_000
@@ -30,20 +31,22 @@ func (c *client) Import(ctx context.Context, key, ref string, open func() (io.Re
 			return err
 		}
 		defer archive.Close()
-		if err := c.initCopy(ctx, dir, ""); err != nil {
+		entries := tar.NewReader(archive)
+		first, err := entries.Next()
+		if err != nil && !errors.Is(err, io.EOF) {
+			return fmt.Errorf("cannot read the archive: %w", err)
+		}
+		commit := cmp.Or(first, &tar.Header{}).PAXRecords[sourcearchive.CommitRecord]
+		if commit != "" && !forge.IsCommit(commit) {
+			return fmt.Errorf("%w: the archive's record %s is not a commit ID", forge.ErrInvalid, sourcearchive.CommitRecord)
+		}
+		if err := c.initCopy(ctx, dir, commit); err != nil {
 			return err
 		}
-		var g errgroup.Group
-		commands, w := io.Pipe()
-		g.Go(func() error {
-			err := writeImport(w, tar.NewReader(archive), ref)
-			w.Close() // without "done", git discards what it has read
-			return err
-		})
-		err = localCopy(dir).stream(ctx, nil, commands, io.Discard, "fast-import", "--quiet", "--done", "--force", "--big-file-threshold=16m")
-		commands.Close()
-		if cause := g.Wait(); !errors.Is(cause, io.ErrClosedPipe) {
-			err = cmp.Or(cause, err)
+		if commit != "" {
+			err = localCopy(dir).importHistory(ctx, entries, ref, commit)
+		} else {
+			err = localCopy(dir).importFiles(ctx, entries, first, ref)
 		}
 		if err == nil {
 			_, err = c.local(ctx, dir, "symbolic-ref", "HEAD", ref)
@@ -52,13 +55,34 @@ func (c *client) Import(ctx context.Context, key, ref string, open func() (io.Re
 	})
 }
 
+// importFiles makes one commit of the files of an archive without a history. first is its current entry, or nil.
+func (dir localCopy) importFiles(ctx context.Context, archive *tar.Reader, first *tar.Header, ref string) error {
+	var g errgroup.Group
+	commands, w := io.Pipe()
+	g.Go(func() error {
+		err := writeImport(w, archive, first, ref)
+		w.Close() // without "done", git discards what it has read
+		return err
+	})
+	err := dir.stream(ctx, nil, commands, io.Discard, "fast-import", "--quiet", "--done", "--force", "--big-file-threshold=16m")
+	commands.Close()
+	if cause := g.Wait(); !errors.Is(cause, io.ErrClosedPipe) {
+		err = cmp.Or(cause, err)
+	}
+	return err
+}
+
 // writeImport turns an archive into the input of git fast-import.
-func writeImport(w io.Writer, archive *tar.Reader, ref string) error {
+func writeImport(w io.Writer, archive *tar.Reader, first *tar.Header, ref string) error {
 	const message = "Uploaded work tree\n"
 	out, left := bufio.NewWriter(w), int64(maxCopySize)
 	fmt.Fprintf(out, "commit %s\ncommitter Slipway <slipway@localhost> 946684800 +0000\ndata %d\n%s", ref, len(message), message)
 	for files := 1; ; files++ {
-		h, err := archive.Next()
+		var err error
+		h := first
+		if files > 1 || first == nil {
+			h, err = archive.Next()
+		}
 		if errors.Is(err, io.EOF) {
 			fmt.Fprint(out, "\ndone\n")
 			return out.Flush()

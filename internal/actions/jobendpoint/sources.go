@@ -19,6 +19,6 @@ const (
 type Checkout struct {
 	// Roots are the spellings of the git server's root that GitPath replaces in the URLs of submodules.
 	Roots []string
-	// UploadRef is set for an uploaded work tree. It names the only commit, which is not the run's.
+	// UploadRef is set for an uploaded work tree. It names the commit with its files, which is not the run's if an older client has uploaded them.
 	UploadRef string
 }

@@ -55,7 +55,11 @@ type SubmitRunRequest struct {
 	// Skip the GitHub Actions jobs for other systems, and run those that need them. No gate accepts a run that skips one.
 	LeaveOutUnsupported bool `protobuf:"varint,80,opt,name=leave_out_unsupported,json=leaveOutUnsupported,proto3" json:"leave_out_unsupported,omitempty"`
 	// Labels by which ListRuns finds the run. Send such a request as JSON, as for no_cache.
-	Labels        map[string]string `protobuf:"bytes,150,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Labels map[string]string `protobuf:"bytes,150,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// With archive: the commit to which sha adds the local changes. The run is untrusted if that commit is a fork's.
+	ParentSha string `protobuf:"bytes,160,opt,name=parent_sha,json=parentSha,proto3" json:"parent_sha,omitempty"`
+	// Refuse the run if the workflow has triggers for branches or tags, and none of them is for this ref.
+	CheckTriggers bool `protobuf:"varint,161,opt,name=check_triggers,json=checkTriggers,proto3" json:"check_triggers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -249,6 +253,20 @@ func (x *SubmitRunRequest) GetLabels() map[string]string {
 		return x.Labels
 	}
 	return nil
+}
+
+func (x *SubmitRunRequest) GetParentSha() string {
+	if x != nil {
+		return x.ParentSha
+	}
+	return ""
+}
+
+func (x *SubmitRunRequest) GetCheckTriggers() bool {
+	if x != nil {
+		return x.CheckTriggers
+	}
+	return false
 }
 
 // ChangedFiles lists every file that a commit changes, from the root of the repository.
@@ -3650,7 +3668,7 @@ var File_slipway_v1_api_proto protoreflect.FileDescriptor
 const file_slipway_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"\x14slipway/v1/api.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xe0\a\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xa8\b\n" +
 	"\x10SubmitRunRequest\x12#\n" +
 	"\rworkflow_yaml\x18\x01 \x01(\tR\fworkflowYaml\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12\x12\n" +
@@ -3675,7 +3693,10 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x0frepository_name\x18H \x01(\tR\x0erepositoryName\x12\x19\n" +
 	"\bno_cache\x18I \x01(\bR\anoCache\x122\n" +
 	"\x15leave_out_unsupported\x18P \x01(\bR\x13leaveOutUnsupported\x12A\n" +
-	"\x06labels\x18\x96\x01 \x03(\v2(.slipway.v1.SubmitRunRequest.LabelsEntryR\x06labels\x1a9\n" +
+	"\x06labels\x18\x96\x01 \x03(\v2(.slipway.v1.SubmitRunRequest.LabelsEntryR\x06labels\x12\x1e\n" +
+	"\n" +
+	"parent_sha\x18\xa0\x01 \x01(\tR\tparentSha\x12&\n" +
+	"\x0echeck_triggers\x18\xa1\x01 \x01(\bR\rcheckTriggers\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +

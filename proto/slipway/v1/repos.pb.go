@@ -1536,6 +1536,7 @@ type RunRepoRequest struct {
 	NoCache             bool                   `protobuf:"varint,12,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`                                                          // as in SubmitRunRequest
 	LeaveOutUnsupported bool                   `protobuf:"varint,60,opt,name=leave_out_unsupported,json=leaveOutUnsupported,proto3" json:"leave_out_unsupported,omitempty"`                    // as in SubmitRunRequest
 	Labels              map[string]string      `protobuf:"bytes,150,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // as in SubmitRunRequest
+	CheckTriggers       bool                   `protobuf:"varint,161,opt,name=check_triggers,json=checkTriggers,proto3" json:"check_triggers,omitempty"`                                       // as in SubmitRunRequest
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -1666,6 +1667,13 @@ func (x *RunRepoRequest) GetLabels() map[string]string {
 		return x.Labels
 	}
 	return nil
+}
+
+func (x *RunRepoRequest) GetCheckTriggers() bool {
+	if x != nil {
+		return x.CheckTriggers
+	}
+	return false
 }
 
 var File_slipway_v1_repos_proto protoreflect.FileDescriptor
@@ -1814,7 +1822,7 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\n" +
 	"deliveries\x18\x01 \x03(\v2\x14.slipway.v1.DeliveryR\n" +
 	"deliveries\x12&\n" +
-	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\xd8\x04\n" +
+	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\x80\x05\n" +
 	"\x0eRunRepoRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04repo\x18\x02 \x01(\tR\x04repo\x12\x12\n" +
@@ -1831,7 +1839,8 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\venvironment\x18\v \x01(\tR\venvironment\x12\x19\n" +
 	"\bno_cache\x18\f \x01(\bR\anoCache\x122\n" +
 	"\x15leave_out_unsupported\x18< \x01(\bR\x13leaveOutUnsupported\x12?\n" +
-	"\x06labels\x18\x96\x01 \x03(\v2&.slipway.v1.RunRepoRequest.LabelsEntryR\x06labels\x1a9\n" +
+	"\x06labels\x18\x96\x01 \x03(\v2&.slipway.v1.RunRepoRequest.LabelsEntryR\x06labels\x12&\n" +
+	"\x0echeck_triggers\x18\xa1\x01 \x01(\bR\rcheckTriggers\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +

@@ -74,6 +74,7 @@ type Run struct {
 	SavedSeconds     float64                `protobuf:"fixed64,105,opt,name=saved_seconds,json=savedSeconds,proto3" json:"saved_seconds,omitempty"`                                         // the total duration of the attempts whose results it has reused
 	Debug            *DebugRun              `protobuf:"bytes,120,opt,name=debug,proto3" json:"debug,omitempty"`                                                                             // set for a run that `slipway step shell` has started
 	Labels           map[string]string      `protobuf:"bytes,150,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // given at submit; also in lists
+	IsTry            bool                   `protobuf:"varint,160,opt,name=is_try,json=isTry,proto3" json:"is_try,omitempty"`                                                               // `slipway try` has started it, and event is the one that it imitates
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -428,6 +429,13 @@ func (x *Run) GetLabels() map[string]string {
 		return x.Labels
 	}
 	return nil
+}
+
+func (x *Run) GetIsTry() bool {
+	if x != nil {
+		return x.IsTry
+	}
+	return false
 }
 
 // ActionsRun describes a run of a GitHub Actions workflow.
@@ -4186,7 +4194,7 @@ var File_slipway_v1_types_proto protoreflect.FileDescriptor
 const file_slipway_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/types.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf8\r\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x90\x0e\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
@@ -4239,7 +4247,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\aservice\x18h \x01(\tR\aservice\x12#\n" +
 	"\rsaved_seconds\x18i \x01(\x01R\fsavedSeconds\x12*\n" +
 	"\x05debug\x18x \x01(\v2\x14.slipway.v1.DebugRunR\x05debug\x124\n" +
-	"\x06labels\x18\x96\x01 \x03(\v2\x1b.slipway.v1.Run.LabelsEntryR\x06labels\x1a9\n" +
+	"\x06labels\x18\x96\x01 \x03(\v2\x1b.slipway.v1.Run.LabelsEntryR\x06labels\x12\x16\n" +
+	"\x06is_try\x18\xa0\x01 \x01(\bR\x05isTry\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +

@@ -35,6 +35,8 @@ type Source struct {
 	// Forge is nil for plain git.
 	Forge   *ci.Forge
 	Private bool
+	// Name is OWNER/NAME. If it is empty, the link decides.
+	Name string
 	// Sender is a login, or empty if it is unknown.
 	Sender string
 	// Label is the label that the sender has added to a pull request or removed from it.
@@ -159,6 +161,9 @@ func (s Source) event(name string, payload object) *ci.ActionsRun {
 
 // name returns OWNER/NAME. The tenant owns a repository whose URL names no owner.
 func (s Source) name() string {
+	if s.Name != "" {
+		return s.Name
+	}
 	name := s.Link.Name
 	if s.Forge == nil {
 		name = ci.RepoName(ci.Source{Repo: s.Link.URL}, nil)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/internal/actions/jobrouter"
+	"github.com/slipway-ci/slipway/coordinator/internal/forges/uploadcopy"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/internal/actions"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -254,8 +255,11 @@ func (s *Service) serveRepository(r *request) error {
 }
 
 func (s *Service) defaultBranch(r *request, m remote) (string, error) {
+	if m.upload && r.job.Run.Try != nil {
+		return r.job.Run.Try.BaseBranch, nil
+	}
 	if m.upload {
-		return strings.TrimPrefix(uploadRef(r.job.Run), forge.BranchPrefix), nil
+		return strings.TrimPrefix(uploadcopy.Ref(r.job.Run.Source), forge.BranchPrefix), nil
 	}
 	client, err := s.gitClient(m)
 	if err != nil {
@@ -284,14 +288,20 @@ func (s *Service) archive(r *request, m remote, rev, prefix string, w io.Writer)
 	ctx, opt := r.Context(), forge.ArchiveOptions{Prefix: prefix, MaxBytes: maxTarballBytes, MaxFiles: maxTarballFiles}
 	names := []string{rev, forge.BranchPrefix + rev, forge.TagPrefix + rev}
 	if m.upload {
-		if !slices.Contains(names, uploadRef(r.job.Run)) {
-			return ci.Errorf(ci.NotFound, "an uploaded work tree has only the ref %s", uploadRef(r.job.Run))
-		}
 		local, err := s.copyOf(r, m, false)
 		if err != nil {
 			return err
 		}
-		return local.Archive(ctx, uploadRef(r.job.Run), opt, w)
+		for _, name := range names {
+			if !forge.IsCommit(name) && !forge.IsRef(name) {
+				continue
+			}
+			err = local.Archive(ctx, name, opt, w)
+			if !errors.Is(err, forge.ErrNotFound) {
+				return err
+			}
+		}
+		return ci.Errorf(ci.NotFound, "the uploaded work tree has no commit, branch or tag %q", ci.Cut(rev, 200))
 	}
 	client, err := s.gitClient(m)
 	if err != nil {

@@ -2,20 +2,17 @@ package jobtoken
 
 import (
 	"cmp"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 
-	"github.com/klauspost/compress/zstd"
-
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/internal/actions/jobrouter"
+	"github.com/slipway-ci/slipway/coordinator/internal/forges/uploadcopy"
 	"github.com/slipway-ci/slipway/internal/actions/jobendpoint"
 	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/logpath"
 )
 
 // remote is a repository with the credentials that a job may fetch it with.
@@ -116,6 +113,11 @@ func (s *Service) gitClient(m remote) (forge.Forge, error) {
 
 // copyOf returns the coordinator's copy of a repository that has no HTTP server.
 func (s *Service) copyOf(r *request, m remote, refresh bool) (forge.Copy, error) {
+	run := r.job.Run
+	if m.upload {
+		local, _, err := uploadcopy.Source{Bucket: s.cfg.Bucket, Root: s.cfg.Root, Git: s.cfg.Git}.Open(r.Context(), run.Tenant, run.Source)
+		return local, err
+	}
 	client, err := s.gitClient(m)
 	if err != nil {
 		return nil, err
@@ -124,52 +126,18 @@ func (s *Service) copyOf(r *request, m remote, refresh bool) (forge.Copy, error)
 	if !ok {
 		return nil, ci.Errorf(ci.Unsupported, "the git driver cannot copy a repository")
 	}
-	run, commit := r.job.Run, ""
-	if m.upload {
-		key := logpath.Source(s.cfg.Root, run.Tenant, run.Source.Archive)
-		return copier.Import(r.Context(), key, uploadRef(run), func() (io.ReadCloser, error) {
-			object, err := s.cfg.Bucket.Get(r.Context(), key, 0, -1)
-			if err != nil {
-				return nil, err
-			}
-			z, err := zstd.NewReader(object, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(256<<20))
-			if err != nil {
-				object.Close()
-				return nil, err
-			}
-			return unpacked{z, object}, nil
-		})
-	}
+	commit := ""
 	if m.own {
 		commit = run.Source.SHA
 	}
 	return copier.Mirror(r.Context(), m.url, commit, refresh)
 }
 
-type unpacked struct {
-	*zstd.Decoder
-	object io.Closer
-}
-
-// Close implements io.Closer.
-func (u unpacked) Close() error {
-	u.Decoder.Close()
-	return u.object.Close()
-}
-
-// uploadRef returns the branch on which an uploaded work tree is served.
-func uploadRef(run *ci.Run) string {
-	if ref := forge.BranchPrefix + run.Source.Branch; forge.IsRef(ref) {
-		return ref
-	}
-	return forge.BranchPrefix + "main"
-}
-
 func serveCheckout(r *request) error {
 	var c jobendpoint.Checkout
 	run := r.job.Run
 	if run.Source.Archive != "" {
-		c.UploadRef = uploadRef(run)
+		c.UploadRef = uploadcopy.Ref(run.Source)
 	}
 	if root := serverRoot(run.Source.Repo); root != "" {
 		c.Roots = []string{root}

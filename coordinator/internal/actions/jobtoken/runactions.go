@@ -6,6 +6,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/forges/uploadcopy"
 	"github.com/slipway-ci/slipway/internal/actions"
 )
 
@@ -23,7 +24,7 @@ func (s *Service) serveRunActions(r *request) error {
 	rev := cmp.Or(run.Source.SHA, run.Source.Ref, run.Source.Branch, run.Source.Tag)
 	r.w.Header().Set("Content-Type", "application/zstd")
 	if m.upload {
-		rev = uploadRef(run)
+		rev = uploadcopy.Ref(run.Source)
 	}
 	out := &response{w: r.w}
 	z, err := zstd.NewWriter(out, zstd.WithEncoderConcurrency(1))

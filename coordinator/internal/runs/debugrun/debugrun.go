@@ -143,7 +143,7 @@ func newRun(r *ci.Run, at *ci.Attempt, req Request) *ci.Run {
 	return &ci.Run{
 		Tenant: r.Tenant, Source: r.Source, RepoLogin: r.RepoLogin, Change: r.Change, Dir: r.Directory(),
 		Params: expr.Params(r, req.Step), Environment: r.Environment, Actions: r.Actions, NoCache: r.NoCache,
-		Trust: trustOf(r), Debug: debug,
+		Trust: trustOf(r), Debug: debug, Try: r.Try,
 	}
 }
 

@@ -101,6 +101,22 @@ func buildRunner(ctx context.Context, env *cli.Env, labels []string, base string
 	return nil
 }
 
+// BuildDefaultRunner does what `slipway actions runner build` does without arguments, after it has called begin.
+// For a user who may not do that, it returns ci.Forbidden instead.
+func BuildDefaultRunner(ctx context.Context, env *cli.Env, begin func()) error {
+	cl, err := env.Client()
+	if err == nil {
+		err = requireClusterAdmin(ctx, cl)
+	}
+	if err != nil {
+		return err
+	}
+	begin()
+	progress := *env
+	progress.Out, progress.Output = env.Err, "table"
+	return buildRunner(ctx, &progress, []string{"ubuntu-*"}, ci.DefaultActionsImage)
+}
+
 // requireClusterAdmin spares other users a build whose image the server would not let them select.
 func requireClusterAdmin(ctx context.Context, cl *slipway.Client) error {
 	me, err := slipway.Service(cl, slipwayv1connect.NewSessionServiceClient).GetCurrentUser(ctx, &pb.GetCurrentUserRequest{})

@@ -37,11 +37,18 @@ func (e Endpoint) Local() bool {
 	return !slices.ContainsFunc(e.Servers, func(s string) bool { return !loopback(s) })
 }
 
+// ErrNoServer is the error of Env.Endpoint if nothing names a server.
+var ErrNoServer = ci.Errorf(ci.Unavailable,
+	"no server is configured: start a fleet on this machine with `slipway dev`, set SLIPWAY_URL and SLIPWAY_TOKEN, or add a context with `slipway context add`")
+
 // Endpoint finds the server: flags, then SLIPWAY_URL and SLIPWAY_TOKEN, then
 // the context, then a running dev.
 func (env *Env) Endpoint() (Endpoint, error) {
 	if env.devSession != nil {
 		return *env.devSession, nil
+	}
+	if env.OwnFleet != nil {
+		return *env.OwnFleet, nil
 	}
 	token := os.Getenv("SLIPWAY_TOKEN")
 	if env.URL != "" {
@@ -68,8 +75,7 @@ func (env *Env) Endpoint() (Endpoint, error) {
 		return Endpoint{}, err
 	}
 	if dev == nil {
-		return Endpoint{}, ci.Errorf(ci.Unavailable,
-			"no server is configured: start a fleet on this machine with `slipway dev`, set SLIPWAY_URL and SLIPWAY_TOKEN, or add a context with `slipway context add`")
+		return Endpoint{}, ErrNoServer
 	}
 	if token == "" {
 		if token, err = ReadToken(dev.TokenFile); err != nil {

@@ -33,6 +33,9 @@ type Env struct {
 	dialledAt Endpoint
 	responses *responses // nil before the first client
 
+	// OwnFleet is the endpoint of a fleet that runs inside this command.
+	OwnFleet *Endpoint
+
 	devSession *Endpoint // replaces the running dev's own endpoint; see signInToDev
 }
 

@@ -22,7 +22,7 @@ step as RUN/STEP, and to an attempt as RUN/STEP#NUMBER.`,
 		Example: `  slipway dev             # start a fleet on this machine
   slipway up              # build and deploy this directory
   slipway init            # create a workflow and a service file for it
-  slipway run --local --follow
+  slipway try
   slipway status          # see its builds and URLs, and what waits for you`,
 		Version:       version.String(),
 		SilenceErrors: true,

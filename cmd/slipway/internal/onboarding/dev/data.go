@@ -53,7 +53,7 @@ func openDevData(dir string) (*devData, error) {
 	d := &devData{dir: dir}
 	d.lock, err = dirlock.Take(filepath.Join(dir, "lock"))
 	if errors.Is(err, dirlock.ErrHeld) {
-		return nil, cli.Usagef("another `slipway dev` uses %s: stop it, or choose another directory with --data", dir)
+		return nil, &cli.ExitError{Code: cli.ExitUsage, Err: inUseError(dir)}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot use the data directory: %w", err)
@@ -63,6 +63,13 @@ func openDevData(dir string) (*devData, error) {
 		return nil, err
 	}
 	return d, nil
+}
+
+// inUseError is the directory of a fleet that is running.
+type inUseError string
+
+func (dir inUseError) Error() string {
+	return fmt.Sprintf("another `slipway dev` uses %s, or `slipway try` does: stop it, or choose another directory with --data", string(dir))
 }
 
 // topDir is FS_TOPDIR_FL of Linux, what `chattr +T` sets.

@@ -144,22 +144,25 @@ func run(ctx context.Context, env *cli.Env, o options) error {
 		return err
 	}
 	defer data.close()
-	if err := agentd.UseNetworkVariables(data.dir); err != nil {
-		return err
-	}
 	fleet := &devFleet{cli: env, opt: o, data: data, log: log}
-	// Without an engine steps run as processes: the fleet is useful all the same.
-	if !o.noDocker {
-		err = fleet.findEngine(ctx)
-		if err != nil {
-			return err
-		}
+	err = fleet.prepare(ctx)
+	if err != nil {
+		return err
 	}
 	err = fleet.run(ctx)
 	if err == nil && ctx.Err() != nil && !cli.Terminated(ctx) {
 		return &cli.ExitError{Code: cli.ExitInterrupted}
 	}
 	return err
+}
+
+// prepare reads the host's network settings, and finds its engine.
+func (f *devFleet) prepare(ctx context.Context) error {
+	err := agentd.UseNetworkVariables(f.data.dir)
+	if err != nil || f.opt.noDocker { // without an engine, steps run as processes
+		return err
+	}
+	return f.findEngine(ctx)
 }
 
 // findEngine selects the engine that `docker` uses, or says why it cannot. The fleet also waits for an engine that
@@ -248,8 +251,8 @@ func (f *devFleet) block(a cli.Announcement, services string) {
   steps     %s
 %s
 next, in a project's directory:
+  slipway try             run its tests, as a pull request would
 %s  slipway init            write its workflow, service file and Dockerfile
-  slipway run --follow    run its workflow
   slipway status          see its builds and URLs
 `, st.Bold("The fleet is ready."), cmp.Or(a.SignInURL, a.URL), a.URL, a.TokenFile, a.S3Endpoint, a.Bucket, a.Registry, a.DataDir, how,
 		services, up)

@@ -51,6 +51,8 @@ type devFleet struct {
 	log    *slog.Logger
 	docker bool   // there is a Docker engine, or may be later
 	engine string // its version, empty while it does not answer
+	// guest, unless it is nil, is the one command that uses the fleet. Other commands do not find it.
+	guest func(cli.Announcement)
 
 	authority *pki.Authority
 	registry  net.Listener
@@ -224,7 +226,7 @@ func (f *devFleet) runAgent(ctx, fleet context.Context) error {
 		OTLPEndpoint:     f.opt.otlp,
 		NoPrivateEngines: f.opt.noEngines,
 		NoStop:           "it is a part of `slipway dev`; press Ctrl-C there, or send SIGTERM to leave its steps running",
-		CancelOnStop:     func() bool { return !cli.Terminated(fleet) },
+		CancelOnStop:     func() bool { return f.guest != nil || !cli.Terminated(fleet) },
 		Ready:            f.host.tell,
 	}, identity, f.log.With("part", "agent")))
 }
@@ -283,11 +285,17 @@ func (f *devFleet) runAnnouncement(ctx, fleet context.Context) error {
 	lead, _ := f.lead.wait(ctx) // told before
 	endpoint, _ := f.store.wait(ctx)
 	f.engine = host.Docker
-	err := f.announce(ctx, cli.Announcement{
+	a := cli.Announcement{
 		URL: "http://" + lead.Listen, TokenFile: lead.TokenFile, S3Endpoint: endpoint, Bucket: f.opt.bucket,
 		Registry: f.registry.Addr().String(), DataDir: f.data.dir, PID: os.Getpid(),
 		Node: lead.NodeAddr, Gossip: lead.Gossip,
-	})
+	}
+	if f.guest != nil {
+		f.guest(a)
+		<-ctx.Done()
+		return nil
+	}
+	err := f.announce(ctx, a)
 	if err == nil {
 		<-ctx.Done()
 	}

@@ -54,6 +54,7 @@ func submitRemote(ctx context.Context, env *cli.Env, f options, args []string) (
 		Tenant: env.Tenant, Repo: address, Path: f.path, Ref: f.ref + f.sha, Workflow: strings.Join(args, ""),
 		Params: params, Labels: labels, Only: f.only, Skip: f.skip, IdempotencyKey: cmp.Or(f.key, id.New()), Environment: f.environment,
 		LinkedOnly: haveLocal && isClone(ctx, tree, address), NoCache: f.noCache, LeaveOutUnsupported: f.leaveOut,
+		CheckTriggers: len(args) == 0,
 	})
 	if e, ok := errors.AsType[*ci.Error](err); ok && haveLocal && (e.Kind == ci.Unsupported || e.Field == "repo" || e.Field == "ref") {
 		return nil, nil

@@ -46,12 +46,12 @@ func Command(env *cli.Env) *cobra.Command {
 		Use:   "run [WORKFLOW]",
 		Short: "Start a workflow run",
 		Long: `Start a run of a workflow in .slipway/. You can omit WORKFLOW if there is only one, or
-if one is named workflow.yaml. A name that is not there means a GitHub Actions workflow
-in .github/workflows or .gitea/workflows.
+if one is named workflow.yaml, unless its triggers are only for other branches or tags.
+A name that is not there means a GitHub Actions workflow in .github/workflows or .gitea/workflows.
 
 By default the workflow is read from the current commit, and the agent checks out
 exactly that commit. The commit, branch and repository come from git. With --local, the
-command uploads the work tree instead, including uncommitted changes.
+command uploads the work tree instead, with its history and a new commit for its changes.
 With --file, the workflow comes from any file, and no repository is needed.
 
 With --follow or --wait, the exit code is that of the run. Ctrl-C detaches from the run
@@ -144,18 +144,8 @@ func submitLocal(ctx context.Context, env *cli.Env, f options, args []string) (*
 	}
 	req.Tenant = env.Tenant // only now: the context that the client comes from may name it
 	if f.local {
-		tree, err := worktree.Read(ctx, ".", "")
+		err = attachWorkTree(ctx, env, cl, req)
 		if err != nil {
-			return nil, err
-		}
-		if tree == nil {
-			return nil, cli.Usagef("cannot use --local: this directory is not in a git work tree")
-		}
-		files, err := tree.Files(ctx, mentions(req, "submodules"))
-		if err != nil {
-			return nil, err
-		}
-		if req.Archive, err = Upload(ctx, cl, env.StoreClient(), worktree.Upload{Tree: tree, Files: files, History: true}, env.Tenant, env.Err); err != nil {
 			return nil, err
 		}
 	}
@@ -173,7 +163,7 @@ func submitRequest(ctx context.Context, env *cli.Env, f options, args []string) 
 	}
 	req := &pb.SubmitRunRequest{
 		Params: params, Labels: labels, Only: f.only, Skip: f.skip, IdempotencyKey: f.key, Environment: f.environment, NoCache: f.noCache,
-		LeaveOutUnsupported: f.leaveOut,
+		LeaveOutUnsupported: f.leaveOut, CheckTriggers: f.file == "" && len(args) == 0,
 	}
 	if req.IdempotencyKey == "" {
 		req.IdempotencyKey = id.New() // so that a repeat on a lost answer starts nothing twice
@@ -259,6 +249,9 @@ func chooseSource(ctx context.Context, env *cli.Env, req *pb.SubmitRunRequest, f
 		}
 		if req.Sha == "" {
 			return cli.Usagef("--repo needs the full commit id in --sha")
+		}
+		if req.GetCheckTriggers() && tree != nil && req.GetSha() == tree.SHA {
+			req.Ref, req.Branch, req.Tag = tree.Ref, tree.Branch, tree.Tag
 		}
 		return nil
 	}

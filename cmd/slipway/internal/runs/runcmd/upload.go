@@ -13,6 +13,7 @@ import (
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/runs/worktree"
+	"github.com/slipway-ci/slipway/internal/actions"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
@@ -26,16 +27,8 @@ func Upload(ctx context.Context, cl *slipway.Client, store *http.Client, u workt
 			return "", err
 		}
 	}
-	var history *worktree.History
-	if u.History && t.SHA != "" {
-		if history, err = t.History(ctx, worktree.MaxHistory); err != nil {
-			fmt.Fprintf(notes, "warning: the workspace will have no .git directory: %v\n", err)
-		} else {
-			defer history.Close()
-		}
-	}
-	if history != nil && history.Truncated {
-		fmt.Fprintf(notes, "warning: the git history exceeds %d MiB, so only its last commit is uploaded\n", worktree.MaxHistory>>20)
+	if u.History != nil && u.History.Truncated != "" {
+		fmt.Fprintf(notes, "warning: %s, so only its last commit is uploaded\n", u.History.Truncated)
 	}
 	file, err := os.CreateTemp("", "slipway-src-*.tar.zst")
 	if err != nil {
@@ -44,7 +37,7 @@ func Upload(ctx context.Context, cl *slipway.Client, store *http.Client, u workt
 	defer os.Remove(file.Name())
 	defer file.Close()
 	hash := sha256.New()
-	if err := worktree.Pack(io.MultiWriter(file, hash), u, executables, history); err != nil {
+	if err := worktree.Pack(io.MultiWriter(file, hash), u, executables); err != nil {
 		return "", fmt.Errorf("cannot pack the work tree %s: %w", t.Root, err)
 	}
 	sum := hex.EncodeToString(hash.Sum(nil))
@@ -57,4 +50,34 @@ func Upload(ctx context.Context, cl *slipway.Client, store *http.Client, u workt
 		return sum, err
 	}
 	return sum, cli.PutFile(ctx, store, res.GetUrl(), file, length, "the work tree")
+}
+
+// attachWorkTree makes the work tree the source of a run. Its local changes get a commit of their own.
+func attachWorkTree(ctx context.Context, env *cli.Env, cl *slipway.Client, req *pb.SubmitRunRequest) error {
+	tree, err := worktree.Read(ctx, ".", "")
+	if err != nil {
+		return err
+	}
+	if tree == nil {
+		return cli.Usagef("cannot use --local: this directory is not in a git work tree")
+	}
+	submodules := mentions(req, "submodules")
+	files, err := tree.Files(ctx, submodules)
+	if err != nil {
+		return err
+	}
+	req.Repo = tree.Origin(ctx)
+	// A GitHub Actions job gets only the commit, so that needs the files of submodules.
+	history, err := tree.History(ctx, worktree.HistoryOptions{
+		Limit: worktree.MaxHistory, Submodules: submodules && actions.Is(req.GetFile(), []byte(req.GetWorkflowYaml())),
+	})
+	if err != nil {
+		fmt.Fprintf(env.Err, "warning: the workspace will have no .git directory: %v\n", err)
+	} else {
+		defer history.Close()
+		req.Sha, req.ParentSha = history.Commit, tree.SHA
+		req.Dirty = history.Commit != tree.SHA
+	}
+	req.Archive, err = Upload(ctx, cl, env.StoreClient(), worktree.Upload{Tree: tree, Files: files, History: history}, env.Tenant, env.Err)
+	return err
 }

@@ -12,6 +12,7 @@ import (
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -39,6 +40,21 @@ func withDiagnosis(ctx context.Context, cl *slipway.Client, run *pb.Run) *pb.Run
 		return run
 	}
 	return full
+}
+
+// WithAllExcerpts returns a run in which each failed step has its excerpt, if its log can be read.
+func WithAllExcerpts(ctx context.Context, cl *slipway.Client, run *pb.Run) *pb.Run {
+	run = withDiagnosis(ctx, cl, run)
+	ctx, cancel := context.WithTimeout(ctx, diagnoseTimeout)
+	defer cancel()
+	logs := slipway.Service(cl, slipwayv1connect.NewLogServiceClient)
+	for _, s := range run.GetSteps() {
+		if s.GetExcerpt() == nil && ci.StepState(s.GetState()).Failing() && len(s.GetAttempts()) > 0 {
+			res, _ := logs.SearchLog(ctx, &pb.SearchLogRequest{Run: run.GetId(), Step: s.GetId(), Excerpt: true}) // PrintExcerpts counts the missing ones
+			s.Excerpt = res.GetExcerpt()
+		}
+	}
+	return run
 }
 
 // State returns the state of a listed run, and marks a pass that meets no gate because a user has changed the work.

@@ -233,7 +233,7 @@ func (r resolver) ofCommit(sha string) ([]*pb.Run, error) {
 	return commit.runs, nil
 }
 
-// readCommit finds the runs of a commit. Those with local changes on top of it count only if there is no other.
+// readCommit finds the runs of a commit. Those with local changes on top of it do not count.
 // It searches the archive only if it must, because that reads every archived run.
 func (r resolver) readCommit(sha string) (*CommitRuns, error) {
 	req := &pb.ListRunsRequest{Tenant: r.tenant, Sha: sha, Limit: maxCandidates, SkipArchive: true, CommitState: true}
@@ -247,10 +247,7 @@ func (r resolver) readCommit(sha string) (*CommitRuns, error) {
 	}
 	commit := &CommitRuns{sha: sha, runs: res.GetRuns(), state: res.GetCommitState()}
 	commit.runs = slices.DeleteFunc(commit.runs, func(run *pb.Run) bool { return slices.Contains(commit.state.GetReplacedRuns(), run.GetId()) })
-	exact := slices.DeleteFunc(slices.Clone(commit.runs), (*pb.Run).GetDirty)
-	if len(exact) > 0 {
-		commit.runs = exact
-	}
+	commit.runs = slices.DeleteFunc(commit.runs, (*pb.Run).GetDirty)
 	for _, run := range commit.runs {
 		leftOut, err := r.isLeftOut(run)
 		if err != nil {

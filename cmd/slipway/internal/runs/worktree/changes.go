@@ -1,6 +1,7 @@
 package worktree
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"unicode/utf8"
@@ -19,6 +20,16 @@ func (t *Tree) DefaultBranch(ctx context.Context) string {
 		}
 	}
 	return ""
+}
+
+// Base returns the default branch, or else the current one, as the base of a pull request.
+func (t *Tree) Base(ctx context.Context) Base {
+	ref := t.DefaultBranch(ctx)
+	if ref == "" {
+		return Base{Branch: cmp.Or(t.Branch, "main"), Commit: t.SHA}
+	}
+	commit, _ := Git(ctx, t.Root, "rev-parse", "--verify", "--quiet", ref+"^{commit}") // empty if git fails
+	return Base{Branch: strings.TrimPrefix(strings.TrimPrefix(ref, "refs/remotes/origin/"), "refs/heads/"), Commit: commit}
 }
 
 // Changes lists the files that differ between the tree's commit, or its work tree if local

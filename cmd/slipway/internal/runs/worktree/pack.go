@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -26,6 +27,7 @@ func (t *Tree) Files(ctx context.Context, submodules bool) ([]string, error) {
 		return nil, err
 	}
 	files := strings.FieldsFunc(list, func(r rune) bool { return r == 0 })
+	files = slices.DeleteFunc(files, t.belowReplacedDirectory())
 	if !submodules {
 		return files, nil
 	}
@@ -47,6 +49,24 @@ func (t *Tree) Files(ctx context.Context, submodules bool) ([]string, error) {
 		}
 	}
 	return files, nil
+}
+
+// belowReplacedDirectory returns the test for a tracked path whose directory has become a file or a symbolic link.
+func (t *Tree) belowReplacedDirectory() func(name string) bool {
+	replaced := map[string]bool{}
+	return func(name string) bool {
+		for dir := path.Dir(strings.TrimSuffix(name, "/")); dir != "."; dir = path.Dir(dir) {
+			_, known := replaced[dir]
+			if !known {
+				info, err := os.Lstat(filepath.Join(t.Root, dir))
+				replaced[dir] = err == nil && !info.IsDir()
+			}
+			if replaced[dir] {
+				return true
+			}
+		}
+		return false
+	}
 }
 
 func isRepository(dir string) bool {
@@ -80,19 +100,23 @@ type Upload struct {
 	Files []string
 	// Generated holds the text of further files, by path.
 	Generated map[string]string
-	// History adds a .git directory, if the tree has a commit.
-	History bool
+	// History, unless it is nil, becomes the directory .git.
+	History *History
 }
 
 // Pack writes the files, in order and without times, as tar.zst. Files keep their modes,
 // unless executables is not nil: then those it names get 0755 and the others 0644.
-// History may be nil.
-func Pack(w io.Writer, u Upload, executables map[string]bool, history *History) error {
+func Pack(w io.Writer, u Upload, executables map[string]bool) error {
 	z, err := zstd.NewWriter(w, zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		return err
 	}
 	out := tar.NewWriter(z)
+	if u.History != nil { // a coordinator reads no further
+		if err := u.History.pack(out); err != nil {
+			return err
+		}
+	}
 	for _, p := range slices.Compact(slices.Sorted(slices.Values(u.Files))) {
 		if _, generated := u.Generated[p]; p == "" || generated {
 			continue
@@ -108,11 +132,6 @@ func Pack(w io.Writer, u Upload, executables map[string]bool, history *History) 
 			return err
 		}
 		if _, err := io.WriteString(out, text); err != nil {
-			return err
-		}
-	}
-	if history != nil {
-		if err := history.pack(out); err != nil {
 			return err
 		}
 	}

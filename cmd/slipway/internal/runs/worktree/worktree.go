@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // Tree is a work tree and what it says of itself.
@@ -138,6 +139,23 @@ func (t *Tree) Remote(ctx context.Context, local bool) (string, error) {
 	}
 	return "", cli.Usagef("cannot run %s: no remote of %s has it, and the fleet is on another host; push it, or use --local or --repo", t.SHA[:12], t.Root)
 }
+
+// Origin returns the URL of the tree's preferred remote without its login, or "" if that is not on a server.
+func (t *Tree) Origin(ctx context.Context) string {
+	remotes := t.remotes(ctx)
+	if len(remotes) == 0 {
+		return ""
+	}
+	url, _ := Git(ctx, t.Root, "remote", "get-url", remotes[0]) // empty if git fails
+	url, _ = ci.SplitRepoLogin(url)
+	if ci.CanonicalRepo(url) == "" {
+		return ""
+	}
+	return url
+}
+
+// Dir returns the nearest directory with a .slipway, from the root. It is empty for the root.
+func (t *Tree) Dir() string { return t.project }
 
 // absolute makes a remote that is a relative path one that means the same elsewhere.
 func absolute(root, remote string) string {

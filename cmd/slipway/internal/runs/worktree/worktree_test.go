@@ -117,7 +117,7 @@ func TestPackTreeIsTheSameForTheSameContent(t *testing.T) {
 	dir := worktree(t)
 	pack := func(paths ...string) []byte {
 		var out bytes.Buffer
-		if err := Pack(&out, Upload{Tree: &Tree{Root: dir}, Files: paths}, nil, nil); err != nil {
+		if err := Pack(&out, Upload{Tree: &Tree{Root: dir}, Files: paths}, nil); err != nil {
 			t.Fatal(err)
 		}
 		return out.Bytes()
@@ -154,7 +154,7 @@ func TestPackWithModesFromTheIndex(t *testing.T) {
 		t.Fatal(err)
 	}
 	var packed bytes.Buffer
-	if err := Pack(&packed, Upload{Tree: tree, Files: []string{"my script.sh", "notes"}}, executables, nil); err != nil {
+	if err := Pack(&packed, Upload{Tree: tree, Files: []string{"my script.sh", "notes"}}, executables); err != nil {
 		t.Fatal(err)
 	}
 	z, err := zstd.NewReader(&packed)

@@ -94,8 +94,7 @@ func findCI(ctx context.Context, env *cli.Env, dir string) existingCI {
 // triedFor returns the workflows in which `slipway try` can start a job, for a pull request to base or for a push of its
 // new branch. Their text does not show which of them test the project.
 func (e existingCI) triedFor(base string) forecasts {
-	const newBranch = "slipway-try"
-	return slices.DeleteFunc(slices.Clone(e.Workflows), func(f *actions.Forecast) bool { return !f.RunsForChange(newBranch, base) })
+	return slices.DeleteFunc(slices.Clone(e.Workflows), func(f *actions.Forecast) bool { return !f.RunsForChange(ci.TryBranch, base) })
 }
 
 func (all forecasts) names() string {

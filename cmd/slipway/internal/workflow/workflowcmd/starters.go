@@ -31,7 +31,7 @@ func (w *workflowText) line(format string, args ...any) { fmt.Fprintf(w, format+
 func (f *starterFile) fillWorkflow(found *project.Project, dir, branch string, ignored func(dir string) bool) (tested bool) {
 	starters := found.Starters()
 	if len(starters) == 0 {
-		starters = []*project.Starter{{Image: "debian:bookworm", Manifest: "no known kind of project found", Test: "YOUR-TEST-COMMAND"}}
+		starters = []*project.Starter{unknownProject()}
 	}
 	tested = starters[0].HasTests
 	for _, language := range found.WithoutStarter() {
@@ -65,6 +65,10 @@ func (f *starterFile) fillWorkflow(found *project.Project, dir, branch string, i
 	f.summary = strings.Join(manifests, ", ")
 	f.text = w.String()
 	return tested
+}
+
+func unknownProject() *project.Starter {
+	return &project.Starter{Image: "debian:bookworm", Manifest: "no known kind of project found", Test: "YOUR-TEST-COMMAND"}
 }
 
 // stepIDs names each step after its directory, or at the top after its language.

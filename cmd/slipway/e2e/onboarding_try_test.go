@@ -1,0 +1,261 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/slipway-ci/slipway/shared/needs"
+)
+
+// tryJSON is the output of `slipway try -o json`.
+type tryJSON struct {
+	Result, Event string
+	Generated     bool
+	Runs          []struct {
+		ID, Workflow, Event, SHA, Trust string
+		Steps                           []struct {
+			ID, State string
+			Excerpt   *struct{ Lines []struct{ Text string } }
+		}
+	}
+	LeftOut []struct{ File, Job, Reason string } `json:"left_out"`
+}
+
+func (r tryJSON) leftOut() (names []string) {
+	for _, o := range r.LeftOut {
+		names = append(names, strings.TrimSpace(o.File+" "+o.Job))
+	}
+	slices.Sort(names)
+	return names
+}
+
+// try runs `slipway try -o json` in a repository, and returns its result and all that it has logged.
+func (r *repo) try(t *testing.T, code int, args ...string) (tried tryJSON, log string) {
+	t.Helper()
+	res := r.f.in(r.dir, append([]string{"try", "-o", "json"}, args...)...).want(t, code)
+	res.decode(t, &tried)
+	return tried, res.stderr
+}
+
+// TestE2ETry tries work trees on a running fleet.
+func TestE2ETry(t *testing.T) {
+	t.Parallel()
+	f := startActionsFleet(t, withFlags("--no-private-engines"))
+	for name, test := range map[string]func(*testing.T, *actionsFleet){
+		"actions":    tryLeavesOutJobs,
+		"native":     tryLeavesOutSteps,
+		"repository": localRunHasItsRepository,
+		"failures":   tryShowsEachFailure,
+		"nothing":    tryOfNothingFails,
+		"bare run":   bareRunHonorsTriggers,
+	} {
+		t.Run(name, func(t *testing.T) { test(t, f.inSubtest(t)) })
+	}
+}
+
+const deployScript = `echo "deployed $((6 * 7))"`
+
+func tryLeavesOutJobs(t *testing.T, f *actionsFleet) {
+	const job, deploy = "runs-on: ubuntu-latest", "steps: [run: '" + deployScript + "']"
+	code := f.newRepo(map[string]string{
+		".github/workflows/ci.yml": `on: { push: { branches: [main] }, pull_request: {} }
+concurrency: { group: ci, cancel-in-progress: true }
+jobs:
+  test:
+    if: github.event.pull_request.head.repo.full_name == github.repository
+    ` + job + `
+    steps: [run: 'echo "$GITHUB_EVENT_NAME $GITHUB_REF from $GITHUB_HEAD_REF to $GITHUB_BASE_REF"']
+  mac: { runs-on: macos-15, ` + deploy + ` }
+  scan: { ` + job + `, steps: [uses: github/codeql-action/analyze@v3] }
+  release: { needs: test, if: "github.ref == 'refs/heads/main'", ` + job + `, ` + deploy + ` }
+  preview: { needs: test, environment: preview, ` + job + `, ` + deploy + ` }
+  smoke: { needs: preview, if: always(), ` + job + `, ` + deploy + ` }
+`,
+		".github/workflows/push.yml":    "on: push\njobs: { a: { " + job + ", " + deploy + " } }",
+		".github/workflows/release.yml": `on: { push: { tags: ["v*"] }, workflow_dispatch: {} }` + "\njobs: { a: { " + job + ", " + deploy + " } }",
+	})
+	tried, log := code.try(t, 0)
+	want := []string{"ci.yml mac", "ci.yml preview", "ci.yml release", "ci.yml scan", "ci.yml smoke", "push.yml", "release.yml"}
+	got := strings.Split(strings.ReplaceAll(strings.Join(tried.leftOut(), ","), ".github/workflows/", ""), ",")
+	if !slices.Equal(got, want) || strings.Contains(log, "deployed 42") || !strings.Contains(log, "pull_request refs/pull/0/merge from slipway-try to main") {
+		t.Errorf("the try has left out %q, want %q:\n%s", got, want, log)
+	}
+
+	// A workflow whose jobs would all be skipped does not keep a push from being imitated.
+	code.write(map[string]string{".github/workflows/ci.yml": "on: pull_request\njobs: { a: { if: \"github.actor == 'dependabot[bot]'\", " + job + ", " + deploy + " } }"})
+	tried, log = code.try(t, 0)
+	if tried.Event != "push" || len(tried.Runs) != 1 {
+		t.Errorf("want only the workflow for a push: %+v\n%s", tried, log)
+	}
+}
+
+func tryLeavesOutSteps(t *testing.T, f *actionsFleet) {
+	code := f.newRepo(map[string]string{".slipway/ci.yaml": `on: { pull_request: {} }
+defaults: { executor: process, timeout: 1m }
+steps:
+  - { id: test, run: 'echo "$SLIPWAY_EVENT $SLIPWAY_PR from $SLIPWAY_BRANCH to $SLIPWAY_BASE_BRANCH"' }
+  - { id: release, needs: [test], if: ref.branch == "main" || run.event != "pull_request", run: '` + deployScript + `' }
+  - { id: approve, needs: [test], block: Deploy? }
+  - { id: deploy, needs: [approve], run: '` + deployScript + `' }
+  - { id: announce, needs: [deploy], run: '` + deployScript + `' }
+`})
+	tried, log := code.try(t, 0)
+	if len(tried.LeftOut) != 4 || strings.Contains(log, "deployed 42") || !strings.Contains(log, "pull_request 0 from slipway-try to main") {
+		t.Errorf("the try has left out %q:\n%s", tried.leftOut(), log)
+	}
+	f.in(code.dir, "logs", "HEAD").want(t, 5)
+	err := f.api().call("WorkflowService/RepeatRun", map[string]any{"run": tried.Runs[0].ID}, new(any))
+	if err == nil {
+		t.Error("a try was repeated as a manual run")
+	}
+
+	code.write(map[string]string{"more.yaml": "steps: [{ id: approve, block: Deploy? }]", ".slipway/ci.yaml": `on: { pull_request: {} }
+defaults: { executor: process, timeout: 1m }
+steps:
+  - { id: plan, run: slipway step upload more.yaml }
+  - { id: deploy, run: '` + deployScript + `' }
+`})
+	_, log = code.try(t, 1)
+	if !strings.Contains(log, "cannot add step approve") || strings.Contains(log, "deployed 42") {
+		t.Errorf("an uploaded approval must stop the try:\n%s", log)
+	}
+}
+
+// localRunHasItsRepository checks the repository of both kinds of workflow, with a try and with --local.
+func localRunHasItsRepository(t *testing.T, f *actionsFleet) {
+	const describe = `echo "has $(cat version) after $(git log -1 --format=%s HEAD^), $(git describe --tags --abbrev=0), changes [$(git status --porcelain)] as $(git rev-parse HEAD)"`
+	f.publish("acme/rules", map[string]string{"rule": "rule 42"})
+	const clone = `git clone -q "http://x-access-token:${{ github.token }}@slipway.localhost/`
+	code := f.newRepo(map[string]string{
+		"version":           "committed",
+		".slipway/own.yaml": "on: pull_request\nsteps:\n  - executor: process\n    timeout: 1m\n    run: |\n      " + describe + "\n      test $SLIPWAY_SHA = $(git rev-parse HEAD)\n      git remote get-url origin\n",
+		".github/workflows/job.yml": `on: pull_request
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    steps:
+      - run: |
+          ` + clone + `$GITHUB_REPOSITORY" .
+          ` + describe + `
+          test $GITHUB_SHA = $(git rev-parse HEAD)
+          ` + clone + `acme/rules.git"; cat rules/rule
+`,
+	})
+	var settings struct{ Host string }
+	f.must("actions", "show", "-o", "json").decode(t, &settings)
+	code.git("remote", "add", "origin", settings.Host+"/acme/shop.git")
+	code.git("tag", "v1")
+	code.git("commit", "--quiet", "--allow-empty", "-m", "Second")
+	code.write(map[string]string{"version": "uncommitted"})
+
+	tried, log := code.try(t, 0)
+	want := "has uncommitted after Second, v1, changes [] as " + tried.Runs[0].SHA
+	if strings.Count(log, want) != 2 || !strings.Contains(log, "rule 42") || !strings.Contains(log, "/acme/shop.git") {
+		t.Errorf("want %q from both workflows, the origin and the second repository:\n%s", want, log)
+	}
+	f.in(code.dir, "run", "own", "--local", "--follow").want(t, 0, want, "/acme/shop.git")
+	f.in(code.dir, "run", "job", "--local", "--follow").want(t, 0, want, "rule 42")
+	f.in(code.dir, "logs", "HEAD").want(t, 5)
+}
+
+func tryShowsEachFailure(t *testing.T, f *actionsFleet) {
+	code := f.newRepo(map[string]string{
+		".slipway/ci.yaml": `on: pull_request
+steps: [{ id: test, matrix: { n: [1, 2, 3, 4, 5] }, executor: process, timeout: 1m, run: 'echo "error: case $MATRIX_N"; exit 1' }]
+`,
+		".slipway/good.yaml": "on: pull_request\nsteps: [{ executor: process, timeout: 1m, run: exit 0 }]",
+	})
+	res := f.in(code.dir, "try", "--quiet").want(t, 1, ".slipway/good.yaml: passed", ".slipway/ci.yaml: failed", "the try has failed")
+	for n := 1; n <= 5; n++ {
+		res.want(t, 1, fmt.Sprint("error: case ", n))
+	}
+	code.write(map[string]string{".slipway/ci.yaml": "on: pull_request\nsteps: 5"})
+	f.in(code.dir, "try").want(t, 7, ".slipway/good.yaml: passed", "ci.yaml:2:")
+}
+
+func tryOfNothingFails(t *testing.T, f *actionsFleet) {
+	code := f.newRepo(map[string]string{
+		".slipway/ci.yaml": "on: { pull_request: { paths: [src/**] } }\nsteps: [{ executor: process, timeout: 1m, run: exit 0 }]",
+		"src/main.c":       "",
+	})
+	code.try(t, 0) // without a change, no filter applies
+	code.write(map[string]string{"README.md": "new"})
+	f.in(code.dir, "try").want(t, 2, "no changed file matches the path filter", "nothing ran")
+	f.in(f.newRepo(map[string]string{"README.md": "new"}).dir, "try").want(t, 2, "no tests were found")
+	f.in(code.dir, "try", "ci").want(t, 2, "slipway run ci --local")
+	f.in(t.TempDir(), "try").want(t, 2, "git init")
+}
+
+func bareRunHonorsTriggers(t *testing.T, f *actionsFleet) {
+	code := f.newRepo(map[string]string{".slipway/release.yaml": "on: { tag: {} }\nsteps: [{ executor: process, timeout: 1m, run: '" + deployScript + "' }]"})
+	for _, flags := range [][]string{nil, {"--local"}, {"--repo", code.dir, "--ref", "main"}} {
+		f.in(code.dir, append([]string{"run", "--follow"}, flags...)...).want(t, 2, "are not for main")
+		f.in(code.dir, append([]string{"run", "release", "--follow"}, flags...)...).want(t, 0, "deployed 42")
+	}
+	code.git("tag", "v1")
+	f.in(code.dir, "run", "--ref", "v1", "--follow").want(t, 0, "deployed 42")
+}
+
+// TestE2ETryWithoutCluster runs the README's first command as an ordinary user, on a machine without a fleet.
+func TestE2ETryWithoutCluster(t *testing.T) {
+	t.Parallel()
+	needs.Root(t)
+	needs.Image(t, busybox)
+	// The harness cleans up after a fleet in this directory, which becomes the default one.
+	f := startFleet(t, withoutRoot)
+	f.stop()
+	err := os.Symlink(f.path("data"), f.path("state/slipway/dev"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	project := &repo{f, f.path("my-project")}
+	try := func(script string) *exec.Cmd {
+		cmd := exec.Command("sh", "-ec", "chown -R 65534:65534 .; exec "+asUser+`sh -ec "$0"`, "git init -q -b main; exec "+script)
+		cmd.Dir, cmd.Env = project.dir, f.environ(append(f.env, "PATH="+f.path("bin")+":"+os.Getenv("PATH"), "NO_COLOR=1")...)
+		return cmd
+	}
+	nothingRuns := func() {
+		t.Helper()
+		f.eventually("no process or container is left", func() bool { return len(f.allProcesses())+len(f.containers()) == 0 })
+	}
+	workflow := "on: pull_request\nsteps:\n  - image: " + busybox + "\n    timeout: 5m\n    cache: [{ key: count, path: /cache }]\n    run: sh test.sh\n"
+	project.write(map[string]string{".slipway/ci.yaml": workflow, "test.sh": `echo >>/cache/count; echo "try $(wc -l </cache/count)"`})
+	command := strings.TrimSpace(readmeLine(t, "slipway try"))
+	f.finish(try(command)).want(t, 0, "no cluster is configured", "try 1", "the try has passed")
+	nothingRuns()
+	f.finish(try(command)).want(t, 0, "try 2")
+
+	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {
+		project.write(map[string]string{"test.sh": "echo sleeping; echo .; sleep 600"})
+		s := f.attach(try(command))
+		s.says("sleeping")
+		s.signal(signal)
+		s.end().want(t, 130)
+		nothingRuns()
+	}
+	project.write(map[string]string{"test.sh": "echo 'error: it is broken'; exit 1"})
+	res := f.finish(try(command)).want(t, 1, "error: it is broken", "the try has failed")
+	if strings.Contains(res.stdout, "sleeping") {
+		t.Errorf("an interrupted run has continued: %s", res)
+	}
+}
+
+// readmeLine returns the README's line that starts with a command, without its comment.
+func readmeLine(t *testing.T, start string) string {
+	t.Helper()
+	for line := range strings.Lines(readmeCommands(t, start)) {
+		command, _, _ := strings.Cut(line, "#")
+		if strings.HasPrefix(command, start) {
+			return command
+		}
+	}
+	t.Fatalf("no line of the README starts with %q", start)
+	return ""
+}

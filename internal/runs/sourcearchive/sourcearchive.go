@@ -1,0 +1,6 @@
+// Package sourcearchive defines how an uploaded work tree carries its repository.
+package sourcearchive
+
+// CommitRecord is a PAX record of an archive's first entry, the directory .git. It names the commit that has
+// the archive's files. All objects are then in pack files, and all refs in packed-refs.
+const CommitRecord = "SLIPWAY.commit"
