@@ -418,6 +418,12 @@ bench-up: build ## measure slipway up after a one-line change, against docker bu
 	@deploy/test-images.sh
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkUp$$' -benchtime 9x ./cmd/slipway/e2e
 
+.PHONY: bench-try
+bench-try: build test-images ## measure slipway try of a trivial workflow on a machine without a fleet, against act (root; micromamba)
+	@test -x $(CACHE)/act/bin/act || micromamba create -y -q -p $(CACHE)/act -c conda-forge act
+	cd cmd/slipway/e2e && PATH="$$PATH:$(CACHE)/act/bin" SLIPWAY_BIN=$(CURDIR)/bin/slipway $(CURDIR)/.ci/test-host \
+		$(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkTry$$' -benchtime 9x $(ARGS)
+
 .PHONY: bench-new-host
 bench-new-host: build test-images $(UI)/node_modules ## measure this repository's builds on a new and a warm host (root; npm, zstd; RUN=dockerfile ARGS="-newhost.rounds 1")
 	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkNewHost$$/$(value RUN)' -benchtime 1x -timeout 2h $(ARGS)

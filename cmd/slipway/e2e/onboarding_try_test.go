@@ -203,18 +203,23 @@ func bareRunHonorsTriggers(t *testing.T, f *actionsFleet) {
 	f.in(code.dir, "run", "--ref", "v1", "--follow").want(t, 0, "deployed 42")
 }
 
+// leaveToTry stops the fleet, and makes its data that of `slipway try`. The end of the test still cleans up after it.
+func (f *fleet) leaveToTry() {
+	f.t.Helper()
+	f.stop()
+	err := os.Symlink(f.path("data"), f.path("state/slipway/dev"))
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
 // TestE2ETryWithoutCluster runs the README's first command as an ordinary user, on a machine without a fleet.
 func TestE2ETryWithoutCluster(t *testing.T) {
 	t.Parallel()
 	needs.Root(t)
 	needs.Image(t, busybox)
-	// The harness cleans up after a fleet in this directory, which becomes the default one.
 	f := startFleet(t, withoutRoot)
-	f.stop()
-	err := os.Symlink(f.path("data"), f.path("state/slipway/dev"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	f.leaveToTry()
 	project := &repo{f, f.path("my-project")}
 	try := func(script string) *exec.Cmd {
 		cmd := exec.Command("sh", "-ec", "chown -R 65534:65534 .; exec "+asUser+`sh -ec "$0"`, "git init -q -b main; exec "+script)
