@@ -215,8 +215,13 @@ func (f *devFleet) runAgent(ctx, fleet context.Context) error {
 	if err != nil {
 		return err
 	}
+	warmNetworks := 0
+	if f.guest != nil { // none: the first steps would wait behind their creation, and the command's end for their removal
+		warmNetworks = -1
+	}
 	return agent.Run(ctx, agentd.WithDefaults(agent.Config{
-		LogLimit: limit, LogSpool: spool, Disk: agent.DiskMarks{Roomy: devRoomy},
+		WarmNetworks: warmNetworks,
+		LogLimit:     limit, LogSpool: spool, Disk: agent.DiskMarks{Roomy: devRoomy},
 		Dir: f.data.path("agent"), Name: name,
 		Executors: executors, StepEnv: stepEnv(), Bucket: f.bucket(endpoint), Slots: devSlots,
 		GossipBind: "127.0.0.1:0", GossipKey: f.data.secret.GossipKey, Seeds: func() []string { return []string{lead.Gossip} },
