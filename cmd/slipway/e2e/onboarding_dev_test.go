@@ -61,7 +61,7 @@ func TestE2EDevBlock(t *testing.T) {
 	data := filepath.Join(f.home, "state", "slipway", "dev")
 	for _, want := range []string{
 		"The fleet is ready.", "API       http://127.0.0.1:", "token     " + data, "S3        http://127.0.0.1:", "bucket slipway",
-		"registry  127.0.0.1:", "data      " + data, "as processes", "slipway run --follow", "slipway init",
+		"registry  127.0.0.1:", "data      " + data, "as processes", "slipway try", "slipway init",
 	} {
 		if !strings.Contains(block, want) {
 			t.Errorf("it does not say %q:\n%s", want, block)

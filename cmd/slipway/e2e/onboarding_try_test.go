@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/forge/github/githubtest"
 	"github.com/slipway-ci/slipway/shared/needs"
 )
 
@@ -55,6 +57,7 @@ func TestE2ETry(t *testing.T) {
 		"failures":   tryShowsEachFailure,
 		"nothing":    tryOfNothingFails,
 		"bare run":   bareRunHonorsTriggers,
+		"link":       tryOfALinkedRepository,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, f.inSubtest(t)) })
 	}
@@ -191,6 +194,37 @@ func tryOfNothingFails(t *testing.T, f *actionsFleet) {
 	f.in(f.newRepo(map[string]string{"README.md": "new"}).dir, "try").want(t, 2, "no tests were found")
 	f.in(code.dir, "try", "ci").want(t, 2, "slipway run ci --local")
 	f.in(t.TempDir(), "try").want(t, 2, "git init")
+}
+
+// tryOfALinkedRepository checks that a try sets no status, and that local changes do not make a fork's commit trusted.
+func tryOfALinkedRepository(t *testing.T, f *actionsFleet) {
+	github := githubtest.Start(t, githubtest.App)
+	p := newProject(t, f.fleet, github, github.Config())
+	base := p.push("main", map[string]string{".slipway/ci.yaml": "on: pull_request\nsteps: [{ image: " + busybox + ", timeout: 1m, run: exit 0 }]"})
+	clone := &repo{f.fleet, p.work.Dir}
+	clone.git("config", "remote.origin.url", github.GitURL(p.repo, forgetest.Writer))
+	tried, _ := clone.try(t, 0)
+	run := tried.Runs[0]
+	if run.Trust != "member" || run.SHA == base || len(github.Statuses(t, p.repo, base))+len(github.Statuses(t, p.repo, run.SHA)) > 0 {
+		t.Errorf("want a member's run of its own commit, and no status: %+v", run)
+	}
+	shown := f.must("runs", "show", run.ID, "-o", "json").stdout
+	if strings.Contains(shown, github.Token(forgetest.Writer)) {
+		t.Errorf("the run has the origin's login: %s", shown)
+	}
+
+	fork := github.Fork(t, p.repo, forgetest.Reader)
+	head := p.work.Commit("Change", map[string]string{"file": "of the fork"})
+	clone.git("push", "--quiet", github.GitURL(fork, forgetest.Reader), "HEAD:refs/heads/change")
+	github.OpenPullRequest(t, p.repo, forgetest.Reader, fork, "change", "Change")
+	p.awaitStatus(head, "ci (pull_request)", "pending")
+	clone.write(map[string]string{"file": "of the reviewer"})
+	var local struct{ Trust string }
+	f.in(clone.dir, "run", "--local", "-o", "json").decode(t, &local)
+	f.in(clone.dir, "try", "-o", "json").decode(t, &tried)
+	if local.Trust != "untrusted" || tried.Runs[0].Trust != "untrusted" {
+		t.Errorf("on a fork's commit, a local run is %s and a try %s", local.Trust, tried.Runs[0].Trust)
+	}
 }
 
 func bareRunHonorsTriggers(t *testing.T, f *actionsFleet) {
