@@ -69,6 +69,21 @@ var memberMoves = map[string]func(*model){
 	"RunService/SubmitRun with a trigger step": func(m *model) {
 		m.submit(`{ id: s, trigger: { repo: "` + m.app.url + `", workflow: build, params: { note: ` + m.mark() + ` } } }`)
 	},
+	"TryService/StartTry": func(m *model) {
+		code := m.f.newRepo(map[string]string{".slipway/build.yaml": `on: pull_request
+defaults: { executor: process, timeout: 1m }
+steps: [{ id: s, secrets: [` + pick(m, "DB", "SIGNING") + `], run: '` + printSecrets + `' }, { id: ship, needs: [], deploy: prod }]`})
+		code.git("remote", "add", "origin", m.app.url)
+		cmd := m.f.command("try", "-o", "json")
+		cmd.Dir, cmd.Env = code.dir, append(cmd.Env, "SLIPWAY_TOKEN="+m.token)
+		res := m.f.finish(cmd)
+		m.history = append(m.history, fmt.Sprintf("TryService/StartTry %.600q", res))
+		m.scan("TryService/StartTry", res.stdout+res.stderr)
+		if !strings.Contains(res.stdout, `"is_try"`) {
+			m.t.Fatalf("the try has started no run: %s", res)
+		}
+		m.covered["TryService/StartTry"] = true
+	},
 	"RepoService/RunRepo": func(m *model) {
 		m.call("RepoService/RunRepo", args{"workflow": pick(m, "build", "smoke"), "environment": pick(m, "", "prod")})
 	},

@@ -108,7 +108,7 @@ func TestE2EDirtyTree(t *testing.T) {
 	local := strings.Replace(tellWhere, "cat file.txt", "cat file.txt new/file; ls secret gone 2>/dev/null || true", 1)
 	code.write(map[string]string{".slipway/workflow.yaml": local})
 	r, log, said := f.runIn(filepath.Join(code.dir, "new"), "--local")
-	if !strings.HasPrefix(log, "dirty\nnew\nsha="+sha) || !r.Dirty || r.SHA != sha {
+	if !strings.HasPrefix(log, "dirty\nnew\nsha="+r.SHA) || !r.Dirty || r.SHA == sha || len(r.SHA) != len(sha) {
 		t.Errorf("--local: dirty %v, commit %s, log:\n%s", r.Dirty, r.SHA, log)
 	}
 	if said != "" {
@@ -117,7 +117,7 @@ func TestE2EDirtyTree(t *testing.T) {
 	if _, again, _ := f.runIn(code.dir, "--local"); again != log {
 		t.Errorf("the same tree again:\n%s", again)
 	}
-	if out := f.must("runs", "ls").stdout; !strings.Contains(out, sha[:8]+"+ main") {
+	if out := f.must("runs", "ls").stdout; !strings.Contains(out, r.SHA[:8]+"+ main") {
 		t.Errorf("the list does not mark the dirty runs:\n%s", out)
 	}
 

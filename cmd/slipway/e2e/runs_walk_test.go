@@ -117,14 +117,14 @@ func walk(t *testing.T, executor string) {
 		}
 		sub.decode(t, &r)
 		r = f.wait(r.ID)
-		if r.State != "passed" || r.SHA != try.sha {
-			t.Fatalf("%s: run %s of %s, want one of %s\n%s", try.name, r.State, r.SHA, try.sha, f.allLogs(r))
+		local := try.flags != nil && try.flags[0] == "--local" // its changes get a commit of their own
+		if r.State != "passed" || (r.SHA == try.sha) == local {
+			t.Fatalf("%s: run %s of %s, after the commit %s\n%s", try.name, r.State, r.SHA, try.sha, f.allLogs(r))
 		}
 		log := f.rawLog(r.ID + "/build")
 		if !strings.HasPrefix(log, try.content+"\n") {
 			t.Errorf("%s: log\n%s", try.name, log)
 		}
-		local := try.flags != nil && try.flags[0] == "--local"
 		if strings.Contains(log, "new.txt") != local || strings.Contains(log, "gone.txt") == local || strings.Contains(log, "ignored.txt") || r.Dirty != local || (r.Branch == "main") != (try.sha == second) {
 			t.Errorf("%s (local %v, dirty %v): the workspace holds\n%s", try.name, local, r.Dirty, log)
 		}

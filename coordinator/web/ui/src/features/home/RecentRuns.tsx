@@ -19,7 +19,7 @@ export function RecentRuns() {
           ) : (
             <Empty icon={Play} title="Your tenants have no runs yet">
               <p>Push to a linked repository, start a run on a tenant’s page, or run this in a work tree:</p>
-              <Snippet text="slipway run --follow" />
+              <Snippet text="slipway try" />
             </Empty>
           )
         }

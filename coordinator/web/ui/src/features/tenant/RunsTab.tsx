@@ -183,7 +183,7 @@ function FirstRun({ tenant }: { tenant: string }) {
         {operate ? (
           <>
             <p>Link a repository to run its workflows on every push, or start a run from a work tree:</p>
-            <Snippet text={`slipway run --tenant ${tenant} --follow`} />
+            <Snippet text={`slipway try --tenant ${tenant}`} />
             {manage && (
               <Link className="button" href={paths.settings(tenant, "repositories")}>
                 Link a repository
