@@ -66,7 +66,7 @@ func (s tryService) request(ctx context.Context, req *pb.StartTryRequest) (trypl
 	}
 	who := s.a.cfg.Caller(ctx)
 	origin, _ := ci.SplitRepoLogin(req.GetRepo()) // nothing is fetched from there
-	try := tryplan.Request{BaseBranch: req.GetBaseBranch(), BaseCommit: req.GetBaseSha(), Run: submit.Request{
+	try := tryplan.Request{BaseBranch: req.GetBaseBranch(), BaseCommit: req.GetBaseSha(), LinkedOnly: req.GetLinkedOnly(), Run: submit.Request{
 		Tenant: tenant.ID, Actor: who.Actor, HostPaths: who.Tenant == "", Dir: dir, Changes: sentChanges(req.GetChanges()), NoCache: req.GetNoCache(),
 		Source: ci.Source{Repo: origin, SHA: req.GetSha(), Branch: ci.TryBranch, Archive: req.GetArchive(), Dirty: req.GetDirty()},
 		Parent: req.GetParentSha(),

@@ -18,13 +18,15 @@ import (
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
-// PlanTry decides on the workflows of an uploaded work tree as on those of a pull request, or else of a push of a new branch.
+// PlanTry decides on each workflow of an uploaded work tree as for a pull request, or else for the push of its new branch.
+// A real pull request gets the runs of both events.
 func (s *Service) PlanTry(ctx context.Context, req tryplan.Request) (*tryplan.Plan, error) {
+	link, unlinked := s.linkOfTry(req)
 	_, files, err := s.cfg.Uploads.Open(ctx, req.Run.Tenant, req.Run.Source)
 	if err != nil {
 		return nil, links.Explain("archive", err)
 	}
-	t := &try{Request: req, worker: &worker{cfg: &s.cfg, forge: files, upload: s.linkOfTry(req)}}
+	t := &try{Request: req, worker: &worker{cfg: &s.cfg, forge: files, upload: link}}
 	err = t.read(ctx)
 	if err != nil {
 		return nil, err
@@ -33,22 +35,42 @@ func (s *Service) PlanTry(ctx context.Context, req tryplan.Request) (*tryplan.Pl
 	for _, f := range t.workflowFiles {
 		plan.Workflows = append(plan.Workflows, tryplan.Workflow{File: f.Path, State: tryplan.LeftOut})
 	}
+	if unlinked && req.LinkedOnly {
+		return explained(plan, "the repository's links do not include this directory"), nil
+	}
 	for _, head := range t.heads() {
 		err = t.consider(ctx, plan, head)
 		if err != nil {
 			return nil, err
 		}
-		if plan.Event != "" {
-			break
-		}
 	}
-	for i, f := range t.workflowFiles {
-		w := &plan.Workflows[i]
+	called := calledFiles(plan)
+	plan.Workflows = slices.DeleteFunc(plan.Workflows, func(w tryplan.Workflow) bool { return w.State == tryplan.LeftOut && called[w.File] })
+	return explained(plan, "neither a pull request nor a push of a new branch starts it"), nil
+}
+
+// explained gives a reason to the workflows that are left out without one.
+func explained(plan *tryplan.Plan, reason string) *tryplan.Plan {
+	for i, w := range plan.Workflows {
 		if w.State == tryplan.LeftOut && w.Reason == "" {
-			w.Reason = unlistedReason(f, plan.Event)
+			plan.Workflows[i].Reason = reason
 		}
 	}
-	return plan, nil
+	return plan
+}
+
+// calledFiles returns the reusable workflows that run as a part of a selected one.
+func calledFiles(plan *tryplan.Plan) map[string]bool {
+	called := map[string]bool{}
+	for _, w := range plan.Workflows {
+		if w.State != tryplan.Selected || w.Run.Workflow.Actions == nil {
+			continue
+		}
+		for _, file := range w.Run.Workflow.Actions.Files[1:] {
+			called[path.Clean(file.Path)] = true
+		}
+	}
+	return called
 }
 
 // try reads an upload with the worker of a link that is not stored.
@@ -60,16 +82,22 @@ type try struct {
 }
 
 // linkOfTry returns the settings of the upload's link, or those that a new link would need. It never has an ID.
-func (s *Service) linkOfTry(req tryplan.Request) *ci.Repo {
+// unlinked means that only other directories of the repository have a link.
+func (s *Service) linkOfTry(req tryplan.Request) (link *ci.Repo, unlinked bool) {
 	run := req.Run
-	link := &ci.Repo{Tenant: run.Tenant, URL: run.Source.Repo, Dir: run.Dir, Actions: true, DefaultBranch: cmp.Or(req.BaseBranch, "main")}
+	link = &ci.Repo{Tenant: run.Tenant, URL: run.Source.Repo, Dir: run.Dir, Actions: true, DefaultBranch: cmp.Or(req.BaseBranch, "main")}
 	v := s.cfg.Store.View()
 	for _, stored := range v.ReposOf(run.Tenant) {
-		if run.Source.Repo != "" && stored.Dir == run.Dir && links.Matches(v, stored, run.Source.Repo) {
-			link.Actions, link.LeaveOut, link.DefaultBranch = stored.Actions, stored.LeaveOut, stored.DefaultBranch
+		if run.Source.Repo == "" || !links.Matches(v, stored, run.Source.Repo) {
+			continue
 		}
+		if stored.Dir == run.Dir {
+			link.Actions, link.LeaveOut, link.DefaultBranch = stored.Actions, stored.LeaveOut, stored.DefaultBranch
+			return link, false
+		}
+		unlinked = true
 	}
-	return link
+	return link, unlinked
 }
 
 func (t *try) read(ctx context.Context) (err error) {
@@ -118,6 +146,9 @@ func (t *try) consider(ctx context.Context, plan *tryplan.Plan, h *ci.Head) erro
 	whateverChanges := t.checks(h, nil)
 	for n, check := range t.checks(h, t.Run.Changes) {
 		i := slices.IndexFunc(t.workflowFiles, func(f decide.File) bool { return f.Path == check.File })
+		if plan.Workflows[i].State != tryplan.LeftOut { // an earlier event has decided
+			continue
+		}
 		w := tryplan.Workflow{File: check.File, State: tryplan.LeftOut, Reason: check.Message}
 		switch check.State {
 		case ci.CheckInvalid:
@@ -134,7 +165,7 @@ func (t *try) consider(ctx context.Context, plan *tryplan.Plan, h *ci.Head) erro
 			plan.LacksWorkflow = false
 		}
 		if w.State == tryplan.Selected || w.State == tryplan.Refused {
-			plan.Event = decide.Kind(h)
+			plan.Event = cmp.Or(plan.Event, decide.Kind(h))
 		}
 		if w.State != tryplan.LeftOut || plan.Workflows[i].Reason == "" {
 			plan.Workflows[i] = w
@@ -193,12 +224,4 @@ func (t *try) event(h *ci.Head, workflow *ci.Workflow) *ci.ActionsRun {
 	event := facts.event(h, workflow)
 	event.LeaveOut = t.upload.LeaveOut
 	return event
-}
-
-// unlistedReason explains a file that has no verdict for the events up to the selected one.
-func unlistedReason(f decide.File, selected ci.TriggerEvent) string {
-	if selected == ci.OnPullRequest && f.Workflow != nil && f.Workflow.On != nil && f.Workflow.On.Push != nil {
-		return "a push starts it, but no pull request"
-	}
-	return "neither a pull request nor a push of a new branch starts it"
 }

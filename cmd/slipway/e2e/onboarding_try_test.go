@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -57,6 +58,7 @@ func TestE2ETry(t *testing.T) {
 		"failures":   tryShowsEachFailure,
 		"nothing":    tryOfNothingFails,
 		"bare run":   bareRunHonorsTriggers,
+		"monorepo":   tryCoversProjectsBelow,
 		"link":       tryOfALinkedRepository,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, f.inSubtest(t)) })
@@ -81,22 +83,43 @@ jobs:
   preview: { needs: test, environment: preview, ` + job + `, ` + deploy + ` }
   smoke: { needs: preview, if: always(), ` + job + `, ` + deploy + ` }
 `,
-		".github/workflows/push.yml":    "on: push\njobs: { a: { " + job + ", " + deploy + " } }",
+		".github/workflows/push.yml":    "on: push\njobs: { a: { uses: ./.github/workflows/called.yml } }",
+		".github/workflows/called.yml":  "on: workflow_call\njobs: { a: { " + job + ", steps: [run: 'echo called for $GITHUB_REF'] } }",
 		".github/workflows/release.yml": `on: { push: { tags: ["v*"] }, workflow_dispatch: {} }` + "\njobs: { a: { " + job + ", " + deploy + " } }",
 	})
 	tried, log := code.try(t, 0)
-	want := []string{"ci.yml mac", "ci.yml preview", "ci.yml release", "ci.yml scan", "ci.yml smoke", "push.yml", "release.yml"}
+	want := []string{"ci.yml mac", "ci.yml preview", "ci.yml release", "ci.yml scan", "ci.yml smoke", "release.yml"}
 	got := strings.Split(strings.ReplaceAll(strings.Join(tried.leftOut(), ","), ".github/workflows/", ""), ",")
 	if !slices.Equal(got, want) || strings.Contains(log, "deployed 42") || !strings.Contains(log, "pull_request refs/pull/0/merge from slipway-try to main") {
 		t.Errorf("the try has left out %q, want %q:\n%s", got, want, log)
 	}
-
-	// A workflow whose jobs would all be skipped does not keep a push from being imitated.
-	code.write(map[string]string{".github/workflows/ci.yml": "on: pull_request\njobs: { a: { if: \"github.actor == 'dependabot[bot]'\", " + job + ", " + deploy + " } }"})
-	tried, log = code.try(t, 0)
-	if tried.Event != "push" || len(tried.Runs) != 1 {
-		t.Errorf("want only the workflow for a push: %+v\n%s", tried, log)
+	if !strings.Contains(log, "called for refs/heads/slipway-try") {
+		t.Errorf("a pull request also gets the runs of its push:\n%s", log)
 	}
+
+	// This idiom avoids a second run for a branch of the same repository.
+	code.write(map[string]string{".github/workflows/ci.yml": "on: [push, pull_request]\njobs: { a: { if: \"github.event_name == 'push'\", " + job + ", steps: [run: exit 0] } }"})
+	tried, log = code.try(t, 0)
+	if tried.Event != "push" || len(tried.Runs) != 2 {
+		t.Errorf("want both workflows for a push: %+v\n%s", tried, log)
+	}
+}
+
+func tryCoversProjectsBelow(t *testing.T, f *actionsFleet) {
+	workflow := func(script string) string {
+		return "on: pull_request\nsteps: [{ executor: process, timeout: 1m, run: " + script + " }]"
+	}
+	code := f.newRepo(map[string]string{
+		"services/a/.slipway/ci.yaml": workflow("sh services/a/test.sh"), "services/a/test.sh": "exit 0",
+		"services/b/.slipway/ci.yaml": workflow("sh services/b/test.sh"), "services/b/test.sh": "exit 0",
+	})
+	tried, log := code.try(t, 0)
+	if len(tried.Runs) != 2 {
+		t.Errorf("without a change, both projects must run:\n%s", log)
+	}
+	code.write(map[string]string{"services/b/test.sh": "exit 1"})
+	f.in(code.dir, "try").want(t, 1, "services/b/.slipway/ci.yaml: failed", "services/a/.slipway/ci.yaml: no file changed")
+	f.in(code.dir+"/services/a", "try").want(t, 2, "no file changed in services/a")
 }
 
 func tryLeavesOutSteps(t *testing.T, f *actionsFleet) {
@@ -271,7 +294,7 @@ func TestE2ETryWithoutCluster(t *testing.T) {
 	nothingRuns()
 	f.finish(try(command)).want(t, 0, "try 2")
 
-	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {
+	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
 		project.write(map[string]string{"test.sh": "echo sleeping; echo .; sleep 600"})
 		s := f.attach(try(command))
 		s.says("sleeping")
@@ -279,11 +302,15 @@ func TestE2ETryWithoutCluster(t *testing.T) {
 		s.end().want(t, 130)
 		nothingRuns()
 	}
+	killed := f.attach(try(command))
+	killed.says("sleeping")
+	killed.signal(syscall.SIGKILL)
+	killed.end()
 	project.write(map[string]string{"test.sh": "echo 'error: it is broken'; exit 1"})
-	res := f.finish(try(command)).want(t, 1, "error: it is broken", "the try has failed")
-	if strings.Contains(res.stdout, "sleeping") {
-		t.Errorf("an interrupted run has continued: %s", res)
-	}
+	f.finish(try(command)).want(t, 1, "error: it is broken", "the try has failed")
+	nothingRuns()
+	f.start()
+	f.eventually("no run of a try is left", func() bool { return !regexp.MustCompile(`running|queued`).MatchString(f.must("runs", "ls").stdout) })
 }
 
 // readmeLine returns the README's line that starts with a command, without its comment.

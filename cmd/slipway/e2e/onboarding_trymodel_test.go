@@ -17,8 +17,8 @@ import (
 )
 
 // TestE2ETryMatchesPullRequests generates native and GitHub Actions workflows with random triggers and filters, and a
-// random change. `slipway try` must start what a real pull request of that tree starts on Gitea, or else what the push
-// of its new branch does.
+// random change. `slipway try` must start what a real pull request of that tree and the push of its
+// branch start on Gitea, each workflow once.
 //
 //test:suite e2e chaos
 //test:once
@@ -131,8 +131,10 @@ func compareTry(p *project, random *rand.Rand, round int) string {
 		started[run.Event] = append(started[run.Event], run.Workflow+" "+run.Event)
 	}
 	want := started["pull_request"]
-	if len(want) == 0 {
-		want = started["push"]
+	for _, pushed := range started["push"] {
+		if !slices.Contains(want, strings.Replace(pushed, " push", " pull_request", 1)) {
+			want = append(want, pushed)
+		}
 	}
 	slices.Sort(got)
 	slices.Sort(want)

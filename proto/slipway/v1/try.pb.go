@@ -41,7 +41,8 @@ type StartTryRequest struct {
 	NoCache        bool                   `protobuf:"varint,14,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`               // as in SubmitRunRequest
 	DryRun         bool                   `protobuf:"varint,15,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                  // select and check the workflows, but start none
 	IdempotencyKey string                 `protobuf:"bytes,16,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	ParentSha      string                 `protobuf:"bytes,17,opt,name=parent_sha,json=parentSha,proto3" json:"parent_sha,omitempty"` // as in SubmitRunRequest
+	ParentSha      string                 `protobuf:"bytes,17,opt,name=parent_sha,json=parentSha,proto3" json:"parent_sha,omitempty"`     // as in SubmitRunRequest
+	LinkedOnly     bool                   `protobuf:"varint,18,opt,name=linked_only,json=linkedOnly,proto3" json:"linked_only,omitempty"` // select nothing if the repository has links, but none for path
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -195,11 +196,18 @@ func (x *StartTryRequest) GetParentSha() string {
 	return ""
 }
 
+func (x *StartTryRequest) GetLinkedOnly() bool {
+	if x != nil {
+		return x.LinkedOnly
+	}
+	return false
+}
+
 type StartTryResponse struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
-	Event             string                 `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"` // pull_request or push; empty if no workflow is selected
+	Event             string                 `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"` // pull_request if that selects a workflow, else push if that does, else empty
 	BaseBranch        string                 `protobuf:"bytes,2,opt,name=base_branch,json=baseBranch,proto3" json:"base_branch,omitempty"`
-	Workflows         []*TryWorkflow         `protobuf:"bytes,3,rep,name=workflows,proto3" json:"workflows,omitempty"`                                             // all of the archive's, or the one of the request
+	Workflows         []*TryWorkflow         `protobuf:"bytes,3,rep,name=workflows,proto3" json:"workflows,omitempty"`                                             // those of the directory, except the reusable ones that run; or the one of the request
 	LacksWorkflow     bool                   `protobuf:"varint,4,opt,name=lacks_workflow,json=lacksWorkflow,proto3" json:"lacks_workflow,omitempty"`               // neither event starts a workflow, whichever files change
 	UsesDefaultRunner bool                   `protobuf:"varint,5,opt,name=uses_default_runner,json=usesDefaultRunner,proto3" json:"uses_default_runner,omitempty"` // a selected GitHub Actions job would run in the default image, because no runner has its labels
 	unknownFields     protoimpl.UnknownFields
@@ -345,7 +353,7 @@ var File_slipway_v1_try_proto protoreflect.FileDescriptor
 const file_slipway_v1_try_proto_rawDesc = "" +
 	"\n" +
 	"\x14slipway/v1/try.proto\x12\n" +
-	"slipway.v1\x1a\x14slipway/v1/api.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\x99\x04\n" +
+	"slipway.v1\x1a\x14slipway/v1/api.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xba\x04\n" +
 	"\x0fStartTryRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\aarchive\x18\x02 \x01(\tR\aarchive\x12\x10\n" +
@@ -366,7 +374,9 @@ const file_slipway_v1_try_proto_rawDesc = "" +
 	"\adry_run\x18\x0f \x01(\bR\x06dryRun\x12'\n" +
 	"\x0fidempotency_key\x18\x10 \x01(\tR\x0eidempotencyKey\x12\x1d\n" +
 	"\n" +
-	"parent_sha\x18\x11 \x01(\tR\tparentSha\"\xd7\x01\n" +
+	"parent_sha\x18\x11 \x01(\tR\tparentSha\x12\x1f\n" +
+	"\vlinked_only\x18\x12 \x01(\bR\n" +
+	"linkedOnly\"\xd7\x01\n" +
 	"\x10StartTryResponse\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x1f\n" +
 	"\vbase_branch\x18\x02 \x01(\tR\n" +

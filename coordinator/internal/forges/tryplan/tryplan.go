@@ -12,13 +12,15 @@ type Request struct {
 	Run submit.Request
 	// BaseBranch and BaseCommit are the default branch as the client knows it. They may be empty.
 	BaseBranch, BaseCommit string
+	// LinkedOnly leaves out all workflows if only other directories of the repository have a link.
+	LinkedOnly bool
 	// Workflow, unless it is nil, runs in place of the upload's workflows.
 	Workflow []byte
 }
 
 // Plan has a decision on each workflow.
 type Plan struct {
-	// Event is empty if no event starts a workflow.
+	// Event is the first of the events that starts a workflow, or empty.
 	Event      ci.TriggerEvent
 	BaseBranch string
 	Workflows  []Workflow

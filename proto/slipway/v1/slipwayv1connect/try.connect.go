@@ -40,8 +40,8 @@ const (
 
 // TryServiceClient is a client for the slipway.v1.TryService service.
 type TryServiceClient interface {
-	// StartTry starts the workflows that a pull request of an uploaded work tree would start, or else those of a push
-	// of a new branch. The runs deploy nothing, set no status and send no notification.
+	// StartTry starts each workflow of an uploaded work tree as a pull request would, or else as the push
+	// of its new branch would. The runs deploy nothing, set no status and send no notification.
 	StartTry(context.Context, *v1.StartTryRequest) (*v1.StartTryResponse, error)
 }
 
@@ -81,8 +81,8 @@ func (c *tryServiceClient) StartTry(ctx context.Context, req *v1.StartTryRequest
 
 // TryServiceHandler is an implementation of the slipway.v1.TryService service.
 type TryServiceHandler interface {
-	// StartTry starts the workflows that a pull request of an uploaded work tree would start, or else those of a push
-	// of a new branch. The runs deploy nothing, set no status and send no notification.
+	// StartTry starts each workflow of an uploaded work tree as a pull request would, or else as the push
+	// of its new branch would. The runs deploy nothing, set no status and send no notification.
 	StartTry(context.Context, *v1.StartTryRequest) (*v1.StartTryResponse, error)
 }
 

@@ -141,6 +141,9 @@ func (t *try) report(ctx context.Context, out *outcome) error {
 	exit := &cli.ExitError{Code: r.ExitCode}
 	if r.Result == resultNothingRan {
 		remedy := "`slipway run WORKFLOW --local --follow` runs one workflow whatever its triggers, and `slipway try -- COMMAND` a command"
+		if t.env.OwnFleet != nil {
+			remedy = "with `slipway dev` running, " + remedy
+		}
 		if out.lacksTests {
 			remedy = "no tests were found; name their command, as in `slipway try -- make check`"
 		}
@@ -166,7 +169,7 @@ func (t *try) summarize(ctx context.Context, r *result) error {
 		}
 	}
 	if r.Result == resultFailed && len(r.Runs) > 0 && t.env.OwnFleet != nil {
-		fmt.Fprintln(w, "hint: the runs and their logs are kept; `slipway dev` serves them")
+		fmt.Fprintln(w, "hint: for `slipway logs` and the web UI, start `slipway dev`, which has these runs")
 	}
 	_, err := fmt.Fprintln(w, "the try has "+style.State(r.Result))
 	return err

@@ -18,6 +18,7 @@ type source struct {
 	reading errgroup.Group
 	files   worktree.Upload
 	request *pb.StartTryRequest
+	below   []string
 }
 
 // prepareSource begins to read a work tree. The caller must close the result.
@@ -32,6 +33,7 @@ func (s *source) read(ctx context.Context, tree *worktree.Tree) (err error) {
 	if err != nil {
 		return err
 	}
+	s.below = tree.ProjectsBelow(ctx)
 	base := tree.Base(ctx)
 	s.files.History, err = tree.History(ctx, worktree.HistoryOptions{Limit: worktree.MaxHistory, PullRequest: &base})
 	if err != nil {

@@ -2,13 +2,18 @@
 package trycmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os/signal"
+	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/actions/actionscmd"
@@ -37,9 +42,10 @@ func Command(env *cli.Env, ownFleet OwnFleet) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "try [-- COMMAND...]",
 		Short: "Run what a pull request of this work tree would run",
-		Long: `Run the workflows that a pull request of this work tree would start, with its uncommitted changes.
-If it starts none, run those for a push of a new branch, or else the workflow that "slipway init"
+		Long: `Run the workflows that a pull request of this work tree would start, with its uncommitted changes,
+and those for the push of its new branch. If there are none, run the workflow that "slipway init"
 would write. With a COMMAND, run that in place of the tests, in the image that init would choose.
+In a monorepo, the command covers the current project and those below it.
 
 The command never imitates the default branch, a tag or a manual start. It leaves out and names the
 jobs that deploy or need GitHub, Windows or macOS. It sets no status, and counts for no commit.
@@ -58,7 +64,13 @@ For a cluster administrator, it builds the GitHub Actions runner when a job firs
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t.command = script(args)
-			return t.onSomeFleet(cmd.Context(), ownFleet)
+			ctx := cmd.Context()
+			if !signal.Ignored(syscall.SIGHUP) { // a closed terminal ends the try as Ctrl-C does
+				var stop context.CancelFunc
+				ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+				defer stop()
+			}
+			return t.onSomeFleet(ctx, ownFleet)
 		},
 	}
 	cmd.Flags().BoolVar(&t.noCache, "no-cache", false, "reuse no results, workspaces, tool caches or layers of earlier runs")
@@ -84,6 +96,8 @@ type try struct {
 	noCache bool
 
 	cl *slipway.Client
+	// below has the projects of a monorepo below the current one.
+	below []string
 }
 
 func (t *try) note(format string, args ...any) {
@@ -123,10 +137,14 @@ func (t *try) run(ctx context.Context, source *source) (err error) {
 		return err
 	}
 	defer t.cl.Close()
+	if t.env.OwnFleet != nil {
+		t.cancelAbandoned(ctx)
+	}
 	req, err := source.upload(ctx, t.env, t.cl)
 	if err != nil {
 		return err
 	}
+	t.below = source.below
 	req.NoCache = t.noCache
 	out, plan, err := t.plan(ctx, req)
 	if err != nil {
@@ -147,13 +165,32 @@ func (t *try) run(ctx context.Context, source *source) (err error) {
 	return t.report(ctx, out)
 }
 
+// call sends the request for each project, and joins the answers. With an error, it returns those that it has.
 func (t *try) call(ctx context.Context, req *pb.StartTryRequest) (*pb.StartTryResponse, error) {
-	req.IdempotencyKey = id.New()
-	res, err := slipway.Service(t.cl, slipwayv1connect.NewTryServiceClient).StartTry(ctx, req)
-	if ci.KindOf(err) == ci.Unsupported {
-		return nil, fmt.Errorf("the cluster may be too old for `slipway try`; `slipway run WORKFLOW --local` runs one workflow: %w", err)
+	dirs := []string{req.GetPath()}
+	if req.GetWorkflowYaml() == "" {
+		dirs = append(dirs, t.below...)
 	}
-	return res, err
+	all := &pb.StartTryResponse{LacksWorkflow: true}
+	for i, dir := range dirs {
+		one := proto.CloneOf(req)
+		one.Path, one.LinkedOnly, one.IdempotencyKey = dir, i > 0, id.New()
+		res, err := slipway.Service(t.cl, slipwayv1connect.NewTryServiceClient).StartTry(ctx, one)
+		if ci.KindOf(err) == ci.Unsupported {
+			err = fmt.Errorf("%w; `slipway run WORKFLOW --local` runs one workflow", err)
+		}
+		if err != nil {
+			return all, err
+		}
+		if all.GetEvent() != string(ci.OnPullRequest) {
+			all.Event = cmp.Or(res.GetEvent(), all.GetEvent())
+		}
+		all.BaseBranch = cmp.Or(all.GetBaseBranch(), res.GetBaseBranch())
+		all.Workflows = append(all.Workflows, res.GetWorkflows()...)
+		all.LacksWorkflow = all.GetLacksWorkflow() && res.GetLacksWorkflow()
+		all.UsesDefaultRunner = all.GetUsesDefaultRunner() || res.GetUsesDefaultRunner()
+	}
+	return all, nil
 }
 
 // plan asks the server what would run. If that is a generated workflow, it adds that to req.
@@ -207,10 +244,11 @@ func (t *try) execute(ctx context.Context, req *pb.StartTryRequest, out *outcome
 	defer cancel()
 	req.DryRun = false
 	out.decided, err = t.call(starting, req)
+	started := out.started()
 	if err != nil {
+		t.cancel(ctx, started)
 		return err
 	}
-	started := out.started()
 	if !out.generated {
 		var files []string
 		for _, w := range started {
@@ -253,7 +291,6 @@ func (t *try) follow(ctx context.Context, w *pb.TryWorkflow, oneOfSeveral bool) 
 func (t *try) cancel(ctx context.Context, started []*pb.TryWorkflow) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
-	t.note("canceling the runs")
 	var unfinished []string
 	for _, w := range started {
 		if !w.GetRun().GetFinal() {
@@ -261,10 +298,21 @@ func (t *try) cancel(ctx context.Context, started []*pb.TryWorkflow) {
 			_, _ = t.cl.Cancel(ctx, w.GetRun().GetId(), "slipway try was interrupted", true) // the wait below shows whether it has ended
 		}
 	}
+	if len(unfinished) > 0 {
+		t.note("canceling the runs")
+	}
 	for _, run := range unfinished {
 		_, err := t.cl.Await(ctx, run)
 		if err != nil {
 			fmt.Fprintf(t.env.Err, "warning: run %s may still be running; cancel it with `slipway runs cancel %[1]s`: %v\n", run, err)
 		}
+	}
+}
+
+// cancelAbandoned cancels the runs of tries that were killed. No other try can be using this command's fleet.
+func (t *try) cancelAbandoned(ctx context.Context) {
+	res, _ := t.cl.Runs().ListRuns(ctx, &pb.ListRunsRequest{Branch: ci.TryBranch, SkipArchive: true, Limit: 100}) // the next call reports an outage
+	for _, run := range slices.DeleteFunc(res.GetRuns(), func(r *pb.Run) bool { return !r.GetIsTry() || r.GetFinal() }) {
+		_, _ = t.cl.Cancel(ctx, run.GetId(), "its slipway try has ended", true) // it may have finished since
 	}
 }

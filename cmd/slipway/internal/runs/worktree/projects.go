@@ -69,6 +69,18 @@ func (t *Tree) NameOf(file string) string {
 	return dir + "/" + filepath.Base(file)
 }
 
+// ProjectsBelow returns the projects below the tree's own.
+func (t *Tree) ProjectsBelow(ctx context.Context) (dirs []string) {
+	for _, file := range ProjectFiles(ctx, filepath.Join(t.Root, t.project)) {
+		dir := projectOf(file)
+		if dir != "" {
+			dirs = append(dirs, path.Join(t.project, dir))
+		}
+	}
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
+}
+
 // ProjectFiles lists the YAML files in every .slipway below dir that git does not ignore, relative to dir.
 // It leaves out test data and vendored code.
 func ProjectFiles(ctx context.Context, dir string) []string {
