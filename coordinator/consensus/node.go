@@ -165,6 +165,8 @@ func Open(cfg Config) (*Node, error) {
 	n.forwards.Tasks, n.forwards.MaxBytes, n.forwards.Send = n.tasks, MaxBatch, n.sendGroups
 	n.reads.Tasks = n.tasks
 	n.reads.Send = n.sendReads
+	// Not in n.tasks: those may wait for Raft when they stop, and Raft needs its requests until then.
+	n.fastPath.tasks = lifecycle.NewTasks(ctx)
 	n.notices.tasks, n.notices.send = lifecycle.NewTasks(ctx), n.net.AppendEntries
 	if err := n.startRaft(); err != nil {
 		cancel()
@@ -176,6 +178,8 @@ func Open(cfg Config) (*Node, error) {
 		return ok
 	}))
 	n.raft.RegisterObserver(raft.NewObserver(nil, false, n.heartbeats.watch))
+	n.fastPath.enable(n.raft)
+	n.fastPath.tasks.Go("requests", n.fastPath.forward)
 	n.refreshLeader()
 	n.tasks.Go("terms", n.watchTerms)
 	n.tasks.Go("elections", n.backOffElections)
@@ -250,6 +254,8 @@ func (n *Node) startRaft() error {
 	n.fsm = f
 	n.replay = &f.replay
 	n.fastPath.transport = n.net
+	n.fastPath.rpcs = make(chan raft.RPC)
+	n.fastPath.closed = n.ctx.Done()
 	n.raft, err = raft.NewRaft(conf, f, d.wal, d.wal, d.snaps, &n.fastPath)
 	if f.halted != nil {
 		if err == nil { // raft fell back to an older snapshot, and must stop before the log is closed
@@ -360,5 +366,6 @@ func (n *Node) closeNet() (err error) {
 	if c, ok := n.net.(raft.WithClose); ok {
 		err = c.Close()
 	}
+	err = errors.Join(err, n.fastPath.tasks.Stop())
 	return errors.Join(err, n.notices.tasks.Stop()) // a notice in flight ends with its connection
 }
