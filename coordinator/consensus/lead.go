@@ -193,6 +193,7 @@ func (n *Node) beginTerm(ctx context.Context, number uint64) *term {
 // serveTerm prepares and publishes a term, commits its batches, and cleans up when it ends.
 func (n *Node) serveTerm(t *term) {
 	defer t.cancel(errTermEnded)
+	n.refusals.reset() // the time as a follower blocked no writes
 	if !n.establishLeadership(t) {
 		return
 	}
@@ -239,7 +240,7 @@ const beginRetry = 500 * time.Millisecond
 // still Raft's leader, because Raft sends no further notification.
 func (n *Node) establishLeadership(t *term) bool {
 	for t.ctx.Err() == nil {
-		err := n.raft.Barrier(0).Error()
+		err := n.awaitWrite(n.raft.Barrier(0))
 		if err == nil {
 			t.base, t.start = n.cfg.Store.View().Stamp().Cluster, time.Now()
 			if err = n.initCluster(t); err == nil {

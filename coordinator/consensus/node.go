@@ -100,6 +100,7 @@ type Node struct {
 	promise     *promise
 	roster      *roster
 	heartbeats  heartbeatFailures
+	refusals    transferRefusals
 	checksums   checksums
 	replay      *replayCost
 	replayTo    uint64 // the last entry of the log when the node started

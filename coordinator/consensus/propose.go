@@ -229,7 +229,8 @@ func (n *Node) append(s state.Stamp, batch []*request) (uint64, []error, error) 
 	n.fsm.proposed.Store(&proposal{data, state.Entry{Stamp: s, Commands: decoded}})
 	// No timeout: it would only limit the wait for Raft's main loop, not for the commit.
 	f := n.raft.Apply(data, 0)
-	if err := f.Error(); err != nil {
+	err = n.awaitWrite(f)
+	if err != nil {
 		return 0, nil, n.raftError(err)
 	}
 	if err, halted := f.Response().(error); halted {
