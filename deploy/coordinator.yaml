@@ -45,6 +45,10 @@
 ## token, otherwise required.
 # bootstrap_expect: 3
 
+## ID of the cluster that this coordinator belongs to. The coordinator does not start without
+## that cluster's secret. The installer sets it. See docs/operate/cluster.md#cluster-identity.
+# cluster_id: 01mbfybcpgpgnm443r1xehjm6v
+
 ## The cluster secret from slipway cluster init, with mode 0600. Default: cluster.secret in the
 ## data directory.
 # secret_file: /var/lib/slipway/coordinator/cluster.secret

@@ -160,6 +160,13 @@ func TestE2EInstallIntoDirectories(t *testing.T) {
 	h.refuses("slipway coordinator install --dir other --address 127.0.0.2 --bucket s3://slipway", "belongs to cluster "+first.Cluster)
 	h.refuses("AWS_SECRET_ACCESS_KEY=new "+install+"s3://slipway", "store.secret_key: has another value")
 	h.refuses(install+"s3://slipway/other", `store.prefix: is "", requested "other"`)
+	// Without its data, the host neither starts nor is installed as another cluster, even in an empty bucket.
+	h.must("mv 'c 1/data' unmounted")
+	h.refuses(resumed.StartCommand, "belongs to cluster "+first.Cluster, "mount its data volume")
+	h.refuses(install+"s3://slipway/empty", "belongs to cluster "+first.Cluster, "nothing was installed")
+	h.must("slipway cluster init --secret 'c 1/data/cluster.secret'")
+	h.refuses(resumed.StartCommand, "belongs to cluster "+first.Cluster, "is of cluster")
+	h.must("rm -r 'c 1/data'; mv unmounted 'c 1/data'")
 
 	join := "unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_ENDPOINT_URL; " + resumed.Coordinator.Command + " --dir c2"
 	h.refuses(join+" --port 7170", "check that it runs")
@@ -170,6 +177,7 @@ func TestE2EInstallIntoDirectories(t *testing.T) {
 	})
 	h.refuses(join, "the port is in use")
 	start(run(join + " --port 7170"))
+	h.must("grep -qx 'cluster_id: " + first.Cluster + "' c2/coordinator.yaml")
 	h.until("the second coordinator is a member", func() bool {
 		out, _ := h.try("slipway cluster status")
 		return strings.Contains(out, "2 answer")

@@ -41,7 +41,7 @@ func initCommand(env *cli.Env) *cobra.Command {
 		Short: "Create the secret for a new cluster",
 		Long: `Create the secret for a new cluster: one file with mode 0600 that holds the CA key and
 the gossip key. Copy it to every coordinator and keep it private. A coordinator with
-bootstrap_expect: 1 creates its own secret.`,
+bootstrap_expect: 1 creates its own secret, unless it has belonged to a cluster before.`,
 		Example: `  slipway cluster init --secret cluster.secret`,
 		Args:    cli.AtMost(0),
 		RunE: func(*cobra.Command, []string) error {

@@ -18,6 +18,7 @@ import (
 	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/internal/runs/otlp"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/id"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
 
@@ -125,6 +126,8 @@ func (f *Settings) check() error {
 		return ci.FieldErrorf(ci.Invalid, "node_certificates", "cannot use node_certificates %s: it must be from %s to %s", f.NodeCertificates, minCertificate, maxCertificate)
 	case f.RejoinWindow < 0:
 		return ci.FieldErrorf(ci.Invalid, "rejoin_window", "cannot use rejoin_window %s: use a positive duration, or 0s to turn rejoining off", f.RejoinWindow)
+	case f.ClusterID != "" && !id.Valid(f.ClusterID):
+		return ci.FieldErrorf(ci.Invalid, "cluster_id", "cannot use cluster_id %q: it must be the ID that `slipway cluster status` shows", f.ClusterID)
 	case f.BootstrapExpect < unsetExpect || f.BootstrapExpect > 7:
 		return ci.FieldErrorf(ci.Invalid, "bootstrap_expect", "cannot use bootstrap_expect %d: it must be 1, 3 or 5, or 0 for a node that is added to a cluster", f.BootstrapExpect)
 	}

@@ -1,6 +1,7 @@
 package coordinatord
 
 import (
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/consensus"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/objectstore/s3dev/s3devtest"
 )
 
 func coordinatorYAML(t *testing.T, text string) string {
@@ -101,6 +103,7 @@ func TestCoordinatorSettingsRefused(t *testing.T) {
 		"short raft log":   {good, []string{"raft_snapshot_entries=5"}, "raft_snapshot_entries"},
 		"long certificate": {good, []string{"node_certificates=168h"}, "node_certificates"},
 		"negative window":  {good, []string{"rejoin_window=-1h"}, "rejoin_window"},
+		"no cluster ID":    {good, []string{"cluster_id=production"}, "cluster_id"},
 		"many founders":    {good, []string{"bootstrap_expect=9"}, "bootstrap_expect"},
 		"odd URL":          {good, []string{"api_advertise=ci.example.com"}, "api_advertise"},
 		"no number at all": {good, []string{"bootstrap_expect=three"}, "whole number"},
@@ -122,14 +125,18 @@ func TestCoordinatorDoesNotGuess(t *testing.T) {
 		t.Errorf("joined: %d, %v", n, err)
 	}
 	f.SecretFile = filepath.Join(t.TempDir(), "secret")
-	if _, err := clusterSecret(f, 3); ci.KindOf(err) != ci.Invalid || !strings.Contains(err.Error(), "cluster init") {
+	store := s3devtest.Start(t)
+	f.Store.Endpoint, f.Store.Region, f.Store.Bucket = store.Endpoint, store.Region, store.Bucket
+	f.Store.AccessKey, f.Store.SecretKey = store.AccessKey, store.SecretKey
+	log := slog.New(slog.DiscardHandler)
+	if _, err := clusterSecret(t.Context(), f, "", 3, log); ci.KindOf(err) != ci.Invalid || !strings.Contains(err.Error(), "cluster init") {
 		t.Errorf("no secret: %v", err)
 	}
-	made, err := clusterSecret(f, 1)
+	made, err := clusterSecret(t.Context(), f, "", 1, log)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if again, err := clusterSecret(f, 3); err != nil || again.Authority.Cluster() != made.Authority.Cluster() {
+	if again, err := clusterSecret(t.Context(), f, "", 3, log); err != nil || again.Authority.Cluster() != made.Authority.Cluster() {
 		t.Errorf("again: %v", err)
 	}
 }

@@ -6,9 +6,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -19,6 +17,7 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/localfile"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/clusterid"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/daemon"
 	"github.com/slipway-ci/slipway/coordinator"
 	"github.com/slipway-ci/slipway/coordinator/consensus"
@@ -26,6 +25,7 @@ import (
 	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
+	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/pki"
 )
 
@@ -126,10 +126,16 @@ func run(ctx context.Context, env *cli.Env, o options) error {
 	if cfg.BootstrapExpect, err = file.expect(len(seeds) > 0); err != nil {
 		return err
 	}
-	secret, err := clusterSecret(file, cfg.BootstrapExpect)
+	secret, err := clusterSecret(ctx, file, o.config, cfg.BootstrapExpect, log)
+	if err != nil && ctx.Err() != nil {
+		return signalExit(ctx)
+	}
 	if err != nil {
 		return err
 	}
+	tasks := lifecycle.NewTasks(ctx)
+	defer func() { _ = tasks.Stop() }() // the coordinator's own result matters more
+	tasks.Go("learn cluster", func(ctx context.Context) { learnCluster(ctx, file, secret.Authority.Cluster(), log) })
 	cfg.Authority, cfg.GossipKey, cfg.Log = secret.Authority, secret.GossipKey, log
 	defer daemon.LogStatsOnSignal(ctx, log)()
 	cfg.KeysRevision = secret.Revision
@@ -147,6 +153,11 @@ func run(ctx context.Context, env *cli.Env, o options) error {
 		}
 	default:
 	}
+	return signalExit(ctx)
+}
+
+// signalExit returns the result of a coordinator that has stopped without an error.
+func signalExit(ctx context.Context) error {
 	if ctx.Err() != nil && !cli.Terminated(ctx) {
 		return &cli.ExitError{Code: cli.ExitInterrupted}
 	}
@@ -159,19 +170,6 @@ func limitMemory(budget memorybudget.Budget, log *slog.Logger) {
 		debug.SetMemoryLimit(budget.Runtime())
 	}
 	log.Info("memory limits", "total_mib", int64(budget)>>20, "finished_runs_mib", budget.History()>>20, "all_runs_mib", budget.AllRuns()>>20)
-}
-
-// clusterSecret reads the secret; a node that founds a cluster alone makes it.
-func clusterSecret(f *Settings, expect int) (*pki.Secret, error) {
-	s, err := pki.OpenSecret(f.SecretFile)
-	switch {
-	case err == nil || !errors.Is(err, fs.ErrNotExist):
-		return s, err
-	case expect == 1:
-		return pki.CreateSecret(f.SecretFile)
-	}
-	return nil, ci.FieldErrorf(ci.Invalid, "secret_file",
-		"there is no cluster secret in %s: create one with `slipway cluster init --secret FILE` and copy it to all nodes, or get it with --join and --token", f.SecretFile)
 }
 
 // joinCoordinators gets the cluster's secret over the join protocol, unless it is
@@ -188,6 +186,10 @@ func joinCoordinators(ctx context.Context, f *Settings, o options) ([]string, er
 		return nil, cli.Usagef("the token is for an %s: create one for coordinators with `slipway cluster token create`", token.Role)
 	}
 	kit, err := Admit(ctx, f.DataDir, o.join, token)
+	if err != nil {
+		return nil, err
+	}
+	err = clusterid.Host{Configured: f.ClusterID, Found: kit.Cluster, Secret: "the coordinator at " + o.join}.Check()
 	if err != nil {
 		return nil, err
 	}

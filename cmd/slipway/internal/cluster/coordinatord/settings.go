@@ -54,6 +54,10 @@ type Settings struct {
 	// Default: 0 with `seeds` or a join token, otherwise required
 	// Example: 3
 	BootstrapExpect int `key:"bootstrap_expect"`
+	// ID of the cluster that this coordinator belongs to. The coordinator does not start without that cluster's secret.
+	// The installer sets it. See docs/operate/cluster.md#cluster-identity.
+	// Example: 01mbfybcpgpgnm443r1xehjm6v
+	ClusterID string `key:"cluster_id"`
 	// The cluster secret from `slipway cluster init`, with mode 0600.
 	// Default: `cluster.secret` in the data directory
 	// Example: /var/lib/slipway/coordinator/cluster.secret

@@ -13,11 +13,11 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// hostKeys differ between coordinators, or are sent only with node credentials.
+// hostKeys differ between coordinators, or are sent only with node credentials, as the cluster's ID is.
 // A joining coordinator adopts every other setting from the cluster.
 var hostKeys = []string{
 	"data_dir", "zone", "listen", "api_advertise", "node_listen", "node_advertise", "gossip_listen", "gossip_advertise",
-	"seeds", "bootstrap_expect", "secret_file", "secrets_key_file", "debug_listen", "log_level", "log_format",
+	"seeds", "bootstrap_expect", "cluster_id", "secret_file", "secrets_key_file", "debug_listen", "log_level", "log_format",
 	"tls.cert_file", "tls.key_file", "store.access_key", "store.secret_key", "network.proxy", "network.no_proxy", "network.ca_file",
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/clusterid"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -16,10 +17,6 @@ import (
 
 const (
 	bucketTimeout = time.Minute
-	// marker is the object that a cluster keeps below its ID.
-	marker = "/cluster.json"
-	// maxListings bounds the search for other clusters in a bucket with unrelated objects.
-	maxListings = 100
 	// instanceRole is the AWS SDK's name for credentials from the instance metadata service.
 	instanceRole = "EC2RoleProvider"
 )
@@ -74,7 +71,7 @@ func (in *installation) checkFirstBucket(ctx context.Context, bucket objectstore
 	if err != nil {
 		return err
 	}
-	clusters, err := clustersIn(ctx, bucket, in.prefix())
+	clusters, err := clusterid.In(ctx, bucket, in.prefix())
 	if err != nil {
 		return err
 	}
@@ -103,7 +100,7 @@ func checkOwner(bucket string, clusters []string, own string, hasState bool) err
 			return nil
 		}
 		if cluster == own {
-			return ci.Errorf(ci.Conflict, "cluster %s already exists in %s: join it with --join, or, to restore it from a snapshot, first delete %[2]s/%[1]s%[3]s", own, bucket, marker)
+			return ci.Errorf(ci.Conflict, "cluster %s already exists in %s: join it with --join, or, to restore it from a snapshot, first delete %[2]s/%[1]s%[3]s", own, bucket, clusterid.Marker)
 		}
 	}
 	if hasState {
@@ -119,7 +116,7 @@ func checkOwner(bucket string, clusters []string, own string, hasState bool) err
 func (in *installation) checkJoinedBucket(ctx context.Context, bucket objectstore.Bucket, cluster string) error {
 	ctx, cancel := context.WithTimeout(ctx, bucketTimeout)
 	defer cancel()
-	_, err := bucket.Stat(ctx, in.prefix()+cluster+marker)
+	_, err := bucket.Stat(ctx, in.prefix()+cluster+clusterid.Marker)
 	if ci.KindOf(err) == ci.NotFound {
 		return ci.Errorf(ci.Conflict, "seen from this host, %s does not hold cluster %s: store.endpoint %q must lead to the same server on every host",
 			in.bucketURL(), cluster, in.settings.Store.Endpoint)
@@ -128,33 +125,6 @@ func (in *installation) checkJoinedBucket(ctx context.Context, bucket objectstor
 		return err
 	}
 	return checkAccess(ctx, bucket, in.prefix()+cluster+"/")
-}
-
-// clustersIn returns the clusters that have a marker directly below prefix.
-func clustersIn(ctx context.Context, bucket objectstore.Bucket, prefix string) (clusters []string, err error) {
-	after := ""
-	for range maxListings {
-		objects, err := bucket.List(ctx, prefix+"0", after) // every ID begins with 0
-		if err != nil || len(objects) == 0 {
-			return clusters, err
-		}
-		first, _, isDirectory := strings.Cut(strings.TrimPrefix(objects[0].Key, prefix), "/")
-		if !isDirectory {
-			after = objects[0].Key
-			continue
-		}
-		after = prefix + first + "0" // the byte after the slash skips the directory
-		if !id.Valid(first) {
-			continue
-		}
-		_, err = bucket.Stat(ctx, prefix+first+marker)
-		if err == nil {
-			clusters = append(clusters, first)
-		} else if ci.KindOf(err) != ci.NotFound {
-			return nil, err
-		}
-	}
-	return clusters, nil
 }
 
 // checkAccess writes, reads and deletes a test object.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/localfile"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/clusterid"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/coordinatord"
 	"github.com/slipway-ci/slipway/cmd/slipway/settings"
 	"github.com/slipway-ci/slipway/deploy"
@@ -27,7 +28,7 @@ const (
 	serviceUser     = "slipway"
 	localProgram    = "/usr/local/bin/slipway"
 	packagedProgram = "/usr/bin/slipway"
-	configHeader    = "# Written by `slipway coordinator install`. docs/reference/configuration.md describes every key.\n"
+	configHeader    = clusterid.InstallerHeader + " docs/reference/configuration.md describes every key.\n"
 )
 
 // host has the paths of an installation, and creates the files that are missing.

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/clusterid"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/coordinatord"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/pki"
@@ -125,7 +126,20 @@ func (in *installation) compare() error {
 	if err != nil {
 		return err
 	}
-	return in.checkConflict()
+	err = in.checkConflict()
+	if err != nil {
+		return err
+	}
+	return in.checkCluster()
+}
+
+// checkCluster refuses to give a host with cluster_id the secret of another cluster, or a new one.
+func (in *installation) checkCluster() error {
+	host := clusterid.Host{Configured: in.settings.ClusterID, Secret: in.secretFile()}
+	if in.secret != nil {
+		host.Found = in.secret.Authority.Cluster()
+	}
+	return host.Check()
 }
 
 func (in *installation) checkConflict() error {
@@ -168,6 +182,7 @@ func (in *installation) create(ctx context.Context) error {
 			return err
 		}
 	}
+	in.settings.ClusterID = in.secret.Authority.Cluster()
 	return in.writeSettings()
 }
 
@@ -178,6 +193,7 @@ func (in *installation) join(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	in.settings.ClusterID = kit.Cluster
 	err = in.writeSettings()
 	if err != nil {
 		return err
@@ -194,6 +210,10 @@ func (in *installation) join(ctx context.Context) error {
 func (in *installation) checkFirst(ctx context.Context) error {
 	in.settings.BootstrapExpect = 1
 	err := in.plan(firstAddress())
+	if err != nil {
+		return err
+	}
+	err = in.checkCluster()
 	if err != nil {
 		return err
 	}
@@ -233,6 +253,10 @@ func (in *installation) checkJoin(ctx context.Context) error {
 		}
 	}
 	err = in.plan(local)
+	if err != nil {
+		return err
+	}
+	err = clusterid.Host{Configured: in.settings.ClusterID, Found: cluster.Cluster, Secret: "the coordinator at " + in.o.join}.Check()
 	if err != nil {
 		return err
 	}

@@ -13,9 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/coordinatord"
 	"github.com/slipway-ci/slipway/internal/cluster/preflight"
-	"github.com/slipway-ci/slipway/shared/id"
 	"github.com/slipway-ci/slipway/shared/objectstore"
-	"github.com/slipway-ci/slipway/shared/objectstore/objectstoretest"
 )
 
 func TestParseBucket(t *testing.T) {
@@ -87,24 +85,6 @@ func TestSettingsReachAJoiningCoordinator(t *testing.T) {
 	if !slices.Equal(keys, want) || len(written.Differences(second)) > 0 {
 		text, _ := os.ReadFile(h.configFile)
 		t.Errorf("these differ from the first coordinator: %v, in\n%s", keys, text)
-	}
-}
-
-func TestClustersIn(t *testing.T) {
-	t.Parallel()
-	bucket := objectstoretest.Memory()
-	deleted, cluster, nested := id.New(), id.New(), id.New()
-	for _, key := range []string{"0", "00/x", deleted + "/t/log", cluster + "/audit/1", cluster + marker, "team/" + nested + marker} {
-		_, err := bucket.Put(t.Context(), key, strings.NewReader(""), 0, objectstore.PutOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	for prefix, want := range map[string][]string{"": {cluster}, "team/": {nested}, "new/": nil} {
-		got, err := clustersIn(t.Context(), bucket, prefix)
-		if err != nil || !slices.Equal(got, want) {
-			t.Errorf("below %q: %v, %v", prefix, got, err)
-		}
 	}
 }
 
