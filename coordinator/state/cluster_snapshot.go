@@ -10,14 +10,15 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/slipway-ci/slipway/internal/cluster/snapshotfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // A snapshot begins with these bytes, of which the last is the version of what
 // follows: a zstd stream of CBOR items, the last of them "end".
 const (
-	snapshotMagic   = "slipway-state"
-	snapshotVersion = 1
+	snapshotMagic   = snapshotfile.Magic
+	snapshotVersion = snapshotfile.Version
 )
 
 // Snapshot is the state at one moment, ready to be written out. Taking it is
@@ -104,20 +105,9 @@ func (v *View) write(w io.Writer) error {
 // Restore replaces the entire state with a snapshot, and notifies watchers with Changes.All. On error, the state is
 // unchanged.
 func (s *Store) Restore(r io.Reader) error {
-	head := make([]byte, len(snapshotMagic)+1)
-	if _, err := io.ReadFull(r, head); err != nil {
-		return fmt.Errorf("cannot read snapshot: %w", err)
-	}
-	if string(head[:len(snapshotMagic)]) != snapshotMagic {
-		return errors.New("cannot read snapshot: its header is invalid")
-	}
-	if v := head[len(snapshotMagic)]; v != snapshotVersion {
-		return ci.Errorf(ci.Unsupported, "cannot read snapshot: it has version %d, and this binary supports %d: start the slipway that wrote it, or a later one", v, snapshotVersion)
-	}
-	// With low memory, the decoder moves its entire window after every few blocks.
-	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(false))
+	z, err := snapshotfile.Open(r)
 	if err != nil {
-		return fmt.Errorf("cannot read snapshot: %w", err)
+		return err
 	}
 	defer z.Close()
 	t := unindexedTables()

@@ -82,6 +82,25 @@ func TestE2EEmptiedDataDirectory(t *testing.T) {
 	}
 }
 
+// Two clusters share a bucket. The second one cannot replace the first one's backup.
+func TestE2EBackupBelongsToItsCluster(t *testing.T) {
+	t.Parallel()
+	own := newCouncil(t)
+	other := councilOn(t, own.store)
+	for _, c := range []*council{own, other} {
+		c.add("z1", 1, filepath.Join(c.home, "generated.secret")).ready()
+	}
+	backup := filepath.Join(own.home, "backup")
+	save := []string{"cluster", "snapshot", "save", backup}
+	own.must(own.seats[0].URL, save...)
+	out, code := other.slipway(other.seats[0].URL, save...)
+	if code == 0 || !strings.Contains(out, "snapshot of cluster "+own.clusterOf(own.seats[0])) {
+		t.Errorf("saving over another cluster's backup: exit code %d, %s", code, out)
+	}
+	own.must(own.seats[0].URL, "cluster", "snapshot", "restore", backup, "--yes")
+	own.must(own.seats[0].URL, save...)
+}
+
 func (c *council) clusterOf(s *seat) string {
 	c.t.Helper()
 	var status struct{ Cluster string }

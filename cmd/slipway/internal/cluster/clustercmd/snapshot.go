@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 
 	"connectrpc.com/connect"
@@ -12,7 +13,9 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/localfile"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
+	"github.com/slipway-ci/slipway/internal/cluster/snapshotfile"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 
@@ -22,7 +25,8 @@ func saveCommand(env *cli.Env) *cobra.Command {
 		Short: "Save the cluster state to a file",
 		Long: `Save a consistent snapshot of the cluster state: tenants, token hashes, agents,
 runs, encrypted secrets, linked repositories, services, promotions and the audit log. The
-file has mode 0600 and appears only when it is complete.
+file has mode 0600 and appears only when it is complete. It never replaces another
+cluster's snapshot.
 
 A backup also needs the cluster secret, the key file of secrets, the S3 bucket and the
 volumes of services. See docs/operate/backup.md.`,
@@ -69,6 +73,10 @@ func writeSnapshot(path string, stream *connect.ServerStreamForClient[pb.SaveSna
 			m := stream.Msg()
 			if m.GetCluster() != "" {
 				saved.Cluster, saved.Epoch, saved.Index = m.GetCluster(), m.GetEpoch(), m.GetIndex()
+				err := checkReplaceable(path, saved.Cluster)
+				if err != nil {
+					return err
+				}
 			}
 			n, err := w.Write(m.GetData())
 			saved.Bytes += int64(n)
@@ -82,6 +90,36 @@ func writeSnapshot(path string, stream *connect.ServerStreamForClient[pb.SaveSna
 		return nil
 	})
 	return saved, err
+}
+
+// checkReplaceable refuses a file that is, or may be, the backup of another cluster.
+func checkReplaceable(path, cluster string) error {
+	const remedy = "check the server that this command calls, name another file, or move this one away"
+	owner, err := snapshotOwner(path)
+	if err != nil {
+		return ci.Errorf(ci.Conflict, "cannot replace %s, because its cluster is unknown (%w): %s", path, err, remedy)
+	}
+	if owner != "" && owner != cluster {
+		return ci.Errorf(ci.Conflict, "cannot replace %s: it is a snapshot of cluster %s, and this is cluster %s; %s", path, owner, cluster, remedy)
+	}
+	return nil
+}
+
+// snapshotOwner returns the cluster of the snapshot at path, or "" if there is no snapshot.
+func snapshotOwner(path string) (string, error) {
+	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil || !info.Mode().IsRegular() { // reading a pipe would block
+		return "", err
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	return snapshotfile.Cluster(f)
 }
 
 const afterRestore = "Drains begun after the snapshot have ended, and API tokens revoked after it are valid again: check `slipway agent ls`\n" +
