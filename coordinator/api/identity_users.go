@@ -152,7 +152,11 @@ func (s providerService) SetProvider(ctx context.Context, req *pb.SetProviderReq
 	if err := s.a.cfg.SignIn.Prepare(ctx, &p, req.GetClientSecret()); err != nil {
 		return nil, err
 	}
-	changed, err := s.a.save(ctx, &state.SetProvider{Provider: p})
+	op, err := s.a.cfg.Store.View().PlanProvider(p, req.GetExistingUsers())
+	if err != nil {
+		return nil, err
+	}
+	changed, err := s.a.save(ctx, op)
 	if err != nil {
 		return nil, err
 	}

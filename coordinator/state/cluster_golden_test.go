@@ -305,6 +305,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		{&RaiseLevel{Level: 8}, &ClaimKey{Scope: "agents", Key: "k", Digest: "d", Call: "c"}},
 		{cacheStartOp("v", 1)},
 		{&RevokeSecret{ID: ci.SecretID{Tenant: "shop", Kind: ci.SecretGit, Name: "s"}, Version: 2}},
+		{&RaiseLevel{Level: 9}, &SetProvider{Provider: ci.Provider{Name: "sso", URL: "https://moved.example"}, ExistingUsers: sameUsers}},
 	}
 }
 

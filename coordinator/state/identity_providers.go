@@ -27,7 +27,12 @@ func (v *View) Provider(name string) *ci.Provider {
 func (v *View) Providers() []*ci.Provider { return rowsOf(v.t.providers) }
 
 // SetProvider adds or replaces a sign-in provider.
-type SetProvider struct{ Provider ci.Provider }
+type SetProvider struct {
+	Provider ci.Provider
+	// ExistingUsers says whether the provider's users at its previous issuer are the same people as those at
+	// the new one. PlanProvider sets it only if there are such users.
+	ExistingUsers string `json:",omitempty" level:"9"`
+}
 
 // Name returns "provider.set".
 func (*SetProvider) Name() string { return "provider.set" }
@@ -48,6 +53,13 @@ func (o *SetProvider) apply(x *tx) error {
 	entry := ci.AuditEntry{After: describeProvider(&p)}
 	if old, ok := x.t.providers.get(p.Name); ok {
 		entry.Before = describeProvider(old)
+	}
+	if o.ExistingUsers != "" {
+		outcome, err := x.t.moveUsers(&p, o.ExistingUsers)
+		if err != nil {
+			return err
+		}
+		entry.After += outcome
 	}
 	x.t.providers.put(p.Name, &p)
 	x.record(entry, false)

@@ -211,6 +211,39 @@ func TestE2ESignInLinkAndGitHub(t *testing.T) {
 	octo.rpc(http.StatusUnauthorized, "", "RunService/ListRuns", `{}`)
 }
 
+// The provider gets a new address. Its user keeps her name and token, and a removed user stays out.
+func TestE2ESignInProviderMoves(t *testing.T) {
+	t.Parallel()
+	f := startFleet(t, noDocker())
+	callback := f.URL + "/auth/callback/sso"
+	setProvider(t, f.command("provider", "set", "sso"), logintest.StartOIDC(t, callback))
+	f.must("member", "add", "--group", "builders", "--tenant", "default")
+	ann := newPerson(t, f.bin, f.URL)
+	ann.SignInOIDC(f.URL+"/auth/login/sso", "ann", "builders")
+	ann.login()
+	newPerson(t, f.bin, f.URL).SignInOIDC(f.URL+"/auth/login/sso", "bob", "builders")
+	f.must("user", "rm", "bob", "--yes")
+
+	moved := logintest.StartOIDC(t, callback)
+	set := f.command("provider", "set", "sso", "--issuer", moved.Issuer, "--client-id", moved.ClientID)
+	set.Stdin = strings.NewReader(moved.ClientSecret + "\n")
+	out, err := set.CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "--existing-users same") {
+		t.Fatalf("a new issuer without a decision: %v, %s", err, out)
+	}
+	setProvider(t, f.command("provider", "set", "sso", "--existing-users", "same"), moved)
+
+	ann.slipway(0, "member in default", "whoami")
+	again, bob := newPerson(t, f.bin, f.URL), newPerson(t, f.bin, f.URL)
+	again.SignInOIDC(f.URL+"/auth/login/sso", "ann", "builders")
+	again.rpc(http.StatusOK, `"name":"ann"`, "SessionService/GetCurrentUser", `{}`)
+	bob.SignInOIDC(f.URL+"/auth/login/sso", "bob", "builders")
+	bob.rpc(http.StatusUnauthorized, "", "SessionService/GetCurrentUser", `{}`)
+	if audit := f.must("audit", "ls", "-o", "json").stdout; !strings.Contains(audit, "users moved from") {
+		t.Errorf("the audit log lacks the move: %s", audit)
+	}
+}
+
 // Sessions, and a sign-in in progress, survive the loss of the leader. A restore
 // does not bring a removed user back.
 func TestE2ESignInSurvivesLeaderChange(t *testing.T) {

@@ -2257,9 +2257,12 @@ func (x *Provider) GetRedirectUrl() string {
 }
 
 type SetProviderRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Provider      *Provider              `protobuf:"bytes,1,opt,name=provider,proto3" json:"provider,omitempty"`
-	ClientSecret  string                 `protobuf:"bytes,2,opt,name=client_secret,json=clientSecret,proto3" json:"client_secret,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Provider     *Provider              `protobuf:"bytes,1,opt,name=provider,proto3" json:"provider,omitempty"`
+	ClientSecret string                 `protobuf:"bytes,2,opt,name=client_secret,json=clientSecret,proto3" json:"client_secret,omitempty"`
+	// Required if the URL changes and the provider has users. With "same", they keep their names, roles and removals.
+	// With "different", everyone who signs in is a new user.
+	ExistingUsers string `protobuf:"bytes,3,opt,name=existing_users,json=existingUsers,proto3" json:"existing_users,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2304,6 +2307,13 @@ func (x *SetProviderRequest) GetProvider() *Provider {
 func (x *SetProviderRequest) GetClientSecret() string {
 	if x != nil {
 		return x.ClientSecret
+	}
+	return ""
+}
+
+func (x *SetProviderRequest) GetExistingUsers() string {
+	if x != nil {
+		return x.ExistingUsers
 	}
 	return ""
 }
@@ -2720,10 +2730,11 @@ const file_slipway_v1_signin_proto_rawDesc = "" +
 	"\x0eallowed_groups\x18\b \x03(\tR\rallowedGroups\x12\x14\n" +
 	"\x05forge\x18\t \x01(\bR\x05forge\x12!\n" +
 	"\fredirect_url\x18\n" +
-	" \x01(\tR\vredirectUrl\"k\n" +
+	" \x01(\tR\vredirectUrl\"\x92\x01\n" +
 	"\x12SetProviderRequest\x120\n" +
 	"\bprovider\x18\x01 \x01(\v2\x14.slipway.v1.ProviderR\bprovider\x12#\n" +
-	"\rclient_secret\x18\x02 \x01(\tR\fclientSecret\"r\n" +
+	"\rclient_secret\x18\x02 \x01(\tR\fclientSecret\x12%\n" +
+	"\x0eexisting_users\x18\x03 \x01(\tR\rexistingUsers\"r\n" +
 	"\x13SetProviderResponse\x120\n" +
 	"\bprovider\x18\x01 \x01(\v2\x14.slipway.v1.ProviderR\bprovider\x12\x1d\n" +
 	"\achanged\x18n \x01(\bH\x00R\achanged\x88\x01\x01B\n" +

@@ -27,7 +27,7 @@ var anywhere = map[string]source{
 	"--instance": instances, "--process": processes, "--ref": branches, "--path": directories, "--known-hosts": files,
 	"--output": words("table", "json", "yaml", "jsonl", "name"), "--log-format": words("text", "json"),
 	"--log-level": words("debug", "info", "warn", "error"),
-	"--secrets":   words("current", "previous"),
+	"--secrets":   words("current", "previous"), "--existing-users": words("same", "different"),
 
 	// Values that the user invents.
 	"ADDRESS": free, "ADDRESSES": free, "ARN": free, "BUCKET": free, "CODES": free, "CURSOR": free, "DOMAIN": free, "DURATION": free, "HOST:PORT": free,

@@ -21,12 +21,15 @@ func Command(env *cli.Env) *cobra.Command {
 
 func setCommand(env *cli.Env) *cobra.Command {
 	var p pb.Provider
+	var existingUsers string
 	cmd := &cobra.Command{
 		Use:   "set NAME --client-id ID",
 		Short: "Add or replace an OIDC provider or a GitHub OAuth app",
 		Long: `Add a sign-in provider, or replace all of its settings. The command reads the client
 secret from standard input. Register PUBLIC_URL/auth/callback/NAME with the provider
-as the redirect URI.`,
+as the redirect URI.
+
+To change the issuer of a provider that has users, pass --existing-users.`,
 		Example: `  slipway provider set sso --issuer https://sso.example.com --client-id slipway < client-secret
   slipway provider set github --kind github --client-id Ov23li --allow-group acme < client-secret`,
 		Args: cli.Exactly(1, "a name for the provider"),
@@ -42,7 +45,7 @@ as the redirect URI.`,
 			if err != nil {
 				return err
 			}
-			res, err := providers.SetProvider(cmd.Context(), &pb.SetProviderRequest{Provider: &p, ClientSecret: string(secret)})
+			res, err := providers.SetProvider(cmd.Context(), &pb.SetProviderRequest{Provider: &p, ClientSecret: string(secret), ExistingUsers: existingUsers})
 			if err != nil {
 				return err
 			}
@@ -58,6 +61,7 @@ as the redirect URI.`,
 	f.StringSliceVar(&p.Scopes, "scope", nil, "request the OIDC `SCOPE` (repeatable; default: profile, email, and groups if offered)")
 	f.StringVar(&p.GroupsClaim, "groups-claim", "", "read groups from the OIDC claim `NAME` (default groups; hd for Google)")
 	f.BoolVar(&p.Forge, "forge", false, "link each user's account on the issuer, which is a forge such as Gitea")
+	f.StringVar(&existingUsers, "existing-users", "", "with a new issuer, say `WHO` its users are: same keeps their names, roles and removals; different makes them new users")
 	return cmd
 }
 

@@ -83,6 +83,12 @@ function kindOf(provider: Provider | undefined): string {
   return provider?.forge ? "gitea" : "sso";
 }
 
+const existingUsers: [string, string][] = [
+  ["", "Not affected"],
+  ["same", "The same people: keep their names, roles and removals"],
+  ["different", "Different people: everyone is a new user"],
+];
+
 const list = (text: string) =>
   text
     .split(",")
@@ -99,6 +105,7 @@ function ProviderDialog({ provider, taken, onClose }: { provider: Provider | und
       throw new Error(`there is already a provider "${name}"; choose another name`);
     await act(ProviderService.method.setProvider, {
       clientSecret: values("secret").trim(),
+      existingUsers: values("existing"),
       provider: {
         name,
         kind: kind === "github" ? "github" : "oidc",
@@ -134,6 +141,12 @@ function ProviderDialog({ provider, taken, onClose }: { provider: Provider | und
         required={kind !== "github"}
         defaultValue={provider?.url}
         placeholder={kind === "github" ? "https://github.com" : `https://${kind === "gitea" ? "git" : "sso"}.example.com`}
+      />
+      <Select
+        name="existing"
+        label="Existing users"
+        options={existingUsers}
+        hint="Choose one if this provider has had users at another address."
       />
       <div className="field-row">
         <Input name="client" label="Client ID" required defaultValue={provider?.clientId} />
