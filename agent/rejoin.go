@@ -23,12 +23,18 @@ const (
 
 func (a *agent) expired() bool { return wallNow().After(a.cfg.Identity.NotAfter()) }
 
-// rejoin replaces an expired certificate, and returns once there is a valid one or ctx has
-// ended. A refusal is returned only if nothing runs on the host: steps and services need
-// their agent even without a cluster.
-func (a *agent) rejoin(ctx context.Context) error {
-	for tries := 0; a.expired(); tries++ {
-		err := a.rejoinOnce(ctx)
+func (a *agent) notValidYet() bool { return wallNow().Before(a.cfg.Identity.NotBefore()) }
+
+func (a *agent) valid() bool { return !a.expired() && !a.notValidYet() }
+
+// rejoin replaces a certificate that is not valid, and returns once there is a valid one or ctx has ended.
+//
+// A refusal is returned only if nothing runs on the host, because steps and services need their agent even without
+// a cluster, and only from expiry on. That is the certificate's end on the monotonic clock: before it, the wall clock
+// may be wrong.
+func (a *agent) rejoin(ctx context.Context, expiry time.Time) error {
+	for tries := 0; !a.valid(); tries++ {
+		err := a.replaceCertificate(ctx)
 		pause := retry.Backoff{Initial: time.Second, Max: maxRejoinPause}.Delay(tries)
 		switch {
 		case ctx.Err() != nil:
@@ -37,18 +43,38 @@ func (a *agent) rejoin(ctx context.Context) error {
 			a.cfg.Log.Info("the agent has rejoined with a new certificate", "until", a.cfg.Identity.NotAfter())
 			return nil
 		case ci.KindOf(err) != ci.Forbidden:
-			a.cfg.Log.Warn("the certificate has expired, and the agent cannot rejoin yet; trying again", "error", err)
+			a.cfg.Log.Warn(a.certificateProblem()+", and the agent cannot rejoin yet; trying again", "error", err)
+		case time.Now().Before(expiry):
+			a.cfg.Log.Error(a.certificateProblem()+" by this host's clock, which has jumped, and the cluster refuses to replace it", "error", err)
+			pause = refusedPause
 		case !HostsServices(a.cfg.Dir) && len(a.sup.Attempts()) == 0:
 			return err
 		default:
 			a.cfg.Log.Error("the cluster refuses this agent, which keeps running for its steps and services", "error", err)
 			pause = refusedPause
 		}
-		if !sleepUntil(ctx, wallNow().Add(pause/2+rand.N(pause/2))) {
+		if !sleepUntilOr(ctx, wallNow().Add(pause/2+rand.N(pause/2)), a.valid) {
 			return nil
 		}
 	}
 	return nil
+}
+
+func (a *agent) certificateProblem() string {
+	if a.notValidYet() {
+		return "the certificate is not valid yet"
+	}
+	return "the certificate has expired"
+}
+
+// replaceCertificate renews a certificate that is not valid yet over a session that is still open, and otherwise rejoins.
+func (a *agent) replaceCertificate(ctx context.Context) error {
+	wait, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if a.notValidYet() && a.session.Connected(wait) == nil {
+		return a.renewOnce(ctx)
+	}
+	return a.rejoinOnce(ctx)
 }
 
 func (a *agent) rejoinOnce(ctx context.Context) error {

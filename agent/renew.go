@@ -13,7 +13,8 @@ import (
 
 // The agent renews its certificate shortly after half of its lifetime, saves it, and presents it from the
 // next handshake on. Failures are retried with backoff, and logged as warnings in the last quarter of the
-// lifetime. If the certificate expires, the agent rejoins.
+// lifetime. If the certificate expires, the agent rejoins. It also replaces a certificate that is not valid yet,
+// because it was issued while the clocks were ahead.
 
 // renewTimeout limits one renewal request.
 const renewTimeout = 30 * time.Second
@@ -45,11 +46,12 @@ func (a *agent) renew(ctx context.Context) error {
 	began, tries := a.cfg.Identity.NotBefore(), 0
 	for {
 		end, now := a.cfg.Identity.NotAfter(), wallNow()
-		if !sleepUntil(ctx, now.Add(min(renewalDelay(began, end, now, tries), end.Sub(now)))) {
+		expiry := time.Now().Add(end.Sub(now)) // on the monotonic clock
+		if !sleepUntilOr(ctx, now.Add(min(renewalDelay(began, end, now, tries), end.Sub(now))), a.notValidYet) {
 			return nil
 		}
-		if a.expired() {
-			if err := a.rejoin(ctx); err != nil {
+		if a.expired() || a.notValidYet() {
+			if err := a.rejoin(ctx, expiry); err != nil {
 				return err
 			}
 			began, tries = wallNow(), 0
@@ -80,22 +82,28 @@ func (a *agent) renew(ctx context.Context) error {
 // whereas the monotonic clock stops while the host is suspended.
 func wallNow() time.Time { return time.Now().Round(0) }
 
-// wallClockPoll is the longest delay of an overdue renewal after the host resumes.
-const wallClockPoll = time.Minute
+// wallClockPoll is the longest delay of an overdue renewal after the host resumes, or its clock is set.
+const wallClockPoll = 5 * time.Second
 
 // sleepUntil waits until a wall clock time, and returns false if ctx ends first. It polls because timers stop
 // while the host is suspended. Setting the clock back does not extend the wait.
 func sleepUntil(ctx context.Context, until time.Time) bool {
+	return sleepUntilOr(ctx, until, func() bool { return false })
+}
+
+// sleepUntilOr is sleepUntil that also returns as soon as a poll finds done.
+func sleepUntilOr(ctx context.Context, until time.Time, done func() bool) bool {
 	began, total := time.Now(), until.Sub(wallNow())
-	for {
+	for !done() {
 		left := min(until.Sub(wallNow()), total-time.Since(began))
 		if !retry.Pause(ctx, min(left, wallClockPoll)) {
 			return false
 		}
 		if left <= wallClockPoll {
-			return true
+			break
 		}
 	}
+	return true
 }
 
 // renewOnce requests a certificate for a new key and installs it.

@@ -16,7 +16,7 @@ import (
 )
 
 // renewInterval is the longest pause between checks of a certificate's age.
-const renewInterval = time.Minute
+const renewInterval = 5 * time.Second
 
 // Config is what a Node needs.
 type Config struct {
@@ -67,14 +67,15 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 // Source returns the node's identity for mutual TLS.
 func (n *Node) Source() *pki.Source { return n.source }
 
-// Renew replaces the certificates at half their life, until ctx ends. It polls the
-// clock, because timers stop while a host is suspended and certificates keep aging.
+// Renew replaces the certificates at half their life, and when they are not valid yet because the clock has been set
+// back, until ctx ends. It polls the clock, because timers stop while a host is suspended and certificates keep aging.
 func (n *Node) Renew(ctx context.Context) error {
 	if n.cfg.Identity != nil {
 		return nil
 	}
 	return lifecycle.Every(ctx, min(renewInterval, n.cfg.Life/10), func() {
-		if time.Until(n.source.NotAfter()) > n.cfg.Life/2 {
+		isValid := !n.source.NotBefore().After(time.Now())
+		if isValid && time.Until(n.source.NotAfter()) > n.cfg.Life/2 {
 			return
 		}
 		if err := n.Reissue(ctx); err != nil {

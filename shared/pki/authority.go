@@ -157,7 +157,7 @@ func authorityTemplate(cluster string) *x509.Certificate {
 		SerialNumber:          serial(),
 		Subject:               pkix.Name{Organization: []string{"slipway"}, CommonName: "slipway cluster " + cluster},
 		URIs:                  []*url.URL{{Scheme: uriScheme, Host: cluster}},
-		NotBefore:             now.Add(-backdate),
+		NotBefore:             time.Unix(0, 0), // nodes keep it for years, even if the clock is ahead now
 		NotAfter:              now.Add(authorityTTL),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,

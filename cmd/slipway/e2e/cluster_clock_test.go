@@ -79,20 +79,16 @@ func TestE2EClockAndCertificates(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker(), withClock(t))
 	f.stop()
-	for _, c := range []struct {
-		ahead time.Duration
-		says  string
-	}{{-time.Hour, " is before "}, {20 * 365 * 24 * time.Hour, " is after "}} {
-		f.setClock(c.ahead)
-		said := f.saysAtStart("compare the clocks")
-		for _, part := range []string{"cannot register with", "certificate has expired or is not yet valid: current time", c.says} {
-			if !strings.Contains(said, part) {
-				t.Errorf("%s ahead: %q is missing in\n%s", c.ahead, part, said)
-			}
+	f.setClock(20 * 365 * 24 * time.Hour) // the CA has expired
+	said := f.saysAtStart("compare the clocks")
+	for _, part := range []string{"cannot register with", "certificate has expired or is not yet valid: current time", " is after "} {
+		if !strings.Contains(said, part) {
+			t.Errorf("%q is missing in\n%s", part, said)
 		}
 	}
-	f.setClock(0)
+	f.setClock(-time.Hour) // as if the CA had been created by a fast clock
 	f.start()
+	f.setClock(0)
 	f.run(`{ timeout: 1m, checkout: false, defaults: { executor: process }, steps: [{ id: fine, run: "true" }] }`).ends(t, 0, "fine=passed")
 	f.kit(f.path("h1"))
 	f.setClock(2 * time.Hour) // its certificate is good for one
