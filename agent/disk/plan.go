@@ -54,7 +54,7 @@ func relieve(u Usage, queue []Item, chosen map[int]bool, m Marks, now time.Time)
 		if i.Only {
 			rest = onlyHere
 		}
-		switch fresh := i.Kind.turn() > 0 && now.Sub(i.Used) < rest; {
+		switch fresh := i.Kind.turn() > 0 && now.Sub(i.Used).Abs() < rest; {
 		case !slices.Contains(u.Places, i.Place), fresh && need < much:
 		case chosen[n]:
 			goal -= i.Bytes

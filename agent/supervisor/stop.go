@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/internal/base/walltime"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/failpoint"
 )
@@ -220,6 +221,19 @@ func (m *monitor) exitAfterStop(ctx context.Context) (exit runtime.Exit, err err
 	return exit, errors.Join(err, notStarted)
 }
 
+// startByCurrentClock returns when an attempt started. If the wall clock has been stepped since, the recorded time
+// would give a wrong duration.
+func (w *worker) startByCurrentClock(e *Entry) time.Time {
+	if e.StartedFor == 0 || e.BootID != w.sup.deps.BootID {
+		return e.StartedAt
+	}
+	start := time.Now().Round(0).Add(e.StartedFor - w.sup.deps.Boottime())
+	if start.Sub(e.StartedAt).Abs() <= walltime.Tolerance {
+		return e.StartedAt
+	}
+	return start
+}
+
 // finish completes the outcome and moves the attempt to ended. m is nil if the step could not be started.
 func (w *worker) finish(ctx context.Context, o Outcome, m *monitor) error {
 	if o.FinishedAt.IsZero() {
@@ -262,6 +276,7 @@ func (w *worker) finish(ctx context.Context, o Outcome, m *monitor) error {
 	}
 	return w.transition(StageEnded, func(e *Entry) {
 		e.Outcome, e.Manifest, e.Usage = &o, manifest, used
+		e.StartedAt = w.startByCurrentClock(e)
 		if m != nil {
 			e.Report = m.file
 		}

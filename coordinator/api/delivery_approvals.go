@@ -72,7 +72,7 @@ func (s approvalService) decision(ctx context.Context, run, step, note string) (
 	}
 	var user *ci.User
 	if access := s.api.cfg.Caller(ctx).Access; access != nil && access.Session != nil {
-		user = s.api.cfg.Store.View().User(access.User)
+		user = state.UserAt(s.api.cfg.Store.View(), access.User, time.Now())
 	}
 	if err := def.Block.Allow.Check(r, user, time.Now()); err != nil {
 		return nil, nil, err

@@ -73,7 +73,7 @@ func (a *API) runQuery(ctx context.Context, req *pb.ListRunsRequest) (*runQuery,
 	if err := submit.CheckLabels(q.labels); err != nil {
 		return nil, err
 	}
-	if err := q.setPeriod(req.GetSince(), req.GetUntil()); err != nil {
+	if err := q.setPeriod(req.GetSince(), req.GetUntil(), state.RunIDLead(a.cfg.Store.View())); err != nil {
 		return nil, err
 	}
 	if q.tenant != "" { // report a misspelled tenant instead of an empty list
@@ -85,7 +85,7 @@ func (a *API) runQuery(ctx context.Context, req *pb.ListRunsRequest) (*runQuery,
 }
 
 // setPeriod also narrows the range of IDs, so that archived runs of other times are not read.
-func (q *runQuery) setPeriod(since, until *timestamppb.Timestamp) error {
+func (q *runQuery) setPeriod(since, until *timestamppb.Timestamp, idLead time.Duration) error {
 	if since != nil {
 		if !since.IsValid() {
 			return ci.FieldErrorf(ci.Invalid, "since", "since is not a valid time")
@@ -100,7 +100,7 @@ func (q *runQuery) setPeriod(since, until *timestamppb.Timestamp) error {
 	if !until.IsValid() || !q.until.After(q.since) {
 		return ci.FieldErrorf(ci.Invalid, "until", "until must be a valid time after since")
 	}
-	end := firstIDAt(q.until.Add(idSkew))
+	end := firstIDAt(q.until.Add(idSkew + idLead))
 	q.before = min(cmp.Or(q.before, end), end)
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/base/walltime"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -42,7 +43,7 @@ func (p Policy) runs(v *state.View, now time.Time, n int) (due []*ci.Run) {
 	heavy := p.excess(v)
 	v.FinishedRuns(func(r *ci.Run) bool {
 		if over <= 0 && len(heavy) == 0 && r.CreatedAt.After(limit) {
-			return false // and so are all that follow
+			return walltime.Future(r.CreatedAt, now) // otherwise, so are all that follow
 		}
 		if over > 0 || heavy[r.Tenant] > 0 || r.FinishedAt.Before(limit) {
 			due = append(due, r)

@@ -8,7 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/id"
 )
 
 // errTermEnded is the cancellation cause of a term's context.
@@ -243,6 +245,7 @@ func (n *Node) establishLeadership(t *term) bool {
 		err := n.awaitWrite(n.raft.Barrier(0))
 		if err == nil {
 			t.base, t.start = n.cfg.Store.View().Stamp().Cluster, time.Now()
+			id.Follow(state.NewestID(n.cfg.Store.View()))
 			if err = n.initCluster(t); err == nil {
 				return true
 			}

@@ -169,6 +169,7 @@ func Open(cfg Config) (*Node, error) {
 	// Not in n.tasks: those may wait for Raft when they stop, and Raft needs its requests until then.
 	n.fastPath.tasks = lifecycle.NewTasks(ctx)
 	n.notices.tasks, n.notices.send = lifecycle.NewTasks(ctx), n.net.AppendEntries
+	cfg.Store.TrackClock(cfg.tick)
 	if err := n.startRaft(); err != nil {
 		cancel()
 		return nil, errors.Join(err, n.closeNet(), n.closeDisk())

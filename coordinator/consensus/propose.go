@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -198,7 +197,12 @@ func (n *Node) notLeaderError() error {
 // commit appends the batch as one entry, waits until it is applied, and delivers each request's outcome. It
 // returns Raft's error.
 func (n *Node) commit(t *term, batch []*request) error {
-	index, errs, err := n.append(n.stamp(t), batch)
+	var index uint64
+	var errs []error
+	stamp, err := n.checkedStamp(t)
+	if err == nil {
+		index, errs, err = n.append(stamp, batch)
+	}
 	i := 0
 	for _, w := range batch {
 		out := outcome{index: index, err: err}
@@ -250,15 +254,6 @@ func (n *Node) raftError(err error) error {
 		return n.notLeaderError()
 	default:
 		return ci.Errorf(ci.Unavailable, "the change was in flight when this coordinator lost leadership; %s: %w", unknownOutcome, err)
-	}
-}
-
-// stamp returns the time for the next entry. Cluster time continues from the previous leader's last entry, on
-// this leader's monotonic clock.
-func (n *Node) stamp(t *term) state.Stamp {
-	return state.Stamp{
-		Wall:    time.Now().UTC().Round(0),
-		Cluster: max(t.now(), n.cfg.Store.View().Stamp().Cluster),
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/base/walltime"
 	"github.com/slipway-ci/slipway/shared/cron"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -117,6 +118,9 @@ func (j *jobPlan) schedule(def *service.Process) {
 	if j.old.Schedule != name && j.current.FinishedAt.After(cursor) {
 		cursor = j.current.FinishedAt
 	}
+	if walltime.Future(cursor, j.Wall) {
+		cursor = j.Wall
+	}
 	ticks, next := 0, schedule.Next(cursor)
 	for ; !next.IsZero() && !next.After(j.Wall); next = schedule.Next(cursor) {
 		if cursor, ticks = next, ticks+1; ticks == maxTicks {
@@ -129,6 +133,8 @@ func (j *jobPlan) schedule(def *service.Process) {
 	}
 	switch {
 	case ticks == 0:
+	case slices.ContainsFunc(j.old.Runs, func(run service.JobRun) bool { return run.Tick.Equal(cursor) }):
+		// The tick has had its run, before the clock was set back.
 	case len(j.active) > 0 && !j.active[0].State.Terminal():
 		j.active[0].Skipped += ticks
 	default:

@@ -294,3 +294,29 @@ func TestEveryTickIsHandledOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestJobContinuesAfterAWrongClock(t *testing.T) {
+	for name, c := range map[string]struct {
+		ahead time.Duration
+		want  string
+	}{
+		"a fast clock runs one tick early": {10 * time.Hour, "r1 succeeded, r1 succeeded missed=9 skipped=0, r1 succeeded"},
+		"a slow clock repeats no tick":     {-30 * time.Minute, "r1 succeeded, r1 succeeded"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newJobWorld(t)
+			w.deploy("one", withJob("@hourly", ""))
+			w.pass(w.wall().Truncate(time.Hour).Add(time.Hour + time.Minute).Sub(w.wall()))
+			w.exit(0)
+			in := Input{View: w.view(), Now: w.now, Wall: w.wall().Add(c.ahead), LostAfter: maxLostAfter, NewID: w.newID}
+			w.must(Plan(in, api).Op)
+			for range 2 {
+				w.settle()
+				w.exit(0)
+				w.pass(30 * time.Minute)
+			}
+			w.exit(0)
+			w.want(c.want)
+		})
+	}
+}

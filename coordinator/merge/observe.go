@@ -36,6 +36,7 @@ func (w *pull) Observe(ctx context.Context, p policy.Pull) (sequence.Facts, erro
 	f := sequence.Facts{
 		Now: now(), Title: ci.Cut(pr.Title, 300), Author: pr.Author.Login, URL: ci.Cut(pr.WebURL, 1000), Head: pr.HeadCommit, Base: pr.BaseBranch,
 		Open: pr.Open, Merged: pr.Merged, MergeCommit: pr.MergeCommit, Fork: pr.Fork, Settle: mergeTimeout + sequence.Settle/2,
+		Clock: w.view().Clock(),
 	}
 	w.updated = pr.Updated
 	if err == nil && pr.Merged && p.State == policy.PullMerging {

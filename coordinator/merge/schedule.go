@@ -180,7 +180,7 @@ func (w *worker) pollUpdates(ctx context.Context, r *repository) {
 	if err != nil {
 		return
 	}
-	w.polled = started
+	w.polled = r.view().Clock().Settled(started)
 	for _, p := range found {
 		if pr := w.pulls[p.Number]; pr != nil && p.Updated.After(pr.updated) {
 			pr.updated = p.Updated

@@ -135,7 +135,7 @@ func (d decider) pending(active *promotion.Promotion) (a action) {
 		if d.abandoned(p) {
 			return action{op: transition(p, promotion.Canceled, "its deploy step has ended")}
 		}
-		if p.Via != promotion.ViaPipeline && d.now.Sub(p.CreatedAt) > requestLife {
+		if p.Via != promotion.ViaPipeline && d.v.Clock().Since(p.CreatedAt, d.now) > requestLife {
 			return action{op: transition(p, promotion.Expired, "its gates did not open within %d days", requestLife/(24*time.Hour))}
 		}
 		e, err := d.evaluate(p)

@@ -192,8 +192,10 @@ func facts(v *state.View, p *promotion.Promotion, r *service.Release, now time.T
 	}
 	for name, stage := range pipeline.Stages {
 		if verified, ok := stage.Verification(r.ID); ok {
+			clock := v.Clock()
 			in.Release.Verified[name] = gates.Verification{
-				At: verified.At, Until: verified.Until, Idle: verified.Idle, Paused: verified.Paused, Crashed: verified.Crashed,
+				At: clock.Start(verified.At, now), Until: clock.Start(verified.Until, now), Paused: clock.Start(verified.Paused, now),
+				Idle: verified.Idle, Crashed: verified.Crashed,
 				Down: down(v, service.Key{Environment: name, Service: r.Service}, r),
 			}
 			in.Release.Predecessors[name] = predecessors(v, p.Key, stage, r)
@@ -230,7 +232,7 @@ func predecessors(v *state.View, k service.Key, stage promotion.Stage, r *servic
 }
 
 func user(v *state.View, name string, now time.Time) gates.User {
-	if u := v.User(name); u != nil {
+	if u := state.UserAt(v, name, now); u != nil {
 		return gates.User{Name: name, Groups: u.GroupsAt(now), Guest: u.CheckApprover() != nil}
 	}
 	return gates.User{Name: name}

@@ -45,7 +45,7 @@ func supersededBy(v *state.View, waiting *promotion.Promotion) *promotion.Promot
 			continue
 		}
 		next := v.Promotion(d.ID)
-		meanwhile := next != nil && (next.Seq > waiting.Seq || d.FinishedAt.After(waiting.CreatedAt))
+		meanwhile := next != nil && (next.Seq > waiting.Seq || v.Clock().Later(d.FinishedAt, waiting.CreatedAt))
 		if meanwhile && supersedes(v, next, waiting, replaced) {
 			return next
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/base/walltime"
 	"github.com/slipway-ci/slipway/shared/policy"
 )
 
@@ -53,7 +54,7 @@ func (in *Promotion) counted(rule *policy.Approvals, now time.Time) (valid map[s
 		switch why := in.ineligible(rule, a.User); {
 		case why != "":
 			ignored = append(ignored, strings.TrimSpace(name+" "+why))
-		case rule.Expires > 0 && !now.Before(a.At.Add(rule.Expires)):
+		case rule.Expires > 0 && (!now.Before(a.At.Add(rule.Expires)) || walltime.FutureOnAnyNode(a.At, now)):
 			ignored = append(ignored, "the approval of "+name+" has expired")
 		default:
 			valid[name] = a

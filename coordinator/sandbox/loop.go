@@ -105,21 +105,27 @@ func (l *Leader) maintain(ctx context.Context, link ci.RepoID) (reconcile.Result
 	}
 	for _, listed := range sandboxes {
 		var err error
-		switch s := l.Store.View().Sandbox(link, listed.PullRequest); {
+		v := l.Store.View()
+		switch s := v.Sandbox(link, listed.PullRequest); {
 		case s == nil:
 		case len(s.Builds) > 0:
 			if err = l.build(ctx, s, s.Builds[0]); err == nil {
 				next = time.Now()
 			}
 		case !s.Live():
-		case !time.Now().Before(s.ExpiresAt):
+		case timeLeft(v, s) <= 0:
 			err = l.propose(ctx, &state.RemoveSandbox{Repo: s.Repo, PullRequest: s.PullRequest, Reason: "it expired"})
-		case s.ExpiresAt.Before(next):
-			next = s.ExpiresAt
+		case timeLeft(v, s) < time.Until(next):
+			next = time.Now().Add(timeLeft(v, s))
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("pull request %d: %w", listed.PullRequest, err))
 		}
 	}
 	return reconcile.After(time.Until(next)), errors.Join(errs...)
+}
+
+// timeLeft returns how long a sandbox stays.
+func timeLeft(v *state.View, s *state.Sandbox) time.Duration {
+	return s.ExpiresAt.Sub(v.Clock().Settled(time.Now()))
 }

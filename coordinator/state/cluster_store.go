@@ -10,6 +10,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/slipway-ci/slipway/internal/base/walltime"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -19,6 +20,8 @@ type Store struct {
 	view atomic.Pointer[View]
 	rec  recorder
 	sums *sums
+
+	clock walltime.History // see View.Clock
 
 	unreadable error // see Unreadable
 
@@ -103,6 +106,9 @@ func (s *Store) Apply(index uint64, e Entry) []error {
 	s.t.sweep(x.stamp.Cluster, len(e.Commands))
 	// Store the events and publish before notifying, so that a woken watcher finds the changes in View.
 	x.changes.events = s.t.events.add(index, x.stamp.Wall, s.rec.events)
+	if s.observeClock(x.stamp) {
+		x.changes.all = true // the loops have computed their timers from the old wall time
+	}
 	s.publish()
 	s.sums.commit(s.view.Load(), checkpoint)
 	s.notifyWatchers(&x.changes)
@@ -185,12 +191,18 @@ func (x *tx) applyCommand(c Command) error {
 func (s *Store) replace(t tables) {
 	s.t = t
 	s.t.observe(&s.rec, s.sums)
-	s.view.Store(&View{t: t.copy()})
+	s.clock = s.clock.Cleared()
+	s.observeClock(t.meta.Stamp)
+	s.view.Store(&View{t: t.copy(), clock: s.clock})
 	s.sums.begin(s.view.Load())
 }
 
 // publish atomically replaces the readers' view with a frozen copy of the tables.
-func (s *Store) publish() { s.view.Store(s.t.view(s.view.Load())) }
+func (s *Store) publish() {
+	v := s.t.view(s.view.Load())
+	v.clock = s.clock
+	s.view.Store(v)
+}
 
 // notifyWatchers adds c to the pending changes of every watcher and wakes it.
 func (s *Store) notifyWatchers(c *changeSet) {

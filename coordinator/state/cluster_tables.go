@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"strings"
+	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/policy"
@@ -29,6 +30,8 @@ type meta struct {
 	AuditSigningKey *AuditSigningKey `json:",omitempty" level:"4"`
 	// Exported is the last event whose trace has been exported.
 	Exported EventCursor `json:",omitzero" level:"5"`
+	// RunIDLead is the greatest CreateRun.IDLead.
+	RunIDLead time.Duration `json:",omitempty" level:"9"`
 }
 
 // tables is the entire state. The fields under "derived" are computed from the others and are not stored in

@@ -4,12 +4,16 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/internal/base/walltime"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // View is the entire state after one entry. It is immutable, so any number of goroutines may read it for any length
 // of time. Callers must not modify the rows that it returns.
-type View struct{ t tables }
+type View struct {
+	t     tables
+	clock walltime.History
+}
 
 // AttemptRef names an attempt.
 type AttemptRef struct {

@@ -44,7 +44,8 @@ func earliestPoint(backup *service.Transfer) time.Time {
 func (d Data) Latest(tenant ci.TenantID, ref service.VolumeRef) (best *service.Transfer, point time.Time) {
 	history := d.historyOf(tenant, ref)
 	for _, t := range d.Transfers(ref) {
-		if !t.Good() || t.Tenant != tenant {
+		misdated := best != nil && t.StartedAt.After(best.StartedAt) // best has followed it
+		if !t.Good() || t.Tenant != tenant || misdated {
 			continue
 		}
 		reaches := divergence(history, t)

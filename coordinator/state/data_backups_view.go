@@ -23,7 +23,7 @@ var transferTable = register(tableSpec[string, *service.Transfer]{
 	less: cmp.Less[string], key: func(t *service.Transfer) string { return t.ID },
 	indexes: indexed(
 		func(t *service.Transfer, emit func(string)) {
-			emit(join(t.Volume.Key.String(), t.Volume.Name, sortable(ci.ClusterTime(t.StartedAt.UnixNano())), t.ID))
+			emit(join(t.Volume.Key.String(), t.Volume.Name, sortable(ci.ClusterTime(transferRank(t).UnixNano())), t.ID))
 		},
 		func(t *service.Transfer, emit func(string)) { emit(join(string(t.Tenant), t.ID)) },
 		func(t *service.Transfer, emit func(string)) {

@@ -18,8 +18,15 @@ func init() {
 
 func (x *tx) startTransfer(t *service.Transfer) {
 	t.State, t.By, t.StartedAt, t.UpdatedAt = service.TransferPending, x.actor, x.stamp.Wall, x.stamp.Wall
+	earlier := DataOf(x.view()).Transfers(t.Volume)
+	if x.t.level.Level >= ClockLevel && len(earlier) > 0 && transferRank(earlier[0]).After(t.StartedAt) {
+		t.Rank = transferRank(earlier[0]).Add(time.Nanosecond)
+	}
 	x.t.transfers.put(t.ID, t)
 }
+
+// transferRank returns a time that orders a volume's transfers as the log does.
+func transferRank(t *service.Transfer) time.Time { return cmp.Or(t.Rank, t.StartedAt) }
 
 // stageVolume adds a volume that a transfer will fill.
 func (x *tx) stageVolume(t *service.Transfer, id, mount, origin string) {

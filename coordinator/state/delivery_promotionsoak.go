@@ -61,6 +61,8 @@ func (x *tx) trackSoak(old, s *service.Service) {
 	switch {
 	case restarts:
 		record.At, record.Crashed = now, true
+	case paused && v.Level() >= ClockLevel && record.Paused.After(now): // the length of the pause is unknown
+		record.At = now
 	case paused:
 		record.At = record.At.Add(now.Sub(record.Paused))
 	}

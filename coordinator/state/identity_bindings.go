@@ -65,7 +65,7 @@ func (v *View) RoleBindings(tenant ci.TenantID) (list []*ci.RoleBinding) {
 // Rights returns a user's roles at the given time. Active is false if the user
 // has no access at all: the user or a guest's inviter was removed, or their provider no longer admits them.
 func (v *View) Rights(user string, now time.Time) (rights ci.Rights, active bool) {
-	u := v.User(user)
+	u := UserAt(v, user, now)
 	if u == nil || u.Removed != nil || v.t.sponsorRemoved(u) {
 		return rights, false
 	}
@@ -80,6 +80,18 @@ func (v *View) Rights(user string, now time.Time) (rights ci.Rights, active bool
 		rights.Grant(b.Tenant, b.Role)
 	}
 	return rights, true
+}
+
+// UserAt returns a user whose groups are needed, or nil. The groups of a sign-in that is dated in the future would
+// never expire, so they are left out.
+func UserAt(v *View, name string, now time.Time) *ci.User {
+	u := v.User(name)
+	if u == nil || !v.invalid(u.SignedInAt, now) {
+		return u
+	}
+	withoutGroups := *u
+	withoutGroups.Groups = nil
+	return &withoutGroups
 }
 
 // ownerAdministers reports whether the user who created a join token could still create it.

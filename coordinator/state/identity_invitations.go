@@ -37,7 +37,7 @@ var invitationTable = register(tableSpec[string, *ci.Invitation]{
 		func(i *ci.Invitation, emit func(string)) { emit(join(sortable(sinceEpoch(i.ExpiresAt)), i.Hash)) },
 	),
 	sweep: func(t *tables, _ ci.ClusterTime, limit int) {
-		for _, s := range expiredKeys(t.invitations.indexes[invitationsByEnd], sinceEpoch(t.meta.Stamp.Wall), 0, limit) {
+		for _, s := range expiredKeys(t.invitations.indexes[invitationsByEnd], t.sweepTime(), 0, limit) {
 			t.invitations.delete(split(s)[1])
 		}
 	},
@@ -52,7 +52,8 @@ func InvitationsOf(v *View) Invitations { return Invitations{v} }
 // open reports whether an invitation has not expired, and its creator could still create it.
 func (s Invitations) open(i *ci.Invitation, now time.Time) bool {
 	rights, _ := s.v.Rights(i.Owner, now)
-	return now.Before(i.ExpiresAt) && (i.Owner == "" || rights.In(i.Tenant) == ci.RoleAdmin)
+	valid := now.Before(i.ExpiresAt) && !s.v.invalid(i.CreatedAt, now)
+	return valid && (i.Owner == "" || rights.In(i.Tenant) == ci.RoleAdmin)
 }
 
 // Open returns the invitation whose code has this hash. The error is the same for every code that cannot be used.

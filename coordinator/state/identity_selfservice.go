@@ -73,7 +73,7 @@ func (v *View) CheckCreateTenant(user string, now time.Time) error {
 		return err
 	}
 	template := v.TenantTemplate()
-	if !u.InAny(template.Groups, now) {
+	if !UserAt(v, u.Name, now).InAny(template.Groups, now) {
 		return ci.Errorf(ci.Forbidden, "user %s is in no group that may create tenants; an administrator allows groups with `slipway tenant template`", user)
 	}
 	created := 0

@@ -33,7 +33,7 @@ var sessionTable = register(tableSpec[string, *ci.Session]{
 		func(s *ci.Session, emit func(string)) { emit(join(sortable(sinceEpoch(s.ExpiresAt)), s.Hash)) },
 	),
 	sweep: func(t *tables, _ ci.ClusterTime, limit int) {
-		for _, s := range expiredKeys(t.sessions.indexes[sessionsByEnd], sinceEpoch(t.meta.Stamp.Wall), 0, limit) {
+		for _, s := range expiredKeys(t.sessions.indexes[sessionsByEnd], t.sweepTime(), 0, limit) {
 			t.sessions.delete(split(s)[1])
 		}
 	},
@@ -59,9 +59,9 @@ func (v *View) Sessions(user string, kind ci.SessionKind) []*ci.Session {
 	return v.t.sessionsOf(user, kind)
 }
 
-// Session returns the unexpired session whose secret has this hash, or nil.
+// Session returns the unexpired session whose secret has this hash, or nil. With the zero time, it ignores the expiry.
 func (v *View) Session(hash string, now time.Time) *ci.Session {
-	if s, ok := v.t.sessions.get(hash); ok && now.Before(s.ExpiresAt) {
+	if s, ok := v.t.sessions.get(hash); ok && now.Before(s.ExpiresAt) && (now.IsZero() || !v.invalid(s.CreatedAt, now)) {
 		return s
 	}
 	return nil

@@ -86,18 +86,23 @@ var orderTable = register(tableSpec[ci.TenantID, *orderLedger]{
 func (h HTTPS) ledger(tenant ci.TenantID, now time.Time) *orderLedger {
 	l := &orderLedger{Tenant: tenant}
 	if old, ok := h.v.t.orders.get(tenant); ok {
-		l.Orders = slices.DeleteFunc(slices.Clone(old.Orders), func(t time.Time) bool { return now.Sub(t) >= time.Hour })
-		l.Issued = slices.DeleteFunc(slices.Clone(old.Issued), func(t time.Time) bool { return now.Sub(t) >= week })
-		l.Domains = slices.DeleteFunc(slices.Clone(old.Domains), func(i domainIssue) bool { return now.Sub(i.At) >= week })
+		l.Orders = slices.DeleteFunc(slices.Clone(old.Orders), func(t time.Time) bool { return !h.within(t, time.Hour, now) })
+		l.Issued = slices.DeleteFunc(slices.Clone(old.Issued), func(t time.Time) bool { return !h.within(t, week, now) })
+		l.Domains = slices.DeleteFunc(slices.Clone(old.Domains), func(i domainIssue) bool { return !h.within(i.At, week, now) })
 	}
 	return l
+}
+
+// within reports whether an event has taken place in the period that ends now.
+func (h HTTPS) within(t time.Time, period time.Duration, now time.Time) bool {
+	return now.Sub(t) < period && !h.v.invalid(t, now)
 }
 
 // IssuedUnder returns when all tenants got new certificates below a registered domain in the last seven days, oldest first.
 func (h HTTPS) IssuedUnder(domain string, now time.Time) (times []time.Time) {
 	for _, l := range rowsOf(h.v.t.orders) {
 		for _, issue := range l.Domains {
-			if issue.Domain == domain && now.Sub(issue.At) < week {
+			if issue.Domain == domain && h.within(issue.At, week, now) {
 				times = append(times, issue.At)
 			}
 		}
@@ -119,11 +124,16 @@ func (h HTTPS) NextOrder(id CertificateID, now time.Time) (at time.Time, quota s
 		return now.Add(time.Hour), fmt.Sprintf("tenant %s has reached the limit of %d automatic certificates", id.Tenant, MaxCertificates)
 	}
 	c = cmp.Or(c, &Certificate{})
-	at = c.RetryAt
+	if !h.v.invalid(c.RetryAt.Add(-c.longestBackoff()), now) {
+		at = c.RetryAt
+	}
 	if c.renews(settings) {
+		at = c.Pair.RenewAt()
 		// A CA that backdates a short-lived certificate must not cause a loop of renewals.
 		halfway := c.UpdatedAt.Add(c.Pair.NotAfter.Sub(c.UpdatedAt) / 2)
-		at = slices.MaxFunc([]time.Time{c.Pair.RenewAt(), halfway}, time.Time.Compare)
+		if halfway.After(at) && !h.v.invalid(c.UpdatedAt, now) {
+			at = halfway
+		}
 		if !c.RenewEarly.IsZero() && c.RenewEarly.Before(at) {
 			at = c.RenewEarly
 		}
@@ -237,6 +247,14 @@ func (o *StartCertificateOrder) apply(x *tx) error {
 
 func orderBackoff(attempts int) time.Duration {
 	return min(minOrderBackoff<<min(attempts-1, 10), maxOrderBackoff)
+}
+
+// longestBackoff returns how far after the last order RetryAt can be.
+func (c *Certificate) longestBackoff() time.Duration {
+	if c.RateLimited {
+		return week
+	}
+	return orderBackoff(max(c.Attempts, 1))
 }
 
 // SetCertificateChallenge publishes the answer to a TLS-ALPN-01 challenge.

@@ -51,6 +51,7 @@ func (o *CreateRun) apply(x *tx) error {
 	if o.Numbered {
 		r.Number = x.t.nextRunNumber(r.Tenant, w.Workflow.Name)
 	}
+	x.t.meta.RunIDLead = max(x.t.meta.RunIDLead, o.IDLead)
 	x.chooseEarlierRun(r)
 	x.t.useWorkflow(r.WorkflowHash, 1, x.stamp.Cluster)
 	x.putRun(nil, r)

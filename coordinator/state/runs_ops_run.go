@@ -1,6 +1,10 @@
 package state
 
-import "github.com/slipway-ci/slipway/shared/ci"
+import (
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
 
 // PutWorkflow stores one part of a packed workflow; see PackWorkflow. A
 // workflow that no run uses is dropped an hour of cluster time after its last
@@ -23,6 +27,8 @@ type CreateRun struct {
 	Numbered bool `json:",omitempty" level:"4" optional:"true"`
 	// Request is the digest of the API request, which the idempotency key records.
 	Request string `json:",omitempty" level:"8" optional:"true"`
+	// IDLead is how far the time in the run's ID is ahead, because it follows an ID from a clock that was fast.
+	IDLead time.Duration `json:",omitempty" level:"9" optional:"true"`
 }
 
 // CancelRun cancels a run; its finally steps still run unless Hard. An empty

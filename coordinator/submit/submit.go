@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/base/walltime"
 	"github.com/slipway-ci/slipway/internal/cluster/memorybudget"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
@@ -302,6 +303,10 @@ func (s *Submitter) storeWorkflow(ctx context.Context, req Request) error {
 // commit creates the run and queues its first steps in one log entry.
 func (s *Submitter) commit(ctx context.Context, req Request, run ci.Run) error {
 	create := &state.CreateRun{Run: run, Numbered: run.Debug == nil, Request: req.Digest}
+	created, now := id.Time(string(run.ID)), time.Now()
+	if walltime.FutureOnAnyNode(created, now) {
+		create.IDLead = created.Sub(now)
+	}
 	cmds := []state.Command{{Key: req.Key, Actor: req.Actor, Op: create}}
 	// Only the state knows whether a group has a free place, and the number that a job's condition can read.
 	if s.cfg.First != nil && run.Group == "" && run.Actions == nil {

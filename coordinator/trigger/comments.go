@@ -22,13 +22,16 @@ const (
 	maxReplies = 5
 )
 
+// linkedAt returns when the link was created, for comparisons with the forge's times.
+func (w *worker) linkedAt() time.Time { return w.view().Clock().Past(w.repo().CreatedAt, time.Now()) }
+
 func (w *worker) recentComments(ctx context.Context) ([]forge.Comment, error) {
 	comments, ok := w.forge.(forge.Comments)
 	if !ok {
 		return nil, nil
 	}
 	r := w.repo()
-	return comments.RecentComments(ctx, r.Name, later(r.Comments.Since, r.CreatedAt))
+	return comments.RecentComments(ctx, r.Name, later(r.Comments.Since, w.linkedAt()))
 }
 
 // lastComment returns an ID that no unexecuted comment exceeds now.
@@ -52,7 +55,7 @@ func (w *worker) ignored(c forge.Comment) string {
 		return "ignored: the comment was edited; write a new one"
 	case c.Author.Bot:
 		return "ignored: the author is a bot"
-	case c.Created.Before(r.CreatedAt.Truncate(time.Second)):
+	case c.Created.Before(w.linkedAt().Truncate(time.Second)):
 		return "ignored: the comment is older than the link"
 	default:
 		return ""
@@ -89,7 +92,7 @@ func (w *worker) pollComments(ctx context.Context) error {
 		}
 	}
 	err := w.each(ctx, found, func(ctx context.Context, d *ci.Delivery) error { return w.execute(ctx, d, byID[d.Comment]) })
-	if r := w.repo(); err != nil || newest.Sub(later(r.Comments.Since, r.CreatedAt)) < 2*cursorLag {
+	if r := w.repo(); err != nil || newest.Sub(later(r.Comments.Since, w.linkedAt())) < 2*cursorLag {
 		return err
 	}
 	return w.advance(ctx, ci.System, &state.AdvanceRepo{CommentsSince: newest.Add(-cursorLag).UTC()})

@@ -11,6 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
+	"github.com/slipway-ci/slipway/internal/base/walltime"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -34,7 +35,7 @@ func (w *worker) syncMerges(ctx context.Context, d *ci.Delivery) error {
 	err := w.readMerges(ctx, lister, w.pulls.merges.Add(-updateLag))
 	switch {
 	case err == nil:
-		w.pulls.merges = started
+		w.pulls.merges = w.view().Clock().Settled(started)
 		return w.setMergesError(ctx, "")
 	case !reconcile.Temporary(err):
 		d.Outcome = append(d.Outcome, "cannot record the Depends-On lines of merged pull requests: "+err.Error())
@@ -58,12 +59,14 @@ func (w *worker) setMergesError(ctx context.Context, text string) error {
 func (w *worker) storedMergesRead(now time.Time) time.Time {
 	var latest int64
 	for _, h := range w.view().Heads(w.id) {
-		latest = max(latest, h.MergesRead)
+		if !walltime.Future(time.Unix(h.MergesRead, 0), now) {
+			latest = max(latest, h.MergesRead)
+		}
 	}
 	if latest > 0 {
 		return time.Unix(latest, 0)
 	}
-	since := now.Add(-min(firstMergeSpan, now.Sub(w.repo().CreatedAt)))
+	since := now.Add(-min(firstMergeSpan, now.Sub(w.linkedAt())))
 	// A link that replaces another also covers the time without a link.
 	v := w.view()
 	for _, name := range v.ServiceNames(w.repo().Tenant) {

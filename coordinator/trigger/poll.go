@@ -46,7 +46,7 @@ func (w *worker) poll(ctx context.Context) error {
 	}
 	err = w.each(ctx, w.differences(refs, pulls, all), w.process)
 	if err == nil || !reconcile.Temporary(err) { // a lasting failure is tried again with the next list of all
-		w.pulls.last = started
+		w.pulls.last = w.view().Clock().Settled(started)
 		if all {
 			w.pulls.all = started
 		}

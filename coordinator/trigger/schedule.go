@@ -13,6 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
+	"github.com/slipway-ci/slipway/internal/base/walltime"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cron"
 )
@@ -29,6 +30,14 @@ func (w *worker) defaultCommit() string {
 // because a lower level drops some of what automate stores, and the setting that selects the files.
 func (w *worker) automationBasis() string {
 	return w.defaultCommit() + "@" + strconv.Itoa(w.view().Level()) + " " + strconv.FormatBool(w.repo().Actions)
+}
+
+// misdated reports whether a schedule last fired by a clock that was ahead. It then continues from the current time.
+func misdated(s ci.RepoSchedule) bool { return walltime.Future(s.Last, time.Now()) }
+
+// needsAutomate reports whether the link's schedules and listeners must be stored again.
+func (w *worker) needsAutomate() bool {
+	return w.automated != w.automationBasis() || slices.ContainsFunc(w.repo().Schedules, misdated)
 }
 
 // automate copies the schedules, listeners and workflow names of the default branch into the link.
@@ -48,7 +57,8 @@ func (w *worker) automate(ctx context.Context) (err error) {
 		for _, s := range f.Workflow.On.Schedules {
 			next := ci.RepoSchedule{File: f.Path, Name: s.Name, Cron: s.Cron, Timezone: s.Timezone, Last: time.Now().UTC()}
 			for _, old := range r.Schedules {
-				if old.File == next.File && old.Name == next.Name && old.Cron == next.Cron && old.Timezone == next.Timezone {
+				same := old.File == next.File && old.Name == next.Name && old.Cron == next.Cron && old.Timezone == next.Timezone
+				if same && !misdated(old) {
 					next = old
 				}
 			}
@@ -85,7 +95,7 @@ func NextRun(r *ci.Repo, s ci.RepoSchedule) (time.Time, bool) {
 // scheduleDue returns when the method schedule has something to do.
 func (w *worker) scheduleDue() (due time.Time, any bool) {
 	r := w.repo()
-	if !r.Ready || w.automated != w.automationBasis() {
+	if !r.Ready || w.needsAutomate() {
 		return time.Time{}, r.Ready
 	}
 	for _, s := range r.Schedules {
@@ -98,7 +108,7 @@ func (w *worker) scheduleDue() (due time.Time, any bool) {
 
 // schedule keeps the schedules current and fires those that are due.
 func (w *worker) schedule(ctx context.Context) error {
-	if w.automated != w.automationBasis() {
+	if w.needsAutomate() {
 		if err := within(ctx, w.automate); err != nil {
 			return err
 		}

@@ -233,7 +233,7 @@ func (w *worker) process(ctx context.Context, d *ci.Delivery) error {
 // still finds their commits and comments.
 func (w *worker) expire(ctx context.Context) {
 	for _, d := range w.view().PendingDeliveries(w.id) {
-		if w.delivering.err == nil || time.Since(d.At) < deliveryLife || w.finish(ctx, new(*d), "failed: "+w.delivering.err.Error()) != nil {
+		if w.delivering.err == nil || w.view().Clock().Since(d.At, time.Now()) < deliveryLife || w.finish(ctx, new(*d), "failed: "+w.delivering.err.Error()) != nil {
 			return
 		}
 		delete(w.failures, d.Seq)

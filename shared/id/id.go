@@ -27,7 +27,11 @@ var source = struct {
 func New() string {
 	source.Lock()
 	defer source.Unlock()
-	now := max(ulid.Timestamp(time.Now()), source.last)
+	now := ulid.Timestamp(time.Now())
+	if now < source.last {
+		// The clock is behind, possibly for days. Some callers order by the time alone.
+		now = source.last + 1
+	}
 	u, err := ulid.New(now, source.entropy)
 	if err != nil {
 		// The random part of this millisecond is used up: take the next one.
@@ -36,6 +40,17 @@ func New() string {
 	}
 	source.last = now
 	return strings.ToLower(u.String())
+}
+
+// Follow makes every later identifier of this process sort after one that another process has created, whose clock may
+// have been ahead. It ignores text that is no identifier.
+func Follow(s string) {
+	if !Valid(s) {
+		return
+	}
+	source.Lock()
+	defer source.Unlock()
+	source.last = max(source.last, ulid.Timestamp(Time(s))+1)
 }
 
 // Valid reports whether s is a lower-case ULID as New makes them.

@@ -91,3 +91,14 @@ func TestTime(t *testing.T) {
 		}
 	}
 }
+
+func TestNewFollowsAnIdentifierFromAFastClock(t *testing.T) {
+	t.Cleanup(func() { source.last = 0 })
+	ahead := Moment(time.Now().Add(time.Hour)) + strings.Repeat("z", Length-timeLen)
+	Follow(ahead)
+	Follow("no identifier")
+	first, second := New(), New()
+	if first <= ahead || !Time(second).After(Time(first)) {
+		t.Errorf("%s is followed by %s and %s", ahead, first, second)
+	}
+}

@@ -181,6 +181,9 @@ type Transfer struct {
 	History *VolumeHistory `json:",omitempty" level:"6"`
 	// Setup is what wrote a backup's data, unless that is plain files. A restore without a Deployment has its backup's.
 	Setup *VolumeSetup `json:",omitempty" level:"6"`
+
+	// Rank replaces StartedAt in the order of a volume's transfers, if an earlier one has a later time.
+	Rank time.Time `json:",omitzero" level:"9"`
 }
 
 // Trial is the result of a backup's last trial restore.

@@ -36,6 +36,8 @@ type council struct {
 	caFile         string        // verifies the API if it has TLS
 	deadAfter      time.Duration // 0 means a minute
 	raftMultiplier int           // 0 means 1, the fastest failover
+
+	seatEnv func(*seat) []string // optional
 }
 
 // seat is one coordinator.
@@ -115,6 +117,9 @@ func (s *seat) start() {
 	timing := fmt.Sprint("raft_multiplier=", max(1, s.c.raftMultiplier))
 	cmd := exec.Command(s.c.bin, "coordinator", "--config", s.config, "--set", timing, "-o", "json")
 	cmd.Env, cmd.Dir = s.c.environ(""), s.c.home
+	if s.c.seatEnv != nil {
+		cmd.Env = append(cmd.Env, s.c.seatEnv(s)...)
+	}
 	s.proc = startProcess(s.c.t, cmd, s.dir+".log")
 }
 

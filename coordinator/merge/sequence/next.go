@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/base/walltime"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/policy"
 )
@@ -72,6 +73,8 @@ type Facts struct {
 	Landed bool
 	// Settle replaces the constant of that name if it is set.
 	Settle time.Duration
+	// Clock has the recent steps of the clock that Now comes from.
+	Clock walltime.History
 }
 
 // Action is what to do after the state that Next returns is stored.
@@ -86,6 +89,7 @@ const (
 
 // Next returns the next state of a pull request.
 func Next(p policy.Pull, f Facts) (policy.Pull, Action) {
+	p = withoutFutureTimes(p, f)
 	current := f.Open && len(f.Verdict.Policies) > 0
 	same := p.Head == f.Head && p.Base == f.Base
 	wanted := p.Withdrawn == (ci.Actor{}) && (p.RequestedBy != ci.Actor{} && p.RequestedBy != ci.System || f.AutoMerge)
@@ -156,6 +160,18 @@ func Next(p policy.Pull, f Facts) (policy.Pull, Action) {
 // holds reports whether a test is of what the forge would produce now.
 func holds(t *policy.Test, f Facts) bool { return t.Target() == f.BaseCommit && t.Rebase == f.Rebase }
 
+// withoutFutureTimes restarts the periods of a pull request that began by a clock that was ahead.
+func withoutFutureTimes(p policy.Pull, f Facts) policy.Pull {
+	settled := f.Now.Add(cmp.Or(f.Settle, Settle))
+	if walltime.Future(p.Unsettled, settled) {
+		p.Unsettled = settled
+	}
+	if walltime.Future(p.MergeSince, f.Now) {
+		p.MergeSince = f.Now
+	}
+	return p
+}
+
 // atFront decides for the pull request that holds the queue and meets its conditions.
 func atFront(p policy.Pull, f Facts, mergeable bool) (policy.Pull, Action) {
 	switch {
@@ -180,7 +196,7 @@ func atFront(p policy.Pull, f Facts, mergeable bool) (policy.Pull, Action) {
 		return p, Merge
 	case p.Test.Started && cmp.Or(p.Test.Failure, f.Failure) != "":
 		return remove(p, fmt.Sprintf("%s when tested against %s at %.7s", cmp.Or(p.Test.Failure, f.Failure), p.Base, f.BaseCommit)), None
-	case !f.Passed && f.Now.Sub(p.Test.Since) >= testLimit:
+	case !f.Passed && f.Clock.Since(p.Test.Since, f.Now) >= testLimit:
 		return remove(p, "the tests did not finish within 6 hours"), None
 	case !p.Test.Started:
 		return p, StartTests

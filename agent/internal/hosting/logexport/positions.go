@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/base/walltime"
 	"github.com/slipway-ci/slipway/shared/atomicfile"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -36,17 +37,19 @@ func loadPositions(file string, now time.Time) *positions {
 	return p
 }
 
-// expire raises the floor to maxBacklog ago, which bounds Latest. The caller holds mu.
+// expire raises the floor to maxBacklog ago, which bounds Latest. It also drops positions in the future, which would
+// skip new lines: a repeated line is better than a lost one. The caller holds mu.
 func (p *positions) expire(now time.Time) {
-	if oldest := now.Add(-maxBacklog); p.Floor.Before(oldest) {
+	if oldest := now.Add(-maxBacklog); p.Floor.Before(oldest) || walltime.Future(p.Floor, now) {
 		p.Floor = oldest
 	}
-	maps.DeleteFunc(p.Latest, func(_ service.InstanceID, at time.Time) bool { return at.Before(p.Floor) })
+	maps.DeleteFunc(p.Latest, func(_ service.InstanceID, at time.Time) bool { return at.Before(p.Floor) || walltime.Future(at, now) })
 }
 
 func (p *positions) of(id service.InstanceID) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.expire(time.Now())
 	if at, ok := p.Latest[id]; ok {
 		return at
 	}

@@ -37,6 +37,15 @@ type step struct {
 	wake    time.Time
 }
 
+// passed reports whether the deadline of a deletion has passed, and otherwise wakes the loop then.
+func (s *step) passed(v *state.View, deadline, now time.Time) bool {
+	left := deadline.Sub(v.Clock().Settled(now))
+	if left > 0 {
+		s.wakeAt(now.Add(left))
+	}
+	return left <= 0
+}
+
 func (s *step) wakeAt(at time.Time) {
 	if s.wake.IsZero() || at.Before(s.wake) {
 		s.wake = at
@@ -81,7 +90,7 @@ func (s *step) schedule(v *state.View, status *backupstatus.Status, now time.Tim
 		}
 	}
 	if status.Failed != nil {
-		at = slices.MaxFunc([]time.Time{at, status.Failed.FinishedAt.Add(pause)}, time.Time.Compare)
+		at = slices.MaxFunc([]time.Time{at, v.Clock().Past(status.Failed.FinishedAt, now).Add(pause)}, time.Time.Compare)
 	}
 	op := &state.StartBackup{Volume: status.Volume, Scheduled: true}
 	_, obstacle := state.DataOf(v).PlanStart(op)
@@ -106,7 +115,8 @@ func (s *step) trial(v *state.View, ref service.VolumeRef, now time.Time) {
 		return
 	}
 	var due time.Time
-	notBefore := func(at time.Time) {
+	notBefore := func(last time.Time, pause time.Duration) {
+		at := v.Clock().Past(last, now).Add(pause)
 		if at.After(due) {
 			due = at
 		}
@@ -119,11 +129,11 @@ func (s *step) trial(v *state.View, ref service.VolumeRef, now time.Time) {
 			return
 		case t.Kind == service.TransferVerify && t.State == service.TransferFailed:
 			failed = true
-			notBefore(t.FinishedAt.Add(trialRetry))
+			notBefore(t.FinishedAt, trialRetry)
 		case t == newest && t.Trial != nil:
-			notBefore(t.Trial.At.Add(day))
+			notBefore(t.Trial.At, day)
 		case t.Verified() && alike && !failed:
-			notBefore(t.Trial.At.Add(trialInterval))
+			notBefore(t.Trial.At, trialInterval)
 		}
 	}
 	_, obstacle := data.PlanTrial(newest)
@@ -188,7 +198,8 @@ func (s *step) expire(v *state.View, ref service.VolumeRef, now time.Time) {
 	data := state.DataOf(v)
 	scheduled, manual, failures, restores := keptScheduled(v, ref), keptManual, keptRecords, keptRecords
 	others := map[service.TransferKind]*int{}
-	protected := data.Protected(ref, now)
+	settled := v.Clock().Settled(now)
+	protected := data.Protected(ref, settled)
 	window := time.Duration(scheduled) * day // of a continuous backup, which can take several base backups in a day
 	for _, t := range data.Transfers(ref) {
 		left := &failures
@@ -206,12 +217,12 @@ func (s *step) expire(v *state.View, ref service.VolumeRef, now time.Time) {
 			left = &restores
 		}
 		*left--
-		stale := !t.Good() && (now.Sub(t.FinishedAt) > recordLife || ref.Key.Sandbox != "" && v.Service(ref.Key) == nil)
-		needed := protected[t.ID] != "" || (t.WAL != nil && now.Sub(t.WAL.Until) < window)
+		stale := !t.Good() && (settled.Sub(t.FinishedAt) > recordLife || ref.Key.Sandbox != "" && v.Service(ref.Key) == nil)
+		needed := protected[t.ID] != "" || (t.WAL != nil && settled.Sub(t.WAL.Until) < window)
 		if (*left < 0 || stale) && !needed && data.Reader(t) == nil && data.Trial(t) == nil {
 			s.ops = append(s.ops, &state.DeleteTransfer{ID: t.ID, Expired: true})
 		} else if !t.Good() {
-			s.wakeAt(t.FinishedAt.Add(recordLife + time.Second))
+			s.wakeAt(t.FinishedAt.Add(now.Sub(settled) + recordLife + time.Second))
 		}
 	}
 }

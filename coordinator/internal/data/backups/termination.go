@@ -31,7 +31,7 @@ func (s *step) rescue(v *state.View, key service.Key, host ci.AgentID, now time.
 		switch {
 		case last != nil && last.State.Active():
 			running = true
-		case last != nil && last.By == ci.System && now.Sub(last.FinishedAt) < rescueAge:
+		case last != nil && last.By == ci.System && v.Clock().Since(last.FinishedAt, now) < rescueAge:
 		case obstacle == nil:
 			s.ops = append(s.ops, &state.StartBackup{Volume: ref, Files: dumpFailed(data, ref, now)})
 			running = true
@@ -53,8 +53,8 @@ func (s *step) lastBackups(v *state.View, key service.Key, now time.Time) bool {
 		_, obstacle := data.PlanBackup(ref)
 		switch {
 		case last != nil && last.State.Active():
-		case last != nil && last.Last && now.Sub(last.FinishedAt) < quickRetry:
-		case writersRun(v, key.Owner()) && now.Sub(since) < writersWait:
+		case last != nil && last.Last && v.Clock().Since(last.FinishedAt, now) < quickRetry:
+		case writersRun(v, key.Owner()) && v.Clock().Since(since, now) < writersWait:
 		case obstacle == nil:
 			s.ops = append(s.ops, &state.StartBackup{Volume: ref, Last: true, Files: dumpFailed(data, ref, now)})
 		}

@@ -112,7 +112,7 @@ func (t *term) drive(ctx context.Context, v *state.View, transfer *service.Trans
 	if update.Error != "" {
 		update.State = service.TransferFailed
 	}
-	progressed := transfer.Progress != update.Progress && time.Since(transfer.UpdatedAt) >= orderWait/2
+	progressed := transfer.Progress != update.Progress && time.Since(transfer.UpdatedAt).Abs() >= orderWait/2
 	if transfer.State == update.State && update.Pass == 0 && !progressed {
 		return nil
 	}
@@ -138,9 +138,9 @@ func (t *term) hopeless(v *state.View, transfer *service.Transfer) string {
 		return ""
 	}
 	switch s, move := v.Service(transfer.Volume.Key), transfer.Move; {
-	case time.Since(transfer.StartedAt) > timeLimit:
+	case v.Clock().Since(transfer.StartedAt, time.Now()) > timeLimit:
 		return fmt.Sprintf("it did not finish within %s", timeLimit)
-	case move != nil && transfer.Pass.Final && time.Since(transfer.Pass.Since) > finalPassLimit(v, transfer):
+	case move != nil && transfer.Pass.Final && v.Clock().Since(transfer.Pass.Since, time.Now()) > finalPassLimit(v, transfer):
 		return fmt.Sprintf("the last changes were not copied within %s", finalPassLimit(v, transfer).Round(time.Second))
 	case move != nil:
 		return cmp.Or(lost(move.From, move.FromName), lost(transfer.Agent, transfer.AgentName))

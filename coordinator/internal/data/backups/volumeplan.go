@@ -35,10 +35,10 @@ func (s *step) volumes(v *state.View, key service.Key, now time.Time) {
 		switch {
 		case state.Discarded(volume) && hostLeft && v.Volume(key, volume.Name) == volume:
 			s.ops = append(s.ops, &state.DeleteVolume{Key: key, Volume: volume.Name})
-		case expires && !now.Before(expiry):
-			s.ops = append(s.ops, &state.ExpireVolume{ID: volume.ID})
 		case expires:
-			s.wakeAt(expiry)
+			if s.passed(v, expiry, now) {
+				s.ops = append(s.ops, &state.ExpireVolume{ID: volume.ID})
+			}
 		case state.Discarded(volume) || volume.Retained != nil:
 			s.wakeAt(now.Add(time.Minute)) // its host may return or be removed
 		}
@@ -88,12 +88,12 @@ func startFailure(v *state.View, volume *service.Volume, now time.Time) string {
 		case in.Deployment != s.Current: // its release may be the cause
 		case crashes || in.Status.State == service.StateFailed:
 			return cmp.Or(in.Status.Message, "the instance keeps exiting")
-		case now.Sub(in.CreatedAt) > deadline:
+		case v.Clock().Since(in.CreatedAt, now) > deadline:
 			return fmt.Sprintf("no instance became healthy within %s: %s", deadline, in.Status.Message)
 		}
 		return ""
 	}
-	if s.Target == 0 && now.Sub(time.Unix(0, volume.Generation)) > placementWait {
+	if s.Target == 0 && v.Clock().Since(time.Unix(0, volume.Generation), now) > placementWait {
 		return s.Waiting
 	}
 	return ""
@@ -111,7 +111,7 @@ func (s *step) evacuate(v *state.View, key service.Key, host ci.AgentID, now tim
 	failures := recentMoveFailures(v, key, host, now)
 	_, obstacle := data.PlanMove(move)
 	if obstacle == nil && len(failures) < quickRetries {
-		if len(failures) == 0 || now.Sub(failures[0].FinishedAt) >= quickRetry {
+		if len(failures) == 0 || v.Clock().Since(failures[0].FinishedAt, now) >= quickRetry {
 			s.ops = append(s.ops, move)
 		}
 		return
@@ -124,7 +124,7 @@ func (s *step) evacuate(v *state.View, key service.Key, host ci.AgentID, now tim
 // recentMoveFailures returns the failed moves of a key that still delay its evacuation, newest first.
 func recentMoveFailures(v *state.View, key service.Key, host ci.AgentID, now time.Time) []*service.Transfer {
 	return slices.DeleteFunc(state.DataOf(v).TransfersOf(key), func(t *service.Transfer) bool {
-		if t.Move == nil || t.Move.From != host || t.State != service.TransferFailed || now.Sub(t.FinishedAt) > slowRetry {
+		if t.Move == nil || t.Move.From != host || t.State != service.TransferFailed || v.Clock().Since(t.FinishedAt, now) > slowRetry {
 			return true
 		}
 		a := v.Agent(host)

@@ -120,7 +120,7 @@ func (t *term) orderWAL(ctx context.Context, v *state.View, backup *service.Tran
 // awaitsWAL reports whether a restore waits for a running database to upload the WAL that it needs.
 // A trial waits too, or the first one would test only the base.
 func awaitsWAL(v *state.View, restore, backup *service.Transfer, now time.Time) bool {
-	if !restore.Replay || !backup.Archiving() || now.Sub(restore.StartedAt) > walWait {
+	if !restore.Replay || !backup.Archiving() || v.Clock().Since(restore.StartedAt, now) > walWait {
 		return false
 	}
 	needed := restore.StartedAt

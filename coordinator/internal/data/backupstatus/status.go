@@ -81,8 +81,14 @@ func Of(v *state.View, owner service.Key) (list []Status) {
 		return nil
 	}
 	current := v.Deployment(owner, s.Current)
+	past := func(t time.Time) time.Time {
+		if v.Level() < state.ClockLevel { // a new backup would be listed behind the misdated one, and so be repeated
+			return t
+		}
+		return v.Clock().Past(t, v.Stamp().Wall)
+	}
 	for _, p := range current.Config.Backups {
-		status := Status{Volume: service.VolumeRef{Key: owner, Name: p.Name}, Policy: &p, Due: current.FinishedAt}
+		status := Status{Volume: service.VolumeRef{Key: owner, Name: p.Name}, Policy: &p, Due: past(current.FinishedAt)}
 		if p.Database {
 			status.Volume = service.VolumeRef{Key: owner.Companion(p.Name), Name: service.DatabaseVolume}
 		}
@@ -93,7 +99,7 @@ func Of(v *state.View, owner service.Key) (list []Status) {
 			switch {
 			case t.Good() && p.Continuous && t.WAL == nil:
 			case t.Good():
-				status.Good, status.Due = t, nextBackup(&p, status.Volume, t.StartedAt)
+				status.Good, status.Due = t, nextBackup(&p, status.Volume, past(t.StartedAt))
 			case t.Scheduled && t.State.Active():
 				status.Running = t
 			case t.Scheduled && t.State == service.TransferFailed && status.Failed == nil:

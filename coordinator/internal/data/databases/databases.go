@@ -159,5 +159,5 @@ func returning(v *state.View, s *service.Service, failed *service.Deployment, no
 			return false
 		}
 	}
-	return now.Sub(failed.FinishedAt) < failed.Config.Health.Deadline
+	return v.Clock().Since(failed.FinishedAt, now) < failed.Config.Health.Deadline
 }

@@ -98,9 +98,10 @@ func (l *Leader) enqueue(queue *reconcile.Queue[ci.TenantID], c state.Changes) {
 
 // reconcile places the tenant's order that is due first.
 func (l *Leader) reconcile(ctx context.Context, tenant ci.TenantID) (reconcile.Result, error) {
-	h, now := state.HTTPSOf(l.Source.View()), time.Now()
+	v, now := l.Source.View(), time.Now()
+	h := state.HTTPSOf(v)
 	wanted := h.Wanted(tenant, now)
-	for _, op := range upkeep(h.Certificates(tenant), wanted, now) {
+	for _, op := range upkeep(h.Certificates(tenant), wanted, v.Clock().Settled(now)) {
 		if err := l.propose(ctx, op); err != nil {
 			return reconcile.Done, err
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/base/walltime"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -76,6 +77,9 @@ func read[T any](ctx context.Context, x index, s scope, name string) (*T, error)
 	return &value, json.Unmarshal(body, &value)
 }
 
+// misdated reports whether an entry is dated in the future, so that it would outrank later results.
+func (e *entry) misdated() bool { return walltime.Future(e.At, time.Now()) }
+
 // newest returns the latest entry with a key, or nil. Of a scope that is not trusted, only a failure counts.
 func (x index) newest(ctx context.Context, key string, trusted, failures []scope) (*entry, error) {
 	isTrusted := func(s scope) bool { return slices.Contains(trusted, s) }
@@ -86,7 +90,7 @@ func (x index) newest(ctx context.Context, key string, trusted, failures []scope
 		if err != nil {
 			return nil, err
 		}
-		counts := found != nil && (found.Failed || isTrusted(s))
+		counts := found != nil && (found.Failed || isTrusted(s) && !found.misdated())
 		if counts && (newest == nil || found.At.After(newest.At)) {
 			newest = found
 		}

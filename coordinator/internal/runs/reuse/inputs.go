@@ -86,7 +86,7 @@ func (t *term) secretVersions(v *state.View, r *ci.Run, step *ci.Step, at *ci.At
 	for _, ref := range step.AllSecrets() {
 		secret := v.SecretAt(v.StepSecret(r, ref.Name, when), when)
 		// The version that the attempt got may have been deleted since.
-		if at != nil && secret.SetAt.After(at.QueuedAt) {
+		if at != nil && v.Clock().Later(secret.SetAt, at.QueuedAt) {
 			return nil, fmt.Errorf("secret %s changed during the step", ref.Name)
 		}
 		versions[ref.Name] = versionOf(secret)

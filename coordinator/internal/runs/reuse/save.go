@@ -109,7 +109,7 @@ func (t *term) write(ctx context.Context, x index, s scope, in *inputs, e entry)
 	defer cancel()
 	key := in.key(x.signer)
 	old, err := read[entry](ctx, x, s, key)
-	if err != nil || (old != nil && old.At.After(e.At)) {
+	if err != nil || (old != nil && old.At.After(e.At) && !old.misdated()) {
 		return err
 	}
 	err = x.put(ctx, s, key, e)
