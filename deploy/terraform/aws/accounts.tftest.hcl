@@ -3,6 +3,9 @@ mock_provider "aws" {
   mock_data "aws_iam_policy_document" {
     defaults = { json = "{}" }
   }
+  mock_resource "aws_s3_bucket" {
+    defaults = { region = "eu-north-1" }
+  }
   mock_data "aws_region" {
     defaults = { region = "eu-north-1" }
   }

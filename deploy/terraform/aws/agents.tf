@@ -79,6 +79,9 @@ resource "aws_autoscaling_group" "agents" {
   capacity_rebalance  = true
   target_group_arns   = aws_lb_target_group.services[*].arn
 
+  # AWS retries a launch that fails, as for a sold-out type or a new account's service-linked role.
+  ignore_failed_scaling_activities = true
+
   mixed_instances_policy {
     instances_distribution {
       on_demand_base_capacity                  = var.agents.on_demand

@@ -6,6 +6,9 @@ mock_provider "aws" {
   mock_data "aws_iam_policy_document" {
     defaults = { json = "{}" }
   }
+  mock_resource "aws_s3_bucket" {
+    defaults = { region = "eu-north-1" }
+  }
   mock_data "aws_region" {
     defaults = { region = "eu-north-1" }
   }
@@ -257,7 +260,7 @@ run "arm_agents" {
     error_message = "Arm agents do not get the image and the package for Arm."
   }
   assert {
-    condition     = local.packages[local.coordinator_arch] == "install/${filesha256("README.md")}.deb"
+    condition     = local.packages[local.coordinator_archs[0]] == "install/${filesha256("README.md")}.deb"
     error_message = "x86 coordinators do not keep their package."
   }
 }
@@ -282,14 +285,35 @@ run "underscore_headers" {
   }
 }
 
+run "ipv6_clients_and_expiring_caches" {
+  command = plan
+  variables {
+    client_cidrs  = ["192.0.2.0/24", "2001:db8::/32"]
+    expire_caches = { cluster_id = "01mbfybcpgpgnm443r1xehjm6v", tenants = ["shop"] }
+  }
+  assert {
+    condition     = [for rule in aws_vpc_security_group_ingress_rule.api : [rule.cidr_ipv4, rule.cidr_ipv6]] == [["192.0.2.0/24", tostring(null)], [tostring(null), "2001:db8::/32"]]
+    error_message = "A network is in the attribute of the other IP version."
+  }
+  assert {
+    condition = [
+      for rule in aws_s3_bucket_lifecycle_configuration.logs.rule : rule.filter[0].prefix if try(rule.noncurrent_version_expiration[0].noncurrent_days, 0) == 1
+    ] == ["fleet/01mbfybcpgpgnm443r1xehjm6v/t/shop/cache/"]
+    error_message = "The short history does not cover exactly the tenant's caches."
+  }
+}
+
 run "bad_inputs_are_refused" {
   command = plan
   variables {
     registry_mirrors = ["mirror.example.com"]
     node_cidrs       = ["0.0.0.0/0"]
     history_days     = 0
+
+    coordinator_types = ["t3.large"]
+    expire_caches     = { cluster_id = "*", tenants = ["shop/r"] }
   }
-  expect_failures = [var.registry_mirrors, var.node_cidrs, var.history_days]
+  expect_failures = [var.registry_mirrors, var.node_cidrs, var.history_days, var.coordinator_types, var.expire_caches]
 }
 
 run "two_zones_are_refused" {

@@ -1,9 +1,22 @@
+# Terraform changes the three coordinators concurrently. Each attribute whose change would stop or replace them is
+# therefore in ignore_changes, and a postcondition refuses another value. That pair also holds when a value is unknown
+# during the plan, as all data sources are after a change in a module that this one depends on. A precondition alone
+# would then be checked after Terraform has destroyed the resource. -replace applies the new value to one coordinator.
 resource "aws_network_interface" "coordinator" {
   count           = 3
   subnet_id       = var.subnet_ids[count.index]
   security_groups = [aws_security_group.coordinators.id]
   description     = "${var.name} coordinator ${count.index + 1}"
   tags            = local.tags
+
+  lifecycle {
+    ignore_changes = [subnet_id]
+
+    postcondition {
+      condition     = self.subnet_id == var.subnet_ids[count.index]
+      error_message = "Coordinator ${count.index + 1} is in ${self.subnet_id}, which must remain subnet_ids[${count.index}]. To move it, change only that entry, and apply with -replace for aws_network_interface.coordinator[${count.index}]."
+    }
+  }
 }
 
 # The state outlives its instance: log, snapshots, the node's id.
@@ -13,13 +26,23 @@ resource "aws_ebs_volume" "coordinator" {
   type              = "gp3"
   size              = 20
   encrypted         = true
+  final_snapshot    = true
   tags              = local.tags
+
+  lifecycle {
+    ignore_changes = [availability_zone]
+
+    postcondition {
+      condition     = self.availability_zone == data.aws_subnet.each[count.index].availability_zone
+      error_message = "The volume of coordinator ${count.index + 1} is in ${self.availability_zone}, and subnet_ids[${count.index}] is not. To move that coordinator, see \"Change the coordinators\" in the module's README.md."
+    }
+  }
 }
 
 resource "aws_instance" "coordinator" {
   count                = 3
-  ami                  = local.debian[local.coordinator_arch]
-  instance_type        = var.coordinator_type
+  ami                  = local.debian[local.coordinator_archs[count.index]]
+  instance_type        = local.coordinator_types[count.index]
   key_name             = try(var.ssh.key_name, null)
   iam_instance_profile = aws_iam_instance_profile.host["coordinator"].name
   tags                 = { Name = "${var.name}-coordinator-${count.index + 1}" }
@@ -37,7 +60,7 @@ resource "aws_instance" "coordinator" {
     timers    = join("\n", [local.install_publish_load, local.install_maintenance])
     region    = data.aws_region.here.region
     bucket    = aws_s3_bucket.logs.bucket
-    package   = local.packages[local.coordinator_arch]
+    package   = local.packages[local.coordinator_archs[count.index]]
     parameter = var.secret_parameter
     volume    = replace(aws_ebs_volume.coordinator[count.index].id, "-", "")
     zone      = data.aws_subnet.each[count.index].availability_zone
@@ -52,11 +75,16 @@ resource "aws_instance" "coordinator" {
   lifecycle {
     # A newer image of Debian is no reason to replace the members of a cluster,
     # least of all the three at once.
-    ignore_changes = [ami, user_data, key_name]
+    ignore_changes = [ami, user_data, key_name, instance_type]
 
     precondition {
-      condition     = local.coordinator_arch == "amd64" || var.package_arm64 != null
-      error_message = "coordinator_type is an Arm type. Set package_arm64 to the .deb of `make packages ARCH=arm64`."
+      condition     = local.coordinator_archs[count.index] == "amd64" || var.package_arm64 != null
+      error_message = "Coordinator ${count.index + 1} has an Arm type. Set package_arm64 to the .deb of `make packages ARCH=arm64`."
+    }
+
+    postcondition {
+      condition     = self.instance_type == local.coordinator_types[count.index]
+      error_message = "Coordinator ${count.index + 1} has the type ${self.instance_type}, and a change stops it. Change one entry of coordinator_types at a time, and apply with -replace for that instance, here aws_instance.coordinator[${count.index}]."
     }
   }
 }

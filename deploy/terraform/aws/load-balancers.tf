@@ -29,7 +29,8 @@ resource "aws_vpc_security_group_ingress_rule" "load_balancer" {
   }]...)
   security_group_id = aws_security_group.load_balancer[each.value.name].id
   description       = "Clients"
-  cidr_ipv4         = each.value.cidr
+  cidr_ipv4         = strcontains(each.value.cidr, ":") ? null : each.value.cidr
+  cidr_ipv6         = strcontains(each.value.cidr, ":") ? each.value.cidr : null
   ip_protocol       = "tcp"
   from_port         = each.value.port
   to_port           = each.value.port

@@ -34,7 +34,7 @@ data "aws_ami" "debian" {
 }
 
 data "aws_ami" "debian_arm64" {
-  count       = contains([local.coordinator_arch, local.agent_arch], "arm64") ? 1 : 0
+  count       = contains(concat(local.coordinator_archs, [local.agent_arch]), "arm64") ? 1 : 0
   most_recent = true
   owners      = ["136693071363"]
 
@@ -48,9 +48,10 @@ locals {
   # The families with Graviton processors have a g after their generation, such as c7g and m6gd.
   arm_type = "^(a1|[a-z]+[0-9]+g[a-z]*)[.]"
 
-  coordinator_arch = can(regex(local.arm_type, var.coordinator_type)) ? "arm64" : "amd64"
-  agent_archs      = distinct([for type in var.agent_types : can(regex(local.arm_type, type)) ? "arm64" : "amd64"])
-  agent_arch       = try(local.agent_archs[0], "amd64")
+  coordinator_types = [for type in var.coordinator_types : coalesce(type, var.coordinator_type)]
+  coordinator_archs = [for type in local.coordinator_types : can(regex(local.arm_type, type)) ? "arm64" : "amd64"]
+  agent_archs       = distinct([for type in var.agent_types : can(regex(local.arm_type, type)) ? "arm64" : "amd64"])
+  agent_arch        = try(local.agent_archs[0], "amd64")
 
   debian   = { amd64 = data.aws_ami.debian.id, arm64 = one(data.aws_ami.debian_arm64[*].id) }
   packages = { amd64 = aws_s3_object.package.key, arm64 = join("", aws_s3_object.package_arm64[*].key) }

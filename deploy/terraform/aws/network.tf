@@ -7,6 +7,14 @@ resource "aws_security_group" "coordinators" {
 
   lifecycle {
     create_before_destroy = true
+
+    # While the group's rules are replaced, the coordinators cannot reach each other.
+    ignore_changes = [vpc_id]
+
+    postcondition {
+      condition     = self.vpc_id == var.vpc_id
+      error_message = "vpc_id must remain ${self.vpc_id}. To move the cluster, create another one and restore a snapshot into it."
+    }
   }
 }
 
@@ -24,7 +32,8 @@ resource "aws_vpc_security_group_ingress_rule" "api" {
   for_each          = toset(var.client_cidrs)
   security_group_id = aws_security_group.coordinators.id
   description       = "The API, for people and tools"
-  cidr_ipv4         = each.value
+  cidr_ipv4         = strcontains(each.value, ":") ? null : each.value
+  cidr_ipv6         = strcontains(each.value, ":") ? each.value : null
   ip_protocol       = "tcp"
   from_port         = 7070
   to_port           = 7070
@@ -34,7 +43,8 @@ resource "aws_vpc_security_group_ingress_rule" "ssh" {
   for_each          = toset(try(var.ssh.cidrs, []))
   security_group_id = aws_security_group.coordinators.id
   description       = "SSH, for operators"
-  cidr_ipv4         = each.value
+  cidr_ipv4         = strcontains(each.value, ":") ? null : each.value
+  cidr_ipv6         = strcontains(each.value, ":") ? each.value : null
   ip_protocol       = "tcp"
   from_port         = 22
   to_port           = 22

@@ -2,6 +2,21 @@
 resource "aws_s3_bucket" "logs" {
   bucket_prefix = "${var.name}-"
   tags          = local.tags
+
+  lifecycle {
+    # Another prefix or region would replace the bucket, and the roles that running hosts use.
+    ignore_changes = [bucket_prefix, region]
+
+    postcondition {
+      condition     = self.bucket_prefix == "${var.name}-"
+      error_message = "name must remain ${trimsuffix(self.bucket_prefix, "-")}: another one would replace the bucket and the coordinators' roles."
+    }
+
+    postcondition {
+      condition     = self.region == data.aws_region.here.region
+      error_message = "The provider's region must remain ${self.region}: another one would replace the whole cluster."
+    }
+  }
 }
 
 resource "aws_s3_bucket_public_access_block" "logs" {
@@ -55,6 +70,24 @@ resource "aws_s3_bucket_lifecycle_configuration" "logs" {
 
     expiration {
       expired_object_delete_marker = true
+    }
+  }
+
+  # A filter has no wildcards, so each tenant needs a rule. Of two rules for an object, the shorter one applies.
+  dynamic "rule" {
+    for_each = try(var.expire_caches.tenants, [])
+
+    content {
+      id     = "caches-${rule.value}"
+      status = "Enabled"
+
+      filter {
+        prefix = "fleet/${var.expire_caches.cluster_id}/t/${rule.value}/cache/"
+      }
+
+      noncurrent_version_expiration {
+        noncurrent_days = 1
+      }
     }
   }
 }

@@ -1,5 +1,5 @@
 variable "name" {
-  description = "Prefix of everything that is made, and of its tags"
+  description = "Prefix of everything that is made, and of its tags. It cannot change later"
   type        = string
   default     = "slipway"
 }
@@ -64,9 +64,21 @@ variable "kms_key_arn" {
 }
 
 variable "coordinator_type" {
-  description = "Instance type of the three coordinators"
+  description = "Instance type of the three coordinators. Use coordinator_types to change it in a running cluster"
   type        = string
   default     = "t3.small"
+}
+
+variable "coordinator_types" {
+  description = "Instance type of each coordinator, or null for coordinator_type. Change one at a time, and apply with -replace for its instance"
+  type        = list(string)
+  default     = [null, null, null]
+  nullable    = false
+
+  validation {
+    condition     = length(var.coordinator_types) == 3
+    error_message = "coordinator_types needs three entries, such as [\"t3.large\", null, null]."
+  }
 }
 
 variable "agent_types" {
@@ -117,6 +129,22 @@ variable "history_days" {
   validation {
     condition     = var.history_days >= 1 && floor(var.history_days) == var.history_days
     error_message = "history_days must be a whole number of at least 1."
+  }
+}
+
+variable "expire_caches" {
+  description = "Tenants whose replaced and deleted caches the bucket keeps for one day instead of history_days. `slipway cluster status` shows the cluster's ID"
+  type        = object({ cluster_id = string, tenants = set(string) })
+  default     = null
+
+  validation {
+    condition     = var.expire_caches == null || can(regex("^[0-9a-z]{26}$", var.expire_caches.cluster_id))
+    error_message = "cluster_id must be the 26 characters that `slipway cluster status` shows."
+  }
+
+  validation {
+    condition     = try(alltrue([for tenant in var.expire_caches.tenants : can(regex("^[a-z0-9][a-z0-9_.-]*$", tenant))]), true)
+    error_message = "Each entry of tenants must be the name of a tenant."
   }
 }
 

@@ -21,7 +21,12 @@ import (
 //test:suite aws-module
 //test:once
 func TestE2EAWSModuleUpgrade(t *testing.T) {
-	const release = "ccff5bdd"
+	for _, release := range []string{"ccff5bdd", "718252d1"} {
+		t.Run(release, func(t *testing.T) { upgradeModule(t, release) })
+	}
+}
+
+func upgradeModule(t *testing.T, release string) {
 	m := startMoto(t)
 	dir := t.TempDir()
 	sh(t, fmt.Sprintf("mkdir %[2]s/module; git archive %[1]s:deploy/terraform/aws | tar -x -C %[2]s/module", release, dir))

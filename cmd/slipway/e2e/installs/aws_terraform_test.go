@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/slipway-ci/slipway/shared/needs"
@@ -49,12 +50,31 @@ func writeFile(t *testing.T, dir, name, content string) {
 	}
 }
 
-func (tf *terraform) run(args ...string) []byte {
+func (tf *terraform) command(args ...string) *exec.Cmd {
 	tf.t.Helper()
-	var stderr bytes.Buffer
 	cmd := exec.CommandContext(tf.t.Context(), needs.Cached(tf.t, "terraform/bin/terraform", ".ci/terraform"), args...)
 	cmd.Dir = tf.dir
 	cmd.Env = tf.env
+	return cmd
+}
+
+// refuses checks that a plan fails with the message.
+func (tf *terraform) refuses(message string, flags ...string) {
+	tf.t.Helper()
+	var stderr bytes.Buffer
+	cmd := tf.command(append([]string{"plan"}, flags...)...)
+	cmd.Stderr = &stderr
+	err := cmd.Run()
+	unwrapped := strings.Join(strings.Fields(stderr.String()), " ")
+	if err == nil || !strings.Contains(unwrapped, message) {
+		tf.t.Errorf("the plan ended with %v, want a failure with %q\n%s", err, message, &stderr)
+	}
+}
+
+func (tf *terraform) run(args ...string) []byte {
+	tf.t.Helper()
+	var stderr bytes.Buffer
+	cmd := tf.command(args...)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {

@@ -83,6 +83,9 @@ resource "aws_autoscaling_group" "build_hosts" {
   max_size            = var.build_hosts.max
   capacity_rebalance  = true
 
+  # AWS retries a launch that fails, as for a sold-out type or a new account's service-linked role.
+  ignore_failed_scaling_activities = true
+
   mixed_instances_policy {
     instances_distribution {
       on_demand_base_capacity                  = var.build_hosts.on_demand

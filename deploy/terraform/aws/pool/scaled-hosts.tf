@@ -30,6 +30,9 @@ resource "aws_autoscaling_group" "scaled_hosts" {
   capacity_rebalance    = false
   suspended_processes   = ["AZRebalance"]
 
+  # AWS retries a launch that fails, as for a sold-out type or a new account's service-linked role.
+  ignore_failed_scaling_activities = true
+
   mixed_instances_policy {
     instances_distribution {
       on_demand_base_capacity                  = var.scaled_hosts.on_demand

@@ -36,6 +36,38 @@ locals {
   }
 }
 
+# A volume's images and database files work only on the architecture that wrote them. It is recorded, because a data
+# source can be unknown during a plan. For a host that is older than its record, the instance has the answer.
+locals {
+  other_arch = { amd64 = "arm64", arm64 = "amd64" }
+  ec2_arch   = { amd64 = "x86_64", arm64 = "arm64" }
+}
+
+data "aws_instances" "other_arch" {
+  for_each             = var.service_hosts
+  instance_tags        = { Name = "${local.name}-${each.key}" }
+  instance_state_names = ["pending", "running", "stopping", "stopped"]
+
+  filter {
+    name   = "subnet-id"
+    values = [each.value.subnet_id]
+  }
+
+  filter {
+    name   = "architecture"
+    values = [local.ec2_arch[local.other_arch[local.service_archs[each.key]]]]
+  }
+}
+
+resource "terraform_data" "volume_arch" {
+  for_each = var.service_hosts
+  input    = length(data.aws_instances.other_arch[each.key].ids) > 0 ? local.other_arch[local.service_archs[each.key]] : local.service_archs[each.key]
+
+  lifecycle {
+    ignore_changes = [input]
+  }
+}
+
 resource "aws_ebs_volume" "service_host" {
   for_each          = var.service_hosts
   availability_zone = data.aws_subnet.service_host[each.key].availability_zone
@@ -80,8 +112,14 @@ resource "aws_instance" "service_host" {
   }))
 
   lifecycle {
-    # A new image or package must not restart all hosts of production at the same time.
-    ignore_changes = [ami, user_data]
+    # A new image or package, or a subnet that is unknown during a plan, must not restart all hosts of production
+    # at the same time.
+    ignore_changes = [ami, user_data, subnet_id]
+
+    precondition {
+      condition     = terraform_data.volume_arch[each.key].input == local.service_archs[each.key]
+      error_message = "The volume of host ${each.key} has images and data for ${terraform_data.volume_arch[each.key].input}. Add a host with another name, drain this one, and then remove it."
+    }
 
     precondition {
       condition     = local.service_archs[each.key] == "amd64" || var.cluster.package_arm64 != null
@@ -96,6 +134,11 @@ resource "aws_instance" "service_host" {
     precondition {
       condition     = aws_ebs_volume.service_host[each.key].availability_zone == data.aws_subnet.service_host[each.key].availability_zone
       error_message = "Host ${each.key} cannot leave the zone of its volume. Add a host with another name, drain this one, and then remove it."
+    }
+
+    postcondition {
+      condition     = self.subnet_id == each.value.subnet_id
+      error_message = "Host ${each.key} is in ${self.subnet_id}. To move it within its zone, apply with -replace for its instance."
     }
   }
 }
