@@ -30,6 +30,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/session"
 	"github.com/slipway-ci/slipway/agent/supervisor"
 	"github.com/slipway-ci/slipway/agent/upgrade"
+	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
 	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
 	"github.com/slipway-ci/slipway/internal/fleet/withheld"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -61,6 +62,8 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
+	var recorder *diagnostics.Recorder
+	recorder, cfg.Log = diagnostics.New(cfg.Settings, cfg.Log)
 	if ready := cfg.Ready; ready != nil {
 		var once sync.Once
 		cfg.Ready = func(i Info) { once.Do(func() { ready(i) }) }
@@ -69,7 +72,8 @@ func Run(ctx context.Context, cfg Config) error {
 		if cfg.Kit != nil {
 			cfg.Bucket.CredentialsFile = StoreCredentialsFile(cfg.Dir, cfg.Kit.Store)
 		}
-		a := &agent{cfg: cfg, member: newMembership(cfg), previous: previous}
+		a := &agent{cfg: cfg, member: newMembership(cfg), previous: previous, diagnostics: recorder}
+		a.hideCredentials()
 		a.stopRequested.Store(previous.stopRequested)
 		err := a.runIncarnation(ctx)
 		if !errors.Is(err, errRestart) {
@@ -175,6 +179,8 @@ type agent struct {
 	binary    *builderFiles
 	refresher *refresher
 	measuring singleflight.Group // deduplicates hostUsage calls
+
+	diagnostics *diagnostics.Recorder // shared by all incarnations
 
 	gossip        *gossip.Gossip
 	sup           *supervisor.Supervisor

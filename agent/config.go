@@ -19,6 +19,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/instance"
 	"github.com/slipway-ci/slipway/agent/notice"
 	"github.com/slipway-ci/slipway/agent/proxy"
+	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -135,6 +136,8 @@ type Config struct {
 	// CheckProgram tests a new binary before it replaces the running one. If it is nil, the agent refuses
 	// upgrades and gives NoStop as the reason.
 	CheckProgram func(ctx context.Context, path string) error
+	// Settings are what `slipway doctor --bundle` shows of the configuration file. Optional.
+	Settings diagnostics.Settings
 	// Ready is called once the agent has registered with a coordinator; nil is allowed.
 	Ready func(Info)
 	Log   *slog.Logger

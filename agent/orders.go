@@ -8,6 +8,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/disk"
 	"github.com/slipway-ci/slipway/agent/session"
+	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
 	"github.com/slipway-ci/slipway/internal/fleet/hostusage"
 	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/internal/runs/imagequery"
@@ -47,6 +48,8 @@ func (o orders) Do(ctx context.Context, order session.Order) (session.Answer, er
 		return o.stepServiceLog(ctx, order)
 	case imagequery.Order:
 		return o.resolveImage(ctx, order)
+	case diagnostics.Order:
+		return o.report(ctx)
 	case hostusage.Order:
 		return o.hostUsage()
 	case caches.ListOrder, caches.RemoveOrder:

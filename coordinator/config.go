@@ -16,6 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/consensus"
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/join"
+	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
 	"github.com/slipway-ci/slipway/internal/cluster/memorybudget"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/objectstore"
@@ -132,6 +133,8 @@ type Config struct {
 	// Memory is the number of bytes from which the limits of the history and the queue follow. It defaults to the host's.
 	Memory int64
 
+	// Settings are what `slipway doctor --bundle` shows of the configuration file. Optional.
+	Settings diagnostics.Settings
 	// Ready is called once the node serves a cluster with a leader; nil is allowed.
 	Ready func(Info)
 	Log   *slog.Logger

@@ -47,8 +47,10 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/web"
+	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
 	"github.com/slipway-ci/slipway/internal/cluster/memberhealth"
 	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/gossip"
 	"github.com/slipway-ci/slipway/shared/id"
@@ -103,6 +105,7 @@ type coordinator struct {
 	actionsJobs    *jobrouter.Mux
 	api            *api.API
 	metricSet      *metric.Set
+	diagnostics    *diagnostics.Recorder
 
 	jobStorage     *jobstorage.Service
 	serviceMetrics *servicemetrics.Exporter
@@ -123,7 +126,10 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	c := &coordinator{cfg: cfg, store: state.New(), started: make(chan struct{})}
+	var recorder *diagnostics.Recorder
+	recorder, cfg.Log = diagnostics.New(cfg.Settings, cfg.Log)
+	recorder.Hide(append(hostnet.Current().Secrets(), cfg.Bucket.AccessKey, cfg.Bucket.SecretKey)...)
+	c := &coordinator{cfg: cfg, store: state.New(), started: make(chan struct{}), diagnostics: recorder}
 	c.keys.Set(cfg.KeysRevision, cfg.GossipKey, nil)
 	if err := c.open(ctx); err != nil {
 		return errors.Join(err, c.closeEarly())
@@ -374,6 +380,7 @@ func (c *coordinator) wire() {
 		Results: c.results, TestLists: c.testLists(), Audit: c.archive.Archive, AuditVault: c.vault, Pipelines: c.pipelines, PipelineConfig: c.pipelineConfig, Images: c.images, Signer: issuer,
 		PlainHTTP: c.scheme == "http", Vault: c.vault, Templates: c.cloudFormation(), Backups: c.bucket, StepFiles: c.bucket, Caches: c.bucket,
 		AWSAccounts: c.aws, AWSChecks: c.awsChecks, Scaling: scaling{c}, Mirror: c.mirror, Usage: c.usage,
+		Diagnostics: c.diagnostics, Metrics: c.metricSet.Handler(),
 		Public: map[string]http.Handler{
 			api.SchemaPattern:              api.SchemaHandler(),
 			"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer,

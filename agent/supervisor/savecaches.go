@@ -143,7 +143,7 @@ func uploadsAfterLog(a *Assignment) bool {
 
 func (w *worker) uploadLog(e *Entry) func(string) {
 	if uploadsAfterLog(&e.Assignment) {
-		return func(line string) { w.logger.Info(line) }
+		return func(line string) { w.logger.Info("cache upload", "line", line) }
 	}
 	return w.say
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/trigger"
 	"github.com/slipway-ci/slipway/internal/actions"
+	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/logpath"
@@ -193,6 +194,9 @@ type Config struct {
 	Images *registry.Registry
 	// Mirror is the mirror of public images. Optional.
 	Mirror *mirror.Mirror
+	// Diagnostics and Metrics are the sources of this coordinator's part of `slipway doctor --bundle`. Optional.
+	Diagnostics *diagnostics.Recorder
+	Metrics     http.Handler
 	// Usage is the history of attempts and flaky tests. Optional.
 	Usage *usage.History
 	// Backups is the bucket from which backups are downloaded. Optional.

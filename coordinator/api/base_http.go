@@ -88,6 +88,7 @@ func (a *API) services() http.Handler {
 	mux.mount(slipwayv1connect.NewAdminServiceHandler(a, opts...))
 	mux.mount(slipwayv1connect.NewEventServiceHandler(a, opts...))
 	mux.mount(slipwayv1connect.NewClusterServiceHandler(clusterService{a}, opts...))
+	mux.mount(slipwayv1connect.NewDiagnosticsServiceHandler(diagnosticsService{a}, opts...))
 	mux.mount(slipwayv1connect.NewIdentityServiceHandler(a, opts...))
 	mux.mount(slipwayv1connect.NewPolicyServiceHandler(policyService{a}, opts...))
 	mux.mount(slipwayv1connect.NewMergeServiceHandler(mergeService{a}, opts...))

@@ -55,10 +55,11 @@ func (a *API) remoteLeader() (leader string, remote bool, err error) {
 const waitReasonsTimeout = time.Second
 
 // PeerHandler serves the other coordinators: their forwarded API calls, and their queries for the leader's wait
-// reasons. The caller must ensure that only coordinators can reach it.
+// reasons and for diagnostics. The caller must ensure that only coordinators can reach it.
 func (a *API) PeerHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle(slipwayv1connect.NewPeerExplainServiceHandler(peerExplain{a}, wire.HandlerOptions(a.cfg.Log)...))
+	mux.Handle(slipwayv1connect.NewDiagnosticsServiceHandler(diagnosticsService{a}, wire.HandlerOptions(a.cfg.Log)...))
 	mux.Handle("/", a.withIndexHeaders(a.withConsistency(a.acceptForwarded(a.services()))))
 	return withWriter(http.MaxBytesHandler(mux, maxBody))
 }

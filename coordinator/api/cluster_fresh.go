@@ -143,9 +143,10 @@ func (a *API) awaitLeaderState(r *http.Request) error {
 func catchesUp(r *http.Request) bool { return isRead(r.URL.Path) || r.Header.Get(headerFresh) != "" }
 
 // needsCurrentState reports whether a call fails if its member cannot catch up with a live leader. The status
-// does not, because it shows the operator what is wrong.
+// and the diagnostics do not, because they show the operator what is wrong.
 func needsCurrentState(path string) bool {
-	return isRead(path) && path != slipwayv1connect.ClusterServiceGetClusterProcedure
+	diagnoses := strings.HasPrefix(path, "/"+slipwayv1connect.DiagnosticsServiceName+"/")
+	return isRead(path) && !diagnoses && path != slipwayv1connect.ClusterServiceGetClusterProcedure
 }
 
 // isRead reports whether a path answers from the state. Health checks and the web UI's files do not.

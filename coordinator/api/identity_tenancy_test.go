@@ -83,6 +83,9 @@ var crossings = map[string]crossing{
 	"VariableService/ListVariables":  {`{"tenant":"shop"}`, notFound},
 	"VariableService/RemoveVariable": {`{"tenant":"shop","name":"a"}`, notFound},
 
+	"DiagnosticsService/GetDiagnosticsIndex": {`{}`, governs},
+	"DiagnosticsService/GetNodeDiagnostics":  {`{"node":"AGENT"}`, governs},
+
 	"AuditService/ExportAudit": {`{}`, governs},
 	"AuditService/GetAuditKey": {`{}`, governs},
 	"AuditService/TraceCommit": {`{"sha":"abcd","tenant":"shop"}`, notFound},

@@ -77,6 +77,8 @@ grep '"voter":true,"leader":true,"answers":true' cluster.json
 grep '"warnings":."tenants with host access' cluster.json     # default and shop share a pool
 NODE=$(jq -er .leader cluster.json)
 call ClusterService/ListLog '{"limit":1000}' | grep -o '"op":"run.create"' | head -n 1
+call DiagnosticsService/GetDiagnosticsIndex '{}' | grep '"role":"coordinator"'
+call DiagnosticsService/GetNodeDiagnostics "{\"node\":\"$NODE\"}" | grep --only-matching 'goroutine profile'
 call ClusterService/TransferLeader '{}' | grep 'there is no other voter'
 call ClusterService/RemoveMember "{\"node\":\"$NODE\",\"reason\":\"old host\"}" | grep 'the cluster would stop'
 printf '\000\000\000\000\002{}' | curl --silent --show-error --fail --data-binary @- \

@@ -21,6 +21,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/daemon"
 	"github.com/slipway-ci/slipway/coordinator"
 	"github.com/slipway-ci/slipway/coordinator/consensus"
+	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
 	"github.com/slipway-ci/slipway/internal/cluster/memorybudget"
 	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -138,6 +139,7 @@ func run(ctx context.Context, env *cli.Env, o options) error {
 	tasks.Go("learn cluster", func(ctx context.Context) { learnCluster(ctx, file, secret.Authority.Cluster(), log) })
 	cfg.Authority, cfg.GossipKey, cfg.Log = secret.Authority, secret.GossipKey, log
 	defer daemon.LogStatsOnSignal(ctx, log)()
+	cfg.Settings = diagnostics.Describe(file, publicKeys)
 	cfg.KeysRevision = secret.Revision
 	cfg.KeepSecret = func(s *pki.Secret) error { return s.Save(file.SecretFile) }
 	cfg.Seeds = func() []string { return seeds }

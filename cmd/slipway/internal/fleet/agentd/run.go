@@ -21,6 +21,7 @@ import (
 	"github.com/slipway-ci/slipway/agent"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/daemon"
+	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
 	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
@@ -99,6 +100,7 @@ func runAgent(ctx context.Context, env *cli.Env, o runOptions) error {
 		return err
 	}
 	cfg = WithDefaults(cfg, identity, log)
+	cfg.Settings = diagnostics.Describe(s, publicKeys)
 	defer daemon.LogStatsOnSignal(ctx, log)()
 	cfg.Kit, cfg.KeepKit = kit, func(k *join.Kit) error { return k.Save(filepath.Join(s.DataDir, CredentialsFile)) }
 	cfg.Bucket, cfg.GossipKey = agent.Bucket(kit.Store), kit.GossipKey

@@ -32,6 +32,7 @@ import (
 // options are the flags of `slipway doctor`.
 type options struct {
 	agent, coordinator string
+	bundle             string
 	aws                bool
 }
 
@@ -55,21 +56,40 @@ permission that the configured features need, in each account, and names those t
 missing. It creates and deletes a bucket and small stacks, which takes a few minutes.
 This needs a cluster administrator.
 
+With --bundle, doctor checks nothing. It writes a .tar.gz for a bug report, with the
+version, settings, status, recent log, metrics and goroutines of each node that it can
+reach, and lists the others. Secrets and the output of steps are left out. This needs a
+cluster administrator, but no leader. On a coordinator's host, --coordinator uses the
+cluster secret instead of a token. See docs/operate/troubleshooting.md#report-a-bug.
+
 The exit code is 1 if a check fails, and 0 otherwise. Warnings are not failures.`,
 		Example: `  slipway doctor
   slipway doctor --coordinator /etc/slipway/coordinator.yaml
-  slipway doctor --aws`,
+  slipway doctor --aws
+  slipway doctor --bundle slipway-bundle.tar.gz`,
 		Args: cli.AtMost(0),
-		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), env, o) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("bundle") && o.bundle == "" {
+				return cli.Usagef("--bundle needs the name of a file")
+			}
+			return run(cmd.Context(), env, o)
+		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.agent, "data", "", "check the agent whose data is in `DIR` (default as for slipway agent run)")
 	f.StringVar(&o.coordinator, "coordinator", "", "check the coordinator that this configuration `FILE` describes")
 	f.BoolVar(&o.aws, "aws", false, "try the cluster's permissions in each of its AWS accounts")
+	f.StringVar(&o.bundle, "bundle", "", "write the diagnostics of all nodes to this .tar.gz `FILE`")
 	return cmd
 }
 
 func run(ctx context.Context, env *cli.Env, o options) error {
+	if o.bundle != "" && (o.aws || o.agent != "") {
+		return cli.Usagef("--bundle collects from the cluster, and cannot be combined with --aws or --data")
+	}
+	if o.bundle != "" {
+		return runBundle(ctx, env, o)
+	}
 	if o.aws && o.agent+o.coordinator != "" {
 		return cli.Usagef("--aws checks the cluster, and cannot be combined with --data or --coordinator")
 	}

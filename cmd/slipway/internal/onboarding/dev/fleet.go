@@ -161,6 +161,7 @@ func (f *devFleet) runCoordinator(ctx context.Context) error {
 		InitialGrants:   []string{ci.GrantDockerRaw},
 		Retention:       archive.Policy{MaxRuns: devRuns},
 		Log:             f.log.With("part", "coordinator"),
+		Settings:        f.opt.describe(),
 
 		NotifyAllowNetworks: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")},
 		ReachRegistries:     coordinatord.ReachRegistries(),
@@ -233,6 +234,7 @@ func (f *devFleet) runAgent(ctx, fleet context.Context) error {
 		NoStop:           "it is a part of `slipway dev`; press Ctrl-C there, or send SIGTERM to leave its steps running",
 		CancelOnStop:     func() bool { return f.guest != nil || !cli.Terminated(fleet) },
 		Ready:            f.host.tell,
+		Settings:         f.opt.describe(),
 	}, identity, f.log.With("part", "agent")))
 }
 

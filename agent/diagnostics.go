@@ -1,0 +1,40 @@
+package agent
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/slipway-ci/slipway/agent/session"
+	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
+	"github.com/slipway-ci/slipway/internal/network/hostnet"
+	"github.com/slipway-ci/slipway/shared/metric"
+)
+
+// hideCredentials keeps the keys of the bucket and the proxy out of reports. The former can change between incarnations.
+func (a *agent) hideCredentials() {
+	a.diagnostics.Hide(a.cfg.Bucket.AccessKey, a.cfg.Bucket.SecretKey)
+	a.diagnostics.Hide(hostnet.Current().Secrets()...)
+}
+
+// report answers a diagnostics.Order.
+func (o orders) report(ctx context.Context) (session.Answer, error) {
+	report := o.diagnostics.Collect(ctx, diagnostics.Sources{Status: o.status, Metrics: metric.New().Handler()})
+	encoded, err := json.Marshal(report)
+	return session.Answer{Console: encoded}, err
+}
+
+// status names each field of an attempt, because others, such as its note, come from the step.
+func (o orders) status(context.Context) (any, error) {
+	attempts := []map[string]any{}
+	for _, p := range o.sup.Progress() {
+		attempts = append(attempts, map[string]any{"id": p.Attempt, "fence": p.Fence, "state": p.State.String(), "started_at": p.StartedAt})
+	}
+	self := o.describe()
+	return map[string]any{
+		"time": time.Now().UTC(), "started_at": o.previous.startedAt.UTC(), "name": self.Name, "refuses": o.refusalReason(),
+		"queues": self.Queues, "tags": self.Tags, "executors": self.Executors, "capabilities": self.Capabilities,
+		"slots": self.Slots, "capacity": self.Capacity, "disk_free": o.health.disk.Free(),
+		"coordinators": o.knownCoordinators(), "attempts": attempts,
+	}, nil
+}
