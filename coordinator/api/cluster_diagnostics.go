@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -100,6 +101,7 @@ func (s diagnosticsService) status(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	cluster.Warnings = withoutStepMessages(cluster.GetWarnings(), s.a.cfg.Store.View().Agents())
 	encoded, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(cluster)
 	if err != nil {
 		return nil, err
@@ -110,6 +112,18 @@ func (s diagnosticsService) status(ctx context.Context) (any, error) {
 		status["not_ready"] = notReady.Error()
 	}
 	return status, nil
+}
+
+// withoutStepMessages replaces the warnings about unhealthy hosts with ones that have only the cause.
+func withoutStepMessages(warnings []string, agents []*ci.Agent) []string {
+	warnings = slices.DeleteFunc(warnings, func(warning string) bool { return strings.Contains(warning, unhealthyPhrase) })
+	for _, a := range agents {
+		cause := a.HealthCause()
+		if cause != "" && !a.Away() {
+			warnings = append(warnings, "agent "+a.Name+unhealthyPhrase+cause)
+		}
+	}
+	return warnings
 }
 
 func (s diagnosticsService) askCoordinator(ctx context.Context, node string) (*pb.GetNodeDiagnosticsResponse, error) {

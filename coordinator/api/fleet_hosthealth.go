@@ -14,6 +14,9 @@ import (
 // maxUnhealthyNamed bounds the hosts that the cluster's status names.
 const maxUnhealthyNamed = 10
 
+// unhealthyPhrase marks the warnings that can quote a step's message.
+const unhealthyPhrase = " is unhealthy and takes no steps: "
+
 // unhealthyHostWarnings names the connected hosts that take no steps because of a fault, among those that the caller sees.
 func unhealthyHostWarnings(v *state.View, who Caller) (warnings []string) {
 	for _, a := range v.Agents() {
@@ -27,7 +30,7 @@ func unhealthyHostWarnings(v *state.View, who Caller) (warnings []string) {
 		}
 		switch {
 		case cause != "":
-			warnings = append(warnings, fmt.Sprintf("agent %s is unhealthy and takes no steps: %s", a.Name, cause))
+			warnings = append(warnings, "agent "+a.Name+unhealthyPhrase+cause)
 		case a.Status() == ci.AgentRefusing:
 			warnings = append(warnings, fmt.Sprintf("agent %s is refusing steps: %s", a.Name, a.Refuses))
 		}

@@ -20,7 +20,7 @@ const (
 )
 
 // publicAttributes are the log attributes whose text a report shows: names, addresses and causes. Others, such as
-// "line", "message" and "answer", may have what a step, a service or an outside server has written.
+// "line", "message" and "detail", may have what a step, a service or an outside server has written.
 var publicAttributes = strings.Fields(`
 	cause err error panic problem reason refuses remedy stack warning why
 	action addr address agent api attempt backup bucket by certificate change cluster container coordinator dir directory

@@ -152,7 +152,7 @@ func (t *term) withdraw(ctx context.Context, a *ci.Agent, n *notes, w ci.Withdra
 	if err != nil {
 		return err
 	}
-	t.Log.Warn("withdrew a host", "agent", a.Name, "cause", w.Cause(), "error", w.Detail)
+	t.Log.Warn("withdrew a host", "agent", a.Name, "cause", w.Cause(), "detail", w.Detail)
 	n.incarnation = a.Incarnation
 	n.interval = w.Interval
 	t.mu.Lock()
