@@ -34,6 +34,7 @@ func upgradeModule(t *testing.T, release string) {
 	tf := newTerraform(t, m, dir, map[string]any{"certificate_arn": m.requestCertificate(t)})
 	tf.apply()
 	before := tf.resources()
+	setDefaultThroughput(t, m, tf, before)
 
 	sh(t, fmt.Sprintf("rm -r %[1]s/module; cp -r deploy/terraform/aws %[1]s/module", dir))
 	tf.init()
@@ -56,6 +57,21 @@ func upgradeModule(t *testing.T, release string) {
 	}
 	tf.run("apply", "plan")
 	t.Logf("kept %d resources, and added %d", kept, len(actions)-kept)
+}
+
+// setDefaultThroughput gives the coordinators' volumes the throughput that AWS reports for gp3, and moto does not.
+// The provider repeats it in each update of a volume, which is otherwise empty and refused.
+func setDefaultThroughput(t *testing.T, m *moto, tf *terraform, state map[string]map[string]any) {
+	t.Helper()
+	const volumes = "module.slipway.aws_ebs_volume.coordinator"
+	for i := range 3 {
+		volume := state[fmt.Sprintf("%s[%d]", volumes, i)]["id"]
+		_, err := m.call(t, "ec2", "", fmt.Sprint("Action=ModifyVolume&Version=2016-11-15&Throughput=125&VolumeId=", volume))
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	tf.run("apply", "-auto-approve", "-refresh-only", "-target="+volumes)
 }
 
 // TestE2EAWSModuleHosts applies the guide's example to two accounts of moto, and runs the user data that it

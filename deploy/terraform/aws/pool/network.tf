@@ -19,6 +19,9 @@ resource "aws_security_group" "hosts" {
   lifecycle {
     create_before_destroy = true
 
+    # A VPC that is unknown during a plan would replace the group, and cut off all hosts meanwhile.
+    ignore_changes = [vpc_id]
+
     precondition {
       condition     = length(local.uncovered_subnets) == 0
       error_message = "Add networks that contain ${join(", ", local.uncovered_subnets)} to node_cidrs of the main module, so that the nodes can reach each other."
@@ -37,6 +40,11 @@ resource "aws_security_group" "hosts" {
     precondition {
       condition     = var.image == null || local.builds
       error_message = "image needs scaled_hosts or build_hosts."
+    }
+
+    postcondition {
+      condition     = self.vpc_id == var.vpc_id
+      error_message = "The pool is in ${self.vpc_id}. To move it, add a pool in the other VPC, drain this one, and then remove it."
     }
   }
 }

@@ -8,7 +8,10 @@ variable "coordinator_types" {
   default = null
 }
 variable "host_type" { default = "m6i.large" }
-variable "subnets" { default = [0, 1, 2] }
+variable "subnets" {
+  type    = list(number)
+  default = [0, 1, 2]
+}
 
 # With this, the IDs are unknown too, as those are that a caller looks up with data sources.
 variable "lookup" { default = false }
