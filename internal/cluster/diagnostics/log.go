@@ -25,9 +25,9 @@ var publicAttributes = strings.Fields(`
 	cause err error panic problem reason refuses remedy stack warning why
 	action addr address agent api attempt backup bucket by certificate change cluster container coordinator dir directory
 	driver endpoint engine error_id executor executors file follower from group host id image index instance kept key kind
-	leader-address leader-id loop member method mirror name node op operation order outcome part path peer phase pool
-	promotion registry rejected replaced repo repository role run runtime sandbox seen server-addr server-id service setting
-	socket stage state step suspected tenant to version volume voters what who zone`)
+	last-leader-addr last-leader-id leader-address leader-id loop member method mirror name node op operation order outcome
+	part path peer phase pool promotion registry rejected replaced repo repository role run runtime sandbox seen server-addr
+	server-id service setting socket stage state step suspected tenant to version volume voters what who zone`)
 
 // entry is a log record whose attributes have passed the allow-list. It is redacted when it is read, which is rare.
 type entry struct {
