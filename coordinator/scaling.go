@@ -66,6 +66,9 @@ func (s scaling) CheckDriver(ctx context.Context, g *scale.Group) error {
 	return err
 }
 
+// CheckProgram returns an error if this coordinator lacks a driver's program. It does not run it.
+func (s scaling) CheckProgram(name string) error { return commanddriver.Check(s.driverDir(), name) }
+
 // checkASG also compares ARNs, because the state does not know the default account and region.
 func (s scaling) checkASG(ctx context.Context, g *scale.Group) error {
 	asg, err := asgdriver.APIOf(s.c.aws, g).Check(ctx, g.Max)

@@ -97,6 +97,7 @@ func (a *API) services() http.Handler {
 	mux.mount(slipwayv1connect.NewServiceMapServiceHandler(serviceMapService{a}, opts...))
 	mux.mount(slipwayv1connect.NewRemovalServiceHandler(removalService{a}, opts...))
 	mux.mount(slipwayv1connect.NewPreviewServiceHandler(previewService{a}, opts...))
+	mux.mount(slipwayv1connect.NewPlanServiceHandler(planService{a}, opts...))
 	mux.mount(slipwayv1connect.NewFleetServiceHandler(fleetService{a}, opts...))
 	mux.mount(slipwayv1connect.NewScalingServiceHandler(fleetService{a}, opts...))
 	mux.mount(slipwayv1connect.NewVariableServiceHandler(variableService{a}, opts...))

@@ -38,21 +38,31 @@ func (s policyService) owner(ctx context.Context, tenant string, cluster bool) (
 	return t.ID, nil
 }
 
-// ApplyPolicy validates and stores a policy file.
-func (s policyService) ApplyPolicy(ctx context.Context, req *pb.ApplyPolicyRequest) (*pb.ApplyPolicyResponse, error) {
+// parse validates a request's file, and returns its policy with the owner, and its warnings.
+func (s policyService) parse(ctx context.Context, req *pb.ApplyPolicyRequest) (*policy.Policy, spec.Problems, error) {
 	owner, err := s.owner(ctx, req.GetTenant(), req.GetCluster())
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	names := selectableNames(s.api.cfg.Store.View(), owner)
 	p, problems := spec.ParsePolicyWith([]byte(req.GetText()), ci.Cut(cmp.Or(req.GetFile(), "policy.yaml"), spec.MaxName), &names)
 	if p == nil {
 		errs := problems.Errors()
-		return nil, wire.WithProblems(ci.Errorf(ci.Invalid, "cannot use this policy:\n%s", ci.Cut(errs.Error(), maxText)), messages(problems))
+		return nil, nil, wire.WithProblems(ci.Errorf(ci.Invalid, "cannot use this policy:\n%s", ci.Cut(errs.Error(), maxText)), messages(problems))
 	}
 	if p.Tenant = owner; owner != "" && !p.Covers(owner) {
-		return nil, ci.FieldErrorf(ci.Invalid, "tenant", "a policy of tenant %s covers only that tenant, which applies.tenant excludes", owner)
+		return nil, nil, ci.FieldErrorf(ci.Invalid, "tenant", "a policy of tenant %s covers only that tenant, which applies.tenant excludes", owner)
 	}
+	return p, problems, nil
+}
+
+// ApplyPolicy validates and stores a policy file.
+func (s policyService) ApplyPolicy(ctx context.Context, req *pb.ApplyPolicyRequest) (*pb.ApplyPolicyResponse, error) {
+	p, problems, err := s.parse(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	owner := p.Tenant
 	current := s.api.cfg.Store.View().Policy(owner, p.Name)
 	res := &pb.ApplyPolicyResponse{Warnings: messages(problems), Changed: current == nil || current.Text != req.GetText()}
 	res.Warnings = append(res.Warnings, unguardedWarnings(s.api.cfg.Store.View(), p, req.GetFile())...)

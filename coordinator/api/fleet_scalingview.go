@@ -15,8 +15,8 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// scalingView renders groups for one caller. Only a cluster administrator sees drivers, their output and
-// the names of machines: an instance's ID is what lets an agent claim it.
+// scalingView renders groups for one caller. Only a cluster administrator sees a driver's output and the names
+// of machines: an instance's ID is what lets an agent claim it. Any role in all tenants sees the driver's settings.
 type scalingView struct {
 	state.Scaling
 	v        *state.View
@@ -65,10 +65,11 @@ func (s scalingView) settings(g *scale.Group) *pb.ScaleSettings {
 		IdleSeconds: new(g.Idle.Seconds()), JoinTimeoutSeconds: new(g.JoinTimeout.Seconds()),
 		Slots: new(int32(g.Slots)), Cpus: new(float64(g.MilliCPU) / 1000), Memory: new(float64(g.Memory)), Queues: g.Queues, Tags: g.Tags,
 	}
-	if s.admin && g.Kind() == scale.Program {
+	seesDriver := s.who.roleIn("") != ""
+	if seesDriver && g.Kind() == scale.Program {
 		m.Command = new(g.Command)
 	}
-	if s.admin && g.Kind() == scale.AutoScaling {
+	if seesDriver && g.Kind() == scale.AutoScaling {
 		m.Asg = new(g.ASG)
 		m.AwsRole = new(g.Role)
 		m.AwsRegion = new(g.Region)

@@ -26,11 +26,10 @@ import (
 // repoService serves RepoService.
 type repoService struct{ a *API }
 
-// LinkRepo links a repository to a tenant.
-func (s repoService) LinkRepo(ctx context.Context, req *pb.LinkRepoRequest) (*pb.LinkRepoResponse, error) {
+func (s repoService) linkRequest(ctx context.Context, req *pb.LinkRepoRequest) (links.LinkRequest, error) {
 	tenant, err := s.a.tenant(ctx, req.GetTenant())
 	if err != nil {
-		return nil, err
+		return links.LinkRequest{}, err
 	}
 	who := s.a.cfg.Caller(ctx)
 	link := links.LinkRequest{
@@ -45,9 +44,18 @@ func (s repoService) LinkRepo(ctx context.Context, req *pb.LinkRepoRequest) (*pb
 	for _, name := range req.GetUpstreams() {
 		upstream, err := s.a.tenant(ctx, name) // the link reveals when that tenant's runs finish
 		if err != nil {
-			return nil, err
+			return links.LinkRequest{}, err
 		}
 		link.Upstreams = append(link.Upstreams, upstream.ID)
+	}
+	return link, nil
+}
+
+// LinkRepo links a repository to a tenant.
+func (s repoService) LinkRepo(ctx context.Context, req *pb.LinkRepoRequest) (*pb.LinkRepoResponse, error) {
+	link, err := s.linkRequest(ctx, req)
+	if err != nil {
+		return nil, err
 	}
 	before := s.a.cfg.Store.View()
 	r, err := s.a.cfg.Links.Link(ctx, link)
@@ -55,7 +63,7 @@ func (s repoService) LinkRepo(ctx context.Context, req *pb.LinkRepoRequest) (*pb
 		return nil, err
 	}
 	res := &pb.LinkRepoResponse{
-		Repo: repoMessage(s.a.cfg.Store.View(), r), Changed: new(!state.InEffect(before, who.Actor, &state.LinkRepo{Repo: *r})),
+		Repo: repoMessage(s.a.cfg.Store.View(), r), Changed: new(!state.InEffect(before, link.Actor, &state.LinkRepo{Repo: *r})),
 	}
 	res.Warnings = s.a.cfg.Triggers.LeaveOutWarnings(ctx, r)
 	if !r.Ready {

@@ -89,6 +89,9 @@ func TestRolesElsewhereCountForNothing(t *testing.T) {
 				if c.like == ci.RoleMember && (method == "PromotionService/ApprovePromotion" || method == "PromotionService/RejectPromotion") {
 					want = http.StatusOK // no token may decide a promotion
 				}
+				if c.has[""] != "" && method == "PlanService/PlanChanges" {
+					want = http.StatusOK // it needs a role in all tenants, which the token lacks
+				}
 				refused := code == http.StatusForbidden || code == http.StatusNotFound && want == http.StatusForbidden
 				if c.like == "" && (code != want || changed) || refused != (want == http.StatusForbidden) || refused && changed {
 					t.Errorf("%s: %d %s (changed the state: %t); a token with the same role gets %d", method, code, got, changed, want)

@@ -64,6 +64,7 @@ var crossings = map[string]crossing{
 	"RemovalService/ReinstateService":      {`{"tenant":"shop","service":"shop-api"}`, notFound},
 	"RemovalService/ListRetiredServices":   {`{"tenant":"shop"}`, notFound},
 	"PreviewService/PreviewChange":         {`{"cancel_promotion":{"id":"p-shop"}}`, notFound},
+	"PlanService/PlanChanges":              {`{"changes":[{"delete_tenant":{"tenant":"shop"}}]}`, governs},
 	"RemovalService/GetUserRemovalPlan":    {`{"user":"u"}`, governs},
 	"RemovalService/GetTenantRemovalPlan":  {`{"tenant":"shop"}`, governs},
 	"RemovalService/DeleteTenant":          {`{"tenant":"shop","confirm":"shop"}`, governs},

@@ -96,23 +96,9 @@ func (s *Service) Link(ctx context.Context, req LinkRequest) (*ci.Repo, error) {
 		return nil, err
 	}
 	old := s.cfg.Store.View().SameRepo(r)
-	if r.Actions = old != nil && old.Actions; req.Actions != nil {
-		r.Actions = *req.Actions
-	}
-	r.LeaveOutUnsupported = r.Actions && old != nil && old.LeaveOutUnsupported
-	if req.LeaveOutUnsupported != nil {
-		r.LeaveOutUnsupported = *req.LeaveOutUnsupported
-	}
-	r.ToolCache, err = toolCacheOf(req, r, old)
+	err = req.actionsSettings(r, old)
 	if err != nil {
 		return nil, err
-	}
-	r.LeaveOut, err = leaveOutOf(req, r, old)
-	if err != nil {
-		return nil, err
-	}
-	if r.LeaveOutUnsupported && !r.Actions {
-		return nil, ci.FieldErrorf(ci.Invalid, "leave_out_unsupported", "only a link that runs GitHub Actions workflows can leave out jobs; add --actions")
 	}
 	if check, ok := client.(forge.PermissionCheck); ok && req.NoWebhook { // installing a webhook checks this too
 		if err := check.CheckPermissions(ctx, r.Name); err != nil {
@@ -132,6 +118,34 @@ func (s *Service) Link(ctx context.Context, req LinkRequest) (*ci.Repo, error) {
 		s.logUninstall(ctx, old)
 	}
 	return s.awaitReady(ctx, r)
+}
+
+// Draft validates a request as Link does, and returns the link that it would add to v. It does not contact the
+// repository, so the link has no webhook, and only an existing one has the forge's details.
+func (s *Service) Draft(ctx context.Context, v *state.View, req LinkRequest) (*ci.Repo, error) {
+	r, err := s.Locate(req.Tenant, req.URL, req.Forge, req.ClusterAdmin)
+	if err != nil {
+		return nil, err
+	}
+	err = req.settings(r)
+	if err != nil {
+		return nil, err
+	}
+	if r.Forge == "" {
+		client, err := s.Client(ctx, r)
+		if err == nil {
+			_, err = client.CloneCredentials(ctx, r.Name) // plain git only checks the URL
+		}
+		if err != nil {
+			return nil, ci.FieldErrorf(ci.Invalid, "url", "cannot read %s: %w", r.Name, err)
+		}
+	}
+	r.ID = ci.RepoID(id.New())
+	old := v.SameRepo(r)
+	if old != nil {
+		r.ForgeID = old.ForgeID
+	}
+	return r, req.actionsSettings(r, old)
 }
 
 // Locate returns an unstored link with the forge and the name that a URL refers to.
@@ -209,6 +223,29 @@ func (req LinkRequest) settings(r *ci.Repo) (err error) {
 			pattern = forge.BranchPrefix + pattern
 		}
 		r.Protected = append(r.Protected, pattern)
+	}
+	return nil
+}
+
+// actionsSettings does the same for the settings of GitHub Actions. old is the link that r replaces, or nil.
+func (req LinkRequest) actionsSettings(r, old *ci.Repo) (err error) {
+	if r.Actions = old != nil && old.Actions; req.Actions != nil {
+		r.Actions = *req.Actions
+	}
+	r.LeaveOutUnsupported = r.Actions && old != nil && old.LeaveOutUnsupported
+	if req.LeaveOutUnsupported != nil {
+		r.LeaveOutUnsupported = *req.LeaveOutUnsupported
+	}
+	r.ToolCache, err = toolCacheOf(req, r, old)
+	if err != nil {
+		return err
+	}
+	r.LeaveOut, err = leaveOutOf(req, r, old)
+	if err != nil {
+		return err
+	}
+	if r.LeaveOutUnsupported && !r.Actions {
+		return ci.FieldErrorf(ci.Invalid, "leave_out_unsupported", "only a link that runs GitHub Actions workflows can leave out jobs; add --actions")
 	}
 	return nil
 }

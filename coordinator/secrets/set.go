@@ -18,12 +18,32 @@ import (
 
 // Set validates, encrypts and stores a new version of a secret, unless the current one is equal.
 func (v *Vault) Set(ctx context.Context, by ci.Actor, in ci.SecretInput) (ci.SecretID, error) {
-	op := &state.SetSecret{ID: ci.SecretID{Tenant: in.Tenant, Kind: ci.SecretValue, Name: in.Name}, Protected: in.Protected}
-	if err := ci.CheckSecretName(in.Name); err != nil {
+	op, plaintext, err := v.prepare(ctx, in)
+	if err != nil {
 		return op.ID, err
 	}
-	plaintext := in.Value
-	var err error
+	if op.Value, err = v.Seal(ctx, in.Tenant, op.ID.String(), plaintext); err != nil {
+		return op.ID, err
+	}
+	if v.isCurrent(ctx, op) {
+		return op.ID, nil
+	}
+	return op.ID, v.propose(ctx, by, op)
+}
+
+// Draft validates a secret as Set does, and returns its op without a value. It reads no stored secret.
+func (v *Vault) Draft(ctx context.Context, in ci.SecretInput) (*state.SetSecret, error) {
+	op, _, err := v.prepare(ctx, in)
+	return op, err
+}
+
+// prepare returns the op that stores a secret, even with an error, and the bytes to encrypt for it.
+func (v *Vault) prepare(ctx context.Context, in ci.SecretInput) (op *state.SetSecret, plaintext []byte, err error) {
+	op = &state.SetSecret{ID: ci.SecretID{Tenant: in.Tenant, Kind: ci.SecretValue, Name: in.Name}, Protected: in.Protected}
+	if err := ci.CheckSecretName(in.Name); err != nil {
+		return op, nil, err
+	}
+	plaintext = in.Value
 	switch {
 	case in.RegistryRole != "" && in.Registry == nil:
 		err = ci.FieldErrorf(ci.Invalid, "registry_role", "only a registry credential can name a role")
@@ -50,19 +70,13 @@ func (v *Vault) Set(ctx context.Context, by ci.Actor, in ci.SecretInput) (ci.Sec
 	}
 	switch {
 	case err != nil:
-		return op.ID, err
+		return op, nil, err
 	case len(plaintext) == 0:
-		return op.ID, ci.FieldErrorf(ci.Invalid, "value", "the value of %s is empty", op.ID)
+		return op, nil, ci.FieldErrorf(ci.Invalid, "value", "the value of %s is empty", op.ID)
 	case len(plaintext) > ci.MaxSecretSize:
-		return op.ID, ci.FieldErrorf(ci.Invalid, "value", "the value of %s has %d bytes; the maximum is %d", op.ID, len(plaintext), ci.MaxSecretSize)
+		return op, nil, ci.FieldErrorf(ci.Invalid, "value", "the value of %s has %d bytes; the maximum is %d", op.ID, len(plaintext), ci.MaxSecretSize)
 	}
-	if op.Value, err = v.Seal(ctx, in.Tenant, op.ID.String(), plaintext); err != nil {
-		return op.ID, err
-	}
-	if v.isCurrent(ctx, op) {
-		return op.ID, nil
-	}
-	return op.ID, v.propose(ctx, by, op)
+	return op, plaintext, nil
 }
 
 // isCurrent reports whether op repeats the current version. A new one would discard reused results and tool caches.

@@ -71,6 +71,9 @@ call ImageMirrorService/UpdateImageMirror '{"add_registry":{"name":"images.examp
 call ImageMirrorService/GetImageMirror '{}' | grep '"name":"images.example.com"'
 call ReleaseService/DeleteReleases '{"service":"retired","keep":2,"dry_run":true}' | grep 'there is no service'
 
+# Plan a change of the configuration
+call PlanService/PlanChanges '{"assumed":[{"create_tenant":{"id":"planned"}}],"changes":[{"set_grant":{"tenant":"planned","grant":"root"}}]}' | grep 'there is no grant'
+
 # Manage the cluster
 call ClusterService/GetCluster '{}' > cluster.json
 grep '"voter":true,"leader":true,"answers":true' cluster.json

@@ -206,6 +206,9 @@ steps: [{ id: s, secrets: [` + pick(m, "DB", "SIGNING") + `], run: '` + printSec
 			m.call("PreviewService/PreviewChange", change)
 		}
 	},
+	"PlanService/PlanChanges": func(m *model) {
+		m.call("PlanService/PlanChanges", args{"changes": []args{{"remove_policy": args{"name": "production", "cluster": true}}}})
+	},
 	"SessionService/SignOut": func(m *model) {
 		m.call("SessionService/SignOut", nil)
 		m.token = m.signIn(forgetest.Writer)

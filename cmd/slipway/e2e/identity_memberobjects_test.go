@@ -15,6 +15,7 @@ var notCovered = map[string]string{
 	"SessionService/ApproveLogin":         "it signs a CLI in as the member",
 	"SessionService/RedeemLogin":          "it signs a CLI in as the member",
 	"CertificateService/RetryCertificate": "the fleet has no ACME server",
+	"PlanService/PlanChanges":             "it needs a role in all tenants",
 }
 
 // The member's own run has the objects that the reviewed workflows lack.

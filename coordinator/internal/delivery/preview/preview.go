@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/promotion"
 )
 
 // maxRows bounds the effects that a preview lists by name.
@@ -77,14 +78,18 @@ func (c *Copy) ProposeAll(ctx context.Context, cmds []state.Command) []error {
 // on a tenant that is not visible. The empty tenant stands for the cluster.
 func (c *Copy) Effects(ctx context.Context, visible func(ci.TenantID) bool) []state.Dependent {
 	d := c.compare(visible)
+	d.all(ctx, c, d.before.OpenPromotions())
+	return d.result()
+}
+
+func (d *diff) all(ctx context.Context, c *Copy, open []*promotion.Promotion) {
 	d.services()
-	d.promotions(ctx, c, d.before.OpenPromotions())
+	d.promotions(ctx, c, open)
 	d.repositories()
 	d.hosts()
 	d.environments()
 	d.tenants()
 	d.users()
-	return d.result()
 }
 
 // GateEffects returns only the effects on the promotions that the proposed commands leave pending.
@@ -103,6 +108,8 @@ type diff struct {
 
 	named  []state.Dependent
 	hidden []state.Dependent
+	// dropped collects the dropped gates of a plan, and is nil in other previews.
+	dropped *diff
 }
 
 func (c *Copy) compare(visible func(ci.TenantID) bool) *diff {

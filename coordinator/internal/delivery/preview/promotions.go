@@ -39,6 +39,7 @@ func (d *diff) promotions(ctx context.Context, c *Copy, open []*promotion.Promot
 			d.addPromotion(p, state.EffectEnds, "stops rolling out, because its release is blocked")
 		case p.State.Active() && old.State.Pending():
 			d.addPromotion(p, state.EffectProceeds, "starts")
+			d.dropGate(p, state.EffectProceeds, "starts")
 		case p.State.Pending() && d.mayAffect(p):
 			d.gates(ctx, c, p)
 		}
@@ -77,6 +78,12 @@ func (d *diff) gates(ctx context.Context, c *Copy, p *promotion.Promotion) {
 	freed := !busy && d.before.ActivePromotion(p.Key) != nil
 	closed := without(closedGates(after.Verdict), closedGates(before.Verdict))
 	approved := slices.ContainsFunc(p.Approvals, func(a promotion.Approval) bool { return a.Revision == before.Revision })
+	opened := policy.Verdict{Conditions: openedGates(before.Verdict, after.Verdict)}
+	if ctx.Err() != nil {
+		d.dropGate(p, state.EffectChanges, "may start: its gates could not be evaluated within %s", gateTimeout)
+	} else if failure == nil && !opened.Open() {
+		d.dropGate(p, state.EffectProceeds, "no longer waits for: %s", opened.Summary())
+	}
 	switch {
 	case ctx.Err() != nil:
 		d.addPromotion(p, state.EffectChanges, "may be affected: its gates could not be evaluated within %s; see `slipway promotion show %s`", gateTimeout, p.ID)

@@ -44,7 +44,7 @@ func (d *diff) pullRequests(link *ci.Repo) {
 		if p.State.Ended() {
 			continue
 		}
-		name := fmt.Sprintf("%s#%d", link.Name, p.Number)
+		name := pullName(link, p.Number)
 		change := d.reviewChange(link, p.Base)
 		governed := slices.ContainsFunc(d.after.Links(link), func(r *ci.Repo) bool { return len(reviewPolicies(d.after, r, p.Base)) > 0 })
 		switch {
@@ -56,6 +56,8 @@ func (d *diff) pullRequests(link *ci.Repo) {
 		}
 	}
 }
+
+func pullName(link *ci.Repo, number int) string { return fmt.Sprintf("%s#%d", link.Name, number) }
 
 // reviewChange describes how a link's review policies for a branch change, or returns "".
 func (d *diff) reviewChange(link *ci.Repo, branch string) string {
