@@ -24,7 +24,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ScaleSettings are a group's settings. In a request, an absent field keeps its value. Only cluster administrators see the driver.
+// ScaleSettings are a group's settings. In a request, an absent field keeps its value. Only callers with a role in all tenants see the driver.
 type ScaleSettings struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	Command            *string                `protobuf:"bytes,1,opt,name=command,proto3,oneof" json:"command,omitempty"`                      // the driver: a program in scalers/ of the coordinators' data directory
