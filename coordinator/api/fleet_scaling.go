@@ -49,7 +49,7 @@ func (s fleetService) ScalePool(ctx context.Context, req *pb.ScalePoolRequest) (
 		defer cancel()
 		err = s.a.cfg.Scaling.CheckDriver(check, g)
 		if err != nil {
-			return nil, ci.Errorf(ci.Invalid, "cannot use the driver of group %s: %s", g.Key(), err.Error())
+			return nil, ci.FieldErrorf(ci.Invalid, driverField(g), "cannot use the driver of group %s: %s", g.Key(), err.Error())
 		}
 	}
 	changed, err := s.a.save(ctx, &state.PutScaleGroup{Pool: g.Pool, Group: g.Name, Spec: g.Spec})
@@ -58,6 +58,13 @@ func (s fleetService) ScalePool(ctx context.Context, req *pb.ScalePoolRequest) (
 	}
 	view := s.scalingView(ctx)
 	return &pb.ScalePoolResponse{Group: view.group(cmp.Or(view.Group(g.Key()), g)), Changed: changed}, nil
+}
+
+func driverField(g *scale.Group) string {
+	if g.Kind() == scale.AutoScaling {
+		return "asg"
+	}
+	return "command"
 }
 
 // mergeScaleSettings lays a request over a group's settings, or over the defaults if old is nil.
