@@ -77,6 +77,12 @@ func (f *fleet) addCoordinator(args ...string) (port int) {
 	return port
 }
 
+// nodeAddress returns the address at which hosts join the first coordinator.
+func (f *fleet) nodeAddress() string {
+	api := netip.MustParseAddrPort(strings.TrimPrefix(f.urls[0], "http://"))
+	return netip.AddrPortFrom(api.Addr(), api.Port()+1).String()
+}
+
 func (f *fleet) startOutside() {
 	git, err := exec.LookPath("git")
 	must(f.t, err)

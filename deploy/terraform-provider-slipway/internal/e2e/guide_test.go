@@ -41,6 +41,7 @@ func TestGuide(t *testing.T) {
 
 func applyGuide(t *testing.T, w *workspace, _ *fleet) {
 	w.tofu("fmt", "-check", "main.tf")
+	contains(t, w.asViewer().tofu("plan"), "16 to add")
 	contains(t, w.applyWithoutLeaking(dbURL), "Apply complete! Resources: 16 added, 0 changed, 0 destroyed.")
 	w.expectPlan(nil)
 }

@@ -71,7 +71,7 @@ func TestErrorsAppearAtTheAttribute(t *testing.T) {
 	f := startFleet(t, 1)
 	f.script("var set TAKEN mine")
 	w := f.newWorkspace(header(t) + readFile(t, "testdata/invalid.tf"))
-	out := w.fails("apply", "-auto-approve")
+	out := w.fails("plan")
 	for line := range strings.Lines(readFile(t, "testdata/invalid.tf")) {
 		if strings.Contains(line, "# ") {
 			_, message, _ := strings.Cut(strings.TrimSpace(line), "# ")
@@ -83,15 +83,10 @@ func TestErrorsAppearAtTheAttribute(t *testing.T) {
 	contains(t, out, `it already exists; to manage it, import it with the ID "tenant=default,name=TAKEN"`)
 	contains(t, f.cli("var", "ls"), "mine")
 
-	// A tenant whose quota was refused must not be replaced, because its name would be lost.
 	w.write(header(t) + `resource "slipway_tenant" "quota" { name = "quota" }`)
-	contains(t, w.fails("plan"), `import it with the ID "quota"`)
-	w.tofu("import", "slipway_tenant.quota", "quota")
-	w.expectPlan(nil)
-
+	w.apply()
 	f.script("tenant rm quota")
-	w.expectPlan(changes{"slipway_tenant.quota": "create"})
-	contains(t, w.fails("apply", "-auto-approve"), "its name cannot be used again")
+	contains(t, w.fails("plan"), "its name cannot be used again")
 }
 
 func TestRunnersKeepTheirOrder(t *testing.T) {
@@ -152,7 +147,7 @@ func TestCertificate(t *testing.T) {
 	}
 
 	w.edit("certificate_wo_version = 1", "")
-	contains(t, w.fails("apply", "-auto-approve"), "other than 0 together")
+	contains(t, w.fails("plan"), "other than 0 together")
 	w.edit("var.chain", "null", "var.key", "null")
 	w.apply()
 	if strings.Contains(f.cli("env", "show", "beta", "-o", "json"), "*.beta.example.com") {
@@ -193,6 +188,8 @@ func TestJoinToken(t *testing.T) {
 	if strings.Contains(tokens, "shared") {
 		t.Errorf("a token is left:\n%s", tokens)
 	}
+
+	contains(t, w.asViewer().tofu("plan"), "The join token is a placeholder")
 
 	w.edit("pool = slipway_pool.shared.id", "pool = slipway_pool.shared.id\nkeep = true\nnote = \"for later\"")
 	w.expectPlan(nil)

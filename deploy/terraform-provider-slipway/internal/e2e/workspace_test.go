@@ -82,6 +82,12 @@ func (w *workspace) with(env ...string) *workspace {
 	return &other
 }
 
+// asViewer returns the workspace with a token that can only read.
+func (w *workspace) asViewer() *workspace {
+	token := w.fleet.cli("token", "create", "--user", "review", "--role", "viewer", "--all-tenants", "--quiet")
+	return w.with("SLIPWAY_TOKEN=" + strings.TrimSpace(token))
+}
+
 // in returns the workspace for use in a subtest.
 func (w *workspace) in(t *testing.T) *workspace {
 	f := *w.fleet

@@ -16,6 +16,7 @@ import (
 
 type actionsRunner struct {
 	ID          string            `tfsdk:"id"`
+	ClusterID   string            `tfsdk:"cluster_id" json:"-"`
 	Labels      []string          `tfsdk:"labels"`
 	Image       string            `tfsdk:"image"`
 	User        string            `tfsdk:"user"`
@@ -55,16 +56,24 @@ func newActionsRunner() resource.Resource {
 		read:      readActionsRunner,
 		write:     writeActionsRunner,
 		remove:    removeActionsRunner,
+		planning: planning[actionsRunner]{
+			planWrite:  planActionsRunner,
+			planRemove: planActionsRunnerRemoval,
+			canonical:  func(m actionsRunner) string { return strings.Join(normalizeLabels(m.Labels), ",") },
+		},
 	}
+}
+
+func normalizeLabels(labels []string) []string {
+	lower := strings.Split(strings.ToLower(strings.Join(labels, ",")), ",")
+	return slices.Sorted(slices.Values(lower))
 }
 
 // indexOfRunner returns the position of the runner with these labels, in any order and case, or -1.
 func indexOfRunner(runners []*pb.ActionsRunner, labels []string) int {
-	normalize := func(labels []string) []string {
-		lower := strings.Split(strings.ToLower(strings.Join(labels, ",")), ",")
-		return slices.Sorted(slices.Values(lower))
-	}
-	return slices.IndexFunc(runners, func(r *pb.ActionsRunner) bool { return slices.Equal(normalize(r.GetLabels()), normalize(labels)) })
+	return slices.IndexFunc(runners, func(r *pb.ActionsRunner) bool {
+		return slices.Equal(normalizeLabels(r.GetLabels()), normalizeLabels(labels))
+	})
 }
 
 func readActionsRunner(ctx context.Context, c *cluster, key actionsRunner) (actionsRunner, error) {
@@ -94,6 +103,13 @@ func readActionsRunner(ctx context.Context, c *cluster, key actionsRunner) (acti
 }
 
 func writeActionsRunner(ctx context.Context, c *cluster, m *actionsRunner, _ actionsRunner) ([]string, error) {
+	return nil, editRunners(ctx, c, m.addTo)
+}
+
+// runnersEdit returns a changed list of runners.
+type runnersEdit func([]*pb.ActionsRunner) []*pb.ActionsRunner
+
+func (m *actionsRunner) addTo(runners []*pb.ActionsRunner) []*pb.ActionsRunner {
 	runner := &pb.ActionsRunner{
 		Labels:    m.Labels,
 		Image:     m.Image,
@@ -102,7 +118,7 @@ func writeActionsRunner(ctx context.Context, c *cluster, m *actionsRunner, _ act
 		Tags:      m.Tags,
 		Resources: &pb.Resources{Cpu: m.CPUs, Memory: float64(m.MemoryBytes), Disk: float64(m.DiskBytes), Pids: float64(m.Pids)},
 	}
-	return nil, editRunners(ctx, c, func(runners []*pb.ActionsRunner) []*pb.ActionsRunner { return placeRunner(runners, runner, m.Before) })
+	return placeRunner(runners, runner, m.Before)
 }
 
 // placeRunner replaces or appends a runner, and moves it ahead of the runners whose IDs are in before.
@@ -126,21 +142,43 @@ func withoutRunner(runners []*pb.ActionsRunner, labels []string) (rest []*pb.Act
 	return slices.Delete(runners, at, at+1), at
 }
 
-func removeActionsRunner(ctx context.Context, c *cluster, m actionsRunner) ([]string, error) {
-	return nil, editRunners(ctx, c, func(runners []*pb.ActionsRunner) []*pb.ActionsRunner {
-		rest, _ := withoutRunner(runners, m.Labels)
-		return rest
-	})
+func (m *actionsRunner) removeFrom(runners []*pb.ActionsRunner) []*pb.ActionsRunner {
+	rest, _ := withoutRunner(runners, m.Labels)
+	return rest
 }
 
-func editRunners(ctx context.Context, c *cluster, edit func([]*pb.ActionsRunner) []*pb.ActionsRunner) error {
+func removeActionsRunner(ctx context.Context, c *cluster, m actionsRunner) ([]string, error) {
+	return nil, editRunners(ctx, c, m.removeFrom)
+}
+
+func runnersRequest(ctx context.Context, c *cluster, edit runnersEdit) (*pb.SetActionsSettingsRequest, error) {
+	res, err := c.actions.GetActionsSettings(ctx, &pb.GetActionsSettingsRequest{})
+	if err != nil {
+		return nil, err
+	}
+	return &pb.SetActionsSettingsRequest{Runners: &pb.ActionsRunners{Runners: edit(res.GetSettings().GetRunners())}}, nil
+}
+
+func editRunners(ctx context.Context, c *cluster, edit runnersEdit) error {
 	c.runners.Lock()
 	defer c.runners.Unlock()
-	res, err := c.actions.GetActionsSettings(ctx, &pb.GetActionsSettingsRequest{})
+	req, err := runnersRequest(ctx, c, edit)
 	if err != nil {
 		return err
 	}
-	runners := edit(res.GetSettings().GetRunners())
-	_, err = c.actions.SetActionsSettings(ctx, &pb.SetActionsSettingsRequest{Runners: &pb.ActionsRunners{Runners: runners}})
+	_, err = c.actions.SetActionsSettings(ctx, req)
 	return err
+}
+
+func planRunners(ctx context.Context, c *cluster, edit runnersEdit) (changes, error) {
+	req, err := runnersRequest(ctx, c, edit)
+	return changes{{Change: &pb.PlannedChange_SetActionsSettings{SetActionsSettings: req}}}, err
+}
+
+func planActionsRunner(ctx context.Context, c *cluster, m actionsRunner, _ *actionsRunner) (changes, error) {
+	return planRunners(ctx, c, m.addTo)
+}
+
+func planActionsRunnerRemoval(ctx context.Context, c *cluster, m actionsRunner) (changes, error) {
+	return planRunners(ctx, c, m.removeFrom)
 }

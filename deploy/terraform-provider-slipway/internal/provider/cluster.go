@@ -27,6 +27,11 @@ const (
 
 // cluster is the connection that all resources share.
 type cluster struct {
+	id string
+	// readOnly is set for a token that can plan, but not apply.
+	readOnly bool
+	ledger   ledger
+
 	actions      api.ActionsServiceClient
 	backups      api.BackupServiceClient
 	environments api.EnvironmentServiceClient
@@ -35,8 +40,8 @@ type cluster struct {
 	identity     api.IdentityServiceClient
 	images       api.ImageServiceClient
 	members      api.MemberServiceClient
+	plans        api.PlanServiceClient
 	policies     api.PolicyServiceClient
-	previews     api.PreviewServiceClient
 	removals     api.RemovalServiceClient
 	repos        api.RepoServiceClient
 	secrets      api.SecretServiceClient
@@ -70,9 +75,9 @@ func connectFromEnvironment(ctx context.Context) (*cluster, error) {
 		return nil, err
 	}
 	// The API hides objects from other callers, and a hidden object would count as deleted.
-	if info.GetRole() != string(ci.RoleAdmin) || info.GetTenant() != "" {
-		return nil, fmt.Errorf("SLIPWAY_TOKEN belongs to %s, who is not a cluster administrator; "+
-			"create a token with `slipway token create --role admin --all-tenants`", info.GetUser())
+	if info.GetRole() == "" || info.GetTenant() != "" {
+		return nil, fmt.Errorf("SLIPWAY_TOKEN belongs to %s, who is not a cluster administrator or a viewer of all tenants; "+
+			"create a token with `slipway token create --all-tenants`, with `--role viewer` to plan or `--role admin` to apply", info.GetUser())
 	}
 	cfg.Members = info.GetMembers()
 	c, err := client.New(cfg)
@@ -80,6 +85,8 @@ func connectFromEnvironment(ctx context.Context) (*cluster, error) {
 		return nil, err
 	}
 	return &cluster{
+		id:           info.GetCluster(),
+		readOnly:     info.GetRole() != string(ci.RoleAdmin),
 		actions:      service(c, api.NewActionsServiceClient),
 		backups:      service(c, api.NewBackupServiceClient),
 		environments: service(c, api.NewEnvironmentServiceClient),
@@ -88,14 +95,23 @@ func connectFromEnvironment(ctx context.Context) (*cluster, error) {
 		identity:     service(c, api.NewIdentityServiceClient),
 		images:       service(c, api.NewImageServiceClient),
 		members:      service(c, api.NewMemberServiceClient),
+		plans:        service(c, api.NewPlanServiceClient),
 		policies:     service(c, api.NewPolicyServiceClient),
-		previews:     service(c, api.NewPreviewServiceClient),
 		removals:     service(c, api.NewRemovalServiceClient),
 		repos:        service(c, api.NewRepoServiceClient),
 		secrets:      service(c, api.NewSecretServiceClient),
 		tenants:      service(c, api.NewTenantServiceClient),
 		variables:    service(c, api.NewVariableServiceClient),
 	}, nil
+}
+
+// checkOwns refuses a resource of another cluster. The ID is empty in a state from before the provider stored it.
+func (c *cluster) checkOwns(clusterID string) error {
+	if clusterID == "" || clusterID == c.id {
+		return nil
+	}
+	return fmt.Errorf("it belongs to cluster %s, but SLIPWAY_URL leads to cluster %s; set SLIPWAY_URL and SLIPWAY_TOKEN for the cluster of this state",
+		clusterID, c.id)
 }
 
 // service returns a generated client with c's failover, which accepts no stale response.

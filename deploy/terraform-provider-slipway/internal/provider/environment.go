@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
@@ -14,6 +15,7 @@ import (
 
 type environment struct {
 	ID                 string            `tfsdk:"id"`
+	ClusterID          string            `tfsdk:"cluster_id" json:"-"`
 	Name               string            `tfsdk:"name"`
 	Tier               string            `tfsdk:"tier"`
 	Pools              []string          `tfsdk:"pools"`
@@ -53,14 +55,22 @@ func newEnvironment() resource.Resource {
 			"key_wo":                 writeOnly(schema.StringAttribute{Optional: true, MarkdownDescription: "The certificate's private key, in PEM."}),
 			"certificate_wo_version": optionalInt64(0, "Change this number to write `certificate_wo` and `key_wo` again. 0 means no certificate."),
 		},
-		identity:       identity{required: []string{"name"}},
-		exampleID:      "production",
-		fields:         map[string]string{"environment": "name", "certificate_pem": "certificate_wo"},
-		read:           readEnvironment,
-		create:         createEnvironment,
-		write:          writeEnvironment,
-		remove:         removeEnvironment,
-		previewRemoval: previewEnvironmentRemoval,
+		identity:  identity{required: []string{"name"}},
+		exampleID: "production",
+		fields:    map[string]string{"environment": "name", "certificate_pem": "certificate_wo"},
+		read:      readEnvironment,
+		create:    createEnvironment,
+		write:     writeEnvironment,
+		remove:    removeEnvironment,
+		planning: planning[environment]{
+			planWrite:     planEnvironment,
+			planRemove:    planEnvironmentRemoval,
+			provides:      func(environment) reference { return allEnvironments },
+			needs:         environment.needs,
+			holds:         environment.poolRefs,
+			irreplaceable: "its secrets would be deleted",
+			gateRemedy:    "`slipway env set`",
+		},
 	}
 }
 
@@ -141,7 +151,7 @@ func createEnvironment(ctx context.Context, c *cluster, m *environment) ([]strin
 	return res.GetWarnings(), err
 }
 
-func writeEnvironment(ctx context.Context, c *cluster, m *environment, prior environment) ([]string, error) {
+func (m *environment) updateRequest(ctx context.Context, c *cluster, prior environment) (*pb.UpdateEnvironmentRequest, error) {
 	// The server refuses to remove a service's role twice, so a repeated call needs the current roles.
 	current, err := readEnvironment(ctx, c, *m)
 	if err != nil {
@@ -149,10 +159,15 @@ func writeEnvironment(ctx context.Context, c *cluster, m *environment, prior env
 	}
 	current.CertificateVersion = prior.CertificateVersion
 	settings, err := m.settings(current)
+	return &pb.UpdateEnvironmentRequest{Name: m.Name, Settings: settings}, err
+}
+
+func writeEnvironment(ctx context.Context, c *cluster, m *environment, prior environment) ([]string, error) {
+	req, err := m.updateRequest(ctx, c, prior)
 	if err != nil {
 		return nil, err
 	}
-	res, err := c.environments.UpdateEnvironment(ctx, &pb.UpdateEnvironmentRequest{Name: m.Name, Settings: settings})
+	res, err := c.environments.UpdateEnvironment(ctx, req)
 	return res.GetWarnings(), err
 }
 
@@ -161,8 +176,36 @@ func removeEnvironment(ctx context.Context, c *cluster, m environment) ([]string
 	return nil, err
 }
 
-func previewEnvironmentRemoval(ctx context.Context, c *cluster, m environment) ([]string, error) {
-	change := &pb.PreviewChangeRequest_RemoveEnvironment{RemoveEnvironment: &pb.RemoveEnvironmentRequest{Name: m.Name}}
-	res, err := c.previews.PreviewChange(ctx, &pb.PreviewChangeRequest{Change: change})
-	return removalWarnings(res.GetEffects()), err
+func planEnvironment(ctx context.Context, c *cluster, m environment, prior *environment) (changes, error) {
+	if prior != nil {
+		req, err := m.updateRequest(ctx, c, *prior)
+		return changes{{Change: &pb.PlannedChange_UpdateEnvironment{UpdateEnvironment: req}}}, err
+	}
+	settings, err := m.settings(environment{})
+	req := &pb.CreateEnvironmentRequest{Name: m.Name, Settings: settings}
+	return changes{{Change: &pb.PlannedChange_CreateEnvironment{CreateEnvironment: req}}}, err
+}
+
+func planEnvironmentRemoval(_ context.Context, _ *cluster, m environment) (changes, error) {
+	req := &pb.RemoveEnvironmentRequest{Name: m.Name}
+	return changes{{Change: &pb.PlannedChange_RemoveEnvironment{RemoveEnvironment: req}}}, nil
+}
+
+func (m environment) poolRefs() (refs []reference) {
+	for _, name := range m.Pools {
+		refs = append(refs, poolRef(name))
+	}
+	return refs
+}
+
+func (m environment) needs() []reference {
+	refs := append(m.poolRefs(), allEnvironments)
+	for name := range m.Roles {
+		refs = append(refs, tenantRef(name))
+	}
+	for key := range m.ServiceRoles {
+		name, _, _ := strings.Cut(key, "/")
+		refs = append(refs, tenantRef(name))
+	}
+	return refs
 }

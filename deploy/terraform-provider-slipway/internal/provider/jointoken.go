@@ -37,7 +37,8 @@ func (*joinToken) Metadata(_ context.Context, _ ephemeral.MetadataRequest, res *
 
 func (*joinToken) Schema(_ context.Context, _ ephemeral.SchemaRequest, res *ephemeral.SchemaResponse) {
 	res.Schema = schema.Schema{
-		MarkdownDescription: "A token with which hosts join the cluster. Each plan and each apply creates a new one, and revokes it at its end.",
+		MarkdownDescription: "A token with which hosts join the cluster. Each plan and each apply creates a new one, and revokes it at its end. " +
+			"With a read-only token, the results are placeholders.",
 		Attributes: map[string]schema.Attribute{
 			"role":        schema.StringAttribute{Optional: true, MarkdownDescription: "`agent`, which is the default, or `coordinator`."},
 			"pool":        schema.StringAttribute{Optional: true, MarkdownDescription: "The pool that agents join. The default is the pool `default`."},
@@ -61,12 +62,15 @@ func (t *joinToken) Open(ctx context.Context, req ephemeral.OpenRequest, res *ep
 	if res.Diagnostics.HasError() {
 		return
 	}
+	request := &pb.CreateJoinTokenRequest{Role: m.Role, Pool: m.Pool, Uses: m.Uses, TtlSeconds: m.TTLSeconds, Tags: m.Tags, Note: m.Note}
+	if t.cluster.readOnly {
+		t.openPlaceholder(ctx, request, res)
+		return
+	}
 	var created *pb.CreateJoinTokenResponse
 	// A lost response leaves a token whose secret no one has. It expires.
 	err := t.cluster.retry(ctx, func() (err error) {
-		created, err = t.cluster.identity.CreateJoinToken(ctx, &pb.CreateJoinTokenRequest{
-			Role: m.Role, Pool: m.Pool, Uses: m.Uses, TtlSeconds: m.TTLSeconds, Tags: m.Tags, Note: m.Note,
-		})
+		created, err = t.cluster.identity.CreateJoinToken(ctx, request)
 		return err
 	})
 	if err != nil {
@@ -78,6 +82,19 @@ func (t *joinToken) Open(ctx context.Context, req ephemeral.OpenRequest, res *ep
 	if !m.Keep {
 		savePrivate(ctx, res.Private, revokeKey, created.GetJoinToken().GetId(), &res.Diagnostics)
 	}
+}
+
+// openPlaceholder validates the request for a caller who can only plan. Terraform accepts no unknown result, and
+// a null one would fail the plans of the resources that use it.
+func (t *joinToken) openPlaceholder(ctx context.Context, request *pb.CreateJoinTokenRequest, res *ephemeral.OpenResponse) {
+	_, err := t.cluster.preview(ctx, nil, changes{{Change: &pb.PlannedChange_CreateJoinToken{CreateJoinToken: request}}})
+	if err != nil {
+		addError(&res.Diagnostics, res.Result.Schema.GetAttributes(), errorField(err), "Cannot create a join token", err)
+		return
+	}
+	res.Diagnostics.Append(res.Result.SetAttribute(ctx, path.Root("token"), "placeholder-of-a-read-only-plan")...)
+	res.Diagnostics.Append(res.Result.SetAttribute(ctx, path.Root("addresses"), []string{"placeholder.invalid:0"})...)
+	res.Diagnostics.AddWarning("The join token is a placeholder", "SLIPWAY_TOKEN can only plan. Apply with a cluster administrator's token.")
 }
 
 // Close revokes the token, because a valid one prevents the removal of its pool.

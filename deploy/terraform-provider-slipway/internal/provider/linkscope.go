@@ -47,3 +47,18 @@ func (s linkScope) labels(ctx context.Context, c *cluster, known string) ([]stri
 	repo := ci.Repo{Name: link.GetName(), Dir: link.GetPath()}
 	return append(labels, repo.String()), err
 }
+
+// linkedDir returns the field path of a request that names the link by its URL, because a planned link has no ID yet.
+func (s linkScope) linkedDir() string {
+	if s.repo != "" && s.path == "" {
+		return "." // an empty path would match every linked directory
+	}
+	return s.path
+}
+
+func (s linkScope) needs() []reference {
+	if s.wholeTenant() {
+		return []reference{tenantRef(s.tenant)}
+	}
+	return []reference{tenantRef(s.tenant), linksRef(s.tenant)}
+}

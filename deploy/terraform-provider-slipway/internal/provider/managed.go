@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"reflect"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
@@ -17,12 +18,15 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
+// clusterAttribute binds a resource to its cluster. Unlike the private state, an attribute also binds a saved plan to create it.
+const clusterAttribute = "cluster_id"
+
 // managed implements a resource whose model is the struct M. Fields with the tag tfsdk:"-" are kept in the private
 // state. The functions must be idempotent, because they are repeated after the loss of a leader.
 type managed[M any] struct {
 	name        string // without the provider's prefix
 	description string
-	// attributes has all attributes but id.
+	// attributes has all attributes but id and cluster_id.
 	attributes map[string]schema.Attribute
 	identity   identity
 	// exampleID appears in the reference, and in the error for an invalid import ID.
@@ -39,10 +43,8 @@ type managed[M any] struct {
 	write func(ctx context.Context, c *cluster, m *M, prior M) (warnings []string, err error)
 	// remove deletes an object that read has returned.
 	remove func(ctx context.Context, c *cluster, m M) (warnings []string, err error)
-	// previewRemoval, if set, asks the server whether it would refuse remove, and what else that would delete.
-	previewRemoval func(ctx context.Context, c *cluster, m M) (warnings []string, err error)
-	// renameWarning is shown by a plan that changes the identifying attributes.
-	renameWarning string
+
+	planning[M]
 
 	cluster *cluster
 }
@@ -54,6 +56,7 @@ func (r *managed[M]) Metadata(_ context.Context, _ resource.MetadataRequest, res
 func (r *managed[M]) Schema(_ context.Context, _ resource.SchemaRequest, res *resource.SchemaResponse) {
 	attributes := maps.Clone(r.attributes)
 	attributes["id"] = computedString("The ID for an import, such as `" + r.exampleID + "`.")
+	attributes[clusterAttribute] = computedString("The ID of the cluster that has the object.")
 	res.Schema = schema.Schema{MarkdownDescription: r.description, Attributes: attributes}
 }
 
@@ -62,7 +65,7 @@ func (r *managed[M]) Configure(_ context.Context, req resource.ConfigureRequest,
 }
 
 func (r *managed[M]) Create(ctx context.Context, req resource.CreateRequest, res *resource.CreateResponse) {
-	m := r.planned(ctx, req.Plan, req.Config, &res.Diagnostics)
+	m := decode[M](ctx, r.withWriteOnly(ctx, req.Plan, req.Config, &res.Diagnostics), &res.Diagnostics)
 	if res.Diagnostics.HasError() {
 		return
 	}
@@ -92,6 +95,7 @@ func (r *managed[M]) createObject(ctx context.Context, m *M) ([]string, error) {
 func (r *managed[M]) Read(ctx context.Context, req resource.ReadRequest, res *resource.ReadResponse) {
 	state := decode[M](ctx, req.State, &res.Diagnostics)
 	baseline := loadPrivate[M](ctx, req.Private, baselineKey, &res.Diagnostics)
+	r.checkCluster(&res.Diagnostics, "read", state)
 	if res.Diagnostics.HasError() {
 		return
 	}
@@ -109,7 +113,7 @@ func (r *managed[M]) Read(ctx context.Context, req resource.ReadRequest, res *re
 }
 
 func (r *managed[M]) Update(ctx context.Context, req resource.UpdateRequest, res *resource.UpdateResponse) {
-	m := r.planned(ctx, req.Plan, req.Config, &res.Diagnostics)
+	m := decode[M](ctx, r.withWriteOnly(ctx, req.Plan, req.Config, &res.Diagnostics), &res.Diagnostics)
 	prior := decode[M](ctx, req.State, &res.Diagnostics)
 	if res.Diagnostics.HasError() {
 		return
@@ -124,11 +128,16 @@ func (r *managed[M]) Update(ctx context.Context, req resource.UpdateRequest, res
 func (r *managed[M]) Delete(ctx context.Context, req resource.DeleteRequest, res *resource.DeleteResponse) {
 	state := decode[M](ctx, req.State, &res.Diagnostics)
 	baseline := loadPrivate[M](ctx, req.Private, baselineKey, &res.Diagnostics)
+	r.checkCluster(&res.Diagnostics, "destroy", state)
 	if res.Diagnostics.HasError() {
 		return
 	}
 	var warnings []string
 	current, err := r.fetch(ctx, withPrivate(state, baseline))
+	if err == nil {
+		// Terraform repeats the plan of every other action during the apply. A promotion may have arrived since a saved plan.
+		_, _, err = r.previewRemoval(ctx, current)
+	}
 	if err == nil {
 		warnings, err = r.change(ctx, func() ([]string, error) { return r.remove(ctx, r.cluster, current) })
 	}
@@ -137,40 +146,9 @@ func (r *managed[M]) Delete(ctx context.Context, req resource.DeleteRequest, res
 	}
 }
 
-// ModifyPlan fails a plan that would lose an object with data. An apply would notice that only after it has destroyed
-// the resources that depend on the object, such as a tenant's secrets and policies.
-func (r *managed[M]) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, res *resource.ModifyPlanResponse) {
-	state := decode[M](ctx, req.State, &res.Diagnostics)
-	plan := decode[M](ctx, req.Plan, &res.Diagnostics)
-	stays := r.identity.format(plan) == r.identity.format(state)
-	switch {
-	case stays || res.Diagnostics.HasError():
-	case req.State.Raw.IsNull():
-		r.checkCreation(ctx, plan, &res.Diagnostics)
-	case r.previewRemoval != nil:
-		warnings, err := r.change(ctx, func() ([]string, error) { return r.previewRemoval(ctx, r.cluster, state) })
-		if !hasKind(err, ci.NotFound) {
-			r.report(&res.Diagnostics, "destroy", state, warnings, err)
-		}
-	case r.renameWarning != "" && !req.Plan.Raw.IsNull():
-		r.report(&res.Diagnostics, "replace", state, []string{r.renameWarning}, nil)
-	}
-}
-
-// checkCreation refuses to plan an object with data that exists. The plan may also destroy that object, under another
-// address or with -replace, and the server's create accepts an equal object, so the apply could end with none.
-func (r *managed[M]) checkCreation(ctx context.Context, plan M, diags *diag.Diagnostics) {
-	if r.create == nil {
-		return
-	}
-	_, err := r.fetch(ctx, plan)
-	if err == nil {
-		err = fmt.Errorf("it already exists, and cannot be replaced under the same name; import it with the ID %q, "+
-			"or add a moved block if its address has changed", r.identity.format(plan))
-	}
-	if !hasKind(err, ci.NotFound) && !hasKind(err, ci.Invalid) { // the apply reports an invalid name at its attribute
-		r.report(diags, "create", plan, nil, err)
-	}
+// checkCluster reports a resource that belongs to another cluster.
+func (r *managed[M]) checkCluster(diags *diag.Diagnostics, verb string, state M) {
+	r.report(diags, verb, state, nil, r.cluster.checkOwns(fieldOf(reflect.ValueOf(state), clusterAttribute).String()))
 }
 
 func (r *managed[M]) ImportState(ctx context.Context, req resource.ImportStateRequest, res *resource.ImportStateResponse) {
@@ -183,8 +161,8 @@ func (r *managed[M]) ImportState(ctx context.Context, req resource.ImportStateRe
 	r.save(ctx, key, &res.State, &res.Diagnostics)
 }
 
-// planned returns the plan's model with the write-only values, which only the configuration has.
-func (r *managed[M]) planned(ctx context.Context, plan tfsdk.Plan, config tfsdk.Config, diags *diag.Diagnostics) M {
+// withWriteOnly returns the plan with the write-only values, which only the configuration has.
+func (r *managed[M]) withWriteOnly(ctx context.Context, plan tfsdk.Plan, config tfsdk.Config, diags *diag.Diagnostics) tfsdk.Plan {
 	for name, attribute := range r.attributes {
 		if attribute.IsWriteOnly() {
 			var value types.String
@@ -192,7 +170,7 @@ func (r *managed[M]) planned(ctx context.Context, plan tfsdk.Plan, config tfsdk.
 			diags.Append(plan.SetAttribute(ctx, path.Root(name), value)...)
 		}
 	}
-	return decode[M](ctx, plan, diags)
+	return plan
 }
 
 func (r *managed[M]) fetch(ctx context.Context, key M) (current M, err error) {
@@ -227,6 +205,7 @@ func (r *managed[M]) saveWritten(ctx context.Context, m M, state *tfsdk.State, p
 func (r *managed[M]) save(ctx context.Context, m M, state *tfsdk.State, diags *diag.Diagnostics) {
 	diags.Append(state.Set(ctx, withoutNil(m))...)
 	diags.Append(state.SetAttribute(ctx, path.Root("id"), r.identity.format(m))...)
+	diags.Append(state.SetAttribute(ctx, path.Root(clusterAttribute), r.cluster.id)...)
 }
 
 // report adds the result of an operation to diags. An error that names a field appears at its attribute.
@@ -238,12 +217,17 @@ func (r *managed[M]) report(diags *diag.Diagnostics, verb string, m M, warnings 
 	if err == nil {
 		return
 	}
+	addError(diags, r.attributes, r.attributeOf(m, err), "Cannot "+verb+" "+object, err)
+}
+
+// attributeOf returns the attribute that an error is about. It may return a name that is no attribute.
+func (r *managed[M]) attributeOf(m M, err error) string {
 	field := errorField(err)
 	attribute := cmp.Or(r.fields[field], field)
 	if r.attributes[attribute] == nil && hasKind(err, ci.Invalid) {
-		attribute = offendingAttribute(m, err.Error())
+		return offendingAttribute(m, err.Error())
 	}
-	addError(diags, r.attributes, attribute, "Cannot "+verb+" "+object, err)
+	return attribute
 }
 
 // attributeSource is a plan, a state or a configuration.

@@ -10,10 +10,11 @@ import (
 )
 
 type pool struct {
-	ID     string `tfsdk:"id"`
-	Name   string `tfsdk:"name"`
-	Tenant string `tfsdk:"tenant"`
-	Shared bool   `tfsdk:"shared"`
+	ID        string `tfsdk:"id"`
+	ClusterID string `tfsdk:"cluster_id" json:"-"`
+	Name      string `tfsdk:"name"`
+	Tenant    string `tfsdk:"tenant"`
+	Shared    bool   `tfsdk:"shared"`
 }
 
 func newPool() resource.Resource {
@@ -30,8 +31,13 @@ func newPool() resource.Resource {
 		read:      readPool,
 		write:     writePool,
 		remove:    removePool,
-		renameWarning: "the cluster keeps a pool that an environment or an agent uses, and the apply then fails after it has destroyed the " +
-			"pool's scaling groups; set lifecycle { create_before_destroy = true } on the pool",
+		planning: planning[pool]{
+			planWrite:  planPool,
+			planRemove: planPoolRemoval,
+			provides:   func(m pool) reference { return poolRef(m.Name) },
+			needs:      func(m pool) []reference { return []reference{tenantRef(m.Tenant)} },
+			replacedBy: []string{"tenant", "shared"},
+		},
 	}
 }
 
@@ -48,12 +54,24 @@ func readPool(ctx context.Context, c *cluster, key pool) (pool, error) {
 	return pool{}, errAbsent
 }
 
+func (m *pool) request() *pb.CreatePoolRequest {
+	return &pb.CreatePoolRequest{Name: m.Name, Tenant: m.Tenant, Shared: m.Shared}
+}
+
 func writePool(ctx context.Context, c *cluster, m *pool, _ pool) ([]string, error) {
-	_, err := c.identity.CreatePool(ctx, &pb.CreatePoolRequest{Name: m.Name, Tenant: m.Tenant, Shared: m.Shared})
+	_, err := c.identity.CreatePool(ctx, m.request())
 	return nil, err
 }
 
 func removePool(ctx context.Context, c *cluster, m pool) ([]string, error) {
 	_, err := c.identity.RemovePool(ctx, &pb.RemovePoolRequest{Name: m.Name})
 	return nil, err
+}
+
+func planPool(_ context.Context, _ *cluster, m pool, _ *pool) (changes, error) {
+	return changes{{Change: &pb.PlannedChange_CreatePool{CreatePool: m.request()}}}, nil
+}
+
+func planPoolRemoval(_ context.Context, _ *cluster, m pool) (changes, error) {
+	return changes{{Change: &pb.PlannedChange_RemovePool{RemovePool: &pb.RemovePoolRequest{Name: m.Name}}}}, nil
 }

@@ -1,7 +1,7 @@
 // Package provider maps Terraform resources to Slipway's public API.
 //
 // Each resource has a file with its model, its attributes and its API calls. [managed] implements the life cycle for
-// all of them. The server validates every value, and decides what may be removed.
+// all of them. The server validates every value, and decides what may be removed. A plan asks it too; see [planning].
 package provider
 
 import (

@@ -24,6 +24,7 @@ const plainGit = "git"
 
 type repository struct {
 	ID                  string   `tfsdk:"id"`
+	ClusterID           string   `tfsdk:"cluster_id" json:"-"`
 	Tenant              string   `tfsdk:"tenant"`
 	URL                 string   `tfsdk:"url"`
 	Path                string   `tfsdk:"path"`
@@ -63,6 +64,14 @@ func newRepository() resource.Resource {
 		read:      readRepository,
 		write:     writeRepository,
 		remove:    removeRepository,
+		planning: planning[repository]{
+			planWrite:  planRepository,
+			planRemove: planRepositoryRemoval,
+			provides:   func(m repository) reference { return linksRef(m.Tenant) },
+			needs:      repository.needs,
+			canonical:  func(m repository) string { return m.LinkID },
+			gateRemedy: "`slipway repo link` or `slipway repo unlink`",
+		},
 	}
 }
 
@@ -144,8 +153,8 @@ func readRepository(ctx context.Context, c *cluster, key repository) (repository
 	return m, nil
 }
 
-func writeRepository(ctx context.Context, c *cluster, m *repository, _ repository) ([]string, error) {
-	res, err := c.repos.LinkRepo(ctx, &pb.LinkRepoRequest{
+func (m repository) request() *pb.LinkRepoRequest {
+	return &pb.LinkRepoRequest{
 		Tenant:              m.Tenant,
 		Url:                 m.URL,
 		Path:                m.Path,
@@ -158,7 +167,11 @@ func writeRepository(ctx context.Context, c *cluster, m *repository, _ repositor
 		LeaveOut:            &pb.LeaveOutSetting{Jobs: m.LeaveOut},
 		LeaveOutUnsupported: &m.LeaveOutUnsupported,
 		ToolCache:           &pb.ToolCacheSetting{Tools: m.ToolCache},
-	})
+	}
+}
+
+func writeRepository(ctx context.Context, c *cluster, m *repository, _ repository) ([]string, error) {
+	res, err := c.repos.LinkRepo(ctx, m.request())
 	if err != nil {
 		return nil, err
 	}
@@ -169,4 +182,20 @@ func writeRepository(ctx context.Context, c *cluster, m *repository, _ repositor
 func removeRepository(ctx context.Context, c *cluster, m repository) ([]string, error) {
 	res, err := c.repos.UnlinkRepo(ctx, &pb.UnlinkRepoRequest{Tenant: m.Tenant, Repo: m.LinkID})
 	return res.GetWarnings(), err
+}
+
+func planRepository(_ context.Context, _ *cluster, m repository, _ *repository) (changes, error) {
+	return changes{{Change: &pb.PlannedChange_LinkRepo{LinkRepo: m.request()}}}, nil
+}
+
+func planRepositoryRemoval(_ context.Context, _ *cluster, m repository) (changes, error) {
+	return changes{{Change: &pb.PlannedChange_UnlinkRepo{UnlinkRepo: &pb.UnlinkRepoRequest{Tenant: m.Tenant, Repo: m.LinkID}}}}, nil
+}
+
+func (m repository) needs() []reference {
+	refs := []reference{tenantRef(m.Tenant)}
+	for _, name := range m.Upstreams {
+		refs = append(refs, tenantRef(name))
+	}
+	return refs
 }

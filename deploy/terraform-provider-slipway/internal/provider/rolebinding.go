@@ -1,17 +1,21 @@
 package provider
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 type roleBinding struct {
 	ID         string `tfsdk:"id"`
+	ClusterID  string `tfsdk:"cluster_id" json:"-"`
 	Tenant     string `tfsdk:"tenant"`
 	AllTenants bool   `tfsdk:"all_tenants"`
 	User       string `tfsdk:"user"`
@@ -36,6 +40,13 @@ func newRoleBinding() resource.Resource {
 		read:      readRoleBinding,
 		write:     writeRoleBinding,
 		remove:    removeRoleBinding,
+		planning: planning[roleBinding]{
+			planWrite:  planRoleBinding,
+			planRemove: planRoleBindingRemoval,
+			needs:      func(m roleBinding) []reference { return []reference{tenantRef(m.Tenant)} },
+			canonical:  roleBinding.canonical,
+			gateRemedy: "`slipway member add`",
+		},
 	}
 }
 
@@ -69,10 +80,16 @@ func (m roleBinding) names(b *pb.RoleBinding) bool {
 	return m.Group == b.GetGroup() || m.Group == withoutProvider
 }
 
+func (m roleBinding) canonical() string {
+	return fmt.Sprint(cmp.Or(m.Tenant, string(ci.DefaultTenant)), " ", m.AllTenants, " ", m.Member)
+}
+
+func (m roleBinding) request() *pb.SetRoleBindingRequest {
+	return &pb.SetRoleBindingRequest{Tenant: m.Tenant, AllTenants: m.AllTenants, User: m.User, Group: m.Group, Role: m.Role}
+}
+
 func writeRoleBinding(ctx context.Context, c *cluster, m *roleBinding, _ roleBinding) ([]string, error) {
-	res, err := c.members.SetRoleBinding(ctx, &pb.SetRoleBindingRequest{
-		Tenant: m.Tenant, AllTenants: m.AllTenants, User: m.User, Group: m.Group, Role: m.Role,
-	})
+	res, err := c.members.SetRoleBinding(ctx, m.request())
 	if err != nil {
 		return nil, err
 	}
@@ -80,13 +97,25 @@ func writeRoleBinding(ctx context.Context, c *cluster, m *roleBinding, _ roleBin
 	return nil, nil
 }
 
-func removeRoleBinding(ctx context.Context, c *cluster, m roleBinding) ([]string, error) {
+func (m roleBinding) removeRequest() *pb.RemoveRoleBindingRequest {
 	req := &pb.RemoveRoleBindingRequest{Tenant: m.Tenant, AllTenants: m.AllTenants}
 	if m.User != "" {
 		req.User = m.Member
 	} else {
 		req.Group = m.Member
 	}
-	_, err := c.members.RemoveRoleBinding(ctx, req)
+	return req
+}
+
+func removeRoleBinding(ctx context.Context, c *cluster, m roleBinding) ([]string, error) {
+	_, err := c.members.RemoveRoleBinding(ctx, m.removeRequest())
 	return nil, err
+}
+
+func planRoleBinding(_ context.Context, _ *cluster, m roleBinding, _ *roleBinding) (changes, error) {
+	return changes{{Change: &pb.PlannedChange_SetRoleBinding{SetRoleBinding: m.request()}}}, nil
+}
+
+func planRoleBindingRemoval(_ context.Context, _ *cluster, m roleBinding) (changes, error) {
+	return changes{{Change: &pb.PlannedChange_RemoveRoleBinding{RemoveRoleBinding: m.removeRequest()}}}, nil
 }

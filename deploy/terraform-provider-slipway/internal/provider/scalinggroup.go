@@ -20,6 +20,7 @@ const (
 
 type scalingGroup struct {
 	ID                 string            `tfsdk:"id"`
+	ClusterID          string            `tfsdk:"cluster_id" json:"-"`
 	Pool               string            `tfsdk:"pool"`
 	Name               string            `tfsdk:"name"`
 	Command            string            `tfsdk:"command"`
@@ -69,6 +70,12 @@ func newScalingGroup() resource.Resource {
 		read:      readScalingGroup,
 		write:     writeScalingGroup,
 		remove:    removeScalingGroup,
+		planning: planning[scalingGroup]{
+			planWrite:  planScalingGroup,
+			planRemove: planScalingGroupRemoval,
+			needs:      scalingGroup.poolRefs,
+			holds:      scalingGroup.poolRefs,
+		},
 	}
 }
 
@@ -119,7 +126,7 @@ func readScalingGroup(ctx context.Context, c *cluster, key scalingGroup) (scalin
 	return m, nil
 }
 
-func writeScalingGroup(ctx context.Context, c *cluster, m *scalingGroup, _ scalingGroup) ([]string, error) {
+func (m *scalingGroup) request() *pb.ScalePoolRequest {
 	settings := &pb.ScaleSettings{
 		Command:            &m.Command,
 		Asg:                &m.ASG,
@@ -143,7 +150,11 @@ func writeScalingGroup(ctx context.Context, c *cluster, m *scalingGroup, _ scali
 	if len(m.Queues) == 0 { // an empty list would keep the current queues
 		settings.Queues = []string{defaultQueue}
 	}
-	_, err := c.fleet.ScalePool(ctx, &pb.ScalePoolRequest{Pool: m.Pool, Group: m.Name, Settings: settings, ClearTags: true})
+	return &pb.ScalePoolRequest{Pool: m.Pool, Group: m.Name, Settings: settings, ClearTags: true}
+}
+
+func writeScalingGroup(ctx context.Context, c *cluster, m *scalingGroup, _ scalingGroup) ([]string, error) {
+	_, err := c.fleet.ScalePool(ctx, m.request())
 	return nil, err
 }
 
@@ -164,3 +175,13 @@ func removeScalingGroup(ctx context.Context, c *cluster, m scalingGroup) ([]stri
 		}
 	}
 }
+
+func planScalingGroup(_ context.Context, _ *cluster, m scalingGroup, _ *scalingGroup) (changes, error) {
+	return changes{{Change: &pb.PlannedChange_ScalePool{ScalePool: m.request()}}}, nil
+}
+
+func planScalingGroupRemoval(_ context.Context, _ *cluster, m scalingGroup) (changes, error) {
+	return changes{{Change: &pb.PlannedChange_UnscalePool{UnscalePool: &pb.UnscalePoolRequest{Pool: m.Pool, Group: m.Name}}}}, nil
+}
+
+func (m scalingGroup) poolRefs() []reference { return []reference{poolRef(m.Pool)} }

@@ -17,6 +17,7 @@ const firstVersion int64 = 1
 
 type secret struct {
 	ID           string `tfsdk:"id"`
+	ClusterID    string `tfsdk:"cluster_id" json:"-"`
 	Tenant       string `tfsdk:"tenant"`
 	Name         string `tfsdk:"name"`
 	Environment  string `tfsdk:"environment"`
@@ -55,6 +56,13 @@ func newSecret() resource.Resource {
 		read:      readSecret,
 		write:     writeSecret,
 		remove:    removeSecret,
+		planning: planning[secret]{
+			planWrite:  planSecret,
+			planRemove: planSecretRemoval,
+			needs:      secretNeeds,
+			canonical:  func(m secret) string { return m.Tenant + " " + m.Name + " " + m.Environment + " " + m.Label },
+			gateRemedy: "`slipway secret set` or `slipway secret rm`",
+		},
 	}
 }
 
@@ -92,18 +100,42 @@ func writeSecret(ctx context.Context, c *cluster, m *secret, _ secret) ([]string
 	if err != nil {
 		return nil, err
 	}
-	res, err := c.secrets.SetSecret(ctx, &pb.SetSecretRequest{
-		Tenant:      m.Tenant,
-		Name:        m.Name,
-		Environment: m.Environment,
-		Repo:        link,
-		Protected:   &m.Protected,
-		Content:     &pb.SetSecretRequest_Value{Value: []byte(m.Value)},
-	})
+	res, err := c.secrets.SetSecret(ctx, m.request(link, ""))
 	return res.GetWarnings(), err
 }
 
+func (m *secret) request(repo, dir string) *pb.SetSecretRequest {
+	return &pb.SetSecretRequest{
+		Tenant:      m.Tenant,
+		Name:        m.Name,
+		Environment: m.Environment,
+		Repo:        repo,
+		Path:        dir,
+		Protected:   &m.Protected,
+		Content:     &pb.SetSecretRequest_Value{Value: []byte(m.Value)},
+	}
+}
+
+func (m *secret) removeRequest() *pb.RemoveSecretRequest {
+	return &pb.RemoveSecretRequest{Tenant: m.Tenant, Name: m.Name, Environment: m.Environment, Repo: m.Label}
+}
+
 func removeSecret(ctx context.Context, c *cluster, m secret) ([]string, error) {
-	_, err := c.secrets.RemoveSecret(ctx, &pb.RemoveSecretRequest{Tenant: m.Tenant, Name: m.Name, Environment: m.Environment, Repo: m.Label})
+	_, err := c.secrets.RemoveSecret(ctx, m.removeRequest())
 	return nil, err
+}
+
+func planSecret(_ context.Context, _ *cluster, m secret, _ *secret) (changes, error) {
+	return changes{{Change: &pb.PlannedChange_SetSecret{SetSecret: m.request(m.Repo, m.scope().linkedDir())}}}, nil
+}
+
+func planSecretRemoval(_ context.Context, _ *cluster, m secret) (changes, error) {
+	return changes{{Change: &pb.PlannedChange_RemoveSecret{RemoveSecret: m.removeRequest()}}}, nil
+}
+
+func secretNeeds(m secret) []reference {
+	if m.Environment == "" {
+		return m.scope().needs()
+	}
+	return append(m.scope().needs(), allEnvironments)
 }

@@ -2,10 +2,8 @@ package provider
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
@@ -16,6 +14,7 @@ import (
 
 type tenant struct {
 	ID             string   `tfsdk:"id"`
+	ClusterID      string   `tfsdk:"cluster_id" json:"-"`
 	Name           string   `tfsdk:"name"`
 	Grants         []string `tfsdk:"grants"`
 	MaxRunning     int32    `tfsdk:"max_running"`
@@ -44,14 +43,20 @@ func newTenant() resource.Resource {
 			"backup_bytes":     optionalInt64(0, "The quota of backups. 0 is the cluster's default."),
 			"retained_bytes":   optionalInt64(0, "The quota of replaced volumes on the hosts. 0 is the cluster's default."),
 		},
-		identity:       identity{required: []string{"name"}},
-		exampleID:      "shop",
-		fields:         map[string]string{"id": "name", "tenant": "name", "grant": "grants"},
-		read:           readTenant,
-		create:         createTenant,
-		write:          writeTenant,
-		remove:         removeTenant,
-		previewRemoval: previewTenantRemoval,
+		identity:  identity{required: []string{"name"}},
+		exampleID: "shop",
+		fields:    map[string]string{"id": "name", "tenant": "name", "grant": "grants"},
+		read:      readTenant,
+		create:    createTenant,
+		write:     writeTenant,
+		remove:    removeTenant,
+		planning: planning[tenant]{
+			planWrite:      planTenant,
+			planRemove:     planTenantRemoval,
+			provides:       func(m tenant) reference { return tenantRef(m.Name) },
+			irreplaceable:  "its name could not be used again",
+			removalWarning: "the name of a destroyed tenant cannot be used again",
+		},
 	}
 }
 
@@ -89,11 +94,46 @@ func readTenant(ctx context.Context, c *cluster, key tenant) (tenant, error) {
 	}, nil
 }
 
+func (m *tenant) createRequest() *pb.CreateTenantRequest {
+	return &pb.CreateTenantRequest{Id: m.Name, Grants: m.Grants, MaxQueued: m.MaxQueued, Restricted: !slices.Contains(m.Grants, ci.GrantHostAccess)}
+}
+
+func (m *tenant) grantRequests(prior tenant) (requests []*pb.SetGrantRequest) {
+	for _, grant := range slices.Concat(m.Grants, prior.Grants) {
+		requests = append(requests, &pb.SetGrantRequest{Tenant: m.Name, Grant: grant, Held: slices.Contains(m.Grants, grant)})
+	}
+	return requests
+}
+
+func (m *tenant) quotaRequest() *pb.SetQuotaRequest {
+	return &pb.SetQuotaRequest{Tenant: m.Name, Limit: &pb.Quota{
+		RunningSteps:   m.MaxRunning,
+		QueuedSteps:    m.MaxQueued,
+		MaxStepSeconds: &m.MaxStepSeconds,
+		CpuMillis:      int64(math.Round(m.CPUs * 1000)),
+		MemoryBytes:    m.MemoryBytes,
+	}}
+}
+
+func (m *tenant) imageQuotaRequest() *pb.SetImageQuotaRequest {
+	return &pb.SetImageQuotaRequest{Tenant: m.Name, QuotaBytes: m.ImageBytes}
+}
+
+func (m *tenant) backupQuotaRequest() *pb.SetBackupQuotaRequest {
+	return &pb.SetBackupQuotaRequest{Tenant: m.Name, QuotaBytes: m.BackupBytes}
+}
+
+func (m *tenant) retainedQuotaRequest() *pb.SetBackupQuotaRequest {
+	return &pb.SetBackupQuotaRequest{Tenant: m.Name, QuotaBytes: m.RetainedBytes, Retained: true}
+}
+
+func (m *tenant) removeRequest() *pb.DeleteTenantRequest {
+	return &pb.DeleteTenantRequest{Tenant: m.Name, Confirm: m.Name, Reason: "destroyed by Terraform"}
+}
+
 // createTenant can be repeated after the loss of a leader, because the server accepts an equal tenant.
 func createTenant(ctx context.Context, c *cluster, m *tenant) ([]string, error) {
-	_, err := c.identity.CreateTenant(ctx, &pb.CreateTenantRequest{
-		Id: m.Name, Grants: m.Grants, MaxQueued: m.MaxQueued, Restricted: !slices.Contains(m.Grants, ci.GrantHostAccess),
-	})
+	_, err := c.identity.CreateTenant(ctx, m.createRequest())
 	if err != nil {
 		return nil, err
 	}
@@ -101,8 +141,8 @@ func createTenant(ctx context.Context, c *cluster, m *tenant) ([]string, error) 
 }
 
 func writeTenant(ctx context.Context, c *cluster, m *tenant, prior tenant) ([]string, error) {
-	for _, grant := range slices.Concat(m.Grants, prior.Grants) {
-		_, err := c.grants.SetGrant(ctx, &pb.SetGrantRequest{Tenant: m.Name, Grant: grant, Held: slices.Contains(m.Grants, grant)})
+	for _, req := range m.grantRequests(prior) {
+		_, err := c.grants.SetGrant(ctx, req)
 		if err != nil {
 			return nil, err
 		}
@@ -111,67 +151,43 @@ func writeTenant(ctx context.Context, c *cluster, m *tenant, prior tenant) ([]st
 }
 
 func setQuota(ctx context.Context, c *cluster, m *tenant) error {
-	_, err := c.tenants.SetQuota(ctx, &pb.SetQuotaRequest{Tenant: m.Name, Limit: &pb.Quota{
-		RunningSteps:   m.MaxRunning,
-		QueuedSteps:    m.MaxQueued,
-		MaxStepSeconds: &m.MaxStepSeconds,
-		CpuMillis:      int64(math.Round(m.CPUs * 1000)),
-		MemoryBytes:    m.MemoryBytes,
-	}})
+	_, err := c.tenants.SetQuota(ctx, m.quotaRequest())
 	if err != nil {
 		return err
 	}
-	_, err = c.images.SetImageQuota(ctx, &pb.SetImageQuotaRequest{Tenant: m.Name, QuotaBytes: m.ImageBytes})
+	_, err = c.images.SetImageQuota(ctx, m.imageQuotaRequest())
 	if err != nil {
 		return atAttribute("image_bytes", err)
 	}
-	_, err = c.backups.SetBackupQuota(ctx, &pb.SetBackupQuotaRequest{Tenant: m.Name, QuotaBytes: m.BackupBytes})
+	_, err = c.backups.SetBackupQuota(ctx, m.backupQuotaRequest())
 	if err != nil {
 		return atAttribute("backup_bytes", err)
 	}
-	_, err = c.backups.SetBackupQuota(ctx, &pb.SetBackupQuotaRequest{Tenant: m.Name, QuotaBytes: m.RetainedBytes, Retained: true})
+	_, err = c.backups.SetBackupQuota(ctx, m.retainedQuotaRequest())
 	return atAttribute("retained_bytes", err)
 }
 
 func removeTenant(ctx context.Context, c *cluster, m tenant) ([]string, error) {
-	_, err := c.removals.DeleteTenant(ctx, &pb.DeleteTenantRequest{Tenant: m.Name, Confirm: m.Name, Reason: "destroyed by Terraform"})
+	_, err := c.removals.DeleteTenant(ctx, m.removeRequest())
 	return nil, err
 }
 
-// removedByPlans are the kinds of a tenant's blockers that the same apply may remove first.
-var removedByPlans = []string{"pool", "agent", "environment"}
-
-func previewTenantRemoval(ctx context.Context, c *cluster, m tenant) ([]string, error) {
-	plan, err := c.removals.GetTenantRemovalPlan(ctx, &pb.GetTenantRemovalPlanRequest{Tenant: m.Name})
-	if err != nil {
-		return nil, err
-	}
-	var blockers, effects []*pb.Dependent
-	for _, d := range plan.GetDependents() {
-		if d.GetEffect() == "blocks" && !slices.Contains(removedByPlans, d.GetKind()) {
-			blockers = append(blockers, d)
-		} else {
-			effects = append(effects, d)
+func planTenant(_ context.Context, _ *cluster, m tenant, prior *tenant) (planned changes, _ error) {
+	if prior == nil {
+		planned = changes{{Change: &pb.PlannedChange_CreateTenant{CreateTenant: m.createRequest()}}}
+	} else {
+		for _, req := range m.grantRequests(*prior) {
+			planned = append(planned, &pb.PlannedChange{Change: &pb.PlannedChange_SetGrant{SetGrant: req}})
 		}
 	}
-	if len(blockers) > 0 {
-		return nil, ci.Errorf(ci.Conflict, "the cluster refuses to delete it because of:\n%s", describeDependents(blockers))
-	}
-	return append(removalWarnings(effects), "the name of a destroyed tenant cannot be used again"), nil
+	return append(planned, changes{
+		{Change: &pb.PlannedChange_SetQuota{SetQuota: m.quotaRequest()}},
+		{Change: &pb.PlannedChange_SetImageQuota{SetImageQuota: m.imageQuotaRequest()}},
+		{Change: &pb.PlannedChange_SetBackupQuota{SetBackupQuota: m.backupQuotaRequest()}},
+		{Change: &pb.PlannedChange_SetBackupQuota{SetBackupQuota: m.retainedQuotaRequest()}},
+	}...), nil
 }
 
-// removalWarnings describes what else a removal affects.
-func removalWarnings(effects []*pb.Dependent) []string {
-	if len(effects) == 0 {
-		return nil
-	}
-	return []string{"destroying it also affects:\n" + describeDependents(effects)}
-}
-
-func describeDependents(dependents []*pb.Dependent) string {
-	var lines []string
-	for _, d := range dependents {
-		lines = append(lines, fmt.Sprintf("  %s %s: %s", d.GetKind(), d.GetName(), d.GetDetail()))
-	}
-	return strings.Join(lines, "\n")
+func planTenantRemoval(_ context.Context, _ *cluster, m tenant) (changes, error) {
+	return changes{{Change: &pb.PlannedChange_DeleteTenant{DeleteTenant: m.removeRequest()}}}, nil
 }

@@ -12,13 +12,14 @@ import (
 )
 
 type variable struct {
-	ID     string `tfsdk:"id"`
-	Tenant string `tfsdk:"tenant"`
-	Name   string `tfsdk:"name"`
-	Repo   string `tfsdk:"repo"`
-	Path   string `tfsdk:"path"`
-	Value  string `tfsdk:"value"`
-	Label  string `tfsdk:"-"` // see linkScope.labels
+	ID        string `tfsdk:"id"`
+	ClusterID string `tfsdk:"cluster_id" json:"-"`
+	Tenant    string `tfsdk:"tenant"`
+	Name      string `tfsdk:"name"`
+	Repo      string `tfsdk:"repo"`
+	Path      string `tfsdk:"path"`
+	Value     string `tfsdk:"value"`
+	Label     string `tfsdk:"-"` // see linkScope.labels
 }
 
 func (m variable) scope() linkScope { return linkScope{m.Tenant, m.Repo, m.Path} }
@@ -39,6 +40,12 @@ func newVariable() resource.Resource {
 		read:      readVariable,
 		write:     writeVariable,
 		remove:    removeVariable,
+		planning: planning[variable]{
+			planWrite:  planVariable,
+			planRemove: planVariableRemoval,
+			needs:      func(m variable) []reference { return m.scope().needs() },
+			canonical:  func(m variable) string { return m.Tenant + " " + strings.ToUpper(m.Name) + " " + m.Label },
+		},
 	}
 }
 
@@ -70,7 +77,20 @@ func writeVariable(ctx context.Context, c *cluster, m *variable, _ variable) ([]
 	return nil, err
 }
 
+func (m variable) removeRequest() *pb.RemoveVariableRequest {
+	return &pb.RemoveVariableRequest{Tenant: m.Tenant, Name: m.Name, Repo: m.Label}
+}
+
 func removeVariable(ctx context.Context, c *cluster, m variable) ([]string, error) {
-	_, err := c.variables.RemoveVariable(ctx, &pb.RemoveVariableRequest{Tenant: m.Tenant, Name: m.Name, Repo: m.Label})
+	_, err := c.variables.RemoveVariable(ctx, m.removeRequest())
 	return nil, err
+}
+
+func planVariable(_ context.Context, _ *cluster, m variable, _ *variable) (changes, error) {
+	req := &pb.SetVariableRequest{Tenant: m.Tenant, Name: m.Name, Repo: m.Repo, Path: m.scope().linkedDir(), Value: m.Value}
+	return changes{{Change: &pb.PlannedChange_SetVariable{SetVariable: req}}}, nil
+}
+
+func planVariableRemoval(_ context.Context, _ *cluster, m variable) (changes, error) {
+	return changes{{Change: &pb.PlannedChange_RemoveVariable{RemoveVariable: m.removeRequest()}}}, nil
 }

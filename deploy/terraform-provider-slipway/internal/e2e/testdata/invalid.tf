@@ -79,3 +79,47 @@ resource "slipway_actions_runner" "queue" {
   image  = "ubuntu:24.04"
   queue  = "two words" # runner 1 has "two words"
 }
+
+resource "slipway_tenant" "name" {
+  name = "Two Words" # cannot use "Two Words" as a name
+}
+
+resource "slipway_scaling_group" "driver" {
+  pool    = "default"
+  name    = "driver"
+  command = "missing" # cannot use the driver of group default/driver
+  max     = 1
+}
+
+resource "slipway_repository" "url" {
+  tenant = "default"
+  url    = "shop" # cannot read shop
+}
+
+resource "slipway_repository" "tool" {
+  tenant     = "default"
+  url        = "${var.git}/blog.git"
+  actions    = true
+  tool_cache = ["cobol"] # there is no tool cache for "cobol"
+}
+
+resource "slipway_policy" "duration" {
+  name = "duration"
+  text = "policy: duration\npromote: { soak: soon }\n" # cannot use this policy: text:2:18
+}
+
+resource "slipway_tenant" "new" {
+  name = "new"
+}
+
+resource "slipway_role_binding" "of_new_tenant" {
+  tenant = slipway_tenant.new.name
+  group  = "sso:ops"
+  role   = "boss" # there is no role "boss"
+}
+
+resource "slipway_role_binding" "of_unknown_tenant" {
+  tenant = slipway_tenant.new.id
+  group  = "sso:ops"
+  role   = "chief" # there is no role "chief"
+}
