@@ -3,13 +3,13 @@ package proxy
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/internal/hosting/metricstore"
+	"github.com/slipway-ci/slipway/internal/network/clientaddr"
 	"github.com/slipway-ci/slipway/internal/telemetry"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -90,22 +90,14 @@ func (e *exchange) client() string {
 	if !e.call.public() {
 		return e.call.caller.String()
 	}
-	client := "-"
 	if e.request == nil {
-		return client
+		return "-"
 	}
-	for chain := e.request.Header.Get("X-Forwarded-For"); chain != ""; {
-		i := strings.LastIndexByte(chain, ',')
-		ip, err := netip.ParseAddr(strings.TrimSpace(chain[i+1:]))
-		if err != nil {
-			break
-		}
-		ip = ip.Unmap().WithZone("")
-		if client, chain = ip.String(), chain[:max(i, 0)]; !contains(e.server.settings.TrustedProxies, ip) {
-			break
-		}
+	client := clientaddr.FromHeader(e.request.Header, e.server.settings.TrustedProxies)
+	if !client.IsValid() {
+		return "-"
 	}
-	return client
+	return client.String()
 }
 
 // logWord returns a client's text as one field of printable ASCII.

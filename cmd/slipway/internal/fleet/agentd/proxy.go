@@ -12,6 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/proxy"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/daemon"
+	"github.com/slipway-ci/slipway/internal/network/clientaddr"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -68,13 +69,13 @@ func (p *ProxySettings) parse() (s proxy.Settings, err error) {
 			taken[port] = key
 		}
 	}
-	if s.TrustedProxies, err = parsePrefixes("proxy.trusted_proxies", p.TrustedProxies); err != nil {
+	if s.TrustedProxies, err = clientaddr.ParseNetworks("proxy.trusted_proxies", p.TrustedProxies); err != nil {
 		return s, err
 	}
 	if s.TrustedHeaders, err = p.trustedHeaders(); err != nil {
 		return s, err
 	}
-	s.AllowExternal, err = parsePrefixes("proxy.allow_external", p.AllowExternal)
+	s.AllowExternal, err = clientaddr.ParseNetworks("proxy.allow_external", p.AllowExternal)
 	return s, err
 }
 
@@ -95,18 +96,4 @@ func (p *ProxySettings) trustedHeaders() (names []string, err error) {
 		names = append(names, name)
 	}
 	return names, nil
-}
-
-func parsePrefixes(key string, texts []string) (prefixes []netip.Prefix, err error) {
-	for _, text := range texts {
-		prefix, err := netip.ParsePrefix(text)
-		if ip, ipErr := netip.ParseAddr(text); ipErr == nil {
-			prefix, err = ip.Prefix(ip.BitLen())
-		}
-		if err != nil {
-			return nil, ci.FieldErrorf(ci.Invalid, key, "invalid entry %q in %s: use an IP address or a range such as 10.0.0.0/16", text, key)
-		}
-		prefixes = append(prefixes, prefix)
-	}
-	return prefixes, nil
 }
