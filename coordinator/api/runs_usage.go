@@ -21,13 +21,14 @@ type usageService struct{ a *API }
 type usageRequest interface {
 	GetTenant() string
 	GetSince() string
+	GetUntil() string
 	GetWorkflow() string
 	GetLimit() int32
 }
 
 // query limits a request to the tenants that the caller can read.
 func (s usageService) query(ctx context.Context, req usageRequest) (q usage.Query, limit int, err error) {
-	q = usage.Query{Visible: s.a.cfg.Caller(ctx).sees, Since: req.GetSince(), Workflow: req.GetWorkflow()}
+	q = usage.Query{Visible: s.a.cfg.Caller(ctx).sees, Since: req.GetSince(), Until: req.GetUntil(), Workflow: req.GetWorkflow()}
 	if req.GetTenant() != "" {
 		t, err := s.a.tenant(ctx, req.GetTenant())
 		if err != nil {
@@ -54,6 +55,7 @@ func (s usageService) GetUsage(ctx context.Context, req *pb.GetUsageRequest) (*p
 	}
 	limit = min(limit, len(report.Rows))
 	res := &pb.GetUsageResponse{Total: usageFigures(&report.Total), Omitted: int32(len(report.Rows) - limit), Warnings: report.Warnings}
+	res.Until = report.Dates[len(report.Dates)-1]
 	for _, row := range report.Rows[:limit] {
 		k := row.Key
 		res.Rows = append(res.Rows, &pb.UsageRow{

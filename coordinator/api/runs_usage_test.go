@@ -25,6 +25,9 @@ func TestUsageAndFlakyTests(t *testing.T) {
 	lacks(b.answer("ada", get, `{"by":"agent"}`, `"agent":"builder"`, `"attempts":2`, `"failure_rate":1`), "memory_unused")
 	b.answer("ada", get, `{"by":"tenant","workflow":"main"}`, `"attempts":2`)
 	lacks(b.answer("ada", get, `{"workflow":"other"}`, "days"), `"attempts":2`)
+	lacks(b.answer("ada", get, `{"until":"yesterday"}`, `"until":"2`), `"attempts":2`)
+	lacks(b.answer("ada", rank, `{"until":"yesterday"}`), "racy")
+	b.answer("ada", get, `{"until":"3h"}`, "invalid_argument", "whole UTC days")
 	b.answer("ada", get, `{"by":"color"}`, "use tenant, workflow, step or agent")
 
 	b.as("vic", ci.RoleViewer, ci.DefaultTenant)

@@ -61,12 +61,12 @@ func (c *checkpoint) clone() checkpoint {
 	return checkpoint{Imported: c.Imported, Unreadable: maps.Clone(c.Unreadable), Days: maps.Clone(c.Days), Shrunk: maps.Clone(c.Shrunk)}
 }
 
-// warnings compares the entries that were found from a day on with those that there should be.
-func (c *checkpoint) warnings(name ci.TenantID, from string, found map[string]int) (warnings []string) {
+// warnings compares the entries that were found on the covered days with those that there should be.
+func (c *checkpoint) warnings(name ci.TenantID, covered func(day string) bool, found map[string]int) (warnings []string) {
 	var short []string
 	for day, had := range c.Days {
 		incomplete := found[day] < had.Entries || c.Shrunk[day]
-		if day >= from && incomplete {
+		if covered(day) && incomplete {
 			short = append(short, day)
 		}
 	}

@@ -47,14 +47,15 @@ func (h *History) Usage(ctx context.Context, q Query, by string) (*Report, error
 	case q.Workflow != "" && by == ByTenant:
 		source = ByWorkflow
 	}
-	dates, err := period(q.Since, time.Now())
+	p, err := parsePeriod(q.Since, q.Until, time.Now())
 	if err != nil {
 		return nil, err
 	}
+	dates := p.days
 	report := &Report{Dates: dates, Days: make([]Row, len(dates))}
 	rows := table[Row]{}
 	caches := table[cacheUse]{}
-	report.Warnings, err = h.scan(ctx, q, dates[0], func(day string, s summary) error {
+	report.Warnings, err = h.scan(ctx, q, p, func(day string, s summary) error {
 		i, _ := slices.BinarySearch(dates, day)
 		daily := &report.Days[min(i, len(dates)-1)] // a clock that is ahead can end an attempt tomorrow
 		return errors.Join(
@@ -104,14 +105,14 @@ type FlakyTest struct {
 // Flaky ranks the flaky tests whose suite or name contains text. Names from reports that may hold
 // secrets are left out in the tenants for which hidesUnmasked is true.
 func (h *History) Flaky(ctx context.Context, q Query, text string, hidesUnmasked func(ci.TenantID) bool) (tests []FlakyTest, warnings []string, _ error) {
-	dates, err := period(q.Since, time.Now())
+	p, err := parsePeriod(q.Since, q.Until, time.Now())
 	if err != nil {
 		return nil, nil, err
 	}
 	steps := table[flakiness]{}
 	incomplete := 0
 	hidden := false
-	warnings, err = h.scan(ctx, q, dates[0], func(_ string, s summary) error {
+	warnings, err = h.scan(ctx, q, p, func(_ string, s summary) error {
 		return eachRow(s[testsTable], q.Workflow, func(k Key, f *flakiness) {
 			step := steps.at(k)
 			step.Runs += f.Runs

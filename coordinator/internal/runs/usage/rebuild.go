@@ -93,7 +93,7 @@ func (h *History) rebuildTenant(ctx context.Context, t *tenant) (warnings []stri
 		}
 	}
 	t.edit(func(c *checkpoint) { known.Shrunk = maps.Clone(c.Shrunk) })
-	return known.warnings(t.tenant, "", found), t.saveCheckpoint(ctx)
+	return known.warnings(t.tenant, func(string) bool { return true }, found), t.saveCheckpoint(ctx)
 }
 
 // rewrite replaces all objects of a day by one with a new summary, and returns the number of its entries.

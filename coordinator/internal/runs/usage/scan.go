@@ -1,12 +1,9 @@
 package usage
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -16,7 +13,6 @@ import (
 )
 
 const (
-	maxDays     = 400
 	maxWarnings = 10
 	// recordWithin is how long a query waits for the latest runs to be recorded.
 	recordWithin    = 8 * time.Second
@@ -27,50 +23,16 @@ const (
 type Query struct {
 	Visible func(ci.TenantID) bool
 	// Since is a length such as 24h, 30d or 2w, or a date.
-	Since    string
+	Since string
+	// Until is the last day to include. The default is today.
+	Until    string
 	Workflow string
 }
 
-const dayLength = 24 * time.Hour
-
-// daysSince counts the UTC days that a period touches, including today. It returns less than 1 for an invalid period.
-func daysSince(since string, now time.Time) int {
-	for unit, days := range map[string]int{"d": 1, "w": 7} {
-		number, found := strings.CutSuffix(since, unit)
-		if found {
-			count, _ := strconv.ParseInt(number, 10, 16) // out of range after an error
-			return int(count) * days
-		}
-	}
-	first, err := time.Parse(time.DateOnly, since)
-	if err != nil {
-		length, _ := time.ParseDuration(since) // 0 after an error
-		if length <= 0 {
-			return 0
-		}
-		first = now.Add(-length).Truncate(dayLength)
-	}
-	return 1 + int(now.Truncate(dayLength).Sub(first)/dayLength)
-}
-
-// period returns the UTC days from since to today.
-func period(since string, now time.Time) ([]string, error) {
-	since = cmp.Or(since, "30d")
-	today := now.UTC().Truncate(dayLength)
-	count := daysSince(since, now)
-	if count < 1 || count > maxDays {
-		return nil, ci.FieldErrorf(ci.Invalid, "since", "%.40q is not a period of 1 to %d days; give a length such as 24h, 30d or 2w, or the first day as YYYY-MM-DD", since, maxDays)
-	}
-	days := make([]string, count)
-	for i := range days {
-		days[i] = dayOf(today.AddDate(0, 0, i+1-count))
-	}
-	return days, nil
-}
-
 // scan records the latest runs of the visible tenants, and then calls visit for each of their summaries
-// from a day on, one call at a time. The warnings name all that it knows to be missing.
-func (h *History) scan(ctx context.Context, q Query, from string, visit func(day string, s summary) error) (warnings []string, _ error) {
+// of a period, one call at a time. The warnings name all that it knows to be missing.
+func (h *History) scan(ctx context.Context, q Query, p period, visit func(day string, s summary) error) (warnings []string, _ error) {
+	warnings = p.warnings()
 	var mu sync.Mutex
 	warn := func(texts ...string) {
 		mu.Lock()
@@ -95,7 +57,7 @@ func (h *History) scan(ctx context.Context, q Query, from string, visit func(day
 				h.wakeLoop()
 				warn(fmt.Sprintf("some runs of tenant %s are not recorded yet (%v); try again", name, err))
 			}
-			return t.scan(ctx, from, warn, func(day string, s summary) error {
+			return t.scan(ctx, p, warn, func(day string, s summary) error {
 				mu.Lock()
 				defer mu.Unlock()
 				return visit(day, s)
@@ -110,12 +72,12 @@ func (h *History) scan(ctx context.Context, q Query, from string, visit func(day
 	return abridge(warnings), nil
 }
 
-func (t *tenant) scan(ctx context.Context, from string, warn func(...string), visit func(string, summary) error) error {
+func (t *tenant) scan(ctx context.Context, p period, warn func(...string), visit func(string, summary) error) error {
 	known, err := t.loadCheckpoint(ctx) // before the listing, which then has at least these entries
 	if err != nil {
 		return err
 	}
-	days, err := t.list(ctx, "", from)
+	days, err := t.list(ctx, "", p.days[0])
 	if err != nil {
 		return err
 	}
@@ -124,6 +86,9 @@ func (t *tenant) scan(ctx context.Context, from string, warn func(...string), vi
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallel)
 	for day, objects := range days {
+		if !p.contains(day) {
+			continue
+		}
 		g.Go(func() error {
 			s, err := t.summary(ctx, day, objects)
 			if err != nil {
@@ -137,7 +102,7 @@ func (t *tenant) scan(ctx context.Context, from string, warn func(...string), vi
 		})
 	}
 	err = g.Wait()
-	warn(known.warnings(t.tenant, from, found)...)
+	warn(known.warnings(t.tenant, p.contains, found)...)
 	return err
 }
 

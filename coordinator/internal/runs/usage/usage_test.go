@@ -162,9 +162,9 @@ func TestPeriod(t *testing.T) {
 		"12h": "2026-03-01", "24h": "2026-02-28 2026-03-01", "1w": "2026-02-23 2026-02-24 2026-02-25 2026-02-26 2026-02-27 2026-02-28 2026-03-01",
 		"0d": "", "-1d": "", "401d": "", "30": "", "-12h": "", "58w": "", "2026-03-02": "", "0001-01-01": "", "99999999999999999999d": "",
 	} {
-		days, err := period(since, now)
-		if strings.Join(days, " ") != want || (err != nil) != (want == "") {
-			t.Errorf("%s: got %v and %v", since, days, err)
+		p, err := parsePeriod(since, "", now)
+		if strings.Join(p.days, " ") != want || (err != nil) != (want == "") {
+			t.Errorf("%s: got %v and %v", since, p.days, err)
 		}
 	}
 }

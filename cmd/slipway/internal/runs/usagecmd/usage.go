@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 const unknown = "-"
@@ -29,7 +30,8 @@ WAIT and DURATION are the median and the 95th percentile. REUSE and CACHES are t
 CACHES is estimated from passes with cold and warm tool caches. UNUSED is the part of the
 reserved memory above the measured peak. A dash means unknown.`,
 		Example: `  slipway usage --by tenant --since 90d
-  slipway usage --by step --workflow ci`,
+  slipway usage --by step --workflow ci
+  slipway usage --by agent --since yesterday --until yesterday`,
 		Args: cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			api, err := cli.Service(env, slipwayv1connect.NewUsageServiceClient)
@@ -41,7 +43,15 @@ reserved memory above the measured peak. A dash means unknown.`,
 			if err != nil {
 				return err
 			}
-			err = cli.PrintList(env, res, res.GetRows(), rowName, func() error { return printUsage(env, res) })
+			if req.GetUntil() != "" && res.GetUntil() == "" {
+				return ci.Errorf(ci.Unsupported, "the leader's version does not support --until; upgrade the coordinators")
+			}
+			err = cli.PrintList(env, res, res.GetRows(), rowName, func() error {
+				if req.GetUntil() != "" {
+					fmt.Fprintf(env.Err, "from the start of %s to the end of %s, in UTC\n", res.GetDays()[0].GetDate(), res.GetUntil())
+				}
+				return printUsage(env, res)
+			})
 			if res.GetOmitted() > 0 {
 				fmt.Fprintf(env.Err, "the total includes %s; raise --limit to see all\n", render.Count(res.GetOmitted(), "more row"))
 			}
@@ -50,7 +60,8 @@ reserved memory above the measured peak. A dash means unknown.`,
 		},
 	}
 	cmd.Flags().StringVar(&req.By, "by", "workflow", "show a row for each `KIND`: tenant, workflow, step or agent")
-	cmd.Flags().StringVar(&req.Since, "since", "30d", "cover this `PERIOD` in whole UTC days including today: 24h, 30d, 2w, or the first day as YYYY-MM-DD")
+	cmd.Flags().StringVar(&req.Since, "since", "30d", "cover this `PERIOD` in whole UTC days including today: 24h, 30d, 2w, or the first day as YYYY-MM-DD or yesterday")
+	cmd.Flags().StringVar(&req.Until, "until", "", "end the period with this UTC `DAY`, which is included: YYYY-MM-DD or yesterday")
 	cmd.Flags().StringVar(&req.Workflow, "workflow", "", "count only the workflows named `WORKFLOW`")
 	cmd.Flags().Int32Var(&req.Limit, "limit", 100, "show at most `N` rows; the maximum is 10000")
 	cmd.AddCommand(rebuildCommand(env))
