@@ -40,6 +40,8 @@ type Config struct {
 	// PublicURL is where forges and users reach the cluster, such as a load balancer.
 	// Empty is this node's API.
 	PublicURL string
+	// TrustedProxies are the load balancers whose X-Forwarded-For names the client.
+	TrustedProxies []netip.Prefix
 	// IDTokenIssuer replaces PublicURL as the issuer of steps' ID tokens.
 	IDTokenIssuer string
 	// LocalRepos lets a path on this host be linked as a repository. The agents must see the same path.

@@ -47,6 +47,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/web"
+	"github.com/slipway-ci/slipway/internal/cluster/clocks"
 	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
 	"github.com/slipway-ci/slipway/internal/cluster/memberhealth"
 	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
@@ -81,6 +82,7 @@ type coordinator struct {
 	store          *state.Store
 	mux            *consensus.Mux
 	gossip         *gossip.Gossip
+	clocks         *clocks.Readings
 	addresses      *addressbook.Book
 	node           *consensus.Node
 	sched          *scheduler.Scheduler
@@ -130,6 +132,7 @@ func Run(ctx context.Context, cfg Config) error {
 	recorder, cfg.Log = diagnostics.New(cfg.Settings, cfg.Log)
 	recorder.Hide(append(hostnet.Current().Secrets(), cfg.Bucket.AccessKey, cfg.Bucket.SecretKey)...)
 	c := &coordinator{cfg: cfg, store: state.New(), started: make(chan struct{}), diagnostics: recorder}
+	c.clocks = clocks.NewReadings(max(clockMemory, 2*cfg.Heartbeat))
 	c.keys.Set(cfg.KeysRevision, cfg.GossipKey, nil)
 	if err := c.open(ctx); err != nil {
 		return errors.Join(err, c.closeEarly())
@@ -154,6 +157,7 @@ func Run(ctx context.Context, cfg Config) error {
 	g.Add("dispatch", c.dispatch.Run) // closes the streams, so that agents reconnect elsewhere
 	g.Add("keys", c.rotator.Follow)
 	g.Add("members", c.pollMemberURLs)
+	g.Add("clocks", c.askClocks)
 	g.Add("addresses", c.saveAddresses)
 	g.Add("wrapping keys", c.vault.SyncKeys)
 	g.Add("api", func(ctx context.Context) error { return c.api.Serve(ctx, c.apiLn) })
@@ -228,6 +232,7 @@ func (c *coordinator) open(ctx context.Context) error {
 			NodeAddr: c.nodeAddr, Zone: cfg.Zone,
 		},
 		Seeds: c.seeds, Log: cfg.Log,
+		OnClock: func(node string, wall time.Time) { c.clocks.Add(node, wall, clocks.Gossip) },
 	})
 	if err != nil {
 		return errors.Join(err, nodeLn.Close())
@@ -236,7 +241,7 @@ func (c *coordinator) open(ctx context.Context) error {
 		Dir: cfg.raftDir(), ID: c.identity.NodeID, ClusterID: c.identity.Cluster,
 		Listener: c.mux.Raft(), TLS: identity, Resolve: c.resolve,
 		Expect: cfg.BootstrapExpect, Seen: c.discoveredPeers, Rejection: c.gossip.Rejection, Claim: c.marker().Claim,
-		Addr: c.nodeAddr, Zone: cfg.Zone, API: c.apiURL(), Health: c.ownHealth,
+		Addr: c.nodeAddr, Zone: cfg.Zone, API: c.apiURL(), Health: c.ownHealth, Clocks: c.clocks,
 		Membership: c.membership(), Keys: c.keyStatus, Profile: cfg.profile(), Store: c.store, Log: cfg.Log,
 		SnapshotEntries: cfg.SnapshotEntries, LastEpoch: c.epochs().Last,
 	})
@@ -325,6 +330,7 @@ func (c *coordinator) wire() {
 			InTerm: c.node.InTerm, Leader: c.node.LeaderID, WhileLeads: c.node.WhileLeads, Others: c.node.Others, Transport: c.node.Transport(),
 		},
 		Heartbeat: cfg.Heartbeat, SuspectAfter: cfg.SuspectAfter, Checkpoint: cfg.Checkpoint, Fencing: cfg.Fencing, Next: c.nextOps, Cloud: c.cloudIssuer(), Log: cfg.Log,
+		OnClock: func(agent ci.AgentID, wall time.Time) { c.clocks.Add(string(agent), wall, clocks.Direct) },
 	})
 	c.rotator = &keys.Rotator{
 		Ring: &c.keys, Store: c.store, Cluster: c.node, Authority: cfg.Authority, Save: cfg.KeepSecret,
@@ -379,7 +385,7 @@ func (c *coordinator) wire() {
 		NewKeys: c.rotator.Begin, BucketProblem: c.health.Problem, AgentSTSProblem: c.agentSTSProblem(), SnapshotSaved: c.metrics.SnapshotSaved,
 		Results: c.results, TestLists: c.testLists(), Audit: c.archive.Archive, AuditVault: c.vault, Pipelines: c.pipelines, PipelineConfig: c.pipelineConfig, Images: c.images, Signer: issuer,
 		PlainHTTP: c.scheme == "http", Vault: c.vault, Templates: c.cloudFormation(), Backups: c.bucket, StepFiles: c.bucket, Caches: c.bucket,
-		AWSAccounts: c.aws, AWSChecks: c.awsChecks, Scaling: scaling{c}, Mirror: c.mirror, Usage: c.usage,
+		AWSAccounts: c.aws, AWSChecks: c.awsChecks, Scaling: scaling{c}, Mirror: c.mirror, Usage: c.usage, Clocks: c.compareClocks,
 		Diagnostics: c.diagnostics, Metrics: c.metricSet.Handler(),
 		Public: map[string]http.Handler{
 			api.SchemaPattern:              api.SchemaHandler(),
@@ -391,7 +397,7 @@ func (c *coordinator) wire() {
 			View: c.store.View, Proposer: c.node, Vault: c.vault, PublicURL: c.publicURL(), Ready: c.checkStarted, Refused: c.audit("user.sign_in_refused"),
 			CatchUp: c.node.CatchUp,
 		}),
-		Auth: guard, Known: guard.Known, ImplicitEnvironment: cfg.ImplicitEnvironment,
+		Auth: guard, Known: guard.Known, TrustedProxies: cfg.TrustedProxies, ImplicitEnvironment: cfg.ImplicitEnvironment,
 		Log: cfg.Log,
 	})
 }

@@ -35,6 +35,7 @@ func (c *coordinator) raftMetrics() metrics.Raft {
 	_, hasLeader := c.node.Leader()
 	r := metrics.Raft{Leads: c.node.IsLeader(), HasLeader: hasLeader, Voters: c.node.Voters(), Astray: c.node.Astray()}
 	r.Unreachable = c.node.Unreachable()
+	r.Latency = c.node.Latency()
 	r.Dropped = len(c.node.Dropped())
 	if lastContact := c.node.HeardLeader(); !lastContact.IsZero() {
 		r.Silence = time.Since(lastContact)

@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,6 +42,8 @@ type fakeAgent struct {
 	bucket *objectstore.S3
 	tasks  *lifecycle.Tasks
 	dir    string
+	// clockOffset is added to the time in heartbeats. If it is nil, they have none, like an older agent's.
+	clockOffset atomic.Pointer[time.Duration]
 
 	mu          sync.Mutex
 	incarnation uint64
@@ -128,6 +131,10 @@ func (f *fakeAgent) beat(ctx context.Context, client slipwayv1connect.AgentServi
 			}
 		}
 		f.mu.Unlock()
+		offset := f.clockOffset.Load()
+		if offset != nil {
+			req.SentAt = timestamppb.New(time.Now().Add(*offset))
+		}
 		if _, err := client.Heartbeat(ctx, req); err != nil && ctx.Err() == nil {
 			f.t.Logf("agent: heartbeat: %v", err)
 		}

@@ -29,7 +29,7 @@ func (c *coordinator) wireMetrics() {
 	})
 	c.metrics = metrics.New(metrics.Config{
 		Set: c.metricSet, Source: c.store, Now: c.node.Now, Raft: c.raftMetrics, MissingKeys: c.vault.MissingKeys, StoreProblem: c.health.Problem,
-		Backlog: c.countBacklog, Host: c.hostReport, MemoryWarnings: c.submit.MemoryWarnings,
+		Backlog: c.countBacklog, Host: c.hostReport, Clocks: c.compareClocks, MemoryWarnings: c.submit.MemoryWarnings,
 		HostWarnings: func(v *state.View) map[ci.AgentID][]string { return c.api.HostWarnings(v) }, // c.api is created later
 	})
 }

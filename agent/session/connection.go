@@ -255,6 +255,7 @@ func (s *Session) heartbeatRequest(conn *connection) *pb.HeartbeatRequest {
 	if s.cfg.Refuses != nil {
 		req.Refuses = s.cfg.Refuses()
 	}
+	req.SentAt = timestamppb.Now()
 	return req
 }
 

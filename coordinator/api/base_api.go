@@ -8,6 +8,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -27,6 +28,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/trigger"
 	"github.com/slipway-ci/slipway/internal/actions"
+	"github.com/slipway-ci/slipway/internal/cluster/clocks"
 	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -143,6 +145,8 @@ type Config struct {
 	Cluster Cluster
 	// Coordinators implements cluster administration.
 	Coordinators Coordinators
+	// Clocks returns the offsets of the nodes' clocks. Optional.
+	Clocks func() clocks.Report
 	// SnapshotSaved is called when a client has been sent a complete snapshot. Optional.
 	SnapshotSaved func()
 	// AuditVault encrypts the audit signing key.
@@ -214,6 +218,8 @@ type Config struct {
 	AWSChecks   *awscheck.Checker
 	// Signer signs provenance statements. Optional.
 	Signer Signer
+	// TrustedProxies are the load balancers whose X-Forwarded-For names the client.
+	TrustedProxies []netip.Prefix
 	// PlainHTTP says that the API's listener has no TLS.
 	PlainHTTP bool
 	// Web serves the web UI at every path that the API does not use. Optional.

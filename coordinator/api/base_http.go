@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/grpcreflect"
 
 	"github.com/slipway-ci/slipway/internal/cluster/rpc"
+	"github.com/slipway-ci/slipway/internal/network/clientaddr"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
@@ -34,8 +35,10 @@ const (
 func (a *API) Handler() http.Handler {
 	// Tokens travel in a header that no form can set; this also keeps other
 	// sites' scripts out, whatever headers they manage to send.
-	return a.withRegistry(http.NewCrossOriginProtection().Handler(a.withWebhooks(withWriter(withAgentDeadlines(unbuffered(limitBody(
+	h := a.withRegistry(http.NewCrossOriginProtection().Handler(a.withWebhooks(withWriter(withAgentDeadlines(unbuffered(limitBody(
 		a.withIndexHeaders(a.withConsistency(a.withSignIn(a.awaitCredential(a.requireTokenForLargeBody(a.routeToLeader(a.services())))))))))))))
+	// The client's address is decided here. Every handler reads RemoteAddr, and a follower forwards it to the leader.
+	return clientaddr.Handler(a.cfg.TrustedProxies, h)
 }
 
 // unbuffered asks a proxy such as nginx to pass on each message of a stream immediately.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -56,7 +57,12 @@ func (s clusterService) GetCluster(ctx context.Context, _ *pb.GetClusterRequest)
 	if s.a.cfg.Caller(ctx).Tenant != "" && res.GetRotation() != nil {
 		res.Rotation.WaitsFor = nil // it names the agents of other tenants
 	}
-	for _, m := range res.GetMembers() {
+	if s.a.cfg.Clocks != nil {
+		report := s.a.cfg.Clocks()
+		addMemberClocks(res, report)
+		addAgentClocks(res, report, s.a.cfg.Store.View(), s.a.cfg.Caller(ctx))
+	}
+	for _, m := range slices.Concat(res.GetMembers(), res.GetDropped()) {
 		if s.a.cfg.Caller(ctx).Tenant != "" {
 			m.Warnings = nil // they name paths and the bucket
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/slipway-ci/slipway/internal/cluster/memberhealth"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -14,16 +15,15 @@ import (
 // again, and after a failed fsync the next one can succeed although the data was lost.
 type failStop struct {
 	LogStore
-	broken     atomic.Bool
-	fail       func(error)               // stops the node
-	writeStart atomic.Pointer[time.Time] // start of the log write in progress; nil if there is none
-	base       raft.Log                  // index and term of the snapshot that the node has started with
+	broken atomic.Bool
+	fail   func(error)        // stops the node
+	writes memberhealth.Timer // of the log
+	base   raft.Log           // index and term of the snapshot that the node has started with
 }
 
 // hangs reports whether the log write in progress has taken longer than limit.
 func (s *failStop) hangs(limit time.Duration) bool {
-	began := s.writeStart.Load()
-	return began != nil && time.Since(*began) > limit
+	return s.writes.Elapsed() > limit
 }
 
 // forked reports whether the leader's entries contradict the snapshot that this node started with. Raft
@@ -105,9 +105,8 @@ func (s *failStop) StoreLogs(l []*raft.Log) error {
 			"this coordinator holds a restored state that the others never received, because it lost leadership during the restore; %s", reuseAdvice))
 		return errBroken
 	}
-	now := time.Now()
-	s.writeStart.Store(&now)
-	defer s.writeStart.Store(nil)
+	s.writes.Start()
+	defer s.writes.Stop()
 	return s.guard(logLabel, func() error { return s.LogStore.StoreLogs(l) })
 }
 

@@ -93,7 +93,11 @@ func (h clusterPeer) Hello(ctx context.Context, req *pb.HelloRequest) (*pb.Hello
 		return nil, ci.Errorf(ci.Unavailable, "coordinator %s is stopping", h.n.cfg.ID)
 	}
 	if !req.GetBrief() && req.GetRead() == nil {
-		return h.n.hello(), nil
+		res := h.n.hello()
+		if req.GetClocks() {
+			res.Clocks = h.n.clockMessage()
+		}
+		return res, nil
 	}
 	res := &pb.HelloResponse{Node: h.n.cfg.ID, Cluster: h.n.cfg.ClusterID, Term: h.n.raft.CurrentTerm()}
 	var err error
@@ -129,7 +133,18 @@ func (n *Node) hello() *pb.HelloResponse {
 			res.StoreProblem = strings.ToValidUTF8(ci.Cut(store.Error(), state.MaxRefusal), "")
 		}
 	}
+	latency := n.Latency()
+	res.FsyncSeconds = knownSeconds(latency.Fsync)
+	res.CommitSeconds = knownSeconds(latency.Commit)
+	res.Warnings = append(res.Warnings, latency.Warnings()...)
 	return res
+}
+
+func knownSeconds(d time.Duration) *float64 {
+	if d == 0 {
+		return nil
+	}
+	return new(d.Seconds())
 }
 
 // Promise implements ClusterPeerService. Candidates call it on their own behalf.
@@ -174,6 +189,9 @@ func (n *Node) askHello(ctx context.Context, node string, req *pb.HelloRequest) 
 	case res.GetNode() != node || res.GetCluster() != n.cfg.ClusterID:
 		return nil, ci.Errorf(ci.Internal, "expected node %s of cluster %s, but node %s of cluster %s responded", node, n.cfg.ClusterID, res.GetNode(), res.GetCluster())
 	}
+	if req.GetClocks() {
+		n.recordClocks(node, res.GetClocks())
+	}
 	return res, nil
 }
 
@@ -182,10 +200,15 @@ func (n *Node) membershipClient(node string) slipwayv1connect.ClusterPeerService
 		connect.WithReadMaxBytes(maxHello))
 }
 
-const maxHello = 64 << 10
+// maxHello leaves space for the clocks of 20,000 agents.
+const maxHello = 1 << 20
 
 // HelloAll calls Hello on the nodes concurrently, and returns the responses and the errors by node ID.
 func (n *Node) HelloAll(ctx context.Context, nodes []string) (map[string]*pb.HelloResponse, map[string]error) {
+	return n.askAll(ctx, nodes, &pb.HelloRequest{})
+}
+
+func (n *Node) askAll(ctx context.Context, nodes []string, req *pb.HelloRequest) (map[string]*pb.HelloResponse, map[string]error) {
 	answers, errs := make(map[string]*pb.HelloResponse), make(map[string]error)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -193,7 +216,7 @@ func (n *Node) HelloAll(ctx context.Context, nodes []string) (map[string]*pb.Hel
 		wg.Add(1)
 		started := n.tasks.Go("hello", func(context.Context) {
 			defer wg.Done()
-			h, err := n.Hello(ctx, node)
+			h, err := n.askHello(ctx, node, req)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {

@@ -16,6 +16,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/cluster/batch"
+	"github.com/slipway-ci/slipway/internal/cluster/clocks"
+	"github.com/slipway-ci/slipway/internal/cluster/memberhealth"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 	"github.com/slipway-ci/slipway/shared/pki"
@@ -53,6 +55,8 @@ type Config struct {
 	// Health returns the warnings about this node's host, and why it cannot use the bucket. It must not block,
 	// and may be nil.
 	Health func() (warnings []string, store error)
+	// Clocks receives the times that Survey learns, and supplies those that other members ask for. It may be nil.
+	Clocks *clocks.Readings
 	// Keys returns this node's key revision and some connected agents with an older one. It may be nil if
 	// keys are never rotated.
 	Keys    func() (revision uint64, agents []string)
@@ -103,6 +107,7 @@ type Node struct {
 	refusals    transferRefusals
 	checksums   checksums
 	replay      *replayCost
+	commits     memberhealth.Timer
 	replayTo    uint64 // the last entry of the log when the node started
 	// levelRetry is when optional fields may next cause an attempt to raise the level.
 	levelRetry atomic.Pointer[time.Time]
@@ -203,6 +208,19 @@ const hangElections = 10
 func (n *Node) diskHangs() bool {
 	s, ok := n.disk.wal.(*failStop)
 	return ok && s.hangs(hangElections*n.cfg.Profile.Election)
+}
+
+// Latency returns how long this node's log writes and commits have recently taken.
+func (n *Node) Latency() memberhealth.Latency {
+	var l memberhealth.Latency
+	s, ok := n.disk.wal.(*failStop)
+	if ok {
+		l.Fsync = s.writes.Typical()
+	}
+	if n.IsLeader() {
+		l.Commit = n.commits.Typical()
+	}
+	return l
 }
 
 func (n *Node) raftConfig() *raft.Config {

@@ -201,7 +201,9 @@ func (n *Node) commit(t *term, batch []*request) error {
 	var errs []error
 	stamp, err := n.checkedStamp(t)
 	if err == nil {
+		n.commits.Start()
 		index, errs, err = n.append(stamp, batch)
+		n.commits.Stop()
 	}
 	i := 0
 	for _, w := range batch {

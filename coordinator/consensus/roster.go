@@ -98,10 +98,10 @@ func (r *roster) save() error {
 	return err
 }
 
-// Survey returns the answers of the other members, and saves what they say of the membership.
+// Survey returns the answers of the other members, and saves what they say of the membership and the clocks.
 // One goroutine should call it periodically.
 func (n *Node) Survey(ctx context.Context) map[string]*pb.HelloResponse {
-	answers, errs := n.HelloAll(ctx, n.Others())
+	answers, errs := n.askAll(ctx, n.Others(), &pb.HelloRequest{Clocks: n.cfg.Clocks != nil})
 	n.roster.unreachable.Store(int64(len(errs)))
 	n.roster.learn(n.addresses(), answers, n.isRemoved)
 	err := n.roster.save()

@@ -46,6 +46,8 @@ func (n *Node) Status(ctx context.Context) *pb.GetClusterResponse {
 		if h := answers[id]; h != nil {
 			m.Answers, m.Zone, m.State, m.Version, m.Api = true, h.GetZone(), h.GetState(), h.GetVersion(), h.GetApi()
 			m.Applied, m.Last = h.GetApplied(), h.GetLast()
+			m.FsyncSeconds = h.FsyncSeconds
+			m.CommitSeconds = h.CommitSeconds
 			m.Warnings = memberWarnings(h, answers[n.cfg.ID])
 		} else if err := errs[id]; err != nil {
 			m.Problem = err.Error()

@@ -63,6 +63,8 @@ type Config struct {
 	Renew func(ctx context.Context, id ci.AgentID, csr []byte) (*pb.Kit, error)
 	// Cloud issues services' cloud credentials. Optional.
 	Cloud Cloud
+	// OnClock receives the time that an agent reports in a heartbeat. It must not block. Optional.
+	OnClock func(agent ci.AgentID, wall time.Time)
 	// Peer authenticates the sender of a request. The default uses the TLS client certificate.
 	Peer func(*http.Request) (pki.Identity, error)
 

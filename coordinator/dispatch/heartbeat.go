@@ -50,6 +50,9 @@ func (s *Service) Heartbeat(ctx context.Context, req *pb.HeartbeatRequest) (*pb.
 	if err != nil {
 		return nil, err
 	}
+	if req.GetSentAt() != nil && s.cfg.OnClock != nil {
+		s.cfg.OnClock(a.ID, req.GetSentAt().AsTime())
+	}
 	window := s.reconnectWindow() // before the wait, during which a shutdown may close the streams
 	b := &heartbeat{agent: a.ID, req: req, done: make(chan heartbeatResult, 1)}
 	select {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/cluster/clocks"
 	"github.com/slipway-ci/slipway/internal/cluster/memberhealth"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/metric"
@@ -28,6 +29,8 @@ type Raft struct {
 
 	Unreachable int // members that do not answer this one
 	Dropped     int // former members that can rejoin
+
+	Latency memberhealth.Latency
 }
 
 // Config is what metrics are made of.
@@ -46,6 +49,8 @@ type Config struct {
 	Backlog func(count func(queue string, code ci.WaitCode, steps int))
 	// Host returns the state of this member's disk and certificates. Optional.
 	Host func() memberhealth.Report
+	// Clocks returns the offsets of the nodes' clocks. Optional.
+	Clocks func() clocks.Report
 	// HostWarnings returns the faults of the agents that stay in use. Optional.
 	HostWarnings func(*state.View) map[ci.AgentID][]string
 }

@@ -99,7 +99,7 @@ func ours(t *testing.T) map[string]bool {
 	t.Helper()
 	names := map[string]bool{}
 	for _, file := range []string{
-		"certificates.go", "backups.go", "notifications.go",
+		"certificates.go", "backups.go", "notifications.go", "timing.go",
 		"metrics.go", "gauges.go", "forges.go", "services.go", "member.go", "../internal/base/reconcile/monitor.go", "../internal/registry/metrics.go",
 	} {
 		src, err := os.ReadFile(file)

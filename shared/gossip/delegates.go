@@ -8,15 +8,18 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// metadata is the delegate that hands out this node's metadata and takes part
-// in nothing else: user messages reach only some nodes, so none are sent.
-type metadata []byte
+// delegate hands out this node's metadata and receives direct messages. It
+// broadcasts nothing, because a broadcast reaches only some nodes.
+type delegate struct {
+	meta    []byte
+	receive func([]byte)
+}
 
-func (m metadata) NodeMeta(int) []byte             { return m }
-func (metadata) NotifyMsg([]byte)                  {}
-func (metadata) GetBroadcasts(int, int) [][]byte   { return nil }
-func (metadata) LocalState(bool) []byte            { return nil }
-func (metadata) MergeRemoteState(_ []byte, _ bool) {}
+func (d delegate) NodeMeta(int) []byte             { return d.meta }
+func (d delegate) NotifyMsg(data []byte)           { d.receive(data) }
+func (delegate) GetBroadcasts(int, int) [][]byte   { return nil }
+func (delegate) LocalState(bool) []byte            { return nil }
+func (delegate) MergeRemoteState(_ []byte, _ bool) {}
 
 // events keeps our own map of members: memberlist changes its nodes under its
 // own lock, so they are copied here, where it calls with that lock held. For the

@@ -81,7 +81,9 @@ type Config struct {
 	// before each try. Nil for none.
 	Seeds      func() []string
 	OnConflict func(Conflict) // may be nil; must not block
-	Log        *slog.Logger
+	// OnClock receives the answers to AskClocks, which any member can forge. It may be nil, and must not block.
+	OnClock func(nodeID string, wall time.Time)
+	Log     *slog.Logger
 
 	tune func(*memberlist.Config) // of tests
 }
@@ -91,6 +93,9 @@ type Gossip struct {
 	cfg  Config
 	list *memberlist.Memberlist
 	ring *memberlist.Keyring
+	name string // of this member
+	// started is set once list is.
+	started atomic.Bool
 	// hangUp ends what this node asks of others over TCP.
 	hangUp func()
 	alone  int // tries of Run in vain, one after the other
@@ -126,6 +131,7 @@ func Start(cfg Config) (*Gossip, error) {
 		mc = memberlist.DefaultLocalConfig()
 	}
 	mc.Name = cfg.NodeName + "-" + strings.ToLower(id.Secret(4))
+	g.name = mc.Name
 	mc.BindAddr, mc.BindPort, mc.AdvertisePort = host, port, port
 	if cfg.Advertise != "" {
 		mc.AdvertiseAddr, mc.AdvertisePort, err = splitBind(cfg.Advertise)
@@ -148,7 +154,7 @@ func Start(cfg Config) (*Gossip, error) {
 	// Of an idle node's processor time it takes three quarters, to save a few bytes
 	// of packets that are small anyway. What others compress is read all the same.
 	mc.EnableCompression = false
-	mc.Delegate, mc.Events, mc.Conflict = metadata(meta), events{g}, events{g}
+	mc.Delegate, mc.Events, mc.Conflict = delegate{meta, g.receive}, events{g}, events{g}
 	mc.Logger = log.New(debugLines{cfg.Log}, "", 0)
 	if cfg.tune != nil {
 		cfg.tune(mc)
@@ -166,6 +172,7 @@ func Start(cfg Config) (*Gossip, error) {
 	if g.list, err = memberlist.Create(mc); err != nil {
 		return nil, errors.Join(fmt.Errorf("cannot start gossip on %s: %w", cfg.Bind, err), mc.Transport.Shutdown())
 	}
+	g.started.Store(true)
 	return g, nil
 }
 

@@ -70,7 +70,11 @@ func statusCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "Show the leader, failure tolerance and health warnings",
-		Args:  cli.AtMost(0),
+		Long: `Show the leader, failure tolerance and health warnings. CLOCK is how far a node's clock
+is ahead of the one that most coordinators share. FSYNC is the typical time that a coordinator
+needs to write its log, and COMMIT the time that the leader needs to commit a change.
+A dash means unknown.`,
+		Args: cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			res, err := getCluster(cmd.Context(), env)
 			if err != nil {
@@ -99,7 +103,7 @@ func statusCommand(env *cli.Env) *cobra.Command {
 				for _, w := range res.GetWarnings() {
 					fmt.Fprintln(env.Out, st.Bold("warning:"), render.OneLine(w))
 				}
-				return nil
+				return printTiming(env.Out, res)
 			})
 		},
 	}

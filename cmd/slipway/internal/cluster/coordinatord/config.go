@@ -85,6 +85,9 @@ func (f *Settings) check() error {
 	if _, err := f.notifyNetworks(); err != nil {
 		return err
 	}
+	if _, err := f.trustedProxies(); err != nil {
+		return err
+	}
 	if err := otlp.Receiver(f.OTLP).Check(); err != nil {
 		return err
 	}
@@ -198,6 +201,7 @@ func (f *Settings) Config() coordinator.Config {
 	c.AgentSTS, c.AgentRole, c.AgentSTSDuration = f.Store.AgentSTS, f.Store.AgentRole, f.Store.AgentSTSDuration
 	c.SnapshotEntries, c.Retention.MaxEvents = uint64(f.SnapshotEntries), f.Retention.MaxEvents
 	c.NotifyAllowNetworks, _ = f.notifyNetworks() // check has validated them
+	c.TrustedProxies, _ = f.trustedProxies()      // likewise
 	c.OTLPEndpoint, c.OTLPHeaders = f.OTLP.Endpoint, f.OTLP.Headers
 	c.ReachRegistries = ReachRegistries()
 	c.SharedSettings = f.shared()

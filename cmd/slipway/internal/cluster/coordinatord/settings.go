@@ -27,6 +27,10 @@ type Settings struct {
 	// Default: the value of `api_advertise`
 	// Example: https://ci.example.com
 	PublicURL string `key:"public_url"`
+	// Addresses and CIDR ranges of the HTTP load balancers whose `X-Forwarded-For` names the client, for the audit log and rate limits.
+	// Set the same value on all coordinators. See docs/operate/cluster.md#client-addresses.
+	// Example: [10.0.0.5, 10.0.8.0/28]
+	TrustedProxies []string `key:"trusted_proxies"`
 	// Issuer of ID tokens. Set the same value on all coordinators. AWS accepts no port in it.
 	// See docs/security/secrets.md#cloud-access-without-stored-keys.
 	// Default: the value of `public_url`
