@@ -51,6 +51,31 @@ groups:
           summary: "The disk of coordinator {{ $labels.instance }} is nearly full"
           description: The coordinator stops when it cannot write its log. slipway cluster status names the directory.
 
+      - alert: SlipwayMemberDiskSlow
+        expr: slipway_raft_fsync_latency_seconds > 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of coordinator {{ $labels.instance }} takes {{ $value | humanizeDuration }} for an fsync"
+          description: Every change waits for it while it leads. See "Repair a slow disk" in docs/operate/runbooks.md.
+
+      - alert: SlipwayCommitsSlow
+        # If the leader's own disk is the cause, the rule above says so.
+        expr: slipway_raft_commit_latency_seconds > 0.5 unless slipway_raft_fsync_latency_seconds > 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The leader {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a commit"
+          description: The followers' disks, the network or the leader's CPU are slow. See "Repair a slow disk" in docs/operate/runbooks.md.
+
+      - alert: SlipwayClockOffset
+        expr: max by (role, node, name) (abs(slipway_clock_offset_seconds)) > 5
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of {{ $labels.role }} {{ $labels.name }} differs from the cluster's by {{ $value | humanizeDuration }}"
+          description: Recorded times are wrong, and TLS between nodes can fail. See "Correct a clock" in docs/operate/runbooks.md.
+
       - alert: SlipwayMemoryFull
         # At the limit, the gauge drops whenever a run is archived.
         expr: max_over_time(slipway_memory_full[1m]) > 0

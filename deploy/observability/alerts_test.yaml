@@ -52,6 +52,49 @@ tests:
           - { labels: '{alertname="SlipwayHostDegraded"}', value: 1 }
       - { expr: ALERTS, eval_time: 22m, exp_samples: [] }
 
+  - name: a slow disk is named, and slow commits only if the leader's disk is fast
+    interval: 1m
+    input_series:
+      - { series: 'slipway_raft_has_leader{instance="a"}', values: 1x40 }
+      - { series: 'slipway_raft_fsync_latency_seconds{instance="a"}', values: 0.4x9 0.002x30 }
+      - { series: 'slipway_raft_fsync_latency_seconds{instance="b"}', values: 0.002x4 0.9 0.002x34 }
+      - { series: 'slipway_raft_commit_latency_seconds{instance="a"}', values: 0.8x19 0.005x20 }
+    alert_rule_test:
+      - alertname: SlipwayMemberDiskSlow
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations:
+              summary: The disk of coordinator a takes 400ms for an fsync
+              description: Every change waits for it while it leads. See "Repair a slow disk" in docs/operate/runbooks.md.
+    promql_expr_test:
+      - { expr: 'ALERTS{alertname="SlipwayCommitsSlow"}', eval_time: 8m, exp_samples: [] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 18m, exp_samples: [{ labels: '{alertname="SlipwayCommitsSlow"}', value: 1 }] }
+      - { expr: ALERTS, eval_time: 21m, exp_samples: [] }
+
+  - name: a wrong clock fires once for its node, in either direction, until it is corrected
+    interval: 1m
+    input_series:
+      - { series: 'slipway_raft_has_leader{instance="a"}', values: 1x20 }
+      - { series: 'slipway_clock_offset_seconds{instance="a",role="coordinator",node="n1",name="n1"}', values: 420x9 0x10 }
+      - { series: 'slipway_clock_offset_seconds{instance="b",role="coordinator",node="n1",name="n1"}', values: 420x9 0x10 }
+      - { series: 'slipway_clock_offset_seconds{instance="a",role="coordinator",node="n2",name="n2"}', values: 0.3x20 }
+      - { series: 'slipway_clock_offset_seconds{instance="a",role="agent",node="g1",name="build-1"}', values: -60x9 0x10 }
+    alert_rule_test:
+      - alertname: SlipwayClockOffset
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, role: coordinator, node: n1, name: n1 }
+            exp_annotations:
+              summary: The clock of coordinator n1 differs from the cluster's by 7m 0s
+              description: Recorded times are wrong, and TLS between nodes can fail. See "Correct a clock" in docs/operate/runbooks.md.
+          - exp_labels: { severity: warning, role: agent, node: g1, name: build-1 }
+            exp_annotations:
+              summary: The clock of agent build-1 differs from the cluster's by 1m 0s
+              description: Recorded times are wrong, and TLS between nodes can fail. See "Correct a clock" in docs/operate/runbooks.md.
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 11m, exp_samples: [] }
+
   - name: a pool is full when its usable slots are
     interval: 1m
     input_series:
