@@ -1544,7 +1544,8 @@ type HeartbeatRequest struct {
 	DiskFree      float64                `protobuf:"fixed64,3,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"`
 	Refuses       string                 `protobuf:"bytes,4,opt,name=refuses,proto3" json:"refuses,omitempty"` // why the agent takes no new steps; begins with "unhealthy: " for a fault of its host
 	Capabilities  []string               `protobuf:"bytes,5,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
-	Stopping      bool                   `protobuf:"varint,6,opt,name=stopping,proto3" json:"stopping,omitempty"` // the agent is shutting down, and this is its last heartbeat
+	Stopping      bool                   `protobuf:"varint,6,opt,name=stopping,proto3" json:"stopping,omitempty"`          // the agent is shutting down, and this is its last heartbeat
+	SentAt        *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=sent_at,json=sentAt,proto3" json:"sent_at,omitempty"` // by the agent's clock
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1619,6 +1620,13 @@ func (x *HeartbeatRequest) GetStopping() bool {
 		return x.Stopping
 	}
 	return false
+}
+
+func (x *HeartbeatRequest) GetSentAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SentAt
+	}
+	return nil
 }
 
 // AttemptProgress is the status of an attempt in a heartbeat.
@@ -2794,14 +2802,15 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\n" +
 	"downloaded\x18\x05 \x01(\x03R\n" +
 	"downloaded\x12\x1a\n" +
-	"\buploaded\x18\x06 \x01(\x03R\buploaded\"\xe4\x01\n" +
+	"\buploaded\x18\x06 \x01(\x03R\buploaded\"\x99\x02\n" +
 	"\x10HeartbeatRequest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x127\n" +
 	"\battempts\x18\x02 \x03(\v2\x1b.slipway.v1.AttemptProgressR\battempts\x12\x1b\n" +
 	"\tdisk_free\x18\x03 \x01(\x01R\bdiskFree\x12\x18\n" +
 	"\arefuses\x18\x04 \x01(\tR\arefuses\x12\"\n" +
 	"\fcapabilities\x18\x05 \x03(\tR\fcapabilities\x12\x1a\n" +
-	"\bstopping\x18\x06 \x01(\bR\bstopping\"\x92\x02\n" +
+	"\bstopping\x18\x06 \x01(\bR\bstopping\x123\n" +
+	"\asent_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x06sentAt\"\x92\x02\n" +
 	"\x0fAttemptProgress\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x14\n" +
 	"\x05fence\x18\x02 \x01(\x04R\x05fence\x12\x14\n" +
@@ -2982,41 +2991,42 @@ var file_slipway_v1_agent_proto_depIdxs = []int32{
 	14, // 16: slipway.v1.WireToolCacheGrant.read:type_name -> slipway.v1.WireToolCacheScope
 	14, // 17: slipway.v1.WireToolCacheGrant.write:type_name -> slipway.v1.WireToolCacheScope
 	17, // 18: slipway.v1.HeartbeatRequest.attempts:type_name -> slipway.v1.AttemptProgress
-	38, // 19: slipway.v1.AttemptProgress.started_at:type_name -> google.protobuf.Timestamp
-	25, // 20: slipway.v1.AttemptProgress.usage:type_name -> slipway.v1.WireUsage
-	34, // 21: slipway.v1.ReportRequest.outputs:type_name -> slipway.v1.ReportRequest.OutputsEntry
-	26, // 22: slipway.v1.ReportRequest.log:type_name -> slipway.v1.WireManifest
-	27, // 23: slipway.v1.ReportRequest.artifacts:type_name -> slipway.v1.WireArtifact
-	38, // 24: slipway.v1.ReportRequest.started_at:type_name -> google.protobuf.Timestamp
-	38, // 25: slipway.v1.ReportRequest.finished_at:type_name -> google.protobuf.Timestamp
-	25, // 26: slipway.v1.ReportRequest.usage:type_name -> slipway.v1.WireUsage
-	15, // 27: slipway.v1.ReportRequest.tool_caches:type_name -> slipway.v1.WireToolCacheUse
-	24, // 28: slipway.v1.ReportRequest.preparation:type_name -> slipway.v1.WirePreparationPart
-	38, // 29: slipway.v1.WirePreparationPart.started_at:type_name -> google.protobuf.Timestamp
-	39, // 30: slipway.v1.TailRequest.records:type_name -> slipway.v1.LogRecord
-	0,  // 31: slipway.v1.AgentService.Register:input_type -> slipway.v1.RegisterRequest
-	5,  // 32: slipway.v1.AgentService.Assignments:input_type -> slipway.v1.AssignmentsRequest
-	16, // 33: slipway.v1.AgentService.Heartbeat:input_type -> slipway.v1.HeartbeatRequest
-	19, // 34: slipway.v1.AgentService.Leave:input_type -> slipway.v1.LeaveRequest
-	21, // 35: slipway.v1.AgentService.Accept:input_type -> slipway.v1.AcceptRequest
-	23, // 36: slipway.v1.AgentService.Report:input_type -> slipway.v1.ReportRequest
-	29, // 37: slipway.v1.AgentService.Tail:input_type -> slipway.v1.TailRequest
-	8,  // 38: slipway.v1.AgentService.Answer:input_type -> slipway.v1.AnswerRequest
-	40, // 39: slipway.v1.AgentService.Renew:input_type -> slipway.v1.RenewRequest
-	2,  // 40: slipway.v1.AgentService.Register:output_type -> slipway.v1.RegisterResponse
-	6,  // 41: slipway.v1.AgentService.Assignments:output_type -> slipway.v1.AssignmentsResponse
-	18, // 42: slipway.v1.AgentService.Heartbeat:output_type -> slipway.v1.HeartbeatResponse
-	20, // 43: slipway.v1.AgentService.Leave:output_type -> slipway.v1.LeaveResponse
-	22, // 44: slipway.v1.AgentService.Accept:output_type -> slipway.v1.AcceptResponse
-	28, // 45: slipway.v1.AgentService.Report:output_type -> slipway.v1.ReportResponse
-	30, // 46: slipway.v1.AgentService.Tail:output_type -> slipway.v1.TailResponse
-	9,  // 47: slipway.v1.AgentService.Answer:output_type -> slipway.v1.AnswerResponse
-	41, // 48: slipway.v1.AgentService.Renew:output_type -> slipway.v1.RenewResponse
-	40, // [40:49] is the sub-list for method output_type
-	31, // [31:40] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	38, // 19: slipway.v1.HeartbeatRequest.sent_at:type_name -> google.protobuf.Timestamp
+	38, // 20: slipway.v1.AttemptProgress.started_at:type_name -> google.protobuf.Timestamp
+	25, // 21: slipway.v1.AttemptProgress.usage:type_name -> slipway.v1.WireUsage
+	34, // 22: slipway.v1.ReportRequest.outputs:type_name -> slipway.v1.ReportRequest.OutputsEntry
+	26, // 23: slipway.v1.ReportRequest.log:type_name -> slipway.v1.WireManifest
+	27, // 24: slipway.v1.ReportRequest.artifacts:type_name -> slipway.v1.WireArtifact
+	38, // 25: slipway.v1.ReportRequest.started_at:type_name -> google.protobuf.Timestamp
+	38, // 26: slipway.v1.ReportRequest.finished_at:type_name -> google.protobuf.Timestamp
+	25, // 27: slipway.v1.ReportRequest.usage:type_name -> slipway.v1.WireUsage
+	15, // 28: slipway.v1.ReportRequest.tool_caches:type_name -> slipway.v1.WireToolCacheUse
+	24, // 29: slipway.v1.ReportRequest.preparation:type_name -> slipway.v1.WirePreparationPart
+	38, // 30: slipway.v1.WirePreparationPart.started_at:type_name -> google.protobuf.Timestamp
+	39, // 31: slipway.v1.TailRequest.records:type_name -> slipway.v1.LogRecord
+	0,  // 32: slipway.v1.AgentService.Register:input_type -> slipway.v1.RegisterRequest
+	5,  // 33: slipway.v1.AgentService.Assignments:input_type -> slipway.v1.AssignmentsRequest
+	16, // 34: slipway.v1.AgentService.Heartbeat:input_type -> slipway.v1.HeartbeatRequest
+	19, // 35: slipway.v1.AgentService.Leave:input_type -> slipway.v1.LeaveRequest
+	21, // 36: slipway.v1.AgentService.Accept:input_type -> slipway.v1.AcceptRequest
+	23, // 37: slipway.v1.AgentService.Report:input_type -> slipway.v1.ReportRequest
+	29, // 38: slipway.v1.AgentService.Tail:input_type -> slipway.v1.TailRequest
+	8,  // 39: slipway.v1.AgentService.Answer:input_type -> slipway.v1.AnswerRequest
+	40, // 40: slipway.v1.AgentService.Renew:input_type -> slipway.v1.RenewRequest
+	2,  // 41: slipway.v1.AgentService.Register:output_type -> slipway.v1.RegisterResponse
+	6,  // 42: slipway.v1.AgentService.Assignments:output_type -> slipway.v1.AssignmentsResponse
+	18, // 43: slipway.v1.AgentService.Heartbeat:output_type -> slipway.v1.HeartbeatResponse
+	20, // 44: slipway.v1.AgentService.Leave:output_type -> slipway.v1.LeaveResponse
+	22, // 45: slipway.v1.AgentService.Accept:output_type -> slipway.v1.AcceptResponse
+	28, // 46: slipway.v1.AgentService.Report:output_type -> slipway.v1.ReportResponse
+	30, // 47: slipway.v1.AgentService.Tail:output_type -> slipway.v1.TailResponse
+	9,  // 48: slipway.v1.AgentService.Answer:output_type -> slipway.v1.AnswerResponse
+	41, // 49: slipway.v1.AgentService.Renew:output_type -> slipway.v1.RenewResponse
+	41, // [41:50] is the sub-list for method output_type
+	32, // [32:41] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_agent_proto_init() }

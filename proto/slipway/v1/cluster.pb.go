@@ -68,10 +68,11 @@ type GetClusterResponse struct {
 	Epoch         uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"` // increases when a snapshot is restored
 	Members       []*ClusterMember       `protobuf:"bytes,5,rep,name=members,proto3" json:"members,omitempty"`
 	Warnings      []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	Tolerates     int32                  `protobuf:"varint,7,opt,name=tolerates,proto3" json:"tolerates,omitempty"`                    // number of voters that can fail without loss of quorum
-	AnsweredBy    string                 `protobuf:"bytes,8,opt,name=answered_by,json=answeredBy,proto3" json:"answered_by,omitempty"` // node id
-	Rotation      *Rotation              `protobuf:"bytes,9,opt,name=rotation,proto3" json:"rotation,omitempty"`                       // unset unless a key rotation is in progress
-	Dropped       []*ClusterMember       `protobuf:"bytes,10,rep,name=dropped,proto3" json:"dropped,omitempty"`                        // former members that were silent for too long; they can rejoin until they are removed
+	Tolerates     int32                  `protobuf:"varint,7,opt,name=tolerates,proto3" json:"tolerates,omitempty"`                        // number of voters that can fail without loss of quorum
+	AnsweredBy    string                 `protobuf:"bytes,8,opt,name=answered_by,json=answeredBy,proto3" json:"answered_by,omitempty"`     // node id
+	Rotation      *Rotation              `protobuf:"bytes,9,opt,name=rotation,proto3" json:"rotation,omitempty"`                           // unset unless a key rotation is in progress
+	Dropped       []*ClusterMember       `protobuf:"bytes,10,rep,name=dropped,proto3" json:"dropped,omitempty"`                            // former members that were silent for too long; they can rejoin until they are removed
+	AgentClocks   []*AgentClock          `protobuf:"bytes,11,rep,name=agent_clocks,json=agentClocks,proto3" json:"agent_clocks,omitempty"` // the agents whose clock is known, largest offset first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -176,6 +177,74 @@ func (x *GetClusterResponse) GetDropped() []*ClusterMember {
 	return nil
 }
 
+func (x *GetClusterResponse) GetAgentClocks() []*AgentClock {
+	if x != nil {
+		return x.AgentClocks
+	}
+	return nil
+}
+
+// AgentClock is the offset of an agent's clock.
+type AgentClock struct {
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Agent              string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"` // id
+	Name               string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	ClockOffsetSeconds *float64               `protobuf:"fixed64,3,opt,name=clock_offset_seconds,json=clockOffsetSeconds,proto3,oneof" json:"clock_offset_seconds,omitempty"` // as for a member
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
+}
+
+func (x *AgentClock) Reset() {
+	*x = AgentClock{}
+	mi := &file_slipway_v1_cluster_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AgentClock) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AgentClock) ProtoMessage() {}
+
+func (x *AgentClock) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_cluster_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AgentClock.ProtoReflect.Descriptor instead.
+func (*AgentClock) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *AgentClock) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *AgentClock) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *AgentClock) GetClockOffsetSeconds() float64 {
+	if x != nil && x.ClockOffsetSeconds != nil {
+		return *x.ClockOffsetSeconds
+	}
+	return 0
+}
+
 // Rotation is the progress of a key rotation.
 type Rotation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -188,7 +257,7 @@ type Rotation struct {
 
 func (x *Rotation) Reset() {
 	*x = Rotation{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[2]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -200,7 +269,7 @@ func (x *Rotation) String() string {
 func (*Rotation) ProtoMessage() {}
 
 func (x *Rotation) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[2]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -213,7 +282,7 @@ func (x *Rotation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rotation.ProtoReflect.Descriptor instead.
 func (*Rotation) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{2}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Rotation) GetPhase() string {
@@ -238,27 +307,30 @@ func (x *Rotation) GetWhat() string {
 }
 
 type ClusterMember struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`       // id
-	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"` // of the node port
-	Zone          string                 `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
-	Voter         bool                   `protobuf:"varint,4,opt,name=voter,proto3" json:"voter,omitempty"`
-	Leader        bool                   `protobuf:"varint,5,opt,name=leader,proto3" json:"leader,omitempty"`
-	Answers       bool                   `protobuf:"varint,6,opt,name=answers,proto3" json:"answers,omitempty"` // the member responded to this status check, and reported its state and indexes itself
-	State         string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`      // leader, follower, candidate
-	Version       string                 `protobuf:"bytes,8,opt,name=version,proto3" json:"version,omitempty"`
-	Applied       uint64                 `protobuf:"varint,9,opt,name=applied,proto3" json:"applied,omitempty"`   // index of the last applied log entry
-	Last          uint64                 `protobuf:"varint,10,opt,name=last,proto3" json:"last,omitempty"`        // index of the last entry of its log
-	Api           string                 `protobuf:"bytes,11,opt,name=api,proto3" json:"api,omitempty"`           // URL
-	Problem       string                 `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"`   // why the member did not respond
-	Warnings      []string               `protobuf:"bytes,13,rep,name=warnings,proto3" json:"warnings,omitempty"` // about its disk, its certificates and its access to the bucket; only for cluster-wide callers
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Node               string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`       // id
+	Address            string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"` // of the node port
+	Zone               string                 `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
+	Voter              bool                   `protobuf:"varint,4,opt,name=voter,proto3" json:"voter,omitempty"`
+	Leader             bool                   `protobuf:"varint,5,opt,name=leader,proto3" json:"leader,omitempty"`
+	Answers            bool                   `protobuf:"varint,6,opt,name=answers,proto3" json:"answers,omitempty"` // the member responded to this status check, and reported its state and indexes itself
+	State              string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`      // leader, follower, candidate
+	Version            string                 `protobuf:"bytes,8,opt,name=version,proto3" json:"version,omitempty"`
+	Applied            uint64                 `protobuf:"varint,9,opt,name=applied,proto3" json:"applied,omitempty"`                                                           // index of the last applied log entry
+	Last               uint64                 `protobuf:"varint,10,opt,name=last,proto3" json:"last,omitempty"`                                                                // index of the last entry of its log
+	Api                string                 `protobuf:"bytes,11,opt,name=api,proto3" json:"api,omitempty"`                                                                   // URL
+	Problem            string                 `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"`                                                           // why the member did not respond
+	Warnings           []string               `protobuf:"bytes,13,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                         // about its disk, its clock, its certificates and its access to the bucket; only for cluster-wide callers
+	ClockOffsetSeconds *float64               `protobuf:"fixed64,14,opt,name=clock_offset_seconds,json=clockOffsetSeconds,proto3,oneof" json:"clock_offset_seconds,omitempty"` // positive if its clock is ahead of the one that most coordinators share; absent if unknown
+	FsyncSeconds       *float64               `protobuf:"fixed64,15,opt,name=fsync_seconds,json=fsyncSeconds,proto3,oneof" json:"fsync_seconds,omitempty"`                     // typical time of the last 30 seconds to append to its log and sync it; absent if unknown
+	CommitSeconds      *float64               `protobuf:"fixed64,16,opt,name=commit_seconds,json=commitSeconds,proto3,oneof" json:"commit_seconds,omitempty"`                  // the same to commit and apply an entry; only for the leader
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ClusterMember) Reset() {
 	*x = ClusterMember{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[3]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -270,7 +342,7 @@ func (x *ClusterMember) String() string {
 func (*ClusterMember) ProtoMessage() {}
 
 func (x *ClusterMember) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[3]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -283,7 +355,7 @@ func (x *ClusterMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterMember.ProtoReflect.Descriptor instead.
 func (*ClusterMember) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ClusterMember) GetNode() string {
@@ -377,6 +449,27 @@ func (x *ClusterMember) GetWarnings() []string {
 	return nil
 }
 
+func (x *ClusterMember) GetClockOffsetSeconds() float64 {
+	if x != nil && x.ClockOffsetSeconds != nil {
+		return *x.ClockOffsetSeconds
+	}
+	return 0
+}
+
+func (x *ClusterMember) GetFsyncSeconds() float64 {
+	if x != nil && x.FsyncSeconds != nil {
+		return *x.FsyncSeconds
+	}
+	return 0
+}
+
+func (x *ClusterMember) GetCommitSeconds() float64 {
+	if x != nil && x.CommitSeconds != nil {
+		return *x.CommitSeconds
+	}
+	return 0
+}
+
 type TransferLeaderRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -386,7 +479,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[4]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -398,7 +491,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[4]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -411,7 +504,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TransferLeaderRequest) GetNode() string {
@@ -430,7 +523,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[5]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -442,7 +535,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[5]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -455,7 +548,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TransferLeaderResponse) GetLeader() string {
@@ -476,7 +569,7 @@ type RemoveMemberRequest struct {
 
 func (x *RemoveMemberRequest) Reset() {
 	*x = RemoveMemberRequest{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[6]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -488,7 +581,7 @@ func (x *RemoveMemberRequest) String() string {
 func (*RemoveMemberRequest) ProtoMessage() {}
 
 func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[6]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -501,7 +594,7 @@ func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMemberRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RemoveMemberRequest) GetNode() string {
@@ -534,7 +627,7 @@ type RemoveMemberResponse struct {
 
 func (x *RemoveMemberResponse) Reset() {
 	*x = RemoveMemberResponse{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[7]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -546,7 +639,7 @@ func (x *RemoveMemberResponse) String() string {
 func (*RemoveMemberResponse) ProtoMessage() {}
 
 func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[7]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -559,7 +652,7 @@ func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberResponse.ProtoReflect.Descriptor instead.
 func (*RemoveMemberResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RemoveMemberResponse) GetNode() string {
@@ -579,7 +672,7 @@ type RotateKeysRequest struct {
 
 func (x *RotateKeysRequest) Reset() {
 	*x = RotateKeysRequest{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[8]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -591,7 +684,7 @@ func (x *RotateKeysRequest) String() string {
 func (*RotateKeysRequest) ProtoMessage() {}
 
 func (x *RotateKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[8]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -604,7 +697,7 @@ func (x *RotateKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeysRequest.ProtoReflect.Descriptor instead.
 func (*RotateKeysRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RotateKeysRequest) GetWhat() string {
@@ -629,7 +722,7 @@ type RotateKeysResponse struct {
 
 func (x *RotateKeysResponse) Reset() {
 	*x = RotateKeysResponse{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[9]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -641,7 +734,7 @@ func (x *RotateKeysResponse) String() string {
 func (*RotateKeysResponse) ProtoMessage() {}
 
 func (x *RotateKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[9]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -654,7 +747,7 @@ func (x *RotateKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeysResponse.ProtoReflect.Descriptor instead.
 func (*RotateKeysResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 type ListLogRequest struct {
@@ -669,7 +762,7 @@ type ListLogRequest struct {
 
 func (x *ListLogRequest) Reset() {
 	*x = ListLogRequest{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[10]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -681,7 +774,7 @@ func (x *ListLogRequest) String() string {
 func (*ListLogRequest) ProtoMessage() {}
 
 func (x *ListLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[10]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -694,7 +787,7 @@ func (x *ListLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLogRequest.ProtoReflect.Descriptor instead.
 func (*ListLogRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListLogRequest) GetFrom() uint64 {
@@ -738,7 +831,7 @@ type ListLogResponse struct {
 
 func (x *ListLogResponse) Reset() {
 	*x = ListLogResponse{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[11]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -750,7 +843,7 @@ func (x *ListLogResponse) String() string {
 func (*ListLogResponse) ProtoMessage() {}
 
 func (x *ListLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[11]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -763,7 +856,7 @@ func (x *ListLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLogResponse.ProtoReflect.Descriptor instead.
 func (*ListLogResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListLogResponse) GetEntries() []*LogEntry {
@@ -816,7 +909,7 @@ type LogEntry struct {
 
 func (x *LogEntry) Reset() {
 	*x = LogEntry{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[12]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -828,7 +921,7 @@ func (x *LogEntry) String() string {
 func (*LogEntry) ProtoMessage() {}
 
 func (x *LogEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[12]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -841,7 +934,7 @@ func (x *LogEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEntry.ProtoReflect.Descriptor instead.
 func (*LogEntry) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LogEntry) GetIndex() uint64 {
@@ -905,7 +998,7 @@ type LogCommand struct {
 
 func (x *LogCommand) Reset() {
 	*x = LogCommand{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[13]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -917,7 +1010,7 @@ func (x *LogCommand) String() string {
 func (*LogCommand) ProtoMessage() {}
 
 func (x *LogCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[13]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -930,7 +1023,7 @@ func (x *LogCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogCommand.ProtoReflect.Descriptor instead.
 func (*LogCommand) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LogCommand) GetOp() string {
@@ -969,7 +1062,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[14]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -981,7 +1074,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[14]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -994,7 +1087,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 type SaveSnapshotResponse struct {
@@ -1010,7 +1103,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[15]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1022,7 +1115,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[15]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1035,7 +1128,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SaveSnapshotResponse) GetData() []byte {
@@ -1075,7 +1168,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[16]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1087,7 +1180,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[16]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1100,7 +1193,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RestoreSnapshotRequest) GetData() []byte {
@@ -1121,7 +1214,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_slipway_v1_cluster_proto_msgTypes[17]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1133,7 +1226,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_cluster_proto_msgTypes[17]
+	mi := &file_slipway_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1146,7 +1239,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RestoreSnapshotResponse) GetEpoch() uint64 {
@@ -1176,7 +1269,7 @@ const file_slipway_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18slipway/v1/cluster.proto\x12\n" +
 	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"\x13\n" +
-	"\x11GetClusterRequest\"\xe7\x02\n" +
+	"\x11GetClusterRequest\"\xa2\x03\n" +
 	"\x12GetClusterResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x12\n" +
@@ -1189,11 +1282,18 @@ const file_slipway_v1_cluster_proto_rawDesc = "" +
 	"answeredBy\x120\n" +
 	"\brotation\x18\t \x01(\v2\x14.slipway.v1.RotationR\brotation\x123\n" +
 	"\adropped\x18\n" +
-	" \x03(\v2\x19.slipway.v1.ClusterMemberR\adropped\"Q\n" +
+	" \x03(\v2\x19.slipway.v1.ClusterMemberR\adropped\x129\n" +
+	"\fagent_clocks\x18\v \x03(\v2\x16.slipway.v1.AgentClockR\vagentClocks\"\x86\x01\n" +
+	"\n" +
+	"AgentClock\x12\x14\n" +
+	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x125\n" +
+	"\x14clock_offset_seconds\x18\x03 \x01(\x01H\x00R\x12clockOffsetSeconds\x88\x01\x01B\x17\n" +
+	"\x15_clock_offset_seconds\"Q\n" +
 	"\bRotation\x12\x14\n" +
 	"\x05phase\x18\x01 \x01(\tR\x05phase\x12\x1b\n" +
 	"\twaits_for\x18\x02 \x03(\tR\bwaitsFor\x12\x12\n" +
-	"\x04what\x18\x03 \x01(\tR\x04what\"\xbf\x02\n" +
+	"\x04what\x18\x03 \x01(\tR\x04what\"\x8a\x04\n" +
 	"\rClusterMember\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -1208,7 +1308,13 @@ const file_slipway_v1_cluster_proto_rawDesc = "" +
 	" \x01(\x04R\x04last\x12\x10\n" +
 	"\x03api\x18\v \x01(\tR\x03api\x12\x18\n" +
 	"\aproblem\x18\f \x01(\tR\aproblem\x12\x1a\n" +
-	"\bwarnings\x18\r \x03(\tR\bwarnings\"+\n" +
+	"\bwarnings\x18\r \x03(\tR\bwarnings\x125\n" +
+	"\x14clock_offset_seconds\x18\x0e \x01(\x01H\x00R\x12clockOffsetSeconds\x88\x01\x01\x12(\n" +
+	"\rfsync_seconds\x18\x0f \x01(\x01H\x01R\ffsyncSeconds\x88\x01\x01\x12*\n" +
+	"\x0ecommit_seconds\x18\x10 \x01(\x01H\x02R\rcommitSeconds\x88\x01\x01B\x17\n" +
+	"\x15_clock_offset_secondsB\x10\n" +
+	"\x0e_fsync_secondsB\x11\n" +
+	"\x0f_commit_seconds\"+\n" +
 	"\x15TransferLeaderRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\"0\n" +
 	"\x16TransferLeaderResponse\x12\x16\n" +
@@ -1288,54 +1394,56 @@ func file_slipway_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_cluster_proto_rawDescData
 }
 
-var file_slipway_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_slipway_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_slipway_v1_cluster_proto_goTypes = []any{
 	(*GetClusterRequest)(nil),       // 0: slipway.v1.GetClusterRequest
 	(*GetClusterResponse)(nil),      // 1: slipway.v1.GetClusterResponse
-	(*Rotation)(nil),                // 2: slipway.v1.Rotation
-	(*ClusterMember)(nil),           // 3: slipway.v1.ClusterMember
-	(*TransferLeaderRequest)(nil),   // 4: slipway.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),  // 5: slipway.v1.TransferLeaderResponse
-	(*RemoveMemberRequest)(nil),     // 6: slipway.v1.RemoveMemberRequest
-	(*RemoveMemberResponse)(nil),    // 7: slipway.v1.RemoveMemberResponse
-	(*RotateKeysRequest)(nil),       // 8: slipway.v1.RotateKeysRequest
-	(*RotateKeysResponse)(nil),      // 9: slipway.v1.RotateKeysResponse
-	(*ListLogRequest)(nil),          // 10: slipway.v1.ListLogRequest
-	(*ListLogResponse)(nil),         // 11: slipway.v1.ListLogResponse
-	(*LogEntry)(nil),                // 12: slipway.v1.LogEntry
-	(*LogCommand)(nil),              // 13: slipway.v1.LogCommand
-	(*SaveSnapshotRequest)(nil),     // 14: slipway.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),    // 15: slipway.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),  // 16: slipway.v1.RestoreSnapshotRequest
-	(*RestoreSnapshotResponse)(nil), // 17: slipway.v1.RestoreSnapshotResponse
-	(*timestamppb.Timestamp)(nil),   // 18: google.protobuf.Timestamp
+	(*AgentClock)(nil),              // 2: slipway.v1.AgentClock
+	(*Rotation)(nil),                // 3: slipway.v1.Rotation
+	(*ClusterMember)(nil),           // 4: slipway.v1.ClusterMember
+	(*TransferLeaderRequest)(nil),   // 5: slipway.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),  // 6: slipway.v1.TransferLeaderResponse
+	(*RemoveMemberRequest)(nil),     // 7: slipway.v1.RemoveMemberRequest
+	(*RemoveMemberResponse)(nil),    // 8: slipway.v1.RemoveMemberResponse
+	(*RotateKeysRequest)(nil),       // 9: slipway.v1.RotateKeysRequest
+	(*RotateKeysResponse)(nil),      // 10: slipway.v1.RotateKeysResponse
+	(*ListLogRequest)(nil),          // 11: slipway.v1.ListLogRequest
+	(*ListLogResponse)(nil),         // 12: slipway.v1.ListLogResponse
+	(*LogEntry)(nil),                // 13: slipway.v1.LogEntry
+	(*LogCommand)(nil),              // 14: slipway.v1.LogCommand
+	(*SaveSnapshotRequest)(nil),     // 15: slipway.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),    // 16: slipway.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),  // 17: slipway.v1.RestoreSnapshotRequest
+	(*RestoreSnapshotResponse)(nil), // 18: slipway.v1.RestoreSnapshotResponse
+	(*timestamppb.Timestamp)(nil),   // 19: google.protobuf.Timestamp
 }
 var file_slipway_v1_cluster_proto_depIdxs = []int32{
-	3,  // 0: slipway.v1.GetClusterResponse.members:type_name -> slipway.v1.ClusterMember
-	2,  // 1: slipway.v1.GetClusterResponse.rotation:type_name -> slipway.v1.Rotation
-	3,  // 2: slipway.v1.GetClusterResponse.dropped:type_name -> slipway.v1.ClusterMember
-	12, // 3: slipway.v1.ListLogResponse.entries:type_name -> slipway.v1.LogEntry
-	18, // 4: slipway.v1.LogEntry.at:type_name -> google.protobuf.Timestamp
-	13, // 5: slipway.v1.LogEntry.commands:type_name -> slipway.v1.LogCommand
-	0,  // 6: slipway.v1.ClusterService.GetCluster:input_type -> slipway.v1.GetClusterRequest
-	4,  // 7: slipway.v1.ClusterService.TransferLeader:input_type -> slipway.v1.TransferLeaderRequest
-	6,  // 8: slipway.v1.ClusterService.RemoveMember:input_type -> slipway.v1.RemoveMemberRequest
-	8,  // 9: slipway.v1.ClusterService.RotateKeys:input_type -> slipway.v1.RotateKeysRequest
-	10, // 10: slipway.v1.ClusterService.ListLog:input_type -> slipway.v1.ListLogRequest
-	14, // 11: slipway.v1.ClusterService.SaveSnapshot:input_type -> slipway.v1.SaveSnapshotRequest
-	16, // 12: slipway.v1.ClusterService.RestoreSnapshot:input_type -> slipway.v1.RestoreSnapshotRequest
-	1,  // 13: slipway.v1.ClusterService.GetCluster:output_type -> slipway.v1.GetClusterResponse
-	5,  // 14: slipway.v1.ClusterService.TransferLeader:output_type -> slipway.v1.TransferLeaderResponse
-	7,  // 15: slipway.v1.ClusterService.RemoveMember:output_type -> slipway.v1.RemoveMemberResponse
-	9,  // 16: slipway.v1.ClusterService.RotateKeys:output_type -> slipway.v1.RotateKeysResponse
-	11, // 17: slipway.v1.ClusterService.ListLog:output_type -> slipway.v1.ListLogResponse
-	15, // 18: slipway.v1.ClusterService.SaveSnapshot:output_type -> slipway.v1.SaveSnapshotResponse
-	17, // 19: slipway.v1.ClusterService.RestoreSnapshot:output_type -> slipway.v1.RestoreSnapshotResponse
-	13, // [13:20] is the sub-list for method output_type
-	6,  // [6:13] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	4,  // 0: slipway.v1.GetClusterResponse.members:type_name -> slipway.v1.ClusterMember
+	3,  // 1: slipway.v1.GetClusterResponse.rotation:type_name -> slipway.v1.Rotation
+	4,  // 2: slipway.v1.GetClusterResponse.dropped:type_name -> slipway.v1.ClusterMember
+	2,  // 3: slipway.v1.GetClusterResponse.agent_clocks:type_name -> slipway.v1.AgentClock
+	13, // 4: slipway.v1.ListLogResponse.entries:type_name -> slipway.v1.LogEntry
+	19, // 5: slipway.v1.LogEntry.at:type_name -> google.protobuf.Timestamp
+	14, // 6: slipway.v1.LogEntry.commands:type_name -> slipway.v1.LogCommand
+	0,  // 7: slipway.v1.ClusterService.GetCluster:input_type -> slipway.v1.GetClusterRequest
+	5,  // 8: slipway.v1.ClusterService.TransferLeader:input_type -> slipway.v1.TransferLeaderRequest
+	7,  // 9: slipway.v1.ClusterService.RemoveMember:input_type -> slipway.v1.RemoveMemberRequest
+	9,  // 10: slipway.v1.ClusterService.RotateKeys:input_type -> slipway.v1.RotateKeysRequest
+	11, // 11: slipway.v1.ClusterService.ListLog:input_type -> slipway.v1.ListLogRequest
+	15, // 12: slipway.v1.ClusterService.SaveSnapshot:input_type -> slipway.v1.SaveSnapshotRequest
+	17, // 13: slipway.v1.ClusterService.RestoreSnapshot:input_type -> slipway.v1.RestoreSnapshotRequest
+	1,  // 14: slipway.v1.ClusterService.GetCluster:output_type -> slipway.v1.GetClusterResponse
+	6,  // 15: slipway.v1.ClusterService.TransferLeader:output_type -> slipway.v1.TransferLeaderResponse
+	8,  // 16: slipway.v1.ClusterService.RemoveMember:output_type -> slipway.v1.RemoveMemberResponse
+	10, // 17: slipway.v1.ClusterService.RotateKeys:output_type -> slipway.v1.RotateKeysResponse
+	12, // 18: slipway.v1.ClusterService.ListLog:output_type -> slipway.v1.ListLogResponse
+	16, // 19: slipway.v1.ClusterService.SaveSnapshot:output_type -> slipway.v1.SaveSnapshotResponse
+	18, // 20: slipway.v1.ClusterService.RestoreSnapshot:output_type -> slipway.v1.RestoreSnapshotResponse
+	14, // [14:21] is the sub-list for method output_type
+	7,  // [7:14] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_cluster_proto_init() }
@@ -1344,13 +1452,15 @@ func file_slipway_v1_cluster_proto_init() {
 		return
 	}
 	file_slipway_v1_options_proto_init()
+	file_slipway_v1_cluster_proto_msgTypes[2].OneofWrappers = []any{}
+	file_slipway_v1_cluster_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_cluster_proto_rawDesc), len(file_slipway_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

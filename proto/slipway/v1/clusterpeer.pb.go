@@ -11,6 +11,7 @@ package slipwayv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -28,7 +29,9 @@ type HelloRequest struct {
 	// Only the identity and the term are needed. An older coordinator returns everything.
 	Brief bool `protobuf:"varint,1,opt,name=brief,proto3" json:"brief,omitempty"`
 	// Asks the leader to confirm that it leads, and to return in state_index the last committed command.
-	Read          *ReadBarrier `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
+	Read *ReadBarrier `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
+	// Asks for clocks, which can be too large for an older caller.
+	Clocks        bool `protobuf:"varint,3,opt,name=clocks,proto3" json:"clocks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -75,6 +78,13 @@ func (x *HelloRequest) GetRead() *ReadBarrier {
 		return x.Read
 	}
 	return nil
+}
+
+func (x *HelloRequest) GetClocks() bool {
+	if x != nil {
+		return x.Clocks
+	}
+	return false
 }
 
 // ReadBarrier names a follower that serves a read, and its term after the read began.
@@ -131,29 +141,32 @@ func (x *ReadBarrier) GetTerm() uint64 {
 }
 
 type HelloResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	Zone          string                 `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
-	HasState      bool                   `protobuf:"varint,4,opt,name=has_state,json=hasState,proto3" json:"has_state,omitempty"`
-	Expect        int32                  `protobuf:"varint,5,opt,name=expect,proto3" json:"expect,omitempty"`    // bootstrap_expect
-	Promised      string                 `protobuf:"bytes,6,opt,name=promised,proto3" json:"promised,omitempty"` // node id
-	Version       string                 `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
-	Api           string                 `protobuf:"bytes,8,opt,name=api,proto3" json:"api,omitempty"`
-	State         string                 `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`
-	Term          uint64                 `protobuf:"varint,10,opt,name=term,proto3" json:"term,omitempty"`
-	Applied       uint64                 `protobuf:"varint,11,opt,name=applied,proto3" json:"applied,omitempty"` // Raft's applied index
-	Last          uint64                 `protobuf:"varint,12,opt,name=last,proto3" json:"last,omitempty"`
-	StateIndex    uint64                 `protobuf:"varint,13,opt,name=state_index,json=stateIndex,proto3" json:"state_index,omitempty"`      // index of the last entry applied to the state
-	Leader        string                 `protobuf:"bytes,14,opt,name=leader,proto3" json:"leader,omitempty"`                                 // node id
-	Level         int32                  `protobuf:"varint,15,opt,name=level,proto3" json:"level,omitempty"`                                  // highest log format level that this binary can read
-	Sums          []*StateSum            `protobuf:"bytes,16,rep,name=sums,proto3" json:"sums,omitempty"`                                     // the most recent checksums
-	Keys          uint64                 `protobuf:"varint,17,opt,name=keys,proto3" json:"keys,omitempty"`                                    // revision of the keys that the node uses
-	Behind        []string               `protobuf:"bytes,18,rep,name=behind,proto3" json:"behind,omitempty"`                                 // a sample of its connected agents that do not have these keys yet
-	Build         string                 `protobuf:"bytes,19,opt,name=build,proto3" json:"build,omitempty"`                                   // release and commit; only members of the same build compare checksums
-	Warnings      []string               `protobuf:"bytes,20,rep,name=warnings,proto3" json:"warnings,omitempty"`                             // about its disk and its certificates
-	StoreProblem  string                 `protobuf:"bytes,21,opt,name=store_problem,json=storeProblem,proto3" json:"store_problem,omitempty"` // why it cannot use the bucket
-	Roster        []*KnownMember         `protobuf:"bytes,22,rep,name=roster,proto3" json:"roster,omitempty"`
+	state         protoimpl.MessageState            `protogen:"open.v1"`
+	Node          string                            `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Cluster       string                            `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Zone          string                            `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
+	HasState      bool                              `protobuf:"varint,4,opt,name=has_state,json=hasState,proto3" json:"has_state,omitempty"`
+	Expect        int32                             `protobuf:"varint,5,opt,name=expect,proto3" json:"expect,omitempty"`    // bootstrap_expect
+	Promised      string                            `protobuf:"bytes,6,opt,name=promised,proto3" json:"promised,omitempty"` // node id
+	Version       string                            `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
+	Api           string                            `protobuf:"bytes,8,opt,name=api,proto3" json:"api,omitempty"`
+	State         string                            `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`
+	Term          uint64                            `protobuf:"varint,10,opt,name=term,proto3" json:"term,omitempty"`
+	Applied       uint64                            `protobuf:"varint,11,opt,name=applied,proto3" json:"applied,omitempty"` // Raft's applied index
+	Last          uint64                            `protobuf:"varint,12,opt,name=last,proto3" json:"last,omitempty"`
+	StateIndex    uint64                            `protobuf:"varint,13,opt,name=state_index,json=stateIndex,proto3" json:"state_index,omitempty"`      // index of the last entry applied to the state
+	Leader        string                            `protobuf:"bytes,14,opt,name=leader,proto3" json:"leader,omitempty"`                                 // node id
+	Level         int32                             `protobuf:"varint,15,opt,name=level,proto3" json:"level,omitempty"`                                  // highest log format level that this binary can read
+	Sums          []*StateSum                       `protobuf:"bytes,16,rep,name=sums,proto3" json:"sums,omitempty"`                                     // the most recent checksums
+	Keys          uint64                            `protobuf:"varint,17,opt,name=keys,proto3" json:"keys,omitempty"`                                    // revision of the keys that the node uses
+	Behind        []string                          `protobuf:"bytes,18,rep,name=behind,proto3" json:"behind,omitempty"`                                 // a sample of its connected agents that do not have these keys yet
+	Build         string                            `protobuf:"bytes,19,opt,name=build,proto3" json:"build,omitempty"`                                   // release and commit; only members of the same build compare checksums
+	Warnings      []string                          `protobuf:"bytes,20,rep,name=warnings,proto3" json:"warnings,omitempty"`                             // about its disk and its certificates
+	StoreProblem  string                            `protobuf:"bytes,21,opt,name=store_problem,json=storeProblem,proto3" json:"store_problem,omitempty"` // why it cannot use the bucket
+	Roster        []*KnownMember                    `protobuf:"bytes,22,rep,name=roster,proto3" json:"roster,omitempty"`
+	Clocks        map[string]*timestamppb.Timestamp `protobuf:"bytes,23,rep,name=clocks,proto3" json:"clocks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by node id: the present time of this node, and of those that it hears directly
+	FsyncSeconds  *float64                          `protobuf:"fixed64,24,opt,name=fsync_seconds,json=fsyncSeconds,proto3,oneof" json:"fsync_seconds,omitempty"`
+	CommitSeconds *float64                          `protobuf:"fixed64,25,opt,name=commit_seconds,json=commitSeconds,proto3,oneof" json:"commit_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -340,6 +353,27 @@ func (x *HelloResponse) GetRoster() []*KnownMember {
 		return x.Roster
 	}
 	return nil
+}
+
+func (x *HelloResponse) GetClocks() map[string]*timestamppb.Timestamp {
+	if x != nil {
+		return x.Clocks
+	}
+	return nil
+}
+
+func (x *HelloResponse) GetFsyncSeconds() float64 {
+	if x != nil && x.FsyncSeconds != nil {
+		return *x.FsyncSeconds
+	}
+	return 0
+}
+
+func (x *HelloResponse) GetCommitSeconds() float64 {
+	if x != nil && x.CommitSeconds != nil {
+		return *x.CommitSeconds
+	}
+	return 0
 }
 
 // KnownMember is a current or former member that has not been removed permanently.
@@ -766,13 +800,14 @@ var File_slipway_v1_clusterpeer_proto protoreflect.FileDescriptor
 const file_slipway_v1_clusterpeer_proto_rawDesc = "" +
 	"\n" +
 	"\x1cslipway/v1/clusterpeer.proto\x12\n" +
-	"slipway.v1\x1a\x18slipway/v1/options.proto\"Q\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\"i\n" +
 	"\fHelloRequest\x12\x14\n" +
 	"\x05brief\x18\x01 \x01(\bR\x05brief\x12+\n" +
-	"\x04read\x18\x02 \x01(\v2\x17.slipway.v1.ReadBarrierR\x04read\"5\n" +
+	"\x04read\x18\x02 \x01(\v2\x17.slipway.v1.ReadBarrierR\x04read\x12\x16\n" +
+	"\x06clocks\x18\x03 \x01(\bR\x06clocks\"5\n" +
 	"\vReadBarrier\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"\xd3\x04\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"\xe4\x06\n" +
 	"\rHelloResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -797,7 +832,15 @@ const file_slipway_v1_clusterpeer_proto_rawDesc = "" +
 	"\x05build\x18\x13 \x01(\tR\x05build\x12\x1a\n" +
 	"\bwarnings\x18\x14 \x03(\tR\bwarnings\x12#\n" +
 	"\rstore_problem\x18\x15 \x01(\tR\fstoreProblem\x12/\n" +
-	"\x06roster\x18\x16 \x03(\v2\x17.slipway.v1.KnownMemberR\x06roster\"O\n" +
+	"\x06roster\x18\x16 \x03(\v2\x17.slipway.v1.KnownMemberR\x06roster\x12=\n" +
+	"\x06clocks\x18\x17 \x03(\v2%.slipway.v1.HelloResponse.ClocksEntryR\x06clocks\x12(\n" +
+	"\rfsync_seconds\x18\x18 \x01(\x01H\x00R\ffsyncSeconds\x88\x01\x01\x12*\n" +
+	"\x0ecommit_seconds\x18\x19 \x01(\x01H\x01R\rcommitSeconds\x88\x01\x01\x1aU\n" +
+	"\vClocksEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05value:\x028\x01B\x10\n" +
+	"\x0e_fsync_secondsB\x11\n" +
+	"\x0f_commit_seconds\"O\n" +
 	"\vKnownMember\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04zone\x18\x02 \x01(\tR\x04zone\x12\x18\n" +
@@ -845,37 +888,41 @@ func file_slipway_v1_clusterpeer_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_clusterpeer_proto_rawDescData
 }
 
-var file_slipway_v1_clusterpeer_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_slipway_v1_clusterpeer_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_slipway_v1_clusterpeer_proto_goTypes = []any{
-	(*HelloRequest)(nil),     // 0: slipway.v1.HelloRequest
-	(*ReadBarrier)(nil),      // 1: slipway.v1.ReadBarrier
-	(*HelloResponse)(nil),    // 2: slipway.v1.HelloResponse
-	(*KnownMember)(nil),      // 3: slipway.v1.KnownMember
-	(*StateSum)(nil),         // 4: slipway.v1.StateSum
-	(*PromiseRequest)(nil),   // 5: slipway.v1.PromiseRequest
-	(*PromiseResponse)(nil),  // 6: slipway.v1.PromiseResponse
-	(*TransferRequest)(nil),  // 7: slipway.v1.TransferRequest
-	(*TransferResponse)(nil), // 8: slipway.v1.TransferResponse
-	(*RestoreRequest)(nil),   // 9: slipway.v1.RestoreRequest
-	(*RestoreResponse)(nil),  // 10: slipway.v1.RestoreResponse
+	(*HelloRequest)(nil),          // 0: slipway.v1.HelloRequest
+	(*ReadBarrier)(nil),           // 1: slipway.v1.ReadBarrier
+	(*HelloResponse)(nil),         // 2: slipway.v1.HelloResponse
+	(*KnownMember)(nil),           // 3: slipway.v1.KnownMember
+	(*StateSum)(nil),              // 4: slipway.v1.StateSum
+	(*PromiseRequest)(nil),        // 5: slipway.v1.PromiseRequest
+	(*PromiseResponse)(nil),       // 6: slipway.v1.PromiseResponse
+	(*TransferRequest)(nil),       // 7: slipway.v1.TransferRequest
+	(*TransferResponse)(nil),      // 8: slipway.v1.TransferResponse
+	(*RestoreRequest)(nil),        // 9: slipway.v1.RestoreRequest
+	(*RestoreResponse)(nil),       // 10: slipway.v1.RestoreResponse
+	nil,                           // 11: slipway.v1.HelloResponse.ClocksEntry
+	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
 }
 var file_slipway_v1_clusterpeer_proto_depIdxs = []int32{
 	1,  // 0: slipway.v1.HelloRequest.read:type_name -> slipway.v1.ReadBarrier
 	4,  // 1: slipway.v1.HelloResponse.sums:type_name -> slipway.v1.StateSum
 	3,  // 2: slipway.v1.HelloResponse.roster:type_name -> slipway.v1.KnownMember
-	0,  // 3: slipway.v1.ClusterPeerService.Hello:input_type -> slipway.v1.HelloRequest
-	5,  // 4: slipway.v1.ClusterPeerService.Promise:input_type -> slipway.v1.PromiseRequest
-	7,  // 5: slipway.v1.ClusterPeerService.Transfer:input_type -> slipway.v1.TransferRequest
-	9,  // 6: slipway.v1.ClusterPeerService.Restore:input_type -> slipway.v1.RestoreRequest
-	2,  // 7: slipway.v1.ClusterPeerService.Hello:output_type -> slipway.v1.HelloResponse
-	6,  // 8: slipway.v1.ClusterPeerService.Promise:output_type -> slipway.v1.PromiseResponse
-	8,  // 9: slipway.v1.ClusterPeerService.Transfer:output_type -> slipway.v1.TransferResponse
-	10, // 10: slipway.v1.ClusterPeerService.Restore:output_type -> slipway.v1.RestoreResponse
-	7,  // [7:11] is the sub-list for method output_type
-	3,  // [3:7] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	11, // 3: slipway.v1.HelloResponse.clocks:type_name -> slipway.v1.HelloResponse.ClocksEntry
+	12, // 4: slipway.v1.HelloResponse.ClocksEntry.value:type_name -> google.protobuf.Timestamp
+	0,  // 5: slipway.v1.ClusterPeerService.Hello:input_type -> slipway.v1.HelloRequest
+	5,  // 6: slipway.v1.ClusterPeerService.Promise:input_type -> slipway.v1.PromiseRequest
+	7,  // 7: slipway.v1.ClusterPeerService.Transfer:input_type -> slipway.v1.TransferRequest
+	9,  // 8: slipway.v1.ClusterPeerService.Restore:input_type -> slipway.v1.RestoreRequest
+	2,  // 9: slipway.v1.ClusterPeerService.Hello:output_type -> slipway.v1.HelloResponse
+	6,  // 10: slipway.v1.ClusterPeerService.Promise:output_type -> slipway.v1.PromiseResponse
+	8,  // 11: slipway.v1.ClusterPeerService.Transfer:output_type -> slipway.v1.TransferResponse
+	10, // 12: slipway.v1.ClusterPeerService.Restore:output_type -> slipway.v1.RestoreResponse
+	9,  // [9:13] is the sub-list for method output_type
+	5,  // [5:9] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_clusterpeer_proto_init() }
@@ -884,13 +931,14 @@ func file_slipway_v1_clusterpeer_proto_init() {
 		return
 	}
 	file_slipway_v1_options_proto_init()
+	file_slipway_v1_clusterpeer_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_clusterpeer_proto_rawDesc), len(file_slipway_v1_clusterpeer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

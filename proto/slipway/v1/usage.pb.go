@@ -27,9 +27,10 @@ type GetUsageRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`     // default: all that the caller can read
 	By            string                 `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`             // tenant, workflow (default), step or agent
-	Since         string                 `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`       // UTC days including today, such as 30d (default), or the first day as YYYY-MM-DD
+	Since         string                 `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`       // UTC days including today, such as 30d (default), or the first day as YYYY-MM-DD or "yesterday"
 	Workflow      string                 `protobuf:"bytes,4,opt,name=workflow,proto3" json:"workflow,omitempty"` // only the workflows with this name; not with by = agent
 	Limit         int32                  `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`      // of rows; default 100, at most 10,000
+	Until         string                 `protobuf:"bytes,6,opt,name=until,proto3" json:"until,omitempty"`       // the last UTC day to include, as YYYY-MM-DD or "yesterday"; default today
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -99,13 +100,21 @@ func (x *GetUsageRequest) GetLimit() int32 {
 	return 0
 }
 
+func (x *GetUsageRequest) GetUntil() string {
+	if x != nil {
+		return x.Until
+	}
+	return ""
+}
+
 type GetUsageResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Total         *UsageFigures          `protobuf:"bytes,1,opt,name=total,proto3" json:"total,omitempty"`       // includes omitted rows
 	Rows          []*UsageRow            `protobuf:"bytes,2,rep,name=rows,proto3" json:"rows,omitempty"`         // most slot time first
 	Days          []*UsageDay            `protobuf:"bytes,3,rep,name=days,proto3" json:"days,omitempty"`         // every day of the period, oldest first
 	Omitted       int32                  `protobuf:"varint,4,opt,name=omitted,proto3" json:"omitted,omitempty"`  // rows beyond the limit
-	Warnings      []string               `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"` // why the figures may be too low
+	Warnings      []string               `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"` // why the figures may be too low, or cover more than the requested hours
+	Until         string                 `protobuf:"bytes,6,opt,name=until,proto3" json:"until,omitempty"`       // the last day of the period; empty from an older leader, which ignores the until of the request
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -173,6 +182,13 @@ func (x *GetUsageResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *GetUsageResponse) GetUntil() string {
+	if x != nil {
+		return x.Until
+	}
+	return ""
 }
 
 // UsageRow is one tenant, workflow, step or agent.
@@ -501,6 +517,7 @@ type RankFlakyTestsRequest struct {
 	Workflow      string                 `protobuf:"bytes,3,opt,name=workflow,proto3" json:"workflow,omitempty"` // only the workflows with this name
 	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`         // only tests whose suite or name contains this text
 	Limit         int32                  `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`      // default 100, at most 10,000
+	Until         string                 `protobuf:"bytes,6,opt,name=until,proto3" json:"until,omitempty"`       // as for GetUsage
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -568,6 +585,13 @@ func (x *RankFlakyTestsRequest) GetLimit() int32 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *RankFlakyTestsRequest) GetUntil() string {
+	if x != nil {
+		return x.Until
+	}
+	return ""
 }
 
 type RankFlakyTestsResponse struct {
@@ -997,19 +1021,21 @@ var File_slipway_v1_usage_proto protoreflect.FileDescriptor
 const file_slipway_v1_usage_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/usage.proto\x12\n" +
-	"slipway.v1\x1a\x18slipway/v1/options.proto\"\x81\x01\n" +
+	"slipway.v1\x1a\x18slipway/v1/options.proto\"\x97\x01\n" +
 	"\x0fGetUsageRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\tR\x05since\x12\x1a\n" +
 	"\bworkflow\x18\x04 \x01(\tR\bworkflow\x12\x14\n" +
-	"\x05limit\x18\x05 \x01(\x05R\x05limit\"\xcc\x01\n" +
+	"\x05limit\x18\x05 \x01(\x05R\x05limit\x12\x14\n" +
+	"\x05until\x18\x06 \x01(\tR\x05until\"\xe2\x01\n" +
 	"\x10GetUsageResponse\x12.\n" +
 	"\x05total\x18\x01 \x01(\v2\x18.slipway.v1.UsageFiguresR\x05total\x12(\n" +
 	"\x04rows\x18\x02 \x03(\v2\x14.slipway.v1.UsageRowR\x04rows\x12(\n" +
 	"\x04days\x18\x03 \x03(\v2\x14.slipway.v1.UsageDayR\x04days\x12\x18\n" +
 	"\aomitted\x18\x04 \x01(\x05R\aomitted\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"\xb0\x01\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12\x14\n" +
+	"\x05until\x18\x06 \x01(\tR\x05until\"\xb0\x01\n" +
 	"\bUsageRow\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04repo\x18\x02 \x01(\tR\x04repo\x12\x1a\n" +
@@ -1048,13 +1074,14 @@ const file_slipway_v1_usage_proto_rawDesc = "" +
 	"\x14_cache_saved_secondsB\x1c\n" +
 	"\x1a_memory_reserved_gib_hoursB\x1a\n" +
 	"\x18_memory_unused_gib_hoursB\x14\n" +
-	"\x12_memory_peak_bytes\"\x8b\x01\n" +
+	"\x12_memory_peak_bytes\"\xa1\x01\n" +
 	"\x15RankFlakyTestsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\tR\x05since\x12\x1a\n" +
 	"\bworkflow\x18\x03 \x01(\tR\bworkflow\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x14\n" +
-	"\x05limit\x18\x05 \x01(\x05R\x05limit\"{\n" +
+	"\x05limit\x18\x05 \x01(\x05R\x05limit\x12\x14\n" +
+	"\x05until\x18\x06 \x01(\tR\x05until\"{\n" +
 	"\x16RankFlakyTestsResponse\x12+\n" +
 	"\x05tests\x18\x01 \x03(\v2\x15.slipway.v1.FlakyTestR\x05tests\x12\x18\n" +
 	"\aomitted\x18\x02 \x01(\x05R\aomitted\x12\x1a\n" +
