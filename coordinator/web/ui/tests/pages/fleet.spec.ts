@@ -1,6 +1,8 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { create, toBinary } from "@bufbuild/protobuf";
 import { AdminService, RunService } from "@proto/api_pb";
+import { GetClusterResponseSchema } from "@proto/cluster_pb";
 import { IdentityService } from "@proto/identity_pb";
 import { MemberService } from "@proto/signin_pb";
 import { checkAppearance, checkBothWidths } from "../support/appearance";
@@ -137,4 +139,40 @@ test("the scaling tab shows hosts, demand and failures, and keeps a driver's out
   await fleet.api(RunService).cancelRun({ run });
   for (const group of ["cheap", "regular"]) fleet.cli("pool", "unscale", tenant, "--group", group, "--quiet");
   await expect(page.getByText("No pool scales")).toBeVisible();
+});
+
+test("the cluster's page shows clocks and latencies", async ({ page, signIn }) => {
+  await signIn("viewer");
+  await page.goto("/fleet/cluster");
+  await expect(page.getByRole("region", { name: "Clocks of agents" }).getByRole("row").nth(1)).toContainText(/In sync|\ds (ahead|behind)/);
+
+  const warning = "its clock is 7m0s ahead of the cluster's; synchronize the clocks with NTP";
+  const member = { voter: true, answers: true, state: "follower", clockOffsetSeconds: 0, fsyncSeconds: 0.002 };
+  const status = create(GetClusterResponseSchema, {
+    leader: "fast",
+    warnings: [`member fast: ${warning}`],
+    members: [
+      {
+        ...member,
+        node: "fast",
+        zone: "a",
+        leader: true,
+        state: "leader",
+        clockOffsetSeconds: 420,
+        commitSeconds: 0.005,
+        warnings: [warning],
+      },
+      { ...member, node: "slow", zone: "b", fsyncSeconds: 0.4021, warnings: ["its disk is slow"] },
+      { node: "older", zone: "c", voter: true, answers: true, state: "follower" },
+    ],
+    agentClocks: [{ agent: "a1", name: "build-1", clockOffsetSeconds: -90 }],
+  });
+  const body = Buffer.from(toBinary(GetClusterResponseSchema, status));
+  await page.route("**/slipway.v1.ClusterService/GetCluster*", (route) => route.fulfill({ contentType: "application/proto", body }));
+  await page.reload();
+  await expect(page.getByRole("region", { name: "Zone a" })).toContainText(/Needs attention.*Clock7m 0s ahead.*Commit5\.0 ms/);
+  await expect(page.getByRole("region", { name: "Zone b" })).toContainText("Fsync402.1 ms");
+  await expect(page.getByRole("region", { name: "Zone c" })).not.toContainText(/Clock|Fsync|Needs attention/);
+  await expect(page.getByRole("row", { name: "build-1" })).toContainText("1m 30s behind");
+  await checkBothWidths(page, "cluster-timing");
 });

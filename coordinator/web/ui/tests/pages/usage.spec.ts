@@ -36,8 +36,22 @@ test("usage shows a tenant's own attempts and flaky tests", async ({ page, fleet
   await page.getByLabel("Period").selectOption("7d");
   await expect(page.getByRole("figure").first().getByRole("img")).toHaveCount(7);
 
+  const today = new Date().toISOString().slice(0, 10);
+  await page.getByLabel("Period").selectOption("Yesterday");
+  await expect(page.getByText("No finished attempts in this period")).toBeVisible();
+  await expect(page.getByText("No flaky tests in this period")).toBeVisible();
+  await page.getByLabel("Last day").fill(today);
+  await expect(page.getByRole("figure").first().getByRole("img")).toHaveCount(2);
+  await page.getByLabel("First day").fill(today);
+  await expect(page.getByRole("figure").first().getByRole("img")).toHaveCount(1);
+  await checkAppearance(page, "usage-one-day");
+  await page.getByLabel("Last day").fill("2020-01-01");
+  await expect(page.getByRole("main")).toContainText("before it begins");
+
   const body = Buffer.from(toBinary(GetUsageResponseSchema, create(GetUsageResponseSchema, { warnings: ["cannot read a summary"] })));
   await page.route("**/slipway.v1.UsageService/GetUsage*", (route) => route.fulfill({ contentType: "application/proto", body }));
-  await page.reload();
+  await page.reload(); // like an older leader, the response has no last day
+  await expect(page.getByRole("main").getByRole("alert")).toContainText("does not support a last day");
+  await page.getByLabel("Period").selectOption("7d");
   await expect(page.getByRole("main").getByRole("alert")).toContainText("Cannot read a summary");
 });

@@ -1,16 +1,17 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { type ClusterMember, ClusterService } from "@proto/cluster_pb";
+import { type AgentClock, type ClusterMember, ClusterService } from "@proto/cluster_pb";
 import { live } from "@/api/client";
 import { Card, Facts, Stat } from "@/components/Layout";
 import { Loaded } from "@/components/States";
 import { Badge, Callout } from "@/components/Status";
-import { count, sentence, shortId, words } from "@/lib/format";
+import { type Column, Table } from "@/components/Table";
+import { count, duration, sentence, shortId, words } from "@/lib/format";
 
 export function ClusterTab() {
   const cluster = useQuery(ClusterService.method.getCluster, {}, live);
   return (
     <Loaded query={cluster}>
-      {({ members, leader, term, tolerates, warnings, rotation }) => {
+      {({ members, leader, term, tolerates, warnings, rotation, agentClocks }) => {
         const zones = [...new Set(members.map(({ zone }) => zone))].sort();
         const newest = members.reduce((most, { applied }) => (applied > most ? applied : most), 0n);
         return (
@@ -39,14 +40,8 @@ export function ClusterTab() {
             <div className="grid">
               {zones.map((zone) => {
                 const here = members.filter((member) => member.zone === zone);
-                const down = here.filter(({ answers }) => !answers).length;
                 return (
-                  <Card
-                    key={zone}
-                    title={zone ? `Zone ${zone}` : "No zone"}
-                    padded
-                    actions={down > 0 ? <Badge tone="danger">{down} unreachable</Badge> : <Badge tone="success">Healthy</Badge>}
-                  >
+                  <Card key={zone} title={zone ? `Zone ${zone}` : "No zone"} padded actions={<ZoneHealth members={here} />}>
                     {here.map((member) => (
                       <Member key={member.node} member={member} newest={newest} />
                     ))}
@@ -54,11 +49,36 @@ export function ClusterTab() {
                 );
               })}
             </div>
+            {agentClocks.length > 0 && (
+              <Card title="Clocks of agents" lead="Compared with the clock that most coordinators share, largest offset first.">
+                <Table rows={agentClocks} rowKey={({ agent }) => agent} columns={clockColumns} />
+              </Card>
+            )}
           </>
         );
       }}
     </Loaded>
   );
+}
+
+function clockOffset(seconds: number | undefined): string {
+  if (seconds === undefined) return "";
+  if (Math.abs(seconds) < 0.05) return "In sync";
+  return `${duration(Math.abs(seconds))} ${seconds > 0 ? "ahead" : "behind"}`;
+}
+
+const latency = (seconds: number | undefined) => seconds !== undefined && `${(seconds * 1000).toFixed(1)} ms`;
+
+const clockColumns: Column<AgentClock>[] = [
+  { title: "Agent", cell: ({ name }) => name },
+  { title: "Clock", cell: ({ clockOffsetSeconds }) => clockOffset(clockOffsetSeconds) },
+];
+
+function ZoneHealth({ members }: { members: ClusterMember[] }) {
+  const down = members.filter(({ answers }) => !answers).length;
+  if (down > 0) return <Badge tone="danger">{down} unreachable</Badge>;
+  if (members.some(({ warnings }) => warnings.length > 0)) return <Badge tone="warning">Needs attention</Badge>;
+  return <Badge tone="success">Healthy</Badge>;
 }
 
 function Member({ member, newest }: { member: ClusterMember; newest: bigint }) {
@@ -79,6 +99,9 @@ function Member({ member, newest }: { member: ClusterMember; newest: bigint }) {
           ["Address", member.address],
           ["Version", member.version],
           ["Replication", member.answers && (lag > 0 ? `${count(lag, "entry", "entries")} behind` : "Up to date")],
+          ["Clock", clockOffset(member.clockOffsetSeconds)],
+          ["Fsync", latency(member.fsyncSeconds)],
+          ["Commit", latency(member.commitSeconds)],
           ["Problem", member.problem],
         ]}
       />

@@ -17,23 +17,44 @@ import { UsageCharts } from "./UsageCharts";
 import "./usage.css";
 
 const groupings = ["tenant", "workflow", "step", "agent"];
-const periods = ["7d", "30d", "90d", "365d"];
-const periodName = (since: string) => (/^\d+d$/.test(since) ? count(parseInt(since), "day") : `Since ${since}`);
+const yesterday = "yesterday/yesterday";
+const periods = [yesterday, "7d", "30d", "90d", "365d"];
+const isDate = (text: string) => /^\d{4}-\d\d-\d\d$/.test(text);
+
+/** A period is SINCE or SINCE/UNTIL. */
+function periodName(period: string): string {
+  if (period === yesterday) return "Yesterday";
+  if (period.includes("/")) return "Custom period";
+  return /^\d+d$/.test(period) ? count(parseInt(period), "day") : `Since ${period}`;
+}
 
 export default function UsagePage() {
   const [filter, setFilters] = useFilters();
   const { tenants } = useSession();
-  const scope = { tenant: filter("tenant"), since: filter("since") || "30d" };
+  const scope = { tenant: filter("tenant"), since: filter("since") || "30d", until: filter("until") };
   const by = filter("by") || "workflow";
   const query = useQuery(UsageService.method.getUsage, { ...scope, by }, { placeholderData: keepPreviousData });
+  const day = (name: "since" | "until", label: string) => (
+    <label className="usage-day">
+      {label}
+      <input type="date" value={isDate(scope[name]) ? scope[name] : ""} onChange={(event) => setFilters({ [name]: event.target.value })} />
+    </label>
+  );
+  const period = scope.until ? `${scope.since}/${scope.until}` : scope.since;
+  const selectPeriod = (value: string) => {
+    const [since = "", until = ""] = value.split("/");
+    setFilters({ since, until });
+  };
   const filters = (
     <>
       <select aria-label="Tenant" value={scope.tenant} onChange={(event) => setFilters({ tenant: event.target.value })}>
         <Options options={[["", "All your tenants"], ...tenants.map(({ tenant }) => tenant)]} />
       </select>
-      <select aria-label="Period" value={scope.since} onChange={(event) => setFilters({ since: event.target.value })}>
-        <Options options={[...new Set([...periods, scope.since])].map((since) => [since, periodName(since)])} />
+      <select aria-label="Period" value={period} onChange={(event) => selectPeriod(event.target.value)}>
+        <Options options={[...new Set([...periods, period])].map((value) => [value, periodName(value)])} />
       </select>
+      {day("since", "First day")}
+      {day("until", "Last day")}
     </>
   );
   const grouping = (
@@ -44,27 +65,33 @@ export default function UsagePage() {
   return (
     <Page title="Usage" lead="Finished attempts, by the UTC day on which they ended." actions={filters}>
       <Loaded query={query}>
-        {({ total, days, rows, omitted, warnings }) => (
-          <>
-            <Warnings title="These figures may be too low" warnings={warnings} />
-            {total && rows.length > 0 && <UsageCharts total={total} days={days} />}
-            <Card
-              title="Where the time goes"
-              lead="Waits and durations are the median and 95th percentile. Cache savings compare passes with cold and warm tool caches. A dash means unknown."
-              actions={grouping}
-            >
-              {rows.length > 0 ? (
-                <div className="usage-rows">
-                  <Table rows={rows} rowKey={(_, i) => String(i)} columns={usageColumns} />
-                </div>
-              ) : (
-                <Empty icon={ChartColumn} title="No finished attempts in this period" />
-              )}
-              <Omitted rows={omitted} command="slipway usage --limit 10000" />
-            </Card>
-            <FlakyTests scope={scope} shown={warnings} />
-          </>
-        )}
+        {({ total, days, rows, omitted, warnings, until }) =>
+          scope.until && !until ? (
+            <Callout tone="danger" role="alert" title="The leader's version does not support a last day">
+              Upgrade the coordinators, or clear the last day.
+            </Callout>
+          ) : (
+            <>
+              <Warnings title="These figures may be inexact" warnings={warnings} />
+              {total && rows.length > 0 && <UsageCharts total={total} days={days} />}
+              <Card
+                title="Where the time goes"
+                lead="Waits and durations are the median and 95th percentile. Cache savings compare passes with cold and warm tool caches. A dash means unknown."
+                actions={grouping}
+              >
+                {rows.length > 0 ? (
+                  <div className="usage-rows">
+                    <Table rows={rows} rowKey={(_, i) => String(i)} columns={usageColumns} />
+                  </div>
+                ) : (
+                  <Empty icon={ChartColumn} title="No finished attempts in this period" />
+                )}
+                <Omitted rows={omitted} command="slipway usage --limit 10000" />
+              </Card>
+              <FlakyTests scope={scope} shown={warnings} />
+            </>
+          )
+        }
       </Loaded>
     </Page>
   );
@@ -105,7 +132,7 @@ const flakyColumns: Column<FlakyTest>[] = [
   { title: "Last run", cell: (test) => <Link href={paths.run(test.lastRun, "tests")}>{shortId(test.lastRun)}</Link> },
 ];
 
-function FlakyTests({ scope, shown }: { scope: { tenant: string; since: string }; shown: string[] }) {
+function FlakyTests({ scope, shown }: { scope: { tenant: string; since: string; until: string }; shown: string[] }) {
   const query = useQuery(UsageService.method.rankFlakyTests, scope);
   return (
     <Loaded query={query}>
