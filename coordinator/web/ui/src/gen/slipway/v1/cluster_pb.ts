@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/cluster.proto.
  */
 export const file_slipway_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("ChhzbGlwd2F5L3YxL2NsdXN0ZXIucHJvdG8SCnNsaXB3YXkudjEiEwoRR2V0Q2x1c3RlclJlcXVlc3QijAIKEkdldENsdXN0ZXJSZXNwb25zZRIPCgdjbHVzdGVyGAEgASgJEg4KBmxlYWRlchgCIAEoCRIMCgR0ZXJtGAMgASgEEg0KBWVwb2NoGAQgASgEEioKB21lbWJlcnMYBSADKAsyGS5zbGlwd2F5LnYxLkNsdXN0ZXJNZW1iZXISEAoId2FybmluZ3MYBiADKAkSEQoJdG9sZXJhdGVzGAcgASgFEhMKC2Fuc3dlcmVkX2J5GAggASgJEiYKCHJvdGF0aW9uGAkgASgLMhQuc2xpcHdheS52MS5Sb3RhdGlvbhIqCgdkcm9wcGVkGAogAygLMhkuc2xpcHdheS52MS5DbHVzdGVyTWVtYmVyIjoKCFJvdGF0aW9uEg0KBXBoYXNlGAEgASgJEhEKCXdhaXRzX2ZvchgCIAMoCRIMCgR3aGF0GAMgASgJItsBCg1DbHVzdGVyTWVtYmVyEgwKBG5vZGUYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIMCgR6b25lGAMgASgJEg0KBXZvdGVyGAQgASgIEg4KBmxlYWRlchgFIAEoCBIPCgdhbnN3ZXJzGAYgASgIEg0KBXN0YXRlGAcgASgJEg8KB3ZlcnNpb24YCCABKAkSDwoHYXBwbGllZBgJIAEoBBIMCgRsYXN0GAogASgEEgsKA2FwaRgLIAEoCRIPCgdwcm9ibGVtGAwgASgJEhAKCHdhcm5pbmdzGA0gAygJIiUKFVRyYW5zZmVyTGVhZGVyUmVxdWVzdBIMCgRub2RlGAEgASgJIigKFlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USDgoGbGVhZGVyGAEgASgJIkIKE1JlbW92ZU1lbWJlclJlcXVlc3QSDAoEbm9kZRgBIAEoCRINCgVmb3JjZRgCIAEoCBIOCgZyZWFzb24YAyABKAkiJAoUUmVtb3ZlTWVtYmVyUmVzcG9uc2USDAoEbm9kZRgBIAEoCSIwChFSb3RhdGVLZXlzUmVxdWVzdBIMCgR3aGF0GAEgASgJEg0KBWZvcmNlGAIgASgIIhQKElJvdGF0ZUtleXNSZXNwb25zZSJUCg5MaXN0TG9nUmVxdWVzdBIMCgRmcm9tGAEgASgEEg0KBWxpbWl0GAIgASgFEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJInwKD0xpc3RMb2dSZXNwb25zZRIlCgdlbnRyaWVzGAEgAygLMhQuc2xpcHdheS52MS5Mb2dFbnRyeRINCgVmaXJzdBgCIAEoBBIMCgRsYXN0GAMgASgEEgwKBG5leHQYBCABKAQSFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIq8BCghMb2dFbnRyeRINCgVpbmRleBgBIAEoBBIMCgR0ZXJtGAIgASgEEgwKBHR5cGUYAyABKAkSJgoCYXQYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhcKD2NsdXN0ZXJfc2Vjb25kcxgFIAEoARIoCghjb21tYW5kcxgGIAMoCzIWLnNsaXB3YXkudjEuTG9nQ29tbWFuZBINCgVieXRlcxgHIAEoAyJCCgpMb2dDb21tYW5kEgoKAm9wGAEgASgJEg0KBWFjdG9yGAIgASgJEgsKA2tleRgDIAEoCRIMCgRkYXRhGAQgASgJIhUKE1NhdmVTbmFwc2hvdFJlcXVlc3QiUwoUU2F2ZVNuYXBzaG90UmVzcG9uc2USDAoEZGF0YRgBIAEoDBIPCgdjbHVzdGVyGAIgASgJEg0KBWVwb2NoGAMgASgEEg0KBWluZGV4GAQgASgEIiYKFlJlc3RvcmVTbmFwc2hvdFJlcXVlc3QSDAoEZGF0YRgBIAEoDCJFChdSZXN0b3JlU25hcHNob3RSZXNwb25zZRINCgVlcG9jaBgBIAEoBBINCgVpbmRleBgCIAEoBBIMCgRsb3N0GAMgASgFMrUFCg5DbHVzdGVyU2VydmljZRJYCgpHZXRDbHVzdGVyEh0uc2xpcHdheS52MS5HZXRDbHVzdGVyUmVxdWVzdBoeLnNsaXB3YXkudjEuR2V0Q2x1c3RlclJlc3BvbnNlIguQAgGo9CMDyPQjARJhCg5UcmFuc2ZlckxlYWRlchIhLnNsaXB3YXkudjEuVHJhbnNmZXJMZWFkZXJSZXF1ZXN0GiIuc2xpcHdheS52MS5UcmFuc2ZlckxlYWRlclJlc3BvbnNlIgio9CMGsPQjAhJbCgxSZW1vdmVNZW1iZXISHy5zbGlwd2F5LnYxLlJlbW92ZU1lbWJlclJlcXVlc3QaIC5zbGlwd2F5LnYxLlJlbW92ZU1lbWJlclJlc3BvbnNlIgio9CMGsPQjAhJRCgpSb3RhdGVLZXlzEh0uc2xpcHdheS52MS5Sb3RhdGVLZXlzUmVxdWVzdBoeLnNsaXB3YXkudjEuUm90YXRlS2V5c1Jlc3BvbnNlIgSo9CMGEmYKB0xpc3RMb2cSGi5zbGlwd2F5LnYxLkxpc3RMb2dSZXF1ZXN0Ghsuc2xpcHdheS52MS5MaXN0TG9nUmVzcG9uc2UiIpACAaj0IwbS9CMXCgdlbnRyaWVzGgxvbGRlc3QgZmlyc3QSagoMU2F2ZVNuYXBzaG90Eh8uc2xpcHdheS52MS5TYXZlU25hcHNob3RSZXF1ZXN0GiAuc2xpcHdheS52MS5TYXZlU25hcHNob3RSZXNwb25zZSIVqPQjBsL0Iw1zbmFwc2hvdC5zYXZlMAESYgoPUmVzdG9yZVNuYXBzaG90EiIuc2xpcHdheS52MS5SZXN0b3JlU25hcHNob3RSZXF1ZXN0GiMuc2xpcHdheS52MS5SZXN0b3JlU25hcHNob3RSZXNwb25zZSIEqPQjBigBQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_slipway_v1_options]);
+  fileDesc("ChhzbGlwd2F5L3YxL2NsdXN0ZXIucHJvdG8SCnNsaXB3YXkudjEiEwoRR2V0Q2x1c3RlclJlcXVlc3QiugIKEkdldENsdXN0ZXJSZXNwb25zZRIPCgdjbHVzdGVyGAEgASgJEg4KBmxlYWRlchgCIAEoCRIMCgR0ZXJtGAMgASgEEg0KBWVwb2NoGAQgASgEEioKB21lbWJlcnMYBSADKAsyGS5zbGlwd2F5LnYxLkNsdXN0ZXJNZW1iZXISEAoId2FybmluZ3MYBiADKAkSEQoJdG9sZXJhdGVzGAcgASgFEhMKC2Fuc3dlcmVkX2J5GAggASgJEiYKCHJvdGF0aW9uGAkgASgLMhQuc2xpcHdheS52MS5Sb3RhdGlvbhIqCgdkcm9wcGVkGAogAygLMhkuc2xpcHdheS52MS5DbHVzdGVyTWVtYmVyEiwKDGFnZW50X2Nsb2NrcxgLIAMoCzIWLnNsaXB3YXkudjEuQWdlbnRDbG9jayJlCgpBZ2VudENsb2NrEg0KBWFnZW50GAEgASgJEgwKBG5hbWUYAiABKAkSIQoUY2xvY2tfb2Zmc2V0X3NlY29uZHMYAyABKAFIAIgBAUIXChVfY2xvY2tfb2Zmc2V0X3NlY29uZHMiOgoIUm90YXRpb24SDQoFcGhhc2UYASABKAkSEQoJd2FpdHNfZm9yGAIgAygJEgwKBHdoYXQYAyABKAki9QIKDUNsdXN0ZXJNZW1iZXISDAoEbm9kZRgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEgwKBHpvbmUYAyABKAkSDQoFdm90ZXIYBCABKAgSDgoGbGVhZGVyGAUgASgIEg8KB2Fuc3dlcnMYBiABKAgSDQoFc3RhdGUYByABKAkSDwoHdmVyc2lvbhgIIAEoCRIPCgdhcHBsaWVkGAkgASgEEgwKBGxhc3QYCiABKAQSCwoDYXBpGAsgASgJEg8KB3Byb2JsZW0YDCABKAkSEAoId2FybmluZ3MYDSADKAkSIQoUY2xvY2tfb2Zmc2V0X3NlY29uZHMYDiABKAFIAIgBARIaCg1mc3luY19zZWNvbmRzGA8gASgBSAGIAQESGwoOY29tbWl0X3NlY29uZHMYECABKAFIAogBAUIXChVfY2xvY2tfb2Zmc2V0X3NlY29uZHNCEAoOX2ZzeW5jX3NlY29uZHNCEQoPX2NvbW1pdF9zZWNvbmRzIiUKFVRyYW5zZmVyTGVhZGVyUmVxdWVzdBIMCgRub2RlGAEgASgJIigKFlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USDgoGbGVhZGVyGAEgASgJIkIKE1JlbW92ZU1lbWJlclJlcXVlc3QSDAoEbm9kZRgBIAEoCRINCgVmb3JjZRgCIAEoCBIOCgZyZWFzb24YAyABKAkiJAoUUmVtb3ZlTWVtYmVyUmVzcG9uc2USDAoEbm9kZRgBIAEoCSIwChFSb3RhdGVLZXlzUmVxdWVzdBIMCgR3aGF0GAEgASgJEg0KBWZvcmNlGAIgASgIIhQKElJvdGF0ZUtleXNSZXNwb25zZSJUCg5MaXN0TG9nUmVxdWVzdBIMCgRmcm9tGAEgASgEEg0KBWxpbWl0GAIgASgFEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJInwKD0xpc3RMb2dSZXNwb25zZRIlCgdlbnRyaWVzGAEgAygLMhQuc2xpcHdheS52MS5Mb2dFbnRyeRINCgVmaXJzdBgCIAEoBBIMCgRsYXN0GAMgASgEEgwKBG5leHQYBCABKAQSFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIq8BCghMb2dFbnRyeRINCgVpbmRleBgBIAEoBBIMCgR0ZXJtGAIgASgEEgwKBHR5cGUYAyABKAkSJgoCYXQYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhcKD2NsdXN0ZXJfc2Vjb25kcxgFIAEoARIoCghjb21tYW5kcxgGIAMoCzIWLnNsaXB3YXkudjEuTG9nQ29tbWFuZBINCgVieXRlcxgHIAEoAyJCCgpMb2dDb21tYW5kEgoKAm9wGAEgASgJEg0KBWFjdG9yGAIgASgJEgsKA2tleRgDIAEoCRIMCgRkYXRhGAQgASgJIhUKE1NhdmVTbmFwc2hvdFJlcXVlc3QiUwoUU2F2ZVNuYXBzaG90UmVzcG9uc2USDAoEZGF0YRgBIAEoDBIPCgdjbHVzdGVyGAIgASgJEg0KBWVwb2NoGAMgASgEEg0KBWluZGV4GAQgASgEIiYKFlJlc3RvcmVTbmFwc2hvdFJlcXVlc3QSDAoEZGF0YRgBIAEoDCJFChdSZXN0b3JlU25hcHNob3RSZXNwb25zZRINCgVlcG9jaBgBIAEoBBINCgVpbmRleBgCIAEoBBIMCgRsb3N0GAMgASgFMrUFCg5DbHVzdGVyU2VydmljZRJYCgpHZXRDbHVzdGVyEh0uc2xpcHdheS52MS5HZXRDbHVzdGVyUmVxdWVzdBoeLnNsaXB3YXkudjEuR2V0Q2x1c3RlclJlc3BvbnNlIguQAgGo9CMDyPQjARJhCg5UcmFuc2ZlckxlYWRlchIhLnNsaXB3YXkudjEuVHJhbnNmZXJMZWFkZXJSZXF1ZXN0GiIuc2xpcHdheS52MS5UcmFuc2ZlckxlYWRlclJlc3BvbnNlIgio9CMGsPQjAhJbCgxSZW1vdmVNZW1iZXISHy5zbGlwd2F5LnYxLlJlbW92ZU1lbWJlclJlcXVlc3QaIC5zbGlwd2F5LnYxLlJlbW92ZU1lbWJlclJlc3BvbnNlIgio9CMGsPQjAhJRCgpSb3RhdGVLZXlzEh0uc2xpcHdheS52MS5Sb3RhdGVLZXlzUmVxdWVzdBoeLnNsaXB3YXkudjEuUm90YXRlS2V5c1Jlc3BvbnNlIgSo9CMGEmYKB0xpc3RMb2cSGi5zbGlwd2F5LnYxLkxpc3RMb2dSZXF1ZXN0Ghsuc2xpcHdheS52MS5MaXN0TG9nUmVzcG9uc2UiIpACAaj0IwbS9CMXCgdlbnRyaWVzGgxvbGRlc3QgZmlyc3QSagoMU2F2ZVNuYXBzaG90Eh8uc2xpcHdheS52MS5TYXZlU25hcHNob3RSZXF1ZXN0GiAuc2xpcHdheS52MS5TYXZlU25hcHNob3RSZXNwb25zZSIVqPQjBsL0Iw1zbmFwc2hvdC5zYXZlMAESYgoPUmVzdG9yZVNuYXBzaG90EiIuc2xpcHdheS52MS5SZXN0b3JlU25hcHNob3RSZXF1ZXN0GiMuc2xpcHdheS52MS5SZXN0b3JlU25hcHNob3RSZXNwb25zZSIEqPQjBigBQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_slipway_v1_options]);
 
 /**
  * @generated from message slipway.v1.GetClusterRequest
@@ -95,6 +95,13 @@ export type GetClusterResponse = Message<"slipway.v1.GetClusterResponse"> & {
    * @generated from field: repeated slipway.v1.ClusterMember dropped = 10;
    */
   dropped: ClusterMember[];
+
+  /**
+   * the agents whose clock is known, largest offset first
+   *
+   * @generated from field: repeated slipway.v1.AgentClock agent_clocks = 11;
+   */
+  agentClocks: AgentClock[];
 };
 
 /**
@@ -103,6 +110,39 @@ export type GetClusterResponse = Message<"slipway.v1.GetClusterResponse"> & {
  */
 export const GetClusterResponseSchema: GenMessage<GetClusterResponse> = /*@__PURE__*/
   messageDesc(file_slipway_v1_cluster, 1);
+
+/**
+ * AgentClock is the offset of an agent's clock.
+ *
+ * @generated from message slipway.v1.AgentClock
+ */
+export type AgentClock = Message<"slipway.v1.AgentClock"> & {
+  /**
+   * id
+   *
+   * @generated from field: string agent = 1;
+   */
+  agent: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * as for a member
+   *
+   * @generated from field: optional double clock_offset_seconds = 3;
+   */
+  clockOffsetSeconds?: number | undefined;
+};
+
+/**
+ * Describes the message slipway.v1.AgentClock.
+ * Use `create(AgentClockSchema)` to create a new message.
+ */
+export const AgentClockSchema: GenMessage<AgentClock> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_cluster, 2);
 
 /**
  * Rotation is the progress of a key rotation.
@@ -137,7 +177,7 @@ export type Rotation = Message<"slipway.v1.Rotation"> & {
  * Use `create(RotationSchema)` to create a new message.
  */
 export const RotationSchema: GenMessage<Rotation> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 2);
+  messageDesc(file_slipway_v1_cluster, 3);
 
 /**
  * @generated from message slipway.v1.ClusterMember
@@ -220,11 +260,32 @@ export type ClusterMember = Message<"slipway.v1.ClusterMember"> & {
   problem: string;
 
   /**
-   * about its disk, its certificates and its access to the bucket; only for cluster-wide callers
+   * about its disk, its clock, its certificates and its access to the bucket; only for cluster-wide callers
    *
    * @generated from field: repeated string warnings = 13;
    */
   warnings: string[];
+
+  /**
+   * positive if its clock is ahead of the one that most coordinators share; absent if unknown
+   *
+   * @generated from field: optional double clock_offset_seconds = 14;
+   */
+  clockOffsetSeconds?: number | undefined;
+
+  /**
+   * typical time of the last 30 seconds to append to its log and sync it; absent if unknown
+   *
+   * @generated from field: optional double fsync_seconds = 15;
+   */
+  fsyncSeconds?: number | undefined;
+
+  /**
+   * the same to commit and apply an entry; only for the leader
+   *
+   * @generated from field: optional double commit_seconds = 16;
+   */
+  commitSeconds?: number | undefined;
 };
 
 /**
@@ -232,7 +293,7 @@ export type ClusterMember = Message<"slipway.v1.ClusterMember"> & {
  * Use `create(ClusterMemberSchema)` to create a new message.
  */
 export const ClusterMemberSchema: GenMessage<ClusterMember> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 3);
+  messageDesc(file_slipway_v1_cluster, 4);
 
 /**
  * @generated from message slipway.v1.TransferLeaderRequest
@@ -249,7 +310,7 @@ export type TransferLeaderRequest = Message<"slipway.v1.TransferLeaderRequest"> 
  * Use `create(TransferLeaderRequestSchema)` to create a new message.
  */
 export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 4);
+  messageDesc(file_slipway_v1_cluster, 5);
 
 /**
  * @generated from message slipway.v1.TransferLeaderResponse
@@ -266,7 +327,7 @@ export type TransferLeaderResponse = Message<"slipway.v1.TransferLeaderResponse"
  * Use `create(TransferLeaderResponseSchema)` to create a new message.
  */
 export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 5);
+  messageDesc(file_slipway_v1_cluster, 6);
 
 /**
  * @generated from message slipway.v1.RemoveMemberRequest
@@ -297,7 +358,7 @@ export type RemoveMemberRequest = Message<"slipway.v1.RemoveMemberRequest"> & {
  * Use `create(RemoveMemberRequestSchema)` to create a new message.
  */
 export const RemoveMemberRequestSchema: GenMessage<RemoveMemberRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 6);
+  messageDesc(file_slipway_v1_cluster, 7);
 
 /**
  * @generated from message slipway.v1.RemoveMemberResponse
@@ -314,7 +375,7 @@ export type RemoveMemberResponse = Message<"slipway.v1.RemoveMemberResponse"> & 
  * Use `create(RemoveMemberResponseSchema)` to create a new message.
  */
 export const RemoveMemberResponseSchema: GenMessage<RemoveMemberResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 7);
+  messageDesc(file_slipway_v1_cluster, 8);
 
 /**
  * @generated from message slipway.v1.RotateKeysRequest
@@ -340,7 +401,7 @@ export type RotateKeysRequest = Message<"slipway.v1.RotateKeysRequest"> & {
  * Use `create(RotateKeysRequestSchema)` to create a new message.
  */
 export const RotateKeysRequestSchema: GenMessage<RotateKeysRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 8);
+  messageDesc(file_slipway_v1_cluster, 9);
 
 /**
  * @generated from message slipway.v1.RotateKeysResponse
@@ -353,7 +414,7 @@ export type RotateKeysResponse = Message<"slipway.v1.RotateKeysResponse"> & {
  * Use `create(RotateKeysResponseSchema)` to create a new message.
  */
 export const RotateKeysResponseSchema: GenMessage<RotateKeysResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 9);
+  messageDesc(file_slipway_v1_cluster, 10);
 
 /**
  * @generated from message slipway.v1.ListLogRequest
@@ -389,7 +450,7 @@ export type ListLogRequest = Message<"slipway.v1.ListLogRequest"> & {
  * Use `create(ListLogRequestSchema)` to create a new message.
  */
 export const ListLogRequestSchema: GenMessage<ListLogRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 10);
+  messageDesc(file_slipway_v1_cluster, 11);
 
 /**
  * @generated from message slipway.v1.ListLogResponse
@@ -430,7 +491,7 @@ export type ListLogResponse = Message<"slipway.v1.ListLogResponse"> & {
  * Use `create(ListLogResponseSchema)` to create a new message.
  */
 export const ListLogResponseSchema: GenMessage<ListLogResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 11);
+  messageDesc(file_slipway_v1_cluster, 12);
 
 /**
  * @generated from message slipway.v1.LogEntry
@@ -483,7 +544,7 @@ export type LogEntry = Message<"slipway.v1.LogEntry"> & {
  * Use `create(LogEntrySchema)` to create a new message.
  */
 export const LogEntrySchema: GenMessage<LogEntry> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 12);
+  messageDesc(file_slipway_v1_cluster, 13);
 
 /**
  * @generated from message slipway.v1.LogCommand
@@ -519,7 +580,7 @@ export type LogCommand = Message<"slipway.v1.LogCommand"> & {
  * Use `create(LogCommandSchema)` to create a new message.
  */
 export const LogCommandSchema: GenMessage<LogCommand> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 13);
+  messageDesc(file_slipway_v1_cluster, 14);
 
 /**
  * @generated from message slipway.v1.SaveSnapshotRequest
@@ -532,7 +593,7 @@ export type SaveSnapshotRequest = Message<"slipway.v1.SaveSnapshotRequest"> & {
  * Use `create(SaveSnapshotRequestSchema)` to create a new message.
  */
 export const SaveSnapshotRequestSchema: GenMessage<SaveSnapshotRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 14);
+  messageDesc(file_slipway_v1_cluster, 15);
 
 /**
  * @generated from message slipway.v1.SaveSnapshotResponse
@@ -566,7 +627,7 @@ export type SaveSnapshotResponse = Message<"slipway.v1.SaveSnapshotResponse"> & 
  * Use `create(SaveSnapshotResponseSchema)` to create a new message.
  */
 export const SaveSnapshotResponseSchema: GenMessage<SaveSnapshotResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 15);
+  messageDesc(file_slipway_v1_cluster, 16);
 
 /**
  * @generated from message slipway.v1.RestoreSnapshotRequest
@@ -583,7 +644,7 @@ export type RestoreSnapshotRequest = Message<"slipway.v1.RestoreSnapshotRequest"
  * Use `create(RestoreSnapshotRequestSchema)` to create a new message.
  */
 export const RestoreSnapshotRequestSchema: GenMessage<RestoreSnapshotRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 16);
+  messageDesc(file_slipway_v1_cluster, 17);
 
 /**
  * @generated from message slipway.v1.RestoreSnapshotResponse
@@ -616,7 +677,7 @@ export type RestoreSnapshotResponse = Message<"slipway.v1.RestoreSnapshotRespons
  * Use `create(RestoreSnapshotResponseSchema)` to create a new message.
  */
 export const RestoreSnapshotResponseSchema: GenMessage<RestoreSnapshotResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_cluster, 17);
+  messageDesc(file_slipway_v1_cluster, 18);
 
 /**
  * ClusterService administers the coordinator cluster. Any member accepts its calls.
