@@ -49,6 +49,8 @@ http {
     listen %[2]s ssl;
     ssl_certificate %[3]s;
     ssl_certificate_key %[3]s;
+    proxy_bind ` + balancerSource + `;
+    proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
     location / { proxy_pass https://slipway; }
   }
 }
@@ -82,6 +84,7 @@ func (c *council) foundBehindBalancer() *balancer {
 	b := &balancer{t: c.t, dir: c.t.TempDir(), url: "https://" + address, caFile: loopbackCertificate(c.t)}
 	c.caFile = loopbackCertificate(c.t)
 	c.more = fmt.Sprintf("public_url: %s\ntls: { cert_file: %[2]s, key_file: %[2]s }\n", b.url, c.caFile)
+	c.more += "trusted_proxies: [" + balancerSource + "]\n"
 	c.foundThree()
 	var servers strings.Builder
 	for _, s := range c.seats {
@@ -127,15 +130,20 @@ func TestE2EBehindALoadBalancer(t *testing.T) {
 	c.raftMultiplier = 3
 	b := c.foundBehindBalancer()
 	token := c.fleet(c.seats[0]).token
-	history := recordHistory(t, b.plainClient(token))
-	defer history.stop()
-	history.awaitProgress(t)
-
 	goClient, err := client.New(client.Config{Servers: []string{b.url}, Token: token, CAFile: b.caFile, Patience: patience})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer goClient.Close()
+	testkit.Within(t, patience, "the balancer serves", func() bool {
+		_, err := goClient.Info(t.Context())
+		return err == nil
+	})
+	c.checkAuditedAddresses(b, goClient) // while no other client takes the balancer's turns
+
+	history := recordHistory(t, b.plainClient(token))
+	defer history.stop()
+	history.awaitProgress(t)
 	var submitted []string
 	submit := func() {
 		t.Helper()

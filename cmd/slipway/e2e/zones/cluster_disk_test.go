@@ -22,18 +22,20 @@ import (
 type disk struct {
 	*fs.LoopbackNode
 	broken *atomic.Int64 // how many have failed; below zero while it is whole
+	delay  *atomic.Int64 // of each fsync, in nanoseconds
 }
 
 // WrapChild implements fs.NodeWrapChilder.
 func (d *disk) WrapChild(_ context.Context, ops fs.InodeEmbedder) fs.InodeEmbedder {
 	if n, ok := ops.(*fs.LoopbackNode); ok {
-		return &disk{LoopbackNode: n, broken: d.broken}
+		return &disk{LoopbackNode: n, broken: d.broken, delay: d.delay}
 	}
 	return ops
 }
 
 // Fsync implements fs.NodeFsyncer.
 func (d *disk) Fsync(ctx context.Context, f fs.FileHandle, flags uint32) syscall.Errno {
+	<-time.After(time.Duration(d.delay.Load()))
 	if d.broken.Load() >= 0 {
 		d.broken.Add(1)
 		return syscall.EIO
@@ -55,7 +57,7 @@ func mountDisk(t testing.TB, dir string) (d *disk, unmount func()) {
 		t.Fatal(err)
 	}
 	root := &fs.LoopbackRoot{Path: real}
-	d = &disk{LoopbackNode: &fs.LoopbackNode{RootData: root}, broken: &atomic.Int64{}}
+	d = &disk{LoopbackNode: &fs.LoopbackNode{RootData: root}, broken: &atomic.Int64{}, delay: &atomic.Int64{}}
 	d.broken.Store(-1)
 	root.RootNode = d
 	keep := time.Second

@@ -108,6 +108,16 @@ var alertFaults = []struct {
 		want:   signals{"wcc/raft has", allReady, "slipway_disk_low == 1", []string{"MemberDiskLow"}},
 	},
 	{
+		name:   "coordinator leads with a slow disk",
+		inject: func(f *watchedFleet, t *testing.T) func() { return f.slowDisk(t, f.coordinators[2]) },
+		want:   slowDiskSignals,
+	},
+	{
+		name: "coordinator follows with a slow disk", slow: true,
+		inject: func(f *watchedFleet, t *testing.T) func() { return f.slowDisk(t, f.coordinators[0]) },
+		want:   slowDiskSignals,
+	},
+	{
 		name:   "coordinator has an expiring certificate",
 		inject: func(f *watchedFleet, t *testing.T) func() { return f.issueCertificate(t, 72*time.Hour) },
 		want:   signals{"api.pem expires on", allReady, `slipway_certificates{state="expiring"}`, []string{"CertificateExpiring"}},
@@ -158,7 +168,7 @@ func unhealthyWith(warning string) signals {
 //test:long
 func TestE2EAlerts(t *testing.T) {
 	f := newWatchedFleet(t)
-	f.await(t, signals{hosts: allReady})
+	f.await(t, signals{hosts: allReady, metric: "count(slipway_clock_offset_seconds) == 3 * 5"}) // each member measures all nodes
 	f.wantDoctor(t, "host", "containers +ok .*they reach", "MTU +ok", "S3 +ok", "clock +ok .*the bucket")
 	f.wantDoctor(t, "coordinator", "cluster +ok", "API certificate +ok", "clock +ok .*the bucket", "clock +ok .*:7071")
 	for _, fault := range alertFaults {
