@@ -19,6 +19,11 @@
 ## docs/ci/triggers.md#public-url. Default: the value of api_advertise.
 # public_url: https://ci.example.com
 
+## Addresses and CIDR ranges of the HTTP load balancers whose X-Forwarded-For names the client,
+## for the audit log and rate limits. Set the same value on all coordinators. See
+## docs/operate/cluster.md#client-addresses.
+# trusted_proxies: [10.0.0.5, 10.0.8.0/28]
+
 ## Issuer of ID tokens. Set the same value on all coordinators. AWS accepts no port in it. See
 ## docs/security/secrets.md#cloud-access-without-stored-keys. Default: the value of public_url.
 # id_token_issuer: https://oidc.ci.example.com
