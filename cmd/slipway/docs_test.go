@@ -66,7 +66,7 @@ var (
 
 // otherFormats has the first keys of the examples that lint does not read: the settings of agents and coordinators,
 // and the files of other programs.
-var otherFormats = []string{"debug_listen", "health_command", "network", "otlp", "proxy", "store", "rule_files", "Description"}
+var otherFormats = []string{"debug_listen", "health_command", "network", "otlp", "proxy", "store", "trusted_proxies", "rule_files", "Description"}
 
 // Each example of a workflow, a service or a policy is a complete file without errors.
 func TestShownFiles(t *testing.T) {

@@ -34,7 +34,7 @@ var anywhere = map[string]source{
 	"ID": free, "INDEX": free, "JOBS": free, "KEY": free, "KEY=VALUE": free, "LOCAL:PORT": free, "N": free, "NAME": free, "NAME=VALUE": free,
 	"NOTE": free, "NUMBER": free, "PROVIDER:GROUP": free, "QUEUE": free, "REASON": free, "REPLICAS": free, "REVISION": free,
 	"SCOPE": free, "SIZE": free, "STEPS": free, "TEAM": free, "TEXT": free, "TIME": free, "TOKEN": free, "URL": free,
-	"REGION": free, "TENANT[/SERVICE]=ARN": free, "COMMAND": free, "PATTERN": free, "PERIOD": free,
+	"REGION": free, "TENANT[/SERVICE]=ARN": free, "COMMAND": free, "PATTERN": free, "PERIOD": free, "DAY": free,
 	"VERSION": free, "WORD": free, "ZONE": free, "GROUP": free, "string": free, "stringArray": free, "strings": free,
 }
 
