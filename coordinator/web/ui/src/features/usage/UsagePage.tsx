@@ -68,7 +68,7 @@ export default function UsagePage() {
         {({ total, days, rows, omitted, warnings, until }) =>
           scope.until && !until ? (
             <Callout tone="danger" role="alert" title="The leader's version does not support a last day">
-              Upgrade the coordinators, or clear the last day.
+              Upgrade the coordinators, or choose a period that ends today.
             </Callout>
           ) : (
             <>
