@@ -6,5 +6,5 @@ var publicKeys = []string{
 	"gossip_listen", "gossip_advertise", "seeds", "cluster_id", "secret_file", "secrets_key_file", "registry", "debug_listen",
 	"log_level", "log_format", "tls.cert_file", "tls.key_file",
 	"store.endpoint", "store.region", "store.bucket", "store.prefix", "store.path_style", "store.bucket_role", "store.stack_role", "store.agent_role",
-	"notify.allow_networks", "network.proxy", "network.no_proxy", "network.ca_file", "otlp.endpoint",
+	"notify.allow_networks", "network.proxy", "network.no_proxy", "network.ca_file", "otlp.endpoint", "trusted_proxies",
 }
