@@ -228,16 +228,17 @@ func (f *watchedFleet) cutOff(t *testing.T, from ...*host) (repair func()) {
 
 // stopForwarding breaks the network of the hosts' containers, and fails a step on each.
 func (f *watchedFleet) stopForwarding(t *testing.T, hosts ...*serviceHost) (repair func()) {
-	set := func(value string) {
+	// A firewall rule stays, whereas an engine can turn ip_forward on again.
+	change := func(action string) {
 		for _, h := range hosts {
-			run(t, "ip", "netns", "exec", h.host.name, "sh", "-c", "echo "+value+" >/proc/sys/net/ipv4/ip_forward")
+			run(t, "ip", "netns", "exec", h.host.name, "iptables", "-w", "-t", "mangle", action, "FORWARD", "-j", "DROP")
 		}
 	}
-	set("0")
+	change("-I")
 	for _, h := range hosts {
 		f.runOn(t, h, "exit 1")
 	}
-	return func() { set("1") }
+	return func() { change("-D") }
 }
 
 // useWrongKey starts a step on each host whose uploads the bucket refuses. The steps must pass after the repair.
