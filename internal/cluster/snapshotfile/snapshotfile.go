@@ -41,16 +41,23 @@ func Open(r io.Reader) (*zstd.Decoder, error) {
 	return z, nil
 }
 
-// Cluster returns the ID of a snapshot's cluster, or "" if r does not begin like a snapshot. It reads
+// Identity identifies the history that a snapshot belongs to. A cluster that is created again from the same secret has
+// the same ID, but another seed until a snapshot is restored into it.
+type Identity struct {
+	ID   string
+	Seed []byte
+}
+
+// Cluster returns the identity of a snapshot's cluster, or the zero value if r does not begin like a snapshot. It reads
 // only the first rows, and accepts those of later levels.
-func Cluster(r io.Reader) (string, error) {
+func Cluster(r io.Reader) (Identity, error) {
 	z, err := Open(r)
 	tooShort := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 	if tooShort || errors.Is(err, errHeader) {
-		return "", nil
+		return Identity{}, nil
 	}
 	if err != nil {
-		return "", err
+		return Identity{}, err
 	}
 	defer z.Close()
 	dec := cbor.NewDecoder(z)
@@ -61,13 +68,13 @@ func Cluster(r io.Reader) (string, error) {
 	for it.Table != "meta" {
 		err = dec.Decode(&it)
 		if err != nil {
-			return "", fmt.Errorf("cannot read snapshot: %w", err)
+			return Identity{}, fmt.Errorf("cannot read snapshot: %w", err)
 		}
 	}
-	var row struct{ Cluster struct{ ID string } }
+	var row struct{ Cluster Identity }
 	err = cbor.Unmarshal(it.Row, &row)
 	if err != nil {
-		return "", fmt.Errorf("cannot read snapshot: %w", err)
+		return Identity{}, fmt.Errorf("cannot read snapshot: %w", err)
 	}
-	return row.Cluster.ID, nil
+	return row.Cluster, nil
 }

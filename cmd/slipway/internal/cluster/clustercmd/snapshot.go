@@ -1,6 +1,8 @@
 package clustercmd
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -65,58 +67,86 @@ type savedSnapshot struct {
 	Bytes   int64  `json:"bytes"`
 }
 
+// snapshotReader reads the data of a stream, and records what it has received.
+type snapshotReader struct {
+	stream *connect.ServerStreamForClient[pb.SaveSnapshotResponse]
+	unread []byte
+	saved  savedSnapshot
+}
+
+func (r *snapshotReader) Read(p []byte) (int, error) {
+	for len(r.unread) == 0 {
+		if !r.stream.Receive() {
+			return 0, cmp.Or(r.stream.Err(), io.EOF)
+		}
+		m := r.stream.Msg()
+		if m.GetCluster() != "" {
+			r.saved.Cluster, r.saved.Epoch, r.saved.Index = m.GetCluster(), m.GetEpoch(), m.GetIndex()
+		}
+		r.unread = m.GetData()
+		r.saved.Bytes += int64(len(r.unread))
+	}
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
+	return n, nil
+}
+
 // writeSnapshot puts what the stream carries into the file, whole or not at all.
 func writeSnapshot(path string, stream *connect.ServerStreamForClient[pb.SaveSnapshotResponse]) (savedSnapshot, error) {
-	saved := savedSnapshot{File: path}
+	r := &snapshotReader{stream: stream, saved: savedSnapshot{File: path}}
 	err := localfile.Replace(path, 0o600, func(w io.Writer) error {
-		for stream.Receive() {
-			m := stream.Msg()
-			if m.GetCluster() != "" {
-				saved.Cluster, saved.Epoch, saved.Index = m.GetCluster(), m.GetEpoch(), m.GetIndex()
-				err := checkReplaceable(path, saved.Cluster)
-				if err != nil {
-					return err
-				}
-			}
-			n, err := w.Write(m.GetData())
-			saved.Bytes += int64(n)
-			if err != nil {
-				return fmt.Errorf("cannot save the state: %w", err)
-			}
+		var head bytes.Buffer
+		cluster, _ := snapshotfile.Cluster(io.TeeReader(r, &head)) // a later format has no seed that this version can compare
+		cluster.ID = r.saved.Cluster
+		if stream.Err() != nil {
+			return wire.FromConnect(stream.Err())
 		}
-		if err := stream.Err(); err != nil {
-			return wire.FromConnect(err)
+		err := checkReplaceable(path, cluster)
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(w, io.MultiReader(&head, r))
+		if stream.Err() != nil {
+			return wire.FromConnect(stream.Err())
+		}
+		if err != nil {
+			return fmt.Errorf("cannot save the state: %w", err)
 		}
 		return nil
 	})
-	return saved, err
+	return r.saved, err
 }
 
 // checkReplaceable refuses a file that is, or may be, the backup of another cluster.
-func checkReplaceable(path, cluster string) error {
+func checkReplaceable(path string, cluster snapshotfile.Identity) error {
 	const remedy = "check the server that this command calls, name another file, or move this one away"
 	owner, err := snapshotOwner(path)
-	if err != nil {
+	switch {
+	case err != nil:
 		return ci.Errorf(ci.Conflict, "cannot replace %s, because its cluster is unknown (%w): %s", path, err, remedy)
-	}
-	if owner != "" && owner != cluster {
-		return ci.Errorf(ci.Conflict, "cannot replace %s: it is a snapshot of cluster %s, and this is cluster %s; %s", path, owner, cluster, remedy)
+	case owner.ID == "":
+		return nil
+	case owner.ID != cluster.ID:
+		return ci.Errorf(ci.Conflict, "cannot replace %s: it is a snapshot of cluster %s, and this is cluster %s; %s", path, owner.ID, cluster.ID, remedy)
+	case !bytes.Equal(owner.Seed, cluster.Seed):
+		return ci.Errorf(ci.Conflict, "cannot replace %s: cluster %s has been created again, and lacks the state in that file; "+
+			"restore it with `slipway cluster snapshot restore`, name another file, or move this one away", path, cluster.ID)
 	}
 	return nil
 }
 
-// snapshotOwner returns the cluster of the snapshot at path, or "" if there is no snapshot.
-func snapshotOwner(path string) (string, error) {
+// snapshotOwner returns the cluster of the snapshot at path, or the zero value if there is no snapshot.
+func snapshotOwner(path string) (snapshotfile.Identity, error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
+		return snapshotfile.Identity{}, nil
 	}
 	if err != nil || !info.Mode().IsRegular() { // reading a pipe would block
-		return "", err
+		return snapshotfile.Identity{}, err
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return "", err
+		return snapshotfile.Identity{}, err
 	}
 	defer f.Close()
 	return snapshotfile.Cluster(f)

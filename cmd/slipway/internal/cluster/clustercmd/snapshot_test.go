@@ -9,14 +9,15 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/cluster/snapshotfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-func snapshotOf(t *testing.T, cluster string) []byte {
+func snapshotOf(t *testing.T, cluster, seed string) []byte {
 	t.Helper()
 	store := state.New()
 	err := errors.Join(store.Apply(1, state.Entry{Commands: []state.Command{
-		{Actor: ci.System, Op: &state.InitCluster{ID: cluster}},
+		{Actor: ci.System, Op: &state.InitCluster{ID: cluster, Seed: []byte(seed)}},
 		{Actor: ci.System, Op: &state.RaiseLevel{Level: 1, Version: "v1"}},
 	}})...)
 	if err != nil {
@@ -39,9 +40,10 @@ func TestCheckReplaceable(t *testing.T) {
 		"no file":           {nil, ""},
 		"empty file":        {[]byte{}, ""},
 		"not a snapshot":    {[]byte("some text that is longer than the header"), ""},
-		"the same cluster":  {snapshotOf(t, "own"), ""},
-		"another cluster":   {snapshotOf(t, "other"), "it is a snapshot of cluster other"},
-		"damaged snapshot":  {snapshotOf(t, "other")[:20], "its cluster is unknown"},
+		"the same cluster":  {snapshotOf(t, "own", "seed"), ""},
+		"created again":     {snapshotOf(t, "own", "earlier"), "has been created again"},
+		"another cluster":   {snapshotOf(t, "other", "seed"), "it is a snapshot of cluster other"},
+		"damaged snapshot":  {snapshotOf(t, "other", "seed")[:20], "its cluster is unknown"},
 		"of a later format": {[]byte("slipway-state\x02"), "its cluster is unknown"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -52,7 +54,7 @@ func TestCheckReplaceable(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			err := checkReplaceable(path, "own")
+			err := checkReplaceable(path, snapshotfile.Identity{ID: "own", Seed: []byte("seed")})
 			if c.refusal == "" {
 				if err != nil {
 					t.Error(err)
