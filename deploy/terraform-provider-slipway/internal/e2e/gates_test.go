@@ -68,6 +68,20 @@ func TestPlanKeepsAPromotionWaiting(t *testing.T) {
 	f.expectWaiting()
 }
 
+func TestEditsThatDropAGateOnlyTogether(t *testing.T) {
+	fullFormOnly(t)
+	f := startFleet(t, 1)
+	w := f.newWorkspace(header(t) + strings.Replace(gatedConfig, "tier: production}", "tier: [production, staging]}", 1))
+	w.apply()
+	f.deploy("api")
+	f.expectWaiting()
+	w.edit("[production, staging]", "production")
+	w.tofu("plan")
+	w.edit(`tier = "production"`, `tier = "staging"`)
+	contains(t, w.fails("apply", "-auto-approve"), "together with the plan's other changes", "no longer waits for: 0 of 1 approvals")
+	f.expectWaiting()
+}
+
 func TestPolicyOfAServiceIsRemovedDeliberately(t *testing.T) {
 	fullFormOnly(t)
 	f := startFleet(t, 1)

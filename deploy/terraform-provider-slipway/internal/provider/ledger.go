@@ -11,6 +11,9 @@ type reference string
 // allEnvironments is one reference, because environments compete for domains and reserved pools.
 const allEnvironments reference = "environments"
 
+// allGates has the changes of all resources that can drop a gate.
+const allGates reference = "gates"
+
 func tenantRef(name string) reference { return reference("tenant " + name) }
 
 func poolRef(name string) reference { return reference("pool " + name) }

@@ -236,6 +236,12 @@ func (r *managed[M]) checkWrite(ctx context.Context, d draft[M], prior *M, remov
 	if r.checkResponse != nil {
 		err = r.checkResponse(d.model, res, err)
 	}
+	if err == nil && d.identified && len(res.GetDroppedGates()) == 0 {
+		combined := r.checkCombined(ctx, planned)
+		if combined != nil {
+			return nil, combined
+		}
+	}
 	exact := !own.inexact && !earlier.inexact
 	switch {
 	case err == nil && !d.identified:

@@ -51,10 +51,37 @@ func (r *managed[M]) previewRemoval(ctx context.Context, current M) (removal cha
 		warnings = append(warnings, r.removalWarning)
 	}
 	err = r.checkGates(res)
+	if err == nil {
+		err = r.checkCombined(ctx, removal)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
 	return removal, warnings, nil
+}
+
+// checkCombined refuses a change that drops a gate after those of the other resources, although each alone keeps it.
+// One can narrow a policy, and another can move an environment out of what remains.
+func (r *managed[M]) checkCombined(ctx context.Context, planned changes) error {
+	if r.gateRemedy == "" {
+		return nil
+	}
+	others := r.cluster.ledger.assume([]reference{allGates}, allGates, assumption{steps: []*changes{&planned}})
+	if len(others.steps) == 0 {
+		return nil
+	}
+	res, err := r.cluster.preview(ctx, others.changes(), planned)
+	if hasKind(err, ci.Invalid) || hasKind(err, ci.NotFound) || hasKind(err, ci.Conflict) || hasKind(err, ci.Exhausted) {
+		return nil // the change has passed its own preview, in the order that the apply will have
+	}
+	if err != nil {
+		return err
+	}
+	err = r.checkGates(res)
+	if err != nil {
+		return fmt.Errorf("together with the plan's other changes, %w", err)
+	}
+	return nil
 }
 
 // checkGates refuses a change that drops a gate.
