@@ -35,6 +35,9 @@ func TestRedact(t *testing.T) {
 		{"cut quotation", `cannot parse "hunter2 and`, "cannot parse [omitted]"},
 		{"token", "swt_" + strings.Repeat("aB3-", 11) + " is unknown", "[omitted] is unknown"},
 		{"arguments in a stack", "main.f({0x6b6579, 0x3})", "main.f({[omitted], [omitted]})"},
+		{"failed driver", "group a: `cloud start h1` failed: exit status 1: + login hunter2", "group a: `cloud start h1` failed: exit status 1: [omitted]"},
+		{"killed driver", "`cloud list` failed: signal: killed: hunter2", "`cloud list` failed: [omitted]"},
+		{"slow driver", "`cloud list` did not finish in time: hunter2", "`cloud list` did not finish in time: [omitted]"},
 		{"health command", "agent a: health_command failed (exit status 1): hunter2", "agent a: health_command failed (exit status 1): [omitted]"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -26,12 +26,14 @@ var (
 	// The cluster's IDs have 26 characters, and its tokens more than 32. Hexadecimal words are the arguments in a stack.
 	random        = lazyregexp.New(`[A-Za-z0-9_+-]{32,}|\b0x[0-9a-f]+`)
 	commandOutput = lazyregexp.New(`(?s)(health_command (?:failed \([^)]*\)|timed out after \S+|was stopped)): .*`)
+	driverOutput  = lazyregexp.New("(?s)(`[^`]+` (?:failed: exit status \\d+|failed|did not finish in time|cannot be executed)): .*")
 )
 
 // Redact removes from a message what may be a secret or a user's data: all of a URL but its scheme and host, quoted
-// values, long random words, and the output of the health command.
+// values, long random words, and the output of the health command and of scaling drivers.
 func Redact(text string) string {
 	text = commandOutput.ReplaceAllString(text, "$1: "+omitted)
+	text = driverOutput.ReplaceAllString(text, "$1: "+omitted)
 	text = quotation.ReplaceAllStringFunc(text, func(quoted string) string {
 		inner := strings.Trim(quoted, `"`)
 		if string(address.Find([]byte(inner))) == inner { // Go's HTTP client quotes its URL
