@@ -22,7 +22,7 @@ func (v *View) PlanProvider(p ci.Provider, existingUsers string) (*SetProvider, 
 	if !slices.Contains([]string{"", sameUsers, differentUsers}, existingUsers) {
 		return nil, ci.FieldErrorf(ci.Invalid, "existing_users", "cannot use %q for the existing users: use same or different", ci.Cut(existingUsers, 40))
 	}
-	previous := v.t.previousIssuer(&p)
+	previous := v.t.previousIssuer(&p, existingUsers)
 	if previous == "" {
 		return &SetProvider{Provider: p}, nil
 	}
@@ -36,16 +36,18 @@ func (v *View) PlanProvider(p ci.Provider, existingUsers string) (*SetProvider, 
 }
 
 // previousIssuer returns the issuer whose users p would leave behind, or "". Users outlive their provider, so
-// removing it and adding it again is a change of the issuer too.
-func (t *tables) previousIssuer(p *ci.Provider) string {
+// removing it and adding it again is a change of the issuer too. The answer sameUsers also finds those that an earlier
+// change has left behind.
+func (t *tables) previousIssuer(p *ci.Provider, existingUsers string) string {
 	if p.Name == ci.LocalProvider {
 		return ""
 	}
 	old, exists := t.providers.get(p.Name)
-	if exists && old.URL == p.URL {
+	unchanged := exists && old.URL == p.URL
+	if unchanged && existingUsers != sameUsers {
 		return ""
 	}
-	if exists && len(t.usersOf(old.URL)) > 0 {
+	if exists && !unchanged && len(t.usersOf(old.URL)) > 0 {
 		return old.URL
 	}
 	served := map[string]bool{}
@@ -75,7 +77,7 @@ func (t *tables) usersOf(issuer string) []*ci.User {
 // moveUsers gives the users of p's previous issuer the new one, if they are the same people. It returns the
 // outcome for the audit entry.
 func (t *tables) moveUsers(p *ci.Provider, existingUsers string) (string, error) {
-	previous := t.previousIssuer(p)
+	previous := t.previousIssuer(p, existingUsers)
 	if previous == "" {
 		return "", nil
 	}

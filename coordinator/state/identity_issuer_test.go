@@ -98,6 +98,20 @@ func TestNewIssuerWithDifferentUsers(t *testing.T) {
 	}
 }
 
+func TestUsersCanFollowTheirIssuerLater(t *testing.T) {
+	t.Parallel()
+	w := issuerWorld(t)
+	for _, answer := range []string{differentUsers, sameUsers} {
+		err := w.setIssuer("sso", newIssuer, answer)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if u := w.s.View().UserBySubject(newIssuer, "2"); u == nil || u.Removed == nil {
+		t.Errorf("the removed user is %+v at the new issuer", u)
+	}
+}
+
 func TestProviderChangesThatNeedNoDecision(t *testing.T) {
 	t.Parallel()
 	removed := &RemoveProvider{Provider: "sso"}
