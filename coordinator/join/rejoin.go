@@ -31,6 +31,10 @@ func (s rejoinService) Rejoin(ctx context.Context, req *pb.RejoinRequest) (*pb.R
 	if _, err := pki.KeyHash(req.GetCsr()); err != nil {
 		return nil, err
 	}
+	err = s.checkClock(cert)
+	if err != nil {
+		return nil, err
+	}
 	op := &state.RejoinAgent{ID: cert.NodeID, Issued: cert.Issued, Expires: cert.Expires, Window: s.cfg.RejoinWindow, From: callerOf(ctx)}
 	if err := s.propose(ctx, cert, op); err != nil {
 		return nil, s.refuse(ctx, "agent "+cert.NodeID, err)
@@ -41,6 +45,18 @@ func (s rejoinService) Rejoin(ctx context.Context, req *pb.RejoinRequest) (*pb.R
 	}
 	s.cfg.Log.InfoContext(ctx, "an agent has rejoined", "agent", cert.NodeID, "expired", cert.Expires, "from", callerOf(ctx))
 	return &pb.RejoinResponse{Kit: kit}, nil
+}
+
+// checkClock postpones a refusal that only a recent jump of the clock causes, because a refused agent exits.
+func (s rejoinService) checkClock(cert pki.AgentCertificate) error {
+	now, end := time.Now(), cert.Expires.Add(s.cfg.RejoinWindow)
+	settled := s.cfg.Store.View().Clock().Settled(now)
+	if s.cfg.RejoinWindow <= 0 || !now.After(end) || settled.After(end) {
+		return nil
+	}
+	return ci.Errorf(ci.Unavailable, "agent %s cannot rejoin: its rejoin_window ended at %s, but the coordinator's clock has just jumped by %s; "+
+		"correct the clock, or after an outage raise rejoin_window on the coordinators",
+		cert.NodeID, end.UTC().Format(time.RFC3339), now.Sub(settled).Round(time.Second))
 }
 
 // ConfirmCertificate records the valid certificate that an agent presented.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/base/walltime"
 	"github.com/slipway-ci/slipway/internal/cluster/memberhealth"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/metric"
@@ -31,7 +32,7 @@ const (
 // member holds what happens on one member and is not in the replicated state.
 type member struct {
 	releases, webhooks metric.Counter
-	saved              atomic.Int64 // Unix time
+	saved              atomic.Pointer[time.Time]
 }
 
 func newMember(s *metric.Set) *member {
@@ -50,7 +51,7 @@ func newMember(s *metric.Set) *member {
 }
 
 func (m *Metrics) readMember(report metric.Report) {
-	report(lastBackup, float64(m.member.saved.Load()))
+	report(lastBackup, m.member.savedAt())
 	report(noDrivers, float64(len(m.host().MissingDrivers)))
 	disk := m.host().Disk
 	if disk.Size > 0 {
@@ -76,7 +77,19 @@ func (m *Metrics) host() memberhealth.Report {
 }
 
 // SnapshotSaved records that a client has received a complete snapshot.
-func (m *Metrics) SnapshotSaved() { m.member.saved.Store(time.Now().Unix()) }
+func (m *Metrics) SnapshotSaved() { m.member.saved.Store(new(time.Now())) }
+
+// savedAt returns the Unix time of the last snapshot by the current clock, which may have been corrected since, or 0.
+func (m *member) savedAt() float64 {
+	saved := m.saved.Load()
+	if saved == nil {
+		return 0
+	}
+	if walltime.Future(saved.Round(0), time.Now()) {
+		return float64(time.Now().Add(-time.Since(*saved)).Unix())
+	}
+	return float64(saved.Unix())
+}
 
 // SecretsReleased counts the outcome of a request for secrets. "Refused" is the tenant's to
 // fix, such as a secret that does not exist; "failed" is the operator's.

@@ -62,7 +62,9 @@ func TestE2EClockJumpsAreUndone(t *testing.T) {
 		"all are a year fast": func(c *clockedCluster, leader *seat) {
 			c.setAll(year)
 			c.awaitTickAfter(leader, year/2)
-			c.agent.awaitLog("the cluster refuses to replace it")
+			c.agent.end(syscall.SIGKILL) // as if it had booted with that clock
+			c.agent.start(false)
+			c.agent.awaitLog("the coordinator's clock has just jumped")
 			c.submit(leader)
 		},
 		"all are two days slow": func(c *clockedCluster, leader *seat) {
