@@ -16,6 +16,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -80,7 +81,7 @@ func New(cfg Config) (*Client, error) {
 		cfg.Patience = defaultRetryTimeout
 	}
 	c := &Client{cfg: cfg, members: newMembers(cfg.Servers)}
-	c.transport = &http.Transport{
+	c.transport = httptransport.New(&http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
 		DialContext:         c.dial,
 		TLSClientConfig:     &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
@@ -90,7 +91,7 @@ func New(cfg Config) (*Client, error) {
 		// Keep few idle connections, because each one can go stale.
 		MaxIdleConnsPerHost: 4,
 		HTTP2:               &http.HTTP2Config{SendPingTimeout: 2 * time.Second, PingTimeout: 2 * time.Second},
-	}
+	})
 	if len(cfg.Members) > 0 { // otherwise the first long call discovers them
 		c.members.learn(cfg.Members, cfg.OnlyServers)
 	}

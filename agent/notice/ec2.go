@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 )
 
 // EC2URL is where the metadata service of EC2 answers.
@@ -18,7 +20,7 @@ const tokenLife = time.Hour
 
 // metadata calls the service itself: a proxy that the host is told to use would answer
 // for its own host, or that there is nothing.
-var metadata = &http.Client{Transport: &http.Transport{Proxy: nil}}
+var metadata = &http.Client{Transport: httptransport.New(&http.Transport{Proxy: nil})}
 
 // ec2 is the metadata service, by its second version: with a token.
 type ec2 struct {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/proxy/table"
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -69,13 +70,14 @@ type egress struct {
 
 func newEgress(allowed []netip.Prefix, routes func() *routes) *egress {
 	e := &egress{allowed: allowed, routes: routes, bounded: map[string]*http.Transport{}}
-	e.transport = &http.Transport{
+	e.transport = httptransport.New(&http.Transport{
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return newBackendConn(e.dial(ctx, network, address, nil))
 		},
 		ForceAttemptHTTP2: true, DisableCompression: true, TLSHandshakeTimeout: externalDialTimeout,
 		MaxIdleConnsPerHost: maxIdleConns, IdleConnTimeout: externalIdle, MaxResponseHeaderBytes: maxHeaderBytes,
-	}
+		HTTP2: &http.HTTP2Config{SendPingTimeout: httptransport.GRPCPingAfter},
+	})
 	e.unbounded = hostnet.Current().Guarded(e.transport, e.check)
 	return e
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/slipway-ci/slipway/internal/base/detach"
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -44,7 +45,7 @@ type connection struct {
 
 // newConnection creates the clients for a coordinator. The first call dials it.
 func (s *Session) newConnection(addr string) *connection {
-	t := &http.Transport{
+	t := httptransport.New(&http.Transport{
 		DialContext:         s.dial,
 		TLSClientConfig:     s.cfg.TLS(),
 		ForceAttemptHTTP2:   true,
@@ -53,7 +54,7 @@ func (s *Session) newConnection(addr string) *connection {
 		MaxConnsPerHost:     1, // concurrent first calls share one handshake
 		// Pings detect a coordinator that disappears without closing the connection.
 		HTTP2: &http.HTTP2Config{SendPingTimeout: 3 * time.Second, PingTimeout: 3 * time.Second},
-	}
+	})
 	client := &http.Client{Transport: t}
 	options := connect.WithClientOptions(connect.WithInterceptors(wire.ClientErrors()), connect.WithReadMaxBytes(maxMessage))
 	conn := &connection{

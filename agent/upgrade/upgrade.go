@@ -21,6 +21,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/dirlock"
 	"github.com/slipway-ci/slipway/shared/program"
@@ -188,7 +189,7 @@ func swap(ctx context.Context, next, path, sum string) error {
 
 // fetch gets the program from the first coordinator that has it.
 func (u *Upgrader) fetch(ctx context.Context, to *os.File, sum string) error {
-	transport := &http.Transport{TLSClientConfig: u.cfg.TLS(), ForceAttemptHTTP2: true, TLSHandshakeTimeout: 5 * time.Second}
+	transport := httptransport.New(&http.Transport{TLSClientConfig: u.cfg.TLS(), ForceAttemptHTTP2: true, TLSHandshakeTimeout: 5 * time.Second})
 	defer transport.CloseIdleConnections()
 	client := &http.Client{Transport: transport}
 	err := ci.Errorf(ci.Unavailable, "no coordinator is known")

@@ -127,6 +127,7 @@ func TestLayers(t *testing.T) {
 	t.Run("pure", func(t *testing.T) { checkPure(t, tr) })
 	t.Run("go statements", func(t *testing.T) { checkGoStatements(t, tr) })
 	t.Run("sleeps", func(t *testing.T) { checkSleeps(t, tr) })
+	t.Run("transports", func(t *testing.T) { checkTransports(t, tr) })
 	t.Run("docs", func(t *testing.T) { checkDocs(t, tr) })
 	t.Run("sizes", func(t *testing.T) { checkSizes(t, tr) })
 	t.Run("table", func(t *testing.T) { checkTable(t, tr) })

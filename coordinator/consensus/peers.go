@@ -14,6 +14,7 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/pki"
 	"github.com/slipway-ci/slipway/shared/wire"
@@ -42,7 +43,7 @@ type peers struct {
 func newPeers(cfg Config, dir *resolver) *peers {
 	p := &peers{addrs: dir.candidates, conns: map[*peerConn]struct{}{}}
 	p.dialer = memberDialer{src: cfg.TLS, raw: cfg.Dial, track: p.track}
-	p.http = &http.Transport{
+	p.http = httptransport.New(&http.Transport{
 		DialTLSContext: p.dial, ForceAttemptHTTP2: true, IdleConnTimeout: peerIdle,
 		// Otherwise every call that finds no connection with a free stream dials its own, and
 		// a new leader starts with thousands of handshakes. Connections that have reached
@@ -50,7 +51,7 @@ func newPeers(cfg Config, dir *resolver) *peers {
 		MaxConnsPerHost:    1,
 		DisableCompression: true, // forwarded bodies pass through unchanged
 		HTTP2:              &http.HTTP2Config{SendPingTimeout: peerPing, PingTimeout: peerPing},
-	}
+	})
 	return p
 }
 

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/id"
 )
@@ -62,7 +63,7 @@ type Service struct {
 
 // New returns a service.
 func New(cfg Config) *Service {
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true} // sign-ins are rare
+	transport := httptransport.New(&http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}) // sign-ins are rare
 	return &Service{cfg: cfg, client: &http.Client{Transport: transport, Timeout: providerTimeout}, discovered: map[string]*discovery{}}
 }
 

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/internal/base/publicaddr"
 	"github.com/slipway-ci/slipway/internal/network/hostnet"
 )
@@ -30,10 +31,10 @@ func newClient(allow []netip.Prefix) *http.Client {
 		}
 		return check(to.Addr())
 	}}
-	direct := &http.Transport{
+	direct := httptransport.New(&http.Transport{
 		DialContext: dialer.DialContext, TLSHandshakeTimeout: requestTimeout,
 		MaxIdleConns: maxActive, IdleConnTimeout: 30 * time.Second, MaxResponseHeaderBytes: 64 << 10,
-	}
+	})
 	return &http.Client{
 		Transport:     hostnet.Current().Guarded(direct, check),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/pki"
@@ -67,7 +68,7 @@ func callOnce(ctx context.Context, config *tls.Config, call func(context.Context
 	ctx, cancel := context.WithTimeout(ctx, joinWithin)
 	defer cancel()
 	var dialErr atomic.Pointer[error] // with its kind, which does not come through the library
-	tr := &http.Transport{
+	tr := httptransport.New(&http.Transport{
 		DisableKeepAlives: true,
 		// The transport must not offer protocols of its own.
 		DialTLSContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -80,7 +81,7 @@ func callOnce(ctx context.Context, config *tls.Config, call func(context.Context
 			}
 			return conn, nil
 		},
-	}
+	})
 	defer tr.CloseIdleConnections()
 	err := call(ctx, &http.Client{Transport: tr})
 	if failure := dialErr.Load(); failure != nil {

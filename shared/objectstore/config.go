@@ -20,6 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"golang.org/x/sys/unix"
 
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -174,7 +175,7 @@ func (c Config) credentials(ctx context.Context) (aws.CredentialsProvider, error
 
 func transport() *http.Transport {
 	dialer := &net.Dialer{Timeout: 5 * time.Second, KeepAlive: 30 * time.Second, Control: setUserTimeout}
-	return &http.Transport{
+	return httptransport.New(&http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
 		DialContext:           dialer.DialContext,
 		ForceAttemptHTTP2:     true,
@@ -186,7 +187,7 @@ func transport() *http.Transport {
 		ExpectContinueTimeout: time.Second,
 		// Objects are returned as stored, without transparent decompression.
 		DisableCompression: true,
-	}
+	})
 }
 
 // setUserTimeout closes a connection whose peer acknowledges nothing for a minute. By default, the kernel retransmits

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/internal/fleet/bucketprobe"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
@@ -41,7 +42,7 @@ func Coordinator(ctx context.Context, addr string, cfg *tls.Config) []Finding {
 	check := "coordinator " + addr
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	transport := &http.Transport{TLSClientConfig: cfg, ForceAttemptHTTP2: true, DisableKeepAlives: true}
+	transport := httptransport.New(&http.Transport{TLSClientConfig: cfg, ForceAttemptHTTP2: true, DisableKeepAlives: true})
 	defer transport.CloseIdleConnections()
 	req, err := http.NewRequestWithContext(ctx, http.MethodHead, "https://"+addr+"/program/", nil)
 	if err != nil {

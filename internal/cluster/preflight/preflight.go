@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/join"
 	"github.com/slipway-ci/slipway/shared/pki"
@@ -87,10 +88,10 @@ func Call(ctx context.Context, address, pin string, req Request) (*Response, err
 	if err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{
+	transport := httptransport.New(&http.Transport{
 		DisableKeepAlives: true,
 		DialTLSContext:    func(context.Context, string, string) (net.Conn, error) { return conn, nil },
-	}
+	})
 	res, err := transport.RoundTrip(post)
 	if err != nil {
 		return nil, ci.Errorf(ci.Unavailable, "the coordinator at %s did not respond: %w", address, err)

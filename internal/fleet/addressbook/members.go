@@ -8,6 +8,8 @@ import (
 	"io"
 	"net/http"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 )
 
 const (
@@ -38,7 +40,7 @@ func FetchMembers(ctx context.Context, address string, cfg *tls.Config) ([]strin
 	if err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{TLSClientConfig: cfg, ForceAttemptHTTP2: true, DisableKeepAlives: true}
+	transport := httptransport.New(&http.Transport{TLSClientConfig: cfg, ForceAttemptHTTP2: true, DisableKeepAlives: true})
 	client := &http.Client{Transport: transport, Timeout: fetchTimeout}
 	res, err := client.Do(req)
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/version"
@@ -63,7 +64,7 @@ func NewClient(r Receiver) *Client {
 		receiver:   r,
 		jsonTraces: protocol == "http/json",
 		http: &http.Client{
-			Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, IdleConnTimeout: 30 * time.Second},
+			Transport: httptransport.New(&http.Transport{Proxy: http.ProxyFromEnvironment, IdleConnTimeout: 30 * time.Second}),
 			// A redirect could turn a POST into a GET, or pass the headers to another host.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -32,7 +33,7 @@ type upstream struct {
 }
 
 func newUpstream(cfg Config) *upstream {
-	return &upstream{coordinators: cfg.Coordinators, transport: &http.Transport{
+	return &upstream{coordinators: cfg.Coordinators, transport: httptransport.New(&http.Transport{
 		// Each connection gets the current certificate.
 		DialTLSContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: cfg.TLS()}
@@ -40,7 +41,7 @@ func newUpstream(cfg Config) *upstream {
 		},
 		ForceAttemptHTTP2: true, DisableCompression: true, IdleConnTimeout: time.Minute,
 		HTTP2: &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 15 * time.Second, MaxReadFrameSize: 256 << 10},
-	}}
+	})}
 }
 
 func (u *upstream) candidates() []string {

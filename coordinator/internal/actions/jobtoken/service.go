@@ -16,6 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/actions/jobrouter"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/actions/jobendpoint"
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/objectstore"
 )
@@ -133,10 +134,10 @@ func (s *Service) transport(caCert string) *http.Transport {
 	if t := s.transports[caCert]; t != nil {
 		return t
 	}
-	t := &http.Transport{
+	t := httptransport.New(&http.Transport{
 		Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true,
 		IdleConnTimeout: time.Minute, TLSHandshakeTimeout: 10 * time.Second, ResponseHeaderTimeout: 5 * time.Minute,
-	}
+	})
 	if caCert != "" {
 		roots, err := x509.SystemCertPool()
 		if err != nil {

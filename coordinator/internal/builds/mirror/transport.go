@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/internal/base/publicaddr"
 )
 
@@ -32,10 +33,10 @@ func (m *Mirror) newTransport(dialer *net.Dialer) *http.Transport {
 		}
 		return dialer.DialContext(ctx, network, address)
 	}
-	return &http.Transport{
+	return httptransport.New(&http.Transport{
 		DialContext: dial, TLSHandshakeTimeout: connectTimeout, DisableCompression: true,
 		MaxIdleConnsPerHost: 16, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: 64 << 10,
-	}
+	})
 }
 
 // listedTransport reaches a registry that an administrator has chosen, and the servers to which that redirects.

@@ -19,6 +19,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -152,7 +153,7 @@ func dial(settings *state.ACME) *client {
 		config.RootCAs = x509.NewCertPool()
 		config.RootCAs.AppendCertsFromPEM([]byte(settings.CA))
 	}
-	ca := &client{transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config}}
+	ca := &client{transport: httptransport.New(&http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config})}
 	ca.Client = &acme.Client{
 		Directory: settings.Directory, UserAgent: "slipway", HTTPClient: &http.Client{Transport: ca, Timeout: requestTimeout},
 	}

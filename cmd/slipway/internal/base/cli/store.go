@@ -13,6 +13,7 @@ import (
 	"os"
 	"sync"
 
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/internal/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -28,7 +29,7 @@ func (env *Env) StoreClient() *http.Client {
 }
 
 func newStoreTransport() *http.Transport {
-	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport := httptransport.New(http.DefaultTransport.(*http.Transport).Clone())
 	transport.MaxIdleConnsPerHost = storeConnections
 	transport.DisableCompression = true
 	return transport

@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"golang.org/x/net/http/httpproxy"
 
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -76,7 +77,7 @@ func (b *builder) destination(ctx context.Context, target string) (name.Tag, []r
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(outbound.Roots)
 	proxy := (&httpproxy.Config{HTTPProxy: outbound.Proxy, HTTPSProxy: outbound.Proxy, NoProxy: outbound.NoProxy}).ProxyFunc()
-	transport := remote.DefaultTransport.(*http.Transport).Clone()
+	transport := httptransport.New(remote.DefaultTransport.(*http.Transport).Clone())
 	transport.Proxy = func(r *http.Request) (*url.URL, error) { return proxy(r.URL) }
 	transport.TLSClientConfig = &tls.Config{RootCAs: roots, InsecureSkipVerify: insecure} //nolint:gosec // the engine's own setting
 	if insecure {

@@ -18,6 +18,7 @@ import (
 
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -210,11 +211,11 @@ func (in *installation) checkReady(ctx context.Context) error {
 	roots := x509.NewCertPool()
 	certificates, _ := os.ReadFile(in.caFile()) // the handshake fails until the coordinator has written it
 	roots.AppendCertsFromPEM(certificates)
-	client := http.Client{Timeout: dialTimeout, Transport: &http.Transport{
+	client := http.Client{Timeout: dialTimeout, Transport: httptransport.New(&http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       (&net.Dialer{}).DialContext,
 		TLSClientConfig:   &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
-	}}
+	})}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, in.localURL()+"/readyz", nil)
 	if err != nil {
 		return err

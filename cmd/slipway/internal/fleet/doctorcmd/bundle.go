@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/localfile"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/coordinatord"
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
@@ -69,7 +70,7 @@ func diagnosticsClient(env *cli.Env, config string) (slipwayv1connect.Diagnostic
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the coordinator's identity; run doctor as root on its host: %w", err)
 	}
-	transport := &http.Transport{TLSClientConfig: identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP), ForceAttemptHTTP2: true}
+	transport := httptransport.New(&http.Transport{TLSClientConfig: identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP), ForceAttemptHTTP2: true})
 	return slipwayv1connect.NewDiagnosticsServiceClient(&http.Client{Transport: transport}, "https://"+settings.NodeListen,
 		connect.WithInterceptors(wire.ClientErrors())), nil
 }
