@@ -32,8 +32,9 @@ const (
 
 // Masker knows what to mask. It is immutable, and a nil Masker masks nothing.
 type Masker struct {
-	all   *index
-	whole *index // only complete secrets and their lines
+	all    *index
+	whole  *index // only complete secrets and their lines
+	values []string
 }
 
 // New returns a Masker for the values, or nil if they are all blank. The order of the values
@@ -55,7 +56,15 @@ func New(values ...string) *Masker {
 	if len(whole) == 0 {
 		return nil
 	}
-	return &Masker{all: newIndex(all), whole: newIndex(whole)}
+	return &Masker{all: newIndex(all), whole: newIndex(whole), values: slices.Clone(values)}
+}
+
+// With returns a Masker for more values.
+func (m *Masker) With(values ...string) *Masker {
+	if m == nil {
+		return New(values...)
+	}
+	return New(slices.Concat(m.values, values)...)
 }
 
 // String masks a complete text that people read, such as a message.

@@ -40,6 +40,12 @@ type LineBreak struct {
 // Stream starts a stream. The Masker must not be nil.
 func (m *Masker) Stream() *Stream { return &Stream{x: m.all} }
 
+// Extend continues the stream with a Masker that has all earlier values, and keeps what is held back.
+func (s *Stream) Extend(m *Masker) {
+	s.x = m.all
+	s.mark()
+}
+
 // Write appends to out as much of the masked input as is certain.
 func (s *Stream) Write(out, input []byte) []byte {
 	held := len(s.text)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/internal/runs/stepmask"
 	"github.com/slipway-ci/slipway/internal/testsplit"
 	"github.com/slipway-ci/slipway/shared/stepupload"
 )
@@ -32,6 +33,7 @@ func withTools(env []string) []string {
 
 const toolUsage = `usage: slipway step upload [FILE]
        slipway step annotate [--style STYLE] [TEXT...]
+       slipway step mask < VALUE
        slipway step split [--null] [--regexp | --glob-escape] [--allow-empty] [-o json]
                           [--list COMMAND | --glob PATTERN | TEST...]
 
@@ -46,6 +48,8 @@ func tool(args []string) int {
 		err = stepupload.Upload(strings.Join(args[2:], ""), os.Stdin, os.Getenv)
 	case verb == "step annotate":
 		err = annotate(args[2:])
+	case verb == "step mask":
+		err = stepmask.Add(args[2:], os.Stdin, os.Getenv)
 	case verb == "step split":
 		err = splitTests(args[2:])
 	default:

@@ -19,7 +19,7 @@ type MaskingStore interface {
 // are stored as they are, and coordinators hide them from viewers.
 func (w *worker) putArtifacts(ctx context.Context, e *Entry, specs []ci.ArtifactSpec) ([]ci.Artifact, error) {
 	var mask func(data []byte, isXML bool) ([]byte, bool)
-	if e.Assignment.Step.ReceivesSecrets() && w.secrets.isKnown() {
+	if (e.Assignment.Step.ReceivesSecrets() || w.secrets.hasAdded()) && w.secrets.isKnown() {
 		if masker, lost := w.secrets.current(); lost == nil {
 			mask = masker.Report
 		}

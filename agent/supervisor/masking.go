@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,6 +23,7 @@ type masking struct {
 	mu     sync.Mutex
 	masker *mask.Masker // nil: nothing to mask
 	lost   error        // why the values will never be known; all text is withheld then
+	added  addedMasks
 }
 
 func newMasking() *masking { return &masking{known: make(chan struct{})} }
@@ -66,7 +68,8 @@ func (m *masking) await(ctx context.Context) error {
 func (m *masking) current() (*mask.Masker, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.masker, m.lost
+	masker, err := m.added.extend(m.masker)
+	return masker, cmp.Or(m.lost, err)
 }
 
 // text masks a message of the agent or of a runtime.

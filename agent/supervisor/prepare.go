@@ -241,6 +241,10 @@ func (w *worker) createDirs(a *Assignment) error {
 	if err != nil {
 		return err
 	}
+	err = createMasksFile(w.reportDir())
+	if err != nil {
+		return err
+	}
 	err = w.linkTools()
 	if err != nil {
 		return err

@@ -190,7 +190,8 @@ func (w *worker) remove(ctx context.Context, entry *Entry, o Outcome) error {
 	case err != nil:
 		w.logger.Error("cannot remove an attempt's resources now; the periodic cleanup will retry", "error", err)
 	}
-	if hasSecrets(&entry.Assignment.Step) { // the files are unmasked, and the upload does not need them
+	// The files are unmasked. The upload needs only the step's own masks, which a restarted agent reads again.
+	if hasSecrets(&entry.Assignment.Step) && !w.secrets.hasAdded() {
 		if err := d.RemoveAll(w.reportDir()); err != nil {
 			w.logger.Warn("cannot delete a step's report directory now", "error", err)
 		}

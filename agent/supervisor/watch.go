@@ -134,17 +134,17 @@ func (w *worker) readLog(ctx context.Context, rt runtime.Runtime, handle runtime
 	if err := w.secrets.await(ctx); err != nil {
 		return err
 	}
-	masker, lost := w.secrets.current()
-	if lost != nil {
-		log.Lacks("the rest of the output is withheld: %v", lost)
-		return nil
-	}
 	read := func() error {
-		if masker == nil {
-			return rt.Logs(ctx, handle, log.Cursor(), spool{log, ctx})
+		sink := newGrowingSink(spool{log, ctx}, w.secrets, log.Cursor())
+		err := sink.refresh()
+		if err == nil {
+			err = rt.Logs(ctx, handle, sink.start(), sink)
 		}
-		sink := newMaskSink(spool{log, ctx}, masker, log.Cursor())
-		if err := rt.Logs(ctx, handle, sink.at, sink); err != nil {
+		if sink.lost != nil {
+			log.Lacks("the rest of the output is withheld: %v", sink.lost)
+			return nil
+		}
+		if err != nil {
 			return err
 		}
 		return sink.flush()

@@ -108,6 +108,7 @@ func newWorker(s *Supervisor, e Entry) *worker {
 	}
 	w.pathErr = err
 	w.secrets, w.repoKnown, w.endpointsClosed = newMasking(), make(chan struct{}), make(chan struct{})
+	w.secrets.added.dir = w.reportDir()
 	w.removed = make(chan struct{})
 	w.committed = make(chan struct{})
 	w.imagesCommitted = make(chan struct{})

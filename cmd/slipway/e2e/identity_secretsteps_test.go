@@ -248,3 +248,62 @@ steps:
 		t.Errorf("the log is %q", log)
 	}
 }
+
+// A value that a step has fetched is masked like a secret, also if the step adds it while its agent is down.
+func TestE2EStepMask(t *testing.T) {
+	t.Parallel()
+	f := startFleet(t, noDocker())
+	first, second := newCanary(), newCanary()
+	vault := t.TempDir()
+	for name, value := range map[string]string{"first": first, "second": second} {
+		if err := os.WriteFile(filepath.Join(vault, name), []byte(value+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir := f.path("h1")
+	f.kit(dir)
+	h := f.host("h1", dir, true)
+	r := f.submit(head + fmt.Sprintf(`
+steps:
+  - id: s
+    tags: { host: h1 }
+    retry: []
+    outputs: [password]
+    run: |
+      echo unmasked
+      slipway step mask </dev/null || echo refused
+      A=$(cat %[1]s/first)
+      echo "$A" | slipway step mask
+      echo "before $A $(printf %%s "$A" | base64 -w0)"
+      while [ ! -e %[2]s ]; do sleep 0.05; done
+      B=$(cat %[1]s/second)
+      printf %%s "$B" | slipway step mask
+      touch %[3]s
+      echo "password=$B" >>"$SLIPWAY_REPORT_DIR/outputs"
+      slipway step annotate "the note has $A"
+      echo "after $A $B"
+  - id: next
+    tags: { host: h1 }
+    run: |
+      echo "error: got $STEP_S_PASSWORD"; cat %[1]s/second | slipway step mask; echo "error: $(cat %[1]s/second)"; exit 1
+`, vault, f.path("go"), f.path("masked")))
+	f.awaitLog(r.ID+"/s", "before")
+	h.end(syscall.SIGKILL)
+	f.lift(f.path("go"))
+	f.eventually("the step has masked the second value", func() bool { _, err := os.Stat(f.path("masked")); return err == nil })
+	h.start(false)
+	r = f.wait(r.ID)
+	r.ends(t, 1, "s=passed next=failed")
+	for step, wants := range map[string][]string{
+		"s":    {"unmasked\n", "the value is empty", "refused\n", "before *** ***", "after *** ***\n"},
+		"next": {"error: got ***\n", "error: ***\n"},
+	} {
+		for _, want := range wants {
+			if log := f.rawLog(r.ID + "/" + step); !strings.Contains(log, want) {
+				t.Errorf("the log of %s lacks %q:\n%s", step, want, log)
+			}
+		}
+	}
+	f.nowhere(first)
+	f.nowhere(second)
+}

@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/slipway-ci/slipway/internal/runs/stepmask"
 )
 
 // Some conditions of a result are visible only inside its step. Each connection to the gateway has them as a
@@ -23,7 +25,20 @@ const (
 	MaxObserved = 32 << 10
 )
 
+// maskCondition is a secret condition, so only steps with the same values share a result and the log in it.
+const maskCondition = "secret data from slipway step mask"
+
+// readObserved returns the conditions of the step so far. scratch is in its report directory.
 func readObserved(scratch string) map[string]string {
+	observed := readJobConditions(scratch)
+	digest := stepmask.Digest(filepath.Dir(scratch))
+	if digest != "" {
+		observed[maskCondition] = digest
+	}
+	return observed
+}
+
+func readJobConditions(scratch string) map[string]string {
 	observed := map[string]string{}
 	data, err := os.ReadFile(filepath.Join(scratch, ObservedFile))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -23,7 +23,7 @@ import (
 func Command(env *cli.Env) *cobra.Command {
 	return cli.Noun("step", "Inspect, retry, skip and cancel steps",
 		showCommand(env), retryCommand(env), skipCommand(env), cancelCommand(env), whyCommand(env), shellCommand(env),
-		approveCommand(env), rejectCommand(env), uploadCommand(env), splitCommand(env), annotateCommand(env))
+		approveCommand(env), rejectCommand(env), uploadCommand(env), splitCommand(env), annotateCommand(env), maskCommand(env))
 }
 
 // subcommand makes a verb that takes RUN/STEP.
