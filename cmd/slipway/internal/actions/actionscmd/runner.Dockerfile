@@ -15,12 +15,14 @@ RUN echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/90assume-yes \
  && chmod 755 /usr/local/bin/apt-get \
  && ln -sf apt-get /usr/local/bin/apt
 
+# From Debian 13 on, docker.io only recommends the client.
 RUN apt-get install --no-install-recommends \
       autoconf automake bc bison bsdextrautils build-essential bzip2 ca-certificates cmake curl dnsutils file flex gawk gettext git \
       gnupg iproute2 iputils-ping jq libssl-dev libtool locales lsb-release lz4 net-tools netcat-openbsd ninja-build openssh-client \
       parallel pigz pkg-config procps python-is-python3 python3-pip python3-venv rsync shellcheck sqlite3 sudo time tree tzdata \
       unzip wget xxd xz-utils zip zlib1g-dev zstd \
       $(command -v npm >/dev/null || echo nodejs npm) $(command -v docker >/dev/null || echo docker.io) \
+ && (command -v docker >/dev/null || apt-get install --no-install-recommends docker-cli) \
  && apt-get clean \
  && localedef -i en_US -f UTF-8 en_US.UTF-8 \
  && printf '[global]\nbreak-system-packages = true\n' >/etc/pip.conf \

@@ -105,6 +105,9 @@ func (j *job) run(ctx context.Context, connect connector) error {
 	j.log.begin("Set up job", false)
 	j.log.hide(slices.AppendSeq([]string{j.Token}, maps.Values(j.Secrets))...)
 	j.log.say("Runner image: %s", j.Task.Image)
+	if warning := versionWarning(j.Task.Labels, readOSRelease()); warning != "" {
+		j.log.say("warning: %s", warning)
+	}
 	if err := j.setUp(connect); err != nil {
 		return j.failSetUp(err)
 	}
