@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/merge/sequence"
 	evaluate "github.com/slipway-ci/slipway/coordinator/policy"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/policy"
 )
@@ -35,7 +36,7 @@ func (w *pull) Observe(ctx context.Context, p policy.Pull) (sequence.Facts, erro
 	}
 	f := sequence.Facts{
 		Now: now(), Title: ci.Cut(pr.Title, 300), Author: pr.Author.Login, URL: ci.Cut(pr.WebURL, 1000), Head: pr.HeadCommit, Base: pr.BaseBranch,
-		Open: pr.Open, Merged: pr.Merged, MergeCommit: pr.MergeCommit, Fork: pr.Fork, Settle: mergeTimeout + sequence.Settle/2,
+		Open: pr.Open, Merged: pr.Merged, MergeCommit: pr.MergeCommit, Fork: w.untrusted(pr), Settle: mergeTimeout + sequence.Settle/2,
 		Clock: w.view().Clock(),
 	}
 	w.updated = pr.Updated
@@ -253,4 +254,12 @@ func (w *pull) readTeams(ctx context.Context, in *evaluate.PullRequest) error {
 		}
 	}
 	return nil
+}
+
+// untrusted reports whether a pull request's code may run without secrets only. No trusted test may contain it.
+func (w *pull) untrusted(pr forge.PullRequest) bool {
+	return pr.Fork || slices.ContainsFunc(w.view().Links(w.link), func(link *ci.Repo) bool {
+		h := w.view().Head(link.ID, pr.Ref())
+		return h != nil && decide.Trust(link, h) == ci.TrustUntrusted
+	})
 }

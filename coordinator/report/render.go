@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/internal/forges/dependabot"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -166,6 +167,9 @@ func comment(r *ci.Repo, h *ci.Head, sandbox sandboxResult, merge mergeState, re
 	}
 	if slices.ContainsFunc(results, func(res result) bool { return res.State == ci.CheckApproval }) {
 		fmt.Fprintf(&b, "This pull request comes from a fork. After reviewing it, a maintainer can start it with %s.\n\n", code("/ok-to-test "+h.Commit))
+	}
+	if dependabot.Starts(h) && h.Open() {
+		fmt.Fprintf(&b, "Dependabot's commits run without secrets. After reviewing this one, a maintainer can run it with them: %s.\n\n", code("/ok-to-test "+h.Commit))
 	}
 	for _, reply := range h.Pull.Replies {
 		fmt.Fprintf(&b, "- %s\n", code(reply))

@@ -43,7 +43,7 @@ func (l *Releaser) addJobSecrets(ctx context.Context, v *state.View, r *ci.Run, 
 func (i *Issuer) IssueToJob(ctx context.Context, r *ci.Run, s *ci.Step, at *ci.Attempt, audience string) (string, error) {
 	switch {
 	case at.Trust == ci.TrustUntrusted:
-		return "", ci.Errorf(ci.Forbidden, "ID tokens are not available to pull requests from forks")
+		return "", ci.Errorf(ci.Forbidden, "ID tokens are not available to pull requests from forks or to Dependabot")
 	case !s.RequestsIDTokens():
 		return "", ci.Errorf(ci.Forbidden, "job %s needs `permissions: {id-token: write}` to request an ID token", s.ID)
 	case at.Decided() != 0:

@@ -268,7 +268,7 @@ func (v *View) UnavailableSecrets(r *ci.Run, s *ci.Step, trust ci.Trust, at ci.C
 		id := ci.SecretID{Tenant: tenant, Kind: kind, Name: name}
 		switch secret := v.SecretAt(id, at); {
 		case trust == ci.TrustUntrusted:
-			problems = append(problems, fmt.Sprintf("%s is not available to pull requests from forks", id))
+			problems = append(problems, fmt.Sprintf("%s is not available to pull requests from forks or to Dependabot", id))
 		case secret == nil && kind == ci.SecretValue && v.inSomeEnvironment(tenant, name):
 			problems = append(problems, fmt.Sprintf("tenant %s has %s only as an environment secret, which this step does not receive: "+
 				"use it in a deployment, a verification or a runs_in step", tenant, id))
@@ -294,7 +294,7 @@ func (v *View) UnavailableSecrets(r *ci.Run, s *ci.Step, trust ci.Trust, at ci.C
 		check(ci.SecretRegistry, name, "credential set registry")
 	}
 	if len(s.IDTokens) > 0 && trust == ci.TrustUntrusted {
-		problems = append(problems, "ID tokens are not available to pull requests from forks")
+		problems = append(problems, "ID tokens are not available to pull requests from forks or to Dependabot")
 	}
 	return problems
 }

@@ -28,7 +28,7 @@ func checkHostAccess(v *state.View, req Request, t *ci.Tenant) error {
 		}
 		if req.Trust == ci.TrustUntrusted {
 			return ci.FieldErrorf(ci.Forbidden, "workflow_yaml",
-				"cannot submit a run of %s: step %s (line %d) %s, and pull requests from forks have no host access%s",
+				"cannot submit a run of %s: step %s (line %d) %s, and Dependabot and pull requests from forks have no host access%s",
 				req.Workflow.Name, s.ID, s.Line, need, hint)
 		}
 		return ci.FieldErrorf(ci.Forbidden, "workflow_yaml",

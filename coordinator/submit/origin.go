@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/internal/forges/dependabot"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -14,7 +15,7 @@ func withCommitTrust(v *state.View, req Request) Request {
 		req.Trust = ci.TrustUntrusted
 	}
 	ofPullRequest := req.Trigger != nil && req.Trigger.PullRequest != 0
-	if req.Trust == ci.TrustUntrusted && !ofPullRequest && req.Workflow != nil {
+	if req.Trust == ci.TrustUntrusted && !ofPullRequest && req.Workflow != nil && !slices.ContainsFunc(req.Warnings, dependabot.IsWarning) {
 		req.Warnings = append(slices.Clip(req.Warnings), ci.Warning{
 			File: req.Workflow.Name, Line: 1, Column: 1, Code: "untrusted_commit",
 			Message: "the run is untrusted and gets no secrets, because its commit may be a fork's; push it to a branch of the repository, and run that",

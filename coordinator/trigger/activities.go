@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
+	"github.com/slipway-ci/slipway/internal/forges/dependabot"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -104,6 +105,9 @@ func (w *worker) activityRuns(ctx context.Context, h ci.Head, a decide.Activity,
 	h.Pull = new(*h.Pull)
 	h.Pull.Actions = []string{a.Type}
 	h.Pull.Draft = h.Pull.Details.Draft
+	if sender == dependabot.Login {
+		h.StartedBy, h.Pull.ApprovedBy = sender, ""
+	}
 	files, err := w.workflows(ctx, &h)
 	if err != nil || !slices.ContainsFunc(files, func(f decide.File) bool { return decide.Lists(f, a.Type) }) {
 		return nil, err
@@ -176,6 +180,9 @@ func (w *worker) startActivity(ctx context.Context, c *change, a decide.Activity
 func (w *worker) startClosed(ctx context.Context, d *ci.Delivery, old *ci.Head, now forge.PullRequest) error {
 	h := *old
 	h.Commit = cmp.Or(now.MergeCommit, old.Commit)
+	if now.Merged && dependabot.Starts(&h) { // whoever has merged it has accepted the dependency
+		h.StartedBy = cmp.Or(d.Sender, ci.System.Name)
+	}
 	runs, err := w.activityRuns(ctx, h, decide.Activity{Type: forge.ActionClosed}, d.Sender)
 	if err != nil && !reconcile.Temporary(err) { // the pull request must still be recorded as closed
 		d.Outcome = append(d.Outcome, "cannot read the workflows for closed: "+brief(err.Error()))

@@ -176,6 +176,9 @@ func (w *worker) command(ctx context.Context, c *change, command decide.Command,
 		if err := decide.Approval(&c.head, c.comment, command.Args); err != nil {
 			return "", refusal(err.Error())
 		}
+		if !c.head.Pull.Fork {
+			return w.allowDependabot(ctx, c, login)
+		}
 		c.head.Pull.ApprovedBy = login
 		return "approved commit " + short(c.head.Commit), w.evaluate(ctx, c, &c.head, "")
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
+	"github.com/slipway-ci/slipway/internal/forges/dependabot"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -148,6 +149,9 @@ func (w *worker) settle(ctx context.Context, c *change, check *ci.Check, files [
 			return err
 		}
 		check.State, check.Message = ci.CheckRefused, err.Error()
+		if dependabot.Starts(h) {
+			check.Message = "Dependabot's commit is untrusted until a maintainer comments /ok-to-test: " + check.Message
+		}
 	}
 	if check.State == ci.CheckSkipped {
 		addWarnings(check, find(files, check.File))
@@ -200,6 +204,9 @@ func request(r *ci.Repo, h *ci.Head, event ci.TriggerEvent, f decide.File) submi
 	}
 	if f.Workflow != nil && f.Workflow.On != nil {
 		req.Environment = f.Workflow.On.Environments[event]
+	}
+	if dependabot.Starts(h) {
+		req.Warnings = append([]ci.Warning{dependabot.Warning(f.Path, h)}, req.Warnings...)
 	}
 	if event == ci.OnPush {
 		req.Trigger.PreviousSHA = h.Before

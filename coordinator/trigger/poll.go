@@ -129,7 +129,7 @@ func (w *worker) baseline(ctx context.Context, refs []forge.Ref, pulls []forge.P
 	for _, p := range pulls {
 		if h, _ := decide.Pull(nil, pullState(p)); h != nil && w.view().Head(w.id, h.Ref) == nil {
 			h.Pull.LastComment, h.Pull.Title = lastComment, pullTitle(p)
-			h.Pull.Details = w.details(p)
+			h.Pull.Details, h.Pull.Author = w.details(p), p.Author.Login
 			heads = append(heads, *h)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
+	"github.com/slipway-ci/slipway/internal/forges/dependabot"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -53,6 +54,10 @@ func (w *worker) evaluatePush(ctx context.Context, c *change, old *ci.Head) erro
 		return err
 	}
 	c.head.MergesRead = max(0, w.pulls.merges.Unix())
+	c.head.StartedBy, err = w.pusher(ctx, &c.head, c.delivery)
+	if err != nil {
+		return err
+	}
 	return w.evaluate(ctx, c, old, "")
 }
 
@@ -131,7 +136,14 @@ func (w *worker) syncPull(ctx context.Context, d *ci.Delivery) error {
 		return w.record(ctx, c)
 	}
 	c.head.Pull.Title = pullTitle(now)
-	if now.Fork && (old == nil || old.Commit != next.Commit) {
+	newCommit := old == nil || old.Commit != next.Commit
+	if newCommit && !now.Fork {
+		c.head.StartedBy, err = w.pusher(ctx, &c.head, d)
+		if err != nil {
+			return err
+		}
+	}
+	if newCommit && decide.Trust(w.repo(), &c.head) == ci.TrustUntrusted {
 		if c.head.Pull.LastComment, err = w.lastComment(ctx); err != nil {
 			return err
 		}
@@ -233,6 +245,9 @@ func (c *change) login() string {
 	}
 	if c.head.Pull != nil {
 		return c.head.Pull.Author
+	}
+	if dependabot.Starts(&c.head) {
+		return dependabot.Login
 	}
 	return ""
 }

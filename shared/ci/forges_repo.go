@@ -135,6 +135,9 @@ type Head struct {
 	Before string `json:",omitempty" level:"4" optional:"true"`
 	// MergesRead is the Unix time up to which the link had listed merged pull requests when it processed a push.
 	MergesRead int64 `json:",omitempty" level:"5" optional:"true"`
+	// StartedBy is the login on whose behalf the commit runs: its pusher, or the maintainer who has allowed
+	// what Dependabot pushed. It is empty if that is unknown, and on forges other than GitHub.
+	StartedBy string `json:",omitempty" level:"9" optional:"true"`
 }
 
 // Open reports whether the ref exists and, for a pull request, whether it is open.
@@ -170,7 +173,7 @@ type PullHead struct {
 	Closed     bool
 	// BaseVersion is 1 for the first base branch and grows with each retarget. It is 0 if unknown.
 	BaseVersion int `json:",omitempty" level:"4" optional:"true"`
-	// ApprovedBy is the user who allowed this commit of a fork to run.
+	// ApprovedBy is the user who allowed this commit of a fork to run, or one of Dependabot to have secrets.
 	ApprovedBy string
 	// LastComment is the highest comment ID that existed after the commit was first
 	// seen. The author of a later comment can have seen the commit.

@@ -11,8 +11,8 @@ const (
 	// TrustMember covers other branches, same-repository pull requests and API
 	// submissions. It receives the secrets that are not protected.
 	TrustMember Trust = ""
-	// TrustUntrusted marks a pull request from a fork. It receives no secrets,
-	// ID tokens or host access.
+	// TrustUntrusted marks a pull request from a fork, and what Dependabot starts.
+	// It receives no secrets, ID tokens or host access.
 	TrustUntrusted Trust = "untrusted"
 )
 

@@ -63,7 +63,7 @@ var hints = map[Reason]hint{
 	},
 	ReasonSecretMissing: {
 		"a secret that the step needs does not exist or is not available to this run",
-		"set the secret or correct its name; runs from forks get no secrets",
+		"set the secret or correct its name; runs from forks get no secrets, and Dependabot's only after /ok-to-test",
 	},
 	ReasonPolicy: {
 		"a cluster policy does not allow the step",

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/internal/forges/dependabot"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -82,7 +83,7 @@ func Approval(h *ci.Head, comment int64, args []string) error {
 		named = strings.ToLower(strings.Trim(args[0], "`"))
 	}
 	switch {
-	case !h.Pull.Fork:
+	case !h.Pull.Fork && !dependabot.Starts(h):
 		return errors.New("this pull request is not from a fork and needs no approval")
 	case named == h.Commit:
 		return nil

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/internal/base/glob"
+	"github.com/slipway-ci/slipway/internal/forges/dependabot"
 	"github.com/slipway-ci/slipway/internal/forges/triggerfilter"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -73,7 +74,7 @@ func ShortName(ref string) string {
 // Trust returns the trust level of runs whose workflow the server read at a head.
 func Trust(r *ci.Repo, h *ci.Head) ci.Trust {
 	switch {
-	case h.Pull != nil && h.Pull.Fork:
+	case h.Pull != nil && h.Pull.Fork, dependabot.Starts(h):
 		return ci.TrustUntrusted
 	case !strings.HasPrefix(h.Ref, branchPrefix) && !strings.HasPrefix(h.Ref, "refs/tags/"):
 		return ci.TrustMember

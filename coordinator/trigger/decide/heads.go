@@ -71,6 +71,7 @@ func Pull(old *ci.Head, now PullRequest) (next *ci.Head, action string) {
 	}
 	if h.Commit != now.Commit { // an approval and its results belong to one commit
 		h.Commit, h.Checks, p = now.Commit, nil, ci.PullHead{Commented: p.Commented}
+		h.StartedBy = ""
 	}
 	if retargeted { // filters and if_changed saw the changes against the former base
 		h.Checks = nil

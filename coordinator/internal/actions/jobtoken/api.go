@@ -2,6 +2,7 @@ package jobtoken
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -37,6 +38,11 @@ type account struct {
 	api, uploads string
 }
 
+// jobCredentials is a forge that has weaker credentials for jobs than for the merge queue.
+type jobCredentials interface {
+	JobCredentials(ctx context.Context, repo string) (forge.Credentials, error)
+}
+
 // accountFor needs a grant with a link. The token of a GitHub App is valid for that repository only.
 func (s *Service) accountFor(r *request) (a account, err error) {
 	link := r.grant.link
@@ -56,7 +62,11 @@ func (s *Service) accountFor(r *request) (a account, err error) {
 	default:
 		a.api, a.uploads = a.forge.URL+"/api/v3", a.forge.URL+"/api/uploads"
 	}
-	a.Credentials, err = merges.PushCredentials(r.Context(), link.Name)
+	credentials := merges.PushCredentials
+	if limited, ok := a.client.(jobCredentials); ok {
+		credentials = limited.JobCredentials
+	}
+	a.Credentials, err = credentials(r.Context(), link.Name)
 	return a, links.Explain("", err)
 }
 

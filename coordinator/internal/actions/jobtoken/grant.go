@@ -53,7 +53,7 @@ func grantOf(v *state.View, job jobrouter.Job) grant {
 		g.readOnly = "the token is read-only in a debug run"
 	}
 	if job.Attempt.Trust == ci.TrustUntrusted {
-		g.readOnly = "the token is read-only for a pull request from a fork"
+		g.readOnly = "the token is read-only for a pull request from a fork, and for what Dependabot starts"
 	}
 	return g
 }
