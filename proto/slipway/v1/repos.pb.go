@@ -109,6 +109,219 @@ func (x *Forge) GetWebhookUrl() string {
 	return ""
 }
 
+// RateLimit is the budget of a token, or of one installation of a GitHub App.
+type RateLimit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // FORGE, or FORGE/ACCOUNT for an installation
+	Forge         string                 `protobuf:"bytes,2,opt,name=forge,proto3" json:"forge,omitempty"`
+	Repos         []string               `protobuf:"bytes,3,rep,name=repos,proto3" json:"repos,omitempty"`        // the IDs of the caller's links that share it
+	Requests      int32                  `protobuf:"varint,4,opt,name=requests,proto3" json:"requests,omitempty"` // an hour
+	RequestsLeft  int32                  `protobuf:"varint,5,opt,name=requests_left,json=requestsLeft,proto3" json:"requests_left,omitempty"`
+	ResetsAt      *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=resets_at,json=resetsAt,proto3" json:"resets_at,omitempty"`        // of requests_left; unset if none are used
+	Writes        int32                  `protobuf:"varint,7,opt,name=writes,proto3" json:"writes,omitempty"`                           // in any 60 minutes
+	WritesLeft    int32                  `protobuf:"varint,8,opt,name=writes_left,json=writesLeft,proto3" json:"writes_left,omitempty"` // an estimate, from the leader's own writes
+	Warning       string                 `protobuf:"bytes,9,opt,name=warning,proto3" json:"warning,omitempty"`                          // set if it is nearly or entirely spent
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RateLimit) Reset() {
+	*x = RateLimit{}
+	mi := &file_slipway_v1_repos_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RateLimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RateLimit) ProtoMessage() {}
+
+func (x *RateLimit) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_repos_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
+func (*RateLimit) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *RateLimit) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RateLimit) GetForge() string {
+	if x != nil {
+		return x.Forge
+	}
+	return ""
+}
+
+func (x *RateLimit) GetRepos() []string {
+	if x != nil {
+		return x.Repos
+	}
+	return nil
+}
+
+func (x *RateLimit) GetRequests() int32 {
+	if x != nil {
+		return x.Requests
+	}
+	return 0
+}
+
+func (x *RateLimit) GetRequestsLeft() int32 {
+	if x != nil {
+		return x.RequestsLeft
+	}
+	return 0
+}
+
+func (x *RateLimit) GetResetsAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ResetsAt
+	}
+	return nil
+}
+
+func (x *RateLimit) GetWrites() int32 {
+	if x != nil {
+		return x.Writes
+	}
+	return 0
+}
+
+func (x *RateLimit) GetWritesLeft() int32 {
+	if x != nil {
+		return x.WritesLeft
+	}
+	return 0
+}
+
+func (x *RateLimit) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
+type ListRateLimitsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	PageSize      int32                  `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken     string                 `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRateLimitsRequest) Reset() {
+	*x = ListRateLimitsRequest{}
+	mi := &file_slipway_v1_repos_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRateLimitsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRateLimitsRequest) ProtoMessage() {}
+
+func (x *ListRateLimitsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_repos_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRateLimitsRequest.ProtoReflect.Descriptor instead.
+func (*ListRateLimitsRequest) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ListRateLimitsRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListRateLimitsRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+type ListRateLimitsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	RateLimits    []*RateLimit           `protobuf:"bytes,1,rep,name=rate_limits,json=rateLimits,proto3" json:"rate_limits,omitempty"`
+	NextPageToken string                 `protobuf:"bytes,100,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRateLimitsResponse) Reset() {
+	*x = ListRateLimitsResponse{}
+	mi := &file_slipway_v1_repos_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRateLimitsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRateLimitsResponse) ProtoMessage() {}
+
+func (x *ListRateLimitsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_repos_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRateLimitsResponse.ProtoReflect.Descriptor instead.
+func (*ListRateLimitsResponse) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ListRateLimitsResponse) GetRateLimits() []*RateLimit {
+	if x != nil {
+		return x.RateLimits
+	}
+	return nil
+}
+
+func (x *ListRateLimitsResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
 type AddForgeRequest struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Name           string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // default: the kind
@@ -125,7 +338,7 @@ type AddForgeRequest struct {
 
 func (x *AddForgeRequest) Reset() {
 	*x = AddForgeRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[1]
+	mi := &file_slipway_v1_repos_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -137,7 +350,7 @@ func (x *AddForgeRequest) String() string {
 func (*AddForgeRequest) ProtoMessage() {}
 
 func (x *AddForgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[1]
+	mi := &file_slipway_v1_repos_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -150,7 +363,7 @@ func (x *AddForgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddForgeRequest.ProtoReflect.Descriptor instead.
 func (*AddForgeRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{1}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *AddForgeRequest) GetName() string {
@@ -219,7 +432,7 @@ type AddForgeResponse struct {
 
 func (x *AddForgeResponse) Reset() {
 	*x = AddForgeResponse{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[2]
+	mi := &file_slipway_v1_repos_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -231,7 +444,7 @@ func (x *AddForgeResponse) String() string {
 func (*AddForgeResponse) ProtoMessage() {}
 
 func (x *AddForgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[2]
+	mi := &file_slipway_v1_repos_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -244,7 +457,7 @@ func (x *AddForgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddForgeResponse.ProtoReflect.Descriptor instead.
 func (*AddForgeResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{2}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *AddForgeResponse) GetForge() *Forge {
@@ -271,7 +484,7 @@ type ListForgesRequest struct {
 
 func (x *ListForgesRequest) Reset() {
 	*x = ListForgesRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[3]
+	mi := &file_slipway_v1_repos_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -283,7 +496,7 @@ func (x *ListForgesRequest) String() string {
 func (*ListForgesRequest) ProtoMessage() {}
 
 func (x *ListForgesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[3]
+	mi := &file_slipway_v1_repos_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -296,7 +509,7 @@ func (x *ListForgesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListForgesRequest.ProtoReflect.Descriptor instead.
 func (*ListForgesRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{3}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListForgesRequest) GetPageSize() int32 {
@@ -323,7 +536,7 @@ type ListForgesResponse struct {
 
 func (x *ListForgesResponse) Reset() {
 	*x = ListForgesResponse{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[4]
+	mi := &file_slipway_v1_repos_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -335,7 +548,7 @@ func (x *ListForgesResponse) String() string {
 func (*ListForgesResponse) ProtoMessage() {}
 
 func (x *ListForgesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[4]
+	mi := &file_slipway_v1_repos_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -348,7 +561,7 @@ func (x *ListForgesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListForgesResponse.ProtoReflect.Descriptor instead.
 func (*ListForgesResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{4}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListForgesResponse) GetForges() []*Forge {
@@ -374,7 +587,7 @@ type RemoveForgeRequest struct {
 
 func (x *RemoveForgeRequest) Reset() {
 	*x = RemoveForgeRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[5]
+	mi := &file_slipway_v1_repos_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -386,7 +599,7 @@ func (x *RemoveForgeRequest) String() string {
 func (*RemoveForgeRequest) ProtoMessage() {}
 
 func (x *RemoveForgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[5]
+	mi := &file_slipway_v1_repos_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -399,7 +612,7 @@ func (x *RemoveForgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveForgeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveForgeRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{5}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RemoveForgeRequest) GetName() string {
@@ -417,7 +630,7 @@ type RemoveForgeResponse struct {
 
 func (x *RemoveForgeResponse) Reset() {
 	*x = RemoveForgeResponse{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[6]
+	mi := &file_slipway_v1_repos_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -429,7 +642,7 @@ func (x *RemoveForgeResponse) String() string {
 func (*RemoveForgeResponse) ProtoMessage() {}
 
 func (x *RemoveForgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[6]
+	mi := &file_slipway_v1_repos_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -442,7 +655,7 @@ func (x *RemoveForgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveForgeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveForgeResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{6}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{9}
 }
 
 // Repo is the link between a repository, or one directory of it, and a tenant.
@@ -476,7 +689,7 @@ type Repo struct {
 
 func (x *Repo) Reset() {
 	*x = Repo{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[7]
+	mi := &file_slipway_v1_repos_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -488,7 +701,7 @@ func (x *Repo) String() string {
 func (*Repo) ProtoMessage() {}
 
 func (x *Repo) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[7]
+	mi := &file_slipway_v1_repos_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -501,7 +714,7 @@ func (x *Repo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Repo.ProtoReflect.Descriptor instead.
 func (*Repo) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{7}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Repo) GetId() string {
@@ -672,7 +885,7 @@ type RepoSchedule struct {
 
 func (x *RepoSchedule) Reset() {
 	*x = RepoSchedule{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[8]
+	mi := &file_slipway_v1_repos_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -684,7 +897,7 @@ func (x *RepoSchedule) String() string {
 func (*RepoSchedule) ProtoMessage() {}
 
 func (x *RepoSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[8]
+	mi := &file_slipway_v1_repos_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -697,7 +910,7 @@ func (x *RepoSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepoSchedule.ProtoReflect.Descriptor instead.
 func (*RepoSchedule) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{8}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RepoSchedule) GetFile() string {
@@ -758,7 +971,7 @@ type LinkRepoRequest struct {
 
 func (x *LinkRepoRequest) Reset() {
 	*x = LinkRepoRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[9]
+	mi := &file_slipway_v1_repos_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -770,7 +983,7 @@ func (x *LinkRepoRequest) String() string {
 func (*LinkRepoRequest) ProtoMessage() {}
 
 func (x *LinkRepoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[9]
+	mi := &file_slipway_v1_repos_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -783,7 +996,7 @@ func (x *LinkRepoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRepoRequest.ProtoReflect.Descriptor instead.
 func (*LinkRepoRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{9}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LinkRepoRequest) GetTenant() string {
@@ -887,7 +1100,7 @@ type LeaveOutSetting struct {
 
 func (x *LeaveOutSetting) Reset() {
 	*x = LeaveOutSetting{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[10]
+	mi := &file_slipway_v1_repos_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -899,7 +1112,7 @@ func (x *LeaveOutSetting) String() string {
 func (*LeaveOutSetting) ProtoMessage() {}
 
 func (x *LeaveOutSetting) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[10]
+	mi := &file_slipway_v1_repos_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -912,7 +1125,7 @@ func (x *LeaveOutSetting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutSetting.ProtoReflect.Descriptor instead.
 func (*LeaveOutSetting) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{10}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LeaveOutSetting) GetJobs() []string {
@@ -932,7 +1145,7 @@ type ToolCacheSetting struct {
 
 func (x *ToolCacheSetting) Reset() {
 	*x = ToolCacheSetting{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[11]
+	mi := &file_slipway_v1_repos_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -944,7 +1157,7 @@ func (x *ToolCacheSetting) String() string {
 func (*ToolCacheSetting) ProtoMessage() {}
 
 func (x *ToolCacheSetting) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[11]
+	mi := &file_slipway_v1_repos_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -957,7 +1170,7 @@ func (x *ToolCacheSetting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToolCacheSetting.ProtoReflect.Descriptor instead.
 func (*ToolCacheSetting) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{11}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ToolCacheSetting) GetTools() []string {
@@ -978,7 +1191,7 @@ type LinkRepoResponse struct {
 
 func (x *LinkRepoResponse) Reset() {
 	*x = LinkRepoResponse{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[12]
+	mi := &file_slipway_v1_repos_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -990,7 +1203,7 @@ func (x *LinkRepoResponse) String() string {
 func (*LinkRepoResponse) ProtoMessage() {}
 
 func (x *LinkRepoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[12]
+	mi := &file_slipway_v1_repos_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1003,7 +1216,7 @@ func (x *LinkRepoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRepoResponse.ProtoReflect.Descriptor instead.
 func (*LinkRepoResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LinkRepoResponse) GetRepo() *Repo {
@@ -1038,7 +1251,7 @@ type ListReposRequest struct {
 
 func (x *ListReposRequest) Reset() {
 	*x = ListReposRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[13]
+	mi := &file_slipway_v1_repos_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1050,7 +1263,7 @@ func (x *ListReposRequest) String() string {
 func (*ListReposRequest) ProtoMessage() {}
 
 func (x *ListReposRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[13]
+	mi := &file_slipway_v1_repos_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1063,7 +1276,7 @@ func (x *ListReposRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReposRequest.ProtoReflect.Descriptor instead.
 func (*ListReposRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListReposRequest) GetTenant() string {
@@ -1097,7 +1310,7 @@ type ListReposResponse struct {
 
 func (x *ListReposResponse) Reset() {
 	*x = ListReposResponse{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[14]
+	mi := &file_slipway_v1_repos_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1109,7 +1322,7 @@ func (x *ListReposResponse) String() string {
 func (*ListReposResponse) ProtoMessage() {}
 
 func (x *ListReposResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[14]
+	mi := &file_slipway_v1_repos_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1122,7 +1335,7 @@ func (x *ListReposResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReposResponse.ProtoReflect.Descriptor instead.
 func (*ListReposResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListReposResponse) GetRepos() []*Repo {
@@ -1150,7 +1363,7 @@ type UnlinkRepoRequest struct {
 
 func (x *UnlinkRepoRequest) Reset() {
 	*x = UnlinkRepoRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[15]
+	mi := &file_slipway_v1_repos_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1162,7 +1375,7 @@ func (x *UnlinkRepoRequest) String() string {
 func (*UnlinkRepoRequest) ProtoMessage() {}
 
 func (x *UnlinkRepoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[15]
+	mi := &file_slipway_v1_repos_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1175,7 +1388,7 @@ func (x *UnlinkRepoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlinkRepoRequest.ProtoReflect.Descriptor instead.
 func (*UnlinkRepoRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UnlinkRepoRequest) GetTenant() string {
@@ -1209,7 +1422,7 @@ type UnlinkRepoResponse struct {
 
 func (x *UnlinkRepoResponse) Reset() {
 	*x = UnlinkRepoResponse{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[16]
+	mi := &file_slipway_v1_repos_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1221,7 +1434,7 @@ func (x *UnlinkRepoResponse) String() string {
 func (*UnlinkRepoResponse) ProtoMessage() {}
 
 func (x *UnlinkRepoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[16]
+	mi := &file_slipway_v1_repos_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1234,7 +1447,7 @@ func (x *UnlinkRepoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlinkRepoResponse.ProtoReflect.Descriptor instead.
 func (*UnlinkRepoResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *UnlinkRepoResponse) GetRepo() *Repo {
@@ -1272,7 +1485,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[17]
+	mi := &file_slipway_v1_repos_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1284,7 +1497,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[17]
+	mi := &file_slipway_v1_repos_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1297,7 +1510,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Delivery) GetId() string {
@@ -1398,7 +1611,7 @@ type ListDeliveriesRequest struct {
 
 func (x *ListDeliveriesRequest) Reset() {
 	*x = ListDeliveriesRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[18]
+	mi := &file_slipway_v1_repos_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1410,7 +1623,7 @@ func (x *ListDeliveriesRequest) String() string {
 func (*ListDeliveriesRequest) ProtoMessage() {}
 
 func (x *ListDeliveriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[18]
+	mi := &file_slipway_v1_repos_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1423,7 +1636,7 @@ func (x *ListDeliveriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeliveriesRequest.ProtoReflect.Descriptor instead.
 func (*ListDeliveriesRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListDeliveriesRequest) GetTenant() string {
@@ -1478,7 +1691,7 @@ type ListDeliveriesResponse struct {
 
 func (x *ListDeliveriesResponse) Reset() {
 	*x = ListDeliveriesResponse{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[19]
+	mi := &file_slipway_v1_repos_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1703,7 @@ func (x *ListDeliveriesResponse) String() string {
 func (*ListDeliveriesResponse) ProtoMessage() {}
 
 func (x *ListDeliveriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[19]
+	mi := &file_slipway_v1_repos_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1716,7 @@ func (x *ListDeliveriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeliveriesResponse.ProtoReflect.Descriptor instead.
 func (*ListDeliveriesResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListDeliveriesResponse) GetDeliveries() []*Delivery {
@@ -1543,7 +1756,7 @@ type RunRepoRequest struct {
 
 func (x *RunRepoRequest) Reset() {
 	*x = RunRepoRequest{}
-	mi := &file_slipway_v1_repos_proto_msgTypes[20]
+	mi := &file_slipway_v1_repos_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1768,7 @@ func (x *RunRepoRequest) String() string {
 func (*RunRepoRequest) ProtoMessage() {}
 
 func (x *RunRepoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_repos_proto_msgTypes[20]
+	mi := &file_slipway_v1_repos_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1781,7 @@ func (x *RunRepoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRepoRequest.ProtoReflect.Descriptor instead.
 func (*RunRepoRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_repos_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RunRepoRequest) GetTenant() string {
@@ -1689,7 +1902,26 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\aaccount\x18\x04 \x01(\tR\aaccount\x12\x15\n" +
 	"\x06app_id\x18\x05 \x01(\tR\x05appId\x12\x1f\n" +
 	"\vwebhook_url\x18\x06 \x01(\tR\n" +
-	"webhookUrl\"\xf0\x01\n" +
+	"webhookUrl\"\x98\x02\n" +
+	"\tRateLimit\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05forge\x18\x02 \x01(\tR\x05forge\x12\x14\n" +
+	"\x05repos\x18\x03 \x03(\tR\x05repos\x12\x1a\n" +
+	"\brequests\x18\x04 \x01(\x05R\brequests\x12#\n" +
+	"\rrequests_left\x18\x05 \x01(\x05R\frequestsLeft\x127\n" +
+	"\tresets_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\bresetsAt\x12\x16\n" +
+	"\x06writes\x18\a \x01(\x05R\x06writes\x12\x1f\n" +
+	"\vwrites_left\x18\b \x01(\x05R\n" +
+	"writesLeft\x12\x18\n" +
+	"\awarning\x18\t \x01(\tR\awarning\"S\n" +
+	"\x15ListRateLimitsRequest\x12\x1b\n" +
+	"\tpage_size\x18d \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18e \x01(\tR\tpageToken\"x\n" +
+	"\x16ListRateLimitsResponse\x126\n" +
+	"\vrate_limits\x18\x01 \x03(\v2\x15.slipway.v1.RateLimitR\n" +
+	"rateLimits\x12&\n" +
+	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\xf0\x01\n" +
 	"\x0fAddForgeRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x10\n" +
@@ -1846,12 +2078,14 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x99\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x96\x03\n" +
 	"\fForgeService\x12K\n" +
 	"\bAddForge\x12\x1b.slipway.v1.AddForgeRequest\x1a\x1c.slipway.v1.AddForgeResponse\"\x04\xa8\xf4#\x06\x12f\n" +
 	"\n" +
 	"ListForges\x12\x1d.slipway.v1.ListForgesRequest\x1a\x1e.slipway.v1.ListForgesResponse\"\x19\xa8\xf4#\x03\xd2\xf4#\x0e\n" +
-	"\x06forges\x12\x04name\x90\x02\x01\x12T\n" +
+	"\x06forges\x12\x04name\x90\x02\x01\x12{\n" +
+	"\x0eListRateLimits\x12!.slipway.v1.ListRateLimitsRequest\x1a\".slipway.v1.ListRateLimitsResponse\"\"\xa8\xf4#\x03\xb0\xf4#\x01\xd2\xf4#\x13\n" +
+	"\vrate_limits\x12\x04name\x90\x02\x01\x12T\n" +
 	"\vRemoveForge\x12\x1e.slipway.v1.RemoveForgeRequest\x1a\x1f.slipway.v1.RemoveForgeResponse\"\x04\xa8\xf4#\x062\xe4\x03\n" +
 	"\vRepoService\x12K\n" +
 	"\bLinkRepo\x12\x1b.slipway.v1.LinkRepoRequest\x1a\x1c.slipway.v1.LinkRepoResponse\"\x04\xa8\xf4#\x05\x12`\n" +
@@ -1880,70 +2114,77 @@ func file_slipway_v1_repos_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_repos_proto_rawDescData
 }
 
-var file_slipway_v1_repos_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_slipway_v1_repos_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_slipway_v1_repos_proto_goTypes = []any{
 	(*Forge)(nil),                  // 0: slipway.v1.Forge
-	(*AddForgeRequest)(nil),        // 1: slipway.v1.AddForgeRequest
-	(*AddForgeResponse)(nil),       // 2: slipway.v1.AddForgeResponse
-	(*ListForgesRequest)(nil),      // 3: slipway.v1.ListForgesRequest
-	(*ListForgesResponse)(nil),     // 4: slipway.v1.ListForgesResponse
-	(*RemoveForgeRequest)(nil),     // 5: slipway.v1.RemoveForgeRequest
-	(*RemoveForgeResponse)(nil),    // 6: slipway.v1.RemoveForgeResponse
-	(*Repo)(nil),                   // 7: slipway.v1.Repo
-	(*RepoSchedule)(nil),           // 8: slipway.v1.RepoSchedule
-	(*LinkRepoRequest)(nil),        // 9: slipway.v1.LinkRepoRequest
-	(*LeaveOutSetting)(nil),        // 10: slipway.v1.LeaveOutSetting
-	(*ToolCacheSetting)(nil),       // 11: slipway.v1.ToolCacheSetting
-	(*LinkRepoResponse)(nil),       // 12: slipway.v1.LinkRepoResponse
-	(*ListReposRequest)(nil),       // 13: slipway.v1.ListReposRequest
-	(*ListReposResponse)(nil),      // 14: slipway.v1.ListReposResponse
-	(*UnlinkRepoRequest)(nil),      // 15: slipway.v1.UnlinkRepoRequest
-	(*UnlinkRepoResponse)(nil),     // 16: slipway.v1.UnlinkRepoResponse
-	(*Delivery)(nil),               // 17: slipway.v1.Delivery
-	(*ListDeliveriesRequest)(nil),  // 18: slipway.v1.ListDeliveriesRequest
-	(*ListDeliveriesResponse)(nil), // 19: slipway.v1.ListDeliveriesResponse
-	(*RunRepoRequest)(nil),         // 20: slipway.v1.RunRepoRequest
-	nil,                            // 21: slipway.v1.RunRepoRequest.ParamsEntry
-	nil,                            // 22: slipway.v1.RunRepoRequest.LabelsEntry
-	(*timestamppb.Timestamp)(nil),  // 23: google.protobuf.Timestamp
-	(*SubmitRunResponse)(nil),      // 24: slipway.v1.SubmitRunResponse
+	(*RateLimit)(nil),              // 1: slipway.v1.RateLimit
+	(*ListRateLimitsRequest)(nil),  // 2: slipway.v1.ListRateLimitsRequest
+	(*ListRateLimitsResponse)(nil), // 3: slipway.v1.ListRateLimitsResponse
+	(*AddForgeRequest)(nil),        // 4: slipway.v1.AddForgeRequest
+	(*AddForgeResponse)(nil),       // 5: slipway.v1.AddForgeResponse
+	(*ListForgesRequest)(nil),      // 6: slipway.v1.ListForgesRequest
+	(*ListForgesResponse)(nil),     // 7: slipway.v1.ListForgesResponse
+	(*RemoveForgeRequest)(nil),     // 8: slipway.v1.RemoveForgeRequest
+	(*RemoveForgeResponse)(nil),    // 9: slipway.v1.RemoveForgeResponse
+	(*Repo)(nil),                   // 10: slipway.v1.Repo
+	(*RepoSchedule)(nil),           // 11: slipway.v1.RepoSchedule
+	(*LinkRepoRequest)(nil),        // 12: slipway.v1.LinkRepoRequest
+	(*LeaveOutSetting)(nil),        // 13: slipway.v1.LeaveOutSetting
+	(*ToolCacheSetting)(nil),       // 14: slipway.v1.ToolCacheSetting
+	(*LinkRepoResponse)(nil),       // 15: slipway.v1.LinkRepoResponse
+	(*ListReposRequest)(nil),       // 16: slipway.v1.ListReposRequest
+	(*ListReposResponse)(nil),      // 17: slipway.v1.ListReposResponse
+	(*UnlinkRepoRequest)(nil),      // 18: slipway.v1.UnlinkRepoRequest
+	(*UnlinkRepoResponse)(nil),     // 19: slipway.v1.UnlinkRepoResponse
+	(*Delivery)(nil),               // 20: slipway.v1.Delivery
+	(*ListDeliveriesRequest)(nil),  // 21: slipway.v1.ListDeliveriesRequest
+	(*ListDeliveriesResponse)(nil), // 22: slipway.v1.ListDeliveriesResponse
+	(*RunRepoRequest)(nil),         // 23: slipway.v1.RunRepoRequest
+	nil,                            // 24: slipway.v1.RunRepoRequest.ParamsEntry
+	nil,                            // 25: slipway.v1.RunRepoRequest.LabelsEntry
+	(*timestamppb.Timestamp)(nil),  // 26: google.protobuf.Timestamp
+	(*SubmitRunResponse)(nil),      // 27: slipway.v1.SubmitRunResponse
 }
 var file_slipway_v1_repos_proto_depIdxs = []int32{
-	0,  // 0: slipway.v1.AddForgeResponse.forge:type_name -> slipway.v1.Forge
-	0,  // 1: slipway.v1.ListForgesResponse.forges:type_name -> slipway.v1.Forge
-	8,  // 2: slipway.v1.Repo.schedules:type_name -> slipway.v1.RepoSchedule
-	23, // 3: slipway.v1.Repo.created_at:type_name -> google.protobuf.Timestamp
-	23, // 4: slipway.v1.RepoSchedule.next_at:type_name -> google.protobuf.Timestamp
-	11, // 5: slipway.v1.LinkRepoRequest.tool_cache:type_name -> slipway.v1.ToolCacheSetting
-	10, // 6: slipway.v1.LinkRepoRequest.leave_out:type_name -> slipway.v1.LeaveOutSetting
-	7,  // 7: slipway.v1.LinkRepoResponse.repo:type_name -> slipway.v1.Repo
-	7,  // 8: slipway.v1.ListReposResponse.repos:type_name -> slipway.v1.Repo
-	7,  // 9: slipway.v1.UnlinkRepoResponse.repo:type_name -> slipway.v1.Repo
-	23, // 10: slipway.v1.Delivery.received_at:type_name -> google.protobuf.Timestamp
-	17, // 11: slipway.v1.ListDeliveriesResponse.deliveries:type_name -> slipway.v1.Delivery
-	21, // 12: slipway.v1.RunRepoRequest.params:type_name -> slipway.v1.RunRepoRequest.ParamsEntry
-	22, // 13: slipway.v1.RunRepoRequest.labels:type_name -> slipway.v1.RunRepoRequest.LabelsEntry
-	1,  // 14: slipway.v1.ForgeService.AddForge:input_type -> slipway.v1.AddForgeRequest
-	3,  // 15: slipway.v1.ForgeService.ListForges:input_type -> slipway.v1.ListForgesRequest
-	5,  // 16: slipway.v1.ForgeService.RemoveForge:input_type -> slipway.v1.RemoveForgeRequest
-	9,  // 17: slipway.v1.RepoService.LinkRepo:input_type -> slipway.v1.LinkRepoRequest
-	13, // 18: slipway.v1.RepoService.ListRepos:input_type -> slipway.v1.ListReposRequest
-	15, // 19: slipway.v1.RepoService.UnlinkRepo:input_type -> slipway.v1.UnlinkRepoRequest
-	18, // 20: slipway.v1.RepoService.ListDeliveries:input_type -> slipway.v1.ListDeliveriesRequest
-	20, // 21: slipway.v1.RepoService.RunRepo:input_type -> slipway.v1.RunRepoRequest
-	2,  // 22: slipway.v1.ForgeService.AddForge:output_type -> slipway.v1.AddForgeResponse
-	4,  // 23: slipway.v1.ForgeService.ListForges:output_type -> slipway.v1.ListForgesResponse
-	6,  // 24: slipway.v1.ForgeService.RemoveForge:output_type -> slipway.v1.RemoveForgeResponse
-	12, // 25: slipway.v1.RepoService.LinkRepo:output_type -> slipway.v1.LinkRepoResponse
-	14, // 26: slipway.v1.RepoService.ListRepos:output_type -> slipway.v1.ListReposResponse
-	16, // 27: slipway.v1.RepoService.UnlinkRepo:output_type -> slipway.v1.UnlinkRepoResponse
-	19, // 28: slipway.v1.RepoService.ListDeliveries:output_type -> slipway.v1.ListDeliveriesResponse
-	24, // 29: slipway.v1.RepoService.RunRepo:output_type -> slipway.v1.SubmitRunResponse
-	22, // [22:30] is the sub-list for method output_type
-	14, // [14:22] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	26, // 0: slipway.v1.RateLimit.resets_at:type_name -> google.protobuf.Timestamp
+	1,  // 1: slipway.v1.ListRateLimitsResponse.rate_limits:type_name -> slipway.v1.RateLimit
+	0,  // 2: slipway.v1.AddForgeResponse.forge:type_name -> slipway.v1.Forge
+	0,  // 3: slipway.v1.ListForgesResponse.forges:type_name -> slipway.v1.Forge
+	11, // 4: slipway.v1.Repo.schedules:type_name -> slipway.v1.RepoSchedule
+	26, // 5: slipway.v1.Repo.created_at:type_name -> google.protobuf.Timestamp
+	26, // 6: slipway.v1.RepoSchedule.next_at:type_name -> google.protobuf.Timestamp
+	14, // 7: slipway.v1.LinkRepoRequest.tool_cache:type_name -> slipway.v1.ToolCacheSetting
+	13, // 8: slipway.v1.LinkRepoRequest.leave_out:type_name -> slipway.v1.LeaveOutSetting
+	10, // 9: slipway.v1.LinkRepoResponse.repo:type_name -> slipway.v1.Repo
+	10, // 10: slipway.v1.ListReposResponse.repos:type_name -> slipway.v1.Repo
+	10, // 11: slipway.v1.UnlinkRepoResponse.repo:type_name -> slipway.v1.Repo
+	26, // 12: slipway.v1.Delivery.received_at:type_name -> google.protobuf.Timestamp
+	20, // 13: slipway.v1.ListDeliveriesResponse.deliveries:type_name -> slipway.v1.Delivery
+	24, // 14: slipway.v1.RunRepoRequest.params:type_name -> slipway.v1.RunRepoRequest.ParamsEntry
+	25, // 15: slipway.v1.RunRepoRequest.labels:type_name -> slipway.v1.RunRepoRequest.LabelsEntry
+	4,  // 16: slipway.v1.ForgeService.AddForge:input_type -> slipway.v1.AddForgeRequest
+	6,  // 17: slipway.v1.ForgeService.ListForges:input_type -> slipway.v1.ListForgesRequest
+	2,  // 18: slipway.v1.ForgeService.ListRateLimits:input_type -> slipway.v1.ListRateLimitsRequest
+	8,  // 19: slipway.v1.ForgeService.RemoveForge:input_type -> slipway.v1.RemoveForgeRequest
+	12, // 20: slipway.v1.RepoService.LinkRepo:input_type -> slipway.v1.LinkRepoRequest
+	16, // 21: slipway.v1.RepoService.ListRepos:input_type -> slipway.v1.ListReposRequest
+	18, // 22: slipway.v1.RepoService.UnlinkRepo:input_type -> slipway.v1.UnlinkRepoRequest
+	21, // 23: slipway.v1.RepoService.ListDeliveries:input_type -> slipway.v1.ListDeliveriesRequest
+	23, // 24: slipway.v1.RepoService.RunRepo:input_type -> slipway.v1.RunRepoRequest
+	5,  // 25: slipway.v1.ForgeService.AddForge:output_type -> slipway.v1.AddForgeResponse
+	7,  // 26: slipway.v1.ForgeService.ListForges:output_type -> slipway.v1.ListForgesResponse
+	3,  // 27: slipway.v1.ForgeService.ListRateLimits:output_type -> slipway.v1.ListRateLimitsResponse
+	9,  // 28: slipway.v1.ForgeService.RemoveForge:output_type -> slipway.v1.RemoveForgeResponse
+	15, // 29: slipway.v1.RepoService.LinkRepo:output_type -> slipway.v1.LinkRepoResponse
+	17, // 30: slipway.v1.RepoService.ListRepos:output_type -> slipway.v1.ListReposResponse
+	19, // 31: slipway.v1.RepoService.UnlinkRepo:output_type -> slipway.v1.UnlinkRepoResponse
+	22, // 32: slipway.v1.RepoService.ListDeliveries:output_type -> slipway.v1.ListDeliveriesResponse
+	27, // 33: slipway.v1.RepoService.RunRepo:output_type -> slipway.v1.SubmitRunResponse
+	25, // [25:34] is the sub-list for method output_type
+	16, // [16:25] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_repos_proto_init() }
@@ -1953,16 +2194,16 @@ func file_slipway_v1_repos_proto_init() {
 	}
 	file_slipway_v1_api_proto_init()
 	file_slipway_v1_options_proto_init()
-	file_slipway_v1_repos_proto_msgTypes[2].OneofWrappers = []any{}
-	file_slipway_v1_repos_proto_msgTypes[9].OneofWrappers = []any{}
+	file_slipway_v1_repos_proto_msgTypes[5].OneofWrappers = []any{}
 	file_slipway_v1_repos_proto_msgTypes[12].OneofWrappers = []any{}
+	file_slipway_v1_repos_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_repos_proto_rawDesc), len(file_slipway_v1_repos_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -40,6 +40,9 @@ const (
 	ForgeServiceAddForgeProcedure = "/slipway.v1.ForgeService/AddForge"
 	// ForgeServiceListForgesProcedure is the fully-qualified name of the ForgeService's ListForges RPC.
 	ForgeServiceListForgesProcedure = "/slipway.v1.ForgeService/ListForges"
+	// ForgeServiceListRateLimitsProcedure is the fully-qualified name of the ForgeService's
+	// ListRateLimits RPC.
+	ForgeServiceListRateLimitsProcedure = "/slipway.v1.ForgeService/ListRateLimits"
 	// ForgeServiceRemoveForgeProcedure is the fully-qualified name of the ForgeService's RemoveForge
 	// RPC.
 	ForgeServiceRemoveForgeProcedure = "/slipway.v1.ForgeService/RemoveForge"
@@ -62,6 +65,8 @@ type ForgeServiceClient interface {
 	AddForge(context.Context, *v1.AddForgeRequest) (*v1.AddForgeResponse, error)
 	// ListForges lists the forges.
 	ListForges(context.Context, *v1.ListForgesRequest) (*v1.ListForgesResponse, error)
+	// ListRateLimits lists what remains of the rate limits of the caller's linked repositories. Only GitHub reports any.
+	ListRateLimits(context.Context, *v1.ListRateLimitsRequest) (*v1.ListRateLimitsResponse, error)
 	// RemoveForge removes a forge that no repository uses.
 	RemoveForge(context.Context, *v1.RemoveForgeRequest) (*v1.RemoveForgeResponse, error)
 }
@@ -90,6 +95,13 @@ func NewForgeServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
+		listRateLimits: connect.NewClient[v1.ListRateLimitsRequest, v1.ListRateLimitsResponse](
+			httpClient,
+			baseURL+ForgeServiceListRateLimitsProcedure,
+			connect.WithSchema(forgeServiceMethods.ByName("ListRateLimits")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
 		removeForge: connect.NewClient[v1.RemoveForgeRequest, v1.RemoveForgeResponse](
 			httpClient,
 			baseURL+ForgeServiceRemoveForgeProcedure,
@@ -101,9 +113,10 @@ func NewForgeServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 
 // forgeServiceClient implements ForgeServiceClient.
 type forgeServiceClient struct {
-	addForge    *connect.Client[v1.AddForgeRequest, v1.AddForgeResponse]
-	listForges  *connect.Client[v1.ListForgesRequest, v1.ListForgesResponse]
-	removeForge *connect.Client[v1.RemoveForgeRequest, v1.RemoveForgeResponse]
+	addForge       *connect.Client[v1.AddForgeRequest, v1.AddForgeResponse]
+	listForges     *connect.Client[v1.ListForgesRequest, v1.ListForgesResponse]
+	listRateLimits *connect.Client[v1.ListRateLimitsRequest, v1.ListRateLimitsResponse]
+	removeForge    *connect.Client[v1.RemoveForgeRequest, v1.RemoveForgeResponse]
 }
 
 // AddForge calls slipway.v1.ForgeService.AddForge.
@@ -118,6 +131,15 @@ func (c *forgeServiceClient) AddForge(ctx context.Context, req *v1.AddForgeReque
 // ListForges calls slipway.v1.ForgeService.ListForges.
 func (c *forgeServiceClient) ListForges(ctx context.Context, req *v1.ListForgesRequest) (*v1.ListForgesResponse, error) {
 	response, err := c.listForges.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// ListRateLimits calls slipway.v1.ForgeService.ListRateLimits.
+func (c *forgeServiceClient) ListRateLimits(ctx context.Context, req *v1.ListRateLimitsRequest) (*v1.ListRateLimitsResponse, error) {
+	response, err := c.listRateLimits.CallUnary(ctx, connect.NewRequest(req))
 	if response != nil {
 		return response.Msg, err
 	}
@@ -139,6 +161,8 @@ type ForgeServiceHandler interface {
 	AddForge(context.Context, *v1.AddForgeRequest) (*v1.AddForgeResponse, error)
 	// ListForges lists the forges.
 	ListForges(context.Context, *v1.ListForgesRequest) (*v1.ListForgesResponse, error)
+	// ListRateLimits lists what remains of the rate limits of the caller's linked repositories. Only GitHub reports any.
+	ListRateLimits(context.Context, *v1.ListRateLimitsRequest) (*v1.ListRateLimitsResponse, error)
 	// RemoveForge removes a forge that no repository uses.
 	RemoveForge(context.Context, *v1.RemoveForgeRequest) (*v1.RemoveForgeResponse, error)
 }
@@ -163,6 +187,13 @@ func NewForgeServiceHandler(svc ForgeServiceHandler, opts ...connect.HandlerOpti
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
+	forgeServiceListRateLimitsHandler := connect.NewUnaryHandlerSimple(
+		ForgeServiceListRateLimitsProcedure,
+		svc.ListRateLimits,
+		connect.WithSchema(forgeServiceMethods.ByName("ListRateLimits")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
 	forgeServiceRemoveForgeHandler := connect.NewUnaryHandlerSimple(
 		ForgeServiceRemoveForgeProcedure,
 		svc.RemoveForge,
@@ -175,6 +206,8 @@ func NewForgeServiceHandler(svc ForgeServiceHandler, opts ...connect.HandlerOpti
 			forgeServiceAddForgeHandler.ServeHTTP(w, r)
 		case ForgeServiceListForgesProcedure:
 			forgeServiceListForgesHandler.ServeHTTP(w, r)
+		case ForgeServiceListRateLimitsProcedure:
+			forgeServiceListRateLimitsHandler.ServeHTTP(w, r)
 		case ForgeServiceRemoveForgeProcedure:
 			forgeServiceRemoveForgeHandler.ServeHTTP(w, r)
 		default:
@@ -192,6 +225,10 @@ func (UnimplementedForgeServiceHandler) AddForge(context.Context, *v1.AddForgeRe
 
 func (UnimplementedForgeServiceHandler) ListForges(context.Context, *v1.ListForgesRequest) (*v1.ListForgesResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.ForgeService.ListForges is not implemented"))
+}
+
+func (UnimplementedForgeServiceHandler) ListRateLimits(context.Context, *v1.ListRateLimitsRequest) (*v1.ListRateLimitsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.ForgeService.ListRateLimits is not implemented"))
 }
 
 func (UnimplementedForgeServiceHandler) RemoveForge(context.Context, *v1.RemoveForgeRequest) (*v1.RemoveForgeResponse, error) {
