@@ -290,6 +290,11 @@ release-check: ## run every check in its full form; it resumes on an unchanged t
 scaler-model: ## check the safety, progress and cost of pools that scale, with faulty drivers, hosts and leaders
 	$(GOTEST) -count=1 -timeout 60m ./coordinator/internal/fleet/scaler -scaler.histories 500
 
+.PHONY: github-day
+github-day: ## simulate a working day of 200 repositories against GitHub's rate limits, with webhooks and polling
+	@.ci/forges
+	SLIPWAY_NO_SKIP=1 $(GOTEST) -count=1 -timeout 40m -v -tags e2e -run '^TestE2EGitHubWorkingDay$$' ./coordinator/forge/github -day.length 8h -day.repos 200
+
 .PHONY: bin/slipway-clock
 bin/slipway-clock: $(EMBED)
 	@.ci/clock-binary $@

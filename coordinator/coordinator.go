@@ -36,6 +36,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/usage"
 	"github.com/slipway-ci/slipway/coordinator/join"
 	"github.com/slipway-ci/slipway/coordinator/keys"
+	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/login"
 	"github.com/slipway-ci/slipway/coordinator/logs"
 	"github.com/slipway-ci/slipway/coordinator/metrics"
@@ -77,7 +78,8 @@ type coordinator struct {
 	bucket         *objectstore.S3
 	health         bootstrap.BucketHealth
 	host           atomic.Pointer[memberhealth.Report]
-	agentSTS       *cloud.Agents // nil without Config.AgentSTS
+	wiredLinks     atomic.Pointer[links.Service] // consensus can ask for the health before repos is set
+	agentSTS       *cloud.Agents                 // nil without Config.AgentSTS
 	apiLn          net.Listener
 	store          *state.Store
 	mux            *consensus.Mux

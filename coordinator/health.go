@@ -34,5 +34,6 @@ func (c *coordinator) hostReport() memberhealth.Report {
 
 // ownHealth implements consensus.Config.Health.
 func (c *coordinator) ownHealth() (warnings []string, store error) {
-	return c.hostReport().Warnings(time.Now()), c.health.Problem()
+	warnings = c.hostReport().Warnings(time.Now())
+	return append(warnings, c.rateLimitWarnings()...), c.health.Problem()
 }

@@ -48,6 +48,7 @@ func (c *coordinator) wireRepos() {
 		CacheDir: filepath.Join(cfg.Dir, "git"), AllowLocal: cfg.LocalRepos, ConvertManifest: drivers.ConvertManifest, Log: cfg.Log,
 	})
 	c.releaser.Linked = l.CloneCredential
+	c.wiredLinks.Store(l)
 	source := c.actionSource(l)
 	c.repos = repos{
 		links: l, actions: source,
@@ -95,4 +96,18 @@ func (t logTail) read(ctx context.Context, r *ci.Run, step string, a *ci.Attempt
 		err = ci.Errorf(ci.Unavailable, "%d lines of the log are in the object store, which is unavailable", page.Missing)
 	}
 	return page.Records, page.Next, err
+}
+
+// rateLimitWarnings describes the forges' rate limits that this coordinator has nearly spent.
+func (c *coordinator) rateLimitWarnings() (warnings []string) {
+	l := c.wiredLinks.Load()
+	if l == nil {
+		return nil
+	}
+	for _, budget := range l.Budgets() {
+		if warning := budget.Warning(); warning != "" {
+			warnings = append(warnings, warning)
+		}
+	}
+	return warnings
 }

@@ -4,8 +4,12 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"path"
 	"strconv"
 	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -76,4 +80,28 @@ func (a *API) withWebhooks(next http.Handler) http.Handler {
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// ListRateLimits lists the budgets of the links that the caller can see.
+func (s forgeService) ListRateLimits(ctx context.Context, _ *pb.ListRateLimitsRequest) (*pb.ListRateLimitsResponse, error) {
+	res, v, who := &pb.ListRateLimitsResponse{}, s.a.cfg.Store.View(), s.a.cfg.Caller(ctx)
+	for _, b := range s.a.cfg.Links.Budgets() {
+		m := &pb.RateLimit{
+			Name: valid(path.Join(b.Forge, b.Account)), Forge: b.Forge, Warning: valid(b.Warning()),
+			Requests: int32(b.Requests), RequestsLeft: int32(b.RequestsLeft), Writes: int32(b.Writes), WritesLeft: int32(b.WritesLeft),
+		}
+		if !b.Reset.IsZero() {
+			m.ResetsAt = timestamppb.New(b.Reset.Round(time.Minute))
+		}
+		for _, id := range b.Links {
+			link := v.Repo(id)
+			if link != nil && who.sees(link.Tenant) {
+				m.Repos = append(m.Repos, string(id))
+			}
+		}
+		if len(m.Repos) > 0 {
+			res.RateLimits = append(res.RateLimits, m)
+		}
+	}
+	return res, nil
 }

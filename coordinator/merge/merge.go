@@ -17,6 +17,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/internal/delivery/branchpolicy"
+	"github.com/slipway-ci/slipway/coordinator/internal/forges/ratelimit"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/merge/sequence"
 	evaluate "github.com/slipway-ci/slipway/coordinator/policy"
@@ -147,7 +148,7 @@ func (w *worker) process(ctx context.Context, r *repository, pr *progress) {
 	until, limited := forge.RetryAt(err)
 	if limited && pr.priority < urgent {
 		w.reserved = until
-	} else if limited {
+	} else if limited && !ratelimit.OnlyWrites(err) {
 		w.limited = until
 	}
 	if !pr.failed && ctx.Err() == nil && ci.KindOf(err) != ci.Conflict {

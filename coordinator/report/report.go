@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/internal/forges/ratelimit"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/failurelog"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
 	"github.com/slipway-ci/slipway/coordinator/links"
@@ -59,7 +60,7 @@ func New(cfg Config) *Reporter { return &Reporter{cfg: cfg} }
 // Run sends reports until ctx ends. It runs on the leader, with one writer for each link.
 func (r *Reporter) Run(ctx context.Context) error {
 	return links.Each(ctx, r.cfg.Store, state.ReportsTable, (*state.View).HasReport, func(id ci.RepoID) links.Pass {
-		return (&sender{cfg: &r.cfg, id: id, delays: map[string]*delay{}, ancestry: ancestry{}}).pass
+		return (&sender{cfg: &r.cfg, id: id, delays: map[string]*delay{}, written: map[string]written{}, ancestry: ancestry{}}).pass
 	})
 }
 
@@ -70,11 +71,16 @@ type sender struct {
 	// longer, so that it cannot starve the others.
 	paused delay
 	delays map[string]*delay // by key
+	// limited holds back the reports of each priority until a rate limit ends.
+	limited [ratelimit.Priorities]time.Time
+	written map[string]written // by key
 
 	ancestry ancestry
 }
 
 type delay struct {
+	// since is when the sender first saw the unsent report.
+	since    time.Time
 	until    time.Time
 	backoff  links.Backoff
 	failures int
@@ -99,26 +105,48 @@ func (s *sender) pass(ctx context.Context) time.Time {
 	next := now.Add(time.Minute)
 	for _, report := range v.Reports(s.id) {
 		d := s.delays[report.Key()]
-		if d == nil || !now.Before(d.until) {
-			s.attempt(ctx, report)
+		if d == nil {
+			d = &delay{}
+			s.delays[report.Key()] = d
+		}
+		if d.since.IsZero() {
+			d.since = now
+		}
+		p := planReport(v, report, s.written[report.Key()], d.since, now)
+		due := slices.MaxFunc([]time.Time{d.until, p.notBefore, s.limited[p.priority]}, time.Time.Compare)
+		if p.replaceable && now.Before(s.limited[p.priority]) {
+			due = later(d.until, p.notBefore) // to discard it
+		}
+		if !now.Before(due) {
+			s.attempt(ctx, report, p, d)
 			return now
 		}
-		if d.until.Before(next) {
-			next = d.until
+		next = earlier(next, due)
+		if now.Before(p.promotion) {
+			next = earlier(next, p.promotion)
 		}
 	}
 	return next
 }
 
-func (s *sender) attempt(ctx context.Context, report *state.Report) {
-	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+func (s *sender) attempt(ctx context.Context, report *state.Report, p plan, d *delay) {
+	ctx, cancel := context.WithTimeout(ratelimit.WithPriority(ctx, p.priority), sendTimeout)
 	defer cancel()
-	d := s.delays[report.Key()]
-	if d == nil {
-		d = &delay{}
-		s.delays[report.Key()] = d
+	var err error = &ratelimit.WriteError{Priority: p.priority, Until: s.limited[p.priority]}
+	if !time.Now().Before(s.limited[p.priority]) {
+		err = s.send(ctx, report)
 	}
-	err := s.send(ctx, report)
+	if limit, ok := errors.AsType[*ratelimit.WriteError](err); ok {
+		for priority := p.priority; priority < ratelimit.Priorities; priority++ {
+			s.limited[priority] = later(s.limited[priority], limit.Until)
+		}
+		if !p.replaceable {
+			return
+		}
+		err = nil
+	} else if err == nil || errors.Is(err, errNoLog) {
+		s.remember(report, p, err)
+	}
 	if errors.Is(err, errNoLog) {
 		if d.failures++; d.failures < logAttempts {
 			d.until, d.err = time.Now().Add(commentInterval<<d.failures), nil

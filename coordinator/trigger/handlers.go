@@ -10,7 +10,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
-	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // Handle adds a handler for the comment commands that do not control runs (see
@@ -49,8 +48,7 @@ func (w *worker) delegate(ctx context.Context, comment forge.Comment, index int,
 		reply = links.Reply{Summary: "refused: " + err.Error(), Markdown: fmt.Sprintf("%s was refused: %s", links.Code(c.Name), links.Code(err.Error()))}
 	}
 	if reply.Markdown != "" {
-		_, err = hosted.UpsertComment(ctx, r.Name, comment.Number, "reply/"+string(w.id)+"/"+id, ci.Cut(reply.Markdown, forge.MaxTextSize))
-		return reply.Summary, err
+		return reply.Summary, w.reply(ctx, comment.Number, "reply/"+string(w.id)+"/"+id, reply.Markdown)
 	}
 	return reply.Summary, nil
 }

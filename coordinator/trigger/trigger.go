@@ -14,6 +14,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/internal/forges/ratelimit"
 	"github.com/slipway-ci/slipway/coordinator/internal/forges/uploadcopy"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -90,7 +91,9 @@ type worker struct {
 	// remoteDown is since when the host of reusable workflows has been unavailable.
 	remoteDown time.Time
 
-	delivering, polling, scheduling job
+	replies []heldReply // that a rate limit has held back
+
+	delivering, polling, scheduling, replying job
 }
 
 // job is one of a worker's duties. They fail and retry independently.
@@ -126,6 +129,9 @@ func (w *worker) pass(ctx context.Context) time.Time {
 	if due, ok := w.scheduleDue(); ok && !due.After(time.Now()) {
 		w.try(ctx, &w.scheduling, time.Minute, w.schedule)
 	}
+	if len(w.replies) > 0 {
+		w.try(ctx, &w.replying, time.Minute, w.sendReplies)
+	}
 	if !w.view().HasPendingDelivery(w.id) {
 		w.delivering = job{}
 	}
@@ -139,6 +145,9 @@ func (w *worker) pass(ctx context.Context) time.Time {
 	}
 	if due, ok := w.scheduleDue(); ok {
 		next = earlier(next, later(due, w.scheduling.notBefore))
+	}
+	if len(w.replies) > 0 {
+		next = earlier(next, w.replying.notBefore)
 	}
 	return later(next, w.limited)
 }
@@ -155,7 +164,7 @@ func (w *worker) try(ctx context.Context, j *job, maxDelay time.Duration, do fun
 		j.backoff.Reset()
 		return true
 	}
-	if until, ok := forge.RetryAt(j.err); ok {
+	if until, ok := forge.RetryAt(j.err); ok && !ratelimit.OnlyWrites(j.err) {
 		w.limited = until
 	}
 	w.refreshed, j.notBefore = time.Time{}, time.Now().Add(j.backoff.Next(maxDelay))

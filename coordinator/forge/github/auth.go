@@ -14,6 +14,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/forge/internal/hosted"
+	"github.com/slipway-ci/slipway/coordinator/internal/forges/ratelimit"
 	"github.com/slipway-ci/slipway/internal/base/retry"
 )
 
@@ -32,6 +33,13 @@ func (e endpoint) withToken(token func(context.Context) (string, error)) (*gh.Cl
 	return e.client(&hosted.Transport{Network: e.network, Token: token})
 }
 
+// withLimits is withToken for a client that lasts, and also returns its rate limits.
+func (e endpoint) withLimits(token func(context.Context) (string, error)) (*gh.Client, *ratelimit.Limiter, error) {
+	transport := &hosted.Transport{Network: e.network, Token: token}
+	api, err := e.client(transport)
+	return api, &transport.Limits, err
+}
+
 // app authenticates as a GitHub App and as its installations.
 type app struct {
 	endpoint endpoint
@@ -46,8 +54,10 @@ type app struct {
 
 // installation has a token and a rate limit, which its repositories share.
 type installation struct {
-	id  int64
-	api *gh.Client
+	id      int64
+	account string
+	api     *gh.Client
+	limits  *ratelimit.Limiter
 
 	mu      sync.Mutex
 	token   string
@@ -58,8 +68,17 @@ type installation struct {
 
 type scope struct {
 	repo string
-	push bool
+	use  purpose
 }
+
+// purpose says what a token for one repository may do.
+type purpose int
+
+const (
+	forCheckout purpose = iota // read its contents
+	forJob                     // everything but changing .github/workflows, like GitHub's own token for a job
+	forMerge                   // everything that the installation may
+)
 
 const (
 	// tokenUse is how long an installation token is used. It is valid for an hour.
@@ -104,8 +123,8 @@ func (a *app) installation(ctx context.Context, owner, name string) (*installati
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if inst = a.byID[found.GetID()]; inst == nil {
-		inst = &installation{id: found.GetID(), scoped: map[scope]forge.Credentials{}}
-		if inst.api, err = a.endpoint.withToken(inst.current); err != nil {
+		inst = &installation{id: found.GetID(), account: found.GetAccount().GetLogin(), scoped: map[scope]forge.Credentials{}}
+		if inst.api, inst.limits, err = a.endpoint.withLimits(inst.current); err != nil {
 			return nil, err
 		}
 	}
@@ -197,12 +216,26 @@ func (a *app) as(ctx context.Context, owner, name string, do func(*installation)
 	return err
 }
 
-// repoCredentials returns a token for one repository. Unless push is set, it can only read.
-func (a *app) repoCredentials(ctx context.Context, owner, name string, push bool) (credentials forge.Credentials, err error) {
-	key, opts := scope{strings.ToLower(name), push}, &gh.InstallationTokenOptions{Repositories: []string{name}}
-	if !push {
-		opts.Permissions = &gh.InstallationPermissions{Contents: new("read")}
+// permissionsFor returns the permissions to request. nil stands for all.
+func (a *app) permissionsFor(ctx context.Context, owner, name string, use purpose) (*gh.InstallationPermissions, error) {
+	switch use {
+	case forCheckout:
+		return &gh.InstallationPermissions{Contents: new("read")}, nil
+	case forJob:
+		found, err := a.find(ctx, owner, name)
+		if err != nil || found.GetPermissions().GetWorkflows() == "" {
+			return nil, err
+		}
+		found.Permissions.Workflows = nil
+		return found.Permissions, nil
+	default:
+		return nil, nil
 	}
+}
+
+// repoCredentials returns a token for one repository.
+func (a *app) repoCredentials(ctx context.Context, owner, name string, use purpose) (credentials forge.Credentials, err error) {
+	key := scope{strings.ToLower(name), use}
 	err = a.as(ctx, owner, name, func(inst *installation) error {
 		inst.mu.Lock()
 		maps.DeleteFunc(inst.scoped, func(_ scope, c forge.Credentials) bool { return time.Until(c.Expires) < scopedLife })
@@ -211,11 +244,15 @@ func (a *app) repoCredentials(ctx context.Context, owner, name string, push bool
 		if credentials.Password != "" {
 			return nil
 		}
-		token, err := a.createToken(ctx, inst, owner, name, opts)
+		permissions, err := a.permissionsFor(ctx, owner, name, use)
 		if err != nil {
 			return err
 		}
-		credentials = forge.Credentials{Username: cloneUser, Password: token.GetToken(), Expires: token.GetExpiresAt().Time, Scoped: !push}
+		token, err := a.createToken(ctx, inst, owner, name, &gh.InstallationTokenOptions{Repositories: []string{name}, Permissions: permissions})
+		if err != nil {
+			return err
+		}
+		credentials = forge.Credentials{Username: cloneUser, Password: token.GetToken(), Expires: token.GetExpiresAt().Time, Scoped: use == forCheckout}
 		inst.mu.Lock()
 		defer inst.mu.Unlock()
 		inst.scoped[key] = credentials

@@ -1,6 +1,10 @@
 package github
 
-import "github.com/slipway-ci/slipway/coordinator/forge"
+import (
+	"net/http"
+
+	"github.com/slipway-ci/slipway/coordinator/forge"
+)
 
 // NewWithSmallPages is New with pages of two items.
 func NewWithSmallPages(cfg forge.Config) (forge.Hosted, error) {
@@ -13,3 +17,8 @@ func NewWithSmallPages(cfg forge.Config) (forge.Hosted, error) {
 
 // APIURL returns the address that a forge sends its requests to.
 func APIURL(f forge.Hosted) string { return f.(*client).endpoint.url }
+
+// NewOn is New with another network.
+func NewOn(network http.RoundTripper, cfg forge.Config) (forge.Hosted, error) {
+	return newOn(network, cfg)
+}

@@ -19,6 +19,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/forge/internal/check"
 	"github.com/slipway-ci/slipway/coordinator/forge/internal/hosted"
+	"github.com/slipway-ci/slipway/coordinator/internal/forges/ratelimit"
 )
 
 const (
@@ -33,10 +34,11 @@ type client struct {
 	webURL   string
 	endpoint endpoint
 	pageSize int
-	// Either app is set, or token and api.
-	app   *app
-	token string
-	api   *gh.Client
+	// Either app is set, or token, api and limits.
+	app    *app
+	token  string
+	api    *gh.Client
+	limits *ratelimit.Limiter
 
 	objects hosted.Objects
 	locks   hosted.Locks
@@ -45,11 +47,15 @@ type client struct {
 
 // New returns the forge at cfg.URL, which defaults to github.com. It sends no request.
 func New(cfg forge.Config) (forge.Hosted, error) {
-	web, err := hosted.ParseURL(cmp.Or(cfg.URL, "https://github.com"))
+	network, err := hosted.Network(cfg.CACert)
 	if err != nil {
 		return nil, err
 	}
-	network, err := hosted.Network(cfg.CACert)
+	return newOn(network, cfg)
+}
+
+func newOn(network http.RoundTripper, cfg forge.Config) (forge.Hosted, error) {
+	web, err := hosted.ParseURL(cmp.Or(cfg.URL, "https://github.com"))
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +65,7 @@ func New(cfg forge.Config) (forge.Hosted, error) {
 	case cfg.Token == "" && cfg.AppID > 0 && cfg.AppKey != "":
 		c.app, err = newApp(c.endpoint, cfg.AppID, cfg.AppKey)
 	case cfg.Token != "" && cfg.AppID == 0 && cfg.AppKey == "":
-		c.api, err = c.endpoint.withToken(hosted.StaticToken(cfg.Token))
+		c.api, c.limits, err = c.endpoint.withLimits(hosted.StaticToken(cfg.Token))
 	default:
 		err = fmt.Errorf("%w: GitHub needs either an App ID with its private key, or a token", forge.ErrInvalid)
 	}
@@ -75,6 +81,22 @@ func apiURL(web *url.URL) string {
 		return "https://api." + host + "/"
 	}
 	return web.String() + "/api/v3/"
+}
+
+// Budget implements ratelimit.Reporter.
+func (c *client) Budget(repo string) (ratelimit.Budget, bool) {
+	if c.app == nil {
+		return c.limits.Budget()
+	}
+	c.app.mu.Lock()
+	inst := c.app.byRepo[strings.ToLower(repo)]
+	c.app.mu.Unlock()
+	if inst == nil {
+		return ratelimit.Budget{}, false
+	}
+	budget, ok := inst.limits.Budget()
+	budget.Account = inst.account
+	return budget, ok
 }
 
 // target is a repository with the API client that has access to it.
@@ -273,7 +295,16 @@ func (c *client) CloneCredentials(ctx context.Context, repo string) (forge.Crede
 	if err != nil {
 		return forge.Credentials{}, err
 	}
-	return c.app.repoCredentials(ctx, owner, name, false)
+	return c.app.repoCredentials(ctx, owner, name, forCheckout)
+}
+
+// JobCredentials returns the credentials behind a job's GITHUB_TOKEN. With an App, GitHub refuses their pushes to .github/workflows.
+func (c *client) JobCredentials(ctx context.Context, repo string) (forge.Credentials, error) {
+	owner, name, err := forge.SplitRepo(repo)
+	if err != nil || c.app == nil {
+		return forge.Credentials{Username: cloneUser, Password: c.token}, err
+	}
+	return c.app.repoCredentials(ctx, owner, name, forJob)
 }
 
 func convertUser(u *gh.User) forge.User {

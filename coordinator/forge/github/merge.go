@@ -113,7 +113,7 @@ func (c *client) PushCredentials(ctx context.Context, repo string) (forge.Creden
 	if err != nil || c.app == nil {
 		return forge.Credentials{Username: cloneUser, Password: c.token}, err
 	}
-	return c.app.repoCredentials(ctx, owner, name, true)
+	return c.app.repoCredentials(ctx, owner, name, forMerge)
 }
 
 func (c *client) Merge(ctx context.Context, repo string, number int, head string, squash bool) error {

@@ -72,3 +72,17 @@ func (c *client) pullCommits(ctx context.Context, repo string, number int) ([]*g
 		return t.PullRequests.ListCommits(ctx, t.owner, t.name, number, &page)
 	})
 }
+
+// Pusher returns the login that has moved a ref to a commit, or "" if the recent activity does not show that.
+func (c *client) Pusher(ctx context.Context, repo, ref, commit string) (string, error) {
+	pushes, err := call(ctx, c, repo, func(t target) ([]*gh.RepositoryActivity, *gh.Response, error) {
+		// Pushers sends the same request, so only one of the two counts.
+		return t.Repositories.ListRepositoryActivities(ctx, t.owner, t.name, &gh.ListRepositoryActivityOptions{Ref: ref, PerPage: maxPageSize})
+	})
+	for _, push := range pushes {
+		if push.After == commit {
+			return push.Actor.GetLogin(), nil
+		}
+	}
+	return "", err
+}

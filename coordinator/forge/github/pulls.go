@@ -2,8 +2,10 @@ package github
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"path"
 	"slices"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/forge/internal/hosted"
+	"github.com/slipway-ci/slipway/coordinator/internal/forges/ratelimit"
 )
 
 func convertPull(p *gh.PullRequest) forge.PullRequest {
@@ -50,25 +53,47 @@ func (c *client) OpenPullRequests(ctx context.Context, repo string) ([]forge.Pul
 	return hosted.SortedBy(pulls, func(p forge.PullRequest) int { return p.Number }), nil
 }
 
-// updatesPageSize keeps the first page, which most polls end on, small enough to stay cached.
+// updatesPageSize keeps the first page, which most polls end on, small.
 const updatesPageSize = 20
 
 func (c *client) UpdatedPullRequests(ctx context.Context, repo string, since time.Time) ([]forge.PullRequest, error) {
 	since, size := since.Truncate(time.Second), min(c.pageSize, updatesPageSize)
 	pulls, err := hosted.Pages(func(page int) (pulls []forge.PullRequest, more bool, _ error) {
-		found, err := call(ctx, c, repo, func(t target) ([]*gh.PullRequest, *gh.Response, error) {
-			return t.PullRequests.List(ctx, t.owner, t.name, &gh.PullRequestListOptions{
-				State: "all", Sort: "updated", Direction: "desc", ListOptions: gh.ListOptions{Page: page, PerPage: size},
-			})
-		})
+		found, err := c.updatesPage(ctx, repo, page, size)
 		for _, p := range found {
-			if !p.GetUpdatedAt().Before(since) {
-				pulls = append(pulls, convertPull(p))
+			if !p.Updated.Before(since) {
+				pulls = append(pulls, p)
 			}
 		}
 		return pulls, len(pulls) == size, err
 	})
 	return hosted.SortedBy(pulls, func(p forge.PullRequest) int { return p.Number }), err
+}
+
+// updatesPage lists pull requests, the latest update first. The caller must not modify the result.
+func (c *client) updatesPage(ctx context.Context, repo string, page, size int) ([]forge.PullRequest, error) {
+	return call(ctx, c, repo, func(t target) ([]forge.PullRequest, *gh.Response, error) {
+		url := fmt.Sprintf("repos/%s/%s/pulls?direction=desc&page=%d&per_page=%d&sort=updated&state=all", t.owner, t.name, page, size)
+		req, err := t.NewRequest(ctx, http.MethodGet, url, nil)
+		if err != nil {
+			return nil, nil, err
+		}
+		resp, err := t.BareDo(req)
+		if err != nil {
+			return nil, resp, err
+		}
+		pulls, err := hosted.DecodeOnce(resp.Body, decodePulls)
+		return pulls, resp, err
+	})
+}
+
+func decodePulls(body io.Reader) (pulls []forge.PullRequest, _ error) {
+	var found []*gh.PullRequest
+	err := json.NewDecoder(body).Decode(&found)
+	for _, p := range found {
+		pulls = append(pulls, convertPull(p))
+	}
+	return pulls, err
 }
 
 // MergedPullRequests makes the same request as a poll, so the cached page serves both.
@@ -159,6 +184,7 @@ func (c *client) UpsertComment(ctx context.Context, repo string, number int, mar
 		}
 	}
 	self := c.self.Load()
+	ctx = ratelimit.WithPriority(ctx, ratelimit.Comment)
 	defer c.locks.Lock(fmt.Sprint(repo, "#", number))()
 	comments, err := c.comments(ctx, repo, number, gh.IssueListCommentsOptions{})
 	if err != nil {

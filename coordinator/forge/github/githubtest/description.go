@@ -167,8 +167,9 @@ func placeholder(name string, schema *openapi3.Schema) any {
 		return object{}
 	case schema.Format == "date-time", name == "date", strings.HasSuffix(name, "_at"):
 		return "2020-01-01T00:00:00Z"
-	case strings.HasPrefix(schema.Format, "uri"):
-		return "https://github.invalid/"
+	case strings.HasPrefix(schema.Format, "uri"), strings.HasSuffix(name, "_url"):
+		// Addresses are most of a response. With these, a pull request has the 18 KB that it has on GitHub.
+		return "https://api.github.invalid/repos/an-organization-of-usual-length/a-repository-of-usual-length/" + name
 	default:
 		return ""
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
 )
 
-var logins = []string{forgetest.Owner, forgetest.Writer, forgetest.Reader, forgetest.Outsider, forgetest.BotLogin, appLogin}
+var logins = []string{forgetest.Owner, forgetest.Writer, forgetest.Reader, forgetest.Outsider, forgetest.BotLogin, appLogin, "dependabot[bot]"}
 
 type repository struct {
 	id          int64
@@ -31,6 +31,8 @@ type repository struct {
 	// upToDate is the protection rule "require branches to be up to date" of main.
 	upToDate bool
 	rules    Rules
+	// responses are those that a Virtual can repeat, by URL and permission.
+	responses map[string]*reply
 }
 
 type issue struct {

@@ -66,6 +66,7 @@ func (s *Server) hooksFor(repo *repository, event string) (hooks []hook) {
 // deliver sends an event in the background. Like GitHub, it keeps no order, waits
 // ten seconds for an answer, and does not repeat a delivery that fails.
 func (s *Server) deliver(repo *repository, event string, payload object) {
+	repo.responses = nil
 	body, _ := json.Marshal(payload)
 	for _, h := range s.hooksFor(repo, event) {
 		s.sending.Go(func() {
@@ -78,7 +79,7 @@ func (s *Server) deliver(repo *repository, event string, payload object) {
 			}
 			req.Header = Header(event, body, h.secret)
 			req.Close = true
-			if resp, err := http.DefaultClient.Do(req); err == nil {
+			if resp, err := s.client.Do(req); err == nil {
 				resp.Body.Close()
 			}
 		})
@@ -124,7 +125,7 @@ func (s *Server) sendComment(repo *repository, sender, action string, c *comment
 func (s *Server) addComment(repo *repository, on *issue, author, body string) *comment {
 	now := time.Now()
 	c := &comment{id: s.next(), issue: on, author: author, body: body, created: now, updated: now}
-	repo.comments = append(repo.comments, c)
+	repo.comments, on.updated = append(repo.comments, c), now
 	s.sendComment(repo, author, "created", c)
 	return c
 }

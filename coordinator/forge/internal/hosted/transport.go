@@ -11,12 +11,13 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/internal/forges/ratelimit"
+	"github.com/slipway-ci/slipway/internal/base/httptransport"
 	"github.com/slipway-ci/slipway/shared/version"
 )
 
@@ -24,10 +25,8 @@ const (
 	requestTimeout  = 30 * time.Second
 	mergeTimeout    = 2 * time.Minute // a forge merges within the request
 	maxResponseSize = 32 << 20
-	// defaultRateLimitWait is what GitHub asks for when it names no time.
-	defaultRateLimitWait = time.Minute
-	// maxRateLimitWait bounds the effect of a wrong header. GitHub's window is an hour.
-	maxRateLimitWait = time.Hour
+	// maxConcurrent is well below GitHub's limit of 100 requests. HTTP/2 would send any number.
+	maxConcurrent = 32
 )
 
 // ParseURL checks the address of a forge and removes trailing slashes.
@@ -43,10 +42,10 @@ func ParseURL(address string) (*url.URL, error) {
 // Network returns the connection pool for one forge. caCert adds PEM certificates
 // to those of the system.
 func Network(caCert string) (http.RoundTripper, error) {
-	network := &http.Transport{
+	network := httptransport.New(&http.Transport{
 		Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true,
 		MaxConnsPerHost: 16, MaxIdleConnsPerHost: 16, IdleConnTimeout: time.Minute, TLSHandshakeTimeout: 10 * time.Second,
-	}
+	})
 	if caCert != "" {
 		roots, err := x509.SystemCertPool()
 		if err != nil {
@@ -73,23 +72,17 @@ func Client(transport http.RoundTripper) *http.Client {
 }
 
 // Transport sends the API requests of one rate-limited identity. It turns failures
-// into the errors of package forge, sends nothing while the identity is rate
-// limited, and revalidates cached responses, which costs no quota on GitHub.
+// into the errors of package forge, stays within the identity's rate limits,
+// and revalidates earlier responses, which costs no quota on GitHub.
 type Transport struct {
 	Network http.RoundTripper
 	// Token returns the bearer token. If it is nil, requests bring their own.
-	Token func(context.Context) (string, error)
+	Token  func(context.Context) (string, error)
+	Limits ratelimit.Limiter
 
-	responses    Cache[storedResponse]
-	mu           sync.Mutex
-	limitedUntil time.Time
-	// reservedUntil is the end of a window in which only the reserve of the limit is left.
-	reservedUntil time.Time
-}
-
-type storedResponse struct {
-	header http.Header
-	body   []byte
+	responses responses
+	start     sync.Once
+	slots     chan struct{}
 }
 
 // StaticToken returns a Transport.Token for a token that does not change.
@@ -104,128 +97,99 @@ func StaticToken(token string) func(context.Context) (string, error) {
 
 // RoundTrip implements http.RoundTripper. The body of the response is in memory.
 func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
+	req = req.Clone(req.Context())
+	release, err := t.prepare(req)
+	if err != nil {
+		if req.Body != nil {
+			req.Body.Close()
+		}
+		return nil, err
+	}
+	defer release()
+	var stored *response
+	if req.Method == http.MethodGet {
+		stored = t.responses.get(req.URL.String())
+	}
+	if stored != nil {
+		req.Header.Set("If-None-Match", stored.etagFor(req))
+	}
+	resp, body, err := t.send(req)
+	if err != nil {
+		return nil, err
+	}
+	if err := t.check(req, resp, body); err != nil {
+		return nil, err
+	}
+	if stored != nil && resp.StatusCode == http.StatusNotModified {
+		resp.StatusCode, resp.Body, resp.ContentLength = http.StatusOK, &storedBody{of: stored}, -1
+		resp.Header.Set("Link", stored.link)
+		return resp, nil
+	}
+	if req.Method == http.MethodGet && resp.StatusCode == http.StatusOK {
+		t.responses.put(req, resp.Header, body)
+	}
+	resp.Body, resp.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+	return resp, nil
+}
+
+// prepare waits until req may be sent, and authenticates it. The caller calls release after the response.
+func (t *Transport) prepare(req *http.Request) (release func(), _ error) {
+	if err := t.Limits.Admit(req); err != nil {
+		return nil, err
+	}
+	req.Header.Set("User-Agent", "slipway/"+version.Version)
+	if t.Token != nil {
+		token, err := t.Token(req.Context())
+		if err != nil {
+			return nil, err
+		}
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	t.start.Do(func() { t.slots = make(chan struct{}, maxConcurrent) })
+	select {
+	case t.slots <- struct{}{}:
+		return func() { <-t.slots }, nil
+	case <-req.Context().Done():
+		return nil, fmt.Errorf("%w: %w", forge.ErrUnavailable, req.Context().Err())
+	}
+}
+
+// send returns the response to req with its complete body.
+func (t *Transport) send(req *http.Request) (*http.Response, []byte, error) {
 	timeout := requestTimeout
 	if req.Method != http.MethodGet && strings.HasSuffix(req.URL.Path, "/merge") {
 		timeout = mergeTimeout
 	}
 	ctx, cancel := context.WithTimeout(req.Context(), timeout)
 	defer cancel()
-	req = req.Clone(ctx)
-	if err := t.prepare(req); err != nil {
-		if req.Body != nil {
-			req.Body.Close()
-		}
-		return nil, err
-	}
-	key := req.Method + " " + req.URL.String()
-	stored, revalidate := t.responses.Get(key)
-	if revalidate {
-		req.Header.Set("If-None-Match", stored.header.Get("ETag"))
-	}
-	resp, err := t.Network.RoundTrip(req)
+	resp, err := t.Network.RoundTrip(req.WithContext(ctx))
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", forge.ErrUnavailable, err)
+		return nil, nil, fmt.Errorf("%w: %w", forge.ErrUnavailable, err)
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseSize+1))
 	resp.Body.Close()
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("%w: %w", forge.ErrUnavailable, err)
+		return nil, nil, fmt.Errorf("%w: %w", forge.ErrUnavailable, err)
 	case len(body) > maxResponseSize:
-		return nil, fmt.Errorf("response is %w: the maximum is %d bytes", forge.ErrTooLarge, maxResponseSize)
+		return nil, nil, fmt.Errorf("response is %w: the maximum is %d bytes", forge.ErrTooLarge, maxResponseSize)
 	}
-	t.account(ctx, resp)
-	if err := t.check(resp, body); err != nil {
-		return nil, err
-	}
-	switch {
-	case revalidate && resp.StatusCode == http.StatusNotModified:
-		resp.StatusCode, resp.Header, body = http.StatusOK, stored.header.Clone(), stored.body
-	case req.Method == http.MethodGet && resp.StatusCode == http.StatusOK && resp.Header.Get("ETag") != "":
-		t.responses.Put(key, storedResponse{resp.Header.Clone(), body}, len(body)+1024)
-	}
-	resp.Body, resp.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-	return resp, nil
-}
-
-func (t *Transport) prepare(req *http.Request) error {
-	t.mu.Lock()
-	until := t.limitedUntil
-	if forge.LowPriority(req.Context()) != nil && t.reservedUntil.After(until) {
-		until = t.reservedUntil
-	}
-	t.mu.Unlock()
-	if time.Now().Before(until) {
-		return &forge.RateLimitError{Until: until}
-	}
-	req.Header.Set("User-Agent", "slipway/"+version.Version)
-	if t.Token == nil {
-		return nil
-	}
-	token, err := t.Token(req.Context())
-	req.Header.Set("Authorization", "Bearer "+token)
-	return err
-}
-
-// account counts a request against the forge's rate limit, if it has one, and notes
-// when the reserve is reached; see forge.WithLowPriority.
-func (t *Transport) account(ctx context.Context, resp *http.Response) {
-	limit, limitErr := strconv.Atoi(resp.Header.Get("X-RateLimit-Limit"))
-	remaining, err := strconv.Atoi(resp.Header.Get("X-RateLimit-Remaining"))
-	if limitErr != nil || err != nil {
-		return
-	}
-	if u := forge.LowPriority(ctx); u != nil && resp.StatusCode != http.StatusNotModified {
-		u.Requests.Add(1)
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.reservedUntil = time.Time{}
-	if remaining < limit/2 {
-		t.reservedUntil = time.Now().Add(rateLimitWait(resp.Header, true))
-	}
+	return resp, body, nil
 }
 
 // check records a rate limit, and returns the error that a response stands for.
-func (t *Transport) check(resp *http.Response, body []byte) error {
+func (t *Transport) check(req *http.Request, resp *http.Response, body []byte) error {
 	var failure struct{ Message string }
 	if resp.StatusCode >= 400 {
 		_ = json.Unmarshal(body, &failure) // a proxy's error page has no message
 	}
-	refused := resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode == http.StatusForbidden &&
-		(resp.Header.Get("Retry-After") != "" || strings.Contains(strings.ToLower(failure.Message), "rate limit"))
-	exhausted := resp.Header.Get("X-RateLimit-Remaining") == "0"
-	if refused || exhausted {
-		until := time.Now().Add(rateLimitWait(resp.Header, exhausted))
-		t.mu.Lock()
-		t.limitedUntil = until
-		t.mu.Unlock()
-		if refused || resp.StatusCode == http.StatusForbidden {
-			return &forge.RateLimitError{Until: until}
-		}
+	if err := t.Limits.Observe(req, resp, failure.Message); err != nil {
+		return err
 	}
 	if resp.StatusCode >= 400 {
 		return &StatusError{Code: resp.StatusCode, Message: Line(failure.Message, 300)}
 	}
 	return nil
-}
-
-// rateLimitWait measures against the server's Date, so that a wrong local clock
-// does not matter.
-func rateLimitWait(header http.Header, exhausted bool) time.Duration {
-	now, err := http.ParseTime(header.Get("Date"))
-	if err != nil {
-		now = time.Now()
-	}
-	wait := defaultRateLimitWait
-	if seconds, err := strconv.ParseInt(header.Get("Retry-After"), 10, 32); err == nil {
-		wait = time.Duration(seconds) * time.Second
-	} else if at, err := http.ParseTime(header.Get("Retry-After")); err == nil {
-		wait = at.Sub(now)
-	} else if reset, err := strconv.ParseInt(header.Get("X-RateLimit-Reset"), 10, 64); err == nil && exhausted {
-		wait = time.Unix(reset, 0).Sub(now)
-	}
-	return min(max(wait, time.Second), maxRateLimitWait)
 }
 
 // StatusError is an HTTP error response. It matches one error of package forge.

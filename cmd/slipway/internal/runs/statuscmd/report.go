@@ -47,6 +47,8 @@ type Report struct {
 	Failures []*pb.ReleaseFailure
 	// Unstarted says why workflows of the current commit have no run.
 	Unstarted []string
+	// RateLimits are those of Links, or all that the caller can see.
+	RateLimits []*pb.RateLimit
 }
 
 // Read collects a report. Outside of a repository and a service's directory, the working directory means everything.
@@ -91,6 +93,7 @@ func Read(ctx context.Context, env *cli.Env, cl *slipway.Client, scope Scope) (*
 	if err := r.readRuns(ctx, env, cl); err != nil {
 		return nil, err
 	}
+	r.readRateLimits(ctx, cl)
 	return r, r.readBlocked(ctx, env, cl)
 }
 
@@ -269,7 +272,7 @@ func (r *Report) MarshalJSON() ([]byte, error) {
 		"runs": messages[*pb.Run](r.Runs), "blocked_runs": messages[*pb.Run](r.Blocked),
 		"pipelines": messages[*pb.Pipeline](r.Pipelines), "services": messages[*pb.Service](r.Services),
 		"attention": messages[*pb.Attention](r.Attention), "release_failures": messages[*pb.ReleaseFailure](r.Failures),
-		"unstarted": append([]string{}, r.Unstarted...),
+		"unstarted": append([]string{}, r.Unstarted...), "rate_limits": messages[*pb.RateLimit](r.RateLimits),
 	})
 }
 

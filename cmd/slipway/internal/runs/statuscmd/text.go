@@ -27,6 +27,7 @@ type page struct {
 func text(env *cli.Env, r *Report, now time.Time) string {
 	p := &page{Report: r, env: env, style: env.Style(env.Out), now: now}
 	p.heading()
+	p.rateLimits()
 	p.waits()
 	p.builds()
 	p.services()

@@ -1,7 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { FolderGit2, KeyRound, Plus } from "lucide-react";
 import { useState } from "react";
-import { type Forge, ForgeService } from "@proto/repos_pb";
+import { type Forge, ForgeService, type RateLimit } from "@proto/repos_pb";
 import { act } from "@/api/action";
 import { Button } from "@/components/Button";
 import { FormDialog, useDialog } from "@/components/Dialog";
@@ -9,11 +9,13 @@ import { Input, Select, TextArea, type Values } from "@/components/Form";
 import { Card } from "@/components/Layout";
 import { RemoveButton } from "@/components/RemoveButton";
 import { Empty, Loaded } from "@/components/States";
+import { Badge } from "@/components/Status";
 import { Table } from "@/components/Table";
 
 export function Forges() {
   const [dialog, open, close] = useDialog();
   const forges = useQuery(ForgeService.method.listForges, {});
+  const limits = useQuery(ForgeService.method.listRateLimits, {}).data?.rateLimits ?? [];
   const connect = (forge?: Forge) => open(<ForgeDialog forge={forge} taken={forges.data?.forges ?? []} onClose={close} />);
   const actions = (
     <>
@@ -49,6 +51,7 @@ export function Forges() {
                   ),
                 },
                 { title: "Acts as", cell: ({ account, appId }) => (appId ? `${account} (App ${appId})` : account) },
+                { title: "Rate limit", cell: ({ name }) => <RateLimits limits={limits.filter(({ forge }) => forge === name)} /> },
                 { title: "Webhook", cell: ({ webhookUrl }) => <small>{webhookUrl}</small> },
                 {
                   cell: (forge) => (
@@ -77,6 +80,19 @@ export function Forges() {
       {dialog}
     </Card>
   );
+}
+
+function RateLimits({ limits }: { limits: RateLimit[] }) {
+  if (limits.length === 0) return <small>None reported</small>;
+  return limits.map(({ name, requests, requestsLeft, writes, writesLeft, warning }) => (
+    <div key={name} className="lines">
+      <span>
+        {limits.length > 1 && `${name}: `}
+        {requestsLeft} of {requests} requests left {warning && <Badge tone="danger">Nearly spent</Badge>}
+      </span>
+      <small>{warning || `${writesLeft} of ${writes} writes left`}</small>
+    </div>
+  ));
 }
 
 const tokenHints: Record<string, string> = {

@@ -1,0 +1,91 @@
+//go:build e2e
+
+package github_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
+	"github.com/slipway-ci/slipway/internal/forges/dependabot"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// What Dependabot pushes is untrusted for each event and kind of workflow, until a maintainer allows that commit.
+func TestE2EGitHubDependabot(t *testing.T) {
+	inCompany(t, func(c *company) {
+		link := c.addRepo("api", 0, map[string]string{
+			".slipway/ci.yaml": workflow("[push, pull_request]", 1, ""),
+			".github/workflows/test.yml": "on: [push, pull_request]\n" +
+				"jobs: { test: { runs-on: ubuntu-latest, container: 'go:1', steps: [{ run: make }] } }\n",
+		})
+		seen := 0
+		// expect checks the runs that have started since its last call.
+		expect := func(what string, count int, trust ci.Trust) (runs []*ci.Run) {
+			t.Helper()
+			c.settle()
+			c.Store.View().RunsDesc("", func(r *ci.Run) bool { runs = append(runs, r); return true })
+			runs, seen = runs[:len(runs)-seen], len(runs)
+			if len(runs) != count {
+				t.Fatalf("%s: %d new runs, want %d; deliveries: %v", what, len(runs), count, outcomes(c, link))
+			}
+			for _, r := range runs {
+				explained := slices.ContainsFunc(r.Warnings, func(w ci.Warning) bool { return strings.Contains(w.Message, "/ok-to-test "+r.Source.SHA) })
+				if r.Trust != trust || explained != (trust == ci.TrustUntrusted) {
+					t.Errorf("%s: %s of %s is %s with the warnings %v, want %s", what, r.Trigger.Event, r.Trigger.File, r.Trust, r.Warnings, trust)
+				}
+			}
+			return runs
+		}
+		push := func(login, branch string) string {
+			return c.github.Push(c, link.Name, login, branch, map[string]string{"go.sum": branch + strings.Repeat("\n", seen)})
+		}
+
+		// The name of the branch decides nothing.
+		first := push(dependabot.Login, "update")
+		expect("the branch", 2, ci.TrustUntrusted)
+		pull := c.github.OpenPullRequest(c, link.Name, dependabot.Login, link.Name, "update", "Update a module")
+		untrusted := expect("the pull request", 2, ci.TrustUntrusted)
+		if comment := c.comment(link.Name, pull); !strings.Contains(comment, "/ok-to-test "+first) {
+			t.Errorf("the comment does not say how to allow the commit:\n%s", comment)
+		}
+
+		c.github.AddComment(c, link.Name, pull, forgetest.Reader, "/ok-to-test "+first)
+		expect("a reader's command", 0, "")
+		c.github.AddComment(c, link.Name, pull, forgetest.Writer, "/ok-to-test "+first)
+		expect("a maintainer's command", 4, ci.TrustMember)
+		for _, r := range untrusted {
+			if now := c.Store.View().Run(r.ID); now.Cancel == nil && !now.State.Terminal() {
+				t.Errorf("the replaced run of %s continues", r.Trigger.File)
+			}
+		}
+		c.github.AddComment(c, link.Name, pull, forgetest.Writer, "/ok-to-test "+first)
+		expect("the same command again", 0, "")
+
+		push(dependabot.Login, "update")
+		expect("the next commit", 4, ci.TrustUntrusted)
+		c.github.AddComment(c, link.Name, pull, forgetest.Writer, "/ok-to-test "+first)
+		expect("a command for the earlier commit", 0, "")
+		push(forgetest.Writer, "update")
+		expect("a maintainer's fix", 4, ci.TrustMember)
+
+		push(forgetest.Writer, "dependabot/by-hand")
+		c.github.OpenPullRequest(c, link.Name, forgetest.Writer, link.Name, "dependabot/by-hand", "Update another")
+		expect("a maintainer's pull request", 4, ci.TrustMember)
+		push(dependabot.Login, "dependabot/by-hand")
+		expect("Dependabot's push to it", 4, ci.TrustUntrusted)
+
+		push(dependabot.Login, "main")
+		expect("Dependabot's push to the default branch", 2, ci.TrustUntrusted)
+		push(forgetest.Writer, "main")
+		expect("a maintainer's push to it", 2, ci.TrustProtected)
+	})
+}
+
+func outcomes(c *company, link *ci.Repo) (lines []string) {
+	for _, d := range c.Store.View().Deliveries(link.ID) {
+		lines = append(lines, d.Outcome...)
+	}
+	return lines
+}
