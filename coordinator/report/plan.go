@@ -100,11 +100,7 @@ func planComment(v *state.View, report *state.Report, last written) plan {
 	if !active {
 		return plan{priority: ratelimit.Comment}
 	}
-	phase := fmt.Sprint(h.Version, rounds, failed, blocked)
-	sandbox := v.Sandbox(report.Repo, report.PullRequest)
-	if sandbox != nil && (sandbox.State == state.SandboxReady || sandbox.State == state.SandboxFailed) {
-		phase += fmt.Sprint(sandbox.State, sandbox.Build.Number)
-	}
+	phase := fmt.Sprint(h.Version, rounds, failed, blocked, surroundings(v, report))
 	isStart := !failed && !blocked && len(h.Pull.Replies) == 0
 	switch {
 	case phase != last.phase && isStart:
@@ -113,6 +109,22 @@ func planComment(v *state.View, report *state.Report, last written) plan {
 		return plan{priority: ratelimit.Comment, phase: phase}
 	}
 	return plan{priority: ratelimit.Progress, phase: phase, notBefore: last.at.Add(progressInterval), replaceable: true}
+}
+
+// surroundings changes with what a comment shows besides the runs: the outcome of its sandbox, and the pull requests that it depends on.
+func surroundings(v *state.View, report *state.Report) (digest string) {
+	sandbox := v.Sandbox(report.Repo, report.PullRequest)
+	if sandbox != nil && (sandbox.State == state.SandboxReady || sandbox.State == state.SandboxFailed) {
+		digest = fmt.Sprint(sandbox.State, sandbox.Build.Number)
+	}
+	link, graph := v.Repo(report.Repo), state.GraphOf(v)
+	if link == nil {
+		return digest
+	}
+	for _, d := range graph.On(state.PullOf(link, report.PullRequest)) {
+		digest += fmt.Sprint(d, graph.Head(d.Pull).Open())
+	}
+	return digest
 }
 
 // remember notes a report that was written. After an error, it lacks an excerpt and is as urgent as before.

@@ -43,8 +43,8 @@ type share struct {
 var shares = [Priorities]share{
 	Result:   {perMinute: 75, requests: 1},
 	Comment:  {perMinute: 60, perHour: 470, requests: 0.9},
-	Start:    {perMinute: 45, perHour: 380, requests: 0.8},
-	Progress: {perMinute: 30, perHour: 150, requests: 0.5},
+	Start:    {perMinute: 45, perHour: 260, requests: 0.8},
+	Progress: {perMinute: 30, perHour: 120, requests: 0.5},
 }
 
 // backgroundShare is the share of the hourly requests for forge.WithLowPriority.
