@@ -79,15 +79,19 @@ func TestE2EGitHubWorkingDay(t *testing.T) {
 			day.pending = slices.DeleteFunc(day.pending, day.advance)
 		}
 
-		usage, counted := c.github.TakeUsage(), 0
+		usage, counted, ofIdle := c.github.TakeUsage(), 0, 0
 		if len(usage.Refused)+len(setUp.Refused) > 0 {
 			t.Errorf("GitHub has refused requests: %v while linking, %v afterwards", setUp.Refused, usage.Refused)
 		}
 		for i, link := range all {
 			counted += usage.Counted[link.Name]
-			if i >= len(day.active) && usage.Counted[link.Name] > 0 {
-				t.Errorf("the idle repository %s cost %d requests", link.Name, usage.Counted[link.Name])
+			if i >= len(day.active) {
+				ofIdle += usage.Counted[link.Name]
 			}
+		}
+		// Each new token of the installation is tested with one request, on whichever repository needs it first.
+		if tokens := int(*dayLength/(50*time.Minute)) + 1; ofIdle > tokens {
+			t.Errorf("%d idle repositories cost %d requests, with %d new tokens", len(all)-len(day.active), ofIdle, tokens)
 		}
 		c.Logf("%d pushes: %.1f counted requests and %.1f writes for each; %.0f requests an hour with 304s; the slowest final comment took %s",
 			day.pushes, float64(counted)/float64(day.pushes), float64(usage.Writes)/float64(day.pushes),
