@@ -99,6 +99,7 @@ func (a *API) services() http.Handler {
 	mux.mount(slipwayv1connect.NewOwnershipServiceHandler(ownershipService{a}, opts...))
 	mux.mount(slipwayv1connect.NewServiceMapServiceHandler(serviceMapService{a}, opts...))
 	mux.mount(slipwayv1connect.NewRemovalServiceHandler(removalService{a}, opts...))
+	mux.mount(slipwayv1connect.NewHandoverServiceHandler(handoverService{a}, opts...))
 	mux.mount(slipwayv1connect.NewPreviewServiceHandler(previewService{a}, opts...))
 	mux.mount(slipwayv1connect.NewPlanServiceHandler(planService{a}, opts...))
 	mux.mount(slipwayv1connect.NewFleetServiceHandler(fleetService{a}, opts...))

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"slices"
@@ -167,7 +168,8 @@ func (b backupService) RotateDatabasePassword(
 	key := s.Key.Companion(req.GetResource())
 	op := &state.RotateDatabasePassword{ID: transferID("password", service.VolumeRef{Key: key}, s.Tenant, req.GetIdempotencyKey()), Key: key}
 	op.Live = true
-	op.Password, err = vault.Seal(ctx, s.Tenant, service.DatabasePasswordPurpose(key), []byte(rand.Text()))
+	database := cmp.Or(state.DataOf(v).Database(key), &state.Database{Key: key}) // the op refuses an unknown one
+	op.Password, err = vault.Seal(ctx, s.Tenant, database.PasswordPurpose(), []byte(rand.Text()))
 	if err != nil {
 		return nil, err
 	}

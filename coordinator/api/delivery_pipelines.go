@@ -125,6 +125,7 @@ func renderPipelineRelease(v *state.View, results pipeline.Results, id string) *
 	}
 	out := &pb.PipelineRelease{Name: r.Name(), Image: cmp.Or(r.Digest, r.Image), Commit: r.Source.SHA, Run: string(r.Run), CreatedAt: timestamppb.New(r.CreatedAt)}
 	out.Failure = results.Failure(id)
+	out.Ref = valid(pipeline.RefOf(v, r))
 	if b := v.BlockOf(r); b != nil {
 		out.Blocked = b.Reason
 	}
@@ -150,6 +151,7 @@ func (a *API) renderPromotion(ctx context.Context, p *promotion.Promotion) *pb.P
 	if r := v.Release(p.Release); r != nil {
 		out.Change = wire.Change(r.Source, r.Change)
 		out.PullRequests = shippedPulls(v, p, r)
+		out.Ref = valid(pipeline.RefOf(v, r))
 	}
 	if p.Via == promotion.ViaStep {
 		out.Step = string(p.Step.Run) + "/" + p.Step.Step

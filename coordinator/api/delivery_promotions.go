@@ -118,6 +118,7 @@ func (s promotionService) PlanPromotion(ctx context.Context, req *pb.PlanPromoti
 		Warnings: releaseWarnings(v, request.Key, r).texts(), Dependents: s.a.brokenBy(ctx, v, request.Key, r.ID),
 	}
 	res.Refusal, res.CanBreakGlass = cmp.Or(s.a.cannotOperate(ctx, request.Key), plan.Refusal()), s.a.canBreakGlass(ctx, request)
+	res.Ref = valid(pipeline.RefOf(v, r))
 	res.ReleaseFailure = pipeline.ResultsOf(v, r.Service).Failure(r.ID)
 	res.Warnings = append(res.Warnings, defaultWarning(req, r.Name(), res.GetReleaseFailure())...)
 	res.Warnings = append(res.Warnings, planEffects(v, request.Key, plan)...)

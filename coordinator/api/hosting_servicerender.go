@@ -187,6 +187,7 @@ func renderRelease(v *state.View, r *service.Release) *pb.Release {
 		Commit: r.Source.SHA, Branch: r.Source.Branch, Repo: r.Source.Repo, Run: string(r.Run), Trust: r.Trust.String(),
 		Pipeline: r.File.Pipeline, CreatedBy: r.CreatedBy.String(), CreatedAt: timestamppb.New(r.CreatedAt),
 		Change: wire.Change(r.Source, r.Change), RunName: r.RunName, Platforms: r.Platforms,
+		Ref: valid(pipeline.RefOf(v, r)),
 	}
 	if r.Deleted != nil {
 		out.DeletedAt = timestamppb.New(r.Deleted.At)

@@ -59,6 +59,7 @@ var crossings = map[string]crossing{
 	"OwnershipService/ReleaseOwned": {`{"tenant":"shop","environment":"prod","service":"api"}`, notFound},
 	"OwnershipService/AssignTag":    {`{"tenant":"shop","tag":"base:stable","repo":"acme/shop"}`, notFound},
 
+	"HandoverService/HandOverService":      {`{"environment":"beta","service":"shop-api","from":"old"}`, notFound},
 	"RemovalService/GetServiceRemovalPlan": {`{"service":"shop-api"}`, notFound},
 	"RemovalService/RetireService":         {`{"service":"shop-api"}`, notFound},
 	"RemovalService/ReinstateService":      {`{"tenant":"shop","service":"shop-api"}`, notFound},

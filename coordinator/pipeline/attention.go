@@ -214,9 +214,9 @@ func (a attender) waiting(p *promotion.Promotion) Attention {
 	has := func(gates ...policy.Gate) bool {
 		return slices.ContainsFunc(closed, func(c policy.Condition) bool { return slices.Contains(gates, c.Gate) })
 	}
-	subject, failure := name, a.results.Failure(p.Release)
+	subject, failure := withRef(a.v, p), a.results.Failure(p.Release)
 	if p.Via == promotion.ViaRollback {
-		subject, failure = "the rollback to "+name, ResultsIn(a.v, a.key)[p.Release].Failure()
+		subject, failure = "the rollback to "+subject, ResultsIn(a.v, a.key)[p.Release].Failure()
 	}
 	good := failure == "" && !has(policy.GateBlocked)
 	item := Attention{Kind: "gate", Release: name, Promotion: p, Since: p.CreatedAt, Title: subject + " is waiting for " + env}
@@ -226,6 +226,15 @@ func (a attender) waiting(p *promotion.Promotion) Attention {
 		item.Actions = []Action{{Kind: ActionApprove, Recommended: good}, {Kind: ActionReject}}
 	}
 	switch {
+	case has(policy.GateHistory):
+		item.Kind, item.Title = "gate", subject+" may remove commits from "+env
+		item.Actions = []Action{{Kind: ActionPromote, Release: name}, {Kind: ActionCancel}}
+		if good {
+			return item
+		}
+		item.Actions = nil
+	case has(policy.GateRename) && len(closed) == 1:
+		item.Title = subject + " is waiting for a handover in " + env
 	case has(policy.GateHold) && NeedsApproval(p):
 		item.Kind, item.Title = "hold", subject+" is on hold for "+env+" and needs approval"
 		item.Detail = a.v.Pipeline(a.key.Service).Stages[env].Hold

@@ -71,13 +71,9 @@ func spanOf(v *state.View, k service.Key, release string) span {
 		s.repo = link.ID
 	}
 	// After a release without a commit, the last one with a commit is the best base.
-	for _, d := range v.Deployments(k) {
-		if from := v.Release(d.Release); d.Phase == service.PhaseSucceeded && from.Repo != "" {
-			if from.Repo == r.Repo || from.Source.Repo == r.Source.Repo {
-				s.base = from.Source.SHA
-			}
-			break
-		}
+	from := lastWithCommit(v, k)
+	if from != nil && (from.Repo == r.Repo || from.Source.Repo == r.Source.Repo) {
+		s.base = from.Source.SHA
 	}
 	return s
 }
@@ -156,18 +152,27 @@ func (s *Service) changes(ctx context.Context, sp span) changes {
 	})
 }
 
-func (s *Service) readChanges(ctx context.Context, sp span) (c changes, _ error) {
-	repo := s.cfg.Store.View().Repo(sp.repo)
+// historyOf opens the forge of a link.
+func (s *Service) historyOf(ctx context.Context, link ci.RepoID) (*ci.Repo, forge.Forge, forge.History, error) {
+	repo := s.cfg.Store.View().Repo(link)
 	if repo == nil {
-		return c, ci.Errorf(ci.NotFound, "it is no longer linked")
+		return nil, nil, nil, ci.Errorf(ci.NotFound, "it is no longer linked")
 	}
 	client, err := s.cfg.Client(ctx, repo)
 	if err != nil {
-		return c, err
+		return nil, nil, nil, err
 	}
 	history, ok := client.(forge.History)
 	if !ok {
-		return c, ci.Errorf(ci.Unsupported, "its forge lists no commits")
+		return nil, nil, nil, ci.Errorf(ci.Unsupported, "its forge lists no commits")
+	}
+	return repo, client, history, nil
+}
+
+func (s *Service) readChanges(ctx context.Context, sp span) (c changes, _ error) {
+	repo, client, history, err := s.historyOf(ctx, sp.repo)
+	if err != nil {
+		return c, err
 	}
 	log, err := history.Log(ctx, repo.Name, sp.base, sp.head)
 	if err != nil {

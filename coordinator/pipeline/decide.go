@@ -33,6 +33,7 @@ type decider struct {
 	key     service.Key
 	now     time.Time
 	changes func(span) changes
+	lacks   func(link ci.RepoID, head, other string) lacking
 	// dependencies reads what the pull requests that a release would ship depend on.
 	dependencies func(release string) []gates.Dependency
 }
@@ -68,7 +69,27 @@ func (d decider) evaluate(p *promotion.Promotion) (Evaluation, error) {
 	if p.Key.Sandbox == "" && p.Via != promotion.ViaRollback {
 		shipped.dependencies = d.dependencies(p.Release)
 	}
-	return evaluate(d.v, p, d.now, shipped)
+	former := ""
+	if p.Via != promotion.ViaDeploy { // which is how a user asks for a second service
+		former = formerName(d.v, p.Key, d.v.Release(p.Release))
+	}
+	if former == "" {
+		e, err := evaluate(d.v, p, d.now, shipped)
+		if err == nil {
+			e.Verdict.Conditions = append(e.Verdict.Conditions, d.historyGate(p)...)
+		}
+		return e, err
+	}
+	// The former name still holds host names, quota and secrets. The other gates judge what the handover will leave.
+	after, err := state.AfterHandover(d.v, p.Key, former, d.now)
+	if err != nil {
+		return Evaluation{}, err
+	}
+	e, err := evaluate(after, p, d.now, shipped)
+	if err == nil {
+		e.Verdict.Conditions = append(e.Verdict.Conditions, renameGate(d.v, p, former))
+	}
+	return e, err
 }
 
 // offer requests the promotion of the newest built release that is ready for the environment.
@@ -97,20 +118,23 @@ func offered(v *state.View, k service.Key) *service.Release {
 	if state.CheckNotRetired(v, pipeline.Tenant, k.Service) != nil {
 		return nil
 	}
+	stage := pipeline.Stages[k.Environment]
+	var settled []*service.Release // no earlier release whose commits one of these contains is offered
 	for _, id := range slices.Backward(pipeline.Built) {
 		r := v.Release(id)
-		if r == nil || r.Number <= pipeline.Stages[k.Environment].Offered || !slices.Contains(r.File.Pipeline, k.Environment) {
+		if r == nil || (r.Number <= stage.Offered && len(stage.Unoffered) == 0) {
 			return nil
 		}
-		if from := preceding(&r.File, k.Environment); from != "" && !ready(v, k, r, from) {
-			continue
-		}
+		from := preceding(&r.File, k.Environment)
 		switch {
-		case v.BlockOf(r) != nil:
+		case slices.ContainsFunc(settled, func(later *service.Release) bool { return !yields(v, later, r.Number) }):
+		case !stage.Awaits(r.Number) || !slices.Contains(r.File.Pipeline, k.Environment):
+			settled = append(settled, r)
+		case from != "" && !ready(v, k, r, from), v.BlockOf(r) != nil:
 		case r.Deleted != nil: // deleting a release must not ship an older one
-			return nil
+			settled = append(settled, r)
 		case slices.ContainsFunc(v.Promotions(k), func(p *promotion.Promotion) bool { return p.Release == id && !p.State.Final() }):
-			return nil
+			settled = append(settled, r)
 		default:
 			return r
 		}
@@ -125,8 +149,13 @@ func (d decider) pending(active *promotion.Promotion) (a action) {
 	if a.op != nil {
 		return a
 	}
+	behind := map[string]bool{}
+	for _, p := range list {
+		r := d.v.Release(p.Release)
+		behind[p.ID] = slices.ContainsFunc(list, func(other *promotion.Promotion) bool { return yields(d.v, r, other.ReleaseNumber) })
+	}
 	rank := func(p *promotion.Promotion) int {
-		return slices.Index([]bool{p.Via == promotion.ViaRollback, p.BreakGlass, true}, true)
+		return slices.Index([]bool{p.Via == promotion.ViaRollback, p.BreakGlass, !behind[p.ID], true}, true)
 	}
 	slices.SortStableFunc(list, func(a, b *promotion.Promotion) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(b.ReleaseNumber, a.ReleaseNumber))
@@ -135,7 +164,7 @@ func (d decider) pending(active *promotion.Promotion) (a action) {
 		if d.abandoned(p) {
 			return action{op: transition(p, promotion.Canceled, "its deploy step has ended")}
 		}
-		if p.Via != promotion.ViaPipeline && d.v.Clock().Since(p.CreatedAt, d.now) > requestLife {
+		if p.Via != promotion.ViaPipeline && d.v.Clock().Since(cmp.Or(p.RepeatedAt, p.CreatedAt), d.now) > requestLife {
 			return action{op: transition(p, promotion.Expired, "its gates did not open within %d days", requestLife/(24*time.Hour))}
 		}
 		e, err := d.evaluate(p)

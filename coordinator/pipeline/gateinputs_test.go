@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -109,6 +110,18 @@ var gateCases = []gateCase{
 		b.ask("eve", Request{Key: webProd, Via: promotion.ViaRollback})
 		b.settle()
 		return underRules("")(b)
+	}},
+	{name: "old code", gate: policy.GateHistory, arrange: func(b *teamBed) *promotion.Promotion {
+		old := b.bed.ship(nil)
+		b.bed.ship(nil)
+		b.startAt("build", tagRef, old)
+		b.bed.settle()
+		return b.last(beta)
+	}},
+	{name: "a new name", gate: policy.GateRename, arrange: func(b *teamBed) *promotion.Promotion {
+		b.bed.ship(nil)
+		b.bed.ship(files{serviceFile: strings.Replace(plainFile, "service: api", "service: shop", 1)})
+		return b.promote(service.ParseKey("beta/shop"), "r1")
 	}},
 	{name: "a tag", gate: policy.GateDigest, arrange: func(b *teamBed) *promotion.Promotion {
 		b.policy("promote: {approvals: 1}")

@@ -158,7 +158,7 @@ func (e *Evaluation) waits() bool { return !slices.ContainsFunc(e.Verdict.Unmet(
 // refuses reports whether a closed gate refuses a user's request, instead of keeping it waiting.
 func refuses(c policy.Condition) bool {
 	switch c.Gate {
-	case policy.GateApprovals, policy.GateDigest, policy.GateDependency:
+	case policy.GateApprovals, policy.GateDigest, policy.GateDependency, policy.GateHistory, policy.GateRename:
 		return false
 	case policy.GateSoak: // it is running if it changes, and paused if it has no remedy
 		return c.Remedy != "" && c.Changes.IsZero()

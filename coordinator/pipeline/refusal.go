@@ -24,6 +24,9 @@ func (e *Evaluation) askAnotherMember(environment string) {
 		if !c.Met && (c.Gate == policy.GateHold || c.Gate == policy.GateManual) {
 			c.Remedy = "your approval would not count for your own request, so another member must run `slipway promote " + environment + "`"
 		}
+		if c.Gate == policy.GateHistory {
+			c.Remedy = "your approval would not count for your own request, so another member must promote this release"
+		}
 	}
 }
 

@@ -257,6 +257,9 @@ func altered(r *ci.Run) string {
 // create stores a release with the origins of the images that it was made from.
 func (s *Service) create(ctx context.Context, by ci.Actor, r service.Release) error {
 	r.Link = s.cfg.Store.View().Repo(r.Repo).Key()
+	if err := s.placeInHistory(ctx, &r); err != nil {
+		return err
+	}
 	tenant := s.cfg.Store.View().Tenant(r.Tenant)
 	if s.cfg.Trace != nil && tenant != nil {
 		err := s.cfg.Trace(ctx, tenant, &r)
@@ -314,10 +317,28 @@ func (s *Service) releaseBuild(ctx context.Context, b *promotion.Build, op *stat
 	if err == nil {
 		err = s.create(ctx, r.CreatedBy, *release)
 	}
-	if err == nil {
-		op.Release = release.ID
+	if err != nil {
+		return err
 	}
-	return err
+	op.Release = release.ID
+	v = s.cfg.Store.View()
+	stored := v.Release(release.ID)
+	op.NewCode = isNewCode(v, stored)
+	// The rebuild of an old commit does not bring its rules back, unless the branch itself has returned to it.
+	head := v.Head(b.Repo, r.Source.Ref)
+	if stored.Outdated && head.Open() && head.Commit != r.Source.SHA {
+		op.Rules = nil
+	}
+	return nil
+}
+
+// isNewCode reports whether a stored release has a commit that no release in the pipeline has, and that its ref has not replaced.
+func isNewCode(v *state.View, r *service.Release) bool {
+	sameCommit := slices.ContainsFunc(v.Pipeline(r.Service).Built, func(id string) bool {
+		built := v.Release(id)
+		return built != nil && built.Source.SHA == r.Source.SHA
+	})
+	return !r.Outdated && !sameCommit
 }
 
 func rulesOf(v *state.View, r *ci.Run, f *service.File) *promotion.Rules {

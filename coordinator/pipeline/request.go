@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/policy"
 	"github.com/slipway-ci/slipway/shared/promotion"
 	"github.com/slipway-ci/slipway/shared/service"
 	"github.com/slipway-ci/slipway/shared/spec"
@@ -75,7 +77,7 @@ func (s *Service) Plan(ctx context.Context, req Request) (*Plan, error) {
 		p = open
 	}
 	plan.Evaluation, err = d.evaluate(p)
-	if open := plan.Open; err == nil && open != nil && open.Automatic && !req.BreakGlass && !req.WaiveUnreadable {
+	if open := plan.Open; err == nil && open != nil && open.Automatic && !req.BreakGlass && !req.WaiveUnreadable && d.changesNoOrder(plan, open) {
 		// Taking over would only disqualify the caller as an approver, unless it opens a gate.
 		if same, err := d.evaluate(open); err == nil && len(same.Verdict.Unmet()) <= len(plan.Verdict.Unmet()) {
 			if same.HasApproved(req.User) {
@@ -85,6 +87,16 @@ func (s *Service) Plan(ctx context.Context, req Request) (*Plan, error) {
 		}
 	}
 	return plan, err
+}
+
+// changesNoOrder reports whether an automatic promotion that stays automatic would ship as the planned request would.
+// That is so if it is the key's latest decision, is for the newest release, and follows no rollout or request that may set a hold.
+func (d decider) changesNoOrder(plan *Plan, p *promotion.Promotion) bool {
+	return !plan.request.Older && !slices.ContainsFunc(d.v.Promotions(d.key), func(other *promotion.Promotion) bool {
+		decided := !other.State.Final() || other.Deployment != 0
+		mayHold := other.State.Active() || (other.State.Pending() && !other.Automatic)
+		return mayHold || (other.Seq > p.Seq && decided)
+	})
 }
 
 // Evaluate returns the current result of a pending promotion's gates.
@@ -121,7 +133,8 @@ func (d decider) resolve(req Request) (*Plan, error) {
 		if plan.Release = v.FindRelease(k.Service, req.Release); plan.Release == nil {
 			return nil, ci.FieldErrorf(ci.NotFound, "release", "service %s has no release %q; `slipway release ls` lists them", k.Service, ci.Cut(req.Release, 80))
 		}
-		plan.request.Older = newest != nil && plan.Release.Number < newest.Number && !plan.request.Automatic
+		older := newest != nil && (plan.Release.Number < newest.Number || yields(v, plan.Release, newest.Number))
+		plan.request.Older = older && !plan.request.Automatic
 	case newest == nil:
 		return nil, ci.FieldErrorf(ci.NotFound, "release", "service %s has no release yet; push to its default branch, or use `slipway deploy`", k.Service)
 	default:
@@ -140,7 +153,11 @@ func (d decider) resolve(req Request) (*Plan, error) {
 		sameTarget := p.Release == plan.Release.ID && p.Restores == plan.request.Restores && p.CurrentSecrets == plan.request.CurrentSecrets
 		// A user's request from before the active promotion is about to be superseded.
 		outdated := active != nil && p.State.Pending() && p.Via != promotion.ViaPipeline && p.Seq < active.Seq && p.Release != active.Release
-		same := sameTarget && !outdated && p.State != promotion.RollingBack
+		// Only the pipeline's promotion can be taken over. Any other cannot serve a user who needs a different result from it.
+		keptByStep := p.Automatic && !plan.request.Automatic && (!d.changesNoOrder(plan, p) || closes(p.Decision.Verdict, policy.GateHistory))
+		keptByRename := req.Via == promotion.ViaDeploy && closes(p.Decision.Verdict, policy.GateRename)
+		differs := p.State.Pending() && p.Via != promotion.ViaPipeline && (keptByStep || keptByRename)
+		same := sameTarget && !outdated && !differs && p.State != promotion.RollingBack
 		// Only the pipeline's request can be taken over, so a waiver for a user's is a new one.
 		lacksWaiver := req.WaiveUnreadable && !p.WaiveUnreadable && p.State.Pending() && p.Via != promotion.ViaPipeline
 		if same && !lacksWaiver && !p.State.Final() && (!req.BreakGlass || p.State.Active() || p.Via == promotion.ViaPipeline || p.BreakGlass && p.Requester == req.User) {
@@ -153,19 +170,19 @@ func (d decider) resolve(req Request) (*Plan, error) {
 // newestReady returns the newest release that is verified in the environments before a key.
 // Without one it returns the newest release, whose gates then say what is missing.
 // A deleted release counts: otherwise promoting an older one would lift a hold.
-func newestReady(v *state.View, k service.Key) (newest *service.Release) {
+func newestReady(v *state.View, k service.Key) *service.Release {
+	var candidates, others []*service.Release
 	for _, r := range v.Releases(k.Service) {
 		built := inPipeline(v, r)
 		from := upstream(v, k, r)
 		verified := len(from) > 0 && !slices.ContainsFunc(from, func(name string) bool { return !ready(v, k, r, name) })
 		if verified || built && len(from) == 0 {
-			return r
-		}
-		if built && newest == nil {
-			newest = r
+			candidates = append(candidates, r)
+		} else if built {
+			others = append(others, r)
 		}
 	}
-	return newest
+	return cmp.Or(newestOf(v, k, candidates), newestOf(v, k, others))
 }
 
 // inPipeline reports whether a release follows the pipeline. Once a release workflow
@@ -183,7 +200,7 @@ func inPipeline(v *state.View, r *service.Release) bool {
 func checkDefault(v *state.View, req Request, r *service.Release) error {
 	releases := v.Releases(r.Service)
 	i := slices.IndexFunc(releases, func(other *service.Release) bool {
-		return other.Number > r.Number && inPipeline(v, other) && other.Deleted == nil && v.BlockOf(other) == nil
+		return other.Number > r.Number && !yields(v, other, r.Number) && inPipeline(v, other) && other.Deleted == nil && v.BlockOf(other) == nil
 	})
 	hasNewer := i >= 0
 	if !hasNewer && !req.BreakGlass {
@@ -286,8 +303,10 @@ func (s *Service) store(ctx context.Context, id string, req Request) (string, er
 	case op.Refuse && open != nil:
 		op.Request = promotion.Request{Key: req.Key, Via: req.Via, Release: plan.Release.ID, Restores: open.Restores, Requester: req.User, BreakGlass: req.BreakGlass, Note: req.Note}
 	case open == nil:
-	case plan.joins():
+	case plan.joins() && plan.request.Automatic:
 		return open.ID, nil
+	case plan.joins():
+		id, op = open.ID, &state.RequestPromotion{Request: plan.request, Repeat: true}
 	default:
 		id, op.TakeOver = open.ID, open.Version
 	}

@@ -158,7 +158,9 @@ func (all Results) Next(v *state.View, k service.Key) *service.Release {
 		return nil
 	}
 	unready := func(from string) bool { return !ready(v, k, r, from) }
-	underWay := func(p *promotion.Promotion) bool { return !p.State.Final() && p.ReleaseNumber >= r.Number }
+	underWay := func(p *promotion.Promotion) bool {
+		return !p.State.Final() && p.ReleaseNumber >= r.Number && !yields(v, v.Release(p.Release), r.Number)
+	}
 	if slices.ContainsFunc(upstream(v, k, r), unready) || slices.ContainsFunc(v.Promotions(k), underWay) {
 		return nil
 	}

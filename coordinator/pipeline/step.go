@@ -3,6 +3,7 @@ package pipeline
 import (
 	"cmp"
 	"context"
+	"path"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/internal/delivery/contributors"
@@ -70,6 +71,9 @@ func (s *Service) requestStep(ctx context.Context, r *ci.Run, ref promotion.Step
 	release, err := s.release(r, f, ref.Step, step.Image)
 	if err != nil {
 		return err
+	}
+	if path.Clean(name) != spec.ServicePath {
+		release.Path = path.Clean(name)
 	}
 	if err := s.create(ctx, r.CreatedBy, *release); err != nil {
 		return err

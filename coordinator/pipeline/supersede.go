@@ -19,8 +19,15 @@ func supersedes(v *state.View, next, waiting *promotion.Promotion, replaced stri
 	if next.ID == waiting.ID || sameRun || jobWorkflow(v, next) != jobWorkflow(v, waiting) {
 		return false
 	}
+	r := v.Release(next.Release)
+	lateBranch := next.ReleaseNumber < waiting.ReleaseNumber && RefOf(v, r) != ""
+	if next.Automatic && (lateBranch || yields(v, r, waiting.ReleaseNumber)) {
+		return false
+	}
 	changes := next.Release != replaced || next.Release == waiting.Release || next.Via == promotion.ViaRollback
-	if next.Seq > waiting.Seq && changes {
+	// To ask for the release that already runs is to withdraw what users have asked for before.
+	byUsers := !next.Automatic && !waiting.Automatic
+	if next.Seq > waiting.Seq && (changes || byUsers) {
 		return true
 	}
 	// Only a user can decide to go back.
@@ -65,7 +72,10 @@ func (p *Plan) Superseded(v *state.View) []*promotion.Promotion {
 		next.ID = p.Open.ID
 	}
 	if p.joins() {
-		next = p.Open
+		next.Request = p.Open.Request
+		if p.request.Automatic {
+			next = p.Open
+		}
 	}
 	replaced := ""
 	current := serving(v, next.Key)
@@ -89,6 +99,7 @@ func OvertakenBy(v *state.View, p *promotion.Promotion) *promotion.Promotion {
 	}
 	for _, newer := range slices.Backward(v.Promotions(p.Key)) {
 		candidate := newer.Via == promotion.ViaPipeline && newer.State.Pending() && newer.ReleaseNumber > p.ReleaseNumber
+		candidate = candidate && !yields(v, v.Release(newer.Release), p.ReleaseNumber)
 		if candidate && len(p.Approvals) <= len(newer.Approvals) && !slices.ContainsFunc(newer.Decision.Verdict.Unmet(), onlyItsOwn) {
 			return newer
 		}
@@ -111,9 +122,15 @@ func (d decider) supersede(pending []*promotion.Promotion) state.Op {
 	return nil
 }
 
-// trim returns the op that ends the oldest overtaken promotion if there are too many, or nil.
+// trim returns the op that ends the oldest promotion if too many are overtaken or would remove commits, or nil.
 func (d decider) trim() state.Op {
 	overtaken := slices.DeleteFunc(d.v.Promotions(d.key), func(p *promotion.Promotion) bool { return OvertakenBy(d.v, p) == nil })
+	old := slices.DeleteFunc(d.v.Promotions(d.key), func(p *promotion.Promotion) bool {
+		return p.Via != promotion.ViaPipeline || p.State != promotion.Waiting || !closes(p.Decision.Verdict, policy.GateHistory)
+	})
+	if len(old) > maxOvertaken {
+		return superseded(old[0], "more than %d releases that would remove commits are waiting", maxOvertaken)
+	}
 	if len(overtaken) <= maxOvertaken {
 		return nil
 	}

@@ -30,7 +30,7 @@ func (v *Vault) addDatabasePasswords(ctx context.Context, view *state.View, d *s
 		if restartsWithNext || triesNext {
 			sealed = row.NextPassword
 		}
-		password, err := v.Open(ctx, row.Tenant, service.DatabasePasswordPurpose(row.Key), sealed)
+		password, err := v.Open(ctx, row.Tenant, row.PasswordPurpose(), sealed)
 		if err != nil {
 			return undecryptable(err)
 		}

@@ -39,6 +39,13 @@ type Database struct {
 	PasswordID string `json:",omitempty" level:"8"`
 	// PreviousPassword returns if the owner's restart whose ID is PasswordID does not succeed. It is set until that restart ends.
 	PreviousPassword ci.Sealed `json:",omitzero" level:"8"`
+	// Purpose is set after a handover, because the passwords stay sealed for the companion's first name.
+	Purpose string `json:",omitempty" level:"9"`
+}
+
+// PasswordPurpose returns the purpose for which the database's passwords are sealed.
+func (d *Database) PasswordPurpose() string {
+	return cmp.Or(d.Purpose, service.DatabasePasswordPurpose(d.Key))
 }
 
 var databaseTable = register(tableSpec[string, *Database]{
@@ -329,6 +336,7 @@ func (o *DeployDatabase) apply(x *tx) error {
 	}
 	row := Database{Key: key, Tenant: d.Tenant, Type: db.Type, Password: o.Password, Attempt: owner.ID}
 	if old := data.Database(key); old != nil && data.holdsData(key) {
+		row.Purpose = old.Purpose
 		row.PasswordID = old.PasswordID
 		row.PreviousPassword = old.PreviousPassword
 		if row.Password = old.Password; old.Type != db.Type {

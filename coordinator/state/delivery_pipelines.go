@@ -197,6 +197,8 @@ type RecordBuild struct {
 	// Release, if set, is the ID of the stored release that the run built.
 	Release string `json:",omitempty"`
 	Error   string `json:",omitempty"`
+	// NewCode lets Release enter the pipeline although a later run has finished first. The leader has compared their commits.
+	NewCode bool `json:",omitempty" level:"9" optional:"true"`
 }
 
 // Name returns "release.build".
@@ -221,7 +223,7 @@ func (o *RecordBuild) apply(x *tx) error {
 			last = v.Release(built[len(built)-1])
 		}
 		// The run of an older commit may finish last. Its release must not replace the newer one.
-		if last == nil || r.Run >= last.Run && r.Number > last.Number {
+		if last == nil || (r.Run >= last.Run || o.NewCode) && r.Number > last.Number {
 			x.editPipeline(r.Service, func(p *promotion.Pipeline) { p.Built = latest(historylimit.Rows(keptReleases), p.Built, r.ID) })
 		}
 	}

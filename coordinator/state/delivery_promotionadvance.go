@@ -243,7 +243,18 @@ func SupersededBy(v *View, p *promotion.Promotion) []*promotion.Promotion {
 
 // offer notes that a release has reached an environment's gates.
 func (x *tx) offer(p *promotion.Promotion, keepWaiting bool) {
-	x.editStage(p.Key, func(s *promotion.Stage) { s.Offered = max(s.Offered, p.ReleaseNumber) })
+	lacks := x.view().Release(p.Release).Lacks
+	x.editStage(p.Key, func(s *promotion.Stage) {
+		var unoffered []int
+		for _, number := range slices.Concat(s.Unoffered, lacks) {
+			lacked := slices.Contains(lacks, number)
+			if s.Awaits(number) && (lacked || number > p.ReleaseNumber) && !slices.Contains(unoffered, number) {
+				unoffered = append(unoffered, number)
+			}
+		}
+		s.Offered = max(s.Offered, p.ReleaseNumber)
+		s.Unoffered = unoffered
+	})
 	if keepWaiting {
 		return
 	}

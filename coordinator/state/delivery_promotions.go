@@ -40,6 +40,8 @@ type RequestPromotion struct {
 	// KeepWaiting leaves the key's pending promotions to the leader, which ends each with AdvancePromotion.Supersede.
 	// It also makes a takeover the key's latest decision. Every new request sets it.
 	KeepWaiting bool `json:",omitempty" level:"8" optional:"true"`
+	// Repeat makes the open promotion with the same ID the key's latest decision. It reads only Older and Note of the request.
+	Repeat bool `json:",omitempty" level:"9" optional:"true"`
 }
 
 // Name returns "promotion.request".
@@ -48,6 +50,9 @@ func (*RequestPromotion) Name() string { return "promotion.request" }
 func (o *RequestPromotion) apply(x *tx) error {
 	v, req := x.view(), o.Request
 	old, r := v.Promotion(req.ID), v.Release(req.Release)
+	if o.Repeat {
+		return o.repeat(x, old)
+	}
 	if old != nil && (o.TakeOver == 0 || !old.Automatic) {
 		if old.Key != req.Key {
 			return ci.FieldErrorf(ci.Conflict, "idempotency_key", "the idempotency key was used for another promotion")
@@ -95,6 +100,21 @@ func (o *RequestPromotion) apply(x *tx) error {
 	return nil
 }
 
+func (o *RequestPromotion) repeat(x *tx, old *promotion.Promotion) error {
+	if old == nil || old.Key != o.Request.Key || old.State.Final() || old.State == promotion.RollingBack {
+		return ci.Errorf(ci.Conflict, "promotion %s has changed; try again", o.Request.ID)
+	}
+	p := new(*old)
+	p.Seq = x.nextPromotionSeq(p.Key)
+	p.RepeatedAt = x.stamp.Wall
+	if p.State.Pending() && !p.Automatic {
+		p.Older = o.Request.Older
+	}
+	x.putPromotion(p)
+	x.recordPromotion(p, o.Name(), "requested again", ci.Cut(o.Request.Note, service.MaxMessage))
+	return nil
+}
+
 func (o *RequestPromotion) check(v *View, old *promotion.Promotion, r *service.Release) error {
 	req := o.Request
 	if err := checkID("promotion", req.ID); err != nil {
@@ -111,7 +131,7 @@ func (o *RequestPromotion) check(v *View, old *promotion.Promotion, r *service.R
 		return noEnvironment(req.Key.Environment)
 	case o.TakeOver != 0 && (old == nil || old.Version != o.TakeOver || !old.State.Pending() || old.Release != r.ID || old.Key != req.Key):
 		return ci.Errorf(ci.Conflict, "promotion %s has changed; try again", req.ID)
-	case req.Via == promotion.ViaPipeline && r.Number <= v.Pipeline(r.Service).Stages[req.Key.Environment].Offered:
+	case req.Via == promotion.ViaPipeline && !v.Pipeline(r.Service).Stages[req.Key.Environment].Awaits(r.Number):
 		return ci.Errorf(ci.Conflict, "%s has already been offered %s or a newer release", req.Key, r.Name())
 	case req.Via == promotion.ViaStep && v.OpenDeployStep(req.Step) == nil:
 		return ci.Errorf(ci.Conflict, "step %s of run %s no longer waits for a deployment", req.Step.Step, req.Step.Run)

@@ -25,6 +25,9 @@ func (v *View) PlanDeployment(o *StartDeployment) (*service.Deployment, error) {
 	if err := CheckNotCompanion(o.Key); err != nil && o.Kind != service.KindRestart {
 		return nil, err
 	}
+	if err := checkNoHandover(v, o.Key); err != nil {
+		return nil, err
+	}
 	if o.Key.Sandbox != "" {
 		if err := service.CheckName("sandbox", o.Key.Sandbox); err != nil {
 			return nil, err

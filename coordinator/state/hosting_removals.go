@@ -167,7 +167,10 @@ func (o *RetireService) apply(x *tx) error {
 	// The pipeline of a reinstated service waits for a new release.
 	newest := v.Releases(o.Service)[0]
 	for _, e := range v.Environments() {
-		x.editStage(service.Key{Environment: e.Name, Service: o.Service}, func(s *promotion.Stage) { s.Offered = max(s.Offered, newest.Number) })
+		x.editStage(service.Key{Environment: e.Name, Service: o.Service}, func(s *promotion.Stage) {
+			s.Offered = max(s.Offered, newest.Number)
+			s.Unoffered = nil
+		})
 	}
 	x.record(ci.AuditEntry{Tenant: o.Tenant, Before: "service " + o.Service, Reason: o.Note}, true)
 	return nil

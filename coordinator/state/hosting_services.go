@@ -116,6 +116,7 @@ func (x *tx) deleteService(s *service.Service) {
 	x.announceNetworksOf(x.rivalsOfChange(s, &service.Service{Key: s.Key}), func() { x.t.services.delete(s.Key) })
 	x.pruneCompanionReleases(s.Key)
 	x.serviceChanged(s, nil)
+	x.continueHandover(s.Key.Owner())
 }
 
 // DeleteVolume permanently deletes a volume's data. If its host has left the

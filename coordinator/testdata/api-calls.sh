@@ -57,6 +57,7 @@ call BackupService/ListBackups '{"tenant":"default","environment":"beta"}' | gre
 
 # Remove a service
 call RemovalService/GetServiceRemovalPlan '{"service":"api"}' | grep '"name":"api"'
+call HandoverService/HandOverService '{"environment":"beta","service":"api","from":"old"}' | grep 'already runs'
 call HostingService/RemoveService '{"environment":"beta","service":"api"}'
 call RemovalService/RetireService '{"service":"api","reason":"replaced"}' | grep '"name":"api"'
 call RemovalService/ListRetiredServices '{}' | grep '"reason":"replaced"'

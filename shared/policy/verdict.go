@@ -29,6 +29,10 @@ const (
 	GateCallers Gate = "callers"
 	// GateDependency waits for the pull requests in Depends-On lines. It is also a gate of a pull request.
 	GateDependency Gate = "dependency"
+	// GateHistory keeps an automatic promotion from removing commits from its environment.
+	GateHistory Gate = "history"
+	// GateRename keeps a renamed service from starting beside its former name.
+	GateRename Gate = "rename"
 )
 
 // The gates of a pull request.

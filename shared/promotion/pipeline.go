@@ -1,6 +1,7 @@
 package promotion
 
 import (
+	"slices"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -44,6 +45,16 @@ type Stage struct {
 	FailedAt time.Time `json:",omitzero"`
 	// WorkflowSecrets names the environment's secrets that the service's deployment and verification workflows have used.
 	WorkflowSecrets []string `json:",omitempty" level:"4"`
+	// Unoffered has the numbers below Offered that the pipeline may still request, because the later releases lack their commits.
+	Unoffered []int    `json:",omitempty" level:"9"`
+	Handover  Handover `json:",omitzero" level:"9"`
+}
+
+// Handover is the move of a renamed service's data and host names in one environment.
+// The stages of both names have it until it is done, and then only that of the new name.
+type Handover struct {
+	From, To string
+	Done     bool `json:",omitempty"`
 }
 
 // Verified records that a release passed verification. Until is when another release replaced it.
@@ -59,6 +70,11 @@ type Verified struct {
 	Paused time.Time `json:",omitzero" level:"4"`
 	// Crashed is set if a crash has restarted the soak time.
 	Crashed bool `json:",omitempty" level:"4"`
+}
+
+// Awaits reports whether the pipeline may still request the release with a number.
+func (s Stage) Awaits(number int) bool {
+	return number > s.Offered || slices.Contains(s.Unoffered, number)
 }
 
 // Proven reports whether a release is verified here and has run, so that later environments accept it.

@@ -143,6 +143,8 @@ type Promotion struct {
 	StartedAt  time.Time      `json:",omitzero"`
 	FinishedAt time.Time      `json:",omitzero"`
 	Finished   ci.ClusterTime `json:",omitempty"`
+	// RepeatedAt is when a user last repeated the request.
+	RepeatedAt time.Time `json:",omitzero" level:"9"`
 }
 
 // ReleaseName returns the release's short name, such as r12.

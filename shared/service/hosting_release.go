@@ -54,6 +54,13 @@ type Release struct {
 	// OfJobs is set if the GitHub Actions jobs of Run deploy the release. It then has no image.
 	OfJobs bool `json:",omitempty" level:"5"`
 
+	// Lacks has the numbers of the earlier protected releases whose commits this protected release does not contain.
+	Lacks []int `json:",omitempty" level:"9" optional:"true"`
+	// Outdated is set if one of those contains this release's commit, or is from a later run of its ref.
+	Outdated bool `json:",omitempty" level:"9" optional:"true"`
+	// Path is the service file that a deploy step has read, unless that is the usual one.
+	Path string `json:",omitempty" level:"9" optional:"true"`
+
 	// Deleted is set once a user has deleted the release. It then cannot be deployed, and keeps no
 	// image or artifacts. The record stays, because gates, histories and release numbers depend on it.
 	Deleted *Deletion `json:",omitempty" level:"5"`

@@ -12,6 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/delivery/promotionview"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/hosting/serviceview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
@@ -59,12 +60,13 @@ func printPipelines(env *cli.Env, res *pb.ListPipelinesResponse) error {
 			case s.GetTier() == "":
 				status = "the environment does not exist; see `slipway env create`"
 			case latest != nil:
-				status = render.Cell(env.Out, latest.GetId()+" "+latest.GetRelease()+" "+promotionview.State(latest), 110)
+				status = render.Cell(env.Out, latest.GetId()+" "+serviceview.WithRef(latest.GetRelease(), latest.GetRef())+" "+promotionview.State(latest), 110)
 			}
 			if failure := s.GetCurrent().GetFailure(); failure != "" {
 				notes = append(notes, fmt.Sprintf("%s %s still runs in %s: %s", p.GetService(), s.GetCurrent().GetName(), s.GetEnvironment(), failure))
 			}
-			rows = append(rows, []string{p.GetService(), s.GetEnvironment(), cmp.Or(s.GetCurrent().GetName(), "-"), verified, status})
+			current := serviceview.WithRef(cmp.Or(s.GetCurrent().GetName(), "-"), s.GetCurrent().GetRef())
+			rows = append(rows, []string{p.GetService(), s.GetEnvironment(), current, verified, status})
 			if s.GetHold() != "" {
 				notes = append(notes, fmt.Sprintf("%s is on hold in %s: %s; `slipway promote %[2]s` lifts the hold", p.GetService(), s.GetEnvironment(), s.GetHold()))
 			}

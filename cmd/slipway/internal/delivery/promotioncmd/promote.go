@@ -75,7 +75,7 @@ func showPlan(ctx context.Context, env *cli.Env, client slipwayv1connect.Promoti
 	}
 	subject := fmt.Sprintf("%s %s to %s", res.GetService(), res.GetRelease(), res.GetEnvironment())
 	err = env.Print(res, res.GetRelease(), func() error {
-		serviceview.Fields(env.Out, "Plan", subject, "Image", res.GetImage(), "Commit", res.GetCommit(), "Promotion", res.GetPromotion())
+		serviceview.Fields(env.Out, "Plan", subject, "Image", res.GetImage(), "Ref", res.GetRef(), "Commit", res.GetCommit(), "Promotion", res.GetPromotion())
 		if res.GetDeployed() {
 			fmt.Fprintf(env.Out, "%s already runs %s.\n", res.GetEnvironment(), res.GetRelease())
 		}

@@ -115,7 +115,7 @@ func printPromotion(env *cli.Env, p *pb.Promotion) error {
 	serviceview.Fields(env.Out,
 		"Promotion", fmt.Sprintf("%s of %s %s to %s", p.GetId(), p.GetService(), p.GetRelease(), serviceview.Place(p)), "State", promotionview.State(p),
 		"Requested", fmt.Sprintf("%s by %s (%s)", render.Ago(p.GetCreatedAt(), now), p.GetRequestedBy(), p.GetVia()), "Reason", p.GetNote(),
-		"Break-glass", breakGlass, "Image", p.GetImage(), "Commit", p.GetCommit(),
+		"Break-glass", breakGlass, "Image", p.GetImage(), "Ref", p.GetRef(), "Commit", p.GetCommit(),
 		"Subject", render.Subject(p.GetChange()), "Author", render.Author(p.GetChange()), "Failure", p.GetReleaseFailure(),
 		"Revision", p.GetRevision(), "Step", p.GetStep(),
 		"Built by", p.GetBuildRun(), "Deployment", deployment, "Deploy run", p.GetDeployRun(), "Verify run", p.GetVerifyRun())

@@ -35,7 +35,7 @@ func Refusal(err error) error {
 
 // Title names a promotion in a sentence.
 func Title(p *pb.Promotion) string {
-	return fmt.Sprintf("promotion %s of %s %s to %s", p.GetId(), p.GetService(), p.GetRelease(), serviceview.Place(p))
+	return fmt.Sprintf("promotion %s of %s %s to %s", p.GetId(), p.GetService(), serviceview.WithRef(p.GetRelease(), p.GetRef()), serviceview.Place(p))
 }
 
 // State returns a promotion's state and the first line of its message.
@@ -258,7 +258,7 @@ func Table(env *cli.Env, promotions []*pb.Promotion) error {
 		}
 		rows = append(rows, []string{
 			p.GetId(), p.GetService(), p.GetRelease(), serviceview.Place(p), p.GetState(), render.Ago(p.GetCreatedAt(), time.Now()), by,
-			cmp.Or(render.Cell(env.Out, render.Subject(p.GetChange()), 40), "-"), render.Cell(env.Out, message, 100),
+			serviceview.WithRef(cmp.Or(render.Cell(env.Out, render.Subject(p.GetChange()), 40), "-"), p.GetRef()), render.Cell(env.Out, message, 100),
 		})
 	}
 	header := []string{"PROMOTION", "SERVICE", "RELEASE", "ENVIRONMENT", "STATE", "REQUESTED", "BY", "SUBJECT", "DETAIL"}

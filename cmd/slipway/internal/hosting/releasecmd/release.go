@@ -47,7 +47,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 				var rows [][]string
 				for _, r := range res.GetReleases() {
 					rows = append(rows, []string{
-						r.GetName(), serviceview.Short(cmp.Or(r.GetImage(), "-")), serviceview.Short(cmp.Or(r.GetCommit(), "-")),
+						r.GetName(), serviceview.Short(cmp.Or(r.GetImage(), "-")), serviceview.WithRef(serviceview.Short(cmp.Or(r.GetCommit(), "-")), r.GetRef()),
 						cmp.Or(strings.Join(r.GetEnvironments(), ", "), "-"), render.Ago(r.GetCreatedAt(), time.Now()), r.GetCreatedBy(),
 						cmp.Or(render.Text(r.GetRunName()), "-"), cmp.Or(render.Author(r.GetChange()), "-"),
 						cmp.Or(render.Cell(env.Out, render.Subject(r.GetChange()), 50), "-"), env.Style(env.Out).Red(r.GetFailure()),
@@ -124,7 +124,7 @@ func printRelease(env *cli.Env, res *pb.GetReleaseResponse) error {
 	serviceview.Fields(env.Out,
 		"Release", fmt.Sprintf("%s of %s (tenant %s)", r.GetName(), r.GetService(), r.GetTenant()), "Image", r.GetImage(), "Digest", r.GetDigest(),
 		"Platforms", strings.Join(r.GetPlatforms(), ", "),
-		"Repository", r.GetRepo(), "Branch", r.GetBranch(), "Commit", r.GetCommit(),
+		"Repository", r.GetRepo(), "Branch", r.GetBranch(), "Ref", r.GetRef(), "Commit", r.GetCommit(),
 		"Subject", render.Subject(r.GetChange()), "Author", render.Author(r.GetChange()),
 		"Run", run, "Trust", r.GetTrust(), "Failure", r.GetFailure(),
 		"Pipeline", strings.Join(r.GetPipeline(), ", "), "Runs in", strings.Join(r.GetEnvironments(), ", "),

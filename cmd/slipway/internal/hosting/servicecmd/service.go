@@ -30,6 +30,7 @@ func Command(env *cli.Env) *cobra.Command {
 		rotatePasswordCommand(env),
 		cancelCommand(env),
 		bindCommand(env),
+		handOverCommand(env),
 		removeCommand(env),
 		retireCommand(env),
 		retiredCommand(env),
