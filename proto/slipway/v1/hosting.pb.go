@@ -2378,6 +2378,7 @@ type Release struct {
 	DeletedAt     *timestamppb.Timestamp `protobuf:"bytes,92,opt,name=deleted_at,json=deletedAt,proto3" json:"deleted_at,omitempty"` // set for a deleted release, which lists omit
 	DeletedBy     string                 `protobuf:"bytes,93,opt,name=deleted_by,json=deletedBy,proto3" json:"deleted_by,omitempty"`
 	Platforms     []string               `protobuf:"bytes,94,rep,name=platforms,proto3" json:"platforms,omitempty"` // of its image, such as linux/arm64; empty while they are unknown
+	Ref           string                 `protobuf:"bytes,170,opt,name=ref,proto3" json:"ref,omitempty"`            // of the linked repository that built it, such as refs/tags/v1; empty for the default branch
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2571,6 +2572,13 @@ func (x *Release) GetPlatforms() []string {
 		return x.Platforms
 	}
 	return nil
+}
+
+func (x *Release) GetRef() string {
+	if x != nil {
+		return x.Ref
+	}
+	return ""
 }
 
 // ReleaseResult is a release's latest outcome in an environment.
@@ -4789,7 +4797,7 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"identifier\x18\x04 \x01(\bR\n" +
 	"identifierB\a\n" +
 	"\x05_fromB\x05\n" +
-	"\x03_to\"\xcd\x05\n" +
+	"\x03_to\"\xe0\x05\n" +
 	"\aRelease\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
@@ -4818,7 +4826,8 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"deleted_at\x18\\ \x01(\v2\x1a.google.protobuf.TimestampR\tdeletedAt\x12\x1d\n" +
 	"\n" +
 	"deleted_by\x18] \x01(\tR\tdeletedBy\x12\x1c\n" +
-	"\tplatforms\x18^ \x03(\tR\tplatforms\"}\n" +
+	"\tplatforms\x18^ \x03(\tR\tplatforms\x12\x11\n" +
+	"\x03ref\x18\xaa\x01 \x01(\tR\x03ref\"}\n" +
 	"\rReleaseResult\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +

@@ -73,6 +73,7 @@ type Promotion struct {
 	// While it waits: a newer release that the pipeline has requested here, and that meets every gate that this one meets.
 	// The approval inbox and ListAttention omit such a promotion, but it can still be approved.
 	OvertakenBy   string `protobuf:"bytes,140,opt,name=overtaken_by,json=overtakenBy,proto3" json:"overtaken_by,omitempty"`
+	Ref           string `protobuf:"bytes,170,opt,name=ref,proto3" json:"ref,omitempty"` // as Release.ref
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -390,6 +391,13 @@ func (x *Promotion) GetPullRequests() []*ConditionLink {
 func (x *Promotion) GetOvertakenBy() string {
 	if x != nil {
 		return x.OvertakenBy
+	}
+	return ""
+}
+
+func (x *Promotion) GetRef() string {
+	if x != nil {
+		return x.Ref
 	}
 	return ""
 }
@@ -810,6 +818,7 @@ type PlanPromotionResponse struct {
 	Refusal        string                 `protobuf:"bytes,70,opt,name=refusal,proto3" json:"refusal,omitempty"`                                     // why Promote would refuse the caller's request; empty if it would start or wait
 	CanBreakGlass  bool                   `protobuf:"varint,71,opt,name=can_break_glass,json=canBreakGlass,proto3" json:"can_break_glass,omitempty"` // a gate is closed, and a policy lets the caller bypass it
 	ReleaseFailure string                 `protobuf:"bytes,72,opt,name=release_failure,json=releaseFailure,proto3" json:"release_failure,omitempty"` // as Release.failure
+	Ref            string                 `protobuf:"bytes,170,opt,name=ref,proto3" json:"ref,omitempty"`                                            // as Release.ref
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -938,6 +947,13 @@ func (x *PlanPromotionResponse) GetCanBreakGlass() bool {
 func (x *PlanPromotionResponse) GetReleaseFailure() string {
 	if x != nil {
 		return x.ReleaseFailure
+	}
+	return ""
+}
+
+func (x *PlanPromotionResponse) GetRef() string {
+	if x != nil {
+		return x.Ref
 	}
 	return ""
 }
@@ -2277,6 +2293,7 @@ type PipelineRelease struct {
 	Blocked       string                 `protobuf:"bytes,5,opt,name=blocked,proto3" json:"blocked,omitempty"` // the reason, if it is blocked
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	Failure       string                 `protobuf:"bytes,70,opt,name=failure,proto3" json:"failure,omitempty"` // as Release.failure
+	Ref           string                 `protobuf:"bytes,170,opt,name=ref,proto3" json:"ref,omitempty"`        // as Release.ref
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2356,6 +2373,13 @@ func (x *PipelineRelease) GetCreatedAt() *timestamppb.Timestamp {
 func (x *PipelineRelease) GetFailure() string {
 	if x != nil {
 		return x.Failure
+	}
+	return ""
+}
+
+func (x *PipelineRelease) GetRef() string {
+	if x != nil {
+		return x.Ref
 	}
 	return ""
 }
@@ -2926,7 +2950,7 @@ var File_slipway_v1_promotions_proto protoreflect.FileDescriptor
 const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\n" +
 	"\x1bslipway/v1/promotions.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/hosting.proto\x1a\x18slipway/v1/options.proto\x1a\x17slipway/v1/policy.proto\x1a\x16slipway/v1/types.proto\"\xe0\v\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/hosting.proto\x1a\x18slipway/v1/options.proto\x1a\x17slipway/v1/policy.proto\x1a\x16slipway/v1/types.proto\"\xf3\v\n" +
 	"\tPromotion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x18\n" +
@@ -2981,7 +3005,8 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\n" +
 	"awaited_by\x18\x82\x01 \x03(\v2\x1c.slipway.v1.WaitingPromotionR\tawaitedBy\x12?\n" +
 	"\rpull_requests\x18\x83\x01 \x03(\v2\x19.slipway.v1.ConditionLinkR\fpullRequests\x12\"\n" +
-	"\fovertaken_by\x18\x8c\x01 \x01(\tR\vovertakenBy\"\x88\x01\n" +
+	"\fovertaken_by\x18\x8c\x01 \x01(\tR\vovertakenBy\x12\x11\n" +
+	"\x03ref\x18\xaa\x01 \x01(\tR\x03ref\"\x88\x01\n" +
 	"\x11PromotionApproval\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
 	"\x04note\x18\x02 \x01(\tR\x04note\x12*\n" +
@@ -3017,7 +3042,7 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\vbreak_glass\x18\x05 \x01(\bR\n" +
 	"breakGlass\x12\x16\n" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x12)\n" +
-	"\x10waive_unreadable\x18x \x01(\bR\x0fwaiveUnreadable\"\xe1\x03\n" +
+	"\x10waive_unreadable\x18x \x01(\bR\x0fwaiveUnreadable\"\xf4\x03\n" +
 	"\x15PlanPromotionResponse\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12 \n" +
 	"\venvironment\x18\x02 \x01(\tR\venvironment\x12\x18\n" +
@@ -3035,7 +3060,8 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	" \x03(\tR\bwarnings\x12\x18\n" +
 	"\arefusal\x18F \x01(\tR\arefusal\x12&\n" +
 	"\x0fcan_break_glass\x18G \x01(\bR\rcanBreakGlass\x12'\n" +
-	"\x0frelease_failure\x18H \x01(\tR\x0ereleaseFailure\"\x8b\x02\n" +
+	"\x0frelease_failure\x18H \x01(\tR\x0ereleaseFailure\x12\x11\n" +
+	"\x03ref\x18\xaa\x01 \x01(\tR\x03ref\"\x8b\x02\n" +
 	"\x0ePromoteRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
@@ -3133,7 +3159,7 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\x06latest\x18\x03 \x01(\v2\x1b.slipway.v1.PipelineReleaseR\x06latest\x121\n" +
 	"\x06stages\x18\x04 \x03(\v2\x19.slipway.v1.PipelineStageR\x06stages\x125\n" +
 	"\ablocked\x18\x05 \x03(\v2\x1b.slipway.v1.PipelineReleaseR\ablocked\x12\x16\n" +
-	"\x06source\x18\x1e \x01(\tR\x06source\"\xd4\x01\n" +
+	"\x06source\x18\x1e \x01(\tR\x06source\"\xe7\x01\n" +
 	"\x0fPipelineRelease\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05image\x18\x02 \x01(\tR\x05image\x12\x16\n" +
@@ -3142,7 +3168,8 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\ablocked\x18\x05 \x01(\tR\ablocked\x129\n" +
 	"\n" +
 	"created_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x18\n" +
-	"\afailure\x18F \x01(\tR\afailure\"\xd4\x02\n" +
+	"\afailure\x18F \x01(\tR\afailure\x12\x11\n" +
+	"\x03ref\x18\xaa\x01 \x01(\tR\x03ref\"\xd4\x02\n" +
 	"\rPipelineStage\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x12\n" +
 	"\x04tier\x18\x02 \x01(\tR\x04tier\x12\x1f\n" +
