@@ -307,9 +307,10 @@ func goldenEntries(t *testing.T) [][]Op {
 		{&RevokeSecret{ID: ci.SecretID{Tenant: "shop", Kind: ci.SecretGit, Name: "s"}, Version: 2}},
 		{&RaiseLevel{Level: 9}, &SetProvider{Provider: ci.Provider{Name: "sso", URL: "https://moved.example"}, ExistingUsers: sameUsers}},
 		{
+			&PutEnvironment{Environment: service.Environment{Name: "renames"}, Create: true},
 			&CreateRelease{Release: service.Release{ID: "former1", Tenant: "shop", Image: "former:1", File: service.File{Service: "former"}}},
 			&CreateRelease{Release: service.Release{ID: "renamed1", Tenant: "shop", Image: "former:1", File: service.File{Service: "renamed"}}},
-			&HandOverService{Key: service.Key{Environment: "prod", Service: "renamed"}, From: "former", Release: "renamed1", Note: "n", Force: true},
+			&HandOverService{Key: service.Key{Environment: "renames", Service: "renamed"}, From: "former", Release: "renamed1", Note: "n", Force: true},
 		},
 	}
 }
