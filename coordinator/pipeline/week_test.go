@@ -176,11 +176,14 @@ func (w *week) buildOldCode() {
 	}
 }
 
-// breakRollouts makes the rollouts of the last releases fail for a while.
+// breakRollouts makes the rollouts of the last releases fail for a while. A user may send one of them to production meanwhile.
 func (w *week) breakRollouts() {
 	releases := w.view().Releases("api")
 	for _, r := range releases[:min(len(releases), 3)] {
 		w.badImages[r.Source.SHA] = true
+	}
+	if len(releases) > 0 && w.rng.IntN(3) > 0 {
+		w.request(Request{Key: prod, Via: promotion.ViaPromote, Release: releases[0].ID, BreakGlass: true, Note: "checkout is down"})
 	}
 }
 
