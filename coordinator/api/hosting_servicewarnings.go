@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/policy"
 	"github.com/slipway-ci/slipway/shared/promotion"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -73,7 +74,9 @@ func promotionWarnings(v *state.View, p *promotion.Promotion) *serviceWarnings {
 	if d := v.Deployment(p.Key, p.Deployment); d != nil && d.ID == p.ID { // a removed service's numbers are used again
 		return deploymentWarnings(v, d)
 	}
-	if p.State.Final() {
+	// Until its handover, a renamed service would be warned about the host names that it is going to receive.
+	renamed := slices.ContainsFunc(p.Decision.Verdict.Unmet(), func(c policy.Condition) bool { return c.Gate == policy.GateRename })
+	if p.State.Final() || renamed {
 		return &serviceWarnings{}
 	}
 	return releaseWarnings(v, p.Key, v.Release(p.Release))

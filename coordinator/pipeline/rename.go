@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -85,7 +86,7 @@ func (s *Service) HandOver(ctx context.Context, by ci.Actor, op state.HandOverSe
 		err := d.checkHandover(p, op.From)
 		if err == nil {
 			op.Release = p.Release
-			return p, s.propose(ctx, by, &op)
+			return s.startHandover(ctx, by, &op, p)
 		}
 		if refusal == nil {
 			refusal = err
@@ -99,6 +100,19 @@ func (s *Service) HandOver(ctx context.Context, by ci.Actor, op state.HandOverSe
 	}
 	return nil, ci.Errorf(ci.NotFound, "no promotion of %s waits for a handover; change `service` in the service file, or run `slipway promote %s --service %s`",
 		k, k.Environment, k.Service)
+}
+
+// startHandover returns the promotion with its gates evaluated again.
+func (s *Service) startHandover(ctx context.Context, by ci.Actor, op *state.HandOverService, p *promotion.Promotion) (*promotion.Promotion, error) {
+	err := s.propose(ctx, by, op)
+	if err != nil {
+		return nil, err
+	}
+	_, err = s.advance(ctx, p.Key)
+	if err != nil {
+		s.cfg.Log.DebugContext(ctx, "the promotion did not advance with its handover", "promotion", p.ID, "error", err)
+	}
+	return cmp.Or(s.cfg.Store.View().Promotion(p.ID), p), nil
 }
 
 // checkHandover returns why a handover would not start a promotion, or nil.

@@ -80,6 +80,10 @@ func TestARenamedServiceWaitsForItsHandover(t *testing.T) {
 	}
 	b.contains(strings.Join(b.view().Service(renamed).Claims, " "), "shop.example.com")
 
+	for _, d := range state.ServiceDependents(b.view(), "api", "") {
+		t.Errorf("retiring the former name would affect %+v", d)
+	}
+
 	b.promote(prod, "r1")
 	b.rest()
 	b.contains(b.last(prod).Message, "service shop was renamed to api")

@@ -72,7 +72,7 @@ func (o *HandOverService) check(v *View, from service.Key) error {
 		return err
 	}
 	for _, t := range DataOf(v).TenantTransfers(r.Tenant) {
-		if t.Volume.Key.Owner() == from && t.State.Active() {
+		if t.Volume.Key.Owner() == from && t.State.Active() && t.Kind != service.TransferVerify {
 			return stillRunning(t)
 		}
 	}
@@ -92,6 +92,18 @@ func handoverAt(v *View, k service.Key) promotion.Handover {
 		return promotion.Handover{}
 	}
 	return v.Pipeline(k.Service).Stages[k.Environment].Handover
+}
+
+// handedOver reports whether another service has received the data of a name in some environment.
+func handedOver(v *View, name string) bool {
+	for _, other := range v.ServiceNames(v.ServiceOwner(name)) {
+		for _, stage := range v.Pipeline(other).Stages {
+			if stage.Handover.Done && stage.Handover.From == name {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // checkNoHandover refuses to change a key whose data is about to move.

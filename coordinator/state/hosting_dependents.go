@@ -119,7 +119,7 @@ func (l *dependents) addDeployment(v *View, s *service.Service) {
 // addSource adds the link that builds a service.
 func (l *dependents) addSource(v *View, name, environment string) {
 	source := v.SourceOf(name)
-	if source == nil {
+	if source == nil || handedOver(v, name) { // the link then builds the new name, and must stay
 		return
 	}
 	for _, repo := range v.ReposOf(v.ServiceOwner(name)) {
