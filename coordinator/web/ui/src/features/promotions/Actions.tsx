@@ -17,7 +17,8 @@ import { RetryPromotionButton } from "./Retry";
 import { Dependents, Shipment } from "./Shipment";
 
 /** Returns a text such as "api r12 to prod". */
-export function promotionName({ service, release, environment, sandbox, via }: Promotion): string {
+export function promotionName({ service, release, environment, sandbox, via, ref }: Promotion): string {
+  if (ref && !sandbox) release += ` (${ref})`;
   const place = sandbox ? `sandbox ${sandbox}` : environment;
   return via === "rollback" ? `${service} in ${place} back to ${release}` : `${service} ${release} to ${place}`;
 }

@@ -21,6 +21,7 @@ import { promotionState } from "@/features/promotions/Actions";
 import { GuardedButton } from "@/features/promotions/Guarded";
 import { PromoteDialog } from "@/features/promotions/PromoteDialog";
 import { PromotionCard, PromotionList } from "@/features/promotions/PromotionCard";
+import { RefBadge } from "@/features/promotions/RefBadge";
 import { Shipment } from "@/features/promotions/Shipment";
 import { count, sentence, words } from "@/lib/format";
 import { paths } from "@/lib/paths";
@@ -127,6 +128,7 @@ function ReleaseLine({ release, change, verified }: { release: PipelineRelease; 
       <div className="stage-release">
         <strong>{name}</strong>
         <CommitLink sha={commit} />
+        <RefBadge name={release.ref} />
         {verified && <Badge tone="success">Verified</Badge>}
         {blocked && (
           <Badge tone="danger" title={blocked}>
@@ -240,6 +242,7 @@ function Incoming({ promotion }: { promotion: Promotion }) {
     <Link className={`stage-promotion tone-${toneOf(state)}`} href={paths.promotion(id)}>
       <StatusIcon state={state} size={15} />
       <strong>{release}</strong>
+      <RefBadge name={promotion.ref} />
       {promotionState(promotion)}
     </Link>
   );

@@ -20,6 +20,7 @@ import { type Column, Table } from "@/components/Table";
 import { Ago } from "@/components/Time";
 import { warn } from "@/components/Toasts";
 import { PromoteDialog } from "@/features/promotions/PromoteDialog";
+import { RefBadge } from "@/features/promotions/RefBadge";
 import { actorName, shortImage } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import { DeleteOldReleasesDialog, DeleteReleaseDialog } from "./DeleteReleases";
@@ -122,7 +123,7 @@ export function ReleasesTab({ pipeline, environments }: { pipeline: Pipeline; en
 export function releaseColumn({ blocked }: Pipeline): Column<Release> {
   return {
     title: "Release",
-    cell: ({ service, name, trust, commit, change, environments }) => {
+    cell: ({ service, name, trust, commit, ref, change, environments }) => {
       const block = blocked.find((release) => release.name === name)?.blocked;
       const sandboxes = environments.map((place) => place.split("/")).filter(([, sandbox]) => sandbox);
       return (
@@ -130,6 +131,7 @@ export function releaseColumn({ blocked }: Pipeline): Column<Release> {
           <span className="meta">
             <strong>{name}</strong>
             <CommitLink sha={commit} />
+            {trust === "protected" && <RefBadge name={ref} />}
             {trust === "protected" && <Badge title="It was built from a protected ref">Protected</Badge>}
             {trust !== "protected" && change?.pullRequestTitle && <Badge>Pull request</Badge>}
             {block && <Badge tone="danger">Blocked</Badge>}
