@@ -120,7 +120,8 @@ func (m *model) changed(was, p *promotion.Promotion, at time.Time) {
 	case promotion.Superseded:
 		rolledOut := func(other *promotion.Promotion) bool {
 			d := m.view().Deployment(k, other.Deployment)
-			return d != nil && d.Phase == service.PhaseSucceeded && d.FinishedAt.After(p.CreatedAt)
+			// A user may ask for a release again while it is being verified.
+			return d != nil && d.Phase == service.PhaseSucceeded && (d.FinishedAt.After(p.CreatedAt) || other.RepeatedAt.After(p.CreatedAt))
 		}
 		crowded := p.Automatic && len(m.view().Promotions(k)) > maxOvertaken
 		if !crowded && !slices.ContainsFunc(m.view().Promotions(k), rolledOut) {

@@ -59,9 +59,9 @@ type decision struct {
 	changed bool
 	// overruled is set if it must not start, and excused if it need not.
 	overruled, excused bool
-	// approvedWith is the version of the secret at its approval, and resumes is set if production was held then.
+	// approvedWith is the version of the secret at its approval, and resumes is the hold that production had then.
 	approvedWith int
-	resumes      bool
+	resumes      string
 }
 
 // margin covers the milliseconds that log entries take.
@@ -141,7 +141,7 @@ func (l *ledger) refusedCall(req Request, answer *promotion.Promotion) {
 func (l *ledger) approved(p *promotion.Promotion) {
 	d := l.decisionOf(p)
 	d.approvedWith = l.secret
-	d.resumes = held(l.cluster.view(), prod)
+	d.resumes = l.cluster.view().Pipeline("api").Stages["prod"].Hold
 }
 
 func (l *ledger) decisionOf(p *promotion.Promotion) *decision {
@@ -220,7 +220,7 @@ func (l *ledger) closedGate(v *state.View, d *decision, slack time.Duration) str
 		return "the approval"
 	case l.rules.manual && !d.asked:
 		return "the manual gate"
-	case !d.asked && held(v, prod) && !d.resumes:
+	case !d.asked && held(v, prod) && d.resumes != v.Pipeline("api").Stages["prod"].Hold:
 		return "the hold"
 	}
 	return ""
