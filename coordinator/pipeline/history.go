@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/policy"
@@ -63,7 +65,6 @@ func (s *Service) placeInHistory(ctx context.Context, r *service.Release) error 
 			continue
 		}
 		r.Lacks = append(r.Lacks, earlier.Number)
-		r.Outdated = r.Outdated || (earlier.Source.Ref == r.Source.Ref && earlier.Run > r.Run)
 		if !missing.temporary && !r.Outdated {
 			missing = s.lacks(ctx, r.Repo, earlier.Source.SHA, r.Source.SHA)
 			r.Outdated = !missing.any()
@@ -72,7 +73,35 @@ func (s *Service) placeInHistory(ctx context.Context, r *service.Release) error 
 			return ci.Errorf(ci.Unavailable, "cannot compare the commit with that of %s: %s", earlier.Name(), missing.problem)
 		}
 	}
-	return nil
+	if len(r.Lacks) == 0 || r.Outdated {
+		return nil
+	}
+	var err error
+	r.Outdated, err = s.leftRef(ctx, r)
+	return err
+}
+
+// leftRef reports whether a release's ref no longer contains its commit, as after a force push. It returns only temporary errors.
+func (s *Service) leftRef(ctx context.Context, r *service.Release) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
+	defer cancel()
+	var tip forge.Commit
+	repo, client, _, err := s.historyOf(ctx, r.Repo)
+	if err == nil {
+		tip, err = client.Commit(ctx, repo.Name, r.Source.Ref)
+	}
+	err = links.Explain("repo", err)
+	if reconcile.Temporary(err) {
+		return false, err
+	}
+	if err == nil {
+		missing := s.lacks(ctx, r.Repo, tip.SHA, r.Source.SHA)
+		if missing.temporary {
+			return false, ci.Errorf(ci.Unavailable, "cannot compare the commit with %s: %s", r.Source.Ref, missing.problem)
+		}
+		return missing.any(), nil
+	}
+	return true, nil
 }
 
 func hasHistory(r *service.Release) bool {
