@@ -56,7 +56,7 @@ type Release struct {
 
 	// Lacks has the numbers of the earlier protected releases whose commits this protected release does not contain.
 	Lacks []int `json:",omitempty" level:"9" optional:"true"`
-	// Outdated is set if one of those contains this release's commit, or is from a later run of its ref.
+	// Outdated is set if one of those contains this release's commit, or if its ref no longer does.
 	Outdated bool `json:",omitempty" level:"9" optional:"true"`
 	// Path is the service file that a deploy step has read, unless that is the usual one.
 	Path string `json:",omitempty" level:"9" optional:"true"`
