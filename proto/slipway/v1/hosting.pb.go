@@ -1235,6 +1235,7 @@ type Service struct {
 	Processes       []*ServiceProcess      `protobuf:"bytes,60,rep,name=processes,proto3" json:"processes,omitempty"`                                     // replicas and healthy above are those of deploy
 	Egress          *ServiceEgress         `protobuf:"bytes,66,opt,name=egress,proto3" json:"egress,omitempty"`                                           // unset if it may connect to anything; only from GetService
 	OutdatedSecrets []*OutdatedSecret      `protobuf:"bytes,140,rep,name=outdated_secrets,json=outdatedSecrets,proto3" json:"outdated_secrets,omitempty"` // only from GetService
+	Verdict         *ServiceVerdict        `protobuf:"bytes,160,opt,name=verdict,proto3" json:"verdict,omitempty"`                                        // display it in place of state and message, which do not consider requests
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1458,6 +1459,74 @@ func (x *Service) GetOutdatedSecrets() []*OutdatedSecret {
 	return nil
 }
 
+func (x *Service) GetVerdict() *ServiceVerdict {
+	if x != nil {
+		return x.Verdict
+	}
+	return nil
+}
+
+// ServiceVerdict says whether a service works, from its instances, its databases and its requests.
+type ServiceVerdict struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`                                   // as Service.state, or failing: too many of its requests fail, and it is not down
+	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`                               // why it is not healthy, such as: 35% of requests are failing
+	FailingSince  *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=failing_since,json=failingSince,proto3" json:"failing_since,omitempty"` // set for the state failing
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServiceVerdict) Reset() {
+	*x = ServiceVerdict{}
+	mi := &file_slipway_v1_hosting_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServiceVerdict) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServiceVerdict) ProtoMessage() {}
+
+func (x *ServiceVerdict) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_hosting_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServiceVerdict.ProtoReflect.Descriptor instead.
+func (*ServiceVerdict) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *ServiceVerdict) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *ServiceVerdict) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *ServiceVerdict) GetFailingSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FailingSince
+	}
+	return nil
+}
+
 // OutdatedSecret is a secret of which a service runs an older version. A restart gives it the current one.
 type OutdatedSecret struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -1474,7 +1543,7 @@ type OutdatedSecret struct {
 
 func (x *OutdatedSecret) Reset() {
 	*x = OutdatedSecret{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[19]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1486,7 +1555,7 @@ func (x *OutdatedSecret) String() string {
 func (*OutdatedSecret) ProtoMessage() {}
 
 func (x *OutdatedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[19]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1499,7 +1568,7 @@ func (x *OutdatedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutdatedSecret.ProtoReflect.Descriptor instead.
 func (*OutdatedSecret) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *OutdatedSecret) GetName() string {
@@ -1563,7 +1632,7 @@ type ServiceEgress struct {
 
 func (x *ServiceEgress) Reset() {
 	*x = ServiceEgress{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[20]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1575,7 +1644,7 @@ func (x *ServiceEgress) String() string {
 func (*ServiceEgress) ProtoMessage() {}
 
 func (x *ServiceEgress) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[20]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1588,7 +1657,7 @@ func (x *ServiceEgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceEgress.ProtoReflect.Descriptor instead.
 func (*ServiceEgress) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ServiceEgress) GetLimits() []*EgressLimit {
@@ -1616,7 +1685,7 @@ type EgressLimit struct {
 
 func (x *EgressLimit) Reset() {
 	*x = EgressLimit{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[21]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1628,7 +1697,7 @@ func (x *EgressLimit) String() string {
 func (*EgressLimit) ProtoMessage() {}
 
 func (x *EgressLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[21]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1641,7 +1710,7 @@ func (x *EgressLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EgressLimit.ProtoReflect.Descriptor instead.
 func (*EgressLimit) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *EgressLimit) GetSource() string {
@@ -1672,7 +1741,7 @@ type BlockedConnection struct {
 
 func (x *BlockedConnection) Reset() {
 	*x = BlockedConnection{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[22]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1684,7 +1753,7 @@ func (x *BlockedConnection) String() string {
 func (*BlockedConnection) ProtoMessage() {}
 
 func (x *BlockedConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[22]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1697,7 +1766,7 @@ func (x *BlockedConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedConnection.ProtoReflect.Descriptor instead.
 func (*BlockedConnection) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *BlockedConnection) GetDestination() string {
@@ -1748,7 +1817,7 @@ type ServiceProcess struct {
 
 func (x *ServiceProcess) Reset() {
 	*x = ServiceProcess{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[23]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1760,7 +1829,7 @@ func (x *ServiceProcess) String() string {
 func (*ServiceProcess) ProtoMessage() {}
 
 func (x *ServiceProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[23]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1773,7 +1842,7 @@ func (x *ServiceProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceProcess.ProtoReflect.Descriptor instead.
 func (*ServiceProcess) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ServiceProcess) GetName() string {
@@ -1828,7 +1897,7 @@ type ServiceInstance struct {
 
 func (x *ServiceInstance) Reset() {
 	*x = ServiceInstance{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[24]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1840,7 +1909,7 @@ func (x *ServiceInstance) String() string {
 func (*ServiceInstance) ProtoMessage() {}
 
 func (x *ServiceInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[24]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1853,7 +1922,7 @@ func (x *ServiceInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceInstance.ProtoReflect.Descriptor instead.
 func (*ServiceInstance) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ServiceInstance) GetId() string {
@@ -1951,7 +2020,7 @@ type InstanceRestart struct {
 
 func (x *InstanceRestart) Reset() {
 	*x = InstanceRestart{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[25]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1963,7 +2032,7 @@ func (x *InstanceRestart) String() string {
 func (*InstanceRestart) ProtoMessage() {}
 
 func (x *InstanceRestart) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[25]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1976,7 +2045,7 @@ func (x *InstanceRestart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRestart.ProtoReflect.Descriptor instead.
 func (*InstanceRestart) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *InstanceRestart) GetAt() *timestamppb.Timestamp {
@@ -2021,13 +2090,16 @@ type Deployment struct {
 	Change         *ChangeSummary         `protobuf:"bytes,90,opt,name=change,proto3" json:"change,omitempty"`                                        // of its release
 	ReleaseFailure string                 `protobuf:"bytes,70,opt,name=release_failure,json=releaseFailure,proto3" json:"release_failure,omitempty"`  // as Release.failure, for this environment; only from ListDeployments and PlanRollback
 	ReleaseDeleted bool                   `protobuf:"varint,91,opt,name=release_deleted,json=releaseDeleted,proto3" json:"release_deleted,omitempty"` // a rollback cannot restore this deployment
+	ApprovedBy     []string               `protobuf:"bytes,160,rep,name=approved_by,json=approvedBy,proto3" json:"approved_by,omitempty"`             // the users whose approvals counted when it started
+	Promotion      string                 `protobuf:"bytes,161,opt,name=promotion,proto3" json:"promotion,omitempty"`                                 // the promotion that started it, while that is retained
+	Shipped        []*ChangeSummary       `protobuf:"bytes,162,rep,name=shipped,proto3" json:"shipped,omitempty"`                                     // the changes of that promotion, newest first and each pull request once; only from ListDeployments
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Deployment) Reset() {
 	*x = Deployment{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[26]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2039,7 +2111,7 @@ func (x *Deployment) String() string {
 func (*Deployment) ProtoMessage() {}
 
 func (x *Deployment) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[26]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2052,7 +2124,7 @@ func (x *Deployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deployment.ProtoReflect.Descriptor instead.
 func (*Deployment) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Deployment) GetService() string {
@@ -2230,6 +2302,27 @@ func (x *Deployment) GetReleaseDeleted() bool {
 	return false
 }
 
+func (x *Deployment) GetApprovedBy() []string {
+	if x != nil {
+		return x.ApprovedBy
+	}
+	return nil
+}
+
+func (x *Deployment) GetPromotion() string {
+	if x != nil {
+		return x.Promotion
+	}
+	return ""
+}
+
+func (x *Deployment) GetShipped() []*ChangeSummary {
+	if x != nil {
+		return x.Shipped
+	}
+	return nil
+}
+
 // ConfigEntry is one setting, named as in the service file: health.http, env.LOG. Secrets show a name and version.
 type ConfigEntry struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2241,7 +2334,7 @@ type ConfigEntry struct {
 
 func (x *ConfigEntry) Reset() {
 	*x = ConfigEntry{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[27]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2253,7 +2346,7 @@ func (x *ConfigEntry) String() string {
 func (*ConfigEntry) ProtoMessage() {}
 
 func (x *ConfigEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[27]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2266,7 +2359,7 @@ func (x *ConfigEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigEntry.ProtoReflect.Descriptor instead.
 func (*ConfigEntry) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ConfigEntry) GetKey() string {
@@ -2296,7 +2389,7 @@ type ConfigChange struct {
 
 func (x *ConfigChange) Reset() {
 	*x = ConfigChange{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[28]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2308,7 +2401,7 @@ func (x *ConfigChange) String() string {
 func (*ConfigChange) ProtoMessage() {}
 
 func (x *ConfigChange) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[28]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2321,7 +2414,7 @@ func (x *ConfigChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigChange.ProtoReflect.Descriptor instead.
 func (*ConfigChange) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{28}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ConfigChange) GetKey() string {
@@ -2385,7 +2478,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[29]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2397,7 +2490,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[29]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2410,7 +2503,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{29}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Release) GetName() string {
@@ -2594,7 +2687,7 @@ type ReleaseResult struct {
 
 func (x *ReleaseResult) Reset() {
 	*x = ReleaseResult{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[30]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2606,7 +2699,7 @@ func (x *ReleaseResult) String() string {
 func (*ReleaseResult) ProtoMessage() {}
 
 func (x *ReleaseResult) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[30]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2619,7 +2712,7 @@ func (x *ReleaseResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResult.ProtoReflect.Descriptor instead.
 func (*ReleaseResult) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{30}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReleaseResult) GetEnvironment() string {
@@ -2675,7 +2768,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[31]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2687,7 +2780,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[31]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2700,7 +2793,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{31}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Volume) GetId() string {
@@ -2831,7 +2924,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[32]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2843,7 +2936,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[32]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2856,7 +2949,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{32}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListServicesRequest) GetTenant() string {
@@ -2927,7 +3020,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[33]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2939,7 +3032,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[33]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2952,7 +3045,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{33}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListServicesResponse) GetServices() []*Service {
@@ -2997,7 +3090,7 @@ type GetServiceRequest struct {
 
 func (x *GetServiceRequest) Reset() {
 	*x = GetServiceRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[34]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3009,7 +3102,7 @@ func (x *GetServiceRequest) String() string {
 func (*GetServiceRequest) ProtoMessage() {}
 
 func (x *GetServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[34]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3022,7 +3115,7 @@ func (x *GetServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServiceRequest.ProtoReflect.Descriptor instead.
 func (*GetServiceRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{34}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetServiceRequest) GetEnvironment() string {
@@ -3077,7 +3170,7 @@ type GetServiceResponse struct {
 
 func (x *GetServiceResponse) Reset() {
 	*x = GetServiceResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[35]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3182,7 @@ func (x *GetServiceResponse) String() string {
 func (*GetServiceResponse) ProtoMessage() {}
 
 func (x *GetServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[35]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3195,7 @@ func (x *GetServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServiceResponse.ProtoReflect.Descriptor instead.
 func (*GetServiceResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{35}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetServiceResponse) GetService() *Service {
@@ -3134,7 +3227,7 @@ type ListDeploymentsRequest struct {
 
 func (x *ListDeploymentsRequest) Reset() {
 	*x = ListDeploymentsRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[36]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3146,7 +3239,7 @@ func (x *ListDeploymentsRequest) String() string {
 func (*ListDeploymentsRequest) ProtoMessage() {}
 
 func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[36]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3159,7 +3252,7 @@ func (x *ListDeploymentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{36}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListDeploymentsRequest) GetEnvironment() string {
@@ -3222,7 +3315,7 @@ type ListDeploymentsResponse struct {
 
 func (x *ListDeploymentsResponse) Reset() {
 	*x = ListDeploymentsResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[37]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3234,7 +3327,7 @@ func (x *ListDeploymentsResponse) String() string {
 func (*ListDeploymentsResponse) ProtoMessage() {}
 
 func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[37]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3247,7 +3340,7 @@ func (x *ListDeploymentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeploymentsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeploymentsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{37}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListDeploymentsResponse) GetDeployments() []*Deployment {
@@ -3286,7 +3379,7 @@ type GetDeploymentRequest struct {
 
 func (x *GetDeploymentRequest) Reset() {
 	*x = GetDeploymentRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[38]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3298,7 +3391,7 @@ func (x *GetDeploymentRequest) String() string {
 func (*GetDeploymentRequest) ProtoMessage() {}
 
 func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[38]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3311,7 +3404,7 @@ func (x *GetDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*GetDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{38}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GetDeploymentRequest) GetEnvironment() string {
@@ -3376,7 +3469,7 @@ type GetDeploymentResponse struct {
 
 func (x *GetDeploymentResponse) Reset() {
 	*x = GetDeploymentResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[39]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3388,7 +3481,7 @@ func (x *GetDeploymentResponse) String() string {
 func (*GetDeploymentResponse) ProtoMessage() {}
 
 func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[39]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3401,7 +3494,7 @@ func (x *GetDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*GetDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{39}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GetDeploymentResponse) GetDeployment() *Deployment {
@@ -3453,7 +3546,7 @@ type DiffDeploymentsRequest struct {
 
 func (x *DiffDeploymentsRequest) Reset() {
 	*x = DiffDeploymentsRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[40]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3465,7 +3558,7 @@ func (x *DiffDeploymentsRequest) String() string {
 func (*DiffDeploymentsRequest) ProtoMessage() {}
 
 func (x *DiffDeploymentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[40]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3478,7 +3571,7 @@ func (x *DiffDeploymentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiffDeploymentsRequest.ProtoReflect.Descriptor instead.
 func (*DiffDeploymentsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{40}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DiffDeploymentsRequest) GetEnvironment() string {
@@ -3534,7 +3627,7 @@ type DiffDeploymentsResponse struct {
 
 func (x *DiffDeploymentsResponse) Reset() {
 	*x = DiffDeploymentsResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[41]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3546,7 +3639,7 @@ func (x *DiffDeploymentsResponse) String() string {
 func (*DiffDeploymentsResponse) ProtoMessage() {}
 
 func (x *DiffDeploymentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[41]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3559,7 +3652,7 @@ func (x *DiffDeploymentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiffDeploymentsResponse.ProtoReflect.Descriptor instead.
 func (*DiffDeploymentsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{41}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DiffDeploymentsResponse) GetFrom() int32 {
@@ -3596,7 +3689,7 @@ type ScaleServiceRequest struct {
 
 func (x *ScaleServiceRequest) Reset() {
 	*x = ScaleServiceRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[42]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3608,7 +3701,7 @@ func (x *ScaleServiceRequest) String() string {
 func (*ScaleServiceRequest) ProtoMessage() {}
 
 func (x *ScaleServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[42]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3621,7 +3714,7 @@ func (x *ScaleServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleServiceRequest.ProtoReflect.Descriptor instead.
 func (*ScaleServiceRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{42}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ScaleServiceRequest) GetEnvironment() string {
@@ -3669,7 +3762,7 @@ type ScaleServiceResponse struct {
 
 func (x *ScaleServiceResponse) Reset() {
 	*x = ScaleServiceResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[43]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3681,7 +3774,7 @@ func (x *ScaleServiceResponse) String() string {
 func (*ScaleServiceResponse) ProtoMessage() {}
 
 func (x *ScaleServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[43]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3694,7 +3787,7 @@ func (x *ScaleServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleServiceResponse.ProtoReflect.Descriptor instead.
 func (*ScaleServiceResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{43}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ScaleServiceResponse) GetService() *Service {
@@ -3725,7 +3818,7 @@ type RestartServiceRequest struct {
 
 func (x *RestartServiceRequest) Reset() {
 	*x = RestartServiceRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[44]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3737,7 +3830,7 @@ func (x *RestartServiceRequest) String() string {
 func (*RestartServiceRequest) ProtoMessage() {}
 
 func (x *RestartServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[44]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3750,7 +3843,7 @@ func (x *RestartServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartServiceRequest.ProtoReflect.Descriptor instead.
 func (*RestartServiceRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{44}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RestartServiceRequest) GetEnvironment() string {
@@ -3804,7 +3897,7 @@ type RestartServiceResponse struct {
 
 func (x *RestartServiceResponse) Reset() {
 	*x = RestartServiceResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[45]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3816,7 +3909,7 @@ func (x *RestartServiceResponse) String() string {
 func (*RestartServiceResponse) ProtoMessage() {}
 
 func (x *RestartServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[45]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3829,7 +3922,7 @@ func (x *RestartServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartServiceResponse.ProtoReflect.Descriptor instead.
 func (*RestartServiceResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{45}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RestartServiceResponse) GetDeployment() *Deployment {
@@ -3853,7 +3946,7 @@ type CancelDeploymentRequest struct {
 
 func (x *CancelDeploymentRequest) Reset() {
 	*x = CancelDeploymentRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[46]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3865,7 +3958,7 @@ func (x *CancelDeploymentRequest) String() string {
 func (*CancelDeploymentRequest) ProtoMessage() {}
 
 func (x *CancelDeploymentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[46]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3878,7 +3971,7 @@ func (x *CancelDeploymentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelDeploymentRequest.ProtoReflect.Descriptor instead.
 func (*CancelDeploymentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{46}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CancelDeploymentRequest) GetEnvironment() string {
@@ -3932,7 +4025,7 @@ type CancelDeploymentResponse struct {
 
 func (x *CancelDeploymentResponse) Reset() {
 	*x = CancelDeploymentResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[47]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3944,7 +4037,7 @@ func (x *CancelDeploymentResponse) String() string {
 func (*CancelDeploymentResponse) ProtoMessage() {}
 
 func (x *CancelDeploymentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[47]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3957,7 +4050,7 @@ func (x *CancelDeploymentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelDeploymentResponse.ProtoReflect.Descriptor instead.
 func (*CancelDeploymentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{47}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CancelDeploymentResponse) GetDeployment() *Deployment {
@@ -3978,7 +4071,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[48]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3990,7 +4083,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[48]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4003,7 +4096,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{48}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RemoveServiceRequest) GetEnvironment() string {
@@ -4037,7 +4130,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[49]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4142,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[49]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4155,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{49}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RemoveServiceResponse) GetVolumes() []*Volume {
@@ -4092,7 +4185,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[50]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4104,7 +4197,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[50]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4117,7 +4210,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{50}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListVolumesRequest) GetEnvironment() string {
@@ -4165,7 +4258,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[51]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4177,7 +4270,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[51]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4190,7 +4283,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{51}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ListVolumesResponse) GetVolumes() []*Volume {
@@ -4220,7 +4313,7 @@ type RemoveVolumeRequest struct {
 
 func (x *RemoveVolumeRequest) Reset() {
 	*x = RemoveVolumeRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[52]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4232,7 +4325,7 @@ func (x *RemoveVolumeRequest) String() string {
 func (*RemoveVolumeRequest) ProtoMessage() {}
 
 func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[52]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4245,7 +4338,7 @@ func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{52}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RemoveVolumeRequest) GetEnvironment() string {
@@ -4291,7 +4384,7 @@ type RemoveVolumeResponse struct {
 
 func (x *RemoveVolumeResponse) Reset() {
 	*x = RemoveVolumeResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[53]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4303,7 +4396,7 @@ func (x *RemoveVolumeResponse) String() string {
 func (*RemoveVolumeResponse) ProtoMessage() {}
 
 func (x *RemoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[53]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4316,7 +4409,7 @@ func (x *RemoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{53}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{54}
 }
 
 type ListReleasesRequest struct {
@@ -4332,7 +4425,7 @@ type ListReleasesRequest struct {
 
 func (x *ListReleasesRequest) Reset() {
 	*x = ListReleasesRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[54]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4344,7 +4437,7 @@ func (x *ListReleasesRequest) String() string {
 func (*ListReleasesRequest) ProtoMessage() {}
 
 func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[54]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4357,7 +4450,7 @@ func (x *ListReleasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesRequest.ProtoReflect.Descriptor instead.
 func (*ListReleasesRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{54}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ListReleasesRequest) GetService() string {
@@ -4405,7 +4498,7 @@ type ListReleasesResponse struct {
 
 func (x *ListReleasesResponse) Reset() {
 	*x = ListReleasesResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[55]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4417,7 +4510,7 @@ func (x *ListReleasesResponse) String() string {
 func (*ListReleasesResponse) ProtoMessage() {}
 
 func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[55]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4430,7 +4523,7 @@ func (x *ListReleasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReleasesResponse.ProtoReflect.Descriptor instead.
 func (*ListReleasesResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{55}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListReleasesResponse) GetReleases() []*Release {
@@ -4458,7 +4551,7 @@ type GetReleaseRequest struct {
 
 func (x *GetReleaseRequest) Reset() {
 	*x = GetReleaseRequest{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[56]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4470,7 +4563,7 @@ func (x *GetReleaseRequest) String() string {
 func (*GetReleaseRequest) ProtoMessage() {}
 
 func (x *GetReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[56]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4483,7 +4576,7 @@ func (x *GetReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReleaseRequest.ProtoReflect.Descriptor instead.
 func (*GetReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{56}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GetReleaseRequest) GetService() string {
@@ -4517,7 +4610,7 @@ type GetReleaseResponse struct {
 
 func (x *GetReleaseResponse) Reset() {
 	*x = GetReleaseResponse{}
-	mi := &file_slipway_v1_hosting_proto_msgTypes[57]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4529,7 +4622,7 @@ func (x *GetReleaseResponse) String() string {
 func (*GetReleaseResponse) ProtoMessage() {}
 
 func (x *GetReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_hosting_proto_msgTypes[57]
+	mi := &file_slipway_v1_hosting_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4542,7 +4635,7 @@ func (x *GetReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReleaseResponse.ProtoReflect.Descriptor instead.
 func (*GetReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{57}
+	return file_slipway_v1_hosting_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GetReleaseResponse) GetRelease() *Release {
@@ -4679,7 +4772,7 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\achanges\x18\x03 \x03(\v2\x18.slipway.v1.ConfigChangeR\achanges\".\n" +
 	"\x18RemoveEnvironmentRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x1b\n" +
-	"\x19RemoveEnvironmentResponse\"\xe5\a\n" +
+	"\x19RemoveEnvironmentResponse\"\x9c\b\n" +
 	"\aService\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\venvironment\x18\x02 \x01(\tR\venvironment\x12\x18\n" +
@@ -4709,7 +4802,12 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\vautoscaling\x182 \x03(\v2\x17.slipway.v1.AutoscalingR\vautoscaling\x128\n" +
 	"\tprocesses\x18< \x03(\v2\x1a.slipway.v1.ServiceProcessR\tprocesses\x121\n" +
 	"\x06egress\x18B \x01(\v2\x19.slipway.v1.ServiceEgressR\x06egress\x12F\n" +
-	"\x10outdated_secrets\x18\x8c\x01 \x03(\v2\x1a.slipway.v1.OutdatedSecretR\x0foutdatedSecrets\"\xd9\x01\n" +
+	"\x10outdated_secrets\x18\x8c\x01 \x03(\v2\x1a.slipway.v1.OutdatedSecretR\x0foutdatedSecrets\x125\n" +
+	"\averdict\x18\xa0\x01 \x01(\v2\x1a.slipway.v1.ServiceVerdictR\averdict\"\x81\x01\n" +
+	"\x0eServiceVerdict\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\x12?\n" +
+	"\rfailing_since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\ffailingSince\"\xd9\x01\n" +
 	"\x0eOutdatedSecret\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12 \n" +
@@ -4755,7 +4853,7 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\aprocess\x18< \x01(\tR\aprocess\"U\n" +
 	"\x0fInstanceRestart\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xaf\x06\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xa6\a\n" +
 	"\n" +
 	"Deployment\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12 \n" +
@@ -4785,7 +4883,11 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\x06canary\x182 \x01(\v2\x19.slipway.v1.CanaryVerdictR\x06canary\x121\n" +
 	"\x06change\x18Z \x01(\v2\x19.slipway.v1.ChangeSummaryR\x06change\x12'\n" +
 	"\x0frelease_failure\x18F \x01(\tR\x0ereleaseFailure\x12'\n" +
-	"\x0frelease_deleted\x18[ \x01(\bR\x0ereleaseDeleted\"5\n" +
+	"\x0frelease_deleted\x18[ \x01(\bR\x0ereleaseDeleted\x12 \n" +
+	"\vapproved_by\x18\xa0\x01 \x03(\tR\n" +
+	"approvedBy\x12\x1d\n" +
+	"\tpromotion\x18\xa1\x01 \x01(\tR\tpromotion\x124\n" +
+	"\ashipped\x18\xa2\x01 \x03(\v2\x19.slipway.v1.ChangeSummaryR\ashipped\"5\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"~\n" +
@@ -5038,7 +5140,7 @@ func file_slipway_v1_hosting_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_hosting_proto_rawDescData
 }
 
-var file_slipway_v1_hosting_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_slipway_v1_hosting_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_slipway_v1_hosting_proto_goTypes = []any{
 	(*Environment)(nil),               // 0: slipway.v1.Environment
 	(*EnvironmentAccount)(nil),        // 1: slipway.v1.EnvironmentAccount
@@ -5059,65 +5161,66 @@ var file_slipway_v1_hosting_proto_goTypes = []any{
 	(*RemoveEnvironmentRequest)(nil),  // 16: slipway.v1.RemoveEnvironmentRequest
 	(*RemoveEnvironmentResponse)(nil), // 17: slipway.v1.RemoveEnvironmentResponse
 	(*Service)(nil),                   // 18: slipway.v1.Service
-	(*OutdatedSecret)(nil),            // 19: slipway.v1.OutdatedSecret
-	(*ServiceEgress)(nil),             // 20: slipway.v1.ServiceEgress
-	(*EgressLimit)(nil),               // 21: slipway.v1.EgressLimit
-	(*BlockedConnection)(nil),         // 22: slipway.v1.BlockedConnection
-	(*ServiceProcess)(nil),            // 23: slipway.v1.ServiceProcess
-	(*ServiceInstance)(nil),           // 24: slipway.v1.ServiceInstance
-	(*InstanceRestart)(nil),           // 25: slipway.v1.InstanceRestart
-	(*Deployment)(nil),                // 26: slipway.v1.Deployment
-	(*ConfigEntry)(nil),               // 27: slipway.v1.ConfigEntry
-	(*ConfigChange)(nil),              // 28: slipway.v1.ConfigChange
-	(*Release)(nil),                   // 29: slipway.v1.Release
-	(*ReleaseResult)(nil),             // 30: slipway.v1.ReleaseResult
-	(*Volume)(nil),                    // 31: slipway.v1.Volume
-	(*ListServicesRequest)(nil),       // 32: slipway.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),      // 33: slipway.v1.ListServicesResponse
-	(*GetServiceRequest)(nil),         // 34: slipway.v1.GetServiceRequest
-	(*GetServiceResponse)(nil),        // 35: slipway.v1.GetServiceResponse
-	(*ListDeploymentsRequest)(nil),    // 36: slipway.v1.ListDeploymentsRequest
-	(*ListDeploymentsResponse)(nil),   // 37: slipway.v1.ListDeploymentsResponse
-	(*GetDeploymentRequest)(nil),      // 38: slipway.v1.GetDeploymentRequest
-	(*GetDeploymentResponse)(nil),     // 39: slipway.v1.GetDeploymentResponse
-	(*DiffDeploymentsRequest)(nil),    // 40: slipway.v1.DiffDeploymentsRequest
-	(*DiffDeploymentsResponse)(nil),   // 41: slipway.v1.DiffDeploymentsResponse
-	(*ScaleServiceRequest)(nil),       // 42: slipway.v1.ScaleServiceRequest
-	(*ScaleServiceResponse)(nil),      // 43: slipway.v1.ScaleServiceResponse
-	(*RestartServiceRequest)(nil),     // 44: slipway.v1.RestartServiceRequest
-	(*RestartServiceResponse)(nil),    // 45: slipway.v1.RestartServiceResponse
-	(*CancelDeploymentRequest)(nil),   // 46: slipway.v1.CancelDeploymentRequest
-	(*CancelDeploymentResponse)(nil),  // 47: slipway.v1.CancelDeploymentResponse
-	(*RemoveServiceRequest)(nil),      // 48: slipway.v1.RemoveServiceRequest
-	(*RemoveServiceResponse)(nil),     // 49: slipway.v1.RemoveServiceResponse
-	(*ListVolumesRequest)(nil),        // 50: slipway.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),       // 51: slipway.v1.ListVolumesResponse
-	(*RemoveVolumeRequest)(nil),       // 52: slipway.v1.RemoveVolumeRequest
-	(*RemoveVolumeResponse)(nil),      // 53: slipway.v1.RemoveVolumeResponse
-	(*ListReleasesRequest)(nil),       // 54: slipway.v1.ListReleasesRequest
-	(*ListReleasesResponse)(nil),      // 55: slipway.v1.ListReleasesResponse
-	(*GetReleaseRequest)(nil),         // 56: slipway.v1.GetReleaseRequest
-	(*GetReleaseResponse)(nil),        // 57: slipway.v1.GetReleaseResponse
-	nil,                               // 58: slipway.v1.Environment.RolesEntry
-	nil,                               // 59: slipway.v1.Environment.ServiceRolesEntry
-	nil,                               // 60: slipway.v1.EnvironmentSettings.RolesEntry
-	nil,                               // 61: slipway.v1.EnvironmentSettings.ServiceRolesEntry
-	(*timestamppb.Timestamp)(nil),     // 62: google.protobuf.Timestamp
-	(*ServiceData)(nil),               // 63: slipway.v1.ServiceData
-	(*Autoscaling)(nil),               // 64: slipway.v1.Autoscaling
-	(*CanaryVerdict)(nil),             // 65: slipway.v1.CanaryVerdict
-	(*ChangeSummary)(nil),             // 66: slipway.v1.ChangeSummary
+	(*ServiceVerdict)(nil),            // 19: slipway.v1.ServiceVerdict
+	(*OutdatedSecret)(nil),            // 20: slipway.v1.OutdatedSecret
+	(*ServiceEgress)(nil),             // 21: slipway.v1.ServiceEgress
+	(*EgressLimit)(nil),               // 22: slipway.v1.EgressLimit
+	(*BlockedConnection)(nil),         // 23: slipway.v1.BlockedConnection
+	(*ServiceProcess)(nil),            // 24: slipway.v1.ServiceProcess
+	(*ServiceInstance)(nil),           // 25: slipway.v1.ServiceInstance
+	(*InstanceRestart)(nil),           // 26: slipway.v1.InstanceRestart
+	(*Deployment)(nil),                // 27: slipway.v1.Deployment
+	(*ConfigEntry)(nil),               // 28: slipway.v1.ConfigEntry
+	(*ConfigChange)(nil),              // 29: slipway.v1.ConfigChange
+	(*Release)(nil),                   // 30: slipway.v1.Release
+	(*ReleaseResult)(nil),             // 31: slipway.v1.ReleaseResult
+	(*Volume)(nil),                    // 32: slipway.v1.Volume
+	(*ListServicesRequest)(nil),       // 33: slipway.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),      // 34: slipway.v1.ListServicesResponse
+	(*GetServiceRequest)(nil),         // 35: slipway.v1.GetServiceRequest
+	(*GetServiceResponse)(nil),        // 36: slipway.v1.GetServiceResponse
+	(*ListDeploymentsRequest)(nil),    // 37: slipway.v1.ListDeploymentsRequest
+	(*ListDeploymentsResponse)(nil),   // 38: slipway.v1.ListDeploymentsResponse
+	(*GetDeploymentRequest)(nil),      // 39: slipway.v1.GetDeploymentRequest
+	(*GetDeploymentResponse)(nil),     // 40: slipway.v1.GetDeploymentResponse
+	(*DiffDeploymentsRequest)(nil),    // 41: slipway.v1.DiffDeploymentsRequest
+	(*DiffDeploymentsResponse)(nil),   // 42: slipway.v1.DiffDeploymentsResponse
+	(*ScaleServiceRequest)(nil),       // 43: slipway.v1.ScaleServiceRequest
+	(*ScaleServiceResponse)(nil),      // 44: slipway.v1.ScaleServiceResponse
+	(*RestartServiceRequest)(nil),     // 45: slipway.v1.RestartServiceRequest
+	(*RestartServiceResponse)(nil),    // 46: slipway.v1.RestartServiceResponse
+	(*CancelDeploymentRequest)(nil),   // 47: slipway.v1.CancelDeploymentRequest
+	(*CancelDeploymentResponse)(nil),  // 48: slipway.v1.CancelDeploymentResponse
+	(*RemoveServiceRequest)(nil),      // 49: slipway.v1.RemoveServiceRequest
+	(*RemoveServiceResponse)(nil),     // 50: slipway.v1.RemoveServiceResponse
+	(*ListVolumesRequest)(nil),        // 51: slipway.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),       // 52: slipway.v1.ListVolumesResponse
+	(*RemoveVolumeRequest)(nil),       // 53: slipway.v1.RemoveVolumeRequest
+	(*RemoveVolumeResponse)(nil),      // 54: slipway.v1.RemoveVolumeResponse
+	(*ListReleasesRequest)(nil),       // 55: slipway.v1.ListReleasesRequest
+	(*ListReleasesResponse)(nil),      // 56: slipway.v1.ListReleasesResponse
+	(*GetReleaseRequest)(nil),         // 57: slipway.v1.GetReleaseRequest
+	(*GetReleaseResponse)(nil),        // 58: slipway.v1.GetReleaseResponse
+	nil,                               // 59: slipway.v1.Environment.RolesEntry
+	nil,                               // 60: slipway.v1.Environment.ServiceRolesEntry
+	nil,                               // 61: slipway.v1.EnvironmentSettings.RolesEntry
+	nil,                               // 62: slipway.v1.EnvironmentSettings.ServiceRolesEntry
+	(*timestamppb.Timestamp)(nil),     // 63: google.protobuf.Timestamp
+	(*ServiceData)(nil),               // 64: slipway.v1.ServiceData
+	(*Autoscaling)(nil),               // 65: slipway.v1.Autoscaling
+	(*CanaryVerdict)(nil),             // 66: slipway.v1.CanaryVerdict
+	(*ChangeSummary)(nil),             // 67: slipway.v1.ChangeSummary
 }
 var file_slipway_v1_hosting_proto_depIdxs = []int32{
 	2,  // 0: slipway.v1.Environment.certificate:type_name -> slipway.v1.EnvironmentCertificate
-	58, // 1: slipway.v1.Environment.roles:type_name -> slipway.v1.Environment.RolesEntry
+	59, // 1: slipway.v1.Environment.roles:type_name -> slipway.v1.Environment.RolesEntry
 	3,  // 2: slipway.v1.Environment.hosts:type_name -> slipway.v1.EnvironmentHost
-	62, // 3: slipway.v1.Environment.created_at:type_name -> google.protobuf.Timestamp
+	63, // 3: slipway.v1.Environment.created_at:type_name -> google.protobuf.Timestamp
 	1,  // 4: slipway.v1.Environment.aws:type_name -> slipway.v1.EnvironmentAccount
-	59, // 5: slipway.v1.Environment.service_roles:type_name -> slipway.v1.Environment.ServiceRolesEntry
-	62, // 6: slipway.v1.EnvironmentCertificate.not_after:type_name -> google.protobuf.Timestamp
-	60, // 7: slipway.v1.EnvironmentSettings.roles:type_name -> slipway.v1.EnvironmentSettings.RolesEntry
-	61, // 8: slipway.v1.EnvironmentSettings.service_roles:type_name -> slipway.v1.EnvironmentSettings.ServiceRolesEntry
+	60, // 5: slipway.v1.Environment.service_roles:type_name -> slipway.v1.Environment.ServiceRolesEntry
+	63, // 6: slipway.v1.EnvironmentCertificate.not_after:type_name -> google.protobuf.Timestamp
+	61, // 7: slipway.v1.EnvironmentSettings.roles:type_name -> slipway.v1.EnvironmentSettings.RolesEntry
+	62, // 8: slipway.v1.EnvironmentSettings.service_roles:type_name -> slipway.v1.EnvironmentSettings.ServiceRolesEntry
 	4,  // 9: slipway.v1.CreateEnvironmentRequest.settings:type_name -> slipway.v1.EnvironmentSettings
 	0,  // 10: slipway.v1.CreateEnvironmentResponse.environment:type_name -> slipway.v1.Environment
 	4,  // 11: slipway.v1.UpdateEnvironmentRequest.settings:type_name -> slipway.v1.EnvironmentSettings
@@ -5126,92 +5229,95 @@ var file_slipway_v1_hosting_proto_depIdxs = []int32{
 	0,  // 14: slipway.v1.GetEnvironmentResponse.environment:type_name -> slipway.v1.Environment
 	18, // 15: slipway.v1.GetEnvironmentResponse.services:type_name -> slipway.v1.Service
 	15, // 16: slipway.v1.DiffEnvironmentsResponse.services:type_name -> slipway.v1.ServiceDiff
-	28, // 17: slipway.v1.ServiceDiff.changes:type_name -> slipway.v1.ConfigChange
-	26, // 18: slipway.v1.Service.current:type_name -> slipway.v1.Deployment
-	26, // 19: slipway.v1.Service.latest:type_name -> slipway.v1.Deployment
-	24, // 20: slipway.v1.Service.instances:type_name -> slipway.v1.ServiceInstance
-	31, // 21: slipway.v1.Service.volumes:type_name -> slipway.v1.Volume
-	62, // 22: slipway.v1.Service.created_at:type_name -> google.protobuf.Timestamp
-	63, // 23: slipway.v1.Service.data:type_name -> slipway.v1.ServiceData
-	64, // 24: slipway.v1.Service.autoscaling:type_name -> slipway.v1.Autoscaling
-	23, // 25: slipway.v1.Service.processes:type_name -> slipway.v1.ServiceProcess
-	20, // 26: slipway.v1.Service.egress:type_name -> slipway.v1.ServiceEgress
-	19, // 27: slipway.v1.Service.outdated_secrets:type_name -> slipway.v1.OutdatedSecret
-	21, // 28: slipway.v1.ServiceEgress.limits:type_name -> slipway.v1.EgressLimit
-	22, // 29: slipway.v1.ServiceEgress.blocked:type_name -> slipway.v1.BlockedConnection
-	62, // 30: slipway.v1.BlockedConnection.last_at:type_name -> google.protobuf.Timestamp
-	62, // 31: slipway.v1.ServiceInstance.created_at:type_name -> google.protobuf.Timestamp
-	25, // 32: slipway.v1.ServiceInstance.recent_restarts:type_name -> slipway.v1.InstanceRestart
-	62, // 33: slipway.v1.InstanceRestart.at:type_name -> google.protobuf.Timestamp
-	62, // 34: slipway.v1.Deployment.started_at:type_name -> google.protobuf.Timestamp
-	62, // 35: slipway.v1.Deployment.finished_at:type_name -> google.protobuf.Timestamp
-	27, // 36: slipway.v1.Deployment.config:type_name -> slipway.v1.ConfigEntry
-	65, // 37: slipway.v1.Deployment.canary:type_name -> slipway.v1.CanaryVerdict
-	66, // 38: slipway.v1.Deployment.change:type_name -> slipway.v1.ChangeSummary
-	62, // 39: slipway.v1.Release.created_at:type_name -> google.protobuf.Timestamp
-	66, // 40: slipway.v1.Release.change:type_name -> slipway.v1.ChangeSummary
-	30, // 41: slipway.v1.Release.results:type_name -> slipway.v1.ReleaseResult
-	62, // 42: slipway.v1.Release.deleted_at:type_name -> google.protobuf.Timestamp
-	62, // 43: slipway.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	62, // 44: slipway.v1.Volume.expires_at:type_name -> google.protobuf.Timestamp
-	62, // 45: slipway.v1.Volume.recovery_point:type_name -> google.protobuf.Timestamp
-	18, // 46: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
-	18, // 47: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
-	26, // 48: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
-	26, // 49: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	24, // 50: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
-	28, // 51: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
-	18, // 52: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
-	26, // 53: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
-	26, // 54: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	31, // 55: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
-	31, // 56: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
-	29, // 57: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
-	29, // 58: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
-	26, // 59: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
-	5,  // 60: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
-	7,  // 61: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
-	9,  // 62: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
-	11, // 63: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
-	13, // 64: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
-	16, // 65: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
-	32, // 66: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
-	34, // 67: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
-	36, // 68: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
-	38, // 69: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
-	40, // 70: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
-	42, // 71: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
-	44, // 72: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
-	46, // 73: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
-	48, // 74: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
-	50, // 75: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
-	52, // 76: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
-	54, // 77: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
-	56, // 78: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
-	6,  // 79: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
-	8,  // 80: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
-	10, // 81: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
-	12, // 82: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
-	14, // 83: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
-	17, // 84: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
-	33, // 85: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
-	35, // 86: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
-	37, // 87: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
-	39, // 88: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
-	41, // 89: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
-	43, // 90: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
-	45, // 91: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
-	47, // 92: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
-	49, // 93: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
-	51, // 94: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
-	53, // 95: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
-	55, // 96: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
-	57, // 97: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
-	79, // [79:98] is the sub-list for method output_type
-	60, // [60:79] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	29, // 17: slipway.v1.ServiceDiff.changes:type_name -> slipway.v1.ConfigChange
+	27, // 18: slipway.v1.Service.current:type_name -> slipway.v1.Deployment
+	27, // 19: slipway.v1.Service.latest:type_name -> slipway.v1.Deployment
+	25, // 20: slipway.v1.Service.instances:type_name -> slipway.v1.ServiceInstance
+	32, // 21: slipway.v1.Service.volumes:type_name -> slipway.v1.Volume
+	63, // 22: slipway.v1.Service.created_at:type_name -> google.protobuf.Timestamp
+	64, // 23: slipway.v1.Service.data:type_name -> slipway.v1.ServiceData
+	65, // 24: slipway.v1.Service.autoscaling:type_name -> slipway.v1.Autoscaling
+	24, // 25: slipway.v1.Service.processes:type_name -> slipway.v1.ServiceProcess
+	21, // 26: slipway.v1.Service.egress:type_name -> slipway.v1.ServiceEgress
+	20, // 27: slipway.v1.Service.outdated_secrets:type_name -> slipway.v1.OutdatedSecret
+	19, // 28: slipway.v1.Service.verdict:type_name -> slipway.v1.ServiceVerdict
+	63, // 29: slipway.v1.ServiceVerdict.failing_since:type_name -> google.protobuf.Timestamp
+	22, // 30: slipway.v1.ServiceEgress.limits:type_name -> slipway.v1.EgressLimit
+	23, // 31: slipway.v1.ServiceEgress.blocked:type_name -> slipway.v1.BlockedConnection
+	63, // 32: slipway.v1.BlockedConnection.last_at:type_name -> google.protobuf.Timestamp
+	63, // 33: slipway.v1.ServiceInstance.created_at:type_name -> google.protobuf.Timestamp
+	26, // 34: slipway.v1.ServiceInstance.recent_restarts:type_name -> slipway.v1.InstanceRestart
+	63, // 35: slipway.v1.InstanceRestart.at:type_name -> google.protobuf.Timestamp
+	63, // 36: slipway.v1.Deployment.started_at:type_name -> google.protobuf.Timestamp
+	63, // 37: slipway.v1.Deployment.finished_at:type_name -> google.protobuf.Timestamp
+	28, // 38: slipway.v1.Deployment.config:type_name -> slipway.v1.ConfigEntry
+	66, // 39: slipway.v1.Deployment.canary:type_name -> slipway.v1.CanaryVerdict
+	67, // 40: slipway.v1.Deployment.change:type_name -> slipway.v1.ChangeSummary
+	67, // 41: slipway.v1.Deployment.shipped:type_name -> slipway.v1.ChangeSummary
+	63, // 42: slipway.v1.Release.created_at:type_name -> google.protobuf.Timestamp
+	67, // 43: slipway.v1.Release.change:type_name -> slipway.v1.ChangeSummary
+	31, // 44: slipway.v1.Release.results:type_name -> slipway.v1.ReleaseResult
+	63, // 45: slipway.v1.Release.deleted_at:type_name -> google.protobuf.Timestamp
+	63, // 46: slipway.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	63, // 47: slipway.v1.Volume.expires_at:type_name -> google.protobuf.Timestamp
+	63, // 48: slipway.v1.Volume.recovery_point:type_name -> google.protobuf.Timestamp
+	18, // 49: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
+	18, // 50: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
+	27, // 51: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
+	27, // 52: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	25, // 53: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
+	29, // 54: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
+	18, // 55: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
+	27, // 56: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
+	27, // 57: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	32, // 58: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
+	32, // 59: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
+	30, // 60: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
+	30, // 61: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
+	27, // 62: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
+	5,  // 63: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
+	7,  // 64: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
+	9,  // 65: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
+	11, // 66: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
+	13, // 67: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
+	16, // 68: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
+	33, // 69: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
+	35, // 70: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
+	37, // 71: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
+	39, // 72: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
+	41, // 73: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
+	43, // 74: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
+	45, // 75: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
+	47, // 76: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
+	49, // 77: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
+	51, // 78: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
+	53, // 79: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
+	55, // 80: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
+	57, // 81: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
+	6,  // 82: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
+	8,  // 83: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
+	10, // 84: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
+	12, // 85: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
+	14, // 86: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
+	17, // 87: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
+	34, // 88: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
+	36, // 89: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
+	38, // 90: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
+	40, // 91: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
+	42, // 92: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
+	44, // 93: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
+	46, // 94: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
+	48, // 95: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
+	50, // 96: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
+	52, // 97: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
+	54, // 98: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
+	56, // 99: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
+	58, // 100: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
+	82, // [82:101] is the sub-list for method output_type
+	63, // [63:82] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_hosting_proto_init() }
@@ -5226,16 +5332,16 @@ func file_slipway_v1_hosting_proto_init() {
 	file_slipway_v1_hosting_proto_msgTypes[4].OneofWrappers = []any{}
 	file_slipway_v1_hosting_proto_msgTypes[6].OneofWrappers = []any{}
 	file_slipway_v1_hosting_proto_msgTypes[8].OneofWrappers = []any{}
-	file_slipway_v1_hosting_proto_msgTypes[28].OneofWrappers = []any{}
-	file_slipway_v1_hosting_proto_msgTypes[42].OneofWrappers = []any{}
+	file_slipway_v1_hosting_proto_msgTypes[29].OneofWrappers = []any{}
 	file_slipway_v1_hosting_proto_msgTypes[43].OneofWrappers = []any{}
+	file_slipway_v1_hosting_proto_msgTypes[44].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_hosting_proto_rawDesc), len(file_slipway_v1_hosting_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   62,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

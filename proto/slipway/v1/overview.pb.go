@@ -173,7 +173,7 @@ type Attention struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Failures: unhealthy, failed (a rollout or its verification), not_started (a missing secret, for example), blocked (a blocked
 	// release serves), no_release (a passing build gave none), peer (a service that it calls is not deployed, or refuses it),
-	// dependency (another service no longer runs a pull request that it depends on).
+	// dependency (another service no longer runs a pull request that it depends on), failing (too many of its requests fail).
 	// Waiting states: hold, approval, gate (any other closed gate), rollout (a canary, or no room for an instance), review,
 	// no_environment, maintenance (a restore, a move or an upgrade has stopped the service or its database).
 	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
@@ -190,7 +190,8 @@ type Attention struct {
 	Promotion     *Promotion             `protobuf:"bytes,12,opt,name=promotion,proto3" json:"promotion,omitempty"`
 	Run           string                 `protobuf:"bytes,13,opt,name=run,proto3" json:"run,omitempty"` // the run whose log explains a failure
 	Actions       []*AttentionAction     `protobuf:"bytes,14,rep,name=actions,proto3" json:"actions,omitempty"`
-	Mine          bool                   `protobuf:"varint,15,opt,name=mine,proto3" json:"mine,omitempty"` // the caller can take a recommended action
+	Mine          bool                   `protobuf:"varint,15,opt,name=mine,proto3" json:"mine,omitempty"`              // the caller can take a recommended action
+	Production    bool                   `protobuf:"varint,160,opt,name=production,proto3" json:"production,omitempty"` // the environment has the tier production
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -326,6 +327,13 @@ func (x *Attention) GetActions() []*AttentionAction {
 func (x *Attention) GetMine() bool {
 	if x != nil {
 		return x.Mine
+	}
+	return false
+}
+
+func (x *Attention) GetProduction() bool {
+	if x != nil {
+		return x.Production
 	}
 	return false
 }
@@ -763,9 +771,10 @@ type ServicePeer struct {
 	// the caller cannot see and does not allow the call; connected if it belongs to such a tenant and allows it.
 	// An external peer has none, unless a policy's egress limits it: refused, or restricted if that depends on what its name resolves to.
 	// A caller of such a tenant is allowed, whether or not it exists.
-	State         string `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
-	Host          string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`     // of an external peer
-	Policy        string `protobuf:"bytes,7,opt,name=policy,proto3" json:"policy,omitempty"` // the policy that refuses or restricts an external peer
+	State         string          `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
+	Host          string          `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`         // of an external peer
+	Policy        string          `protobuf:"bytes,7,opt,name=policy,proto3" json:"policy,omitempty"`     // the policy that refuses or restricts an external peer
+	Verdict       *ServiceVerdict `protobuf:"bytes,160,opt,name=verdict,proto3" json:"verdict,omitempty"` // set where state is that of a service
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -847,6 +856,13 @@ func (x *ServicePeer) GetPolicy() string {
 		return x.Policy
 	}
 	return ""
+}
+
+func (x *ServicePeer) GetVerdict() *ServiceVerdict {
+	if x != nil {
+		return x.Verdict
+	}
+	return nil
 }
 
 type PlanRollbackRequest struct {
@@ -1231,7 +1247,7 @@ const file_slipway_v1_overview_proto_rawDesc = "" +
 	"\x15ListAttentionResponse\x12+\n" +
 	"\x05items\x18\x01 \x03(\v2\x15.slipway.v1.AttentionR\x05items\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12&\n" +
-	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\xe3\x03\n" +
+	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\x84\x04\n" +
 	"\tAttention\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\afailure\x18\x02 \x01(\bR\afailure\x12\x16\n" +
@@ -1248,7 +1264,10 @@ const file_slipway_v1_overview_proto_rawDesc = "" +
 	"\tpromotion\x18\f \x01(\v2\x15.slipway.v1.PromotionR\tpromotion\x12\x10\n" +
 	"\x03run\x18\r \x01(\tR\x03run\x125\n" +
 	"\aactions\x18\x0e \x03(\v2\x1b.slipway.v1.AttentionActionR\aactions\x12\x12\n" +
-	"\x04mine\x18\x0f \x01(\bR\x04mine\"\xad\x01\n" +
+	"\x04mine\x18\x0f \x01(\bR\x04mine\x12\x1f\n" +
+	"\n" +
+	"production\x18\xa0\x01 \x01(\bR\n" +
+	"production\"\xad\x01\n" +
 	"\x0fAttentionAction\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\arelease\x18\x02 \x01(\tR\arelease\x12\x16\n" +
@@ -1279,7 +1298,7 @@ const file_slipway_v1_overview_proto_rawDesc = "" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x05R\aversion\x12)\n" +
 	"\x10deployed_version\x18\x04 \x01(\x05R\x0fdeployedVersion\x12\x1a\n" +
-	"\bregistry\x18\x05 \x01(\bR\bregistry\"\xb3\x01\n" +
+	"\bregistry\x18\x05 \x01(\bR\bregistry\"\xea\x01\n" +
 	"\vServicePeer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
@@ -1287,7 +1306,8 @@ const file_slipway_v1_overview_proto_rawDesc = "" +
 	"\venvironment\x18\x04 \x01(\tR\venvironment\x12\x14\n" +
 	"\x05state\x18\x05 \x01(\tR\x05state\x12\x12\n" +
 	"\x04host\x18\x06 \x01(\tR\x04host\x12\x16\n" +
-	"\x06policy\x18\a \x01(\tR\x06policy\"\xcc\x01\n" +
+	"\x06policy\x18\a \x01(\tR\x06policy\x125\n" +
+	"\averdict\x18\xa0\x01 \x01(\v2\x1a.slipway.v1.ServiceVerdictR\averdict\"\xcc\x01\n" +
 	"\x13PlanRollbackRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
@@ -1361,10 +1381,11 @@ var file_slipway_v1_overview_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),      // 15: google.protobuf.Timestamp
 	(*Promotion)(nil),                  // 16: slipway.v1.Promotion
 	(*Run)(nil),                        // 17: slipway.v1.Run
-	(*Deployment)(nil),                 // 18: slipway.v1.Deployment
-	(*Verdict)(nil),                    // 19: slipway.v1.Verdict
-	(*ShippedChanges)(nil),             // 20: slipway.v1.ShippedChanges
-	(*Release)(nil),                    // 21: slipway.v1.Release
+	(*ServiceVerdict)(nil),             // 18: slipway.v1.ServiceVerdict
+	(*Deployment)(nil),                 // 19: slipway.v1.Deployment
+	(*Verdict)(nil),                    // 20: slipway.v1.Verdict
+	(*ShippedChanges)(nil),             // 21: slipway.v1.ShippedChanges
+	(*Release)(nil),                    // 22: slipway.v1.Release
 }
 var file_slipway_v1_overview_proto_depIdxs = []int32{
 	2,  // 0: slipway.v1.ListAttentionResponse.items:type_name -> slipway.v1.Attention
@@ -1378,25 +1399,26 @@ var file_slipway_v1_overview_proto_depIdxs = []int32{
 	8,  // 8: slipway.v1.EnvironmentOverview.secrets:type_name -> slipway.v1.ServiceSecret
 	9,  // 9: slipway.v1.EnvironmentOverview.calls:type_name -> slipway.v1.ServicePeer
 	9,  // 10: slipway.v1.EnvironmentOverview.callers:type_name -> slipway.v1.ServicePeer
-	18, // 11: slipway.v1.PlanRollbackResponse.choices:type_name -> slipway.v1.Deployment
-	19, // 12: slipway.v1.PlanRollbackResponse.verdict:type_name -> slipway.v1.Verdict
-	20, // 13: slipway.v1.PlanRollbackResponse.changes:type_name -> slipway.v1.ShippedChanges
-	12, // 14: slipway.v1.PlanRollbackResponse.options:type_name -> slipway.v1.RollbackOption
-	21, // 15: slipway.v1.GetRunDeliveryResponse.releases:type_name -> slipway.v1.Release
-	16, // 16: slipway.v1.GetRunDeliveryResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 17: slipway.v1.OverviewService.ListAttention:input_type -> slipway.v1.ListAttentionRequest
-	4,  // 18: slipway.v1.OverviewService.GetServiceOverview:input_type -> slipway.v1.GetServiceOverviewRequest
-	10, // 19: slipway.v1.OverviewService.PlanRollback:input_type -> slipway.v1.PlanRollbackRequest
-	13, // 20: slipway.v1.OverviewService.GetRunDelivery:input_type -> slipway.v1.GetRunDeliveryRequest
-	1,  // 21: slipway.v1.OverviewService.ListAttention:output_type -> slipway.v1.ListAttentionResponse
-	5,  // 22: slipway.v1.OverviewService.GetServiceOverview:output_type -> slipway.v1.GetServiceOverviewResponse
-	11, // 23: slipway.v1.OverviewService.PlanRollback:output_type -> slipway.v1.PlanRollbackResponse
-	14, // 24: slipway.v1.OverviewService.GetRunDelivery:output_type -> slipway.v1.GetRunDeliveryResponse
-	21, // [21:25] is the sub-list for method output_type
-	17, // [17:21] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	18, // 11: slipway.v1.ServicePeer.verdict:type_name -> slipway.v1.ServiceVerdict
+	19, // 12: slipway.v1.PlanRollbackResponse.choices:type_name -> slipway.v1.Deployment
+	20, // 13: slipway.v1.PlanRollbackResponse.verdict:type_name -> slipway.v1.Verdict
+	21, // 14: slipway.v1.PlanRollbackResponse.changes:type_name -> slipway.v1.ShippedChanges
+	12, // 15: slipway.v1.PlanRollbackResponse.options:type_name -> slipway.v1.RollbackOption
+	22, // 16: slipway.v1.GetRunDeliveryResponse.releases:type_name -> slipway.v1.Release
+	16, // 17: slipway.v1.GetRunDeliveryResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 18: slipway.v1.OverviewService.ListAttention:input_type -> slipway.v1.ListAttentionRequest
+	4,  // 19: slipway.v1.OverviewService.GetServiceOverview:input_type -> slipway.v1.GetServiceOverviewRequest
+	10, // 20: slipway.v1.OverviewService.PlanRollback:input_type -> slipway.v1.PlanRollbackRequest
+	13, // 21: slipway.v1.OverviewService.GetRunDelivery:input_type -> slipway.v1.GetRunDeliveryRequest
+	1,  // 22: slipway.v1.OverviewService.ListAttention:output_type -> slipway.v1.ListAttentionResponse
+	5,  // 23: slipway.v1.OverviewService.GetServiceOverview:output_type -> slipway.v1.GetServiceOverviewResponse
+	11, // 24: slipway.v1.OverviewService.PlanRollback:output_type -> slipway.v1.PlanRollbackResponse
+	14, // 25: slipway.v1.OverviewService.GetRunDelivery:output_type -> slipway.v1.GetRunDeliveryResponse
+	22, // [22:26] is the sub-list for method output_type
+	18, // [18:22] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_overview_proto_init() }

@@ -640,7 +640,8 @@ type ShippedCommit struct {
 	Author        string                 `protobuf:"bytes,2,opt,name=author,proto3" json:"author,omitempty"`
 	Subject       string                 `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
 	Time          *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
-	Url           string                 `protobuf:"bytes,5,opt,name=url,proto3" json:"url,omitempty"` // on the forge, if there is one
+	Url           string                 `protobuf:"bytes,5,opt,name=url,proto3" json:"url,omitempty"`                                      // on the forge, if there is one
+	PullRequest   *PullSummary           `protobuf:"bytes,160,opt,name=pull_request,json=pullRequest,proto3" json:"pull_request,omitempty"` // the merged pull request whose head or merge commit it is, if that is known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -708,6 +709,13 @@ func (x *ShippedCommit) GetUrl() string {
 		return x.Url
 	}
 	return ""
+}
+
+func (x *ShippedCommit) GetPullRequest() *PullSummary {
+	if x != nil {
+		return x.PullRequest
+	}
+	return nil
 }
 
 type PlanPromotionRequest struct {
@@ -3027,13 +3035,14 @@ const file_slipway_v1_promotions_proto_rawDesc = "" +
 	"\aunknown\x18\x04 \x01(\tR\aunknown\x124\n" +
 	"\bsettings\x18\x05 \x03(\v2\x18.slipway.v1.ConfigChangeR\bsettings\x123\n" +
 	"\aremoved\x18\x06 \x03(\v2\x19.slipway.v1.ShippedCommitR\aremoved\x12!\n" +
-	"\fmore_removed\x18\a \x01(\bR\vmoreRemoved\"\x95\x01\n" +
+	"\fmore_removed\x18\a \x01(\bR\vmoreRemoved\"\xd2\x01\n" +
 	"\rShippedCommit\x12\x10\n" +
 	"\x03sha\x18\x01 \x01(\tR\x03sha\x12\x16\n" +
 	"\x06author\x18\x02 \x01(\tR\x06author\x12\x18\n" +
 	"\asubject\x18\x03 \x01(\tR\asubject\x12.\n" +
 	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x10\n" +
-	"\x03url\x18\x05 \x01(\tR\x03url\"\xe8\x01\n" +
+	"\x03url\x18\x05 \x01(\tR\x03url\x12;\n" +
+	"\fpull_request\x18\xa0\x01 \x01(\v2\x17.slipway.v1.PullSummaryR\vpullRequest\"\xe8\x01\n" +
 	"\x14PlanPromotionRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
@@ -3295,6 +3304,7 @@ var file_slipway_v1_promotions_proto_goTypes = []any{
 	(*ChangeSummary)(nil),              // 38: slipway.v1.ChangeSummary
 	(*ConditionLink)(nil),              // 39: slipway.v1.ConditionLink
 	(*ConfigChange)(nil),               // 40: slipway.v1.ConfigChange
+	(*PullSummary)(nil),                // 41: slipway.v1.PullSummary
 }
 var file_slipway_v1_promotions_proto_depIdxs = []int32{
 	36, // 0: slipway.v1.Promotion.verdict:type_name -> slipway.v1.Verdict
@@ -3314,59 +3324,60 @@ var file_slipway_v1_promotions_proto_depIdxs = []int32{
 	40, // 14: slipway.v1.ShippedChanges.settings:type_name -> slipway.v1.ConfigChange
 	4,  // 15: slipway.v1.ShippedChanges.removed:type_name -> slipway.v1.ShippedCommit
 	37, // 16: slipway.v1.ShippedCommit.time:type_name -> google.protobuf.Timestamp
-	36, // 17: slipway.v1.PlanPromotionResponse.verdict:type_name -> slipway.v1.Verdict
-	3,  // 18: slipway.v1.PlanPromotionResponse.changes:type_name -> slipway.v1.ShippedChanges
-	0,  // 19: slipway.v1.PromoteResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 20: slipway.v1.ListPromotionsResponse.promotions:type_name -> slipway.v1.Promotion
-	0,  // 21: slipway.v1.GetPromotionResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 22: slipway.v1.ApprovePromotionResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 23: slipway.v1.RejectPromotionResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 24: slipway.v1.CancelPromotionResponse.promotion:type_name -> slipway.v1.Promotion
-	0,  // 25: slipway.v1.ReviewPromotionResponse.promotion:type_name -> slipway.v1.Promotion
-	27, // 26: slipway.v1.ListPipelinesResponse.pipelines:type_name -> slipway.v1.Pipeline
-	30, // 27: slipway.v1.ListPipelinesResponse.failures:type_name -> slipway.v1.ReleaseFailure
-	28, // 28: slipway.v1.Pipeline.latest:type_name -> slipway.v1.PipelineRelease
-	29, // 29: slipway.v1.Pipeline.stages:type_name -> slipway.v1.PipelineStage
-	28, // 30: slipway.v1.Pipeline.blocked:type_name -> slipway.v1.PipelineRelease
-	37, // 31: slipway.v1.PipelineRelease.created_at:type_name -> google.protobuf.Timestamp
-	28, // 32: slipway.v1.PipelineStage.current:type_name -> slipway.v1.PipelineRelease
-	0,  // 33: slipway.v1.PipelineStage.open:type_name -> slipway.v1.Promotion
-	0,  // 34: slipway.v1.PipelineStage.last:type_name -> slipway.v1.Promotion
-	28, // 35: slipway.v1.PipelineStage.next:type_name -> slipway.v1.PipelineRelease
-	37, // 36: slipway.v1.ReleaseFailure.at:type_name -> google.protobuf.Timestamp
-	33, // 37: slipway.v1.GetDeliveryMetricsResponse.services:type_name -> slipway.v1.ServiceDeliveryMetrics
-	34, // 38: slipway.v1.ServiceDeliveryMetrics.total:type_name -> slipway.v1.DeliveryPeriod
-	34, // 39: slipway.v1.ServiceDeliveryMetrics.periods:type_name -> slipway.v1.DeliveryPeriod
-	37, // 40: slipway.v1.DeliveryPeriod.start:type_name -> google.protobuf.Timestamp
-	5,  // 41: slipway.v1.PromotionService.PlanPromotion:input_type -> slipway.v1.PlanPromotionRequest
-	7,  // 42: slipway.v1.PromotionService.Promote:input_type -> slipway.v1.PromoteRequest
-	9,  // 43: slipway.v1.PromotionService.ListPromotions:input_type -> slipway.v1.ListPromotionsRequest
-	11, // 44: slipway.v1.PromotionService.GetPromotion:input_type -> slipway.v1.GetPromotionRequest
-	13, // 45: slipway.v1.PromotionService.ApprovePromotion:input_type -> slipway.v1.ApprovePromotionRequest
-	15, // 46: slipway.v1.PromotionService.RejectPromotion:input_type -> slipway.v1.RejectPromotionRequest
-	17, // 47: slipway.v1.PromotionService.CancelPromotion:input_type -> slipway.v1.CancelPromotionRequest
-	19, // 48: slipway.v1.PromotionService.ReviewPromotion:input_type -> slipway.v1.ReviewPromotionRequest
-	21, // 49: slipway.v1.PromotionService.BlockRelease:input_type -> slipway.v1.BlockReleaseRequest
-	23, // 50: slipway.v1.PromotionService.UnblockRelease:input_type -> slipway.v1.UnblockReleaseRequest
-	25, // 51: slipway.v1.PromotionService.ListPipelines:input_type -> slipway.v1.ListPipelinesRequest
-	31, // 52: slipway.v1.PromotionService.GetDeliveryMetrics:input_type -> slipway.v1.GetDeliveryMetricsRequest
-	6,  // 53: slipway.v1.PromotionService.PlanPromotion:output_type -> slipway.v1.PlanPromotionResponse
-	8,  // 54: slipway.v1.PromotionService.Promote:output_type -> slipway.v1.PromoteResponse
-	10, // 55: slipway.v1.PromotionService.ListPromotions:output_type -> slipway.v1.ListPromotionsResponse
-	12, // 56: slipway.v1.PromotionService.GetPromotion:output_type -> slipway.v1.GetPromotionResponse
-	14, // 57: slipway.v1.PromotionService.ApprovePromotion:output_type -> slipway.v1.ApprovePromotionResponse
-	16, // 58: slipway.v1.PromotionService.RejectPromotion:output_type -> slipway.v1.RejectPromotionResponse
-	18, // 59: slipway.v1.PromotionService.CancelPromotion:output_type -> slipway.v1.CancelPromotionResponse
-	20, // 60: slipway.v1.PromotionService.ReviewPromotion:output_type -> slipway.v1.ReviewPromotionResponse
-	22, // 61: slipway.v1.PromotionService.BlockRelease:output_type -> slipway.v1.BlockReleaseResponse
-	24, // 62: slipway.v1.PromotionService.UnblockRelease:output_type -> slipway.v1.UnblockReleaseResponse
-	26, // 63: slipway.v1.PromotionService.ListPipelines:output_type -> slipway.v1.ListPipelinesResponse
-	32, // 64: slipway.v1.PromotionService.GetDeliveryMetrics:output_type -> slipway.v1.GetDeliveryMetricsResponse
-	53, // [53:65] is the sub-list for method output_type
-	41, // [41:53] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	41, // 17: slipway.v1.ShippedCommit.pull_request:type_name -> slipway.v1.PullSummary
+	36, // 18: slipway.v1.PlanPromotionResponse.verdict:type_name -> slipway.v1.Verdict
+	3,  // 19: slipway.v1.PlanPromotionResponse.changes:type_name -> slipway.v1.ShippedChanges
+	0,  // 20: slipway.v1.PromoteResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 21: slipway.v1.ListPromotionsResponse.promotions:type_name -> slipway.v1.Promotion
+	0,  // 22: slipway.v1.GetPromotionResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 23: slipway.v1.ApprovePromotionResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 24: slipway.v1.RejectPromotionResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 25: slipway.v1.CancelPromotionResponse.promotion:type_name -> slipway.v1.Promotion
+	0,  // 26: slipway.v1.ReviewPromotionResponse.promotion:type_name -> slipway.v1.Promotion
+	27, // 27: slipway.v1.ListPipelinesResponse.pipelines:type_name -> slipway.v1.Pipeline
+	30, // 28: slipway.v1.ListPipelinesResponse.failures:type_name -> slipway.v1.ReleaseFailure
+	28, // 29: slipway.v1.Pipeline.latest:type_name -> slipway.v1.PipelineRelease
+	29, // 30: slipway.v1.Pipeline.stages:type_name -> slipway.v1.PipelineStage
+	28, // 31: slipway.v1.Pipeline.blocked:type_name -> slipway.v1.PipelineRelease
+	37, // 32: slipway.v1.PipelineRelease.created_at:type_name -> google.protobuf.Timestamp
+	28, // 33: slipway.v1.PipelineStage.current:type_name -> slipway.v1.PipelineRelease
+	0,  // 34: slipway.v1.PipelineStage.open:type_name -> slipway.v1.Promotion
+	0,  // 35: slipway.v1.PipelineStage.last:type_name -> slipway.v1.Promotion
+	28, // 36: slipway.v1.PipelineStage.next:type_name -> slipway.v1.PipelineRelease
+	37, // 37: slipway.v1.ReleaseFailure.at:type_name -> google.protobuf.Timestamp
+	33, // 38: slipway.v1.GetDeliveryMetricsResponse.services:type_name -> slipway.v1.ServiceDeliveryMetrics
+	34, // 39: slipway.v1.ServiceDeliveryMetrics.total:type_name -> slipway.v1.DeliveryPeriod
+	34, // 40: slipway.v1.ServiceDeliveryMetrics.periods:type_name -> slipway.v1.DeliveryPeriod
+	37, // 41: slipway.v1.DeliveryPeriod.start:type_name -> google.protobuf.Timestamp
+	5,  // 42: slipway.v1.PromotionService.PlanPromotion:input_type -> slipway.v1.PlanPromotionRequest
+	7,  // 43: slipway.v1.PromotionService.Promote:input_type -> slipway.v1.PromoteRequest
+	9,  // 44: slipway.v1.PromotionService.ListPromotions:input_type -> slipway.v1.ListPromotionsRequest
+	11, // 45: slipway.v1.PromotionService.GetPromotion:input_type -> slipway.v1.GetPromotionRequest
+	13, // 46: slipway.v1.PromotionService.ApprovePromotion:input_type -> slipway.v1.ApprovePromotionRequest
+	15, // 47: slipway.v1.PromotionService.RejectPromotion:input_type -> slipway.v1.RejectPromotionRequest
+	17, // 48: slipway.v1.PromotionService.CancelPromotion:input_type -> slipway.v1.CancelPromotionRequest
+	19, // 49: slipway.v1.PromotionService.ReviewPromotion:input_type -> slipway.v1.ReviewPromotionRequest
+	21, // 50: slipway.v1.PromotionService.BlockRelease:input_type -> slipway.v1.BlockReleaseRequest
+	23, // 51: slipway.v1.PromotionService.UnblockRelease:input_type -> slipway.v1.UnblockReleaseRequest
+	25, // 52: slipway.v1.PromotionService.ListPipelines:input_type -> slipway.v1.ListPipelinesRequest
+	31, // 53: slipway.v1.PromotionService.GetDeliveryMetrics:input_type -> slipway.v1.GetDeliveryMetricsRequest
+	6,  // 54: slipway.v1.PromotionService.PlanPromotion:output_type -> slipway.v1.PlanPromotionResponse
+	8,  // 55: slipway.v1.PromotionService.Promote:output_type -> slipway.v1.PromoteResponse
+	10, // 56: slipway.v1.PromotionService.ListPromotions:output_type -> slipway.v1.ListPromotionsResponse
+	12, // 57: slipway.v1.PromotionService.GetPromotion:output_type -> slipway.v1.GetPromotionResponse
+	14, // 58: slipway.v1.PromotionService.ApprovePromotion:output_type -> slipway.v1.ApprovePromotionResponse
+	16, // 59: slipway.v1.PromotionService.RejectPromotion:output_type -> slipway.v1.RejectPromotionResponse
+	18, // 60: slipway.v1.PromotionService.CancelPromotion:output_type -> slipway.v1.CancelPromotionResponse
+	20, // 61: slipway.v1.PromotionService.ReviewPromotion:output_type -> slipway.v1.ReviewPromotionResponse
+	22, // 62: slipway.v1.PromotionService.BlockRelease:output_type -> slipway.v1.BlockReleaseResponse
+	24, // 63: slipway.v1.PromotionService.UnblockRelease:output_type -> slipway.v1.UnblockReleaseResponse
+	26, // 64: slipway.v1.PromotionService.ListPipelines:output_type -> slipway.v1.ListPipelinesResponse
+	32, // 65: slipway.v1.PromotionService.GetDeliveryMetrics:output_type -> slipway.v1.GetDeliveryMetricsResponse
+	54, // [54:66] is the sub-list for method output_type
+	42, // [42:54] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_promotions_proto_init() }

@@ -171,6 +171,7 @@ type MappedService struct {
 	Replicas      int32                  `protobuf:"varint,7,opt,name=replicas,proto3" json:"replicas,omitempty"` // desired
 	Healthy       int32                  `protobuf:"varint,8,opt,name=healthy,proto3" json:"healthy,omitempty"`
 	Calls         []*ServicePeer         `protobuf:"bytes,9,rep,name=calls,proto3" json:"calls,omitempty"`
+	Verdict       *ServiceVerdict        `protobuf:"bytes,160,opt,name=verdict,proto3" json:"verdict,omitempty"` // as in Service
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -268,12 +269,19 @@ func (x *MappedService) GetCalls() []*ServicePeer {
 	return nil
 }
 
+func (x *MappedService) GetVerdict() *ServiceVerdict {
+	if x != nil {
+		return x.Verdict
+	}
+	return nil
+}
+
 var File_slipway_v1_servicemap_proto protoreflect.FileDescriptor
 
 const file_slipway_v1_servicemap_proto_rawDesc = "" +
 	"\n" +
 	"\x1bslipway/v1/servicemap.proto\x12\n" +
-	"slipway.v1\x1a\x18slipway/v1/options.proto\x1a\x19slipway/v1/overview.proto\"\x8d\x01\n" +
+	"slipway.v1\x1a\x18slipway/v1/hosting.proto\x1a\x18slipway/v1/options.proto\x1a\x19slipway/v1/overview.proto\"\x8d\x01\n" +
 	"\x14GetServiceMapRequest\x12 \n" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x18\n" +
@@ -283,7 +291,7 @@ const file_slipway_v1_servicemap_proto_rawDesc = "" +
 	"\venvironment\x18\x01 \x01(\tR\venvironment\x12\"\n" +
 	"\fenvironments\x18\x02 \x03(\tR\fenvironments\x125\n" +
 	"\bservices\x18\x03 \x03(\v2\x19.slipway.v1.MappedServiceR\bservices\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\x82\x02\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xb9\x02\n" +
 	"\rMappedService\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x14\n" +
@@ -293,7 +301,8 @@ const file_slipway_v1_servicemap_proto_rawDesc = "" +
 	"\x06commit\x18\x06 \x01(\tR\x06commit\x12\x1a\n" +
 	"\breplicas\x18\a \x01(\x05R\breplicas\x12\x18\n" +
 	"\ahealthy\x18\b \x01(\x05R\ahealthy\x12-\n" +
-	"\x05calls\x18\t \x03(\v2\x17.slipway.v1.ServicePeerR\x05calls2r\n" +
+	"\x05calls\x18\t \x03(\v2\x17.slipway.v1.ServicePeerR\x05calls\x125\n" +
+	"\averdict\x18\xa0\x01 \x01(\v2\x1a.slipway.v1.ServiceVerdictR\averdict2r\n" +
 	"\x11ServiceMapService\x12]\n" +
 	"\rGetServiceMap\x12 .slipway.v1.GetServiceMapRequest\x1a!.slipway.v1.GetServiceMapResponse\"\a\xa8\xf4#\x03\x90\x02\x01B\xa4\x01\n" +
 	"\x0ecom.slipway.v1B\x0fServicemapProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
@@ -318,17 +327,19 @@ var file_slipway_v1_servicemap_proto_goTypes = []any{
 	(*GetServiceMapResponse)(nil), // 1: slipway.v1.GetServiceMapResponse
 	(*MappedService)(nil),         // 2: slipway.v1.MappedService
 	(*ServicePeer)(nil),           // 3: slipway.v1.ServicePeer
+	(*ServiceVerdict)(nil),        // 4: slipway.v1.ServiceVerdict
 }
 var file_slipway_v1_servicemap_proto_depIdxs = []int32{
 	2, // 0: slipway.v1.GetServiceMapResponse.services:type_name -> slipway.v1.MappedService
 	3, // 1: slipway.v1.MappedService.calls:type_name -> slipway.v1.ServicePeer
-	0, // 2: slipway.v1.ServiceMapService.GetServiceMap:input_type -> slipway.v1.GetServiceMapRequest
-	1, // 3: slipway.v1.ServiceMapService.GetServiceMap:output_type -> slipway.v1.GetServiceMapResponse
-	3, // [3:4] is the sub-list for method output_type
-	2, // [2:3] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	4, // 2: slipway.v1.MappedService.verdict:type_name -> slipway.v1.ServiceVerdict
+	0, // 3: slipway.v1.ServiceMapService.GetServiceMap:input_type -> slipway.v1.GetServiceMapRequest
+	1, // 4: slipway.v1.ServiceMapService.GetServiceMap:output_type -> slipway.v1.GetServiceMapResponse
+	4, // [4:5] is the sub-list for method output_type
+	3, // [3:4] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_servicemap_proto_init() }
@@ -336,6 +347,7 @@ func file_slipway_v1_servicemap_proto_init() {
 	if File_slipway_v1_servicemap_proto != nil {
 		return
 	}
+	file_slipway_v1_hosting_proto_init()
 	file_slipway_v1_options_proto_init()
 	file_slipway_v1_overview_proto_init()
 	type x struct{}

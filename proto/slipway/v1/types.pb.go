@@ -560,7 +560,8 @@ type ChangeSummary struct {
 	Repository       string                 `protobuf:"bytes,3,opt,name=repository,proto3" json:"repository,omitempty"`                                       // such as acme/shop
 	PullRequestTitle string                 `protobuf:"bytes,4,opt,name=pull_request_title,json=pullRequestTitle,proto3" json:"pull_request_title,omitempty"` // display it in place of subject
 	// A client supplied the texts, and the server has not read them from the repository. Always display this with them.
-	Unverified    bool `protobuf:"varint,5,opt,name=unverified,proto3" json:"unverified,omitempty"`
+	Unverified    bool         `protobuf:"varint,5,opt,name=unverified,proto3" json:"unverified,omitempty"`
+	PullRequest   *PullSummary `protobuf:"bytes,160,opt,name=pull_request,json=pullRequest,proto3" json:"pull_request,omitempty"` // of a release: the pull request that was merged as its commit, if that is known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -630,6 +631,82 @@ func (x *ChangeSummary) GetUnverified() bool {
 	return false
 }
 
+func (x *ChangeSummary) GetPullRequest() *PullSummary {
+	if x != nil {
+		return x.PullRequest
+	}
+	return nil
+}
+
+// PullSummary describes a merged pull request for display.
+type PullSummary struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        int32                  `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Title         string                 `protobuf:"bytes,2,opt,name=title,proto3" json:"title,omitempty"`   // empty if it is unknown
+	Author        string                 `protobuf:"bytes,3,opt,name=author,proto3" json:"author,omitempty"` // the login on the forge
+	Url           string                 `protobuf:"bytes,4,opt,name=url,proto3" json:"url,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PullSummary) Reset() {
+	*x = PullSummary{}
+	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PullSummary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PullSummary) ProtoMessage() {}
+
+func (x *PullSummary) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PullSummary.ProtoReflect.Descriptor instead.
+func (*PullSummary) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *PullSummary) GetNumber() int32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *PullSummary) GetTitle() string {
+	if x != nil {
+		return x.Title
+	}
+	return ""
+}
+
+func (x *PullSummary) GetAuthor() string {
+	if x != nil {
+		return x.Author
+	}
+	return ""
+}
+
+func (x *PullSummary) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
 // DebugRun describes a run that repeats one step of another run for a shell. It is never evidence.
 type DebugRun struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -642,7 +719,7 @@ type DebugRun struct {
 
 func (x *DebugRun) Reset() {
 	*x = DebugRun{}
-	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	mi := &file_slipway_v1_types_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -654,7 +731,7 @@ func (x *DebugRun) String() string {
 func (*DebugRun) ProtoMessage() {}
 
 func (x *DebugRun) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	mi := &file_slipway_v1_types_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -667,7 +744,7 @@ func (x *DebugRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DebugRun.ProtoReflect.Descriptor instead.
 func (*DebugRun) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{4}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DebugRun) GetRun() string {
@@ -705,7 +782,7 @@ type ManualInput struct {
 
 func (x *ManualInput) Reset() {
 	*x = ManualInput{}
-	mi := &file_slipway_v1_types_proto_msgTypes[5]
+	mi := &file_slipway_v1_types_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -717,7 +794,7 @@ func (x *ManualInput) String() string {
 func (*ManualInput) ProtoMessage() {}
 
 func (x *ManualInput) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[5]
+	mi := &file_slipway_v1_types_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -730,7 +807,7 @@ func (x *ManualInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManualInput.ProtoReflect.Descriptor instead.
 func (*ManualInput) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ManualInput) GetKind() string {
@@ -811,7 +888,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	mi := &file_slipway_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -823,7 +900,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	mi := &file_slipway_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -836,7 +913,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Step) GetId() string {
@@ -1089,7 +1166,7 @@ type StepReuse struct {
 
 func (x *StepReuse) Reset() {
 	*x = StepReuse{}
-	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	mi := &file_slipway_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1101,7 +1178,7 @@ func (x *StepReuse) String() string {
 func (*StepReuse) ProtoMessage() {}
 
 func (x *StepReuse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	mi := &file_slipway_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1114,7 +1191,7 @@ func (x *StepReuse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepReuse.ProtoReflect.Descriptor instead.
 func (*StepReuse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *StepReuse) GetFrom() *ReusedAttempt {
@@ -1151,7 +1228,7 @@ type ReusedAttempt struct {
 
 func (x *ReusedAttempt) Reset() {
 	*x = ReusedAttempt{}
-	mi := &file_slipway_v1_types_proto_msgTypes[8]
+	mi := &file_slipway_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1163,7 +1240,7 @@ func (x *ReusedAttempt) String() string {
 func (*ReusedAttempt) ProtoMessage() {}
 
 func (x *ReusedAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[8]
+	mi := &file_slipway_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1176,7 +1253,7 @@ func (x *ReusedAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReusedAttempt.ProtoReflect.Descriptor instead.
 func (*ReusedAttempt) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReusedAttempt) GetRun() string {
@@ -1219,7 +1296,7 @@ type StepService struct {
 
 func (x *StepService) Reset() {
 	*x = StepService{}
-	mi := &file_slipway_v1_types_proto_msgTypes[9]
+	mi := &file_slipway_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1231,7 +1308,7 @@ func (x *StepService) String() string {
 func (*StepService) ProtoMessage() {}
 
 func (x *StepService) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[9]
+	mi := &file_slipway_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1244,7 +1321,7 @@ func (x *StepService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepService.ProtoReflect.Descriptor instead.
 func (*StepService) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *StepService) GetId() string {
@@ -1284,7 +1361,7 @@ type Block struct {
 
 func (x *Block) Reset() {
 	*x = Block{}
-	mi := &file_slipway_v1_types_proto_msgTypes[10]
+	mi := &file_slipway_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1296,7 +1373,7 @@ func (x *Block) String() string {
 func (*Block) ProtoMessage() {}
 
 func (x *Block) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[10]
+	mi := &file_slipway_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1309,7 +1386,7 @@ func (x *Block) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Block.ProtoReflect.Descriptor instead.
 func (*Block) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Block) GetFields() []*BlockField {
@@ -1374,7 +1451,7 @@ type BlockField struct {
 
 func (x *BlockField) Reset() {
 	*x = BlockField{}
-	mi := &file_slipway_v1_types_proto_msgTypes[11]
+	mi := &file_slipway_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1386,7 +1463,7 @@ func (x *BlockField) String() string {
 func (*BlockField) ProtoMessage() {}
 
 func (x *BlockField) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[11]
+	mi := &file_slipway_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1399,7 +1476,7 @@ func (x *BlockField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockField.ProtoReflect.Descriptor instead.
 func (*BlockField) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BlockField) GetName() string {
@@ -1449,7 +1526,7 @@ type BlockApproval struct {
 
 func (x *BlockApproval) Reset() {
 	*x = BlockApproval{}
-	mi := &file_slipway_v1_types_proto_msgTypes[12]
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1461,7 +1538,7 @@ func (x *BlockApproval) String() string {
 func (*BlockApproval) ProtoMessage() {}
 
 func (x *BlockApproval) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[12]
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1474,7 +1551,7 @@ func (x *BlockApproval) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockApproval.ProtoReflect.Descriptor instead.
 func (*BlockApproval) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BlockApproval) GetBy() string {
@@ -1540,7 +1617,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1552,7 +1629,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1565,7 +1642,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Attempt) GetId() string {
@@ -1762,7 +1839,7 @@ type AttemptImage struct {
 
 func (x *AttemptImage) Reset() {
 	*x = AttemptImage{}
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1774,7 +1851,7 @@ func (x *AttemptImage) String() string {
 func (*AttemptImage) ProtoMessage() {}
 
 func (x *AttemptImage) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1787,7 +1864,7 @@ func (x *AttemptImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptImage.ProtoReflect.Descriptor instead.
 func (*AttemptImage) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AttemptImage) GetName() string {
@@ -1824,7 +1901,7 @@ type AttemptCache struct {
 
 func (x *AttemptCache) Reset() {
 	*x = AttemptCache{}
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1836,7 +1913,7 @@ func (x *AttemptCache) String() string {
 func (*AttemptCache) ProtoMessage() {}
 
 func (x *AttemptCache) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1849,7 +1926,7 @@ func (x *AttemptCache) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptCache.ProtoReflect.Descriptor instead.
 func (*AttemptCache) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AttemptCache) GetPath() string {
@@ -1892,7 +1969,7 @@ type AttemptWorkspace struct {
 
 func (x *AttemptWorkspace) Reset() {
 	*x = AttemptWorkspace{}
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1904,7 +1981,7 @@ func (x *AttemptWorkspace) String() string {
 func (*AttemptWorkspace) ProtoMessage() {}
 
 func (x *AttemptWorkspace) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1917,7 +1994,7 @@ func (x *AttemptWorkspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptWorkspace.ProtoReflect.Descriptor instead.
 func (*AttemptWorkspace) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AttemptWorkspace) GetMode() string {
@@ -1955,7 +2032,7 @@ type PreparationPart struct {
 
 func (x *PreparationPart) Reset() {
 	*x = PreparationPart{}
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1967,7 +2044,7 @@ func (x *PreparationPart) String() string {
 func (*PreparationPart) ProtoMessage() {}
 
 func (x *PreparationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1980,7 +2057,7 @@ func (x *PreparationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreparationPart.ProtoReflect.Descriptor instead.
 func (*PreparationPart) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PreparationPart) GetKind() string {
@@ -2033,7 +2110,7 @@ type ToolCacheUse struct {
 
 func (x *ToolCacheUse) Reset() {
 	*x = ToolCacheUse{}
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2122,7 @@ func (x *ToolCacheUse) String() string {
 func (*ToolCacheUse) ProtoMessage() {}
 
 func (x *ToolCacheUse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2135,7 @@ func (x *ToolCacheUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToolCacheUse.ProtoReflect.Descriptor instead.
 func (*ToolCacheUse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ToolCacheUse) GetTool() string {
@@ -2118,7 +2195,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2130,7 +2207,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2143,7 +2220,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Usage) GetCpuSeconds() float64 {
@@ -2202,7 +2279,7 @@ type LogManifest struct {
 
 func (x *LogManifest) Reset() {
 	*x = LogManifest{}
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2214,7 +2291,7 @@ func (x *LogManifest) String() string {
 func (*LogManifest) ProtoMessage() {}
 
 func (x *LogManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2227,7 +2304,7 @@ func (x *LogManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogManifest.ProtoReflect.Descriptor instead.
 func (*LogManifest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LogManifest) GetLines() float64 {
@@ -2283,7 +2360,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2295,7 +2372,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2308,7 +2385,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Artifact) GetPath() string {
@@ -2380,7 +2457,7 @@ type WaitReason struct {
 
 func (x *WaitReason) Reset() {
 	*x = WaitReason{}
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2469,7 @@ func (x *WaitReason) String() string {
 func (*WaitReason) ProtoMessage() {}
 
 func (x *WaitReason) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2482,7 @@ func (x *WaitReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitReason.ProtoReflect.Descriptor instead.
 func (*WaitReason) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WaitReason) GetCode() string {
@@ -2469,7 +2546,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2481,7 +2558,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2494,7 +2571,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Agent) GetId() string {
@@ -2679,7 +2756,7 @@ type AgentHealth struct {
 
 func (x *AgentHealth) Reset() {
 	*x = AgentHealth{}
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2691,7 +2768,7 @@ func (x *AgentHealth) String() string {
 func (*AgentHealth) ProtoMessage() {}
 
 func (x *AgentHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2704,7 +2781,7 @@ func (x *AgentHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentHealth.ProtoReflect.Descriptor instead.
 func (*AgentHealth) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AgentHealth) GetSource() string {
@@ -2757,7 +2834,7 @@ type AgentDrain struct {
 
 func (x *AgentDrain) Reset() {
 	*x = AgentDrain{}
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2769,7 +2846,7 @@ func (x *AgentDrain) String() string {
 func (*AgentDrain) ProtoMessage() {}
 
 func (x *AgentDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2782,7 +2859,7 @@ func (x *AgentDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentDrain.ProtoReflect.Descriptor instead.
 func (*AgentDrain) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AgentDrain) GetBy() string {
@@ -2847,7 +2924,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2859,7 +2936,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2872,7 +2949,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Upgrade) GetId() string {
@@ -2966,7 +3043,7 @@ type AgentUpgrade struct {
 
 func (x *AgentUpgrade) Reset() {
 	*x = AgentUpgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2978,7 +3055,7 @@ func (x *AgentUpgrade) String() string {
 func (*AgentUpgrade) ProtoMessage() {}
 
 func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2991,7 +3068,7 @@ func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentUpgrade.ProtoReflect.Descriptor instead.
 func (*AgentUpgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AgentUpgrade) GetId() string {
@@ -3042,7 +3119,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_slipway_v1_types_proto_msgTypes[28]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3054,7 +3131,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[28]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3067,7 +3144,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DiskReport) GetFileSystems() []*FileSystem {
@@ -3117,7 +3194,7 @@ type FileSystem struct {
 
 func (x *FileSystem) Reset() {
 	*x = FileSystem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[29]
+	mi := &file_slipway_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3129,7 +3206,7 @@ func (x *FileSystem) String() string {
 func (*FileSystem) ProtoMessage() {}
 
 func (x *FileSystem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[29]
+	mi := &file_slipway_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3142,7 +3219,7 @@ func (x *FileSystem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSystem.ProtoReflect.Descriptor instead.
 func (*FileSystem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *FileSystem) GetPath() string {
@@ -3229,7 +3306,7 @@ type DiskKind struct {
 
 func (x *DiskKind) Reset() {
 	*x = DiskKind{}
-	mi := &file_slipway_v1_types_proto_msgTypes[30]
+	mi := &file_slipway_v1_types_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3241,7 +3318,7 @@ func (x *DiskKind) String() string {
 func (*DiskKind) ProtoMessage() {}
 
 func (x *DiskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[30]
+	mi := &file_slipway_v1_types_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3254,7 +3331,7 @@ func (x *DiskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskKind.ProtoReflect.Descriptor instead.
 func (*DiskKind) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{30}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DiskKind) GetKind() string {
@@ -3306,7 +3383,7 @@ type DiskEviction struct {
 
 func (x *DiskEviction) Reset() {
 	*x = DiskEviction{}
-	mi := &file_slipway_v1_types_proto_msgTypes[31]
+	mi := &file_slipway_v1_types_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3318,7 +3395,7 @@ func (x *DiskEviction) String() string {
 func (*DiskEviction) ProtoMessage() {}
 
 func (x *DiskEviction) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[31]
+	mi := &file_slipway_v1_types_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3331,7 +3408,7 @@ func (x *DiskEviction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskEviction.ProtoReflect.Descriptor instead.
 func (*DiskEviction) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{31}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DiskEviction) GetKind() string {
@@ -3382,7 +3459,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_slipway_v1_types_proto_msgTypes[32]
+	mi := &file_slipway_v1_types_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3394,7 +3471,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[32]
+	mi := &file_slipway_v1_types_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3407,7 +3484,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{32}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Resources) GetCpu() float64 {
@@ -3458,7 +3535,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_slipway_v1_types_proto_msgTypes[33]
+	mi := &file_slipway_v1_types_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3470,7 +3547,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[33]
+	mi := &file_slipway_v1_types_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3483,7 +3560,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{33}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AuditEntry) GetIndex() string {
@@ -3576,7 +3653,7 @@ type LogRecord struct {
 
 func (x *LogRecord) Reset() {
 	*x = LogRecord{}
-	mi := &file_slipway_v1_types_proto_msgTypes[34]
+	mi := &file_slipway_v1_types_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3588,7 +3665,7 @@ func (x *LogRecord) String() string {
 func (*LogRecord) ProtoMessage() {}
 
 func (x *LogRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[34]
+	mi := &file_slipway_v1_types_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3601,7 +3678,7 @@ func (x *LogRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRecord.ProtoReflect.Descriptor instead.
 func (*LogRecord) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{34}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LogRecord) GetAt() *timestamppb.Timestamp {
@@ -3644,7 +3721,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_slipway_v1_types_proto_msgTypes[35]
+	mi := &file_slipway_v1_types_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3656,7 +3733,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[35]
+	mi := &file_slipway_v1_types_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3669,7 +3746,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{35}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ErrorDetail) GetKind() string {
@@ -3710,7 +3787,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[36]
+	mi := &file_slipway_v1_types_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3722,7 +3799,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[36]
+	mi := &file_slipway_v1_types_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3735,7 +3812,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{36}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Problem) GetFile() string {
@@ -3807,7 +3884,7 @@ type RunFailure struct {
 
 func (x *RunFailure) Reset() {
 	*x = RunFailure{}
-	mi := &file_slipway_v1_types_proto_msgTypes[37]
+	mi := &file_slipway_v1_types_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3819,7 +3896,7 @@ func (x *RunFailure) String() string {
 func (*RunFailure) ProtoMessage() {}
 
 func (x *RunFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[37]
+	mi := &file_slipway_v1_types_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3832,7 +3909,7 @@ func (x *RunFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunFailure.ProtoReflect.Descriptor instead.
 func (*RunFailure) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{37}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RunFailure) GetStep() string {
@@ -3882,7 +3959,7 @@ type LogExcerpt struct {
 
 func (x *LogExcerpt) Reset() {
 	*x = LogExcerpt{}
-	mi := &file_slipway_v1_types_proto_msgTypes[38]
+	mi := &file_slipway_v1_types_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3894,7 +3971,7 @@ func (x *LogExcerpt) String() string {
 func (*LogExcerpt) ProtoMessage() {}
 
 func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[38]
+	mi := &file_slipway_v1_types_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3907,7 +3984,7 @@ func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogExcerpt.ProtoReflect.Descriptor instead.
 func (*LogExcerpt) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{38}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LogExcerpt) GetAttempt() int32 {
@@ -3984,7 +4061,7 @@ type ExcerptLine struct {
 
 func (x *ExcerptLine) Reset() {
 	*x = ExcerptLine{}
-	mi := &file_slipway_v1_types_proto_msgTypes[39]
+	mi := &file_slipway_v1_types_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3996,7 +4073,7 @@ func (x *ExcerptLine) String() string {
 func (*ExcerptLine) ProtoMessage() {}
 
 func (x *ExcerptLine) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[39]
+	mi := &file_slipway_v1_types_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4009,7 +4086,7 @@ func (x *ExcerptLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExcerptLine.ProtoReflect.Descriptor instead.
 func (*ExcerptLine) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{39}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ExcerptLine) GetLine() float64 {
@@ -4040,7 +4117,7 @@ type CriticalPath struct {
 
 func (x *CriticalPath) Reset() {
 	*x = CriticalPath{}
-	mi := &file_slipway_v1_types_proto_msgTypes[40]
+	mi := &file_slipway_v1_types_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4052,7 +4129,7 @@ func (x *CriticalPath) String() string {
 func (*CriticalPath) ProtoMessage() {}
 
 func (x *CriticalPath) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[40]
+	mi := &file_slipway_v1_types_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4065,7 +4142,7 @@ func (x *CriticalPath) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CriticalPath.ProtoReflect.Descriptor instead.
 func (*CriticalPath) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{40}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CriticalPath) GetTotalSeconds() float64 {
@@ -4119,7 +4196,7 @@ type PathSegment struct {
 
 func (x *PathSegment) Reset() {
 	*x = PathSegment{}
-	mi := &file_slipway_v1_types_proto_msgTypes[41]
+	mi := &file_slipway_v1_types_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4131,7 +4208,7 @@ func (x *PathSegment) String() string {
 func (*PathSegment) ProtoMessage() {}
 
 func (x *PathSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[41]
+	mi := &file_slipway_v1_types_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4144,7 +4221,7 @@ func (x *PathSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathSegment.ProtoReflect.Descriptor instead.
 func (*PathSegment) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{41}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PathSegment) GetStep() string {
@@ -4265,7 +4342,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\tActionPin\x12\x12\n" +
 	"\x04repo\x18\x01 \x01(\tR\x04repo\x12\x10\n" +
 	"\x03ref\x18\x02 \x01(\tR\x03ref\x12\x16\n" +
-	"\x06commit\x18\x03 \x01(\tR\x06commit\"\xaf\x01\n" +
+	"\x06commit\x18\x03 \x01(\tR\x06commit\"\xec\x01\n" +
 	"\rChangeSummary\x12\x18\n" +
 	"\asubject\x18\x01 \x01(\tR\asubject\x12\x16\n" +
 	"\x06author\x18\x02 \x01(\tR\x06author\x12\x1e\n" +
@@ -4275,7 +4352,13 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x12pull_request_title\x18\x04 \x01(\tR\x10pullRequestTitle\x12\x1e\n" +
 	"\n" +
 	"unverified\x18\x05 \x01(\bR\n" +
-	"unverified\"M\n" +
+	"unverified\x12;\n" +
+	"\fpull_request\x18\xa0\x01 \x01(\v2\x17.slipway.v1.PullSummaryR\vpullRequest\"e\n" +
+	"\vPullSummary\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x05R\x06number\x12\x14\n" +
+	"\x05title\x18\x02 \x01(\tR\x05title\x12\x16\n" +
+	"\x06author\x18\x03 \x01(\tR\x06author\x12\x10\n" +
+	"\x03url\x18\x04 \x01(\tR\x03url\"M\n" +
 	"\bDebugRun\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x19\n" +
 	"\brun_name\x18\x02 \x01(\tR\arunName\x12\x14\n" +
@@ -4665,136 +4748,138 @@ func file_slipway_v1_types_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_types_proto_rawDescData
 }
 
-var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_slipway_v1_types_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: slipway.v1.Run
 	(*ActionsRun)(nil),            // 1: slipway.v1.ActionsRun
 	(*ActionPin)(nil),             // 2: slipway.v1.ActionPin
 	(*ChangeSummary)(nil),         // 3: slipway.v1.ChangeSummary
-	(*DebugRun)(nil),              // 4: slipway.v1.DebugRun
-	(*ManualInput)(nil),           // 5: slipway.v1.ManualInput
-	(*Step)(nil),                  // 6: slipway.v1.Step
-	(*StepReuse)(nil),             // 7: slipway.v1.StepReuse
-	(*ReusedAttempt)(nil),         // 8: slipway.v1.ReusedAttempt
-	(*StepService)(nil),           // 9: slipway.v1.StepService
-	(*Block)(nil),                 // 10: slipway.v1.Block
-	(*BlockField)(nil),            // 11: slipway.v1.BlockField
-	(*BlockApproval)(nil),         // 12: slipway.v1.BlockApproval
-	(*Attempt)(nil),               // 13: slipway.v1.Attempt
-	(*AttemptImage)(nil),          // 14: slipway.v1.AttemptImage
-	(*AttemptCache)(nil),          // 15: slipway.v1.AttemptCache
-	(*AttemptWorkspace)(nil),      // 16: slipway.v1.AttemptWorkspace
-	(*PreparationPart)(nil),       // 17: slipway.v1.PreparationPart
-	(*ToolCacheUse)(nil),          // 18: slipway.v1.ToolCacheUse
-	(*Usage)(nil),                 // 19: slipway.v1.Usage
-	(*LogManifest)(nil),           // 20: slipway.v1.LogManifest
-	(*Artifact)(nil),              // 21: slipway.v1.Artifact
-	(*WaitReason)(nil),            // 22: slipway.v1.WaitReason
-	(*Agent)(nil),                 // 23: slipway.v1.Agent
-	(*AgentHealth)(nil),           // 24: slipway.v1.AgentHealth
-	(*AgentDrain)(nil),            // 25: slipway.v1.AgentDrain
-	(*Upgrade)(nil),               // 26: slipway.v1.Upgrade
-	(*AgentUpgrade)(nil),          // 27: slipway.v1.AgentUpgrade
-	(*DiskReport)(nil),            // 28: slipway.v1.DiskReport
-	(*FileSystem)(nil),            // 29: slipway.v1.FileSystem
-	(*DiskKind)(nil),              // 30: slipway.v1.DiskKind
-	(*DiskEviction)(nil),          // 31: slipway.v1.DiskEviction
-	(*Resources)(nil),             // 32: slipway.v1.Resources
-	(*AuditEntry)(nil),            // 33: slipway.v1.AuditEntry
-	(*LogRecord)(nil),             // 34: slipway.v1.LogRecord
-	(*ErrorDetail)(nil),           // 35: slipway.v1.ErrorDetail
-	(*Problem)(nil),               // 36: slipway.v1.Problem
-	(*RunFailure)(nil),            // 37: slipway.v1.RunFailure
-	(*LogExcerpt)(nil),            // 38: slipway.v1.LogExcerpt
-	(*ExcerptLine)(nil),           // 39: slipway.v1.ExcerptLine
-	(*CriticalPath)(nil),          // 40: slipway.v1.CriticalPath
-	(*PathSegment)(nil),           // 41: slipway.v1.PathSegment
-	nil,                           // 42: slipway.v1.Run.ParamsEntry
-	nil,                           // 43: slipway.v1.Run.VarsEntry
-	nil,                           // 44: slipway.v1.Run.LabelsEntry
-	nil,                           // 45: slipway.v1.Step.OutputsEntry
-	nil,                           // 46: slipway.v1.Step.MatrixEntry
-	nil,                           // 47: slipway.v1.BlockApproval.FieldsEntry
-	nil,                           // 48: slipway.v1.Agent.TagsEntry
-	nil,                           // 49: slipway.v1.Upgrade.BinariesEntry
-	(*timestamppb.Timestamp)(nil), // 50: google.protobuf.Timestamp
+	(*PullSummary)(nil),           // 4: slipway.v1.PullSummary
+	(*DebugRun)(nil),              // 5: slipway.v1.DebugRun
+	(*ManualInput)(nil),           // 6: slipway.v1.ManualInput
+	(*Step)(nil),                  // 7: slipway.v1.Step
+	(*StepReuse)(nil),             // 8: slipway.v1.StepReuse
+	(*ReusedAttempt)(nil),         // 9: slipway.v1.ReusedAttempt
+	(*StepService)(nil),           // 10: slipway.v1.StepService
+	(*Block)(nil),                 // 11: slipway.v1.Block
+	(*BlockField)(nil),            // 12: slipway.v1.BlockField
+	(*BlockApproval)(nil),         // 13: slipway.v1.BlockApproval
+	(*Attempt)(nil),               // 14: slipway.v1.Attempt
+	(*AttemptImage)(nil),          // 15: slipway.v1.AttemptImage
+	(*AttemptCache)(nil),          // 16: slipway.v1.AttemptCache
+	(*AttemptWorkspace)(nil),      // 17: slipway.v1.AttemptWorkspace
+	(*PreparationPart)(nil),       // 18: slipway.v1.PreparationPart
+	(*ToolCacheUse)(nil),          // 19: slipway.v1.ToolCacheUse
+	(*Usage)(nil),                 // 20: slipway.v1.Usage
+	(*LogManifest)(nil),           // 21: slipway.v1.LogManifest
+	(*Artifact)(nil),              // 22: slipway.v1.Artifact
+	(*WaitReason)(nil),            // 23: slipway.v1.WaitReason
+	(*Agent)(nil),                 // 24: slipway.v1.Agent
+	(*AgentHealth)(nil),           // 25: slipway.v1.AgentHealth
+	(*AgentDrain)(nil),            // 26: slipway.v1.AgentDrain
+	(*Upgrade)(nil),               // 27: slipway.v1.Upgrade
+	(*AgentUpgrade)(nil),          // 28: slipway.v1.AgentUpgrade
+	(*DiskReport)(nil),            // 29: slipway.v1.DiskReport
+	(*FileSystem)(nil),            // 30: slipway.v1.FileSystem
+	(*DiskKind)(nil),              // 31: slipway.v1.DiskKind
+	(*DiskEviction)(nil),          // 32: slipway.v1.DiskEviction
+	(*Resources)(nil),             // 33: slipway.v1.Resources
+	(*AuditEntry)(nil),            // 34: slipway.v1.AuditEntry
+	(*LogRecord)(nil),             // 35: slipway.v1.LogRecord
+	(*ErrorDetail)(nil),           // 36: slipway.v1.ErrorDetail
+	(*Problem)(nil),               // 37: slipway.v1.Problem
+	(*RunFailure)(nil),            // 38: slipway.v1.RunFailure
+	(*LogExcerpt)(nil),            // 39: slipway.v1.LogExcerpt
+	(*ExcerptLine)(nil),           // 40: slipway.v1.ExcerptLine
+	(*CriticalPath)(nil),          // 41: slipway.v1.CriticalPath
+	(*PathSegment)(nil),           // 42: slipway.v1.PathSegment
+	nil,                           // 43: slipway.v1.Run.ParamsEntry
+	nil,                           // 44: slipway.v1.Run.VarsEntry
+	nil,                           // 45: slipway.v1.Run.LabelsEntry
+	nil,                           // 46: slipway.v1.Step.OutputsEntry
+	nil,                           // 47: slipway.v1.Step.MatrixEntry
+	nil,                           // 48: slipway.v1.BlockApproval.FieldsEntry
+	nil,                           // 49: slipway.v1.Agent.TagsEntry
+	nil,                           // 50: slipway.v1.Upgrade.BinariesEntry
+	(*timestamppb.Timestamp)(nil), // 51: google.protobuf.Timestamp
 }
 var file_slipway_v1_types_proto_depIdxs = []int32{
-	42, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
-	50, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
-	50, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
-	50, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
-	6,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
-	36, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
-	37, // 6: slipway.v1.Run.failure:type_name -> slipway.v1.RunFailure
-	22, // 7: slipway.v1.Run.wait_reason:type_name -> slipway.v1.WaitReason
-	40, // 8: slipway.v1.Run.critical_path:type_name -> slipway.v1.CriticalPath
-	5,  // 9: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
+	43, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
+	51, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
+	51, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
+	51, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
+	7,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
+	37, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
+	38, // 6: slipway.v1.Run.failure:type_name -> slipway.v1.RunFailure
+	23, // 7: slipway.v1.Run.wait_reason:type_name -> slipway.v1.WaitReason
+	41, // 8: slipway.v1.Run.critical_path:type_name -> slipway.v1.CriticalPath
+	6,  // 9: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
 	3,  // 10: slipway.v1.Run.change:type_name -> slipway.v1.ChangeSummary
-	43, // 11: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
+	44, // 11: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
 	1,  // 12: slipway.v1.Run.actions:type_name -> slipway.v1.ActionsRun
-	4,  // 13: slipway.v1.Run.debug:type_name -> slipway.v1.DebugRun
-	44, // 14: slipway.v1.Run.labels:type_name -> slipway.v1.Run.LabelsEntry
+	5,  // 13: slipway.v1.Run.debug:type_name -> slipway.v1.DebugRun
+	45, // 14: slipway.v1.Run.labels:type_name -> slipway.v1.Run.LabelsEntry
 	2,  // 15: slipway.v1.ActionsRun.pins:type_name -> slipway.v1.ActionPin
-	50, // 16: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
-	22, // 17: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
-	45, // 18: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
-	50, // 19: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
-	50, // 20: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
-	13, // 21: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
-	46, // 22: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
-	10, // 23: slipway.v1.Step.block:type_name -> slipway.v1.Block
-	9,  // 24: slipway.v1.Step.services:type_name -> slipway.v1.StepService
-	38, // 25: slipway.v1.Step.excerpt:type_name -> slipway.v1.LogExcerpt
-	7,  // 26: slipway.v1.Step.reuse:type_name -> slipway.v1.StepReuse
-	8,  // 27: slipway.v1.StepReuse.from:type_name -> slipway.v1.ReusedAttempt
-	11, // 28: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
-	12, // 29: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
-	50, // 30: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
-	47, // 31: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
-	50, // 32: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
-	50, // 33: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	50, // 34: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	20, // 35: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
-	21, // 36: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
-	19, // 37: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
-	8,  // 38: slipway.v1.Attempt.reused:type_name -> slipway.v1.ReusedAttempt
-	18, // 39: slipway.v1.Attempt.tool_caches:type_name -> slipway.v1.ToolCacheUse
-	17, // 40: slipway.v1.Attempt.preparation:type_name -> slipway.v1.PreparationPart
-	15, // 41: slipway.v1.Attempt.caches:type_name -> slipway.v1.AttemptCache
-	14, // 42: slipway.v1.Attempt.images:type_name -> slipway.v1.AttemptImage
-	16, // 43: slipway.v1.Attempt.workspace:type_name -> slipway.v1.AttemptWorkspace
-	50, // 44: slipway.v1.PreparationPart.started_at:type_name -> google.protobuf.Timestamp
-	50, // 45: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
-	50, // 46: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
-	48, // 47: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
-	32, // 48: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
-	32, // 49: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
-	50, // 50: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
-	50, // 51: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
-	25, // 52: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
-	24, // 53: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
-	50, // 54: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
-	50, // 55: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
-	50, // 56: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
-	50, // 57: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
-	27, // 58: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
-	50, // 59: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
-	49, // 60: slipway.v1.Upgrade.binaries:type_name -> slipway.v1.Upgrade.BinariesEntry
-	29, // 61: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
-	30, // 62: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
-	50, // 63: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
-	50, // 64: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
-	50, // 65: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	50, // 66: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
-	36, // 67: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
-	39, // 68: slipway.v1.LogExcerpt.lines:type_name -> slipway.v1.ExcerptLine
-	41, // 69: slipway.v1.CriticalPath.segments:type_name -> slipway.v1.PathSegment
-	70, // [70:70] is the sub-list for method output_type
-	70, // [70:70] is the sub-list for method input_type
-	70, // [70:70] is the sub-list for extension type_name
-	70, // [70:70] is the sub-list for extension extendee
-	0,  // [0:70] is the sub-list for field type_name
+	4,  // 16: slipway.v1.ChangeSummary.pull_request:type_name -> slipway.v1.PullSummary
+	51, // 17: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
+	23, // 18: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
+	46, // 19: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
+	51, // 20: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
+	51, // 21: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
+	14, // 22: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
+	47, // 23: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
+	11, // 24: slipway.v1.Step.block:type_name -> slipway.v1.Block
+	10, // 25: slipway.v1.Step.services:type_name -> slipway.v1.StepService
+	39, // 26: slipway.v1.Step.excerpt:type_name -> slipway.v1.LogExcerpt
+	8,  // 27: slipway.v1.Step.reuse:type_name -> slipway.v1.StepReuse
+	9,  // 28: slipway.v1.StepReuse.from:type_name -> slipway.v1.ReusedAttempt
+	12, // 29: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
+	13, // 30: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
+	51, // 31: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
+	48, // 32: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
+	51, // 33: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
+	51, // 34: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	51, // 35: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	21, // 36: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
+	22, // 37: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
+	20, // 38: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
+	9,  // 39: slipway.v1.Attempt.reused:type_name -> slipway.v1.ReusedAttempt
+	19, // 40: slipway.v1.Attempt.tool_caches:type_name -> slipway.v1.ToolCacheUse
+	18, // 41: slipway.v1.Attempt.preparation:type_name -> slipway.v1.PreparationPart
+	16, // 42: slipway.v1.Attempt.caches:type_name -> slipway.v1.AttemptCache
+	15, // 43: slipway.v1.Attempt.images:type_name -> slipway.v1.AttemptImage
+	17, // 44: slipway.v1.Attempt.workspace:type_name -> slipway.v1.AttemptWorkspace
+	51, // 45: slipway.v1.PreparationPart.started_at:type_name -> google.protobuf.Timestamp
+	51, // 46: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
+	51, // 47: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
+	49, // 48: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
+	33, // 49: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
+	33, // 50: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
+	51, // 51: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
+	51, // 52: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
+	26, // 53: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
+	25, // 54: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
+	51, // 55: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
+	51, // 56: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
+	51, // 57: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
+	51, // 58: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
+	28, // 59: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
+	51, // 60: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
+	50, // 61: slipway.v1.Upgrade.binaries:type_name -> slipway.v1.Upgrade.BinariesEntry
+	30, // 62: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
+	31, // 63: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
+	51, // 64: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
+	51, // 65: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
+	51, // 66: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	51, // 67: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
+	37, // 68: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
+	40, // 69: slipway.v1.LogExcerpt.lines:type_name -> slipway.v1.ExcerptLine
+	42, // 70: slipway.v1.CriticalPath.segments:type_name -> slipway.v1.PathSegment
+	71, // [71:71] is the sub-list for method output_type
+	71, // [71:71] is the sub-list for method input_type
+	71, // [71:71] is the sub-list for extension type_name
+	71, // [71:71] is the sub-list for extension extendee
+	0,  // [0:71] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_types_proto_init() }
@@ -4802,15 +4887,15 @@ func file_slipway_v1_types_proto_init() {
 	if File_slipway_v1_types_proto != nil {
 		return
 	}
-	file_slipway_v1_types_proto_msgTypes[11].OneofWrappers = []any{}
-	file_slipway_v1_types_proto_msgTypes[13].OneofWrappers = []any{}
+	file_slipway_v1_types_proto_msgTypes[12].OneofWrappers = []any{}
+	file_slipway_v1_types_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_types_proto_rawDesc), len(file_slipway_v1_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   50,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -204,7 +204,7 @@ func (UnimplementedMergeServiceHandler) DequeuePullRequest(context.Context, *v1.
 type MergeQueueServiceClient interface {
 	// SetMergePriority sets the priority of a pull request. It does not request the merge.
 	SetMergePriority(context.Context, *v1.SetMergePriorityRequest) (*v1.SetMergePriorityResponse, error)
-	// PauseMergeQueue stops the merges into a branch. Tests continue.
+	// PauseMergeQueue stops the merges into a branch, except those with the priority urgent. Tests continue.
 	PauseMergeQueue(context.Context, *v1.PauseMergeQueueRequest) (*v1.PauseMergeQueueResponse, error)
 	// ResumeMergeQueue ends a pause.
 	ResumeMergeQueue(context.Context, *v1.ResumeMergeQueueRequest) (*v1.ResumeMergeQueueResponse, error)
@@ -280,7 +280,7 @@ func (c *mergeQueueServiceClient) ResumeMergeQueue(ctx context.Context, req *v1.
 type MergeQueueServiceHandler interface {
 	// SetMergePriority sets the priority of a pull request. It does not request the merge.
 	SetMergePriority(context.Context, *v1.SetMergePriorityRequest) (*v1.SetMergePriorityResponse, error)
-	// PauseMergeQueue stops the merges into a branch. Tests continue.
+	// PauseMergeQueue stops the merges into a branch, except those with the priority urgent. Tests continue.
 	PauseMergeQueue(context.Context, *v1.PauseMergeQueueRequest) (*v1.PauseMergeQueueResponse, error)
 	// ResumeMergeQueue ends a pause.
 	ResumeMergeQueue(context.Context, *v1.ResumeMergeQueueRequest) (*v1.ResumeMergeQueueResponse, error)
