@@ -45,6 +45,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("reports", c.repos.reporter.Run)
 	g.Add("notifications", c.notifier().Run)
 	g.Add("health", (&servicehealth.Monitor{Store: c.store, Proposer: c.node, Now: c.node.Now}).Run)
+	g.Add("failing requests", (&servicehealth.Requests{Store: c.store, Proposer: c.node, Orders: c.dispatch, Now: c.node.Now, Log: c.cfg.Log}).Run)
 	g.Add("traces", c.traces.Run)
 	g.Add("archive", c.archive.Run)
 	g.Add("usage history", c.usage.Run)

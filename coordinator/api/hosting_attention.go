@@ -22,18 +22,21 @@ import (
 func (s overviewService) ListAttention(ctx context.Context, req *pb.ListAttentionRequest) (*pb.ListAttentionResponse, error) {
 	res, version, err := pollView(ctx, s.a, req, func(v *state.View) (*pb.ListAttentionResponse, error) {
 		services, err := promotionService(s).pipelineServices(ctx, v, req.GetTenant(), req.GetService())
-		var failures, waiting []*pb.Attention
+		var inProduction, failures, waiting []*pb.Attention
 		for _, name := range services {
 			for _, item := range s.attend(ctx, v, name) {
-				if item.GetFailure() {
+				switch {
+				case item.GetFailure() && item.GetProduction():
+					inProduction = append(inProduction, item)
+				case item.GetFailure():
 					failures = append(failures, item)
-				} else {
+				default:
 					waiting = append(waiting, item)
 				}
 			}
 		}
 		dependenciesFirst(waiting)
-		return &pb.ListAttentionResponse{Items: append(failures, waiting...)}, err
+		return &pb.ListAttentionResponse{Items: slices.Concat(inProduction, failures, waiting)}, err
 	})
 	if err != nil {
 		return nil, err
@@ -70,7 +73,7 @@ func withoutRelease(v *state.View, name string) (list []pipeline.Attention) {
 	return list
 }
 
-// availability reports a missing environment, and a service that lacks healthy instances.
+// availability reports a missing environment, and a service that does not work.
 func availability(v *state.View, k service.Key) []pipeline.Attention {
 	if v.Environment(k.Environment) == nil {
 		return []pipeline.Attention{{
@@ -83,7 +86,9 @@ func availability(v *state.View, k service.Key) []pipeline.Attention {
 		return nil
 	}
 	status := renderService(v, svc)
-	if status.GetState() != "down" && status.GetState() != "degraded" {
+	verdict := status.GetVerdict()
+	lacksInstances := status.GetState() == servicehealth.Down || status.GetState() == servicehealth.Degraded
+	if !lacksInstances && verdict.GetState() != servicehealth.Failing {
 		return nil
 	}
 	maintenance := servicehealth.Maintenance(v, svc)
@@ -93,13 +98,17 @@ func availability(v *state.View, k service.Key) []pipeline.Attention {
 			Detail: maintenance, Remedy: "it starts again when that has finished",
 		}}
 	}
-	return []pipeline.Attention{{
+	item := pipeline.Attention{
 		Kind: "unhealthy", Failure: true, Release: status.GetRelease(),
-		Title:   fmt.Sprintf("%s is %s in %s", k.Service, status.GetState(), k.Environment),
-		Detail:  cmp.Or(status.GetMessage(), fmt.Sprintf("%d of %d instances are healthy", status.GetHealthy(), status.GetReplicas())),
+		Title:   fmt.Sprintf("%s is %s in %s", k.Service, verdict.GetState(), k.Environment),
+		Detail:  cmp.Or(verdict.GetMessage(), fmt.Sprintf("%d of %d instances are healthy", status.GetHealthy(), status.GetReplicas())),
 		Remedy:  "read its logs; a member can roll back if the release is at fault",
-		Actions: []pipeline.Action{pipeline.RollbackAction(v, k, status.GetState() == "down")},
-	}}
+		Actions: []pipeline.Action{pipeline.RollbackAction(v, k, verdict.GetState() != servicehealth.Degraded)},
+	}
+	if !lacksInstances {
+		item.Kind, item.Since = "failing", svc.Failing.Since
+	}
+	return []pipeline.Attention{item}
 }
 
 // missingPeers reports the services that the serving deployment cannot call, such as one that its team has removed.
@@ -129,6 +138,8 @@ func (s overviewService) renderAttention(ctx context.Context, v *state.View, k s
 		Release: item.Release, Title: item.Title, Detail: valid(item.Detail), Remedy: item.Remedy,
 		Since: timeIfSet(item.Since), Until: timeIfSet(item.Until), Run: string(item.Run),
 	}
+	env := v.Environment(k.Environment)
+	out.Production = env != nil && env.Tier == service.TierProduction
 	if item.Promotion != nil {
 		out.Promotion = s.a.renderPromotion(ctx, item.Promotion)
 	}

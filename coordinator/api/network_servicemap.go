@@ -49,7 +49,7 @@ func (s serviceMapService) render(ctx context.Context, v *state.View, req *pb.Ge
 	for _, svc := range byEnvironment[res.GetEnvironment()] {
 		m := renderService(v, svc)
 		res.Services = append(res.Services, &pb.MappedService{
-			Name: m.GetName(), Tenant: m.GetTenant(), State: m.GetState(), Message: m.GetMessage(),
+			Name: m.GetName(), Tenant: m.GetTenant(), State: m.GetState(), Message: m.GetMessage(), Verdict: m.GetVerdict(),
 			Release: m.GetRelease(), Commit: m.GetCommit(), Replicas: m.GetReplicas(), Healthy: m.GetHealthy(),
 			Calls: renderCalls(v, who, svc),
 		})

@@ -33,6 +33,7 @@ func renderCalls(v *state.View, who Caller, s *service.Service) (calls []*pb.Ser
 			m.Kind, m.State = "database", renderService(v, v.Service(target)).GetState()
 		case who.sees(peer.Tenant) && peer.Allows(own):
 			m.Service, m.State = target.Service, renderService(v, v.Service(target)).GetState()
+			m.Verdict = renderServiceVerdict(v, v.Service(target))
 		case who.sees(peer.Tenant):
 			m.Service, m.State = target.Service, "refused"
 		case peer.Allows(own):
@@ -65,6 +66,7 @@ func renderCallers(v *state.View, who Caller, s *service.Service) (callers []*pb
 				m := &pb.ServicePeer{Name: k.Service, Kind: "service", Service: k.Service, Environment: k.Environment, State: "refused"}
 				if own.Allows(route) {
 					m.State = renderService(v, other).GetState()
+					m.Verdict = renderServiceVerdict(v, other)
 				}
 				callers = append(callers, m)
 			}

@@ -62,6 +62,8 @@ var serviceHeadlines = map[ci.NotifyEvent]headlineText{
 	ci.NotifyServiceDown:            {"🚨", "the service is down"},
 	ci.NotifyServiceDegraded:        {"⚠️", "the service is degraded"},
 	ci.NotifyServiceRecovered:       {"✅", "the service has recovered"},
+	ci.NotifyServiceFailing:         {"🚨", "the service is failing"},
+	ci.NotifyServiceWorking:         {"✅", "the service is no longer failing"},
 	ci.NotifyDependencyMissing:      {"⚠️", "SUBJECT no longer runs a change that the service depends on"},
 	ci.NotifyDependencyRestored:     {"✅", "the service no longer lacks a change of SUBJECT"},
 	ci.NotifyServiceScaled:          {"↕️", "SUBJECT was scaled"},

@@ -312,6 +312,7 @@ func goldenEntries(t *testing.T) [][]Op {
 			&CreateRelease{Release: service.Release{ID: "renamed1", Tenant: "shop", Image: "former:1", File: service.File{Service: "renamed"}}},
 			&HandOverService{Key: service.Key{Environment: "renames", Service: "renamed"}, From: "former", Release: "renamed1", Note: "n", Force: true},
 		},
+		{&RecordRequests{Key: apiKey, Percent: 40, Deployment: 1, Message: "m"}},
 	}
 }
 

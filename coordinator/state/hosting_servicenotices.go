@@ -123,7 +123,7 @@ func (v *View) wantsEvent(to ci.NotifyTarget, n *ci.Notification) bool {
 	byDefault := len(to.Events) == 0 && n.Event != ci.NotifyServiceAutoscaled // which would flood a channel
 	env := v.Environment(n.Service.Environment)
 	inProduction := env != nil && env.Tier == service.TierProduction && slices.Contains(to.ProductionEvents, n.Event)
-	return byDefault || inProduction || slices.Contains(to.Events, n.Event)
+	return byDefault || inProduction || impliedByImportant(to, n.Event) || slices.Contains(to.Events, n.Event)
 }
 
 // readdress gives a service's notification the corrected entry of its receiver, so that a retry does not go to a mistyped or revoked

@@ -24,6 +24,9 @@ const (
 	NotifyServiceDegraded  NotifyEvent = "service.degraded"
 	NotifyServiceRecovered NotifyEvent = "service.recovered"
 
+	NotifyServiceFailing NotifyEvent = "service.failing"
+	NotifyServiceWorking NotifyEvent = "service.working"
+
 	NotifyDatabaseDown      NotifyEvent = "database.down"
 	NotifyDatabaseRecovered NotifyEvent = "database.recovered"
 
@@ -59,7 +62,7 @@ func ServiceEvents() []NotifyEvent {
 		NotifyDeploymentStarted, NotifyDeploymentSucceeded, NotifyDeploymentFailed, NotifyDeploymentCanceled,
 		NotifyRollbackStarted, NotifyRollbackSucceeded, NotifyHoldStarted, NotifyHoldLifted,
 		NotifyServiceDown, NotifyServiceDegraded, NotifyServiceRecovered, NotifyDatabaseDown, NotifyDatabaseRecovered,
-		NotifyDependencyMissing, NotifyDependencyRestored,
+		NotifyServiceFailing, NotifyServiceWorking, NotifyDependencyMissing, NotifyDependencyRestored,
 		NotifyServiceScaled, NotifyServiceAutoscaled, NotifyServiceRemoved, NotifyServiceRetired, NotifyServiceReinstated,
 		NotifyEnvironmentRemoved, NotifyEgressChanged, NotifyHostsChanged, NotifyDatabaseDeployed, NotifyDatabaseRemoved,
 		NotifyVolumeReplaced, NotifyVolumeRemoved, NotifyJobStarted, NotifyJobCanceled,

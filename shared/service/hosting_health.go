@@ -1,6 +1,11 @@
 package service
 
-import "github.com/slipway-ci/slipway/shared/ci"
+import (
+	"fmt"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+)
 
 // Outage says how much of a service is unavailable.
 type Outage string
@@ -23,4 +28,17 @@ type ReportedHealth struct {
 	Since  ci.ClusterTime `json:",omitempty"`
 	// Relapses counts how often in a row the service has become worse soon after an event.
 	Relapses int `json:",omitempty"`
+}
+
+// FailingRequests is the leader's finding that too many requests of a service fail.
+type FailingRequests struct {
+	Percent int // from 1 to 100
+	// Deployment is the one that served when Percent was measured.
+	Deployment int
+	Since      time.Time
+}
+
+// String returns a text such as "35% of requests are failing".
+func (f *FailingRequests) String() string {
+	return fmt.Sprintf("%d%% of requests are failing", f.Percent)
 }

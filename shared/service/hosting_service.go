@@ -89,6 +89,8 @@ type Service struct {
 	Blocked []BlockedConnection `json:",omitempty" level:"5" optional:"true"`
 	// Reported lags behind the instances, so that a short or repeated outage is not an event each time.
 	Reported ReportedHealth `json:",omitzero" level:"5"`
+	// Failing is set while too many of the service's requests fail. It is replaced, never edited.
+	Failing *FailingRequests `json:",omitempty" level:"9"`
 	// MissingDependencies lists what the service depends on and its environment no longer runs. It is replaced, never edited.
 	MissingDependencies []MissingDependency `json:",omitempty" level:"6"`
 

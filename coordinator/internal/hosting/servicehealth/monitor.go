@@ -84,6 +84,9 @@ func (t *term) reconcile(ctx context.Context, k service.Key) (reconcile.Result, 
 	t.episodes[k] = e
 	outage, message := outageOf(v, s)
 	announce := e.observe(now, outage, s.Reported)
+	if announce == service.OutageNone && s.Failing != nil { // healthy instances are no recovery while requests fail
+		announce = s.Reported.Outage
+	}
 	if announce != s.Reported.Outage {
 		op := &state.RecordHealth{Key: k, Outage: announce, Message: ci.Cut(message, ci.MaxEventMessage)}
 		_, err := t.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: op})

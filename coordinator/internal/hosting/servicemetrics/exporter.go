@@ -71,14 +71,20 @@ func (e *Exporter) Run(ctx context.Context) error {
 	return lifecycle.Every(ctx, exportEvery, func() { cursors = e.poll(ctx, cursors) })
 }
 
-// poll reads what each host has stored since its cursor, which is a time by the host's clock.
 func (e *Exporter) poll(ctx context.Context, cursors map[ci.AgentID]int64) map[ci.AgentID]int64 {
 	v := e.source.View()
+	replies, next := Since(ctx, e.orders, v, cursors)
+	e.add(v, replies, time.Now())
+	return next
+}
+
+// Since reads what each host has stored since its cursor, which is a time by the host's clock, and returns the next cursors.
+func Since(ctx context.Context, orders Orders, v *state.View, cursors map[ci.AgentID]int64) ([]Reply, map[ci.AgentID]int64) {
 	var hosts []ci.AgentID
 	for _, h := range v.Hosts() {
 		hosts = append(hosts, h.Agent)
 	}
-	replies := Ask(ctx, e.orders, v, hosts, func(id ci.AgentID) telemetry.Query {
+	replies := Ask(ctx, orders, v, hosts, func(id ci.AgentID) telemetry.Query {
 		if cursors[id] == 0 {
 			return telemetry.Query{Last: exportEvery, Instances: true}
 		}
@@ -88,8 +94,7 @@ func (e *Exporter) poll(ctx context.Context, cursors map[ci.AgentID]int64) map[c
 	for _, reply := range replies {
 		next[reply.Agent] = cmp.Or(reply.Answer.To, cursors[reply.Agent])
 	}
-	e.add(v, replies, time.Now())
-	return next
+	return replies, next
 }
 
 func (e *Exporter) add(v *state.View, replies []Reply, now time.Time) {
