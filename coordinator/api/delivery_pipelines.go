@@ -14,7 +14,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/promotion"
 	"github.com/slipway-ci/slipway/shared/service"
-	"github.com/slipway-ci/slipway/shared/wire"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -149,7 +148,7 @@ func (a *API) renderPromotion(ctx context.Context, p *promotion.Promotion) *pb.P
 		out.Image = r.Digest
 	}
 	if r := v.Release(p.Release); r != nil {
-		out.Change = wire.Change(r.Source, r.Change)
+		out.Change, out.Changes = releaseChange(v, r), withPulls(v, r, out.GetChanges())
 		out.PullRequests = shippedPulls(v, p, r)
 		out.Ref = valid(pipeline.RefOf(v, r))
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/coordinator/forge"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/policy"
@@ -82,16 +81,12 @@ func shippedPulls(v *state.View, p *promotion.Promotion, r *service.Release) (li
 	if repo == nil || repo.WebURL == "" || v.Forge(repo.Forge) == nil {
 		return nil
 	}
-	page := repo.WebURL + "/pull/"
-	if forge.Kind(v.Forge(repo.Forge).Kind) == forge.Gitea {
-		page = repo.WebURL + "/pulls/"
-	}
 	commits := []string{p.Commit}
 	for _, c := range p.Decision.Changes.Commits {
 		commits = append(commits, c.SHA)
 	}
 	for _, number := range v.MergedPulls(repo, commits) {
-		links = append(links, &pb.ConditionLink{Text: fmt.Sprint("#", number), Url: valid(fmt.Sprint(page, number))})
+		links = append(links, &pb.ConditionLink{Text: fmt.Sprint("#", number), Url: pullPage(v, repo, number)})
 	}
 	return links
 }

@@ -114,7 +114,8 @@ func (s promotionService) PlanPromotion(ctx context.Context, req *pb.PlanPromoti
 	r, v := plan.Release, s.a.cfg.Store.View()
 	res := &pb.PlanPromotionResponse{
 		Service: r.Service, Environment: req.GetEnvironment(), Release: r.Name(), Image: cmp.Or(r.Digest, r.Image), Commit: r.Source.SHA,
-		Verdict: s.a.renderGates(ctx, v, plan.Verdict, r.Service, r.ID), Changes: renderChanges(plan.Changes, plan.Diff(v)), Deployed: plan.Deployed,
+		Verdict: s.a.renderGates(ctx, v, plan.Verdict, r.Service, r.ID), Deployed: plan.Deployed,
+		Changes:  withPulls(v, r, renderChanges(plan.Changes, plan.Diff(v))),
 		Warnings: releaseWarnings(v, request.Key, r).texts(), Dependents: s.a.brokenBy(ctx, v, request.Key, r.ID),
 	}
 	res.Refusal, res.CanBreakGlass = cmp.Or(s.a.cannotOperate(ctx, request.Key), plan.Refusal()), s.a.canBreakGlass(ctx, request)

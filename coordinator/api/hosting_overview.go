@@ -141,7 +141,7 @@ func (s overviewService) PlanRollback(ctx context.Context, req *pb.PlanRollbackR
 		return d.Phase != service.PhaseSucceeded || d.Number == cmp.Or(svc.Target, svc.Current) || v.Release(d.Release).Deleted != nil
 	}))
 	if plan, err := s.a.cfg.Pipelines.Plan(ctx, request); err == nil {
-		res.Verdict, res.Changes = renderVerdict(plan.Verdict), renderChanges(plan.Changes, plan.Diff(v))
+		res.Verdict, res.Changes = renderVerdict(plan.Verdict), withPulls(v, plan.Release, renderChanges(plan.Changes, plan.Diff(v)))
 		res.Dependents = s.a.brokenBy(ctx, v, svc.Key, plan.Release.ID)
 	}
 	return res, nil

@@ -12,7 +12,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/service"
-	"github.com/slipway-ci/slipway/shared/wire"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -41,7 +40,17 @@ func renderService(v *state.View, s *service.Service) *pb.Service {
 	out.Healthy = int32(v.HealthyInstances(s))
 	status := servicehealth.Of(v, s)
 	out.State, out.Message = status.State, status.Message
+	out.Verdict = renderServiceVerdict(v, s)
 	addProcesses(v, s, out)
+	return out
+}
+
+func renderServiceVerdict(v *state.View, s *service.Service) *pb.ServiceVerdict {
+	verdict := servicehealth.Verdict(v, s)
+	out := &pb.ServiceVerdict{State: verdict.State, Message: verdict.Message}
+	if verdict.State == servicehealth.Failing {
+		out.FailingSince = timestamppb.New(s.Failing.Since)
+	}
 	return out
 }
 
@@ -154,12 +163,13 @@ func renderDeployment(v *state.View, d *service.Deployment) *pb.Deployment {
 		Replicas: int32(d.Config.Replicas), Restores: int32(d.Restores), Note: d.Note, By: d.By.String(), StartedAt: timestamppb.New(d.StartedAt),
 	}
 	out.Canary = renderCanary(d)
+	addPromotion(v, d, out)
 	if d.Phase.Terminal() {
 		out.FinishedAt = timestamppb.New(d.FinishedAt)
 	}
 	if r := v.Release(d.Release); r != nil {
 		out.Release, out.Image, out.Commit = r.Name(), cmp.Or(r.Digest, r.Image), r.Source.SHA
-		out.Change = wire.Change(r.Source, r.Change)
+		out.Change = releaseChange(v, r)
 		out.ReleaseDeleted = r.Deleted != nil
 	}
 	s := v.Service(d.Key)
@@ -186,8 +196,8 @@ func renderRelease(v *state.View, r *service.Release) *pb.Release {
 		Name: r.Name(), Service: r.Service, Tenant: string(r.Tenant), Id: r.ID, Image: r.Image, Digest: r.Digest,
 		Commit: r.Source.SHA, Branch: r.Source.Branch, Repo: r.Source.Repo, Run: string(r.Run), Trust: r.Trust.String(),
 		Pipeline: r.File.Pipeline, CreatedBy: r.CreatedBy.String(), CreatedAt: timestamppb.New(r.CreatedAt),
-		Change: wire.Change(r.Source, r.Change), RunName: r.RunName, Platforms: r.Platforms,
 		Ref: valid(pipeline.RefOf(v, r)),
+		Change: releaseChange(v, r), RunName: r.RunName, Platforms: r.Platforms,
 	}
 	if r.Deleted != nil {
 		out.DeletedAt = timestamppb.New(r.Deleted.At)

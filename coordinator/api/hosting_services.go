@@ -84,6 +84,9 @@ func (h hostingService) ListDeployments(ctx context.Context, req *pb.ListDeploym
 		return nil, err
 	}
 	deployments := renderDeployments(v, s.Key, firstN(v.Deployments(s.Key), req.GetLimit()))
+	for _, out := range deployments {
+		out.Shipped = shippedBy(v, v.Deployment(s.Key, int(out.GetNumber())))
+	}
 	return &pb.ListDeploymentsResponse{Current: int32(s.Current), Deployments: deployments}, nil
 }
 

@@ -26,6 +26,12 @@ func Prefers(op Op) int {
 		if !o.Create { // a new environment has no services
 			return operationEventLevel
 		}
+	case *AdvanceRepo:
+		if recordsMerge(o) {
+			return attributionLevel
+		}
+	case *DecidePromotion:
+		return attributionLevel
 	case *RecordHealth:
 		if o.Key.Resource() != "" {
 			return operationEventLevel

@@ -30,6 +30,9 @@ type Contribution struct {
 	// Commits are the head and the merge commit of a merged pull request.
 	Commits []string `json:",omitempty"`
 	Updated ci.ClusterTime
+	// Title and Author describe a merged pull request.
+	Title  string `json:",omitempty" level:"9"`
+	Author string `json:",omitempty" level:"9"`
 }
 
 var contributionTable = register(tableSpec[string, *Contribution]{
@@ -68,7 +71,7 @@ func (v *View) contributors(r *ci.Repo, ref string) []string {
 func (x *tx) addContributors(r *ci.Repo, ref string, commits []string, logins ...string) {
 	c := &Contribution{Link: contributionLink(r), Ref: ref, Commits: commits, Updated: max(x.stamp.Cluster, 1)}
 	if old, ok := x.t.contributions.get(contributionKey(c)); ok && commits == nil {
-		c.Commits = old.Commits
+		c.Commits, c.Title, c.Author = old.Commits, old.Title, old.Author
 	}
 	for _, login := range slices.Concat(x.view().contributors(r, ref), logins) {
 		if login != "" && len(c.Logins) < maxContributors && !slices.Contains(c.Logins, login) {
@@ -115,6 +118,7 @@ func (x *tx) notePull(r *ci.Repo, old, h *ci.Head) {
 		}
 	}
 	x.addContributors(r, h.Ref, commits, logins...)
+	x.noteTitle(r, h)
 	// A stacked pull request contributes to the one that its base branch has.
 	stacked := func(o *ci.Head) bool {
 		return o.Pull != nil && o.Open() && !o.Pull.Fork && o.Pull.HeadBranch == p.BaseBranch

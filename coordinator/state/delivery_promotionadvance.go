@@ -128,6 +128,7 @@ func (o *AdvancePromotion) start(x *tx, p *promotion.Promotion) error {
 	}
 	x.starting(p)
 	p.Deployment = x.startDeployment(op, p.By)
+	x.noteApprovers(p)
 	p.State, p.Message, p.StartedAt = promotion.Deploying, o.Message, x.stamp.Wall
 	x.putPromotion(p)
 	if p.Via != promotion.ViaRollback {

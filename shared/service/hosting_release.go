@@ -145,6 +145,9 @@ type Deployment struct {
 	// Canary is set once a canary with Update.MaxErrorRate has been judged.
 	Canary CanaryVerdict `json:",omitzero" level:"4"`
 
+	// ApprovedBy lists the users who approved its promotion, which is deleted before the deployment is.
+	ApprovedBy []string `json:",omitempty" level:"9"`
+
 	By         ci.Actor
 	StartedAt  time.Time
 	FinishedAt time.Time `json:",omitzero"`

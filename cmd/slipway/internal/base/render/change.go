@@ -10,12 +10,14 @@ import (
 // Subject returns the pull request's title or the commit's subject, or "". It starts with a mark if a client
 // has supplied the description, because a table may cut off the end.
 func Subject(c *pb.ChangeSummary) string {
-	text := Text(cmp.Or(c.GetPullRequestTitle(), c.GetSubject()))
+	text := Text(cmp.Or(c.GetPullRequest().GetTitle(), c.GetPullRequestTitle(), c.GetSubject()))
 	if c.GetUnverified() && text+c.GetAuthor() != "" {
 		return strings.TrimSpace("(unverified) " + text)
 	}
 	return text
 }
 
-// Author returns the commit's author, or "". Print Subject with it.
-func Author(c *pb.ChangeSummary) string { return Text(c.GetAuthor()) }
+// Author returns the author of the merged pull request or else of the commit, or "". Print Subject with it.
+func Author(c *pb.ChangeSummary) string {
+	return Text(cmp.Or(c.GetPullRequest().GetAuthor(), c.GetAuthor()))
+}

@@ -42,7 +42,7 @@ func (s Style) State(t string) string {
 	switch t {
 	case "passed", "ready", "succeeded", "upgraded", "ok":
 		return s.Paint("32", t)
-	case "failed", "timed_out", "expired", "lost", "gone", "unhealthy", "fail":
+	case "failed", "timed_out", "expired", "lost", "gone", "unhealthy", "fail", "failing":
 		return s.Paint("31", t)
 	case "soft_failed", "canceled", "canceling", "silent", "draining", "refusing", "rejected", "away", "warn":
 		return s.Paint("33", t)

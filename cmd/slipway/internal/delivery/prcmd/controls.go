@@ -46,7 +46,7 @@ func pauseCommand(env *cli.Env) *cobra.Command {
 	req := &pb.PauseMergeQueueRequest{}
 	cmd := &cobra.Command{
 		Use:     "pause [REPO]",
-		Short:   "Stop the merges into a branch while its tests continue",
+		Short:   "Stop all but urgent merges into a branch while its tests continue",
 		Example: `  slipway pr pause acme/api --reason "release freeze"`,
 		Args:    cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

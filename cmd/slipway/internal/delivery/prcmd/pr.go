@@ -66,12 +66,14 @@ func listCommand(env *cli.Env, queue bool) *cobra.Command {
 			}
 			var rows [][]string
 			for _, p := range res.GetPullRequests() {
-				rows = append(rows, []string{name(p), render.OneLine(p.GetBase()), state(p), render.OneLine(p.GetTitle()), render.OneLine(detail(p))})
+				rows = append(rows, []string{
+					name(p), render.OneLine(p.GetBase()), state(p), render.OneLine(p.GetTitle()), render.OneLine(p.GetAuthor()), render.OneLine(detail(p)),
+				})
 			}
 			if rows == nil {
 				return env.Line("%s", empty)()
 			}
-			return render.Table(env.Out, []string{"PULL REQUEST", "BASE", "STATE", "TITLE", "DETAIL"}, rows)
+			return render.Table(env.Out, []string{"PULL REQUEST", "BASE", "STATE", "TITLE", "AUTHOR", "DETAIL"}, rows)
 		})
 	}
 	return cmd

@@ -86,9 +86,18 @@ func Changes(env *cli.Env, w io.Writer, changes *pb.ShippedChanges) {
 }
 
 func commits(env *cli.Env, w io.Writer, list []*pb.ShippedCommit, more bool) {
+	listed := map[int32]bool{}
 	for _, c := range list {
-		author := env.Style(w).Dim("(" + render.OneLine(c.GetAuthor()) + ")")
-		fmt.Fprintf(w, "  %s  %s %s\n", serviceview.Short(c.GetSha()), render.OneLine(c.GetSubject()), author)
+		title, author := c.GetSubject(), c.GetAuthor()
+		if pull := c.GetPullRequest(); pull != nil {
+			if listed[pull.GetNumber()] {
+				continue
+			}
+			listed[pull.GetNumber()] = true
+			title, author = fmt.Sprintf("#%d %s", pull.GetNumber(), cmp.Or(pull.GetTitle(), title)), cmp.Or(pull.GetAuthor(), author)
+		}
+		author = env.Style(w).Dim("(" + render.OneLine(author) + ")")
+		fmt.Fprintf(w, "  %s  %s %s\n", serviceview.Short(c.GetSha()), render.OneLine(title), author)
 	}
 	if more {
 		fmt.Fprintln(w, "  and earlier commits")

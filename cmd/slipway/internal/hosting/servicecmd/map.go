@@ -9,6 +9,7 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/render"
+	"github.com/slipway-ci/slipway/cmd/slipway/internal/hosting/serviceview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 )
@@ -47,7 +48,7 @@ func printMap(env *cli.Env, res *pb.GetServiceMapResponse) error {
 			calls = append(calls, describeCall(call, res.GetEnvironment()))
 		}
 		rows = append(rows, []string{
-			s.GetName(), s.GetTenant(), style.State(s.GetState()), cmp.Or(s.GetRelease(), "-"), cmp.Or(strings.Join(calls, ", "), "-"),
+			s.GetName(), s.GetTenant(), style.State(serviceview.State(s)), cmp.Or(s.GetRelease(), "-"), cmp.Or(strings.Join(calls, ", "), "-"),
 		})
 	}
 	return render.Table(env.Out, []string{"SERVICE", "TENANT", "STATE", "RELEASE", "CALLS"}, rows)
@@ -59,10 +60,10 @@ func describeCall(call *pb.ServicePeer, environment string) string {
 	if call.GetEnvironment() != "" && call.GetEnvironment() != environment {
 		text += "@" + call.GetEnvironment()
 	}
-	switch call.GetState() {
+	switch state := serviceview.State(call); state {
 	case "", "healthy", "connected":
 		return render.Text(text)
 	default:
-		return render.Text(text + " (" + call.GetState() + ")")
+		return render.Text(text + " (" + state + ")")
 	}
 }

@@ -84,10 +84,10 @@ func printService(env *cli.Env, s *pb.Service, config bool) error {
 	}
 	deployed := ""
 	if d := s.GetCurrent(); d != nil {
-		deployed = fmt.Sprintf("%s by %s (deployment %d)", render.Ago(d.GetFinishedAt(), time.Now()), d.GetBy(), d.GetNumber())
+		deployed = fmt.Sprintf("%s by %s (deployment %d)", render.Ago(d.GetFinishedAt(), time.Now()), serviceview.DeployedBy(d), d.GetNumber())
 	}
 	serviceview.Fields(env.Out,
-		"Service", fmt.Sprintf("%s in %s (tenant %s)", s.GetName(), serviceview.Place(s), s.GetTenant()), "State", s.GetState(), "URL", s.GetUrl(),
+		"Service", fmt.Sprintf("%s in %s (tenant %s)", s.GetName(), serviceview.Place(s), s.GetTenant()), "State", serviceview.State(s), "URL", s.GetUrl(),
 		"Release", s.GetRelease(), "Image", s.GetImage(), "Commit", s.GetCommit(),
 		"Subject", render.Subject(s.GetCurrent().GetChange()), "Author", render.Author(s.GetCurrent().GetChange()), "Replicas", replicas,
 		"Processes", describeProcesses(s), "Deployed", deployed,
@@ -101,7 +101,7 @@ func printService(env *cli.Env, s *pb.Service, config bool) error {
 	default:
 		fmt.Fprintf(env.Out, "\n%s: %s\n", serviceview.Title(d), serviceview.Stage(d))
 	}
-	if message := s.GetMessage(); message != "" && message != s.GetLatest().GetReason() {
+	if message := cmp.Or(s.GetVerdict().GetMessage(), s.GetMessage()); message != "" && message != s.GetLatest().GetReason() {
 		fmt.Fprintf(env.Out, "\n%s\n", serviceview.Lines(message))
 	}
 	if len(s.GetWarnings()) > 0 {

@@ -52,7 +52,7 @@ func Services(env *cli.Env, services []*pb.Service) error {
 			release = strings.TrimPrefix(release+" -> "+next.GetRelease(), "- ")
 		}
 		rows = append(rows, []string{
-			s.GetName(), Place(s), s.GetTenant(), s.GetState(), release, fmt.Sprintf("%d/%d", s.GetHealthy(), s.GetReplicas()), s.GetUrl(),
+			s.GetName(), Place(s), s.GetTenant(), State(s), release, fmt.Sprintf("%d/%d", s.GetHealthy(), s.GetReplicas()), s.GetUrl(),
 		})
 	}
 	return render.Table(env.Out, []string{"SERVICE", "ENVIRONMENT", "TENANT", "STATE", "RELEASE", "HEALTHY", "URL"}, rows)
@@ -76,12 +76,20 @@ func Deployments(env *cli.Env, deployments []*pb.Deployment, first func(*pb.Depl
 			release += " (deleted)"
 		}
 		rows = append(rows, []string{
-			first(d), kind, release, d.GetPhase(), cmp.Or(d.GetVerification(), "-"), render.Ago(d.GetStartedAt(), time.Now()), d.GetBy(),
+			first(d), kind, release, d.GetPhase(), cmp.Or(d.GetVerification(), "-"), render.Ago(d.GetStartedAt(), time.Now()), DeployedBy(d),
 			cmp.Or(render.Author(d.GetChange()), "-"), cmp.Or(render.Cell(env.Out, render.Subject(d.GetChange()), 50), "-"), detail,
 		})
 	}
 	header := []string{"DEPLOYMENT", "KIND", "RELEASE", "RESULT", "VERIFICATION", "STARTED", "BY", "AUTHOR", "SUBJECT", "NOTE"}
 	return render.Table(env.Out, header, rows)
+}
+
+// DeployedBy names who started a deployment, and who approved it.
+func DeployedBy(d *pb.Deployment) string {
+	if len(d.GetApprovedBy()) == 0 {
+		return d.GetBy()
+	}
+	return d.GetBy() + ", approved by " + render.Text(strings.Join(d.GetApprovedBy(), ", "))
 }
 
 // Changes prints a table of settings with their values on both sides.

@@ -247,7 +247,7 @@ func (p *page) serviceRow(name, place string, s *pb.Service, open []*pb.Promotio
 		next = append(next, promotion.GetRelease()+" "+strings.ReplaceAll(promotion.GetState(), "_", " "))
 	}
 	return []string{
-		name, place, cmp.Or(s.GetState(), "not deployed"), cmp.Or(s.GetRelease(), "-"), cmp.Or(strings.Join(next, ", "), "-"),
+		name, place, cmp.Or(serviceview.State(s), "not deployed"), cmp.Or(s.GetRelease(), "-"), cmp.Or(strings.Join(next, ", "), "-"),
 		cmp.Or(render.Text(s.GetUrl()), "-"), render.Cell(p.env.Out, render.Subject(s.GetCurrent().GetChange()), 40),
 	}
 }
