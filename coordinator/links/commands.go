@@ -12,7 +12,8 @@ import (
 // has write access to the repository. Each link to the repository gets the command.
 type Command struct {
 	Repo *ci.Repo
-	// Pull is the pull request as the forge shows it now. It may be merged or closed.
+	// Pull is the pull request as the forge has just shown it. It may be merged or closed. A command that
+	// acts on a head must use this one, which is the one that the comment's writer saw.
 	Pull forge.PullRequest
 	// Name is in lower case and starts with a slash.
 	Name string

@@ -98,9 +98,10 @@ func (w *worker) pollComments(ctx context.Context) error {
 	return w.advance(ctx, ci.System, &state.AdvanceRepo{CommentsSince: newest.Add(-cursorLag).UTC()})
 }
 
-// execute runs the commands of a comment against the pull request's current head.
+// execute runs the commands of a comment. It refuses those whose writer may have seen another head than the current one.
 func (w *worker) execute(ctx context.Context, d *ci.Delivery, comment forge.Comment) error {
-	if err := w.syncPull(ctx, &ci.Delivery{Kind: ci.DeliveryPullRequest, Event: pollEvent, PullRequest: comment.Number}); err != nil {
+	found := &ci.Delivery{Kind: ci.DeliveryPullRequest, Event: pollEvent, PullRequest: comment.Number, Comment: comment.ID}
+	if err := w.syncPull(ctx, found); err != nil {
 		return err
 	}
 	old := w.view().Head(w.id, ci.PullRef(comment.Number))
@@ -114,6 +115,10 @@ func (w *worker) execute(ctx context.Context, d *ci.Delivery, comment forge.Comm
 	if _, refused := errors.AsType[refusal](denied); denied != nil && !refused {
 		return denied
 	}
+	timeline, err := w.timeline(ctx, old, comment)
+	if err != nil {
+		return err
+	}
 	c := &change{head: ci.Head{Pull: &ci.PullHead{}}, delivery: d, by: w.actor(login), comment: comment.ID}
 	if old.Open() {
 		c.head = *old
@@ -121,8 +126,13 @@ func (w *worker) execute(ctx context.Context, d *ci.Delivery, comment forge.Comm
 	}
 	for i, command := range commands {
 		result, err := "", denied
+		stale := decide.CheckHead(old, command, timeline)
 		switch {
 		case err != nil:
+		case stale != nil && decide.Delegated(command.Name):
+			result, err = w.refuse(ctx, comment, i, command, stale)
+		case stale != nil:
+			err = refusal(stale.Error())
 		case decide.Delegated(command.Name):
 			result, err = w.delegate(ctx, comment, i, command)
 		case !old.Open():
@@ -173,9 +183,6 @@ func (w *worker) authorize(ctx context.Context, login string) error {
 // idempotency keys.
 func (w *worker) command(ctx context.Context, c *change, command decide.Command, event, login string) (string, error) {
 	if command.Name == decide.OKToTest {
-		if err := decide.Approval(&c.head, c.comment, command.Args); err != nil {
-			return "", refusal(err.Error())
-		}
 		if !c.head.Pull.Fork {
 			return w.allowDependabot(ctx, c, login)
 		}

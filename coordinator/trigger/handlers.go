@@ -24,7 +24,7 @@ func (w *worker) delegate(ctx context.Context, comment forge.Comment, index int,
 		return "", forge.ErrInvalid
 	}
 	r, id := w.repo(), fmt.Sprintf("%d/%d", comment.ID, index)
-	pull, err := hosted.PullRequest(ctx, r.Name, comment.Number)
+	pull, err := w.storedPull(ctx, hosted, comment.Number)
 	if err != nil {
 		return "", err
 	}

@@ -131,11 +131,11 @@ func (w *worker) syncPull(ctx context.Context, d *ci.Delivery) error {
 	if err := w.cancelObsolete(ctx, c, old); err != nil {
 		return err
 	}
+	c.head.Pull.Title = pullTitle(now)
 	if !next.Open() {
 		c.note("the pull request is closed")
 		return w.record(ctx, c)
 	}
-	c.head.Pull.Title = pullTitle(now)
 	newCommit := old == nil || old.Commit != next.Commit
 	if newCommit && !now.Fork {
 		c.head.StartedBy, err = w.pusher(ctx, &c.head, d)
@@ -143,10 +143,8 @@ func (w *worker) syncPull(ctx context.Context, d *ci.Delivery) error {
 			return err
 		}
 	}
-	if newCommit && decide.Trust(w.repo(), &c.head) == ci.TrustUntrusted {
-		if c.head.Pull.LastComment, err = w.lastComment(ctx); err != nil {
-			return err
-		}
+	if err := w.noteLastComment(ctx, c, old); err != nil {
+		return err
 	}
 	if err := w.evaluate(ctx, c, old, action); err != nil {
 		return err

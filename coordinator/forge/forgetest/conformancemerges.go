@@ -23,6 +23,7 @@ func checkMerges(t *testing.T, f forge.Hosted, host Host, repo string, work *Clo
 	logins, err := m.Contributors(ctx, repo, number)
 	equal(t, "contributors", err, logins, []string{Reader})
 	checkReviews(t, f, host, repo, number, old, head)
+	checkPushTimes(t, f, repo, number, old)
 
 	for _, s := range []forge.Status{
 		{Name: "a", State: forge.StateFailure}, {Name: "a", State: forge.StateSuccess}, {Name: "b", State: forge.StateRunning}, {Name: "c", State: forge.StateCanceled},
@@ -74,6 +75,20 @@ func checkMerges(t *testing.T, f forge.Hosted, host Host, repo string, work *Clo
 	}
 	merged, err = f.(forge.MergedPulls).MergedPullRequests(ctx, repo, pull.MergedAt.Add(time.Hour))
 	equal(t, "merged later", err, len(merged), 0)
+}
+
+func checkPushTimes(t *testing.T, f forge.Hosted, repo string, number int, earlier string) {
+	pushes, ok := f.(forge.PushTimes)
+	if !ok {
+		return
+	}
+	pull, err := f.PullRequest(t.Context(), repo, number)
+	equal(t, "reading the pull request", err, true, true)
+	at, err := pushes.PushedAt(t.Context(), repo, pull)
+	equal(t, "the head has a push time", err, at.IsZero(), false)
+	pull.HeadCommit = earlier
+	at, err = pushes.PushedAt(t.Context(), repo, pull)
+	equal(t, "an earlier commit has none", err, at.IsZero(), true)
 }
 
 func checkReviews(t *testing.T, f forge.Hosted, host Host, repo string, number int, old, head string) {

@@ -23,6 +23,8 @@ var _ interface {
 	forge.UpToDateRule
 	forge.ConflictCheck
 	forge.RepositoryIDs
+	forge.PushTimes
+	forge.BranchCleanup
 } = (*client)(nil)
 
 type review struct {
@@ -100,27 +102,25 @@ func (c *client) PushCredentials(ctx context.Context, repo string) (forge.Creden
 }
 
 func (c *client) Merge(ctx context.Context, repo string, number int, head string, squash bool) error {
-	if err := check.Commits(head); err != nil {
-		return err
-	}
-	return c.api.repo(ctx, http.MethodPost, repo, fmt.Sprintf("/pulls/%d/merge", number),
-		map[string]string{"Do": hosted.MergeMethod(squash), "head_commit_id": head}, nil)
+	return c.merge(ctx, repo, number, head, map[string]any{"Do": hosted.MergeMethod(squash)})
 }
 
 func (c *client) Squash(ctx context.Context, repo string, number int, head, subject, body string) error {
-	if err := check.Commits(head); err != nil {
-		return err
-	}
-	return c.api.repo(ctx, http.MethodPost, repo, fmt.Sprintf("/pulls/%d/merge", number), map[string]string{
-		"Do": hosted.MergeMethod(true), "head_commit_id": head, "MergeTitleField": subject, "MergeMessageField": body,
-	}, nil)
+	return c.merge(ctx, repo, number, head, map[string]any{"Do": hosted.MergeMethod(true), "MergeTitleField": subject, "MergeMessageField": body})
 }
 
 func (c *client) Rebase(ctx context.Context, repo string, number int, head string) error {
+	return c.merge(ctx, repo, number, head, map[string]any{"Do": "rebase"})
+}
+
+func (c *client) merge(ctx context.Context, repo string, number int, head string, form map[string]any) error {
 	if err := check.Commits(head); err != nil {
 		return err
 	}
-	return c.api.repo(ctx, http.MethodPost, repo, fmt.Sprintf("/pulls/%d/merge", number), map[string]string{"Do": "rebase", "head_commit_id": head}, nil)
+	form["head_commit_id"] = head
+	// Gitea would also delete a fork's branch, and close stacked pull requests or retarget them to the default branch.
+	form["delete_branch_after_merge"] = false
+	return c.api.repo(ctx, http.MethodPost, repo, fmt.Sprintf("/pulls/%d/merge", number), form, nil)
 }
 
 func (c *client) Mergeable(ctx context.Context, repo string, number int) (bool, error) {

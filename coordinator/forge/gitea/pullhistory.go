@@ -2,6 +2,7 @@ package gitea
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -13,6 +14,7 @@ import (
 type timelineEntry struct {
 	ID      int64
 	Type    string
+	Body    string
 	User    user
 	Created time.Time `json:"created_at"`
 }
@@ -58,4 +60,22 @@ func (c *client) Pushers(ctx context.Context, repo string, p forge.PullRequest) 
 		}
 	}
 	return hosted.Logins(logins), err
+}
+
+// PushedAt reads the latest push from the timeline. Its body lists commits, of which the last is the new head.
+func (c *client) PushedAt(ctx context.Context, repo string, p forge.PullRequest) (time.Time, error) {
+	entries, err := c.timeline(ctx, repo, p.Number)
+	entries = slices.DeleteFunc(entries, func(e timelineEntry) bool { return e.Type != "pull_push" })
+	if err != nil || len(entries) == 0 {
+		return time.Time{}, err
+	}
+	latest := entries[len(entries)-1]
+	var push struct {
+		Commits []string `json:"commit_ids"`
+	}
+	err = json.Unmarshal([]byte(latest.Body), &push)
+	if err != nil || len(push.Commits) == 0 || push.Commits[len(push.Commits)-1] != p.HeadCommit {
+		return time.Time{}, hosted.Classify(err)
+	}
+	return latest.Created, nil
 }

@@ -89,7 +89,7 @@ func Approval(h *ci.Head, comment int64, args []string) error {
 		return nil
 	case len(args) > 0 && (len(named) < minPrefix || !strings.HasPrefix(h.Commit, named)):
 		return fmt.Errorf("that is not the head of the pull request; review the head and comment /ok-to-test %s", h.Commit)
-	case comment <= h.Pull.LastComment:
+	case !Follows(h, comment):
 		return fmt.Errorf("the head may have moved after the comment was written; review it and comment /ok-to-test %s", h.Commit)
 	default:
 		return nil

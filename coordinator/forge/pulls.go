@@ -1,0 +1,22 @@
+package forge
+
+import (
+	"context"
+	"time"
+)
+
+// PushTimes reads when a pull request got its head. GitHub and Gitea implement it.
+type PushTimes interface {
+	// PushedAt returns when p.HeadCommit last became the head, by the forge's clock and in whole seconds.
+	// The result may be later than the push, but never earlier. It is zero if the forge has no record yet.
+	PushedAt(ctx context.Context, repo string, p PullRequest) (time.Time, error)
+}
+
+// BranchCleanup deletes the branches of merged pull requests. Gitea implements it. GitHub applies
+// its own setting after each merge, and closes stacked pull requests if a client deletes their base.
+type BranchCleanup interface {
+	// DeleteMergedBranch deletes the head branch of a merged pull request if the repository's settings ask for that.
+	// It keeps a fork's branch, a protected one, one that is no longer at p.HeadCommit and the head of an open pull request.
+	// Pull requests into the branch are first retargeted to p.BaseBranch. It is idempotent.
+	DeleteMergedBranch(ctx context.Context, repo string, p PullRequest) error
+}
