@@ -67,6 +67,7 @@ func (c *coordinator) wireRepos() {
 	}
 	c.repos.merges = merge.New(merge.Config{
 		Store: c.store, Proposer: c.node, Links: l, StartTests: c.repos.triggers.StartMergeTests, Archived: c.archive.Archive.Run, Log: cfg.Log,
+		Explain: c.repos.reporter.Explain,
 	})
 	c.repos.triggers.Handle(c.repos.merges.Command)
 	c.repos.children = &childrun.Loop{Store: c.store, Proposer: c.node, Start: c.repos.triggers.StartChild, Archived: c.archive.Archive.Run, Log: cfg.Log}

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -57,6 +58,11 @@ type bed struct {
 	drafts, onlyFirstPull atomic.Bool
 	// cutDiffs makes each comparison of two commits incomplete.
 	cutDiffs atomic.Bool
+	// pushed has the times at which the forge has recorded pushes, by commit.
+	pushed sync.Map
+	// deleted has the branches whose deletion was requested, and deletionFault the error of the next request.
+	deleted       sync.Map
+	deletionFault atomic.Pointer[error]
 }
 
 // ruledForge is the bed's forge with its ruleset.
@@ -132,11 +138,11 @@ func (b *bed) elect() {
 	triggers := trigger.New(trigger.Config{
 		Store: b.store, Proposer: b, Links: b.links, Archived: archived, Submitter: submit.New(submit.Config{Store: b.store, Proposer: b}),
 	})
+	reports := report.New(report.Config{Store: b.store, Proposer: b, Links: b.links, Archived: archived})
 	merges := merge.New(merge.Config{
-		Store: b.store, Proposer: b, Links: b.links, StartTests: triggers.StartMergeTests, Archived: archived, Log: log,
+		Store: b.store, Proposer: b, Links: b.links, StartTests: triggers.StartMergeTests, Archived: archived, Explain: reports.Explain, Log: log,
 	})
 	triggers.Handle(merges.Command)
-	reports := report.New(report.Config{Store: b.store, Proposer: b, Links: b.links, Archived: archived})
 	b.hooks = webhook.New(webhook.Config{Store: b.store, Proposer: b, Links: b.links, Current: func(context.Context) error { return nil }})
 	b.tasks = lifecycle.NewTasks(context.Background())
 	for _, loop := range []func(context.Context) error{triggers.Run, merges.Run, reports.Run} {

@@ -29,7 +29,7 @@ func (s *Service) Command(ctx context.Context, c links.Command) (links.Reply, er
 	case !c.Pull.Open:
 		return links.Reply{}, errors.New("the pull request is closed")
 	}
-	w := &pull{repository: &repository{cfg: &s.cfg, link: c.Repo}}
+	w := &pull{repository: &repository{cfg: &s.cfg, link: c.Repo}, shown: &shown{}}
 	p, err := w.current(ctx, c.Pull.Number)
 	if ci.KindOf(err) == ci.Conflict { // the queue's loop stored the new head first
 		p, err = w.current(ctx, c.Pull.Number)
@@ -41,13 +41,13 @@ func (s *Service) Command(ctx context.Context, c links.Command) (links.Reply, er
 		return links.Reply{}, err
 	}
 	if c.Name == "/why" {
-		text := w.describe(p)
+		text := w.describe(ctx, p)
 		if position := p.Position(w.view().Pulls(c.Repo)); position > 1 {
 			text += fmt.Sprintf("\nPosition in the queue: %d.\n", position)
 		}
 		return links.Reply{Summary: p.Verdict.Summary(), Markdown: text}, nil
 	}
-	op := &state.RequestMerge{Link: c.Repo.ID, Number: p.Number, Head: p.Head, Base: p.Base, Comment: c.Comment}
+	op := &state.RequestMerge{Link: c.Repo.ID, Number: p.Number, Head: c.Pull.HeadCommit, Base: c.Pull.BaseBranch, Comment: c.Comment}
 	summary := fmt.Sprintf("requested the merge of %.7s", p.Head)
 	switch arg := strings.ToLower(strings.Trim(strings.Join(c.Args, " "), "`")); {
 	case arg == "cancel":
@@ -58,6 +58,9 @@ func (s *Service) Command(ctx context.Context, c links.Command) (links.Reply, er
 		return links.Reply{}, fmt.Errorf("write /merge, /merge cancel, /merge high, urgent or normal, /merge pause REASON, /merge resume, or /merge with the current head, %s", p.Head)
 	}
 	_, err = s.cfg.Proposer.Propose(ctx, state.Command{Actor: c.Actor, Op: op})
+	if ci.KindOf(err) == ci.Conflict { // the head has just moved, so the comment must be checked against the new one
+		err = ci.Errorf(ci.Unavailable, "%w", err)
+	}
 	return links.Reply{Summary: summary}, err
 }
 
@@ -91,7 +94,8 @@ func (w *pull) current(ctx context.Context, number int) (policy.Pull, error) {
 		return old, errors.New("the pull request is closed")
 	case len(f.Verdict.Policies) == 0:
 		// Slipway's account may hold rights on the forge that the comment's author lacks.
-		return old, fmt.Errorf("no review policy applies to branch %s; an administrator can add one with `slipway policy apply`", f.Base)
+		return old, fmt.Errorf("no review policy applies to branch %s; change the base of the pull request to a branch that has one, "+
+			"or ask an administrator to add one with `slipway policy apply`", f.Base)
 	case old.Head == f.Head && old.Base == f.Base && !old.State.Ended():
 		old.Verdict = f.Verdict
 		return old, nil

@@ -46,7 +46,10 @@ type Config struct {
 	StartTests func(ctx context.Context, link ci.RepoID, p *policy.Pull, ref string) ([]policy.TestRun, error)
 	// Archived returns a run that has left the state, or ci.NotFound.
 	Archived func(context.Context, ci.TenantID, ci.RunID) (*ci.Run, error)
-	Log      *slog.Logger
+	// Explain returns the result of a run in Markdown. complete is false if a later call may return more.
+	// Without it, a comment only links to the run.
+	Explain func(context.Context, ci.TenantID, ci.RunID) (markdown string, complete bool)
+	Log     *slog.Logger
 }
 
 // Service runs the merge queues.

@@ -87,6 +87,7 @@ func TestPriorityAndPause(t *testing.T) {
 		b.say(3, "/merge urgent")
 		b.test(1, 3)
 		b.want(2, policy.PullQueued, "")
+		b.say(3, "/merge normal")
 		b.say(2, "/merge pause release freeze")
 		b.finish(b.test(3), ci.RunPassed)
 		b.elect()

@@ -3,7 +3,6 @@ package merge
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
@@ -17,15 +16,26 @@ import (
 const commentMarker = "merge"
 
 // shown is what this leader last wrote to the forge for a pull request.
-type shown struct{ status, comment string }
+type shown struct {
+	status, comment string
+	failure         explanation
+}
 
-// report brings the status and the comment up to date.
+// report brings the forge up to date: the status, the comment, and the branch after a merge.
 func (w *pull) report(ctx context.Context, p policy.Pull) error {
 	if p.State == "" || p.Reported {
 		return nil
 	}
-	err := w.reportStatus(ctx, p)
-	if text := w.describe(p); err == nil && p.Commented && text != w.shown.comment {
+	stored := p
+	err := w.deleteBranch(ctx, &p)
+	if reconcile.Temporary(err) {
+		return err
+	}
+	if err != nil {
+		p.Message, p.Commented = ci.Cut("its branch was not deleted: "+err.Error(), 1000), true
+	}
+	err = w.reportStatus(ctx, p)
+	if text := w.describe(ctx, p); err == nil && p.Commented && text != w.shown.comment {
 		err = w.cfg.Links.Write(ctx, w.link, func(r *ci.Repo) error {
 			_, err := w.forge.UpsertComment(ctx, r.Name, p.Number, commentMarker, text)
 			return err
@@ -35,9 +45,8 @@ func (w *pull) report(ctx context.Context, p policy.Pull) error {
 		}
 	}
 	if p.State.Ended() && !reconcile.Temporary(err) {
-		done := p
-		done.Reported = true
-		_, err = w.Save(ctx, p, done)
+		p.Reported = true
+		_, err = w.Save(ctx, stored, p)
 	}
 	return err
 }
@@ -47,7 +56,7 @@ func (w *pull) reportStatus(ctx context.Context, p policy.Pull) error {
 		return nil
 	}
 	// A status belongs to a commit, which several pull requests can share. It passes only if it does for all.
-	verdict, failed := p.Verdict, p.Failed()
+	verdict, failed, own := p.Verdict, p.Failed(), p
 	for _, other := range w.view().Pulls(w.link) {
 		failed = failed && (other.Head != p.Head || !other.State.Active())
 		if other.Head == p.Head && !other.State.Ended() && (p.State.Ended() || !other.Verdict.Open()) {
@@ -67,16 +76,15 @@ func (w *pull) reportStatus(ctx context.Context, p policy.Pull) error {
 		status.State, status.Description, status.Summary = forge.StateCanceled, p.Message, ""
 	case failed:
 		status.State, status.Description = forge.StateFailure, "Removed from the queue: "+p.Message
-		status.Summary = w.describe(p)
-		// The message names the run that failed. The others were canceled because of it.
-		if i := slices.IndexFunc(p.Test.Runs, func(t policy.TestRun) bool { return strings.Contains(p.Message, string(t.Run)) }); i >= 0 {
-			status.URL = w.cfg.Links.URL() + "/runs/" + string(p.Test.Runs[i].Run)
+		status.Summary = w.describe(ctx, own)
+		if t, ok := failedRun(&own); ok {
+			status.URL = w.runURL(t.Run)
 		}
 	case verdict.Open():
 		status.State = forge.StateSuccess
 		if p.State == policy.PullWaiting && p.RequestedBy != (ci.Actor{}) && p.Message != "" {
 			status.Description = p.Message
-		} else if pause := state.MergePause(w.view(), w.link, p.Base); pause != nil && p.State.InQueue() {
+		} else if pause := state.MergePause(w.view(), w.link, p.Base); pause != nil && p.State.InQueue() && p.Priority != policy.PriorityUrgent {
 			status.Description = "The merge queue is " + pause.String()
 		}
 	}
@@ -93,7 +101,7 @@ func (w *pull) reportStatus(ctx context.Context, p policy.Pull) error {
 }
 
 // describe returns the queue state and the conditions of a pull request in Markdown.
-func (r *repository) describe(p policy.Pull) string {
+func (w *pull) describe(ctx context.Context, p policy.Pull) string {
 	var b strings.Builder
 	head, base := links.Code(ci.Cut(p.Head, 12)), links.Code(p.Base)
 	switch p.State {
@@ -113,11 +121,11 @@ func (r *repository) describe(p policy.Pull) string {
 	case policy.PullTesting, policy.PullMerging:
 		b.WriteString(describeTest(&p.Test, head, base))
 	case policy.PullRemoved:
-		command := "/merge"
+		remedy := "It stays out until a user comments `/merge`, also after a push."
 		if p.Failed() {
-			command = "/retry"
+			remedy = "Push a change or comment `/retry` to try again."
 		}
-		fmt.Fprintf(&b, "**Removed from the queue** of %s. Push a change or comment `%s` to try again.", base, command)
+		fmt.Fprintf(&b, "**Removed from the queue** of %s. %s", base, remedy)
 	case policy.PullMerged:
 		fmt.Fprintf(&b, "**Merged** %s into %s as %s.", head, base, links.Code(ci.Cut(p.MergeCommit, 12)))
 	case policy.PullClosed:
@@ -129,11 +137,15 @@ func (r *repository) describe(p policy.Pull) string {
 	if p.Priority != "" && !p.State.Ended() {
 		fmt.Fprintf(&b, " Priority: %s.", p.Priority)
 	}
-	if pause := state.MergePause(r.view(), r.link, p.Base); pause != nil && !p.State.Ended() {
-		fmt.Fprintf(&b, "\n\n**The queue is paused** by %s: %s. Comment `/merge resume` to continue.", links.Code(pause.By.String()), links.Code(pause.Reason))
+	if pause := state.MergePause(w.view(), w.link, p.Base); pause != nil && !p.State.Ended() {
+		fmt.Fprintf(&b, "\n\n**The queue is paused** by %s: %s. Only urgent pull requests merge. Comment `/merge resume` to continue.",
+			links.Code(pause.By.String()), links.Code(pause.Reason))
 	}
 	if p.Message != "" {
 		b.WriteString("\n\n" + links.Code(p.Message))
+	}
+	if failure := w.explainFailure(ctx, &p); failure != "" {
+		b.WriteString("\n\n" + strings.TrimSpace(failure))
 	}
 	if !p.State.Ended() {
 		b.WriteString("\n\n" + links.VerdictTable(p.Verdict))

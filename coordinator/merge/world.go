@@ -89,7 +89,11 @@ type pull struct {
 
 // Save implements sequence.World. It also cancels the runs of a test that no longer matters.
 func (w *pull) Save(ctx context.Context, old, next policy.Pull) (policy.Pull, error) {
-	if _, err := w.cfg.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: &state.PutPull{Link: w.link.ID, Pull: next}}); err != nil {
+	op := &state.PutPull{Link: w.link.ID, Pull: next}
+	if next.State == policy.PullMerging && next.Priority == policy.PriorityUrgent {
+		op.PassesPause = state.MergePause(w.view(), w.link, next.Base) != nil
+	}
+	if _, err := w.cfg.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: op}); err != nil {
 		return old, err
 	}
 	if old.Test.Commit != old.Head && (!next.State.Active() || next.Test.Commit != old.Test.Commit || next.Test.Failure != "") {

@@ -44,6 +44,8 @@ func pullKey(repo string, number int) string { return join(repo, fmt.Sprintf("%0
 type PutPull struct {
 	Link ci.RepoID
 	Pull policy.Pull
+	// PassesPause lets an urgent pull request merge while its queue is paused.
+	PassesPause bool `json:",omitempty" level:"9"`
 }
 
 // Name returns "merge.update".
@@ -67,7 +69,8 @@ func (o *PutPull) apply(x *tx) error {
 		return ci.Errorf(ci.Conflict, "another pull request holds the merge queue of %s in %s", p.Base, r.Name)
 	}
 	// A later Unsettled announces a merge request, which the leader may have decided on before the pause.
-	if p.Unsettled.After(old.Unsettled) && MergePause(x.view(), r, p.Base) != nil {
+	passes := o.PassesPause && old.Priority == policy.PriorityUrgent
+	if p.Unsettled.After(old.Unsettled) && !passes && MergePause(x.view(), r, p.Base) != nil {
 		return ci.Errorf(ci.Conflict, "the merge queue of %s in %s is paused", p.Base, r.Name)
 	}
 	if !old.State.InQueue() {

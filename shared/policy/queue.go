@@ -26,7 +26,7 @@ func (p Priority) Valid() bool {
 // MaxOvertaken is how often priorities can push one pull request back, so that none waits indefinitely.
 const MaxOvertaken = 3
 
-// Pause stops the merges into one branch. Tests continue.
+// Pause stops the merges into one branch, except urgent ones. Tests continue.
 type Pause struct {
 	Repo   string // see RepoKey
 	Base   string

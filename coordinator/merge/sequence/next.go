@@ -5,6 +5,7 @@ package sequence
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/internal/base/walltime"
@@ -90,6 +91,7 @@ const (
 // Next returns the next state of a pull request.
 func Next(p policy.Pull, f Facts) (policy.Pull, Action) {
 	p = withoutFutureTimes(p, f)
+	held := f.Paused && p.Priority != policy.PriorityUrgent
 	current := f.Open && len(f.Verdict.Policies) > 0
 	same := p.Head == f.Head && p.Base == f.Base
 	wanted := p.Withdrawn == (ci.Actor{}) && (p.RequestedBy != ci.Actor{} && p.RequestedBy != ci.System || f.AutoMerge)
@@ -97,7 +99,7 @@ func Next(p policy.Pull, f Facts) (policy.Pull, Action) {
 		p.Test.Confirmed = f.BaseCommit
 	}
 	passed := p.Test.Started && holds(&p.Test, f) && f.Passed && p.Test.Failure == ""
-	mergeable := current && same && wanted && f.Verdict.Open() && passed && !f.Outdated && f.Obstacle == "" && !f.Paused
+	mergeable := current && same && wanted && f.Verdict.Open() && passed && !f.Outdated && f.Obstacle == "" && !held
 	switch {
 	case f.Merged:
 		return merged(p, f), None
@@ -115,9 +117,9 @@ func Next(p policy.Pull, f Facts) (policy.Pull, Action) {
 			return p, None
 		}
 		if f.Open {
-			return leave(p, policy.PullClosed, "no review policy applies any more"), None
+			return closed(p, "no review policy applies any more"), None
 		}
-		return leave(p, policy.PullClosed, "closed without a merge"), None
+		return closed(p, "closed without a merge"), None
 	case !same || p.State == "" || p.State.Ended():
 		p = restart(p, f)
 		wanted = f.AutoMerge
@@ -152,6 +154,9 @@ func Next(p policy.Pull, f Facts) (policy.Pull, Action) {
 		p.State, p.Message, p.QueuedAt = policy.PullQueued, "", arrival(f)
 		return p, None
 	case !f.Turn && (p.State == policy.PullQueued || len(f.Ahead) > 0):
+		if f.Paused && !held {
+			p = passPaused(p, f.Ahead)
+		}
 		return behind(p, f)
 	}
 	return atFront(p, f, mergeable)
@@ -205,16 +210,41 @@ func atFront(p policy.Pull, f Facts, mergeable bool) (policy.Pull, Action) {
 	return p, None
 }
 
-// restart forgets everything that was bound to another head or base branch.
+// restart forgets everything that was bound to another head or base branch. A withdrawal is bound to neither.
 func restart(p policy.Pull, f Facts) policy.Pull {
 	next := policy.Pull{
 		Repo: p.Repo, Number: p.Number, Version: p.Version, UpdatedAt: p.UpdatedAt, Comment: p.Comment, Commented: p.Commented,
 		Head: f.Head, Base: f.Base, State: policy.PullWaiting,
 	}
+	withdrawn := withdrawal(p)
+	if withdrawn != "" {
+		return remove(next, withdrawn)
+	}
 	if p.RequestedBy != (ci.Actor{}) && !p.State.Ended() {
 		next.Message = "the merge request ended because the head or the base branch changed"
 	}
 	return next
+}
+
+// withdrawal returns the message that says who has withdrawn a pull request, or "" if it is not withdrawn.
+func withdrawal(p policy.Pull) string {
+	if p.Withdrawn != (ci.Actor{}) {
+		return policy.WithdrawnPrefix + p.Withdrawn.String()
+	}
+	if !strings.HasPrefix(p.Message, policy.WithdrawnPrefix) {
+		return ""
+	}
+	message, _, _ := strings.Cut(p.Message, "; ")
+	return message
+}
+
+// closed ends a pull request without a merge. The message keeps a withdrawal for the case that it is reopened.
+func closed(p policy.Pull, why string) policy.Pull {
+	withdrawn := withdrawal(p)
+	if withdrawn != "" {
+		why = withdrawn + "; " + why
+	}
+	return leave(p, policy.PullClosed, why)
 }
 
 // leave keeps the last test, because its commit can show changed files that close a
@@ -226,7 +256,7 @@ func leave(p policy.Pull, state policy.PullState, message string) policy.Pull {
 	return p
 }
 
-// remove takes a pull request out of the queue until the next push, /merge or /retry.
+// remove takes a pull request out of the queue until the next push, /merge or /retry. Only /merge ends a withdrawal.
 func remove(p policy.Pull, why string) policy.Pull {
 	p.RequestedBy, p.Withdrawn, p.Commented = ci.Actor{}, ci.Actor{}, true
 	p.Priority = ""

@@ -33,6 +33,8 @@ type change struct {
 	approved map[string]bool // every commit that was ever approved
 	asked    map[string]bool // every commit that /merge was ever given for
 	merged   bool
+	// withdrawn is set from /merge cancel until /merge.
+	withdrawn bool
 }
 
 // request is a merge request that is still on its way to the forge.
@@ -124,6 +126,7 @@ func (w *world) command(n int, withdraw bool) {
 	if p.State == "" || p.State.Ended() || p.Head != w.changes[n].head {
 		return
 	}
+	w.changes[n].withdrawn = withdraw
 	if p.Version++; withdraw {
 		p.Withdrawn = maintainer
 	} else if p.RequestedBy, p.Withdrawn, w.changes[n].asked[p.Head] = maintainer, (ci.Actor{}), true; p.State == policy.PullRemoved {
@@ -229,8 +232,12 @@ func (w *world) Save(_ context.Context, _, next policy.Pull) (policy.Pull, error
 			return next, errLost // as state.PutPull refuses it
 		}
 	}
-	if w.paused && next.Unsettled.After(w.rows[next.Number].Unsettled) {
+	requestsMerge := next.Unsettled.After(w.rows[next.Number].Unsettled)
+	if requestsMerge && w.paused && next.Priority != policy.PriorityUrgent {
 		return next, errLost
+	}
+	if requestsMerge && w.changes[next.Number].withdrawn {
+		w.t.Fatalf("the merge of %s was requested after its withdrawal", next.Head)
 	}
 	if next.Failed() && w.rows[next.Number].State != policy.PullRemoved && strings.Contains(next.Message, "the test failed") && strings.Count(w.base()+next.Head, "!") < 2 {
 		w.t.Fatalf("%s was blamed for a failure of %s with main at %q", next.Head, next.Test.Commit, w.base())
@@ -349,6 +356,21 @@ func TestPushVoidsApprovalAndRequest(t *testing.T) {
 	w.approve(1)
 	if p := w.advance(1); p.State != policy.PullWaiting || !p.Verdict.Open() {
 		t.Errorf("the old request queued the new commit: %s", p.State)
+	}
+}
+
+func TestWithdrawalSurvivesReopening(t *testing.T) {
+	t.Parallel()
+	w := ready(t)
+	w.command(1, true)
+	p := w.rows[1]
+	open := sequence.Facts{Head: p.Head, Base: p.Base, Open: true, Verdict: p.Verdict, AutoMerge: true}
+	for range 2 {
+		p, _ = sequence.Next(p, sequence.Facts{Head: p.Head, Base: p.Base})
+		p, _ = sequence.Next(p, open)
+		if p.State != policy.PullRemoved || p.Message != "withdrawn by "+maintainer.String() {
+			t.Fatalf("after reopening: %s: %s", p.State, p.Message)
+		}
 	}
 }
 

@@ -79,3 +79,15 @@ func arrival(f Facts) time.Time {
 	}
 	return at
 }
+
+// passPaused moves an urgent pull request ahead of those that a pause holds, however often they have been overtaken.
+func passPaused(p policy.Pull, ahead []*policy.Pull) policy.Pull {
+	var held []*policy.Pull
+	for _, q := range ahead {
+		other := *q
+		other.Overtaken = 0
+		held = append(held, &other)
+	}
+	p.Overtake(held)
+	return p
+}
