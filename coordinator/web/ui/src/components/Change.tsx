@@ -1,11 +1,12 @@
 import { FolderGit2, PenLine } from "lucide-react";
-import type { ChangeSummary, Run } from "@proto/types_pb";
+import type { ChangeSummary, PullSummary, Run } from "@proto/types_pb";
 import { shortId } from "@/lib/format";
+import { OutsideLink } from "./Links";
 import "./change.css";
 
 /** Returns the pull request's title, or else the commit's subject. It is empty for old runs. */
 export function changeTitle(change: ChangeSummary | undefined): string {
-  return change?.pullRequestTitle || change?.subject || "";
+  return change?.pullRequest?.title || change?.pullRequestTitle || change?.subject || "";
 }
 
 /** Returns a run's name, such as ci#12, with its directory in a monorepo. An old run has its workflow and the end of its ID. */
@@ -40,8 +41,15 @@ export function Change({ change, details }: { change: ChangeSummary | undefined;
   );
 }
 
-/** Shows the repository and the commit's author, for a row of facts under the title. */
+/** Links to a merged pull request on its forge. */
+export function PullLink({ pull }: { pull: PullSummary | undefined }) {
+  if (!pull) return null;
+  return pull.url ? <OutsideLink url={pull.url}>#{pull.number}</OutsideLink> : <span>#{pull.number}</span>;
+}
+
+/** Shows the repository, the merged pull request and the author, for a row of facts under the title. */
 export function ChangeDetails({ change }: { change: ChangeSummary | undefined }) {
+  const pullAuthor = change?.pullRequest?.author;
   return (
     <>
       {change?.repository && (
@@ -50,10 +58,11 @@ export function ChangeDetails({ change }: { change: ChangeSummary | undefined })
           <bdi className="truncate">{change.repository}</bdi>
         </span>
       )}
-      {change?.author && (
-        <span className="inline" title="Author of the commit">
+      <PullLink pull={change?.pullRequest} />
+      {change && (pullAuthor || change.author) && (
+        <span className="inline" title={pullAuthor ? "Author of the pull request" : "Author of the commit"}>
           <PenLine size={14} />
-          <bdi className="truncate">{change.author}</bdi>
+          <bdi className="truncate">{pullAuthor || change.author}</bdi>
           {change.unverified && !changeTitle(change) && <Unverified />}
         </span>
       )}

@@ -22,6 +22,7 @@ const tones: Record<string, Tone> = {
   healthy: "success",
   completed: "success",
   down: "danger",
+  failing: "danger",
   unhealthy: "danger",
   restricted: "warning",
   degraded: "warning",

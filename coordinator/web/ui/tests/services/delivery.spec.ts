@@ -117,7 +117,7 @@ test("a change goes from a pull request to production and is rolled back", async
       await button(page, "Resume").click();
       await submitDialog(page, "Resume");
       await expect(page.getByText("paused the merge queue")).toHaveCount(0);
-      await expect(page.getByRole("row", { name: title })).toContainText("1 unmet condition");
+      await expect(page.getByRole("row", { name: title })).toContainText(/High priority.*0 of 1 approving reviews/);
       await shop.approveAndMerge();
       await check(page, "pulls");
       await go(page, `/pulls/${shop.link}/1`);
@@ -127,7 +127,8 @@ test("a change goes from a pull request to production and is rolled back", async
     await test.step("the inbox shows what will ship, and a rejected release can be promoted again", async () => {
       await link(page, "Approvals").click();
       await expect(page.getByRole("region", { name: "to prod" })).toContainText(title);
-      await expect(link(page, "Pull request #1")).toHaveAttribute("href", /\/acme\/shop\/pulls\/1$/);
+      await expect(link(page, "#1")).toHaveAttribute("href", /\/acme\/shop\/pulls\/1$/);
+      await expect(region(page, "storefront r3 to prod").getByText(title)).toHaveCount(1);
       await expect(link(page, "Verifying run")).toBeHidden();
       await page.getByText(/gates? (is|are) met/).click();
       await expect(link(page, "Verifying run")).toHaveAttribute("href", /^\/runs\//);
@@ -166,6 +167,11 @@ test("a change goes from a pull request to production and is rolled back", async
       await expect(region(page, "Summary")).toContainText(new RegExp(`Reviewed by\\s*\\w+Approved by\\s*${user} for storefront in prod`));
       await expect(region(page, "Summary")).toContainText("storefront in prod, as r3");
       await check(page, "commit");
+      await go(page, `/pulls/${shop.link}/1`);
+      await expect(region(page, "Summary")).toContainText(`${user} for storefront in prod`);
+      await go(page, `${service}/environments/prod/history`);
+      await expect(page.getByRole("row", { name: "Deployment 2" })).toContainText(`Approved by ${user}`);
+      await expect(page.getByRole("row", { name: "Deployment 2" }).getByText(title)).toHaveCount(1);
     });
 
     await test.step("the service page shows logs and changes, and rolls back", async () => {

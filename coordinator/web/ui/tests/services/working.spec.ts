@@ -1,4 +1,5 @@
 import { get } from "node:http";
+import type { Page } from "@playwright/test";
 import { DeployService } from "@proto/deploy_pb";
 import { EnvironmentService, HostingService } from "@proto/hosting_pb";
 import { SecretService } from "@proto/secrets_pb";
@@ -32,6 +33,13 @@ function request(url: URL): Promise<number | undefined> {
   });
 }
 
+async function checkBothThemes(page: Page, name: string) {
+  for (const colorScheme of ["dark", "light"] as const) {
+    await page.emulateMedia({ colorScheme });
+    await checkBothWidths(page, `${colorScheme}-${name}`);
+  }
+}
+
 test("the pages say whether a service works, and which secrets it runs", async ({ page, fleet, tenant, signIn }) => {
   test.setTimeout(400_000);
   const target = { tenant, environment: "live", service: "till" };
@@ -61,7 +69,18 @@ test("the pages say whether a service works, and which secrets it runs", async (
     await expect(card).toContainText("of requests are failing", { timeout: 90_000 });
     await expect(card).toHaveClass(/tone-danger/);
     await expect(card).not.toContainText("Verified");
-    await checkBothWidths(page, "failing-card");
+    await checkBothThemes(page, "failing-card");
+  });
+
+  await test.step("the lists and the CLI show the same verdict", async () => {
+    expect(await show()).toMatchObject({ state: "healthy", verdict: { state: "failing" } });
+    expect(fleet.cli("service", "ls", "--tenant", tenant)).toMatch(/till +live +\S+ +failing /);
+    await page.goto("/services");
+    await expect(page.getByRole("row", { name: "till" })).toContainText("Failing");
+    await checkBothThemes(page, "failing-list");
+    await page.goto("/");
+    await expect(page.getByRole("listitem").filter({ hasText: "till is failing in live" })).toContainText(/\d+% of requests are failing/);
+    await checkBothThemes(page, "failing-home");
   });
 
   await test.step("the tabs fit in one row, and released URLs still open their page", async () => {
@@ -84,8 +103,8 @@ test("the pages say whether a service works, and which secrets it runs", async (
     await checkBothWidths(page, "outdated-secret");
     expect(await request(new URL("/cgi-bin/pay", url))).toBe(500);
     await page.goto("/services/till/environments/live");
-    await expect(page.getByRole("region", { name: "Overview" })).toContainText("Requests fail", { timeout: 90_000 });
-    await checkBothWidths(page, "failing-environment");
+    await expect(page.getByRole("region", { name: "Overview" })).toContainText(/Failing.*% of requests are failing/);
+    await checkBothThemes(page, "failing-environment");
     await button(page, "Restart").click();
     await submitDialog(page, "Restart");
     await expect(page.getByText("Older secret versions still run")).toBeHidden({ timeout: 90_000 });
@@ -101,6 +120,15 @@ test("the pages say whether a service works, and which secrets it runs", async (
     await submitDialog(page, "Roll back");
     await expect.poll(async () => (await show())?.release, { timeout: 90_000 }).toBe("r1");
     expect((await show())?.outdatedSecrets).toEqual([]);
+  });
+
+  await test.step("the verdict recovers with the requests", async () => {
+    const verdict = async () => {
+      await request(new URL("/", url));
+      return (await show())?.verdict?.state;
+    };
+    await expect.poll(verdict, { timeout: 90_000 }).toBe("healthy");
+    await expect(page.getByRole("status", { name: "Service state" })).toHaveText("Healthy");
   });
 
   await test.step("a failed migration's output keeps its lines", async () => {

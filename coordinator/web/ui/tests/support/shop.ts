@@ -111,6 +111,17 @@ export class Shop {
     await this.gitea.call("dev", `PUT ${path}`, { sha, message, content: btoa(text) });
   }
 
+  /** Opens a pull request that adds one file. */
+  async proposeFile(title: string): Promise<void> {
+    const branch = title.replace(/\W/g, "");
+    await this.gitea.call("dev", `POST /repos/acme/shop/contents/${branch}`, { message: "wip", new_branch: branch, content: btoa(title) });
+    await this.gitea.call("dev", "POST /repos/acme/shop/pulls", { title, head: branch, base: "main" });
+  }
+
+  async comment(number: number, body: string): Promise<void> {
+    await this.gitea.call("dev", `POST /repos/acme/shop/issues/${number}/comments`, { body });
+  }
+
   async approveAndMerge(): Promise<void> {
     await this.gitea.call("operator", "POST /repos/acme/shop/pulls/1/reviews", { event: "APPROVED" });
     await this.gitea.call("dev", "POST /repos/acme/shop/issues/1/comments", { body: "/merge" });

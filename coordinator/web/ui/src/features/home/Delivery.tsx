@@ -11,7 +11,6 @@ import { OutsideLink } from "@/components/Links";
 import { Loaded } from "@/components/States";
 import { StatusIcon } from "@/components/Status";
 import { AttentionCard } from "@/features/services/Attention";
-import { useTraffic, workingState } from "@/features/services/useTraffic";
 import { paths } from "@/lib/paths";
 
 /** Lists the failures and waiting states of all services that the user can see. */
@@ -72,10 +71,9 @@ export function Services() {
 }
 
 function Place({ service }: { service: Service }) {
-  const traffic = useTraffic(service);
   return (
     <span className="inline">
-      <StatusIcon state={workingState(service.state, traffic)} size={14} />
+      <StatusIcon state={service.verdict?.state ?? service.state} size={14} />
       {service.environment} {service.release}
     </span>
   );

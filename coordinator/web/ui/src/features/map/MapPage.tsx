@@ -116,7 +116,7 @@ function Focus({ service, environment, graph, href }: ViewProps & { service: Map
       <div className="filters map-focus">
         <Link href={href("")}>All services</Link>
         <h2>{service.name}</h2>
-        <StatusBadge state={service.state} />
+        <StatusBadge state={service.verdict?.state ?? service.state} />
         <select aria-label="Distance" value={filter("depth")} onChange={(event) => setFilters({ depth: event.target.value })}>
           <Options options={depths} />
         </select>
@@ -124,7 +124,7 @@ function Focus({ service, environment, graph, href }: ViewProps & { service: Map
           Open service
         </Link>
       </div>
-      {service.message && <p className="map-note muted">{service.message}</p>}
+      {service.verdict?.message && <p className="map-note muted">{service.verdict.message}</p>}
       <CallGraph graph={subgraph(graph, neighborhood(graph, service.name, depth))} focus={service.name} href={href} />
     </>
   );

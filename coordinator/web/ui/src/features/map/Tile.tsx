@@ -27,7 +27,7 @@ export function Tile({ node, href, onPoint, className = "", style }: Props) {
     onMouseLeave: () => onPoint(undefined),
   };
   if (service) {
-    const title = `${name} (${service.tenant})${service.message && `: ${service.message}`}`;
+    const title = [`${name} (${service.tenant})`, service.verdict?.message].filter(Boolean).join(": ");
     return (
       <Link href={href(name)} title={title} onFocus={() => onPoint(id)} onBlur={() => onPoint(undefined)} {...shared}>
         <StatusIcon state={state} />

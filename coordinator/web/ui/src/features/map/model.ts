@@ -1,5 +1,6 @@
 import type { MappedService } from "@proto/servicemap_pb";
 import { layOut, place, type Place } from "../run/graph";
+import { verdictOf } from "../services/health";
 
 /** A service of the environment, or something else that one calls. */
 export interface MapNode {
@@ -28,7 +29,7 @@ export interface ServiceGraph {
 export function buildGraph(services: MappedService[], environment: string): ServiceGraph {
   const nodes = new Map<string, MapNode>();
   for (const service of services)
-    nodes.set(service.name, { id: service.name, name: service.name, kind: "service", state: service.state, service });
+    nodes.set(service.name, { id: service.name, name: service.name, kind: "service", state: verdictOf(service), service });
   const calls = new Map<string, Call>();
   for (const { name: from, calls: peers } of services) {
     for (const peer of peers) {
@@ -38,7 +39,7 @@ export function buildGraph(services: MappedService[], environment: string): Serv
       const owner = peer.kind === "database" ? from : peer.state;
       const onMap = peer.service !== "" && !elsewhere && nodes.has(name);
       const to = onMap ? name : `${peer.kind} ${owner} ${name} ${elsewhere}`;
-      if (!nodes.has(to)) nodes.set(to, { id: to, name, kind: peer.kind, state: peer.state, environment: elsewhere });
+      if (!nodes.has(to)) nodes.set(to, { id: to, name, kind: peer.kind, state: verdictOf(peer), environment: elsewhere });
       if (to !== from) calls.set(`${from}>${to}`, { from, to, refused: peer.state === "refused" });
     }
   }
@@ -63,11 +64,11 @@ export function neighborhood({ calls }: ServiceGraph, id: string, depth: number)
   return new Set([...follow("from", "to"), ...follow("to", "from")]);
 }
 
-const failing = ["down", "degraded", "failed", "unavailable", "refused"];
+const failing = ["down", "failing", "degraded", "failed", "unavailable", "refused"];
 
 /** Reports whether a service is unhealthy, or cannot call one of its peers. */
 export function hasProblem(service: MappedService): boolean {
-  return failing.includes(service.state) || service.calls.some(({ state }) => failing.includes(state));
+  return [service, ...service.calls].some((each) => failing.includes(verdictOf(each)));
 }
 
 /** Places callers to the left of their callees. One call of each cycle points backwards. */

@@ -3,7 +3,6 @@ import { type Promotion, PromotionService } from "@proto/promotions_pb";
 import { act } from "@/api/action";
 import { useAccess } from "@/app/session";
 import { Button } from "@/components/Button";
-import { Change } from "@/components/Change";
 import { FormDialog, useDialog } from "@/components/Dialog";
 import { Preview } from "@/components/Effects";
 import { Input } from "@/components/Form";
@@ -14,7 +13,7 @@ import { GuardedButton } from "./Guarded";
 import { PromoteDialog } from "./PromoteDialog";
 import { Related, RemainingGates } from "./Related";
 import { RetryPromotionButton } from "./Retry";
-import { Dependents, Shipment } from "./Shipment";
+import { Dependents, Shipment, UnlistedChange } from "./Shipment";
 
 /** Returns a text such as "api r12 to prod". */
 export function promotionName({ service, release, environment, sandbox, via, ref }: Promotion): string {
@@ -121,7 +120,7 @@ export function ApproveDialog({ promotion, onClose }: Props) {
       }
     >
       <RemainingGates promotion={promotion} />
-      <Change change={promotion.change} details />
+      <UnlistedChange promotion={promotion} />
       <Related promotion={promotion} />
       {promotion.releaseFailure && <Callout tone="danger" title={`${promotion.release} ${promotion.releaseFailure}`} />}
       <Dependents dependents={promotion.dependents} />

@@ -11,7 +11,7 @@ import { paths } from "@/lib/paths";
 import { toneOf } from "@/lib/states";
 import { needsReview, PromotionActions, promotionName, promotionState } from "./Actions";
 import { Related } from "./Related";
-import { Dependents, Shipment } from "./Shipment";
+import { Dependents, Shipment, UnlistedChange } from "./Shipment";
 
 export function Requested({ promotion: { automatic, requestedBy, createdAt } }: { promotion: Promotion }) {
   return (
@@ -38,7 +38,7 @@ export function PromotionSummary({ promotion }: { promotion: Promotion }) {
         )}
       </div>
       {promotion.overtakenBy && <Callout tone="neutral">The newer release {promotion.overtakenBy} is waiting too.</Callout>}
-      <Change change={promotion.change} details />
+      <UnlistedChange promotion={promotion} />
       <Related promotion={promotion} />
       {promotion.releaseFailure && <Callout tone="danger" title={`${promotion.release} ${promotion.releaseFailure}`} />}
       {breakGlass ? (
@@ -114,7 +114,7 @@ export function PromotionList({ promotions }: { promotions: Promotion[] }) {
               </Link>
               {promotion.breakGlass && <Badge tone="warning">Break-glass</Badge>}
             </span>
-            <Change change={promotion.change} />
+            <Change change={promotion.change} details />
             <small>
               <WithCode text={outcome(promotion)} />
             </small>

@@ -1,6 +1,5 @@
 import { Link } from "wouter";
 import type { Promotion } from "@proto/promotions_pb";
-import { OutsideLink } from "@/components/Links";
 import { Callout, WithCode } from "@/components/Status";
 import { paths } from "@/lib/paths";
 
@@ -19,19 +18,10 @@ export function RemainingGates({ promotion }: { promotion: Promotion }) {
   );
 }
 
-/** Links to the pull requests that a promotion ships, and to the promotions that wait for its service. */
-export function Related({ promotion: { pullRequests, awaitedBy, service, environment } }: { promotion: Promotion }) {
+/** Links to the promotions that wait for a promotion's service. */
+export function Related({ promotion: { awaitedBy, service, environment } }: { promotion: Promotion }) {
   return (
     <>
-      {pullRequests.length > 0 && (
-        <small className="meta">
-          {pullRequests.map(({ text, url }) => (
-            <OutsideLink key={url} url={url}>
-              Pull request {text}
-            </OutsideLink>
-          ))}
-        </small>
-      )}
       {awaitedBy.map(({ id, ...other }) => (
         <small key={id} className="awaited-by">
           {id ? <Link href={paths.promotion(id)}>{`${other.service} ${other.release}`}</Link> : "A service of another tenant"} waits for a

@@ -1,8 +1,10 @@
 import { useState } from "react";
 import type { ConfigChange } from "@proto/hosting_pb";
 import type { Verdict } from "@proto/policy_pb";
-import type { ShippedChanges, ShippedCommit } from "@proto/promotions_pb";
+import type { Promotion, ShippedChanges, ShippedCommit } from "@proto/promotions_pb";
 import { Button } from "@/components/Button";
+import { Change, PullLink } from "@/components/Change";
+import { distinctChanges, entryAuthor, entryTitle } from "@/components/Changes";
 import { CommitLink, OutsideLink } from "@/components/Links";
 import { Callout } from "@/components/Status";
 import { Ago } from "@/components/Time";
@@ -24,6 +26,12 @@ export function Shipment({ verdict, changes }: { verdict: Verdict | undefined; c
     </div>
   );
   return <div className="shipment">{verdict?.open === false ? [gates, difference] : [difference, gates]}</div>;
+}
+
+/** Describes the commit of a promotion's release, unless its shipment lists that commit. */
+export function UnlistedChange({ promotion: { change, changes, commit } }: { promotion: Promotion }) {
+  const listed = !change?.unverified && changes?.commits.some(({ sha }) => sha === commit);
+  return listed ? null : <Change change={change} details />;
 }
 
 /** Lists the services that depend on a change which a release lacks. */
@@ -48,7 +56,7 @@ function Difference({ changes }: { changes: ShippedChanges | undefined }) {
       {(commits.length > 0 || removed.length === 0) && (
         <>
           <h3>
-            {commits.length > 0 ? `${more ? "More than " : ""}${count(commits.length, "commit")}` : "Commits"}
+            {commits.length > 0 ? `${more ? "More than " : ""}${count(distinctChanges(commits).length, "change")}` : "Commits"}
             {fromRelease && ` since ${fromRelease}`}
           </h3>
           {commits.length === 0 ? (
@@ -99,28 +107,30 @@ const shownCommits = 8;
 
 function Commits({ commits }: { commits: ShippedCommit[] }) {
   const [all, setAll] = useState(false);
-  const shown = all ? commits : commits.slice(0, shownCommits);
+  const changes = distinctChanges(commits);
+  const shown = all ? changes : changes.slice(0, shownCommits);
   return (
     <>
       <ul className="commits">
-        {shown.map(({ sha, subject, author, time, url }) => (
-          <li key={sha}>
-            <CommitLink sha={sha} />
+        {shown.map((commit) => (
+          <li key={commit.sha}>
+            <CommitLink sha={commit.sha} />
             <div className="lines">
-              <span>{subject}</span>
+              <bdi>{entryTitle(commit)}</bdi>
               <small className="meta">
                 <span>
-                  {author}
-                  {author && time && ", "}
-                  <Ago at={time} />
+                  <bdi>{entryAuthor(commit)}</bdi>
+                  {entryAuthor(commit) && commit.time && ", "}
+                  <Ago at={commit.time} />
                 </span>
-                <OutsideLink url={url}>Diff</OutsideLink>
+                <PullLink pull={commit.pullRequest} />
+                <OutsideLink url={commit.url}>Diff</OutsideLink>
               </small>
             </div>
           </li>
         ))}
       </ul>
-      {shown.length < commits.length && <Button onClick={() => setAll(true)}>Show {commits.length - shown.length} more</Button>}
+      {shown.length < changes.length && <Button onClick={() => setAll(true)}>Show {changes.length - shown.length} more</Button>}
     </>
   );
 }

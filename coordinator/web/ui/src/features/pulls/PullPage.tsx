@@ -15,11 +15,12 @@ import { CommitLink, OutsideLink, RunLink } from "@/components/Links";
 import { Empty, Loaded, Loading } from "@/components/States";
 import { Callout, StatusBadge, StatusIcon, WithCode } from "@/components/Status";
 import { Ago } from "@/components/Time";
+import { CommitSummary } from "@/features/audit/CommitSummary";
 import { Trace } from "@/features/audit/Trace";
 import { Conditions } from "@/features/policies/Conditions";
 import { RunList } from "@/features/run/RunList";
 import { SandboxTable } from "@/features/services/SandboxTable";
-import { actorName } from "@/lib/format";
+import { actorName, sentence } from "@/lib/format";
 import { PauseNotice, QueueControls } from "./QueueControls";
 import { statusText } from "./status";
 
@@ -62,6 +63,7 @@ function WithoutPolicy({ number, sandboxes }: { number: number; sandboxes: Sandb
           No review <Link href="/policies">policy</Link> applies, so Slipway does not gate or merge this pull request.
         </span>
       </Callout>
+      <CommitSummary sha={first.commit} />
       <Activity tenant={first.tenant} head={first.commit} sandboxes={sandboxes} />
     </Page>
   );
@@ -79,6 +81,7 @@ function Details({ pull, sandboxes }: { pull: PullRequest; sandboxes: Sandbox[] 
       }
     >
       {pull.pause && <PauseNotice pause={pull.pause} />}
+      <CommitSummary key={pull.state} sha={head} />
       <div className="grid">
         <Card title="Conditions" padded>
           <Conditions verdict={pull.verdict} none="No condition applies." />
@@ -123,7 +126,8 @@ function Queue({ pull }: { pull: PullRequest }) {
         <span role="status" aria-label="Merge state">
           <StatusBadge state={state} />
         </span>{" "}
-        <WithCode text={statusText(pull)} />
+        {/* The card beside this one lists the conditions. */}
+        <WithCode text={state === "waiting" && !pull.verdict?.open ? sentence(pull.message) : statusText(pull)} />
       </p>
       <Facts
         rows={[

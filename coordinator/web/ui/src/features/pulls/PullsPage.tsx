@@ -2,17 +2,18 @@ import { useQuery } from "@connectrpc/connect-query";
 import { keepPreviousData } from "@tanstack/react-query";
 import { GitPullRequest } from "lucide-react";
 import { Link } from "wouter";
-import { MergeService } from "@proto/merge_pb";
+import { MergeService, type PullRequest } from "@proto/merge_pb";
 import { SandboxService } from "@proto/sandboxes_pb";
 import { live } from "@/api/client";
 import { TextFilter } from "@/components/Filters";
 import { type Option, Options } from "@/components/Form";
 import { Card, Page } from "@/components/Layout";
 import { Empty, Loaded } from "@/components/States";
-import { StatusBadge } from "@/components/Status";
+import { Badge, StatusBadge, WithCode } from "@/components/Status";
 import { Table } from "@/components/Table";
 import { Ago } from "@/components/Time";
 import { SandboxTable } from "@/features/services/SandboxTable";
+import { words } from "@/lib/format";
 import { useFilters } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { PauseNotice } from "./QueueControls";
@@ -80,8 +81,8 @@ export default function PullsPage() {
                       </div>
                     ),
                   },
-                  { title: "State", cell: ({ state }) => <StatusBadge state={state} /> },
-                  { title: "Status", cell: statusText },
+                  { title: "State", cell: (pull) => <State pull={pull} /> },
+                  { title: "Status", cell: (pull) => <WithCode text={statusText(pull)} /> },
                   { title: "Updated", cell: ({ updatedAt }) => <Ago at={updatedAt} /> },
                 ]}
               />
@@ -95,5 +96,16 @@ export default function PullsPage() {
         </Card>
       )}
     </Page>
+  );
+}
+
+function State({ pull: { state, position, priority } }: { pull: PullRequest }) {
+  const prioritized = priority !== "normal" && !["merged", "closed"].includes(state);
+  return (
+    <span className="chips">
+      <StatusBadge state={state} />
+      {position > 0 && <Badge>Position {position}</Badge>}
+      {prioritized && <Badge tone={priority === "urgent" ? "danger" : "warning"}>{words(priority)} priority</Badge>}
+    </span>
   );
 }

@@ -11,7 +11,7 @@ import { actorName } from "@/lib/format";
 const priorities: Option[] = [
   ["normal", "Normal"],
   ["high", "High: pass those that wait"],
-  ["urgent", "Urgent: also restart the tests ahead"],
+  ["urgent", "Urgent: also restart the tests ahead, and pass a pause"],
 ];
 
 /** The buttons that set a pull request's priority and pause its queue. */
@@ -34,7 +34,7 @@ export function QueueControls({ pull }: { pull: PullRequest }) {
     open(
       <FormDialog
         title={`Pause the merge queue of ${branch}?`}
-        description="Tests continue, but nothing merges until a user resumes the queue."
+        description="Tests continue, but only urgent pull requests merge until a user resumes the queue."
         submit="Pause"
         onClose={close}
         onSubmit={(values) => act(MergeQueueService.method.pauseMergeQueue, { tenant, repo, branch, reason: values("reason") })}

@@ -5,6 +5,7 @@ import type { Attention, AttentionAction } from "@proto/overview_pb";
 import { useAccess } from "@/app/session";
 import { Cause } from "@/components/Cause";
 import { Change, ChangeDetails } from "@/components/Change";
+import { distinctChanges, EarlierChanges } from "@/components/Changes";
 import { useDialog } from "@/components/Dialog";
 import { Card } from "@/components/Layout";
 import { RunLink } from "@/components/Links";
@@ -62,16 +63,17 @@ function control(item: Attention, { kind, release, secret }: AttentionAction, on
 interface Props {
   items: Attention[];
   showService?: boolean;
+  title?: string;
 }
 
 /** Lists the failures and waiting states of services, each with the buttons that clear it. */
-export function AttentionCard({ items, showService }: Props) {
+export function AttentionCard({ items, showService, title = "Needs attention" }: Props) {
   // The dialog outlives its row, which disappears as soon as the action takes effect.
   const [dialog, open, close] = useDialog();
   return (
     <>
       {items.length > 0 && (
-        <Card title="Needs attention">
+        <Card title={title}>
           <ul className="rows attention">
             {items.map((item) => (
               <Row
@@ -91,7 +93,8 @@ export function AttentionCard({ items, showService }: Props) {
 }
 
 function detailsPath({ service, environment, kind, promotion, run }: Attention): string {
-  if (["rollout", "unhealthy", "maintenance", "peer", "dependency"].includes(kind)) return paths.environment({ service, environment });
+  if (["rollout", "unhealthy", "failing", "maintenance", "peer", "dependency"].includes(kind))
+    return paths.environment({ service, environment });
   if (promotion) return paths.promotion(promotion.id);
   return run ? paths.run(run) : paths.service(service);
 }
@@ -111,12 +114,12 @@ function Row({
   const { operate } = useAccess(item.tenant);
   const primary = actions.find(({ recommended, refusal }) => recommended && !refusal);
   const change = item.promotion?.change;
-  const commits = item.promotion?.changes?.commits.length ?? 0;
+  const commits = item.promotion?.changes?.commits ?? [];
   // A user who cannot approve cannot reject either, and one reason is enough. Reject precedes Approve on every page.
   const shown = actions
     .filter((action) => action.kind !== "reject" || !action.refusal)
     .sort((a, b) => Number(b.kind === "reject") - Number(a.kind === "reject"));
-  const rolloutFailed = kind === "unhealthy" || (kind === "failed" && !run);
+  const rolloutFailed = kind === "unhealthy" || kind === "failing" || (kind === "failed" && !run);
   return (
     <li>
       <StatusIcon state={failure ? "failed" : "waiting"} size={18} />
@@ -132,6 +135,7 @@ function Row({
           </Link>
         </span>
         <Change change={change} />
+        {item.promotion && !failure && <EarlierChanges changes={distinctChanges(commits)} latest={change} />}
         {item.promotion && !failure && <Related promotion={item.promotion} />}
         {detail && (
           <small>
@@ -145,7 +149,7 @@ function Row({
         )}
         <small className="meta">
           <ChangeDetails change={change} />
-          {commits > 1 && <span>{count(commits, "commit")}</span>}
+          {commits.length > 1 && <span>{count(commits.length, "commit")}</span>}
           <Ago at={since} />
           {until && (
             <span>

@@ -29,7 +29,7 @@ import { Certificates } from "./Certificates";
 import { Configuration } from "./Configuration";
 import { Data } from "./Data";
 import { RestartDialog, ScaleDialog } from "./dialogs";
-import { healthText } from "./health";
+import { instancesText, verdictOf } from "./health";
 import { History } from "./History";
 import { Instances } from "./Instances";
 import { Logs } from "./Logs";
@@ -40,8 +40,8 @@ import { Processes } from "./Processes";
 import { RollbackButton } from "./RollbackDialog";
 import { Rollout } from "./Rollout";
 import type { SectionProps } from "./section";
-import { FailingRequests, TrafficCharts } from "./TrafficCharts";
-import { useTraffic, workingState } from "./useTraffic";
+import { TrafficCharts } from "./TrafficCharts";
+import { useTraffic } from "./useTraffic";
 import { Warnings } from "./Warnings";
 
 /** The sections at /services/SERVICE/environments/ENVIRONMENT/ID. */
@@ -130,27 +130,27 @@ interface ActionsProps extends SectionProps {
 
 /** A brief overview leaves the screen to the chosen section. */
 function Overview({ target, service, overview, brief }: ActionsProps & { brief: boolean }) {
-  const { state, message, url, current, latest, commit, image } = service;
+  const { state, url, current, latest, commit, image } = service;
   const traffic = useTraffic(service);
-  const working = workingState(state, traffic);
+  const verdict = verdictOf(service);
+  const message = service.verdict?.message;
   return (
     <section className="card card-body" aria-label="Overview">
       <div className="page-header">
         <div className="service-state">
           <h2>{service.release || "No release is serving"}</h2>
           <span role="status" aria-label="Service state" className="inline">
-            {working === state ? <StatusBadge state={state} /> : <Badge tone={toneOf(working)}>Requests fail</Badge>}
+            <StatusBadge state={verdict} />
           </span>
-          {current?.verification === "passed" && working === state && <Badge tone="success">Verified</Badge>}
+          {current?.verification === "passed" && verdict !== "failing" && <Badge tone="success">Verified</Badge>}
           {current?.verification === "failed" && <Badge tone="danger">Verification failed</Badge>}
-          {["healthy", "degraded", "down"].includes(state) && <span className="muted">{healthText(service)}</span>}
+          {["healthy", "degraded", "down"].includes(state) && <span className="muted">{instancesText(service)}</span>}
           {service.scaled && <Badge title="The number of replicas overrides the service file">Scaled</Badge>}
-          <FailingRequests traffic={traffic} />
         </div>
         <Actions target={target} service={service} overview={overview} />
       </div>
       {message && message !== latest?.reason && (
-        <Callout tone={toneOf(state)}>
+        <Callout tone={toneOf(verdict)}>
           <Cause text={message} />
         </Callout>
       )}

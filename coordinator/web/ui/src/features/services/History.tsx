@@ -7,6 +7,7 @@ import { useAccess } from "@/app/session";
 import { Button } from "@/components/Button";
 import { Cause } from "@/components/Cause";
 import { Change } from "@/components/Change";
+import { EarlierChanges } from "@/components/Changes";
 import { useDialog } from "@/components/Dialog";
 import { Card } from "@/components/Layout";
 import { CommitLink } from "@/components/Links";
@@ -57,23 +58,20 @@ export function History({ target, service }: SectionProps) {
                 },
                 {
                   title: "Release",
-                  cell: ({ release, commit, change }) => (
+                  cell: ({ release, commit, change, shipped }) => (
                     <div className="lines release-name">
                       <span className="inline">
                         {release} <CommitLink sha={commit} />
                       </span>
                       <Change change={change} details />
+                      <EarlierChanges changes={shipped} latest={change} />
                     </div>
                   ),
                 },
                 { title: "Result", cell: (deployment) => <Result deployment={deployment} /> },
                 {
                   title: "Started",
-                  cell: ({ startedAt, by }) => (
-                    <>
-                      <Ago at={startedAt} /> by {actorName(by)}
-                    </>
-                  ),
+                  cell: (deployment) => <Started deployment={deployment} />,
                 },
                 { title: "Duration", cell: (deployment) => <Elapsed of={deployment} /> },
                 operate &&
@@ -99,6 +97,22 @@ export function History({ target, service }: SectionProps) {
       </Card>
       {dialog}
     </>
+  );
+}
+
+function Started({ deployment: { startedAt, by, approvedBy, promotion } }: { deployment: Deployment }) {
+  return (
+    <div className="lines">
+      <span>
+        <Ago at={startedAt} /> by {actorName(by)}
+      </span>
+      {approvedBy.length > 0 && <span>Approved by {approvedBy.join(", ")}</span>}
+      {promotion && (
+        <small>
+          <Link href={paths.promotion(promotion)}>Promotion</Link>
+        </small>
+      )}
+    </div>
   );
 }
 

@@ -16,7 +16,7 @@ import { words } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import type { Tone } from "@/lib/states";
 import { SetSecretDialog } from "./dialogs";
-import { healthText } from "./health";
+import { healthText, verdictOf } from "./health";
 import { PeerMap } from "./Peers";
 
 const slow = { refetchInterval: 5000 };
@@ -90,7 +90,7 @@ export function Parts({ name, tenant, overviews, services }: Props) {
           ],
           ["Backups", <Backups service={service} />],
           ["Secrets", <Secrets tenant={tenant} environment={environment} secrets={overview.secrets} />],
-          ["Peers", service && <PeerMap service={name} state={service.state} overview={overview} />],
+          ["Peers", service && <PeerMap service={name} state={verdictOf(service)} overview={overview} />],
         ]}
       />
     </Card>

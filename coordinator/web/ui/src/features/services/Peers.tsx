@@ -4,6 +4,7 @@ import type { EnvironmentOverview, ServicePeer } from "@proto/overview_pb";
 import { words } from "@/lib/format";
 import { paths } from "@/lib/paths";
 import { toneOf } from "@/lib/states";
+import { verdictOf } from "./health";
 
 /** Draws the services that call a service on its left, and what it calls on its right. */
 export function PeerMap({ service, state, overview }: { service: string; state: string; overview: EnvironmentOverview }) {
@@ -53,7 +54,9 @@ export const stateTexts: Record<string, string> = {
   connected: "A service of another tenant",
 };
 
-function Peer({ peer: { name, kind, service, environment, state, host, policy }, here }: { peer: ServicePeer; here: string }) {
+function Peer({ peer, here }: { peer: ServicePeer; here: string }) {
+  const { name, kind, service, environment, host, policy } = peer;
+  const state = verdictOf(peer);
   const Icon = kind === "external" ? Globe : kind === "database" ? Database : Box;
   return (
     <li className={`peer tone-${state === "unavailable" ? "warning" : toneOf(state)}`}>

@@ -28,15 +28,15 @@ import { paths } from "@/lib/paths";
 import { toneOf } from "@/lib/states";
 import { AttentionCard } from "./Attention";
 import { Builds } from "./Builds";
-import { healthText } from "./health";
+import { healthText, verdictOf } from "./health";
 import { useOverview } from "./overview";
 import { Parts } from "./Parts";
 import { releaseColumn } from "./ReleasesTab";
 import { resultColumns } from "./Results";
 import { RollbackButton } from "./RollbackDialog";
 import { SandboxTable } from "./SandboxTable";
-import { FailingRequests, TrafficCharts } from "./TrafficCharts";
-import { useTraffic, workingState } from "./useTraffic";
+import { TrafficCharts } from "./TrafficCharts";
+import { useTraffic } from "./useTraffic";
 
 function isDecision({ kind, actions }: Attention): boolean {
   return kind === "approval" && actions.every((action) => ["approve", "reject", "cancel"].includes(action.kind) || action.refusal);
@@ -189,7 +189,7 @@ function Stage({ name, stage, service, linked, rollbackRefusal }: StageProps) {
   const setback = open.length === 0 && last && !["succeeded", "superseded"].includes(last.state) ? [last] : [];
   const overtaken = open.filter(({ overtakenBy }) => overtakenBy).length;
   const traffic = useTraffic(service);
-  const state = workingState(service?.state ?? "", traffic);
+  const state = service ? verdictOf(service) : "";
   return (
     <li className={`stage tone-${toneOf(state)}`} aria-label={environment}>
       {linked && <ArrowRight className="stage-arrow" size={18} />}
@@ -205,7 +205,7 @@ function Stage({ name, stage, service, linked, rollbackRefusal }: StageProps) {
         )}
       </h2>
       {current ? (
-        <ReleaseLine release={current} change={service?.current?.change} verified={verified && traffic?.failing === undefined} />
+        <ReleaseLine release={current} change={service?.current?.change} verified={verified && state !== "failing"} />
       ) : (
         <div className="stage-release muted">{tier ? "Not deployed" : "The environment does not exist"}</div>
       )}
@@ -215,7 +215,7 @@ function Stage({ name, stage, service, linked, rollbackRefusal }: StageProps) {
           {healthText(service)}
         </span>
       )}
-      <FailingRequests traffic={traffic} />
+      {state === "failing" && <strong className="release-failure">{service?.verdict?.message}</strong>}
       <TrafficCharts target={{ service: name, environment }} traffic={traffic} />
       {service && <OutsideLink url={service.url} />}
       {[...open.filter(({ overtakenBy }) => !overtakenBy), ...setback].map((promotion) => (

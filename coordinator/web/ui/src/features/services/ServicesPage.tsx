@@ -17,7 +17,7 @@ import { count, sentence, shortId } from "@/lib/format";
 import { useFilters } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { isFailed } from "@/lib/states";
-import { healthText } from "./health";
+import { healthText, verdictOf } from "./health";
 import "./services.css";
 
 interface Row {
@@ -161,8 +161,8 @@ function Cell({ service, stage }: { service: Service | undefined; stage: Pipelin
   return (
     <div className="service-cell">
       {service ? (
-        <Link href={paths.environment({ service: service.name, environment: service.environment })} title={service.message}>
-          <StatusIcon state={service.state} />
+        <Link href={paths.environment({ service: service.name, environment: service.environment })} title={service.verdict?.message}>
+          <StatusIcon state={verdictOf(service)} />
           <strong>{service.release || service.latest?.release}</strong>
           <span className="muted">· {healthText(service)}</span>
         </Link>

@@ -18,12 +18,6 @@ const charts: Chart[] = [
   { title: "Latency P95", tone: "active", value: (v) => v.latencyP95Seconds, format: latency },
 ];
 
-/** Says what share of the recent requests has failed, if that is a problem. */
-export function FailingRequests({ traffic }: { traffic: Traffic | undefined }) {
-  if (traffic?.failing === undefined) return null;
-  return <strong className="release-failure">{percent(traffic.failing)} of requests are failing</strong>;
-}
-
 /** Shows the requests, error rate and latency of the last hour, and links to the full charts. */
 export function TrafficCharts({ target, traffic }: { target: ServiceKey; traffic: Traffic | undefined }) {
   if (!traffic) return null;
