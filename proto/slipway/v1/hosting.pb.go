@@ -2090,7 +2090,7 @@ type Deployment struct {
 	Change         *ChangeSummary         `protobuf:"bytes,90,opt,name=change,proto3" json:"change,omitempty"`                                        // of its release
 	ReleaseFailure string                 `protobuf:"bytes,70,opt,name=release_failure,json=releaseFailure,proto3" json:"release_failure,omitempty"`  // as Release.failure, for this environment; only from ListDeployments and PlanRollback
 	ReleaseDeleted bool                   `protobuf:"varint,91,opt,name=release_deleted,json=releaseDeleted,proto3" json:"release_deleted,omitempty"` // a rollback cannot restore this deployment
-	ApprovedBy     []string               `protobuf:"bytes,160,rep,name=approved_by,json=approvedBy,proto3" json:"approved_by,omitempty"`             // the users whose approvals counted when it started
+	ApprovedBy     []string               `protobuf:"bytes,160,rep,name=approved_by,json=approvedBy,proto3" json:"approved_by,omitempty"`             // the users who approved its promotion
 	Promotion      string                 `protobuf:"bytes,161,opt,name=promotion,proto3" json:"promotion,omitempty"`                                 // the promotion that started it, while that is retained
 	Shipped        []*ChangeSummary       `protobuf:"bytes,162,rep,name=shipped,proto3" json:"shipped,omitempty"`                                     // the changes of that promotion, newest first and each pull request once; only from ListDeployments
 	unknownFields  protoimpl.UnknownFields

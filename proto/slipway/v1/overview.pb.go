@@ -110,7 +110,7 @@ func (x *ListAttentionRequest) GetPageToken() string {
 
 type ListAttentionResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Items         []*Attention           `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"` // failures first, then by service and in the order of its environments
+	Items         []*Attention           `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"` // failures first, beginning with those in production; then by service and in the order of its environments
 	Version       string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,100,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields

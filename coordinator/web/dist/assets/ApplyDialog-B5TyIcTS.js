@@ -1,4 +1,8 @@
+<<<<<<<< HEAD:coordinator/web/dist/assets/ApplyDialog-B5TyIcTS.js
 import{r as e}from"./rolldown-runtime-BLXQ4ufn.js";import{En as l,x as n,xn as i}from"./vendor-F3PoAojs.js";import{r}from"./promotions_pb-TCCOtyE9.js";import{A as s,it as c}from"./index-B8rLyVPh.js";import{a,o}from"./Form-CP6KDnyw.js";import{t}from"./ReviewedFormDialog-HeN7Oo74.js";import{v,y}from"./hooks-B_Q6_hce.js";import{E as f}from"./Status-FfRcpFoy.js";var p=e(i(),1),m=l();function h(){let{tenants:e,clusterRole:l}=c();return[...l===`admin`?[``]:[],...e.filter(({role:e})=>e===`admin`).map(({tenant:e})=>e)]}var g=`policy: production
+========
+import{r as e}from"./rolldown-runtime-BLXQ4ufn.js";import{En as l,x as n,xn as i}from"./vendor-F3PoAojs.js";import{r}from"./promotions_pb-x9P2D78l.js";import{A as s,ct as c}from"./index-ZjXS3cAG.js";import{a,o}from"./Form-7CBT_CF4.js";import{t}from"./ReviewedFormDialog-CbS-Uyzl.js";import{v,y}from"./hooks-BbjAHkLL.js";import{E as f}from"./Status-g_TzxjXV.js";var p=e(i(),1),m=l();function h(){let{tenants:e,clusterRole:l}=c();return[...l===`admin`?[``]:[],...e.filter(({role:e})=>e===`admin`).map(({tenant:e})=>e)]}var g=`policy: production
+>>>>>>>> d6121088 (Regenerate the API code, the golden log and the web UI):coordinator/web/dist/assets/ApplyDialog-3HnAFReK.js
 applies: { tier: production }
 promote:
   approvals: { count: 1 }

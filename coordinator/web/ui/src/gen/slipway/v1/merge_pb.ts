@@ -652,7 +652,7 @@ export const MergeQueueService: GenService<{
     output: typeof SetMergePriorityResponseSchema;
   },
   /**
-   * PauseMergeQueue stops the merges into a branch. Tests continue.
+   * PauseMergeQueue stops the merges into a branch, except those with the priority urgent. Tests continue.
    *
    * @generated from rpc slipway.v1.MergeQueueService.PauseMergeQueue
    */

@@ -6,6 +6,8 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { ServiceVerdict } from "./hosting_pb";
+import { file_slipway_v1_hosting } from "./hosting_pb";
 import { file_slipway_v1_options } from "./options_pb";
 import type { ServicePeer } from "./overview_pb";
 import { file_slipway_v1_overview } from "./overview_pb";
@@ -15,7 +17,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/servicemap.proto.
  */
 export const file_slipway_v1_servicemap: GenFile = /*@__PURE__*/
-  fileDesc("ChtzbGlwd2F5L3YxL3NlcnZpY2VtYXAucHJvdG8SCnNsaXB3YXkudjEiYgoUR2V0U2VydmljZU1hcFJlcXVlc3QSEwoLZW52aXJvbm1lbnQYASABKAkSDgoGdGVuYW50GAIgASgJEg8KB3ZlcnNpb24YAyABKAkSFAoMd2FpdF9zZWNvbmRzGAQgASgBIoABChVHZXRTZXJ2aWNlTWFwUmVzcG9uc2USEwoLZW52aXJvbm1lbnQYASABKAkSFAoMZW52aXJvbm1lbnRzGAIgAygJEisKCHNlcnZpY2VzGAMgAygLMhkuc2xpcHdheS52MS5NYXBwZWRTZXJ2aWNlEg8KB3ZlcnNpb24YBCABKAkiuQEKDU1hcHBlZFNlcnZpY2USDAoEbmFtZRgBIAEoCRIOCgZ0ZW5hbnQYAiABKAkSDQoFc3RhdGUYAyABKAkSDwoHbWVzc2FnZRgEIAEoCRIPCgdyZWxlYXNlGAUgASgJEg4KBmNvbW1pdBgGIAEoCRIQCghyZXBsaWNhcxgHIAEoBRIPCgdoZWFsdGh5GAggASgFEiYKBWNhbGxzGAkgAygLMhcuc2xpcHdheS52MS5TZXJ2aWNlUGVlcjJyChFTZXJ2aWNlTWFwU2VydmljZRJdCg1HZXRTZXJ2aWNlTWFwEiAuc2xpcHdheS52MS5HZXRTZXJ2aWNlTWFwUmVxdWVzdBohLnNsaXB3YXkudjEuR2V0U2VydmljZU1hcFJlc3BvbnNlIgeQAgGo9CMDQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_slipway_v1_options, file_slipway_v1_overview]);
+  fileDesc("ChtzbGlwd2F5L3YxL3NlcnZpY2VtYXAucHJvdG8SCnNsaXB3YXkudjEiYgoUR2V0U2VydmljZU1hcFJlcXVlc3QSEwoLZW52aXJvbm1lbnQYASABKAkSDgoGdGVuYW50GAIgASgJEg8KB3ZlcnNpb24YAyABKAkSFAoMd2FpdF9zZWNvbmRzGAQgASgBIoABChVHZXRTZXJ2aWNlTWFwUmVzcG9uc2USEwoLZW52aXJvbm1lbnQYASABKAkSFAoMZW52aXJvbm1lbnRzGAIgAygJEisKCHNlcnZpY2VzGAMgAygLMhkuc2xpcHdheS52MS5NYXBwZWRTZXJ2aWNlEg8KB3ZlcnNpb24YBCABKAki5wEKDU1hcHBlZFNlcnZpY2USDAoEbmFtZRgBIAEoCRIOCgZ0ZW5hbnQYAiABKAkSDQoFc3RhdGUYAyABKAkSDwoHbWVzc2FnZRgEIAEoCRIPCgdyZWxlYXNlGAUgASgJEg4KBmNvbW1pdBgGIAEoCRIQCghyZXBsaWNhcxgHIAEoBRIPCgdoZWFsdGh5GAggASgFEiYKBWNhbGxzGAkgAygLMhcuc2xpcHdheS52MS5TZXJ2aWNlUGVlchIsCgd2ZXJkaWN0GKABIAEoCzIaLnNsaXB3YXkudjEuU2VydmljZVZlcmRpY3QycgoRU2VydmljZU1hcFNlcnZpY2USXQoNR2V0U2VydmljZU1hcBIgLnNsaXB3YXkudjEuR2V0U2VydmljZU1hcFJlcXVlc3QaIS5zbGlwd2F5LnYxLkdldFNlcnZpY2VNYXBSZXNwb25zZSIHkAIBqPQjA0I6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_slipway_v1_hosting, file_slipway_v1_options, file_slipway_v1_overview]);
 
 /**
  * @generated from message slipway.v1.GetServiceMapRequest
@@ -149,6 +151,13 @@ export type MappedService = Message<"slipway.v1.MappedService"> & {
    * @generated from field: repeated slipway.v1.ServicePeer calls = 9;
    */
   calls: ServicePeer[];
+
+  /**
+   * as in Service
+   *
+   * @generated from field: slipway.v1.ServiceVerdict verdict = 160;
+   */
+  verdict?: ServiceVerdict | undefined;
 };
 
 /**

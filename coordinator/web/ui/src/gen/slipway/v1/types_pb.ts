@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/types.proto.
  */
 export const file_slipway_v1_types: GenFile = /*@__PURE__*/
-  fileDesc("ChZzbGlwd2F5L3YxL3R5cGVzLnByb3RvEgpzbGlwd2F5LnYxIsIKCgNSdW4SCgoCaWQYASABKAkSDgoGdGVuYW50GAIgASgJEhAKCHdvcmtmbG93GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBHJlcG8YByABKAkSCwoDc2hhGAggASgJEgsKA3JlZhgJIAEoCRIOCgZicmFuY2gYCiABKAkSCwoDdGFnGAsgASgJEg0KBWRpcnR5GAwgASgIEisKBnBhcmFtcxgNIAMoCzIbLnNsaXB3YXkudjEuUnVuLlBhcmFtc0VudHJ5EhIKCmNyZWF0ZWRfYnkYDiABKAkSLgoKY3JlYXRlZF9hdBgPIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXJvdW5kGBIgASgFEhEKCWV4aXRfY29kZRgTIAEoDRINCgVmaW5hbBgUIAEoCBIfCgVzdGVwcxgVIAMoCzIQLnNsaXB3YXkudjEuU3RlcBITCgtkZXNjcmlwdGlvbhgWIAEoCRIMCgRoaW50GBcgASgJEg0KBXRydXN0GBggASgJEg0KBWV2ZW50GBkgASgJEhQKDHB1bGxfcmVxdWVzdBgaIAEoBRIZChFjb25jdXJyZW5jeV9ncm91cBgbIAEoCRITCgtlbnZpcm9ubWVudBgoIAEoCRIlCgh3YXJuaW5ncxgpIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIUCgxpZGxlX3NlY29uZHMYRiABKAESKAoHZmFpbHVyZRiCASABKAsyFi5zbGlwd2F5LnYxLlJ1bkZhaWx1cmUSLAoLd2FpdF9yZWFzb24YgwEgASgLMhYuc2xpcHdheS52MS5XYWl0UmVhc29uEjAKDWNyaXRpY2FsX3BhdGgYhAEgASgLMhguc2xpcHdheS52MS5Dcml0aWNhbFBhdGgSEAoHYWx0ZXJlZBiLASABKAkSLgoNbWFudWFsX2lucHV0cxgtIAMoCzIXLnNsaXB3YXkudjEuTWFudWFsSW5wdXQSDgoGbnVtYmVyGFogASgFEgwKBG5hbWUYWyABKAkSKQoGY2hhbmdlGFwgASgLMhkuc2xpcHdheS52MS5DaGFuZ2VTdW1tYXJ5EicKBHZhcnMYZCADKAsyGS5zbGlwd2F5LnYxLlJ1bi5WYXJzRW50cnkSJwoHYWN0aW9ucxhlIAEoCzIWLnNsaXB3YXkudjEuQWN0aW9uc1J1bhIQCghub19jYWNoZRhmIAEoCBIRCglkaXJlY3RvcnkYZyABKAkSDwoHc2VydmljZRhoIAEoCRIVCg1zYXZlZF9zZWNvbmRzGGkgASgBEiMKBWRlYnVnGHggASgLMhQuc2xpcHdheS52MS5EZWJ1Z1J1bhIsCgZsYWJlbHMYlgEgAygLMhsuc2xpcHdheS52MS5SdW4uTGFiZWxzRW50cnkSDwoGaXNfdHJ5GKABIAEoCBotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGisKCVZhcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiQAoKQWN0aW9uc1J1bhINCgVldmVudBgBIAEoCRIjCgRwaW5zGAIgAygLMhUuc2xpcHdheS52MS5BY3Rpb25QaW4iNgoJQWN0aW9uUGluEgwKBHJlcG8YASABKAkSCwoDcmVmGAIgASgJEg4KBmNvbW1pdBgDIAEoCSJ0Cg1DaGFuZ2VTdW1tYXJ5Eg8KB3N1YmplY3QYASABKAkSDgoGYXV0aG9yGAIgASgJEhIKCnJlcG9zaXRvcnkYAyABKAkSGgoScHVsbF9yZXF1ZXN0X3RpdGxlGAQgASgJEhIKCnVudmVyaWZpZWQYBSABKAgiOAoIRGVidWdSdW4SCwoDcnVuGAEgASgJEhAKCHJ1bl9uYW1lGAIgASgJEg0KBWxhY2tzGAMgAygJImoKC01hbnVhbElucHV0EgwKBGtpbmQYASABKAkSCgoCYnkYAiABKAkSDAoEd2hhdBgDIAEoCRILCgNydW4YBCABKAkSJgoCYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIrsHCgRTdGVwEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFc3RhdGUYAyABKAkSDgoGcmVhc29uGAQgASgJEg8KB21lc3NhZ2UYBSABKAkSKwoLd2FpdF9yZWFzb24YBiABKAsyFi5zbGlwd2F5LnYxLldhaXRSZWFzb24SEgoKZ2VuZXJhdGlvbhgHIAEoBRINCgVuZWVkcxgIIAMoCRIPCgdmaW5hbGx5GAkgASgIEi4KB291dHB1dHMYCiADKAsyHS5zbGlwd2F5LnYxLlN0ZXAuT3V0cHV0c0VudHJ5Ei4KCnN0YXJ0ZWRfYXQYCyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2ZpbmlzaGVkX2F0GAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIlCghhdHRlbXB0cxgNIAMoCzITLnNsaXB3YXkudjEuQXR0ZW1wdBISCgpza2lwcGVkX2J5GA4gASgJEhAKCHByb2dyZXNzGA8gASgBEgwKBG5vdGUYECABKAkSEQoJdXBsb2FkaW5nGBEgASgIEgwKBGhpbnQYEiABKAkSDQoFZ3JvdXAYKCABKAkSLAoGbWF0cml4GCkgAygLMhwuc2xpcHdheS52MS5TdGVwLk1hdHJpeEVudHJ5EhMKC3NoYXJkX2luZGV4GCogASgFEhMKC3NoYXJkX2NvdW50GCsgASgFEiAKBWJsb2NrGB4gASgLMhEuc2xpcHdheS52MS5CbG9jaxIRCgljaGlsZF9ydW4YHyABKAkSEQoJcHJvbW90aW9uGDIgASgJEhcKD25vX21hbnVhbF9yZXRyeRggIAEoCRIOCgZkZXBsb3kYMyABKAkSDwoHcnVuc19pbhg0IAEoCRIpCghzZXJ2aWNlcxg1IAMoCzIXLnNsaXB3YXkudjEuU3RlcFNlcnZpY2USDwoHZXhwYW5kcxg8IAEoCBIoCgdleGNlcnB0GIIBIAEoCzIWLnNsaXB3YXkudjEuTG9nRXhjZXJwdBIkCgVyZXVzZRg9IAEoCzIVLnNsaXB3YXkudjEuU3RlcFJldXNlEhIKCmRlYnVnZ2FibGUYeCABKAgSEwoLY2xlYW5fcmV0cnkYeSABKAgaLgoMT3V0cHV0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLQoLTWF0cml4RW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJVCglTdGVwUmV1c2USJwoEZnJvbRgBIAEoCzIZLnNsaXB3YXkudjEuUmV1c2VkQXR0ZW1wdBIMCgRtaXNzGAIgASgJEhEKCW5vdF9zYXZlZBgDIAEoCSJQCg1SZXVzZWRBdHRlbXB0EgsKA3J1bhgBIAEoCRIQCghydW5fbmFtZRgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEg8KB3NlY29uZHMYBCABKAEiOwoLU3RlcFNlcnZpY2USCgoCaWQYASABKAkSDQoFaW1hZ2UYAiABKAkSEQoJY29uZGl0aW9uGAMgASgJIrIBCgVCbG9jaxImCgZmaWVsZHMYASADKAsyFi5zbGlwd2F5LnYxLkJsb2NrRmllbGQSEAoIcmVxdWlyZWQYAiABKAUSDwoHZ3VhcmRlZBgDIAEoCBINCgV0ZWFtcxgEIAMoCRINCgV1c2VycxgFIAMoCRISCgpub3RfYXV0aG9yGAYgASgIEiwKCWFwcHJvdmFscxgHIAMoCzIZLnNsaXB3YXkudjEuQmxvY2tBcHByb3ZhbCJwCgpCbG9ja0ZpZWxkEgwKBG5hbWUYASABKAkSDAoEdHlwZRgCIAEoCRITCgtkZXNjcmlwdGlvbhgDIAEoCRIUCgdkZWZhdWx0GAQgASgJSACIAQESDwoHb3B0aW9ucxgFIAMoCUIKCghfZGVmYXVsdCK3AQoNQmxvY2tBcHByb3ZhbBIKCgJieRgBIAEoCRImCgJhdBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEbm90ZRgDIAEoCRI1CgZmaWVsZHMYBCADKAsyJS5zbGlwd2F5LnYxLkJsb2NrQXBwcm92YWwuRmllbGRzRW50cnkaLQoLRmllbGRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKVBgoHQXR0ZW1wdBIKCgJpZBgBIAEoCRIOCgZudW1iZXIYAiABKAUSEgoKZ2VuZXJhdGlvbhgDIAEoBRINCgVzdGF0ZRgEIAEoCRIOCgZyZWFzb24YBSABKAkSDwoHbWVzc2FnZRgGIAEoCRIWCglleGl0X2NvZGUYByABKAVIAIgBARINCgVhZ2VudBgIIAEoCRIQCghhZ2VudF9pZBgJIAEoCRIUCgxpbWFnZV9kaWdlc3QYCiABKAkSEAoIbG9nX3BhdGgYCyABKAkSLQoJcXVldWVkX2F0GAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpzdGFydGVkX2F0GA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgOIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJAoDbG9nGA8gASgLMhcuc2xpcHdheS52MS5Mb2dNYW5pZmVzdBInCglhcnRpZmFjdHMYECADKAsyFC5zbGlwd2F5LnYxLkFydGlmYWN0Eg0KBWZlbmNlGBEgASgBEiAKBXVzYWdlGBIgASgLMhEuc2xpcHdheS52MS5Vc2FnZRIMCgRoaW50GBMgASgJEikKBnJldXNlZBgUIAEoCzIZLnNsaXB3YXkudjEuUmV1c2VkQXR0ZW1wdBIMCgR6b25lGBUgASgJEi0KC3Rvb2xfY2FjaGVzGDsgAygLMhguc2xpcHdheS52MS5Ub29sQ2FjaGVVc2USMAoLcHJlcGFyYXRpb24YFiADKAsyGy5zbGlwd2F5LnYxLlByZXBhcmF0aW9uUGFydBIoCgZjYWNoZXMYFyADKAsyGC5zbGlwd2F5LnYxLkF0dGVtcHRDYWNoZRIoCgZpbWFnZXMYGCADKAsyGC5zbGlwd2F5LnYxLkF0dGVtcHRJbWFnZRIvCgl3b3Jrc3BhY2UYGSABKAsyHC5zbGlwd2F5LnYxLkF0dGVtcHRXb3Jrc3BhY2VCDAoKX2V4aXRfY29kZSI9CgxBdHRlbXB0SW1hZ2USDAoEbmFtZRgBIAEoCRIKCgJpZBgCIAEoCRITCgtwdWxsZWRfZnJvbRgDIAEoCSJKCgxBdHRlbXB0Q2FjaGUSDAoEcGF0aBgBIAEoCRILCgNrZXkYAiABKAkSDgoGb3JpZ2luGAMgASgJEg8KB3dhcm5pbmcYBCABKAkiQQoQQXR0ZW1wdFdvcmtzcGFjZRIMCgRtb2RlGAEgASgJEg4KBm9yaWdpbhgCIAEoCRIPCgd3YXJuaW5nGAMgASgJIogBCg9QcmVwYXJhdGlvblBhcnQSDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEi4KCnN0YXJ0ZWRfYXQYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB3NlY29uZHMYBCABKAESGAoQZG93bmxvYWRlZF9ieXRlcxgFIAEoASJ/CgxUb29sQ2FjaGVVc2USDAoEdG9vbBgBIAEoCRIMCgRoaXRzGAIgASgBEg4KBm1pc3NlcxgDIAEoARIRCgloaXRfYnl0ZXMYBCABKAESGAoQZG93bmxvYWRlZF9ieXRlcxgFIAEoARIWCg51cGxvYWRlZF9ieXRlcxgGIAEoASKAAQoFVXNhZ2USEwoLY3B1X3NlY29uZHMYASABKAESEgoKbWF4X21lbW9yeRgCIAEoARIUCgxtZW1vcnlfbGltaXQYAyABKAESEgoKcmVhZF9ieXRlcxgEIAEoARITCgt3cml0ZV9ieXRlcxgFIAEoARIPCgd3YXJuaW5nGAYgASgJIl4KC0xvZ01hbmlmZXN0Eg0KBWxpbmVzGAEgASgBEg0KBWJ5dGVzGAIgASgBEg4KBmNodW5rcxgDIAEoBRIOCgZzaGEyNTYYBCABKAkSEQoJdHJ1bmNhdGVkGAUgASgIIqQBCghBcnRpZmFjdBIMCgRwYXRoGAEgASgJEgwKBHNpemUYAiABKAESDgoGc2hhMjU2GAMgASgJEgwKBHN0ZXAYBCABKAkSDwoHYXR0ZW1wdBgFIAEoBRIMCgRtb2RlGAYgASgNEi4KCmV4cGlyZXNfYXQYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB2V4cGlyZWQYCCABKAgiZgoKV2FpdFJlYXNvbhIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSKQoFc2luY2UYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmRldGFpbBgEIAEoCSL6BAoFQWdlbnQSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVzdGF0ZRgDIAEoCRIPCgd2ZXJzaW9uGAQgASgJEg4KBnF1ZXVlcxgFIAMoCRIpCgR0YWdzGAYgAygLMhsuc2xpcHdheS52MS5BZ2VudC5UYWdzRW50cnkSJwoIY2FwYWNpdHkYByABKAsyFS5zbGlwd2F5LnYxLlJlc291cmNlcxIjCgR1c2VkGAggASgLMhUuc2xpcHdheS52MS5SZXNvdXJjZXMSDQoFc2xvdHMYCSABKAUSDwoHcnVubmluZxgKIAEoBRIRCglleGVjdXRvcnMYCyADKAkSLQoJam9pbmVkX2F0GAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIrCgdzZWVuX2F0GA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCghhdHRlbXB0cxgOIAMoCRIPCgdyZWZ1c2VzGA8gASgJEiUKBWRyYWluGBAgASgLMhYuc2xpcHdheS52MS5BZ2VudERyYWluEgwKBHBvb2wYESABKAkSDgoGdGVuYW50GBIgASgJEhQKDGNhcGFiaWxpdGllcxgTIAMoCRIRCgl0ZW1wb3JhcnkYGSABKAgSJwoGaGVhbHRoGBogASgLMhcuc2xpcHdheS52MS5BZ2VudEhlYWx0aBIQCgh3YXJuaW5ncxgbIAMoCRISCglpbnN0YW5jZXMYjAEgASgFEhIKCWRhdGFiYXNlcxiNASABKAUaKwoJVGFnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEilwEKC0FnZW50SGVhbHRoEg4KBnNvdXJjZRgBIAEoCRINCgVjYXVzZRgCIAEoCRIOCgZkZXRhaWwYAyABKAkSKQoFc2luY2UYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi4KCm5leHRfY2hlY2sYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIqIBCgpBZ2VudERyYWluEgoKAmJ5GAEgASgJEg4KBnJlYXNvbhgCIAEoCRIpCgVzaW5jZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZGVhZGxpbmUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBHN0b3AYBSABKAgSEQoJbW92ZV9kYXRhGAYgASgIItUCCgdVcGdyYWRlEgoKAmlkGAEgASgJEg8KB3ZlcnNpb24YAiABKAkSDgoGc2hhMjU2GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIUCgxtYXhfcGFyYWxsZWwYBiABKAUSFAoMbWF4X2ZhaWx1cmVzGAcgASgFEigKBmFnZW50cxgIIAMoCzIYLnNsaXB3YXkudjEuQWdlbnRVcGdyYWRlEhIKCnN0YXJ0ZWRfYnkYCSABKAkSLgoKc3RhcnRlZF9hdBgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMwoIYmluYXJpZXMYCyADKAsyIS5zbGlwd2F5LnYxLlVwZ3JhZGUuQmluYXJpZXNFbnRyeRovCg1CaW5hcmllc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiVQoMQWdlbnRVcGdyYWRlEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFc3RhdGUYAyABKAkSDgoGcmVhc29uGAQgASgJEgwKBGZyb20YBSABKAkiggEKCkRpc2tSZXBvcnQSLAoMZmlsZV9zeXN0ZW1zGAEgAygLMhYuc2xpcHdheS52MS5GaWxlU3lzdGVtEiMKBWtpbmRzGAIgAygLMhQuc2xpcHdheS52MS5EaXNrS2luZBIPCgdyZWZ1c2VzGAMgASgJEhAKCHByb2JsZW1zGAQgAygJIs4BCgpGaWxlU3lzdGVtEgwKBHBhdGgYASABKAkSDAoEd2hhdBgCIAEoCRIMCgRzaXplGAMgASgBEgwKBGZyZWUYBCABKAESFAoMdXNlZF9wZXJjZW50GAUgASgBEhsKE2lub2Rlc191c2VkX3BlcmNlbnQYBiABKAESFQoNc3RhcnRfcGVyY2VudBgHIAEoARIUCgxoYXJkX3BlcmNlbnQYCCABKAESFgoOcmVmdXNlX3BlcmNlbnQYCSABKAESEAoIbWluX2ZyZWUYCiABKAEiewoIRGlza0tpbmQSDAoEa2luZBgBIAEoCRINCgVpdGVtcxgCIAEoBRINCgVieXRlcxgDIAEoARITCgtyZWNsYWltYWJsZRgEIAEoARIuCgpvbGRlc3RfdXNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJ5CgxEaXNrRXZpY3Rpb24SDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBWJ5dGVzGAMgASgBEi0KCWxhc3RfdXNlZBgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHcHJvYmxlbRgFIAEoCSJECglSZXNvdXJjZXMSCwoDY3B1GAEgASgBEg4KBm1lbW9yeRgCIAEoARIMCgRkaXNrGAMgASgBEgwKBHBpZHMYBCABKAEiyQEKCkF1ZGl0RW50cnkSDQoFaW5kZXgYASABKAkSJgoCYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWFjdG9yGAMgASgJEg4KBmFjdGlvbhgEIAEoCRIOCgZ0ZW5hbnQYBSABKAkSCwoDcnVuGAYgASgJEgwKBHN0ZXAYByABKAkSCwoDc2hhGAggASgJEg4KBnJlYXNvbhgJIAEoCRIOCgZiZWZvcmUYCiABKAkSDQoFYWZ0ZXIYCyABKAkiYgoJTG9nUmVjb3JkEiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZzdHJlYW0YAiABKAkSDAoEZGF0YRgDIAEoDBIPCgdwYXJ0aWFsGAQgASgIIlEKC0Vycm9yRGV0YWlsEgwKBGtpbmQYASABKAkSDQoFZmllbGQYAiABKAkSJQoIcHJvYmxlbXMYAyADKAsyEy5zbGlwd2F5LnYxLlByb2JsZW0ihQEKB1Byb2JsZW0SDAoEZmlsZRgBIAEoCRIMCgRsaW5lGAIgASgFEg4KBmNvbHVtbhgDIAEoBRIQCghzZXZlcml0eRgEIAEoCRIMCgRjb2RlGAUgASgJEg8KB21lc3NhZ2UYBiABKAkSDAoEaGludBgHIAEoCRIPCgdleGNlcnB0GAggASgJIlAKClJ1bkZhaWx1cmUSDAoEc3RlcBgBIAEoCRIOCgZyZWFzb24YAiABKAkSDwoHbWVzc2FnZRgDIAEoCRITCgtvdGhlcl9zdGVwcxgEIAEoBSLCAQoKTG9nRXhjZXJwdBIPCgdhdHRlbXB0GAEgASgFEgwKBGxpbmUYAiABKAESDwoHbWF0Y2hlZBgDIAEoCBImCgVsaW5lcxgEIAMoCzIXLnNsaXB3YXkudjEuRXhjZXJwdExpbmUSGAoQdW5zZWFyY2hlZF9saW5lcxgFIAEoARITCgt1bmF2YWlsYWJsZRgGIAEoCRILCgNydW4YByABKAkSDAoEc3RlcBgIIAEoCRISCgpkZWJ1Z2dhYmxlGAkgASgIIikKC0V4Y2VycHRMaW5lEgwKBGxpbmUYASABKAESDAoEdGV4dBgCIAEoCSKdAQoMQ3JpdGljYWxQYXRoEhUKDXRvdGFsX3NlY29uZHMYASABKAESFwoPd2FpdGluZ19zZWNvbmRzGAIgASgBEhkKEXByZXBhcmluZ19zZWNvbmRzGAMgASgBEhcKD3J1bm5pbmdfc2Vjb25kcxgEIAEoARIpCghzZWdtZW50cxgFIAMoCzIXLnNsaXB3YXkudjEuUGF0aFNlZ21lbnQicwoLUGF0aFNlZ21lbnQSDAoEc3RlcBgBIAEoCRIPCgdhdHRlbXB0GAIgASgFEg0KBXBoYXNlGAMgASgJEg0KBWNhdXNlGAQgASgJEhYKDm9mZnNldF9zZWNvbmRzGAUgASgBEg8KB3NlY29uZHMYBiABKAFCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp]);
+  fileDesc("ChZzbGlwd2F5L3YxL3R5cGVzLnByb3RvEgpzbGlwd2F5LnYxIsIKCgNSdW4SCgoCaWQYASABKAkSDgoGdGVuYW50GAIgASgJEhAKCHdvcmtmbG93GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBHJlcG8YByABKAkSCwoDc2hhGAggASgJEgsKA3JlZhgJIAEoCRIOCgZicmFuY2gYCiABKAkSCwoDdGFnGAsgASgJEg0KBWRpcnR5GAwgASgIEisKBnBhcmFtcxgNIAMoCzIbLnNsaXB3YXkudjEuUnVuLlBhcmFtc0VudHJ5EhIKCmNyZWF0ZWRfYnkYDiABKAkSLgoKY3JlYXRlZF9hdBgPIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXJvdW5kGBIgASgFEhEKCWV4aXRfY29kZRgTIAEoDRINCgVmaW5hbBgUIAEoCBIfCgVzdGVwcxgVIAMoCzIQLnNsaXB3YXkudjEuU3RlcBITCgtkZXNjcmlwdGlvbhgWIAEoCRIMCgRoaW50GBcgASgJEg0KBXRydXN0GBggASgJEg0KBWV2ZW50GBkgASgJEhQKDHB1bGxfcmVxdWVzdBgaIAEoBRIZChFjb25jdXJyZW5jeV9ncm91cBgbIAEoCRITCgtlbnZpcm9ubWVudBgoIAEoCRIlCgh3YXJuaW5ncxgpIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIUCgxpZGxlX3NlY29uZHMYRiABKAESKAoHZmFpbHVyZRiCASABKAsyFi5zbGlwd2F5LnYxLlJ1bkZhaWx1cmUSLAoLd2FpdF9yZWFzb24YgwEgASgLMhYuc2xpcHdheS52MS5XYWl0UmVhc29uEjAKDWNyaXRpY2FsX3BhdGgYhAEgASgLMhguc2xpcHdheS52MS5Dcml0aWNhbFBhdGgSEAoHYWx0ZXJlZBiLASABKAkSLgoNbWFudWFsX2lucHV0cxgtIAMoCzIXLnNsaXB3YXkudjEuTWFudWFsSW5wdXQSDgoGbnVtYmVyGFogASgFEgwKBG5hbWUYWyABKAkSKQoGY2hhbmdlGFwgASgLMhkuc2xpcHdheS52MS5DaGFuZ2VTdW1tYXJ5EicKBHZhcnMYZCADKAsyGS5zbGlwd2F5LnYxLlJ1bi5WYXJzRW50cnkSJwoHYWN0aW9ucxhlIAEoCzIWLnNsaXB3YXkudjEuQWN0aW9uc1J1bhIQCghub19jYWNoZRhmIAEoCBIRCglkaXJlY3RvcnkYZyABKAkSDwoHc2VydmljZRhoIAEoCRIVCg1zYXZlZF9zZWNvbmRzGGkgASgBEiMKBWRlYnVnGHggASgLMhQuc2xpcHdheS52MS5EZWJ1Z1J1bhIsCgZsYWJlbHMYlgEgAygLMhsuc2xpcHdheS52MS5SdW4uTGFiZWxzRW50cnkSDwoGaXNfdHJ5GKABIAEoCBotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGisKCVZhcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiQAoKQWN0aW9uc1J1bhINCgVldmVudBgBIAEoCRIjCgRwaW5zGAIgAygLMhUuc2xpcHdheS52MS5BY3Rpb25QaW4iNgoJQWN0aW9uUGluEgwKBHJlcG8YASABKAkSCwoDcmVmGAIgASgJEg4KBmNvbW1pdBgDIAEoCSKkAQoNQ2hhbmdlU3VtbWFyeRIPCgdzdWJqZWN0GAEgASgJEg4KBmF1dGhvchgCIAEoCRISCgpyZXBvc2l0b3J5GAMgASgJEhoKEnB1bGxfcmVxdWVzdF90aXRsZRgEIAEoCRISCgp1bnZlcmlmaWVkGAUgASgIEi4KDHB1bGxfcmVxdWVzdBigASABKAsyFy5zbGlwd2F5LnYxLlB1bGxTdW1tYXJ5IkkKC1B1bGxTdW1tYXJ5Eg4KBm51bWJlchgBIAEoBRINCgV0aXRsZRgCIAEoCRIOCgZhdXRob3IYAyABKAkSCwoDdXJsGAQgASgJIjgKCERlYnVnUnVuEgsKA3J1bhgBIAEoCRIQCghydW5fbmFtZRgCIAEoCRINCgVsYWNrcxgDIAMoCSJqCgtNYW51YWxJbnB1dBIMCgRraW5kGAEgASgJEgoKAmJ5GAIgASgJEgwKBHdoYXQYAyABKAkSCwoDcnVuGAQgASgJEiYKAmF0GAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCK7BwoEU3RlcBIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXRlGAMgASgJEg4KBnJlYXNvbhgEIAEoCRIPCgdtZXNzYWdlGAUgASgJEisKC3dhaXRfcmVhc29uGAYgASgLMhYuc2xpcHdheS52MS5XYWl0UmVhc29uEhIKCmdlbmVyYXRpb24YByABKAUSDQoFbmVlZHMYCCADKAkSDwoHZmluYWxseRgJIAEoCBIuCgdvdXRwdXRzGAogAygLMh0uc2xpcHdheS52MS5TdGVwLk91dHB1dHNFbnRyeRIuCgpzdGFydGVkX2F0GAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJQoIYXR0ZW1wdHMYDSADKAsyEy5zbGlwd2F5LnYxLkF0dGVtcHQSEgoKc2tpcHBlZF9ieRgOIAEoCRIQCghwcm9ncmVzcxgPIAEoARIMCgRub3RlGBAgASgJEhEKCXVwbG9hZGluZxgRIAEoCBIMCgRoaW50GBIgASgJEg0KBWdyb3VwGCggASgJEiwKBm1hdHJpeBgpIAMoCzIcLnNsaXB3YXkudjEuU3RlcC5NYXRyaXhFbnRyeRITCgtzaGFyZF9pbmRleBgqIAEoBRITCgtzaGFyZF9jb3VudBgrIAEoBRIgCgVibG9jaxgeIAEoCzIRLnNsaXB3YXkudjEuQmxvY2sSEQoJY2hpbGRfcnVuGB8gASgJEhEKCXByb21vdGlvbhgyIAEoCRIXCg9ub19tYW51YWxfcmV0cnkYICABKAkSDgoGZGVwbG95GDMgASgJEg8KB3J1bnNfaW4YNCABKAkSKQoIc2VydmljZXMYNSADKAsyFy5zbGlwd2F5LnYxLlN0ZXBTZXJ2aWNlEg8KB2V4cGFuZHMYPCABKAgSKAoHZXhjZXJwdBiCASABKAsyFi5zbGlwd2F5LnYxLkxvZ0V4Y2VycHQSJAoFcmV1c2UYPSABKAsyFS5zbGlwd2F5LnYxLlN0ZXBSZXVzZRISCgpkZWJ1Z2dhYmxlGHggASgIEhMKC2NsZWFuX3JldHJ5GHkgASgIGi4KDE91dHB1dHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGi0KC01hdHJpeEVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiVQoJU3RlcFJldXNlEicKBGZyb20YASABKAsyGS5zbGlwd2F5LnYxLlJldXNlZEF0dGVtcHQSDAoEbWlzcxgCIAEoCRIRCglub3Rfc2F2ZWQYAyABKAkiUAoNUmV1c2VkQXR0ZW1wdBILCgNydW4YASABKAkSEAoIcnVuX25hbWUYAiABKAkSDwoHYXR0ZW1wdBgDIAEoBRIPCgdzZWNvbmRzGAQgASgBIjsKC1N0ZXBTZXJ2aWNlEgoKAmlkGAEgASgJEg0KBWltYWdlGAIgASgJEhEKCWNvbmRpdGlvbhgDIAEoCSKyAQoFQmxvY2sSJgoGZmllbGRzGAEgAygLMhYuc2xpcHdheS52MS5CbG9ja0ZpZWxkEhAKCHJlcXVpcmVkGAIgASgFEg8KB2d1YXJkZWQYAyABKAgSDQoFdGVhbXMYBCADKAkSDQoFdXNlcnMYBSADKAkSEgoKbm90X2F1dGhvchgGIAEoCBIsCglhcHByb3ZhbHMYByADKAsyGS5zbGlwd2F5LnYxLkJsb2NrQXBwcm92YWwicAoKQmxvY2tGaWVsZBIMCgRuYW1lGAEgASgJEgwKBHR5cGUYAiABKAkSEwoLZGVzY3JpcHRpb24YAyABKAkSFAoHZGVmYXVsdBgEIAEoCUgAiAEBEg8KB29wdGlvbnMYBSADKAlCCgoIX2RlZmF1bHQitwEKDUJsb2NrQXBwcm92YWwSCgoCYnkYASABKAkSJgoCYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBG5vdGUYAyABKAkSNQoGZmllbGRzGAQgAygLMiUuc2xpcHdheS52MS5CbG9ja0FwcHJvdmFsLkZpZWxkc0VudHJ5Gi0KC0ZpZWxkc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEilQYKB0F0dGVtcHQSCgoCaWQYASABKAkSDgoGbnVtYmVyGAIgASgFEhIKCmdlbmVyYXRpb24YAyABKAUSDQoFc3RhdGUYBCABKAkSDgoGcmVhc29uGAUgASgJEg8KB21lc3NhZ2UYBiABKAkSFgoJZXhpdF9jb2RlGAcgASgFSACIAQESDQoFYWdlbnQYCCABKAkSEAoIYWdlbnRfaWQYCSABKAkSFAoMaW1hZ2VfZGlnZXN0GAogASgJEhAKCGxvZ19wYXRoGAsgASgJEi0KCXF1ZXVlZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiQKA2xvZxgPIAEoCzIXLnNsaXB3YXkudjEuTG9nTWFuaWZlc3QSJwoJYXJ0aWZhY3RzGBAgAygLMhQuc2xpcHdheS52MS5BcnRpZmFjdBINCgVmZW5jZRgRIAEoARIgCgV1c2FnZRgSIAEoCzIRLnNsaXB3YXkudjEuVXNhZ2USDAoEaGludBgTIAEoCRIpCgZyZXVzZWQYFCABKAsyGS5zbGlwd2F5LnYxLlJldXNlZEF0dGVtcHQSDAoEem9uZRgVIAEoCRItCgt0b29sX2NhY2hlcxg7IAMoCzIYLnNsaXB3YXkudjEuVG9vbENhY2hlVXNlEjAKC3ByZXBhcmF0aW9uGBYgAygLMhsuc2xpcHdheS52MS5QcmVwYXJhdGlvblBhcnQSKAoGY2FjaGVzGBcgAygLMhguc2xpcHdheS52MS5BdHRlbXB0Q2FjaGUSKAoGaW1hZ2VzGBggAygLMhguc2xpcHdheS52MS5BdHRlbXB0SW1hZ2USLwoJd29ya3NwYWNlGBkgASgLMhwuc2xpcHdheS52MS5BdHRlbXB0V29ya3NwYWNlQgwKCl9leGl0X2NvZGUiPQoMQXR0ZW1wdEltYWdlEgwKBG5hbWUYASABKAkSCgoCaWQYAiABKAkSEwoLcHVsbGVkX2Zyb20YAyABKAkiSgoMQXR0ZW1wdENhY2hlEgwKBHBhdGgYASABKAkSCwoDa2V5GAIgASgJEg4KBm9yaWdpbhgDIAEoCRIPCgd3YXJuaW5nGAQgASgJIkEKEEF0dGVtcHRXb3Jrc3BhY2USDAoEbW9kZRgBIAEoCRIOCgZvcmlnaW4YAiABKAkSDwoHd2FybmluZxgDIAEoCSKIAQoPUHJlcGFyYXRpb25QYXJ0EgwKBGtpbmQYASABKAkSDAoEbmFtZRgCIAEoCRIuCgpzdGFydGVkX2F0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdzZWNvbmRzGAQgASgBEhgKEGRvd25sb2FkZWRfYnl0ZXMYBSABKAEifwoMVG9vbENhY2hlVXNlEgwKBHRvb2wYASABKAkSDAoEaGl0cxgCIAEoARIOCgZtaXNzZXMYAyABKAESEQoJaGl0X2J5dGVzGAQgASgBEhgKEGRvd25sb2FkZWRfYnl0ZXMYBSABKAESFgoOdXBsb2FkZWRfYnl0ZXMYBiABKAEigAEKBVVzYWdlEhMKC2NwdV9zZWNvbmRzGAEgASgBEhIKCm1heF9tZW1vcnkYAiABKAESFAoMbWVtb3J5X2xpbWl0GAMgASgBEhIKCnJlYWRfYnl0ZXMYBCABKAESEwoLd3JpdGVfYnl0ZXMYBSABKAESDwoHd2FybmluZxgGIAEoCSJeCgtMb2dNYW5pZmVzdBINCgVsaW5lcxgBIAEoARINCgVieXRlcxgCIAEoARIOCgZjaHVua3MYAyABKAUSDgoGc2hhMjU2GAQgASgJEhEKCXRydW5jYXRlZBgFIAEoCCKkAQoIQXJ0aWZhY3QSDAoEcGF0aBgBIAEoCRIMCgRzaXplGAIgASgBEg4KBnNoYTI1NhgDIAEoCRIMCgRzdGVwGAQgASgJEg8KB2F0dGVtcHQYBSABKAUSDAoEbW9kZRgGIAEoDRIuCgpleHBpcmVzX2F0GAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdleHBpcmVkGAggASgIImYKCldhaXRSZWFzb24SDAoEY29kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEikKBXNpbmNlGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZkZXRhaWwYBCABKAki+gQKBUFnZW50EgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFc3RhdGUYAyABKAkSDwoHdmVyc2lvbhgEIAEoCRIOCgZxdWV1ZXMYBSADKAkSKQoEdGFncxgGIAMoCzIbLnNsaXB3YXkudjEuQWdlbnQuVGFnc0VudHJ5EicKCGNhcGFjaXR5GAcgASgLMhUuc2xpcHdheS52MS5SZXNvdXJjZXMSIwoEdXNlZBgIIAEoCzIVLnNsaXB3YXkudjEuUmVzb3VyY2VzEg0KBXNsb3RzGAkgASgFEg8KB3J1bm5pbmcYCiABKAUSEQoJZXhlY3V0b3JzGAsgAygJEi0KCWpvaW5lZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoHc2Vlbl9hdBgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIYXR0ZW1wdHMYDiADKAkSDwoHcmVmdXNlcxgPIAEoCRIlCgVkcmFpbhgQIAEoCzIWLnNsaXB3YXkudjEuQWdlbnREcmFpbhIMCgRwb29sGBEgASgJEg4KBnRlbmFudBgSIAEoCRIUCgxjYXBhYmlsaXRpZXMYEyADKAkSEQoJdGVtcG9yYXJ5GBkgASgIEicKBmhlYWx0aBgaIAEoCzIXLnNsaXB3YXkudjEuQWdlbnRIZWFsdGgSEAoId2FybmluZ3MYGyADKAkSEgoJaW5zdGFuY2VzGIwBIAEoBRISCglkYXRhYmFzZXMYjQEgASgFGisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIpcBCgtBZ2VudEhlYWx0aBIOCgZzb3VyY2UYASABKAkSDQoFY2F1c2UYAiABKAkSDgoGZGV0YWlsGAMgASgJEikKBXNpbmNlGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpuZXh0X2NoZWNrGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKiAQoKQWdlbnREcmFpbhIKCgJieRgBIAEoCRIOCgZyZWFzb24YAiABKAkSKQoFc2luY2UYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGRlYWRsaW5lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgRzdG9wGAUgASgIEhEKCW1vdmVfZGF0YRgGIAEoCCLVAgoHVXBncmFkZRIKCgJpZBgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEg4KBnNoYTI1NhgDIAEoCRINCgVzdGF0ZRgEIAEoCRIOCgZyZWFzb24YBSABKAkSFAoMbWF4X3BhcmFsbGVsGAYgASgFEhQKDG1heF9mYWlsdXJlcxgHIAEoBRIoCgZhZ2VudHMYCCADKAsyGC5zbGlwd2F5LnYxLkFnZW50VXBncmFkZRISCgpzdGFydGVkX2J5GAkgASgJEi4KCnN0YXJ0ZWRfYXQYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjMKCGJpbmFyaWVzGAsgAygLMiEuc2xpcHdheS52MS5VcGdyYWRlLkJpbmFyaWVzRW50cnkaLwoNQmluYXJpZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIlUKDEFnZW50VXBncmFkZRIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXRlGAMgASgJEg4KBnJlYXNvbhgEIAEoCRIMCgRmcm9tGAUgASgJIoIBCgpEaXNrUmVwb3J0EiwKDGZpbGVfc3lzdGVtcxgBIAMoCzIWLnNsaXB3YXkudjEuRmlsZVN5c3RlbRIjCgVraW5kcxgCIAMoCzIULnNsaXB3YXkudjEuRGlza0tpbmQSDwoHcmVmdXNlcxgDIAEoCRIQCghwcm9ibGVtcxgEIAMoCSLOAQoKRmlsZVN5c3RlbRIMCgRwYXRoGAEgASgJEgwKBHdoYXQYAiABKAkSDAoEc2l6ZRgDIAEoARIMCgRmcmVlGAQgASgBEhQKDHVzZWRfcGVyY2VudBgFIAEoARIbChNpbm9kZXNfdXNlZF9wZXJjZW50GAYgASgBEhUKDXN0YXJ0X3BlcmNlbnQYByABKAESFAoMaGFyZF9wZXJjZW50GAggASgBEhYKDnJlZnVzZV9wZXJjZW50GAkgASgBEhAKCG1pbl9mcmVlGAogASgBInsKCERpc2tLaW5kEgwKBGtpbmQYASABKAkSDQoFaXRlbXMYAiABKAUSDQoFYnl0ZXMYAyABKAESEwoLcmVjbGFpbWFibGUYBCABKAESLgoKb2xkZXN0X3VzZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAieQoMRGlza0V2aWN0aW9uEgwKBGtpbmQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVieXRlcxgDIAEoARItCglsYXN0X3VzZWQYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB3Byb2JsZW0YBSABKAkiRAoJUmVzb3VyY2VzEgsKA2NwdRgBIAEoARIOCgZtZW1vcnkYAiABKAESDAoEZGlzaxgDIAEoARIMCgRwaWRzGAQgASgBIskBCgpBdWRpdEVudHJ5Eg0KBWluZGV4GAEgASgJEiYKAmF0GAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVhY3RvchgDIAEoCRIOCgZhY3Rpb24YBCABKAkSDgoGdGVuYW50GAUgASgJEgsKA3J1bhgGIAEoCRIMCgRzdGVwGAcgASgJEgsKA3NoYRgIIAEoCRIOCgZyZWFzb24YCSABKAkSDgoGYmVmb3JlGAogASgJEg0KBWFmdGVyGAsgASgJImIKCUxvZ1JlY29yZBImCgJhdBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGc3RyZWFtGAIgASgJEgwKBGRhdGEYAyABKAwSDwoHcGFydGlhbBgEIAEoCCJRCgtFcnJvckRldGFpbBIMCgRraW5kGAEgASgJEg0KBWZpZWxkGAIgASgJEiUKCHByb2JsZW1zGAMgAygLMhMuc2xpcHdheS52MS5Qcm9ibGVtIoUBCgdQcm9ibGVtEgwKBGZpbGUYASABKAkSDAoEbGluZRgCIAEoBRIOCgZjb2x1bW4YAyABKAUSEAoIc2V2ZXJpdHkYBCABKAkSDAoEY29kZRgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBGhpbnQYByABKAkSDwoHZXhjZXJwdBgIIAEoCSJQCgpSdW5GYWlsdXJlEgwKBHN0ZXAYASABKAkSDgoGcmVhc29uGAIgASgJEg8KB21lc3NhZ2UYAyABKAkSEwoLb3RoZXJfc3RlcHMYBCABKAUiwgEKCkxvZ0V4Y2VycHQSDwoHYXR0ZW1wdBgBIAEoBRIMCgRsaW5lGAIgASgBEg8KB21hdGNoZWQYAyABKAgSJgoFbGluZXMYBCADKAsyFy5zbGlwd2F5LnYxLkV4Y2VycHRMaW5lEhgKEHVuc2VhcmNoZWRfbGluZXMYBSABKAESEwoLdW5hdmFpbGFibGUYBiABKAkSCwoDcnVuGAcgASgJEgwKBHN0ZXAYCCABKAkSEgoKZGVidWdnYWJsZRgJIAEoCCIpCgtFeGNlcnB0TGluZRIMCgRsaW5lGAEgASgBEgwKBHRleHQYAiABKAkinQEKDENyaXRpY2FsUGF0aBIVCg10b3RhbF9zZWNvbmRzGAEgASgBEhcKD3dhaXRpbmdfc2Vjb25kcxgCIAEoARIZChFwcmVwYXJpbmdfc2Vjb25kcxgDIAEoARIXCg9ydW5uaW5nX3NlY29uZHMYBCABKAESKQoIc2VnbWVudHMYBSADKAsyFy5zbGlwd2F5LnYxLlBhdGhTZWdtZW50InMKC1BhdGhTZWdtZW50EgwKBHN0ZXAYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRINCgVwaGFzZRgDIAEoCRINCgVjYXVzZRgEIAEoCRIWCg5vZmZzZXRfc2Vjb25kcxgFIAEoARIPCgdzZWNvbmRzGAYgASgBQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp]);
 
 /**
  * Run is one run of a workflow.
@@ -421,6 +421,13 @@ export type ChangeSummary = Message<"slipway.v1.ChangeSummary"> & {
    * @generated from field: bool unverified = 5;
    */
   unverified: boolean;
+
+  /**
+   * of a release: the pull request that was merged as its commit, if that is known
+   *
+   * @generated from field: slipway.v1.PullSummary pull_request = 160;
+   */
+  pullRequest?: PullSummary | undefined;
 };
 
 /**
@@ -429,6 +436,44 @@ export type ChangeSummary = Message<"slipway.v1.ChangeSummary"> & {
  */
 export const ChangeSummarySchema: GenMessage<ChangeSummary> = /*@__PURE__*/
   messageDesc(file_slipway_v1_types, 3);
+
+/**
+ * PullSummary describes a merged pull request for display.
+ *
+ * @generated from message slipway.v1.PullSummary
+ */
+export type PullSummary = Message<"slipway.v1.PullSummary"> & {
+  /**
+   * @generated from field: int32 number = 1;
+   */
+  number: number;
+
+  /**
+   * empty if it is unknown
+   *
+   * @generated from field: string title = 2;
+   */
+  title: string;
+
+  /**
+   * the login on the forge
+   *
+   * @generated from field: string author = 3;
+   */
+  author: string;
+
+  /**
+   * @generated from field: string url = 4;
+   */
+  url: string;
+};
+
+/**
+ * Describes the message slipway.v1.PullSummary.
+ * Use `create(PullSummarySchema)` to create a new message.
+ */
+export const PullSummarySchema: GenMessage<PullSummary> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_types, 4);
 
 /**
  * DebugRun describes a run that repeats one step of another run for a shell. It is never evidence.
@@ -463,7 +508,7 @@ export type DebugRun = Message<"slipway.v1.DebugRun"> & {
  * Use `create(DebugRunSchema)` to create a new message.
  */
 export const DebugRunSchema: GenMessage<DebugRun> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 4);
+  messageDesc(file_slipway_v1_types, 5);
 
 /**
  * ManualInput is something that a person supplied to a run, beyond what its workflow file says.
@@ -508,7 +553,7 @@ export type ManualInput = Message<"slipway.v1.ManualInput"> & {
  * Use `create(ManualInputSchema)` to create a new message.
  */
 export const ManualInputSchema: GenMessage<ManualInput> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 5);
+  messageDesc(file_slipway_v1_types, 6);
 
 /**
  * Step is a step of a run, in its current generation.
@@ -730,7 +775,7 @@ export type Step = Message<"slipway.v1.Step"> & {
  * Use `create(StepSchema)` to create a new message.
  */
 export const StepSchema: GenMessage<Step> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 6);
+  messageDesc(file_slipway_v1_types, 7);
 
 /**
  * StepReuse reports whether a step has reused an earlier result.
@@ -765,7 +810,7 @@ export type StepReuse = Message<"slipway.v1.StepReuse"> & {
  * Use `create(StepReuseSchema)` to create a new message.
  */
 export const StepReuseSchema: GenMessage<StepReuse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 7);
+  messageDesc(file_slipway_v1_types, 8);
 
 /**
  * ReusedAttempt is the attempt that produced a reused result. It belongs to the step with the same id.
@@ -805,7 +850,7 @@ export type ReusedAttempt = Message<"slipway.v1.ReusedAttempt"> & {
  * Use `create(ReusedAttemptSchema)` to create a new message.
  */
 export const ReusedAttemptSchema: GenMessage<ReusedAttempt> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 8);
+  messageDesc(file_slipway_v1_types, 9);
 
 /**
  * StepService is a container that runs alongside a step.
@@ -840,7 +885,7 @@ export type StepService = Message<"slipway.v1.StepService"> & {
  * Use `create(StepServiceSchema)` to create a new message.
  */
 export const StepServiceSchema: GenMessage<StepService> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 9);
+  messageDesc(file_slipway_v1_types, 10);
 
 /**
  * Block is what a block step asks for, and the approvals that it has.
@@ -893,7 +938,7 @@ export type Block = Message<"slipway.v1.Block"> & {
  * Use `create(BlockSchema)` to create a new message.
  */
 export const BlockSchema: GenMessage<Block> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 10);
+  messageDesc(file_slipway_v1_types, 11);
 
 /**
  * @generated from message slipway.v1.BlockField
@@ -934,7 +979,7 @@ export type BlockField = Message<"slipway.v1.BlockField"> & {
  * Use `create(BlockFieldSchema)` to create a new message.
  */
 export const BlockFieldSchema: GenMessage<BlockField> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 11);
+  messageDesc(file_slipway_v1_types, 12);
 
 /**
  * @generated from message slipway.v1.BlockApproval
@@ -966,7 +1011,7 @@ export type BlockApproval = Message<"slipway.v1.BlockApproval"> & {
  * Use `create(BlockApprovalSchema)` to create a new message.
  */
 export const BlockApprovalSchema: GenMessage<BlockApproval> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 12);
+  messageDesc(file_slipway_v1_types, 13);
 
 /**
  * Attempt is one execution of a step on one agent.
@@ -1132,7 +1177,7 @@ export type Attempt = Message<"slipway.v1.Attempt"> & {
  * Use `create(AttemptSchema)` to create a new message.
  */
 export const AttemptSchema: GenMessage<Attempt> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 13);
+  messageDesc(file_slipway_v1_types, 14);
 
 /**
  * AttemptImage is an image name that an attempt has set through its Docker socket, and that its dependents start with.
@@ -1165,7 +1210,7 @@ export type AttemptImage = Message<"slipway.v1.AttemptImage"> & {
  * Use `create(AttemptImageSchema)` to create a new message.
  */
 export const AttemptImageSchema: GenMessage<AttemptImage> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 14);
+  messageDesc(file_slipway_v1_types, 15);
 
 /**
  * AttemptCache says what an attempt started with in a directory cache.
@@ -1205,7 +1250,7 @@ export type AttemptCache = Message<"slipway.v1.AttemptCache"> & {
  * Use `create(AttemptCacheSchema)` to create a new message.
  */
 export const AttemptCacheSchema: GenMessage<AttemptCache> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 15);
+  messageDesc(file_slipway_v1_types, 16);
 
 /**
  * AttemptWorkspace describes the directory that an attempt started in.
@@ -1240,7 +1285,7 @@ export type AttemptWorkspace = Message<"slipway.v1.AttemptWorkspace"> & {
  * Use `create(AttemptWorkspaceSchema)` to create a new message.
  */
 export const AttemptWorkspaceSchema: GenMessage<AttemptWorkspace> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 16);
+  messageDesc(file_slipway_v1_types, 17);
 
 /**
  * PreparationPart is one thing that an agent provided before a step started. The parts of an attempt overlap.
@@ -1285,7 +1330,7 @@ export type PreparationPart = Message<"slipway.v1.PreparationPart"> & {
  * Use `create(PreparationPartSchema)` to create a new message.
  */
 export const PreparationPartSchema: GenMessage<PreparationPart> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 17);
+  messageDesc(file_slipway_v1_types, 18);
 
 /**
  * ToolCacheUse counts what an attempt did with the cache of one tool.
@@ -1335,7 +1380,7 @@ export type ToolCacheUse = Message<"slipway.v1.ToolCacheUse"> & {
  * Use `create(ToolCacheUseSchema)` to create a new message.
  */
 export const ToolCacheUseSchema: GenMessage<ToolCacheUse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 18);
+  messageDesc(file_slipway_v1_types, 19);
 
 /**
  * Usage is an attempt's sampled resource usage. Its values never decrease.
@@ -1391,7 +1436,7 @@ export type Usage = Message<"slipway.v1.Usage"> & {
  * Use `create(UsageSchema)` to create a new message.
  */
 export const UsageSchema: GenMessage<Usage> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 19);
+  messageDesc(file_slipway_v1_types, 20);
 
 /**
  * LogManifest summarizes a complete log.
@@ -1430,7 +1475,7 @@ export type LogManifest = Message<"slipway.v1.LogManifest"> & {
  * Use `create(LogManifestSchema)` to create a new message.
  */
 export const LogManifestSchema: GenMessage<LogManifest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 20);
+  messageDesc(file_slipway_v1_types, 21);
 
 /**
  * Artifact is a file saved from an attempt.
@@ -1492,7 +1537,7 @@ export type Artifact = Message<"slipway.v1.Artifact"> & {
  * Use `create(ArtifactSchema)` to create a new message.
  */
 export const ArtifactSchema: GenMessage<Artifact> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 21);
+  messageDesc(file_slipway_v1_types, 22);
 
 /**
  * WaitReason explains why a step is not running yet.
@@ -1528,7 +1573,7 @@ export type WaitReason = Message<"slipway.v1.WaitReason"> & {
  * Use `create(WaitReasonSchema)` to create a new message.
  */
 export const WaitReasonSchema: GenMessage<WaitReason> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 22);
+  messageDesc(file_slipway_v1_types, 23);
 
 /**
  * Agent is a build host.
@@ -1682,7 +1727,7 @@ export type Agent = Message<"slipway.v1.Agent"> & {
  * Use `create(AgentSchema)` to create a new message.
  */
 export const AgentSchema: GenMessage<Agent> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 23);
+  messageDesc(file_slipway_v1_types, 24);
 
 /**
  * AgentHealth explains why a host is unhealthy.
@@ -1729,7 +1774,7 @@ export type AgentHealth = Message<"slipway.v1.AgentHealth"> & {
  * Use `create(AgentHealthSchema)` to create a new message.
  */
 export const AgentHealthSchema: GenMessage<AgentHealth> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 24);
+  messageDesc(file_slipway_v1_types, 25);
 
 /**
  * AgentDrain records who drained an agent, and why.
@@ -1777,7 +1822,7 @@ export type AgentDrain = Message<"slipway.v1.AgentDrain"> & {
  * Use `create(AgentDrainSchema)` to create a new message.
  */
 export const AgentDrainSchema: GenMessage<AgentDrain> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 25);
+  messageDesc(file_slipway_v1_types, 26);
 
 /**
  * Upgrade is a rolling upgrade of agents to a new binary.
@@ -1856,7 +1901,7 @@ export type Upgrade = Message<"slipway.v1.Upgrade"> & {
  * Use `create(UpgradeSchema)` to create a new message.
  */
 export const UpgradeSchema: GenMessage<Upgrade> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 26);
+  messageDesc(file_slipway_v1_types, 27);
 
 /**
  * AgentUpgrade is the upgrade status of one agent.
@@ -1899,7 +1944,7 @@ export type AgentUpgrade = Message<"slipway.v1.AgentUpgrade"> & {
  * Use `create(AgentUpgradeSchema)` to create a new message.
  */
 export const AgentUpgradeSchema: GenMessage<AgentUpgrade> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 27);
+  messageDesc(file_slipway_v1_types, 28);
 
 /**
  * DiskReport describes an agent's disk usage.
@@ -1935,7 +1980,7 @@ export type DiskReport = Message<"slipway.v1.DiskReport"> & {
  * Use `create(DiskReportSchema)` to create a new message.
  */
 export const DiskReportSchema: GenMessage<DiskReport> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 28);
+  messageDesc(file_slipway_v1_types, 29);
 
 /**
  * FileSystem is a disk that holds agent or Docker data.
@@ -2013,7 +2058,7 @@ export type FileSystem = Message<"slipway.v1.FileSystem"> & {
  * Use `create(FileSystemSchema)` to create a new message.
  */
 export const FileSystemSchema: GenMessage<FileSystem> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 29);
+  messageDesc(file_slipway_v1_types, 30);
 
 /**
  * DiskKind totals the items of one kind.
@@ -2054,7 +2099,7 @@ export type DiskKind = Message<"slipway.v1.DiskKind"> & {
  * Use `create(DiskKindSchema)` to create a new message.
  */
 export const DiskKindSchema: GenMessage<DiskKind> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 30);
+  messageDesc(file_slipway_v1_types, 31);
 
 /**
  * DiskEviction is an item that cleanup deleted, or would delete in a dry run.
@@ -2095,7 +2140,7 @@ export type DiskEviction = Message<"slipway.v1.DiskEviction"> & {
  * Use `create(DiskEvictionSchema)` to create a new message.
  */
 export const DiskEvictionSchema: GenMessage<DiskEviction> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 31);
+  messageDesc(file_slipway_v1_types, 32);
 
 /**
  * Resources are amounts of CPU in cores, memory and disk in bytes, and processes.
@@ -2129,7 +2174,7 @@ export type Resources = Message<"slipway.v1.Resources"> & {
  * Use `create(ResourcesSchema)` to create a new message.
  */
 export const ResourcesSchema: GenMessage<Resources> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 32);
+  messageDesc(file_slipway_v1_types, 33);
 
 /**
  * AuditEntry is one change made by a user or a token.
@@ -2198,7 +2243,7 @@ export type AuditEntry = Message<"slipway.v1.AuditEntry"> & {
  * Use `create(AuditEntrySchema)` to create a new message.
  */
 export const AuditEntrySchema: GenMessage<AuditEntry> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 33);
+  messageDesc(file_slipway_v1_types, 34);
 
 /**
  * LogRecord is one line of a log.
@@ -2238,7 +2283,7 @@ export type LogRecord = Message<"slipway.v1.LogRecord"> & {
  * Use `create(LogRecordSchema)` to create a new message.
  */
 export const LogRecordSchema: GenMessage<LogRecord> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 34);
+  messageDesc(file_slipway_v1_types, 35);
 
 /**
  * ErrorDetail is attached to every error.
@@ -2271,7 +2316,7 @@ export type ErrorDetail = Message<"slipway.v1.ErrorDetail"> & {
  * Use `create(ErrorDetailSchema)` to create a new message.
  */
 export const ErrorDetailSchema: GenMessage<ErrorDetail> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 35);
+  messageDesc(file_slipway_v1_types, 36);
 
 /**
  * Problem is an error or warning in a workflow file.
@@ -2329,7 +2374,7 @@ export type Problem = Message<"slipway.v1.Problem"> & {
  * Use `create(ProblemSchema)` to create a new message.
  */
 export const ProblemSchema: GenMessage<Problem> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 36);
+  messageDesc(file_slipway_v1_types, 37);
 
 /**
  * RunFailure names the step of a run that failed first.
@@ -2367,7 +2412,7 @@ export type RunFailure = Message<"slipway.v1.RunFailure"> & {
  * Use `create(RunFailureSchema)` to create a new message.
  */
 export const RunFailureSchema: GenMessage<RunFailure> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 37);
+  messageDesc(file_slipway_v1_types, 38);
 
 /**
  * LogExcerpt is the part of a log that most likely explains a failure.
@@ -2440,7 +2485,7 @@ export type LogExcerpt = Message<"slipway.v1.LogExcerpt"> & {
  * Use `create(LogExcerptSchema)` to create a new message.
  */
 export const LogExcerptSchema: GenMessage<LogExcerpt> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 38);
+  messageDesc(file_slipway_v1_types, 39);
 
 /**
  * ExcerptLine is a line of a log as plain text.
@@ -2468,7 +2513,7 @@ export type ExcerptLine = Message<"slipway.v1.ExcerptLine"> & {
  * Use `create(ExcerptLineSchema)` to create a new message.
  */
 export const ExcerptLineSchema: GenMessage<ExcerptLine> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 39);
+  messageDesc(file_slipway_v1_types, 40);
 
 /**
  * CriticalPath is the chain of steps that determined a run's duration. It covers the time from submission to the end, or to now.
@@ -2511,7 +2556,7 @@ export type CriticalPath = Message<"slipway.v1.CriticalPath"> & {
  * Use `create(CriticalPathSchema)` to create a new message.
  */
 export const CriticalPathSchema: GenMessage<CriticalPath> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 40);
+  messageDesc(file_slipway_v1_types, 41);
 
 /**
  * PathSegment is a part of a critical path.
@@ -2565,5 +2610,5 @@ export type PathSegment = Message<"slipway.v1.PathSegment"> & {
  * Use `create(PathSegmentSchema)` to create a new message.
  */
 export const PathSegmentSchema: GenMessage<PathSegment> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 41);
+  messageDesc(file_slipway_v1_types, 42);
 

@@ -1,1 +1,0 @@
-import{w as e}from"./Status-FfRcpFoy.js";function t({state:t,healthy:n,replicas:r}){return t===`healthy`&&r===0?`Deployed`:[`healthy`,`degraded`,`down`].includes(t)?`${n} of ${r} healthy`:e(t)}export{t};
