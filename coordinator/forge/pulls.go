@@ -1,15 +1,12 @@
 package forge
 
-import (
-	"context"
-	"time"
-)
+import "context"
 
-// PushTimes reads when a pull request got its head. GitHub and Gitea implement it.
-type PushTimes interface {
-	// PushedAt returns when p.HeadCommit last became the head, by the forge's clock and in whole seconds.
-	// The result may be later than the push, but never earlier. It is zero if the forge has no record yet.
-	PushedAt(ctx context.Context, repo string, p PullRequest) (time.Time, error)
+// PushOrder orders comments and pushes by the forge's own records. GitHub and Gitea implement it.
+type PushOrder interface {
+	// PushedBefore reports whether p.HeadCommit has been the head since before a comment was written.
+	// It is false if the records do not show that.
+	PushedBefore(ctx context.Context, repo string, p PullRequest, c Comment) (bool, error)
 }
 
 // BranchCleanup deletes the branches of merged pull requests. Gitea implements it. GitHub applies

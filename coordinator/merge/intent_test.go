@@ -12,10 +12,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/policy"
 )
 
-func (f ruledForge) PushedAt(_ context.Context, _ string, p forge.PullRequest) (time.Time, error) {
+func (f ruledForge) PushedBefore(_ context.Context, _ string, p forge.PullRequest, c forge.Comment) (bool, error) {
 	value, _ := f.bed.pushed.Load(p.HeadCommit)
-	at, _ := value.(time.Time)
-	return at, nil
+	at, known := value.(time.Time)
+	return known && at.Before(c.Created), nil
 }
 
 // amend pushes to the branch of pull request 1 without a webhook. The forge records the time.

@@ -70,15 +70,14 @@ func (w *worker) timeline(ctx context.Context, h *ci.Head, comment forge.Comment
 			t.Retargeted = retargets[len(retargets)-1].Truncate(time.Second)
 		}
 	}
-	pushes, ok := w.forge.(forge.PushTimes)
+	pushes, ok := w.forge.(forge.PushOrder)
 	if !ok {
 		return t, nil
 	}
-	pushed, err := pushes.PushedAt(ctx, w.repo().Name, pull)
+	t.AfterPush, err = pushes.PushedBefore(ctx, w.repo().Name, pull, comment)
 	if reconcile.Temporary(err) {
 		return t, err
 	}
-	t.Pushed = pushed.Truncate(time.Second)
 	return t, nil
 }
 

@@ -43,7 +43,9 @@ func TestE2EMergeQueueParallel(t *testing.T) {
 	b, c, d, a := enqueue("b"), enqueue("c"), enqueue("d"), enqueue("a")
 	p.awaitTest(d, b, c)
 
+	// An urgent pull request would pass the pause. This one keeps its new place with a lower priority.
 	p.f.must("pr", "priority", fmt.Sprint(p.repo, "#", a.number), "urgent")
+	p.f.must("pr", "priority", fmt.Sprint(p.repo, "#", a.number), "high")
 	p.await(b, fmt.Sprint("failed behind #", a.number))
 	tested := []string{p.awaitTest(a), p.awaitTest(c, a), p.awaitTest(d, a, c)}
 	p.work.Git(append([]string{"fetch", "--quiet", "origin", "main:refs/paused"}, tested...)...)

@@ -2,6 +2,7 @@ package forgetest
 
 import (
 	"errors"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -23,7 +24,7 @@ func checkMerges(t *testing.T, f forge.Hosted, host Host, repo string, work *Clo
 	logins, err := m.Contributors(ctx, repo, number)
 	equal(t, "contributors", err, logins, []string{Reader})
 	checkReviews(t, f, host, repo, number, old, head)
-	checkPushTimes(t, f, repo, number, old)
+	checkPushOrder(t, f, repo, number, old)
 
 	for _, s := range []forge.Status{
 		{Name: "a", State: forge.StateFailure}, {Name: "a", State: forge.StateSuccess}, {Name: "b", State: forge.StateRunning}, {Name: "c", State: forge.StateCanceled},
@@ -77,18 +78,21 @@ func checkMerges(t *testing.T, f forge.Hosted, host Host, repo string, work *Clo
 	equal(t, "merged later", err, len(merged), 0)
 }
 
-func checkPushTimes(t *testing.T, f forge.Hosted, repo string, number int, earlier string) {
-	pushes, ok := f.(forge.PushTimes)
+func checkPushOrder(t *testing.T, f forge.Hosted, repo string, number int, earlier string) {
+	pushes, ok := f.(forge.PushOrder)
 	if !ok {
 		return
 	}
 	pull, err := f.PullRequest(t.Context(), repo, number)
 	equal(t, "reading the pull request", err, true, true)
-	at, err := pushes.PushedAt(t.Context(), repo, pull)
-	equal(t, "the head has a push time", err, at.IsZero(), false)
+	later := forge.Comment{ID: math.MaxInt64, Created: time.Now().Add(time.Hour)}
+	before, err := pushes.PushedBefore(t.Context(), repo, pull, later)
+	equal(t, "pushed before a later comment", err, before, true)
+	before, err = pushes.PushedBefore(t.Context(), repo, pull, forge.Comment{ID: 1, Created: time.Now().Add(-time.Hour)})
+	equal(t, "pushed before an earlier comment", err, before, false)
 	pull.HeadCommit = earlier
-	at, err = pushes.PushedAt(t.Context(), repo, pull)
-	equal(t, "an earlier commit has none", err, at.IsZero(), true)
+	before, err = pushes.PushedBefore(t.Context(), repo, pull, later)
+	equal(t, "a commit that is not the latest push", err, before, false)
 }
 
 func checkReviews(t *testing.T, f forge.Hosted, host Host, repo string, number int, old, head string) {

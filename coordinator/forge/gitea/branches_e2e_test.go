@@ -126,23 +126,40 @@ func TestE2EGiteaBranches(t *testing.T) {
 		}
 	})
 
-	t.Run("pushes have times", func(t *testing.T) {
+	t.Run("comments and pushes are ordered", func(t *testing.T) {
 		t.Parallel()
 		r := newTopicRepo(t, server, "pushes")
+		early := r.comment()
+		if !r.pushedBefore(r.head, early) {
+			t.Error("a comment on a new pull request is not about its head")
+		}
 		r.work.Commit("First of two", map[string]string{"other": "x"})
-		r.awaitPushTime(r.push(topic))
+		r.awaitPush(r.push(topic), early)
 		r.work.Git("reset", "--hard", r.head)
 		rewritten := r.work.Commit("Rewrite", map[string]string{"other": "y"})
 		r.work.Push("+HEAD:refs/heads/" + topic)
-		r.awaitPushTime(rewritten)
+		r.awaitPush(rewritten, early)
 	})
 }
 
-func (r *topicRepo) awaitPushTime(commit string) {
-	r.await("the time of the push", func() bool {
-		at, err := r.client.(forge.PushTimes).PushedAt(r.Context(), r.name, forge.PullRequest{Number: 1, HeadCommit: commit})
-		return err == nil && !at.IsZero()
-	})
+func (r *topicRepo) comment() forge.Comment {
+	return forge.Comment{ID: r.server.AddComment(r, r.name, 1, forgetest.Writer, "/merge")}
+}
+
+func (r *topicRepo) pushedBefore(commit string, c forge.Comment) bool {
+	before, err := r.client.(forge.PushOrder).PushedBefore(r.Context(), r.name, forge.PullRequest{Number: 1, HeadCommit: commit}, c)
+	if err != nil {
+		r.Fatal(err)
+	}
+	return before
+}
+
+// awaitPush waits until a new comment is about a commit, and checks that an earlier one is not.
+func (r *topicRepo) awaitPush(commit string, early forge.Comment) {
+	r.await("the record of the push", func() bool { return r.pushedBefore(commit, r.comment()) })
+	if r.pushedBefore(commit, early) {
+		r.Error("a comment is about a later push")
+	}
 }
 
 func (r *topicRepo) merge() forge.PullRequest {

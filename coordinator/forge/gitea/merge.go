@@ -23,7 +23,7 @@ var _ interface {
 	forge.UpToDateRule
 	forge.ConflictCheck
 	forge.RepositoryIDs
-	forge.PushTimes
+	forge.PushOrder
 	forge.BranchCleanup
 } = (*client)(nil)
 

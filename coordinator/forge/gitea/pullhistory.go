@@ -62,12 +62,13 @@ func (c *client) Pushers(ctx context.Context, repo string, p forge.PullRequest) 
 	return hosted.Logins(logins), err
 }
 
-// PushedAt reads the latest push from the timeline. Its body lists commits, of which the last is the new head.
-func (c *client) PushedAt(ctx context.Context, repo string, p forge.PullRequest) (time.Time, error) {
+// PushedBefore reads the latest push from the timeline, whose entries share their IDs with comments.
+// Its body lists commits, of which the last is the new head.
+func (c *client) PushedBefore(ctx context.Context, repo string, p forge.PullRequest, comment forge.Comment) (bool, error) {
 	entries, err := c.timeline(ctx, repo, p.Number)
 	entries = slices.DeleteFunc(entries, func(e timelineEntry) bool { return e.Type != "pull_push" })
 	if err != nil || len(entries) == 0 {
-		return time.Time{}, err
+		return false, err
 	}
 	latest := entries[len(entries)-1]
 	var push struct {
@@ -75,7 +76,7 @@ func (c *client) PushedAt(ctx context.Context, repo string, p forge.PullRequest)
 	}
 	err = json.Unmarshal([]byte(latest.Body), &push)
 	if err != nil || len(push.Commits) == 0 || push.Commits[len(push.Commits)-1] != p.HeadCommit {
-		return time.Time{}, hosted.Classify(err)
+		return false, hosted.Classify(err)
 	}
-	return latest.Created, nil
+	return latest.ID < comment.ID, nil
 }

@@ -87,19 +87,20 @@ func (c *client) Pusher(ctx context.Context, repo, ref, commit string) (string, 
 	return "", err
 }
 
-var _ forge.PushTimes = (*client)(nil)
+var _ forge.PushOrder = (*client)(nil)
 
-// PushedAt reads the latest activity of the branch.
-func (c *client) PushedAt(ctx context.Context, repo string, p forge.PullRequest) (time.Time, error) {
+// PushedBefore reads the latest activity of the branch. Times are in whole seconds, so the same second shows nothing.
+func (c *client) PushedBefore(ctx context.Context, repo string, p forge.PullRequest, comment forge.Comment) (bool, error) {
 	if p.Fork { // Slipway has no access to it
-		return time.Time{}, nil
+		return false, nil
 	}
 	opts := gh.ListRepositoryActivityOptions{Ref: forge.BranchPrefix + p.HeadBranch, PerPage: 1}
 	found, err := call(ctx, c, repo, func(t target) ([]*gh.RepositoryActivity, *gh.Response, error) {
 		return t.Repositories.ListRepositoryActivities(ctx, t.owner, t.name, &opts)
 	})
 	if err != nil || len(found) == 0 || found[0].After != p.HeadCommit {
-		return time.Time{}, err
+		return false, err
 	}
-	return found[0].GetTimestamp().Time, nil
+	pushed := found[0].GetTimestamp().Time
+	return !pushed.IsZero() && pushed.Before(comment.Created), nil
 }

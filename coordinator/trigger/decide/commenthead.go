@@ -14,9 +14,10 @@ import (
 type Timeline struct {
 	Comment int64
 	Written time.Time
-	// Pushed is when the head was pushed, and Retargeted when the base branch last changed. They are needed only
-	// unless the comment Follows the head. Each is zero if the forge has no record.
-	Pushed, Retargeted time.Time
+	// AfterPush is set if the forge shows that the head is older than the comment, and Retargeted is when the base
+	// branch last changed, or zero. Neither is needed for a comment that Follows the head.
+	AfterPush  bool
+	Retargeted time.Time
 	// Merged is zero unless the pull request is merged.
 	Merged time.Time
 }
@@ -40,9 +41,7 @@ func CheckHead(h *ci.Head, c Command, t Timeline) error {
 		return nil
 	case !t.Retargeted.Before(t.Written):
 		return fmt.Errorf("the base branch may have changed after the comment was written; comment again if it applies to %s", h.Pull.BaseBranch)
-	case namesHead(h, c):
-		return nil
-	case !t.Pushed.IsZero() && t.Pushed.Before(t.Written):
+	case t.AfterPush, namesHead(h, c):
 		return nil
 	}
 	return fmt.Errorf("the head may have moved after the comment was written; comment again if it applies to commit %s", h.Commit)

@@ -20,19 +20,18 @@ func TestCheckHead(t *testing.T) {
 		timeline Timeline
 		refusal  string
 	}{
-		"a newer comment":                {own, "/merge", Timeline{Comment: 6}, ""},
-		"no record of the push":          {own, "/merge", Timeline{}, "may have moved"},
-		"an earlier push":                {own, "/skip a b", Timeline{Pushed: before}, ""},
-		"a push in the same second":      {own, "/merge", Timeline{Pushed: written}, "may have moved"},
-		"a later retarget":               {own, "/merge", Timeline{Pushed: before, Retargeted: after}, "base branch"},
-		"a withdrawal":                   {own, "/merge Cancel", Timeline{Pushed: after}, ""},
-		"a pause":                        {own, "/merge pause now", Timeline{Pushed: after}, ""},
-		"a rollback":                     {own, "/rollback prod", Timeline{Merged: after}, ""},
-		"a fork's first digits":          {fork, "/merge " + commit[:12], Timeline{}, "may have moved"},
-		"a fork's full commit":           {fork, "/merge " + commit, Timeline{}, ""},
-		"an approval ignores push times": {fork, "/ok-to-test", Timeline{Pushed: before}, "may have moved"},
-		"a promotion before the merge":   {&ci.PullHead{Closed: true}, "/promote prod", Timeline{Merged: after}, "was merged after"},
-		"a promotion after the merge":    {&ci.PullHead{Closed: true}, "/promote prod", Timeline{Merged: before}, ""},
+		"a newer comment":              {own, "/merge", Timeline{Comment: 6}, ""},
+		"no record of the push":        {own, "/merge", Timeline{}, "may have moved"},
+		"an earlier push":              {own, "/skip a b", Timeline{AfterPush: true}, ""},
+		"a later retarget":             {own, "/merge", Timeline{AfterPush: true, Retargeted: after}, "base branch"},
+		"a withdrawal":                 {own, "/merge Cancel", Timeline{}, ""},
+		"a pause":                      {own, "/merge pause now", Timeline{}, ""},
+		"a rollback":                   {own, "/rollback prod", Timeline{Merged: after}, ""},
+		"a fork's first digits":        {fork, "/merge " + commit[:12], Timeline{}, "may have moved"},
+		"a fork's full commit":         {fork, "/merge " + commit, Timeline{}, ""},
+		"an approval needs more proof": {fork, "/ok-to-test", Timeline{AfterPush: true}, "may have moved"},
+		"a promotion before the merge": {&ci.PullHead{Closed: true}, "/promote prod", Timeline{Merged: after}, "was merged after"},
+		"a promotion after the merge":  {&ci.PullHead{Closed: true}, "/promote prod", Timeline{Merged: before}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
