@@ -87,7 +87,7 @@ test("the queue, an approval and the history name each change once", async ({ pa
       for (const title of titles) await expect(row.getByText(title)).toHaveCount(1);
       await check(page, "history-changes");
       await page.goto("/services/storefront/releases");
-      await expect(page.getByRole("row", { name: urgent })).toContainText(/#5\s*dev/);
+      await expect(page.getByRole("row", { name: urgent }).filter({ hasText: "Protected" })).toContainText(/#5\s*dev/);
       await check(page, "releases-changes");
       await page.goto(`/pulls/${shop.link}/1`);
       await expect(page.getByRole("region", { name: "Summary" })).toContainText(`${user} for storefront in prod`);

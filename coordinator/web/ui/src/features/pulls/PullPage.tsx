@@ -81,7 +81,7 @@ function Details({ pull, sandboxes }: { pull: PullRequest; sandboxes: Sandbox[] 
       }
     >
       {pull.pause && <PauseNotice pause={pull.pause} />}
-      <CommitSummary key={pull.state} sha={head} />
+      <CommitSummary sha={head} />
       <div className="grid">
         <Card title="Conditions" padded>
           <Conditions verdict={pull.verdict} none="No condition applies." />

@@ -135,7 +135,6 @@ function Row({
           </Link>
         </span>
         <Change change={change} />
-        {item.promotion && !failure && <EarlierChanges changes={distinctChanges(commits)} latest={change} />}
         {item.promotion && !failure && <Related promotion={item.promotion} />}
         {detail && (
           <small>
@@ -159,6 +158,7 @@ function Row({
           <RunLink run={run}>{kind === "no_release" ? "Open the run" : "Open the failed run"}</RunLink>
           {rolloutFailed && <Link href={paths.environment({ service, environment }, "logs")}>Show the logs</Link>}
         </small>
+        {!failure && <EarlierChanges changes={distinctChanges(commits)} latest={change} />}
       </div>
       {operate && (
         <div className="actions">
