@@ -3,8 +3,22 @@ import { MergeQueueService, MergeService } from "@proto/merge_pb";
 import { PolicyService } from "@proto/policy_pb";
 import { PromotionService } from "@proto/promotions_pb";
 import { checkBothWidths } from "../support/appearance";
+import { Fleet } from "../support/fleet";
 import { Shop } from "../support/shop";
-import { button, expect, submitDialog, test } from "../support/test";
+import { button, expect, submitDialog, test as base } from "../support/test";
+
+// The shop's forge, environments and policies belong to the cluster, so this test has a fleet of its own.
+const test = base.extend({
+  fleet: [
+    async ({ docker }, use) => {
+      const fleet = new Fleet(docker);
+      await fleet.start();
+      await use(fleet);
+      await fleet.stop();
+    },
+    { scope: "worker", timeout: 120_000 },
+  ],
+});
 
 test.use({ docker: true });
 
