@@ -94,7 +94,7 @@ test("a change goes from a pull request to production and is rolled back", async
       await submitDialog(page, "Approve");
       // The peer stock is never deployed.
       const remaining = region(page, "Needs attention").getByRole("listitem");
-      await expect(remaining).toHaveText([/cannot call a peer in beta/, /cannot call a peer in prod/]);
+      await expect(remaining).toHaveText([/cannot call a peer in prod/, /cannot call a peer in beta/]);
     });
 
     await test.step("a pull request shows its conditions and sandbox until it is merged", async () => {
