@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/slipway-ci/slipway/coordinator/internal/delivery/contributors"
+	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
 	"github.com/slipway-ci/slipway/coordinator/internal/runs/usage"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/internal/cluster/paging"
@@ -39,7 +40,7 @@ const (
 type dashboardService struct{ a *API }
 
 // GetHome returns the caller's runs, broken default branches and pending approvals.
-func (s dashboardService) GetHome(ctx context.Context, _ *pb.GetHomeRequest) (*pb.GetHomeResponse, error) {
+func (s dashboardService) GetHome(ctx context.Context, req *pb.GetHomeRequest) (*pb.GetHomeResponse, error) {
 	v, who := s.a.cfg.Store.View(), s.a.cfg.Caller(ctx)
 	var user *ci.User // nil for an API token
 	if who.Access != nil && who.Access.Session != nil {
@@ -63,6 +64,9 @@ func (s dashboardService) GetHome(ctx context.Context, _ *pb.GetHomeRequest) (*p
 	}
 	slices.SortFunc(res.GetBroken(), func(a, b *pb.BrokenBranch) int { return cmp.Compare(b.GetRun().GetId(), a.GetRun().GetId()) })
 	res.Broken = res.GetBroken()[:min(len(res.GetBroken()), homeRuns)]
+	if req.GetWorkflows() {
+		s.addWorkflows(ctx, v, res)
+	}
 	return res, nil
 }
 
@@ -141,28 +145,49 @@ func runFailed(r *ci.Run) bool {
 }
 
 // brokenOn returns the workflows whose latest result on a default branch is a failure.
-// Canceled and unfinished runs are not results.
-func brokenOn(v *state.View, tenant ci.TenantID, branch string) (broken []*pb.BrokenBranch) {
-	streaks, passed, seen := map[ci.WorkflowID]*pb.BrokenBranch{}, map[ci.WorkflowID]bool{}, 0
+func brokenOn(v *state.View, tenant ci.TenantID, branch string) []*pb.BrokenBranch {
+	streaks := newFailureStreaks(v)
+	seen := 0
 	v.MatchingRuns(onlyTenant(tenant), state.RunFilter{Branch: branch}, "", func(r *ci.Run) bool {
-		w := r.WorkflowID()
-		switch {
-		case passed[w] || !onDefaultBranch(v, r):
-		case r.State == ci.RunPassed:
-			passed[w] = true
-		case runFailed(r):
-			if streaks[w] == nil {
-				streaks[w] = &pb.BrokenBranch{Run: summaryRow(r)}
-				broken = append(broken, streaks[w])
-			}
-			streaks[w].Failures++
-			streaks[w].Since = timestamppb.New(r.CreatedAt)
-		}
+		streaks.add(r)
 		seen++
 		return seen < branchDepth
 	})
-	return broken
+	return streaks.broken
 }
+
+// failureStreaks counts the failures of each workflow on a default branch since its last pass. Add the runs newest
+// first. Canceled and unfinished runs are not results.
+type failureStreaks struct {
+	v      *state.View
+	broken []*pb.BrokenBranch // by their latest failure, newest first
+	open   map[ci.WorkflowID]*pb.BrokenBranch
+	passed map[ci.WorkflowID]bool
+}
+
+func newFailureStreaks(v *state.View) *failureStreaks {
+	return &failureStreaks{v: v, open: map[ci.WorkflowID]*pb.BrokenBranch{}, passed: map[ci.WorkflowID]bool{}}
+}
+
+func (f *failureStreaks) add(r *ci.Run) {
+	w := r.WorkflowID()
+	switch {
+	case f.passed[w] || !onDefaultBranch(f.v, r):
+	case r.State == ci.RunPassed:
+		f.passed[w] = true
+		delete(f.open, w)
+	case runFailed(r):
+		if f.open[w] == nil {
+			f.open[w] = &pb.BrokenBranch{Run: summaryRow(r)}
+			f.broken = append(f.broken, f.open[w])
+		}
+		f.open[w].Failures++
+		f.open[w].Since = timestamppb.New(r.CreatedAt)
+	}
+}
+
+// ended reports whether there was a result, and a pass before each failure.
+func (f *failureStreaks) ended() bool { return len(f.passed) > 0 && len(f.open) == 0 }
 
 // GetRunStats returns pass rates and durations by day.
 func (s dashboardService) GetRunStats(ctx context.Context, req *pb.GetRunStatsRequest) (*pb.GetRunStatsResponse, error) {
@@ -178,17 +203,25 @@ func (s dashboardService) GetRunStats(ctx context.Context, req *pb.GetRunStatsRe
 	if offset.Abs() >= day {
 		return nil, ci.FieldErrorf(ci.Invalid, "utc_offset_minutes", "the UTC offset of %d minutes is a day or more", req.GetUtcOffsetMinutes())
 	}
+	if req.GetDetails() && req.GetWorkflow() == "" {
+		return nil, ci.FieldErrorf(ci.Invalid, "details", "details needs a workflow")
+	}
 	start := time.Now().Add(offset).Truncate(day).Add(-offset - time.Duration(n-1)*day)
 	filter := state.RunFilter{Workflow: req.GetWorkflow(), Branch: req.GetBranch()}
 	res, days, total := &pb.GetRunStatsResponse{}, make([]runTally, n), runTally{}
-	s.a.cfg.Store.View().MatchingRuns(onlyTenant(tenant.ID), state.RunFilter{}, "", func(r *ci.Run) bool {
+	v := s.a.cfg.Store.View()
+	details := newWorkflowDetails(v)
+	v.MatchingRuns(onlyTenant(tenant.ID), state.RunFilter{}, "", func(r *ci.Run) bool {
 		if r.CreatedAt.Before(start) {
 			return false
 		}
 		res.Workflows, res.Branches = suggest(res.GetWorkflows(), r.Workflow.Name), suggest(res.GetBranches(), r.Source.Branch)
-		if filter.Matches(r) && r.Debug == nil {
+		if filter.Matches(r) && r.Debug == nil && inRepository(req, r) {
 			days[min(int(r.CreatedAt.Sub(start)/day), n-1)].add(r) // the leader's clock may be ahead
 			total.add(r)
+			if req.GetDetails() {
+				details.add(r)
+			}
 		}
 		return true
 	})
@@ -196,7 +229,19 @@ func (s dashboardService) GetRunStats(ctx context.Context, req *pb.GetRunStatsRe
 	for i := range days {
 		res.Days = append(res.Days, days[i].stats(start.Add(time.Duration(i)*day)))
 	}
+	if req.GetDetails() {
+		res.Details = details.render()
+		s.a.explainRows(ctx, v, res.GetDetails().GetRuns())
+	}
 	return res, nil
+}
+
+// inRepository applies the filters for which an empty value differs from none.
+func inRepository(req *pb.GetRunStatsRequest, r *ci.Run) bool {
+	if req.Directory != nil && req.GetDirectory() != r.Directory() {
+		return false
+	}
+	return req.Repository == nil || req.GetRepository() == ci.RepoName(r.Source, r.Change)
 }
 
 func suggest(names []string, name string) []string {
@@ -229,12 +274,18 @@ func (t *runTally) add(r *ci.Run) {
 
 func (t *runTally) stats(start time.Time) *pb.RunStats {
 	s := &pb.RunStats{Start: timestamppb.New(start), Passed: t.passed, Failed: t.failed, Other: t.other}
-	if len(t.seconds) > 0 {
-		slices.Sort(t.seconds)
-		rank := func(p float64) float64 { return t.seconds[int(math.Ceil(p*float64(len(t.seconds))))-1] }
-		s.MedianSeconds, s.P95Seconds = rank(0.5), rank(0.95)
-	}
+	s.MedianSeconds, s.P95Seconds = percentiles(t.seconds)
 	return s
+}
+
+// percentiles sorts its argument. It returns zeros without a value.
+func percentiles(seconds []float64) (median, p95 float64) {
+	if len(seconds) == 0 {
+		return 0, 0
+	}
+	slices.Sort(seconds)
+	rank := func(p float64) float64 { return seconds[int(math.Ceil(p*float64(len(seconds))))-1] }
+	return rank(0.5), rank(0.95)
 }
 
 // ListQueue lists queued steps. The leader answers it, since only its scheduler has the reasons.
@@ -290,18 +341,57 @@ func queueWaits(v *state.View, visible func(ci.TenantID) bool, hours int32) ([]*
 	if hours < 0 || hours > maxWaitHours {
 		return nil, ci.FieldErrorf(ci.Invalid, "wait_hours", "wait_hours is %d; it must be between 0 and %d", hours, maxWaitHours)
 	}
-	waits := usage.NewWaits(time.Now(), time.Duration(hours)*time.Hour)
-	v.MatchingRuns(visible, state.RunFilter{}, "", func(r *ci.Run) bool {
-		waits.Add(r)
+	now := time.Now()
+	span := time.Duration(hours) * time.Hour
+	waits := usage.NewWaits(now, span)
+	load := usage.NewLoad(now, span)
+	addCapacity(load, v, visible, now)
+	v.RunsDesc("", func(r *ci.Run) bool {
+		if visible(r.Tenant) {
+			waits.Add(r)
+		}
+		load.AddRun(r, visible(r.Tenant))
 		return true // an old run may have been retried
 	})
 	var periods []*pb.QueueWaits
-	for _, p := range waits.Periods() {
+	means := load.Periods()
+	for i, p := range waits.Periods() {
 		periods = append(periods, &pb.QueueWaits{
 			Start: timestamppb.New(p.Start), Attempts: int32(p.Attempts), MedianSeconds: p.Median.Seconds(), LongestSeconds: p.Longest.Seconds(),
+			RunningSteps: means[i].Running, WaitingSteps: means[i].Waiting, Slots: means[i].Slots,
 		})
 	}
 	return periods, nil
+}
+
+// addCapacity adds the slots of the shared pools and of those of the visible tenants. The agents of a group that scales
+// are removed with their hosts, so its samples count instead.
+func addCapacity(load *usage.Load, v *state.View, visible func(ci.TenantID) bool, now time.Time) {
+	scaling := state.ScalingOf(v)
+	sampled := map[scale.Key]bool{}
+	for _, g := range scaling.Groups() {
+		pool := v.Pool(g.Pool)
+		usable := pool != nil && (pool.Tenant == "" || visible(pool.Tenant))
+		if !usable || g.Slots == 0 {
+			continue
+		}
+		sampled[g.Key()] = true
+		until := now
+		for _, sample := range slices.Backward(scaling.Samples(g.Key())) {
+			load.AddScaled(sample.At, until, sample.Hosts*g.Slots)
+			until = sample.At
+		}
+	}
+	for _, agent := range v.Agents() {
+		host := scaling.HostOf(agent.ID)
+		switch {
+		case agent.Tenant != "" && !visible(agent.Tenant):
+		case host != nil && sampled[host.Group]:
+			load.AddScaledAgent(agent)
+		default:
+			load.AddAgent(agent)
+		}
+	}
 }
 
 // describeRequest adds what a queued step asks of its host.

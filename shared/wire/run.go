@@ -117,6 +117,9 @@ func step(r *ci.Run, s *ci.StepRun, def *ci.Step, c RunContext) *pb.Step {
 		started := s.Last() != nil && !s.Last().StartedAt.IsZero()
 		m.Debuggable = s.State.Failing() && started && def.Build == nil && r.Debug == nil
 		m.CleanRetry = offersCleanRetry(r, s)
+		for _, spec := range def.Artifacts {
+			m.ReportsTests = m.GetReportsTests() || spec.Report() == ci.ReportJUnit
+		}
 		if def.Deploy != nil {
 			m.Deploy = def.Deploy.Environment
 		}
