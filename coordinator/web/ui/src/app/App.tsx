@@ -9,6 +9,7 @@ import { Empty, Failure, Loading, NotFound } from "@/components/States";
 import { Toasts } from "@/components/Toasts";
 import { SignInPage } from "@/features/account/SignInPage";
 import { routes } from "./routes";
+import { SectionBar } from "./SectionBar";
 import { SessionContext } from "./session";
 import { TopBar } from "./TopBar";
 import "./app.css";
@@ -43,6 +44,7 @@ function SignedIn() {
         Skip to content
       </a>
       <TopBar />
+      <SectionBar />
       <main id="content" tabIndex={-1}>
         {/* The key starts each run and tenant with fresh state. */}
         <CrashBoundary key={page}>

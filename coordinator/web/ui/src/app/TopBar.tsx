@@ -1,4 +1,4 @@
-import { ChevronDown, Keyboard, KeyRound, LogOut, MenuIcon, Plus, Settings } from "lucide-react";
+import { Keyboard, KeyRound, LogOut, MenuIcon, Plus, Settings } from "lucide-react";
 import { lazy, Suspense, useId, useState } from "react";
 import { Link, useLocation } from "wouter";
 import { SessionService } from "@proto/signin_pb";
@@ -22,7 +22,7 @@ const ApprovalCount = lazy(() => import("./ApprovalCount").catch(() => ({ defaul
 
 export function TopBar() {
   const [path, navigate] = useLocation();
-  const { tenants, canCreateTenant, clusterRole } = useSession();
+  const { tenants } = useSession();
   const narrow = useNarrow();
   const countId = useId();
   const approvals = tenants.length > 0 && (
@@ -30,7 +30,12 @@ export function TopBar() {
       <ApprovalCount id={countId} />
     </Suspense>
   );
-  const [, section = "", name] = path.split("/");
+  const root = path.split("/", 2).join("/");
+  const items = navigation.map(({ title, pages, also = [] }) => ({
+    title,
+    href: pages[0].href,
+    current: pages.some(({ href }) => href === root) || also.includes(root),
+  }));
   return (
     <header className="top-bar">
       <Link href="/" className="brand" aria-label="Slipway">
@@ -49,45 +54,23 @@ export function TopBar() {
           >
             <MenuChoice
               label="Go to"
-              value={`/${section}`}
-              options={navigation.map(({ href, title }) => [href, title])}
+              value={items.find(({ current }) => current)?.href}
+              options={items.map(({ href, title }) => [href, title])}
               onChange={(href) => navigate(href)}
             />
           </Menu>
         ) : (
-          navigation.map(({ href, title }) => (
+          items.map(({ href, title, current }) => (
             <Link
               key={href}
               href={href}
-              aria-current={href === `/${section}` ? "page" : undefined}
+              aria-current={current ? "page" : undefined}
               aria-describedby={href === "/approvals" ? countId : undefined}
             >
               {title}
               {href === "/approvals" && approvals}
             </Link>
           ))
-        )}
-        {(tenants.length > 0 || canCreateTenant) && (
-          <Menu
-            align="start"
-            trigger={
-              <Button variant="quiet">
-                Tenants <ChevronDown size={14} />
-              </Button>
-            }
-          >
-            <MenuChoice
-              label="Your tenants"
-              value={section === "tenants" ? name : undefined}
-              options={tenants.map(({ tenant }) => [tenant, tenant])}
-              onChange={(tenant) => navigate(paths.tenant(tenant))}
-            />
-            {(canCreateTenant || clusterRole === "admin") && (
-              <MenuItem icon={Plus} onSelect={() => navigate("/new-tenant")}>
-                New tenant
-              </MenuItem>
-            )}
-          </Menu>
         )}
       </nav>
       <Search />
@@ -120,7 +103,8 @@ async function signOut() {
 }
 
 function UserMenu() {
-  const [, navigate] = useLocation();
+  const [path, navigate] = useLocation();
+  const [, section, tenant] = path.split("/");
   const session = useSession();
   const [theme, setTheme] = useState(storedTheme);
   const [dialog, open, close] = useDialog();
@@ -157,6 +141,20 @@ function UserMenu() {
         }
       >
         <MenuLabel>Signed in as {actorName(session.actor)}</MenuLabel>
+        {session.tenants.length > 0 && (
+          <MenuChoice
+            label="Your tenants"
+            value={section === "tenants" ? tenant : undefined}
+            options={session.tenants.map((each) => [each.tenant, each.tenant])}
+            onChange={(chosen) => navigate(paths.tenant(chosen))}
+          />
+        )}
+        {(session.canCreateTenant || session.clusterRole === "admin") && (
+          <MenuItem icon={Plus} onSelect={() => navigate("/new-tenant")}>
+            New tenant
+          </MenuItem>
+        )}
+        <MenuSeparator />
         <MenuItem icon={KeyRound} onSelect={() => navigate("/account")}>
           Account and tokens
         </MenuItem>

@@ -11,6 +11,7 @@ export const routes: { path: string; page: ComponentType }[] = [
   { path: "/", page: HomePage },
   { path: "/runs", page: lazy(() => import("@/features/run/RunsPage")) },
   { path: "/runs/:run/:tab?/:item?", page: RunPage },
+  { path: "/workflows/:tenant", page: lazy(() => import("@/features/workflow/WorkflowPage")) },
   { path: "/tenants/:tenant/:tab?/:section?/:item?", page: lazy(() => import("@/features/tenant/TenantPage")) },
   { path: "/services", page: lazy(() => import("@/features/services/ServicesPage")) },
   { path: "/services/:service/:tab?/:environment?/:section?", page: lazy(() => import("@/features/services/ServicePage")) },
@@ -33,16 +34,46 @@ export const routes: { path: string; page: ComponentType }[] = [
   { path: "/device", page: lazy(() => import("@/features/account/DevicePage")) },
 ];
 
-/** The links in the top bar. */
-export const navigation = [
-  { href: "/", title: "Home" },
-  { href: "/runs", title: "Runs" },
-  { href: "/services", title: "Services" },
-  { href: "/map", title: "Map" },
-  { href: "/pulls", title: "Pull requests" },
-  { href: "/approvals", title: "Approvals" },
-  { href: "/policies", title: "Policies" },
-  { href: "/fleet", title: "Fleet" },
-  { href: "/usage", title: "Usage" },
-  { href: "/audit", title: "Audit" },
+interface Section {
+  title: string;
+  /** The top bar links to the first, and SectionBar to all. */
+  pages: [NavigationPage, ...NavigationPage[]];
+  /** The paths of other pages that belong to it. */
+  also?: string[];
+}
+
+interface NavigationPage {
+  href: string;
+  title: string;
+}
+
+/** The items of the top bar. There are at most five: a further page joins one of them. */
+export const navigation: Section[] = [
+  { title: "Home", pages: [{ href: "/", title: "Home" }], also: ["/workflows"] },
+  {
+    title: "Runs",
+    pages: [
+      { href: "/runs", title: "Runs" },
+      { href: "/usage", title: "Usage" },
+    ],
+  },
+  {
+    title: "Services",
+    pages: [
+      { href: "/services", title: "Services" },
+      { href: "/map", title: "Map" },
+    ],
+    also: ["/new-service"],
+  },
+  {
+    title: "Changes",
+    pages: [
+      { href: "/approvals", title: "Approvals" },
+      { href: "/pulls", title: "Pull requests" },
+      { href: "/policies", title: "Policies" },
+      { href: "/audit", title: "Audit" },
+    ],
+    also: ["/promotions", "/commits"],
+  },
+  { title: "Fleet", pages: [{ href: "/fleet", title: "Fleet" }] },
 ];

@@ -16,11 +16,14 @@ interface Props<T> {
   describe: (period: T) => string;
   /** Replaces the scale when every value is 0. */
   empty: string;
+  /** A line across the bars, on the same scale. */
+  limit?: Omit<Series<T>, "className">;
 }
 
 /** Stacked bars, one for each period. */
-export function Bars<T>({ periods, series, name, scale, describe, empty }: Props<T>) {
-  const max = Math.max(...periods.map((period) => series.reduce((total, { value }) => total + value(period), 0)));
+export function Bars<T>({ periods, series, name, scale, describe, empty, limit }: Props<T>) {
+  const height = (period: T) => series.reduce((total, { value }) => total + value(period), 0);
+  const max = Math.max(...periods.map((period) => Math.max(height(period), limit?.value(period) ?? 0)));
   return (
     <figure className="chart">
       <small>{max > 0 ? scale(max) : empty}</small>
@@ -29,6 +32,9 @@ export function Bars<T>({ periods, series, name, scale, describe, empty }: Props
           const label = `${name(period)}: ${describe(period)}`;
           return (
             <div key={i} role="img" aria-label={label} title={label}>
+              {limit && limit.value(period) > 0 && (
+                <span className="chart-limit" style={{ bottom: `${(100 * limit.value(period)) / max}%` }} />
+              )}
               {series.map(
                 (each) =>
                   each.value(period) > 0 && (
@@ -48,6 +54,12 @@ export function Bars<T>({ periods, series, name, scale, describe, empty }: Props
               {each.name}
             </span>
           ))}
+          {limit && (
+            <span className="inline">
+              <i className="chart-limit" />
+              {limit.name}
+            </span>
+          )}
         </small>
         <small>{name(periods.at(-1))}</small>
       </figcaption>

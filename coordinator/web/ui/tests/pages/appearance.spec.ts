@@ -59,6 +59,7 @@ async function populate(fleet: Fleet, page: Page, tenant: string): Promise<[name
     ["run-waiting", `/runs/${waiting}`, "gpu"],
     ["run-blocked", `/runs/${blocked}`, "Who can approve"],
     ["home", "/", "First failure"],
+    ["workflow", `/workflows/${tenant}?repository=acme/payments&name=build`, "Slowest steps"],
     ["runs", "/runs", "The runs of all your tenants"],
     ["tenant", `/tenants/${tenant}`, "of 2 runs"],
     ["images", `/tenants/${tenant}/images`, "v1.4.0"],

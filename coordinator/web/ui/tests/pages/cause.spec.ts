@@ -23,7 +23,7 @@ test("a list names the cause of a red or waiting run, and the log opens at the f
   await signIn("viewer");
   await page.goto("/");
   await expect(page.getByRole("link", { name: /Waiting: .*gpu/ })).toBeVisible();
-  await expect(page.getByRole("main").getByRole("heading", { level: 2 }).first()).toHaveText("Recent runs");
+  await expect(page.getByRole("main").getByRole("heading", { level: 2 }).first()).toHaveText("Workflows");
   await check(page, "home");
   fleet.cli("runs", "cancel", waiting);
   await page.getByRole("link", { name: /unit: .*3/ }).click();
@@ -58,7 +58,7 @@ test("an approver sees a count, one card and the gates that remain, and keeps th
   fleet.cli("policy", "apply", "--tenant", tenant, "--yes", "-f", policy);
   await signIn("admin");
   await page.goto("/");
-  const inbox = page.getByRole("link", { name: "Approvals", exact: true });
+  const inbox = page.getByRole("link", { name: "Changes", exact: true });
   await expect(inbox).toHaveAccessibleDescription("1 approval waits for you");
   await expect(page.getByRole("button", { name: /^(Approve|Reject)$/ })).toHaveText(["Reject", "Approve"]);
   await page.goto(`/services/${service}`);

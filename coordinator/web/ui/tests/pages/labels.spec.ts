@@ -1,13 +1,14 @@
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { ListRunsRequestSchema, ListRunsResponseSchema, RunService } from "@proto/api_pb";
 import { checkBothWidths } from "../support/appearance";
-import { expect, test } from "../support/test";
+import { button, expect, test } from "../support/test";
 
 test("runs are found by label and day", async ({ page, fleet, tenant, signIn }) => {
   const workflowYaml = "{name: tagged, checkout: false, steps: [{id: a, executor: process, run: 'true'}]}";
   const { run } = await fleet.api(RunService).submitRun({ tenant, workflowYaml, labels: { order: "a=1" } });
   await signIn("member");
   await page.goto(`/tenants/${tenant}`);
+  await button(page, "More filters").click();
   const label = page.getByRole("searchbox", { name: "Label" });
   const none = page.getByText("No run matches");
   await label.fill("order=2");
@@ -34,6 +35,7 @@ test("a label that no recent run has is searched in the archive", async ({ page,
   });
   await page.goto("/runs");
   await expect(page.getByRole("button", { name: "Include archived runs" })).toBeVisible();
+  await button(page, "More filters").click();
   await page.getByRole("searchbox", { name: "Label" }).fill("order=1");
   await expect(page.getByRole("link", { name: /ancient/ }).first()).toBeVisible();
 });

@@ -1,3 +1,4 @@
+import { checkEveryVariant, cutTexts } from "../support/appearance";
 import { button, expect, logLines, runState, test } from "../support/test";
 
 const workflow = `
@@ -25,4 +26,56 @@ test("a run starts in an environment, and its matrix is one group", async ({ pag
   await expect(steps.getByRole("link")).toHaveCount(3);
   await steps.getByRole("button", { name: /Unit tests.*2\/2 passed/ }).click();
   await expect(steps.getByRole("link")).toHaveCount(1);
+});
+
+test("a matrix of 200 shows its two failures without scrolling, with their full names", async ({ page, fleet, tenant, signIn }) => {
+  test.slow();
+  const matrix = {
+    db: Array.from({ length: 10 }, (_, i) => `postgres-with-extensions-${i + 8}`),
+    part: Array.from({ length: 20 }, (_, i) => `part-${i + 1}`),
+  };
+  const script = `case $MATRIX_DB/$MATRIX_PART in *-12/part-19 | *-17/part-20) echo "error: cannot migrate $MATRIX_DB"; exit 1;; esac`;
+  const run = await fleet.submit(tenant, {
+    steps: [
+      { id: "build", run: "true" },
+      { id: "suite", name: "Integration tests", needs: ["build"], matrix, run: script },
+      { id: "publish", needs: ["suite"], run: "true" },
+    ],
+  });
+  await fleet.finished(run);
+  await signIn("viewer");
+  const failures = ["12, part-19", "17, part-20"].map((values) => `Integration tests (postgres-with-extensions-${values})`);
+  const findFailures = async () => {
+    for (const name of failures) {
+      const link = page.getByRole("link", { name });
+      await expect(link).toBeInViewport({ ratio: 1 });
+      expect(await cutTexts(link)).toEqual([]);
+    }
+  };
+
+  await page.goto(`/runs/${run}`);
+  await checkEveryVariant(page, "matrix", async () => {
+    await findFailures();
+    await expect(page.getByText("error: cannot migrate postgres-with-extensions-12")).toHaveCount(1);
+    await expect(logLines(page).getByText("cannot migrate")).toBeInViewport();
+  });
+  const steps = page.getByRole("navigation", { name: "Steps" });
+  await expect(steps.getByRole("link")).toHaveText([/12, part-19/, /17, part-20/, /build/, /publish/]);
+  await steps.getByRole("button", { name: "198/200 passed" }).click();
+  await steps.getByRole("link", { name: "extensions-8, part-2)" }).click();
+  await expect(page.getByRole("heading", { level: 2 })).toContainText("extensions-8, part-2)");
+
+  await page.getByRole("link", { name: "Graph" }).click();
+  await expect(page.locator(".graph-node")).toHaveText([
+    /build/,
+    /12, part-19/,
+    /17, part-20/,
+    /Integration tests\s*198 passed/,
+    /publish/,
+  ]);
+  await checkEveryVariant(page, "matrix-graph", findFailures);
+  await page.getByRole("link", { name: "198 passed" }).click();
+  await expect(button(page, "Show 197 passed")).toBeVisible();
+  await page.getByRole("link", { name: "Timeline" }).click();
+  await checkEveryVariant(page, "matrix-timeline", findFailures);
 });

@@ -39,8 +39,8 @@ test("a workflow shows its last 30 runs", async ({ page, fleet, tenant, signIn }
   for (const run of runs) await fleet.finished(run);
   await signIn("viewer");
   await page.goto(`/tenants/${tenant}?workflow=nightly`);
-  const history = page.getByRole("region", { name: "Last 30 runs of nightly" });
-  await expect(history).toContainText("27 passed, 3 failed");
+  const history = page.getByRole("main").getByRole("group");
+  await expect(history).toHaveAccessibleName("Last 30 runs: 27 passed, 3 failed");
   await checkBothWidths(page, "last-runs");
   await history.getByRole("link", { name: /^#21\b.*: failed/ }).click();
   await expect(page).toHaveURL(`/runs/${runs[21]}`);

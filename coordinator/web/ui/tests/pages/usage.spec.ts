@@ -2,7 +2,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { IdentityService } from "@proto/identity_pb";
 import { GetUsageResponseSchema } from "@proto/usage_pb";
 import { checkAppearance } from "../support/appearance";
-import { expect, test } from "../support/test";
+import { expect, openPage, test } from "../support/test";
 
 test("usage shows a tenant's own attempts and flaky tests", async ({ page, fleet, tenant, signIn }) => {
   const report = `<testsuite name="cart"><testcase name="&lt;b&gt;total"><flakyFailure/></testcase></testsuite>`;
@@ -12,7 +12,7 @@ test("usage shows a tenant's own attempts and flaky tests", async ({ page, fleet
   ];
   await signIn("viewer");
   await page.goto("/");
-  await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: "Usage" }).click();
+  await openPage(page, "Runs", "Usage");
   await expect(page.getByText("No finished attempts in this period")).toBeVisible();
 
   await fleet.api(IdentityService).createTenant({ id: `${tenant}-other` });

@@ -5,7 +5,7 @@ import { EnvironmentService } from "@proto/hosting_pb";
 import { RepoService } from "@proto/repos_pb";
 import { checkAppearance } from "../support/appearance";
 import { busybox, Shop } from "../support/shop";
-import { button, expect, logLines, submitDialog, test } from "../support/test";
+import { button, expect, logLines, openPage, submitDialog, test } from "../support/test";
 
 test.use({ docker: true });
 
@@ -62,7 +62,7 @@ test("a change goes from a pull request to production and is rolled back", async
     await shop.start();
 
     await test.step("an admin adds policies, and an invalid one is refused with its position", async () => {
-      await link(page, "Policies").click();
+      await openPage(page, "Changes", "Policies");
       await button(page, "Add policy").click();
       await page.getByLabel("Policy file").fill(policy.replace("approvals", "aprovals"));
       await button(page, "Apply").click();
@@ -71,13 +71,13 @@ test("a change goes from a pull request to production and is rolled back", async
       await expect(region(page, "Version 1")).toContainText("count: 1");
       await shop.addService();
       await check(page, "policy");
-      await link(page, "Policies").click();
+      await openPage(page, "Changes", "Policies");
       await button(page, "Add policy").click();
       await page.getByLabel("Policy file").fill(reviewPolicy);
       await button(page, "Apply").click();
       await expect(page.getByRole("dialog")).toContainText("the review policies of main change");
       await submitDialog(page, "Apply with these effects");
-      await link(page, "Policies").click();
+      await openPage(page, "Changes", "Policies");
       await expect(page.getByRole("row", { name: "Merging" })).toContainText("review");
       await check(page, "policies");
     });
@@ -93,12 +93,12 @@ test("a change goes from a pull request to production and is rolled back", async
       await button(page, "Approve").click();
       await submitDialog(page, "Approve");
       // The peer stock is never deployed.
-      const remaining = region(page, "Needs attention").getByRole("listitem");
-      await expect(remaining).toHaveText([/cannot call a peer in prod/, /cannot call a peer in beta/]);
+      await expect(region(page, "Broken in production").getByRole("listitem")).toHaveText([/cannot call a peer in prod/]);
+      await expect(region(page, "Needs attention").getByRole("listitem")).toHaveText([/cannot call a peer in beta/]);
     });
 
     await test.step("a pull request shows its conditions and sandbox until it is merged", async () => {
-      await link(page, "Pull requests").click();
+      await openPage(page, "Changes", "Pull requests");
       await link(page, title).click();
       await expect(region(page, "Sandboxes")).toContainText("Ready");
       await expect(region(page, "Conditions").getByRole("img", { name: "Not met" })).toHaveCount(1);
@@ -113,7 +113,7 @@ test("a change goes from a pull request to production and is rolled back", async
       await link(page, "storefront pr-1").click();
       await link(page, "Logs").click();
       await expect(logLines(page)).toContainText("serving welcome-back");
-      await link(page, "Pull requests").click();
+      await openPage(page, "Changes", "Pull requests");
       await button(page, "Resume").click();
       await submitDialog(page, "Resume");
       await expect(page.getByText("paused the merge queue")).toHaveCount(0);
@@ -125,7 +125,7 @@ test("a change goes from a pull request to production and is rolled back", async
     });
 
     await test.step("the inbox shows what will ship, and a rejected release can be promoted again", async () => {
-      await link(page, "Approvals").click();
+      await openPage(page, "Changes", "Approvals");
       await expect(page.getByRole("region", { name: "to prod" })).toContainText(title);
       await expect(link(page, "#1")).toHaveAttribute("href", /\/acme\/shop\/pulls\/1$/);
       await expect(region(page, "storefront r3 to prod").getByText(title)).toHaveCount(1);

@@ -6,7 +6,7 @@ import { checkAppearance, screenshots } from "../support/appearance";
 import { Fleet } from "../support/fleet";
 import { password } from "../support/gitea";
 import { publishBusybox, Team } from "../support/team";
-import { test as base, button, expect, logLines, shieldScripts, submitDialog } from "../support/test";
+import { test as base, button, expect, logLines, openPage, shieldScripts, submitDialog } from "../support/test";
 
 // The story starts with a cluster that no other test has used.
 const test = base.extend<{ team: Team }>({
@@ -189,7 +189,7 @@ async function setUpCluster(page: Page, fleet: Fleet, { gitea }: Team) {
   await expect(pool.getByRole("cell", { name: "1", exact: true })).toBeVisible();
   await check(page, "pools");
 
-  await link(page, "Policies").click();
+  await openPage(page, "Changes", "Policies");
   await button(page, "Add policy").click();
   await submitDialog(page, "Apply", { "Policy file": policy });
 }
@@ -267,7 +267,7 @@ test("a cluster goes from its first sign-in to a recovered service, without a te
   await test.step("the colleague approves it for production, which the guest cannot", async () => {
     await slow(attention(guest, "r1 needs approval for prod")).toContainText("is a guest");
     await expect(button(guest, "Approve")).toBeDisabled();
-    await expect(region(guest, "Recent runs").getByRole("listitem")).toHaveCount(2); // one build, and one verification
+    await expect(region(guest, "Workflows").getByRole("listitem")).toHaveCount(2); // one build, and one verification
     await guest.context().close();
     await approve(ben, "r1");
     await slow.poll(() => served(prod)).toBe("Hello, world");

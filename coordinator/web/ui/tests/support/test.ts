@@ -80,6 +80,15 @@ export async function signOut(page: Page): Promise<void> {
   await page.context().clearCookies();
 }
 
+/** Opens a page through its item in the top bar. */
+export async function openPage(page: Page, item: string, tab: string): Promise<void> {
+  await page.getByRole("navigation", { name: "Main" }).getByRole("link", { name: item }).click();
+  await page
+    .getByRole("navigation", { name: `Pages of ${item}` })
+    .getByRole("link", { name: tab })
+    .click();
+}
+
 export async function chooseFromMenu(page: Page, menu: string, item: string): Promise<void> {
   await button(page, menu).click();
   await page.getByRole("menuitem", { name: item }).click();

@@ -7,6 +7,7 @@ import { AdminService } from "@proto/api_pb";
 import type { AuditEntry } from "@proto/types_pb";
 import { useSession } from "@/app/session";
 import { Button } from "@/components/Button";
+import { FilterBar } from "@/components/FilterBar";
 import { TextFilter } from "@/components/Filters";
 import { Options } from "@/components/Form";
 import { Card, Page } from "@/components/Layout";
@@ -53,10 +54,16 @@ export default function AuditPage() {
       <input type="date" value={filter(name)} onChange={(event) => setFilters({ [name]: event.target.value })} />
     </label>
   );
+  const active = Object.keys(noFilters).filter(filter).length;
+  const clear = active > 0 && (
+    <Button variant="quiet" onClick={() => setFilters(noFilters)}>
+      Clear
+    </Button>
+  );
   return (
     <Page title="Audit log" lead="Changes by users and tokens, newest first.">
       <Card>
-        <div className="filters" role="search" aria-label="Filter the audit log">
+        <FilterBar label="Filter the audit log" active={active} actions={clear}>
           <select aria-label="Tenant" value={filter("tenant")} onChange={(event) => setFilters({ tenant: event.target.value })}>
             <Options options={[["", "All tenants"], ...tenants.map(({ tenant }) => tenant)]} />
           </select>
@@ -65,12 +72,7 @@ export default function AuditPage() {
           {text("run", "Run")}
           {date("from", "From")}
           {date("to", "To")}
-          {Object.keys(noFilters).some(filter) && (
-            <Button variant="quiet" onClick={() => setFilters(noFilters)}>
-              Clear
-            </Button>
-          )}
-        </div>
+        </FilterBar>
         <Loaded query={audit}>
           {({ entries, next }) => (
             <>

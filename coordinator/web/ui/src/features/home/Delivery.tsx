@@ -2,21 +2,28 @@ import { useQuery } from "@connectrpc/connect-query";
 import { Plus } from "lucide-react";
 import { Link } from "wouter";
 import { HostingService, type Service } from "@proto/hosting_pb";
-import { OverviewService } from "@proto/overview_pb";
+import type { Attention } from "@proto/overview_pb";
 import { live } from "@/api/client";
-import { useWatch } from "@/api/watch";
 import { useSession } from "@/app/session";
 import { Card } from "@/components/Layout";
 import { OutsideLink } from "@/components/Links";
-import { Loaded } from "@/components/States";
 import { StatusIcon } from "@/components/Status";
 import { AttentionCard } from "@/features/services/Attention";
 import { paths } from "@/lib/paths";
 
-/** Lists the failures and waiting states of all services that the user can see. */
-export function NeedsAttention() {
-  const query = useWatch(OverviewService.method.listAttention, {});
-  return <Loaded query={query}>{({ items }) => <AttentionCard items={items} showService />}</Loaded>;
+const breaksProduction = ({ failure, production }: Attention) => failure && production;
+
+export function BrokenProduction({ items }: { items: Attention[] }) {
+  return (
+    <div className="home-production">
+      <AttentionCard title="Broken in production" items={items.filter(breaksProduction)} showService />
+    </div>
+  );
+}
+
+/** Lists the other failures and waiting states of services. */
+export function NeedsAttention({ items }: { items: Attention[] }) {
+  return <AttentionCard items={items.filter((item) => !breaksProduction(item))} showService />;
 }
 
 const listed = 8;

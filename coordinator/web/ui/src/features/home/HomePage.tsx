@@ -2,27 +2,28 @@ import { useQuery } from "@connectrpc/connect-query";
 import { Boxes, Plus } from "lucide-react";
 import { lazy, Suspense } from "react";
 import { Link } from "wouter";
-import { DashboardService, type GetHomeResponse } from "@proto/views_pb";
+import { OverviewService } from "@proto/overview_pb";
+import { DashboardService } from "@proto/views_pb";
 import { live } from "@/api/client";
+import { useWatch } from "@/api/watch";
 import { useSession } from "@/app/session";
 import { Card, Page } from "@/components/Layout";
 import { Empty, Loaded } from "@/components/States";
 import { Badge } from "@/components/Status";
-import { Ago } from "@/components/Time";
-import { RunList } from "@/features/run/RunList";
 import { actorName } from "@/lib/format";
 import { paths } from "@/lib/paths";
-import { RecentRuns } from "./RecentRuns";
+import { SideRuns } from "./SideRuns";
+import { Workflows } from "./Workflows";
 import "./home.css";
 
 const Checklist = lazy(() => import("@/features/setup/Checklist"));
 const RepoProblems = lazy(() => import("@/features/setup/RepoProblems"));
+const BrokenProduction = lazy(() => import("./Delivery").then((module) => ({ default: module.BrokenProduction })));
 const NeedsAttention = lazy(() => import("./Delivery").then((module) => ({ default: module.NeedsAttention })));
 const Services = lazy(() => import("./Delivery").then((module) => ({ default: module.Services })));
 
 export function HomePage() {
-  const { tenants, canCreateTenant, clusterRole, actor } = useSession();
-  const home = useQuery(DashboardService.method.getHome, {}, { ...live, enabled: tenants.length > 0 });
+  const { tenants, canCreateTenant, actor } = useSession();
   if (tenants.length === 0) {
     return (
       <Page title="Welcome to Slipway" narrow>
@@ -42,20 +43,44 @@ export function HomePage() {
       </Page>
     );
   }
+  return <Overview />;
+}
+
+const ownRuns = 5;
+
+/** The number of its calls does not depend on the number of workflows, services or tenants. */
+function Overview() {
+  const { tenants, canCreateTenant, clusterRole } = useSession();
+  const home = useQuery(DashboardService.method.getHome, { workflows: true }, live);
+  const attention = useWatch(OverviewService.method.listAttention, {});
+  const { mine = [], blocked = [], workflows = [] } = home.data ?? {};
+  const checklist = home.data && clusterRole === "admin" && <Checklist />;
   return (
     <Page title="Home">
+      <Suspense>
+        <Loaded query={attention}>{({ items }) => <BrokenProduction items={items} />}</Loaded>
+      </Suspense>
       <div className="home">
         <div className="stack">
           <Suspense>
             <RepoProblems />
-            {clusterRole === "admin" && <Checklist />}
+            {workflows.length === 0 && checklist}
           </Suspense>
-          <Suspense>
-            <NeedsAttention />
-          </Suspense>
-          <Loaded query={home}>{(data) => <Overview home={data} />}</Loaded>
+          <Loaded query={home}>{(data) => <Workflows home={data} />}</Loaded>
         </div>
         <div className="stack">
+          <Suspense>{attention.data && <NeedsAttention items={attention.data.items} />}</Suspense>
+          {blocked.length > 0 && (
+            <Card title="Waiting for you" lead="Open a run to approve its step.">
+              <SideRuns runs={blocked} />
+            </Card>
+          )}
+          <Suspense>{workflows.length > 0 && checklist}</Suspense>
+          {mine.length > 0 && (
+            <Card title="Your runs">
+              <SideRuns runs={mine.slice(0, ownRuns)} />
+            </Card>
+          )}
           <Suspense>
             <Services />
           </Suspense>
@@ -84,43 +109,5 @@ export function HomePage() {
         </div>
       </div>
     </Page>
-  );
-}
-
-function Overview({ home: { mine, broken, blocked } }: { home: GetHomeResponse }) {
-  const streaks = new Map(broken.map((entry) => [entry.run, entry]));
-  return (
-    <>
-      {blocked.length > 0 && (
-        <Card title="Waiting for you" lead="Open a run to approve its step.">
-          <RunList runs={blocked} showTenant />
-        </Card>
-      )}
-      {broken.length > 0 && (
-        <Card title="Broken default branches">
-          <RunList
-            runs={broken.flatMap(({ run }) => run ?? [])}
-            showTenant
-            note={(run) => {
-              const { failures = 1, since } = streaks.get(run) ?? {};
-              return failures > 1 ? (
-                <>
-                  {failures} failures in a row, the first <Ago at={since} />
-                </>
-              ) : (
-                "First failure"
-              );
-            }}
-          />
-        </Card>
-      )}
-      {mine.length > 0 ? (
-        <Card title="Your runs">
-          <RunList runs={mine} showTenant note={() => null} />
-        </Card>
-      ) : (
-        <RecentRuns />
-      )}
-    </>
   );
 }

@@ -1,13 +1,14 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { ArrowDownToLine, ArrowUpToLine, Clock, Download, Maximize2, Minimize2, ScrollText, WrapText } from "lucide-react";
-import { useCallback, useEffect, useRef, useState, useSyncExternalStore } from "react";
+import { useCallback, useEffect, useMemo, useRef, useState, useSyncExternalStore } from "react";
+import type { LogExcerpt } from "@proto/types_pb";
 import { LogService } from "@proto/views_pb";
 import { report } from "@/api/action";
 import { errorText, isTransient, logClient } from "@/api/client";
 import { Button } from "@/components/Button";
 import { Empty, Failure, Loading } from "@/components/States";
 import { count } from "@/lib/format";
-import { usePreference, useShortcut } from "@/lib/hooks";
+import { useNarrow, usePreference, useShortcut } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { Excerpt } from "./Excerpt";
 import { LogRow } from "./LogRow";
@@ -23,6 +24,18 @@ interface Props {
   /** The length of the log, if it is finished and complete. */
   lines: number | undefined;
   failed: boolean;
+}
+
+/** An excerpt has up to 30 lines, so it would repeat most of a log of this length. The log marks the error itself. */
+const shortLog = 60;
+/** A phone shows about this many lines of a log without scrolling. */
+const linesOnPhone = 3;
+
+/** Returns what to show above a log: nothing for a short one, except the error's line if a phone would hide it. */
+function quote(excerpt: LogExcerpt, total: number, narrow: boolean): LogExcerpt | undefined {
+  if (total > shortLog) return excerpt;
+  if (!narrow || excerpt.line <= linesOnPhone) return undefined;
+  return { ...excerpt, lines: excerpt.lines.filter(({ line }) => line === excerpt.line) };
 }
 
 type Range = [first: number, last: number];
@@ -56,6 +69,8 @@ export function LogViewer({ log, lines, failed }: Props) {
   );
   const excerpt = diagnose ? diagnosis.data?.excerpt : undefined;
   const cause = excerpt?.line ? excerpt.line - 1 : undefined;
+  const narrow = useNarrow();
+  const quoted = useMemo(() => excerpt && quote(excerpt, total ?? 0, narrow), [excerpt, total, narrow]);
   const searching = diagnose && diagnosis.isPending;
   const important = [...(selected ?? []), ...(cause === undefined ? [] : [cause])];
   const { folds, reveal, toggle } = useFolds(source, searching ? undefined : important);
@@ -150,7 +165,7 @@ export function LogViewer({ log, lines, failed }: Props) {
 
   return (
     <>
-      {excerpt?.matched && <Excerpt excerpt={excerpt} onGoTo={goTo} />}
+      {quoted?.matched && <Excerpt excerpt={quoted} onGoTo={goTo} />}
       <div className={expanded ? "log expanded" : "log"}>
         <div className="log-toolbar">
           <SearchBox

@@ -12,6 +12,7 @@ import { Badge, StatusBadge, StatusIcon } from "@/components/Status";
 import { Ago } from "@/components/Time";
 import { RetryPromotionDialog } from "@/features/promotions/Retry";
 import { RunDelivery, useRetryRefusal } from "@/features/promotions/RunDelivery";
+import { workflowOf } from "@/features/workflow/identity";
 import { count, duration, sentence, shortId } from "@/lib/format";
 import { paths, withQuery } from "@/lib/paths";
 import { isFailed, isFinished } from "@/lib/states";
@@ -31,7 +32,7 @@ export function RunHeader({ run }: { run: Run }) {
         <div className="run-name">
           <h1>
             <Link href={paths.tenant(run.tenant)}>{run.tenant}</Link> <span className="muted">/</span>{" "}
-            <Link href={withQuery(paths.tenant(run.tenant), { workflow: run.workflow })}>{run.workflow}</Link>
+            <Link href={paths.workflow(workflowOf(run))}>{run.workflow}</Link>
             {run.number > 0 && <span title={run.id}>#{run.number}</span>}
           </h1>
           {run.number === 0 && (

@@ -28,7 +28,7 @@ import { useRun } from "./useRun";
 import { WorkflowTab } from "./WorkflowTab";
 import "./run.css";
 
-/** The tabs of a run, at /runs/RUN/ID. The first is the default. */
+/** The tabs of a run, at /runs/RUN/ID. The first is the default. An empty one keeps its URL, but is not listed. */
 const tabs: { id: string; title: string; view: ComponentType<RunTabProps>; count?: (run: Run) => number }[] = [
   { id: "steps", title: "Steps", view: StepsTab, count: (run) => run.steps.length },
   { id: "graph", title: "Graph", view: GraphTab },
@@ -72,13 +72,19 @@ export function RunPage() {
 
 function RunTabs({ run, current }: { run: Run; current: string | undefined }) {
   const tests = useTestProblems(run);
-  const { annotations = [], omitted = 0 } = useAnnotations(run).data ?? {};
+  const { annotations = [], omitted = 0, problems = [] } = useAnnotations(run).data ?? {};
+  const empty: Record<string, boolean> = {
+    tests: !run.steps.some((step) => step.reportsTests && step.attempts.some(({ fence, reused }) => fence || reused)) && !tests?.plans,
+    annotations: annotations.length + problems.length === 0,
+    artifacts: runArtifacts(run).length === 0,
+  };
+  const shown = tabs.filter(({ id }) => id === current || !empty[id]);
   return (
     <>
       <MissingTests run={run} missing={tests?.missing} />
       <Tabs
         label="Run"
-        tabs={tabs.map((tab, i) => ({
+        tabs={shown.map((tab, i) => ({
           title: tab.title,
           href: paths.run(run.id, i > 0 ? tab.id : undefined),
           current: tab.id === current,

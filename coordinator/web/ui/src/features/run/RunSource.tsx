@@ -1,6 +1,10 @@
-import { GitBranch, GitCommitHorizontal, GitPullRequest, Tag } from "lucide-react";
+import { GitBranch, GitCommitHorizontal, GitMerge, GitPullRequest, Tag } from "lucide-react";
 import type { Run } from "@proto/types_pb";
+import { Badge } from "@/components/Status";
 import { actorName } from "@/lib/format";
+
+/** Starts the refs of the commits that a merge queue tests. */
+const mergeTestRef = "refs/slipway/";
 
 /** Shows the branch or tag and the commit of a run. */
 export function RunSource({ run }: { run: Run }) {
@@ -8,6 +12,12 @@ export function RunSource({ run }: { run: Run }) {
   const name = run.pullRequest ? `#${run.pullRequest} ${run.branch}` : run.tag || run.branch;
   return (
     <>
+      {run.ref.startsWith(mergeTestRef) && (
+        <Badge tone="active" title="It tests the merge that the queue will make">
+          <GitMerge size={12} />
+          Merge queue
+        </Badge>
+      )}
       {name && (
         <span className="inline">
           <Icon size={14} />

@@ -56,7 +56,7 @@ export function StepPanel({ run, step }: { run: Run; step: Step }) {
       <div className="step-header">
         <div className="step-title">
           <StatusIcon state={step.state} size={18} />
-          <h2 className="truncate">{stepName(step)}</h2>
+          <h2 className="step-name">{stepName(step)}</h2>
           {step.runsIn && (
             <Badge title="The step runs beside the service, with its network, configuration and identity">In environment</Badge>
           )}

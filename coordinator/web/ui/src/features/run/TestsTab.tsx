@@ -19,8 +19,8 @@ import { ShardPlanCard } from "./ShardPlans";
 export function useTestProblems(run: Run) {
   const wanted = run.steps.some(({ state, shardCount }) => isFailed(state) || state === "soft_failed" || shardCount > 1);
   const load = async (signal: AbortSignal) => {
-    const totals = wanted ? (await resultClient.listTests({ run: run.id, latest: true, limit: 1 }, { signal })).totals : undefined;
-    return { failed: totals?.failed ?? 0, missing: totals?.missing ?? 0 };
+    const found = wanted ? await resultClient.listTests({ run: run.id, latest: true, limit: 1 }, { signal }) : undefined;
+    return { failed: found?.totals?.failed ?? 0, missing: found?.totals?.missing ?? 0, plans: found?.plans.length ?? 0 };
   };
   return useReports(run, ["test problems", wanted], load).data;
 }

@@ -9,7 +9,7 @@ import { Elapsed } from "@/components/Time";
 import { bytes, duration, words } from "@/lib/format";
 import { useNow } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
-import { isFinished, toneOf } from "@/lib/states";
+import { isFailed, isFinished, toneOf } from "@/lib/states";
 import { PathSummary, Segments } from "./CriticalPath";
 import { isNotable, partCost, partName } from "./preparation";
 import type { RunTabProps } from "./tab";
@@ -21,6 +21,8 @@ function rowsOf(step: Step): { id: string; step: Step; part?: PreparationPart }[
   const parts = step.attempts.at(-1)?.preparation.filter(isNotable) ?? [];
   return [{ id: step.id, step }, ...parts.map((part, index) => ({ id: `${step.id} ${index}`, step, part }))];
 }
+
+const failedFirst = (a: Step, b: Step) => Number(isFailed(b.state)) - Number(isFailed(a.state));
 
 export function TimelineTab({ run }: RunTabProps) {
   const finished = isFinished(run.state);
@@ -81,7 +83,7 @@ export function TimelineTab({ run }: RunTabProps) {
           <small>{duration(path.totalSeconds)}</small>
         </div>
       )}
-      <VirtualList items={run.steps.flatMap(rowsOf)} rowHeight={34}>
+      <VirtualList items={run.steps.toSorted(failedFirst).flatMap(rowsOf)} rowHeight={34}>
         {({ step, part }) =>
           part ? (
             partRow(part)
@@ -89,7 +91,7 @@ export function TimelineTab({ run }: RunTabProps) {
             <Link className="timeline-row" href={paths.step(run.id, step.id)}>
               <span className="inline">
                 <StatusIcon state={step.state} />
-                <span className="truncate">{stepName(step)}</span>
+                <span className="step-name">{stepName(step)}</span>
               </span>
               <span className="timeline-track">
                 <Segments segments={onPath(step.id)} total={length / 1000} />

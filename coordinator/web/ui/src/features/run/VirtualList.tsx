@@ -3,6 +3,7 @@ import { type ReactNode, useEffect, useRef } from "react";
 
 interface Props<T> {
   items: T[];
+  /** The least height of a row. A row grows with its content. */
   rowHeight: number;
   /** The index of an item to keep in view, or -1. */
   focus?: number;
@@ -16,6 +17,7 @@ export function VirtualList<T extends { id: string }>({ items, rowHeight, focus 
     count: items.length,
     getScrollElement: () => scroller.current,
     estimateSize: () => rowHeight,
+    getItemKey: (index) => items[index]?.id ?? index,
     overscan: 10,
   });
   useEffect(() => {
@@ -28,7 +30,14 @@ export function VirtualList<T extends { id: string }>({ items, rowHeight, focus 
           const item = items[index];
           return (
             item && (
-              <li key={item.id} style={{ top: start, height: rowHeight }} aria-setsize={items.length} aria-posinset={index + 1}>
+              <li
+                key={item.id}
+                ref={list.measureElement}
+                data-index={index}
+                style={{ top: start, minHeight: rowHeight }}
+                aria-setsize={items.length}
+                aria-posinset={index + 1}
+              >
                 {children(item)}
               </li>
             )

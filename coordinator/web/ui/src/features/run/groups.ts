@@ -4,11 +4,10 @@ import type { Step } from "@proto/types_pb";
 export interface Group {
   id: string;
   steps: Step[];
-  open: boolean;
 }
 
-/** Puts a row for each group before its steps, and leaves out the steps of closed groups. */
-export function groupRows(steps: Step[], isOpen: (group: string) => boolean): (Step | Group)[] {
+/** Replaces the steps of each matrix with one group. */
+export function groupSteps(steps: Step[]): (Step | Group)[] {
   const heads: (Step | Group)[] = [];
   const groups = new Map<string, Group>(); // the steps of a computed matrix come last in their run
   for (const step of steps) {
@@ -16,12 +15,12 @@ export function groupRows(steps: Step[], isOpen: (group: string) => boolean): (S
     if (known) known.steps.push(step);
     else if (step.group === "") heads.push(step);
     else {
-      const group = { id: step.group, steps: [step], open: isOpen(step.group) };
+      const group = { id: step.group, steps: [step] };
       groups.set(group.id, group);
       heads.push(group);
     }
   }
-  return heads.flatMap((head) => ("steps" in head && head.open ? [head, ...head.steps] : [head]));
+  return heads;
 }
 
 /** Leaves out the steps that have only computed a matrix, which must not count as jobs that passed. */

@@ -1,7 +1,8 @@
 import { timestampDate } from "@bufbuild/protobuf/wkt";
+import type { ReactNode } from "react";
 import type { GetRunStatsResponse, RunStats } from "@proto/views_pb";
 import { Bars, type Series } from "@/components/Bars";
-import { Options } from "@/components/Form";
+import { type Option, Options } from "@/components/Form";
 import { Card } from "@/components/Layout";
 import { count, duration } from "@/lib/format";
 import { useNarrow } from "@/lib/hooks";
@@ -18,6 +19,8 @@ const durations: Series<RunStats>[] = [
   { name: "95th percentile", className: "tone-active faint", value: (day) => day.p95Seconds - day.medianSeconds },
 ];
 
+export const periods = [7, 14, 30, 90].map((n): Option => [String(n), `${n} days`]);
+
 export function Charts({ stats, days, onDays }: { stats: GetRunStatsResponse; days: number; onDays: (days: string) => void }) {
   const { passed = 0, failed = 0, medianSeconds = 0, p95Seconds = 0 } = stats.total ?? {};
   const finished = passed + failed;
@@ -33,6 +36,19 @@ export function Charts({ stats, days, onDays }: { stats: GetRunStatsResponse; da
     );
   }
   return (
+    <Trends stats={stats}>
+      <select aria-label="Period" value={days} onChange={(event) => onDays(event.target.value)}>
+        <Options options={periods} />
+      </select>
+    </Trends>
+  );
+}
+
+/** Charts the results and the durations of runs by day. Its child is a control beside the first title. */
+export function Trends({ stats, children }: { stats: GetRunStatsResponse; children?: ReactNode }) {
+  const { passed = 0, failed = 0, medianSeconds = 0, p95Seconds = 0 } = stats.total ?? {};
+  const finished = passed + failed;
+  return (
     <div className="grid">
       <Card padded>
         <div className="chart-header">
@@ -40,9 +56,7 @@ export function Charts({ stats, days, onDays }: { stats: GetRunStatsResponse; da
           <p>
             <strong>{finished > 0 ? `${Math.floor((100 * passed) / finished)}%` : "–"}</strong> of {count(finished, "run")}
           </p>
-          <select aria-label="Period" value={days} onChange={(event) => onDays(event.target.value)}>
-            <Options options={[7, 14, 30, 90].map((n) => [String(n), `${n} days`])} />
-          </select>
+          {children}
         </div>
         <Bars
           periods={stats.days}

@@ -10,18 +10,20 @@ import { DashboardService } from "@proto/views_pb";
 import { live } from "@/api/client";
 import { useAccess, useSession } from "@/app/session";
 import { Button, Snippet } from "@/components/Button";
+import { FilterBar } from "@/components/FilterBar";
 import { TextFilter } from "@/components/Filters";
 import { type Option, Options } from "@/components/Form";
 import { Card } from "@/components/Layout";
 import { Empty, Loaded } from "@/components/States";
 import { Pager } from "@/components/Table";
 import { RunsByCommit } from "@/features/run/RunsByCommit";
+import { workflowLabel, workflowOf } from "@/features/workflow/identity";
+import { WorkflowList } from "@/features/workflow/WorkflowList";
 import { words } from "@/lib/format";
 import { useFilters } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
 import { runStates } from "@/lib/states";
 import { Charts } from "./Charts";
-import { LastRuns } from "./LastRuns";
 
 const states: Option[] = [["", "Any state"], ...runStates.map((state): Option => [state, words(state)])];
 const noFilters = {
@@ -38,6 +40,8 @@ const noFilters = {
   archive: "",
 };
 
+const foldedFilters = ["author", "commit", "agent", "label", "from", "to"];
+
 function labelFilter(text: string): Record<string, string> {
   const [key, ...value] = text.split("=");
   return key ? { [key]: value.join("=") } : {};
@@ -53,7 +57,7 @@ function midnight(date: string, days = 0) {
 
 export function RunsTab({ tenant }: { tenant: string }) {
   const [filter, setFilters] = useFilters();
-  const scope = { tenant, workflow: filter("workflow"), branch: filter("branch") };
+  const scope = { tenant, repository: filter("repository") || undefined, workflow: filter("workflow"), branch: filter("branch") };
   const days = Number(filter("days")) || 14;
   const stats = useQuery(
     DashboardService.method.getRunStats,
@@ -63,8 +67,7 @@ export function RunsTab({ tenant }: { tenant: string }) {
   const charts = (
     <Loaded query={stats}>{(data) => <Charts stats={data} days={days} onDays={(next) => setFilters({ days: next })} />}</Loaded>
   );
-  // The statistics cover all repositories, so they would contradict a list of one.
-  return <FilteredRuns tenant={tenant} suggestions={stats.data} charts={!filter("repository") && charts} />;
+  return <FilteredRuns tenant={tenant} suggestions={stats.data} charts={charts} />;
 }
 
 interface Props {
@@ -122,29 +125,39 @@ export function FilteredRuns({ tenant, suggestions, charts }: Props) {
   return (
     <>
       {charts}
-      {scope.workflow && <LastRuns scope={scope} />}
+      {scope.workflow && <NamedWorkflows {...scope} />}
       <Card>
-        <div className="filters" role="search" aria-label="Filter runs">
+        <FilterBar
+          label="Filter runs"
+          active={Object.keys(noFilters).filter(filter).length}
+          moreActive={foldedFilters.some(filter)}
+          more={
+            <>
+              {text("author", "Started by")}
+              {text("commit", "Commit")}
+              {text("agent", "Agent")}
+              {text("label", "Label: key=value")}
+              {date("from", "First day")}
+              {date("to", "Last day")}
+            </>
+          }
+          actions={
+            filtered && (
+              <Button variant="quiet" onClick={() => setFilters(noFilters)}>
+                Clear
+              </Button>
+            )
+          }
+        >
           <select aria-label="Repository" value={repository} onChange={(event) => setFilters({ repository: event.target.value })}>
             <Options options={[["", "Any repository"], ...repositories]} />
           </select>
           {text("workflow", "Workflow", suggestions?.workflows)}
           {text("branch", "Branch", suggestions?.branches)}
-          {text("author", "Started by")}
-          {text("commit", "Commit")}
-          {text("agent", "Agent")}
-          {text("label", "Label: key=value")}
           <select aria-label="State" value={filter("state")} onChange={(event) => setFilters({ state: event.target.value })}>
             <Options options={states} />
           </select>
-          {date("from", "First day")}
-          {date("to", "Last day")}
-          {filtered && (
-            <Button variant="quiet" onClick={() => setFilters(noFilters)}>
-              Clear
-            </Button>
-          )}
-        </div>
+        </FilterBar>
         <Loaded query={runs}>
           {({ runs: rows, next, archiveSkipped }) => (
             <>
@@ -172,6 +185,40 @@ export function FilteredRuns({ tenant, suggestions, charts }: Props) {
         </Loaded>
       </Card>
     </>
+  );
+}
+
+/** Shows the workflow that the filters name. If several repositories have one of that name, it links to the page of each. */
+function NamedWorkflows({ tenant, repository, workflow }: { tenant: string | undefined; repository: string; workflow: string }) {
+  const all = useQuery(DashboardService.method.getHome, { workflows: true }, live).data?.workflows ?? [];
+  const named = all.filter(({ history }) => {
+    const key = history?.latest && workflowOf(history.latest);
+    return key?.name === workflow && (!tenant || key.tenant === tenant) && (!repository || key.repository === repository);
+  });
+  if (named.length === 0) return null;
+  if (named.length === 1) {
+    return (
+      <Card>
+        <WorkflowList workflows={named} />
+      </Card>
+    );
+  }
+  const keys = named.flatMap(({ history }) => (history?.latest ? [workflowOf(history.latest)] : []));
+  return (
+    <details className="named-workflows">
+      <summary>
+        {keys.length} workflows are named {workflow}
+      </summary>
+      <ul>
+        {keys.map((key) => (
+          <li key={paths.workflow(key)}>
+            <Link href={paths.workflow(key)}>
+              {workflowLabel(key)} of {key.repository || key.tenant}
+            </Link>
+          </li>
+        ))}
+      </ul>
+    </details>
   );
 }
 
