@@ -877,11 +877,12 @@ type Step struct {
 	Deploy        string                 `protobuf:"bytes,51,opt,name=deploy,proto3" json:"deploy,omitempty"`                                      // the environment of a deploy step, as written in the workflow
 	RunsIn        string                 `protobuf:"bytes,52,opt,name=runs_in,json=runsIn,proto3" json:"runs_in,omitempty"`                        // "environment", or empty for a build host
 	Services      []*StepService         `protobuf:"bytes,53,rep,name=services,proto3" json:"services,omitempty"`
-	Expands       bool                   `protobuf:"varint,60,opt,name=expands,proto3" json:"expands,omitempty"`                          // it runs on no agent, and adds the steps of a job whose matrix is computed
-	Excerpt       *LogExcerpt            `protobuf:"bytes,130,opt,name=excerpt,proto3" json:"excerpt,omitempty"`                          // only from GetRun, on request
-	Reuse         *StepReuse             `protobuf:"bytes,61,opt,name=reuse,proto3" json:"reuse,omitempty"`                               // set for a step with skip_if_passed, once its lookup has ended
-	Debuggable    bool                   `protobuf:"varint,120,opt,name=debuggable,proto3" json:"debuggable,omitempty"`                   // its command has failed, and `slipway step shell` can repeat it
-	CleanRetry    bool                   `protobuf:"varint,121,opt,name=clean_retry,json=cleanRetry,proto3" json:"clean_retry,omitempty"` // it has failed in a run that may use an earlier run's files, so a retry with clean may pass
+	Expands       bool                   `protobuf:"varint,60,opt,name=expands,proto3" json:"expands,omitempty"`                                // it runs on no agent, and adds the steps of a job whose matrix is computed
+	Excerpt       *LogExcerpt            `protobuf:"bytes,130,opt,name=excerpt,proto3" json:"excerpt,omitempty"`                                // only from GetRun, on request
+	Reuse         *StepReuse             `protobuf:"bytes,61,opt,name=reuse,proto3" json:"reuse,omitempty"`                                     // set for a step with skip_if_passed, once its lookup has ended
+	Debuggable    bool                   `protobuf:"varint,120,opt,name=debuggable,proto3" json:"debuggable,omitempty"`                         // its command has failed, and `slipway step shell` can repeat it
+	CleanRetry    bool                   `protobuf:"varint,121,opt,name=clean_retry,json=cleanRetry,proto3" json:"clean_retry,omitempty"`       // it has failed in a run that may use an earlier run's files, so a retry with clean may pass
+	ReportsTests  bool                   `protobuf:"varint,122,opt,name=reports_tests,json=reportsTests,proto3" json:"reports_tests,omitempty"` // it names test reports under `tests`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1150,6 +1151,13 @@ func (x *Step) GetDebuggable() bool {
 func (x *Step) GetCleanRetry() bool {
 	if x != nil {
 		return x.CleanRetry
+	}
+	return false
+}
+
+func (x *Step) GetReportsTests() bool {
+	if x != nil {
+		return x.ReportsTests
 	}
 	return false
 }
@@ -4368,7 +4376,7 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
 	"\x04what\x18\x03 \x01(\tR\x04what\x12\x10\n" +
 	"\x03run\x18\x04 \x01(\tR\x03run\x12*\n" +
-	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\x90\n" +
+	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xb5\n" +
 	"\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -4416,7 +4424,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"debuggable\x18x \x01(\bR\n" +
 	"debuggable\x12\x1f\n" +
 	"\vclean_retry\x18y \x01(\bR\n" +
-	"cleanRetry\x1a:\n" +
+	"cleanRetry\x12#\n" +
+	"\rreports_tests\x18z \x01(\bR\freportsTests\x1a:\n" +
 	"\fOutputsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +

@@ -1149,6 +1149,7 @@ func (x *RepeatRunResponse) GetRun() *Run {
 
 type GetHomeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Workflows     bool                   `protobuf:"varint,1,opt,name=workflows,proto3" json:"workflows,omitempty"` // also summarize each workflow
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1183,13 +1184,22 @@ func (*GetHomeRequest) Descriptor() ([]byte, []int) {
 	return file_slipway_v1_views_proto_rawDescGZIP(), []int{16}
 }
 
+func (x *GetHomeRequest) GetWorkflows() bool {
+	if x != nil {
+		return x.Workflows
+	}
+	return false
+}
+
 type GetHomeResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Mine          []*Run                 `protobuf:"bytes,1,rep,name=mine,proto3" json:"mine,omitempty"` // the caller's latest runs, without steps
-	Broken        []*BrokenBranch        `protobuf:"bytes,2,rep,name=broken,proto3" json:"broken,omitempty"`
-	Blocked       []*Run                 `protobuf:"bytes,3,rep,name=blocked,proto3" json:"blocked,omitempty"` // runs with a block step that the caller can approve
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Mine             []*Run                 `protobuf:"bytes,1,rep,name=mine,proto3" json:"mine,omitempty"` // the caller's latest runs, without steps
+	Broken           []*BrokenBranch        `protobuf:"bytes,2,rep,name=broken,proto3" json:"broken,omitempty"`
+	Blocked          []*Run                 `protobuf:"bytes,3,rep,name=blocked,proto3" json:"blocked,omitempty"`     // runs with a block step that the caller can approve
+	Workflows        []*WorkflowSummary     `protobuf:"bytes,4,rep,name=workflows,proto3" json:"workflows,omitempty"` // on request; broken ones first, then the most recent; at most 500
+	OmittedWorkflows int32                  `protobuf:"varint,5,opt,name=omitted_workflows,json=omittedWorkflows,proto3" json:"omitted_workflows,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetHomeResponse) Reset() {
@@ -1243,6 +1253,219 @@ func (x *GetHomeResponse) GetBlocked() []*Run {
 	return nil
 }
 
+func (x *GetHomeResponse) GetWorkflows() []*WorkflowSummary {
+	if x != nil {
+		return x.Workflows
+	}
+	return nil
+}
+
+func (x *GetHomeResponse) GetOmittedWorkflows() int32 {
+	if x != nil {
+		return x.OmittedWorkflows
+	}
+	return 0
+}
+
+// WorkflowSummary describes one workflow of one repository. Its latest run has its tenant, repository, directory and name.
+type WorkflowSummary struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	History       *RunHistory            `protobuf:"bytes,1,opt,name=history,proto3" json:"history,omitempty"` // of all branches
+	Broken        *BrokenBranch          `protobuf:"bytes,2,opt,name=broken,proto3" json:"broken,omitempty"`   // set if its latest result on the default branch, within its last 200 runs, is a failure
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WorkflowSummary) Reset() {
+	*x = WorkflowSummary{}
+	mi := &file_slipway_v1_views_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkflowSummary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkflowSummary) ProtoMessage() {}
+
+func (x *WorkflowSummary) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_views_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkflowSummary.ProtoReflect.Descriptor instead.
+func (*WorkflowSummary) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *WorkflowSummary) GetHistory() *RunHistory {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+func (x *WorkflowSummary) GetBroken() *BrokenBranch {
+	if x != nil {
+		return x.Broken
+	}
+	return nil
+}
+
+// RunHistory has the last 30 runs of a workflow or of one of its branches, without debug runs.
+type RunHistory struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Latest        *Run                   `protobuf:"bytes,1,opt,name=latest,proto3" json:"latest,omitempty"` // without steps
+	Runs          []*RunResult           `protobuf:"bytes,2,rep,name=runs,proto3" json:"runs,omitempty"`     // newest first
+	Stats         *RunStats              `protobuf:"bytes,3,opt,name=stats,proto3" json:"stats,omitempty"`   // of those runs
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunHistory) Reset() {
+	*x = RunHistory{}
+	mi := &file_slipway_v1_views_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunHistory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunHistory) ProtoMessage() {}
+
+func (x *RunHistory) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_views_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunHistory.ProtoReflect.Descriptor instead.
+func (*RunHistory) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *RunHistory) GetLatest() *Run {
+	if x != nil {
+		return x.Latest
+	}
+	return nil
+}
+
+func (x *RunHistory) GetRuns() []*RunResult {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *RunHistory) GetStats() *RunStats {
+	if x != nil {
+		return x.Stats
+	}
+	return nil
+}
+
+// RunResult is a run in a RunHistory.
+type RunResult struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Number        int32                  `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	Branch        string                 `protobuf:"bytes,4,opt,name=branch,proto3" json:"branch,omitempty"`
+	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	Seconds       float64                `protobuf:"fixed64,6,opt,name=seconds,proto3" json:"seconds,omitempty"` // from its first step to its end, without the pauses before manual retries; 0 until it has finished
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunResult) Reset() {
+	*x = RunResult{}
+	mi := &file_slipway_v1_views_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunResult) ProtoMessage() {}
+
+func (x *RunResult) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_views_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunResult.ProtoReflect.Descriptor instead.
+func (*RunResult) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *RunResult) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RunResult) GetNumber() int32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *RunResult) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *RunResult) GetBranch() string {
+	if x != nil {
+		return x.Branch
+	}
+	return ""
+}
+
+func (x *RunResult) GetCreatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CreatedAt
+	}
+	return nil
+}
+
+func (x *RunResult) GetSeconds() float64 {
+	if x != nil {
+		return x.Seconds
+	}
+	return 0
+}
+
 // BrokenBranch is a workflow whose latest result on a default branch is a failure.
 type BrokenBranch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1255,7 +1478,7 @@ type BrokenBranch struct {
 
 func (x *BrokenBranch) Reset() {
 	*x = BrokenBranch{}
-	mi := &file_slipway_v1_views_proto_msgTypes[18]
+	mi := &file_slipway_v1_views_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1267,7 +1490,7 @@ func (x *BrokenBranch) String() string {
 func (*BrokenBranch) ProtoMessage() {}
 
 func (x *BrokenBranch) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[18]
+	mi := &file_slipway_v1_views_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1280,7 +1503,7 @@ func (x *BrokenBranch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokenBranch.ProtoReflect.Descriptor instead.
 func (*BrokenBranch) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *BrokenBranch) GetRun() *Run {
@@ -1311,13 +1534,16 @@ type GetRunStatsRequest struct {
 	Branch           string                 `protobuf:"bytes,3,opt,name=branch,proto3" json:"branch,omitempty"`
 	Days             int32                  `protobuf:"varint,4,opt,name=days,proto3" json:"days,omitempty"`                                                   // including today; default 14, at most 90
 	UtcOffsetMinutes int32                  `protobuf:"varint,5,opt,name=utc_offset_minutes,json=utcOffsetMinutes,proto3" json:"utc_offset_minutes,omitempty"` // of the time zone in which days start
+	Repository       *string                `protobuf:"bytes,6,opt,name=repository,proto3,oneof" json:"repository,omitempty"`                                  // as in ChangeSummary; empty selects the runs without one
+	Directory        *string                `protobuf:"bytes,7,opt,name=directory,proto3,oneof" json:"directory,omitempty"`                                    // of a monorepo; empty selects the root
+	Details          bool                   `protobuf:"varint,8,opt,name=details,proto3" json:"details,omitempty"`                                             // also return details; it needs a workflow
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetRunStatsRequest) Reset() {
 	*x = GetRunStatsRequest{}
-	mi := &file_slipway_v1_views_proto_msgTypes[19]
+	mi := &file_slipway_v1_views_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1329,7 +1555,7 @@ func (x *GetRunStatsRequest) String() string {
 func (*GetRunStatsRequest) ProtoMessage() {}
 
 func (x *GetRunStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[19]
+	mi := &file_slipway_v1_views_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1342,7 +1568,7 @@ func (x *GetRunStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunStatsRequest.ProtoReflect.Descriptor instead.
 func (*GetRunStatsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetRunStatsRequest) GetTenant() string {
@@ -1380,19 +1606,41 @@ func (x *GetRunStatsRequest) GetUtcOffsetMinutes() int32 {
 	return 0
 }
 
+func (x *GetRunStatsRequest) GetRepository() string {
+	if x != nil && x.Repository != nil {
+		return *x.Repository
+	}
+	return ""
+}
+
+func (x *GetRunStatsRequest) GetDirectory() string {
+	if x != nil && x.Directory != nil {
+		return *x.Directory
+	}
+	return ""
+}
+
+func (x *GetRunStatsRequest) GetDetails() bool {
+	if x != nil {
+		return x.Details
+	}
+	return false
+}
+
 type GetRunStatsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Total         *RunStats              `protobuf:"bytes,1,opt,name=total,proto3" json:"total,omitempty"`
 	Days          []*RunStats            `protobuf:"bytes,2,rep,name=days,proto3" json:"days,omitempty"`           // oldest first, including days without runs
 	Workflows     []string               `protobuf:"bytes,3,rep,name=workflows,proto3" json:"workflows,omitempty"` // of the period's runs, regardless of the filters; most recent first, at most 100
 	Branches      []string               `protobuf:"bytes,4,rep,name=branches,proto3" json:"branches,omitempty"`   // the branches of the period's runs, selected in the same way as workflows
+	Details       *WorkflowDetails       `protobuf:"bytes,5,opt,name=details,proto3" json:"details,omitempty"`     // on request
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetRunStatsResponse) Reset() {
 	*x = GetRunStatsResponse{}
-	mi := &file_slipway_v1_views_proto_msgTypes[20]
+	mi := &file_slipway_v1_views_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1652,7 @@ func (x *GetRunStatsResponse) String() string {
 func (*GetRunStatsResponse) ProtoMessage() {}
 
 func (x *GetRunStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[20]
+	mi := &file_slipway_v1_views_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1665,7 @@ func (x *GetRunStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunStatsResponse.ProtoReflect.Descriptor instead.
 func (*GetRunStatsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetRunStatsResponse) GetTotal() *RunStats {
@@ -1448,6 +1696,175 @@ func (x *GetRunStatsResponse) GetBranches() []string {
 	return nil
 }
 
+func (x *GetRunStatsResponse) GetDetails() *WorkflowDetails {
+	if x != nil {
+		return x.Details
+	}
+	return nil
+}
+
+// WorkflowDetails describes the selected runs of a period by branch and by step.
+type WorkflowDetails struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Runs            []*Run                 `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"`         // the latest 10, without steps
+	Branches        []*RunHistory          `protobuf:"bytes,2,rep,name=branches,proto3" json:"branches,omitempty"` // the default branch first, then the most recent; at most 20
+	OmittedBranches int32                  `protobuf:"varint,3,opt,name=omitted_branches,json=omittedBranches,proto3" json:"omitted_branches,omitempty"`
+	Steps           []*StepStats           `protobuf:"bytes,4,rep,name=steps,proto3" json:"steps,omitempty"` // the flakiest first, then the slowest; at most 200
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *WorkflowDetails) Reset() {
+	*x = WorkflowDetails{}
+	mi := &file_slipway_v1_views_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkflowDetails) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkflowDetails) ProtoMessage() {}
+
+func (x *WorkflowDetails) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_views_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkflowDetails.ProtoReflect.Descriptor instead.
+func (*WorkflowDetails) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *WorkflowDetails) GetRuns() []*Run {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *WorkflowDetails) GetBranches() []*RunHistory {
+	if x != nil {
+		return x.Branches
+	}
+	return nil
+}
+
+func (x *WorkflowDetails) GetOmittedBranches() int32 {
+	if x != nil {
+		return x.OmittedBranches
+	}
+	return 0
+}
+
+func (x *WorkflowDetails) GetSteps() []*StepStats {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+// StepStats counts the runs in which a step passed or failed on an agent. A matrix or a sharded step is one step.
+type StepStats struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Step          string                 `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	Runs          int32                  `protobuf:"varint,2,opt,name=runs,proto3" json:"runs,omitempty"`
+	Failed        int32                  `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"` // its last attempt failed or timed out
+	Flaky         int32                  `protobuf:"varint,4,opt,name=flaky,proto3" json:"flaky,omitempty"`   // it failed, and then passed in a retry without changes
+	LastFlakyRun  string                 `protobuf:"bytes,5,opt,name=last_flaky_run,json=lastFlakyRun,proto3" json:"last_flaky_run,omitempty"`
+	MedianSeconds float64                `protobuf:"fixed64,6,opt,name=median_seconds,json=medianSeconds,proto3" json:"median_seconds,omitempty"` // of the runs in which it passed; of a matrix, its slowest combination
+	P95Seconds    float64                `protobuf:"fixed64,7,opt,name=p95_seconds,json=p95Seconds,proto3" json:"p95_seconds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepStats) Reset() {
+	*x = StepStats{}
+	mi := &file_slipway_v1_views_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepStats) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepStats) ProtoMessage() {}
+
+func (x *StepStats) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_views_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepStats.ProtoReflect.Descriptor instead.
+func (*StepStats) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *StepStats) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *StepStats) GetRuns() int32 {
+	if x != nil {
+		return x.Runs
+	}
+	return 0
+}
+
+func (x *StepStats) GetFailed() int32 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *StepStats) GetFlaky() int32 {
+	if x != nil {
+		return x.Flaky
+	}
+	return 0
+}
+
+func (x *StepStats) GetLastFlakyRun() string {
+	if x != nil {
+		return x.LastFlakyRun
+	}
+	return ""
+}
+
+func (x *StepStats) GetMedianSeconds() float64 {
+	if x != nil {
+		return x.MedianSeconds
+	}
+	return 0
+}
+
+func (x *StepStats) GetP95Seconds() float64 {
+	if x != nil {
+		return x.P95Seconds
+	}
+	return 0
+}
+
 // RunStats counts the runs that were created in a period.
 type RunStats struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1463,7 +1880,7 @@ type RunStats struct {
 
 func (x *RunStats) Reset() {
 	*x = RunStats{}
-	mi := &file_slipway_v1_views_proto_msgTypes[21]
+	mi := &file_slipway_v1_views_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1475,7 +1892,7 @@ func (x *RunStats) String() string {
 func (*RunStats) ProtoMessage() {}
 
 func (x *RunStats) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[21]
+	mi := &file_slipway_v1_views_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1488,7 +1905,7 @@ func (x *RunStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunStats.ProtoReflect.Descriptor instead.
 func (*RunStats) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RunStats) GetStart() *timestamppb.Timestamp {
@@ -1546,7 +1963,7 @@ type ListQueueRequest struct {
 
 func (x *ListQueueRequest) Reset() {
 	*x = ListQueueRequest{}
-	mi := &file_slipway_v1_views_proto_msgTypes[22]
+	mi := &file_slipway_v1_views_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1558,7 +1975,7 @@ func (x *ListQueueRequest) String() string {
 func (*ListQueueRequest) ProtoMessage() {}
 
 func (x *ListQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[22]
+	mi := &file_slipway_v1_views_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1571,7 +1988,7 @@ func (x *ListQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueRequest.ProtoReflect.Descriptor instead.
 func (*ListQueueRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListQueueRequest) GetTenant() string {
@@ -1622,7 +2039,7 @@ type ListQueueResponse struct {
 
 func (x *ListQueueResponse) Reset() {
 	*x = ListQueueResponse{}
-	mi := &file_slipway_v1_views_proto_msgTypes[23]
+	mi := &file_slipway_v1_views_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1634,7 +2051,7 @@ func (x *ListQueueResponse) String() string {
 func (*ListQueueResponse) ProtoMessage() {}
 
 func (x *ListQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[23]
+	mi := &file_slipway_v1_views_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1647,7 +2064,7 @@ func (x *ListQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueResponse.ProtoReflect.Descriptor instead.
 func (*ListQueueResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListQueueResponse) GetSteps() []*QueuedStep {
@@ -1692,13 +2109,17 @@ type QueueWaits struct {
 	Attempts       int32                  `protobuf:"varint,2,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	MedianSeconds  float64                `protobuf:"fixed64,3,opt,name=median_seconds,json=medianSeconds,proto3" json:"median_seconds,omitempty"` // without the backoff before a retry
 	LongestSeconds float64                `protobuf:"fixed64,4,opt,name=longest_seconds,json=longestSeconds,proto3" json:"longest_seconds,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The remaining fields are means over the period.
+	RunningSteps  float64 `protobuf:"fixed64,5,opt,name=running_steps,json=runningSteps,proto3" json:"running_steps,omitempty"` // including other tenants' steps on the shared agents that still exist
+	WaitingSteps  float64 `protobuf:"fixed64,6,opt,name=waiting_steps,json=waitingSteps,proto3" json:"waiting_steps,omitempty"`
+	Slots         float64 `protobuf:"fixed64,7,opt,name=slots,proto3" json:"slots,omitempty"` // of the pools that the caller can see; a drained or removed agent may count only with the slots that it used
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QueueWaits) Reset() {
 	*x = QueueWaits{}
-	mi := &file_slipway_v1_views_proto_msgTypes[24]
+	mi := &file_slipway_v1_views_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1710,7 +2131,7 @@ func (x *QueueWaits) String() string {
 func (*QueueWaits) ProtoMessage() {}
 
 func (x *QueueWaits) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[24]
+	mi := &file_slipway_v1_views_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1723,7 +2144,7 @@ func (x *QueueWaits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueWaits.ProtoReflect.Descriptor instead.
 func (*QueueWaits) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *QueueWaits) GetStart() *timestamppb.Timestamp {
@@ -1754,6 +2175,27 @@ func (x *QueueWaits) GetLongestSeconds() float64 {
 	return 0
 }
 
+func (x *QueueWaits) GetRunningSteps() float64 {
+	if x != nil {
+		return x.RunningSteps
+	}
+	return 0
+}
+
+func (x *QueueWaits) GetWaitingSteps() float64 {
+	if x != nil {
+		return x.WaitingSteps
+	}
+	return 0
+}
+
+func (x *QueueWaits) GetSlots() float64 {
+	if x != nil {
+		return x.Slots
+	}
+	return 0
+}
+
 type QueuedStep struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -1773,7 +2215,7 @@ type QueuedStep struct {
 
 func (x *QueuedStep) Reset() {
 	*x = QueuedStep{}
-	mi := &file_slipway_v1_views_proto_msgTypes[25]
+	mi := &file_slipway_v1_views_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1785,7 +2227,7 @@ func (x *QueuedStep) String() string {
 func (*QueuedStep) ProtoMessage() {}
 
 func (x *QueuedStep) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[25]
+	mi := &file_slipway_v1_views_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1798,7 +2240,7 @@ func (x *QueuedStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuedStep.ProtoReflect.Descriptor instead.
 func (*QueuedStep) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *QueuedStep) GetTenant() string {
@@ -1988,27 +2430,69 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\v\n" +
 	"\t_no_cache\"6\n" +
 	"\x11RepeatRunResponse\x12!\n" +
-	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\"\x10\n" +
-	"\x0eGetHomeRequest\"\x93\x01\n" +
+	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\".\n" +
+	"\x0eGetHomeRequest\x12\x1c\n" +
+	"\tworkflows\x18\x01 \x01(\bR\tworkflows\"\xfb\x01\n" +
 	"\x0fGetHomeResponse\x12#\n" +
 	"\x04mine\x18\x01 \x03(\v2\x0f.slipway.v1.RunR\x04mine\x120\n" +
 	"\x06broken\x18\x02 \x03(\v2\x18.slipway.v1.BrokenBranchR\x06broken\x12)\n" +
-	"\ablocked\x18\x03 \x03(\v2\x0f.slipway.v1.RunR\ablocked\"\x7f\n" +
+	"\ablocked\x18\x03 \x03(\v2\x0f.slipway.v1.RunR\ablocked\x129\n" +
+	"\tworkflows\x18\x04 \x03(\v2\x1b.slipway.v1.WorkflowSummaryR\tworkflows\x12+\n" +
+	"\x11omitted_workflows\x18\x05 \x01(\x05R\x10omittedWorkflows\"u\n" +
+	"\x0fWorkflowSummary\x120\n" +
+	"\ahistory\x18\x01 \x01(\v2\x16.slipway.v1.RunHistoryR\ahistory\x120\n" +
+	"\x06broken\x18\x02 \x01(\v2\x18.slipway.v1.BrokenBranchR\x06broken\"\x8c\x01\n" +
+	"\n" +
+	"RunHistory\x12'\n" +
+	"\x06latest\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x06latest\x12)\n" +
+	"\x04runs\x18\x02 \x03(\v2\x15.slipway.v1.RunResultR\x04runs\x12*\n" +
+	"\x05stats\x18\x03 \x01(\v2\x14.slipway.v1.RunStatsR\x05stats\"\xb6\x01\n" +
+	"\tRunResult\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x05R\x06number\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\x12\x16\n" +
+	"\x06branch\x18\x04 \x01(\tR\x06branch\x129\n" +
+	"\n" +
+	"created_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x18\n" +
+	"\aseconds\x18\x06 \x01(\x01R\aseconds\"\x7f\n" +
 	"\fBrokenBranch\x12!\n" +
 	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\x12\x1a\n" +
 	"\bfailures\x18\x02 \x01(\x05R\bfailures\x120\n" +
-	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\xa2\x01\n" +
+	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\xa1\x02\n" +
 	"\x12GetRunStatsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1a\n" +
 	"\bworkflow\x18\x02 \x01(\tR\bworkflow\x12\x16\n" +
 	"\x06branch\x18\x03 \x01(\tR\x06branch\x12\x12\n" +
 	"\x04days\x18\x04 \x01(\x05R\x04days\x12,\n" +
-	"\x12utc_offset_minutes\x18\x05 \x01(\x05R\x10utcOffsetMinutes\"\xa5\x01\n" +
+	"\x12utc_offset_minutes\x18\x05 \x01(\x05R\x10utcOffsetMinutes\x12#\n" +
+	"\n" +
+	"repository\x18\x06 \x01(\tH\x00R\n" +
+	"repository\x88\x01\x01\x12!\n" +
+	"\tdirectory\x18\a \x01(\tH\x01R\tdirectory\x88\x01\x01\x12\x18\n" +
+	"\adetails\x18\b \x01(\bR\adetailsB\r\n" +
+	"\v_repositoryB\f\n" +
+	"\n" +
+	"_directory\"\xdc\x01\n" +
 	"\x13GetRunStatsResponse\x12*\n" +
 	"\x05total\x18\x01 \x01(\v2\x14.slipway.v1.RunStatsR\x05total\x12(\n" +
 	"\x04days\x18\x02 \x03(\v2\x14.slipway.v1.RunStatsR\x04days\x12\x1c\n" +
 	"\tworkflows\x18\x03 \x03(\tR\tworkflows\x12\x1a\n" +
-	"\bbranches\x18\x04 \x03(\tR\bbranches\"\xca\x01\n" +
+	"\bbranches\x18\x04 \x03(\tR\bbranches\x125\n" +
+	"\adetails\x18\x05 \x01(\v2\x1b.slipway.v1.WorkflowDetailsR\adetails\"\xc2\x01\n" +
+	"\x0fWorkflowDetails\x12#\n" +
+	"\x04runs\x18\x01 \x03(\v2\x0f.slipway.v1.RunR\x04runs\x122\n" +
+	"\bbranches\x18\x02 \x03(\v2\x16.slipway.v1.RunHistoryR\bbranches\x12)\n" +
+	"\x10omitted_branches\x18\x03 \x01(\x05R\x0fomittedBranches\x12+\n" +
+	"\x05steps\x18\x04 \x03(\v2\x15.slipway.v1.StepStatsR\x05steps\"\xcf\x01\n" +
+	"\tStepStats\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\tR\x04step\x12\x12\n" +
+	"\x04runs\x18\x02 \x01(\x05R\x04runs\x12\x16\n" +
+	"\x06failed\x18\x03 \x01(\x05R\x06failed\x12\x14\n" +
+	"\x05flaky\x18\x04 \x01(\x05R\x05flaky\x12$\n" +
+	"\x0elast_flaky_run\x18\x05 \x01(\tR\flastFlakyRun\x12%\n" +
+	"\x0emedian_seconds\x18\x06 \x01(\x01R\rmedianSeconds\x12\x1f\n" +
+	"\vp95_seconds\x18\a \x01(\x01R\n" +
+	"p95Seconds\"\xca\x01\n" +
 	"\bRunStats\x120\n" +
 	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12\x16\n" +
 	"\x06passed\x18\x02 \x01(\x05R\x06passed\x12\x16\n" +
@@ -2033,13 +2517,16 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\x1a:\n" +
 	"\fReasonsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xaa\x01\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\x8a\x02\n" +
 	"\n" +
 	"QueueWaits\x120\n" +
 	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12\x1a\n" +
 	"\battempts\x18\x02 \x01(\x05R\battempts\x12%\n" +
 	"\x0emedian_seconds\x18\x03 \x01(\x01R\rmedianSeconds\x12'\n" +
-	"\x0flongest_seconds\x18\x04 \x01(\x01R\x0elongestSeconds\"\xc0\x03\n" +
+	"\x0flongest_seconds\x18\x04 \x01(\x01R\x0elongestSeconds\x12#\n" +
+	"\rrunning_steps\x18\x05 \x01(\x01R\frunningSteps\x12#\n" +
+	"\rwaiting_steps\x18\x06 \x01(\x01R\fwaitingSteps\x12\x14\n" +
+	"\x05slots\x18\a \x01(\x01R\x05slots\"\xc0\x03\n" +
 	"\n" +
 	"QueuedStep\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x10\n" +
@@ -2089,7 +2576,7 @@ func file_slipway_v1_views_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_views_proto_rawDescData
 }
 
-var file_slipway_v1_views_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_slipway_v1_views_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_slipway_v1_views_proto_goTypes = []any{
 	(*SearchLogRequest)(nil),          // 0: slipway.v1.SearchLogRequest
 	(*SearchLogResponse)(nil),         // 1: slipway.v1.SearchLogResponse
@@ -2109,79 +2596,95 @@ var file_slipway_v1_views_proto_goTypes = []any{
 	(*RepeatRunResponse)(nil),         // 15: slipway.v1.RepeatRunResponse
 	(*GetHomeRequest)(nil),            // 16: slipway.v1.GetHomeRequest
 	(*GetHomeResponse)(nil),           // 17: slipway.v1.GetHomeResponse
-	(*BrokenBranch)(nil),              // 18: slipway.v1.BrokenBranch
-	(*GetRunStatsRequest)(nil),        // 19: slipway.v1.GetRunStatsRequest
-	(*GetRunStatsResponse)(nil),       // 20: slipway.v1.GetRunStatsResponse
-	(*RunStats)(nil),                  // 21: slipway.v1.RunStats
-	(*ListQueueRequest)(nil),          // 22: slipway.v1.ListQueueRequest
-	(*ListQueueResponse)(nil),         // 23: slipway.v1.ListQueueResponse
-	(*QueueWaits)(nil),                // 24: slipway.v1.QueueWaits
-	(*QueuedStep)(nil),                // 25: slipway.v1.QueuedStep
-	nil,                               // 26: slipway.v1.StepOverride.ParamsEntry
-	nil,                               // 27: slipway.v1.WorkflowEnvironment.ParamsEntry
-	nil,                               // 28: slipway.v1.RepeatRunRequest.ParamsEntry
-	nil,                               // 29: slipway.v1.ListQueueResponse.ReasonsEntry
-	nil,                               // 30: slipway.v1.QueuedStep.TagsEntry
-	(*LogExcerpt)(nil),                // 31: slipway.v1.LogExcerpt
-	(*timestamppb.Timestamp)(nil),     // 32: google.protobuf.Timestamp
-	(*Problem)(nil),                   // 33: slipway.v1.Problem
-	(*Run)(nil),                       // 34: slipway.v1.Run
-	(*WaitReason)(nil),                // 35: slipway.v1.WaitReason
-	(*Resources)(nil),                 // 36: slipway.v1.Resources
+	(*WorkflowSummary)(nil),           // 18: slipway.v1.WorkflowSummary
+	(*RunHistory)(nil),                // 19: slipway.v1.RunHistory
+	(*RunResult)(nil),                 // 20: slipway.v1.RunResult
+	(*BrokenBranch)(nil),              // 21: slipway.v1.BrokenBranch
+	(*GetRunStatsRequest)(nil),        // 22: slipway.v1.GetRunStatsRequest
+	(*GetRunStatsResponse)(nil),       // 23: slipway.v1.GetRunStatsResponse
+	(*WorkflowDetails)(nil),           // 24: slipway.v1.WorkflowDetails
+	(*StepStats)(nil),                 // 25: slipway.v1.StepStats
+	(*RunStats)(nil),                  // 26: slipway.v1.RunStats
+	(*ListQueueRequest)(nil),          // 27: slipway.v1.ListQueueRequest
+	(*ListQueueResponse)(nil),         // 28: slipway.v1.ListQueueResponse
+	(*QueueWaits)(nil),                // 29: slipway.v1.QueueWaits
+	(*QueuedStep)(nil),                // 30: slipway.v1.QueuedStep
+	nil,                               // 31: slipway.v1.StepOverride.ParamsEntry
+	nil,                               // 32: slipway.v1.WorkflowEnvironment.ParamsEntry
+	nil,                               // 33: slipway.v1.RepeatRunRequest.ParamsEntry
+	nil,                               // 34: slipway.v1.ListQueueResponse.ReasonsEntry
+	nil,                               // 35: slipway.v1.QueuedStep.TagsEntry
+	(*LogExcerpt)(nil),                // 36: slipway.v1.LogExcerpt
+	(*timestamppb.Timestamp)(nil),     // 37: google.protobuf.Timestamp
+	(*Problem)(nil),                   // 38: slipway.v1.Problem
+	(*Run)(nil),                       // 39: slipway.v1.Run
+	(*WaitReason)(nil),                // 40: slipway.v1.WaitReason
+	(*Resources)(nil),                 // 41: slipway.v1.Resources
 }
 var file_slipway_v1_views_proto_depIdxs = []int32{
 	2,  // 0: slipway.v1.SearchLogResponse.matches:type_name -> slipway.v1.LogMatch
-	31, // 1: slipway.v1.SearchLogResponse.excerpt:type_name -> slipway.v1.LogExcerpt
-	32, // 2: slipway.v1.GetLogDownloadResponse.expires_at:type_name -> google.protobuf.Timestamp
+	36, // 1: slipway.v1.SearchLogResponse.excerpt:type_name -> slipway.v1.LogExcerpt
+	37, // 2: slipway.v1.GetLogDownloadResponse.expires_at:type_name -> google.protobuf.Timestamp
 	5,  // 3: slipway.v1.GetRunWorkflowResponse.params:type_name -> slipway.v1.ParamSpec
 	8,  // 4: slipway.v1.GetRunWorkflowResponse.overrides:type_name -> slipway.v1.StepOverride
-	26, // 5: slipway.v1.StepOverride.params:type_name -> slipway.v1.StepOverride.ParamsEntry
+	31, // 5: slipway.v1.StepOverride.params:type_name -> slipway.v1.StepOverride.ParamsEntry
 	5,  // 6: slipway.v1.InspectWorkflowResponse.params:type_name -> slipway.v1.ParamSpec
-	33, // 7: slipway.v1.InspectWorkflowResponse.problems:type_name -> slipway.v1.Problem
+	38, // 7: slipway.v1.InspectWorkflowResponse.problems:type_name -> slipway.v1.Problem
 	11, // 8: slipway.v1.InspectWorkflowResponse.environments:type_name -> slipway.v1.WorkflowEnvironment
-	27, // 9: slipway.v1.WorkflowEnvironment.params:type_name -> slipway.v1.WorkflowEnvironment.ParamsEntry
+	32, // 9: slipway.v1.WorkflowEnvironment.params:type_name -> slipway.v1.WorkflowEnvironment.ParamsEntry
 	10, // 10: slipway.v1.ListRepoWorkflowsResponse.workflows:type_name -> slipway.v1.InspectWorkflowResponse
-	28, // 11: slipway.v1.RepeatRunRequest.params:type_name -> slipway.v1.RepeatRunRequest.ParamsEntry
-	34, // 12: slipway.v1.RepeatRunResponse.run:type_name -> slipway.v1.Run
-	34, // 13: slipway.v1.GetHomeResponse.mine:type_name -> slipway.v1.Run
-	18, // 14: slipway.v1.GetHomeResponse.broken:type_name -> slipway.v1.BrokenBranch
-	34, // 15: slipway.v1.GetHomeResponse.blocked:type_name -> slipway.v1.Run
-	34, // 16: slipway.v1.BrokenBranch.run:type_name -> slipway.v1.Run
-	32, // 17: slipway.v1.BrokenBranch.since:type_name -> google.protobuf.Timestamp
-	21, // 18: slipway.v1.GetRunStatsResponse.total:type_name -> slipway.v1.RunStats
-	21, // 19: slipway.v1.GetRunStatsResponse.days:type_name -> slipway.v1.RunStats
-	32, // 20: slipway.v1.RunStats.start:type_name -> google.protobuf.Timestamp
-	25, // 21: slipway.v1.ListQueueResponse.steps:type_name -> slipway.v1.QueuedStep
-	29, // 22: slipway.v1.ListQueueResponse.reasons:type_name -> slipway.v1.ListQueueResponse.ReasonsEntry
-	24, // 23: slipway.v1.ListQueueResponse.waits:type_name -> slipway.v1.QueueWaits
-	32, // 24: slipway.v1.QueueWaits.start:type_name -> google.protobuf.Timestamp
-	32, // 25: slipway.v1.QueuedStep.queued_at:type_name -> google.protobuf.Timestamp
-	35, // 26: slipway.v1.QueuedStep.reason:type_name -> slipway.v1.WaitReason
-	30, // 27: slipway.v1.QueuedStep.tags:type_name -> slipway.v1.QueuedStep.TagsEntry
-	36, // 28: slipway.v1.QueuedStep.resources:type_name -> slipway.v1.Resources
-	0,  // 29: slipway.v1.LogService.SearchLog:input_type -> slipway.v1.SearchLogRequest
-	3,  // 30: slipway.v1.LogService.GetLogDownload:input_type -> slipway.v1.GetLogDownloadRequest
-	6,  // 31: slipway.v1.WorkflowService.GetRunWorkflow:input_type -> slipway.v1.GetRunWorkflowRequest
-	9,  // 32: slipway.v1.WorkflowService.InspectWorkflow:input_type -> slipway.v1.InspectWorkflowRequest
-	12, // 33: slipway.v1.WorkflowService.ListRepoWorkflows:input_type -> slipway.v1.ListRepoWorkflowsRequest
-	14, // 34: slipway.v1.WorkflowService.RepeatRun:input_type -> slipway.v1.RepeatRunRequest
-	16, // 35: slipway.v1.DashboardService.GetHome:input_type -> slipway.v1.GetHomeRequest
-	19, // 36: slipway.v1.DashboardService.GetRunStats:input_type -> slipway.v1.GetRunStatsRequest
-	22, // 37: slipway.v1.DashboardService.ListQueue:input_type -> slipway.v1.ListQueueRequest
-	1,  // 38: slipway.v1.LogService.SearchLog:output_type -> slipway.v1.SearchLogResponse
-	4,  // 39: slipway.v1.LogService.GetLogDownload:output_type -> slipway.v1.GetLogDownloadResponse
-	7,  // 40: slipway.v1.WorkflowService.GetRunWorkflow:output_type -> slipway.v1.GetRunWorkflowResponse
-	10, // 41: slipway.v1.WorkflowService.InspectWorkflow:output_type -> slipway.v1.InspectWorkflowResponse
-	13, // 42: slipway.v1.WorkflowService.ListRepoWorkflows:output_type -> slipway.v1.ListRepoWorkflowsResponse
-	15, // 43: slipway.v1.WorkflowService.RepeatRun:output_type -> slipway.v1.RepeatRunResponse
-	17, // 44: slipway.v1.DashboardService.GetHome:output_type -> slipway.v1.GetHomeResponse
-	20, // 45: slipway.v1.DashboardService.GetRunStats:output_type -> slipway.v1.GetRunStatsResponse
-	23, // 46: slipway.v1.DashboardService.ListQueue:output_type -> slipway.v1.ListQueueResponse
-	38, // [38:47] is the sub-list for method output_type
-	29, // [29:38] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	33, // 11: slipway.v1.RepeatRunRequest.params:type_name -> slipway.v1.RepeatRunRequest.ParamsEntry
+	39, // 12: slipway.v1.RepeatRunResponse.run:type_name -> slipway.v1.Run
+	39, // 13: slipway.v1.GetHomeResponse.mine:type_name -> slipway.v1.Run
+	21, // 14: slipway.v1.GetHomeResponse.broken:type_name -> slipway.v1.BrokenBranch
+	39, // 15: slipway.v1.GetHomeResponse.blocked:type_name -> slipway.v1.Run
+	18, // 16: slipway.v1.GetHomeResponse.workflows:type_name -> slipway.v1.WorkflowSummary
+	19, // 17: slipway.v1.WorkflowSummary.history:type_name -> slipway.v1.RunHistory
+	21, // 18: slipway.v1.WorkflowSummary.broken:type_name -> slipway.v1.BrokenBranch
+	39, // 19: slipway.v1.RunHistory.latest:type_name -> slipway.v1.Run
+	20, // 20: slipway.v1.RunHistory.runs:type_name -> slipway.v1.RunResult
+	26, // 21: slipway.v1.RunHistory.stats:type_name -> slipway.v1.RunStats
+	37, // 22: slipway.v1.RunResult.created_at:type_name -> google.protobuf.Timestamp
+	39, // 23: slipway.v1.BrokenBranch.run:type_name -> slipway.v1.Run
+	37, // 24: slipway.v1.BrokenBranch.since:type_name -> google.protobuf.Timestamp
+	26, // 25: slipway.v1.GetRunStatsResponse.total:type_name -> slipway.v1.RunStats
+	26, // 26: slipway.v1.GetRunStatsResponse.days:type_name -> slipway.v1.RunStats
+	24, // 27: slipway.v1.GetRunStatsResponse.details:type_name -> slipway.v1.WorkflowDetails
+	39, // 28: slipway.v1.WorkflowDetails.runs:type_name -> slipway.v1.Run
+	19, // 29: slipway.v1.WorkflowDetails.branches:type_name -> slipway.v1.RunHistory
+	25, // 30: slipway.v1.WorkflowDetails.steps:type_name -> slipway.v1.StepStats
+	37, // 31: slipway.v1.RunStats.start:type_name -> google.protobuf.Timestamp
+	30, // 32: slipway.v1.ListQueueResponse.steps:type_name -> slipway.v1.QueuedStep
+	34, // 33: slipway.v1.ListQueueResponse.reasons:type_name -> slipway.v1.ListQueueResponse.ReasonsEntry
+	29, // 34: slipway.v1.ListQueueResponse.waits:type_name -> slipway.v1.QueueWaits
+	37, // 35: slipway.v1.QueueWaits.start:type_name -> google.protobuf.Timestamp
+	37, // 36: slipway.v1.QueuedStep.queued_at:type_name -> google.protobuf.Timestamp
+	40, // 37: slipway.v1.QueuedStep.reason:type_name -> slipway.v1.WaitReason
+	35, // 38: slipway.v1.QueuedStep.tags:type_name -> slipway.v1.QueuedStep.TagsEntry
+	41, // 39: slipway.v1.QueuedStep.resources:type_name -> slipway.v1.Resources
+	0,  // 40: slipway.v1.LogService.SearchLog:input_type -> slipway.v1.SearchLogRequest
+	3,  // 41: slipway.v1.LogService.GetLogDownload:input_type -> slipway.v1.GetLogDownloadRequest
+	6,  // 42: slipway.v1.WorkflowService.GetRunWorkflow:input_type -> slipway.v1.GetRunWorkflowRequest
+	9,  // 43: slipway.v1.WorkflowService.InspectWorkflow:input_type -> slipway.v1.InspectWorkflowRequest
+	12, // 44: slipway.v1.WorkflowService.ListRepoWorkflows:input_type -> slipway.v1.ListRepoWorkflowsRequest
+	14, // 45: slipway.v1.WorkflowService.RepeatRun:input_type -> slipway.v1.RepeatRunRequest
+	16, // 46: slipway.v1.DashboardService.GetHome:input_type -> slipway.v1.GetHomeRequest
+	22, // 47: slipway.v1.DashboardService.GetRunStats:input_type -> slipway.v1.GetRunStatsRequest
+	27, // 48: slipway.v1.DashboardService.ListQueue:input_type -> slipway.v1.ListQueueRequest
+	1,  // 49: slipway.v1.LogService.SearchLog:output_type -> slipway.v1.SearchLogResponse
+	4,  // 50: slipway.v1.LogService.GetLogDownload:output_type -> slipway.v1.GetLogDownloadResponse
+	7,  // 51: slipway.v1.WorkflowService.GetRunWorkflow:output_type -> slipway.v1.GetRunWorkflowResponse
+	10, // 52: slipway.v1.WorkflowService.InspectWorkflow:output_type -> slipway.v1.InspectWorkflowResponse
+	13, // 53: slipway.v1.WorkflowService.ListRepoWorkflows:output_type -> slipway.v1.ListRepoWorkflowsResponse
+	15, // 54: slipway.v1.WorkflowService.RepeatRun:output_type -> slipway.v1.RepeatRunResponse
+	17, // 55: slipway.v1.DashboardService.GetHome:output_type -> slipway.v1.GetHomeResponse
+	23, // 56: slipway.v1.DashboardService.GetRunStats:output_type -> slipway.v1.GetRunStatsResponse
+	28, // 57: slipway.v1.DashboardService.ListQueue:output_type -> slipway.v1.ListQueueResponse
+	49, // [49:58] is the sub-list for method output_type
+	40, // [40:49] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_views_proto_init() }
@@ -2193,13 +2696,14 @@ func file_slipway_v1_views_proto_init() {
 	file_slipway_v1_types_proto_init()
 	file_slipway_v1_views_proto_msgTypes[5].OneofWrappers = []any{}
 	file_slipway_v1_views_proto_msgTypes[14].OneofWrappers = []any{}
+	file_slipway_v1_views_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_views_proto_rawDesc), len(file_slipway_v1_views_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

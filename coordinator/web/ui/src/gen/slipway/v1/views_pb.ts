@@ -17,7 +17,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/views.proto.
  */
 export const file_slipway_v1_views: GenFile = /*@__PURE__*/
-  fileDesc("ChZzbGlwd2F5L3YxL3ZpZXdzLnByb3RvEgpzbGlwd2F5LnYxIqQBChBTZWFyY2hMb2dSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg8KB2F0dGVtcHQYAyABKAUSDQoFcXVlcnkYBCABKAkSDQoFcmVnZXgYBSABKAgSFgoOY2FzZV9zZW5zaXRpdmUYBiABKAgSDgoGY3Vyc29yGAcgASgJEg0KBWxpbWl0GAggASgFEg8KB2V4Y2VycHQYCSABKAgigQEKEVNlYXJjaExvZ1Jlc3BvbnNlEiUKB21hdGNoZXMYASADKAsyFC5zbGlwd2F5LnYxLkxvZ01hdGNoEg4KBmN1cnNvchgCIAEoCRIMCgRkb25lGAMgASgIEicKB2V4Y2VycHQYBCABKAsyFi5zbGlwd2F5LnYxLkxvZ0V4Y2VycHQiJgoITG9nTWF0Y2gSDAoEbGluZRgBIAEoARIMCgR0ZXh0GAIgASgJIlcKFUdldExvZ0Rvd25sb2FkUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEhIKCnRpbWVzdGFtcHMYBCABKAgiVgoWR2V0TG9nRG93bmxvYWRSZXNwb25zZRIMCgRwYXRoGAEgASgJEi4KCmV4cGlyZXNfYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIugBCglQYXJhbVNwZWMSDAoEbmFtZRgBIAEoCRIMCgR0eXBlGAIgASgJEhMKC2Rlc2NyaXB0aW9uGAMgASgJEhoKDWRlZmF1bHRfdmFsdWUYBCABKAlIAIgBARIPCgdvcHRpb25zGAUgAygJEhAKA21pbhgGIAEoAUgBiAEBEhAKA21heBgHIAEoAUgCiAEBEhIKCm1pbl9sZW5ndGgYCCABKAUSEgoKbWF4X2xlbmd0aBgJIAEoBRIPCgdwYXR0ZXJuGAogASgJQhAKDl9kZWZhdWx0X3ZhbHVlQgYKBF9taW5CBgoEX21heCJHChVHZXRSdW5Xb3JrZmxvd1JlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSEwoLcGFyYW1zX29ubHkYAyABKAgirQEKFkdldFJ1bldvcmtmbG93UmVzcG9uc2USDAoEbmFtZRgBIAEoCRIlCgZwYXJhbXMYAiADKAsyFS5zbGlwd2F5LnYxLlBhcmFtU3BlYxIQCghyZXNvbHZlZBgDIAEoCRIrCglvdmVycmlkZXMYBCADKAsyGC5zbGlwd2F5LnYxLlN0ZXBPdmVycmlkZRIOCgZzY3JpcHQYBSABKAkSDwoHY29tbWFuZBgGIAMoCSKaAQoMU3RlcE92ZXJyaWRlEgwKBHN0ZXAYASABKAkSNAoGcGFyYW1zGAIgAygLMiQuc2xpcHdheS52MS5TdGVwT3ZlcnJpZGUuUGFyYW1zRW50cnkSCwoDZW52GAMgAygJEgoKAmJ5GAQgASgJGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiPQoWSW5zcGVjdFdvcmtmbG93UmVxdWVzdBIVCg13b3JrZmxvd195YW1sGAEgASgJEgwKBGZpbGUYAiABKAkiyQEKF0luc3BlY3RXb3JrZmxvd1Jlc3BvbnNlEgwKBG5hbWUYASABKAkSJQoGcGFyYW1zGAIgAygLMhUuc2xpcHdheS52MS5QYXJhbVNwZWMSJQoIcHJvYmxlbXMYAyADKAsyEy5zbGlwd2F5LnYxLlByb2JsZW0SDQoFdmFsaWQYBCABKAgSDAoEZmlsZRgFIAEoCRI1CgxlbnZpcm9ubWVudHMYBiADKAsyHy5zbGlwd2F5LnYxLldvcmtmbG93RW52aXJvbm1lbnQinQEKE1dvcmtmbG93RW52aXJvbm1lbnQSDAoEbmFtZRgBIAEoCRI7CgZwYXJhbXMYAiADKAsyKy5zbGlwd2F5LnYxLldvcmtmbG93RW52aXJvbm1lbnQuUGFyYW1zRW50cnkSDAoEc2tpcBgDIAMoCRotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBImwKGExpc3RSZXBvV29ya2Zsb3dzUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDAoEcmVwbxgCIAEoCRILCgNyZWYYAyABKAkSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkieQoZTGlzdFJlcG9Xb3JrZmxvd3NSZXNwb25zZRILCgNzaGEYASABKAkSNgoJd29ya2Zsb3dzGAIgAygLMiMuc2xpcHdheS52MS5JbnNwZWN0V29ya2Zsb3dSZXNwb25zZRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkixQEKEFJlcGVhdFJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEjgKBnBhcmFtcxgCIAMoCzIoLnNsaXB3YXkudjEuUmVwZWF0UnVuUmVxdWVzdC5QYXJhbXNFbnRyeRIXCg9pZGVtcG90ZW5jeV9rZXkYAyABKAkSFQoIbm9fY2FjaGUYBCABKAhIAIgBARotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgsKCV9ub19jYWNoZSIxChFSZXBlYXRSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biIQCg5HZXRIb21lUmVxdWVzdCJ8Cg9HZXRIb21lUmVzcG9uc2USHQoEbWluZRgBIAMoCzIPLnNsaXB3YXkudjEuUnVuEigKBmJyb2tlbhgCIAMoCzIYLnNsaXB3YXkudjEuQnJva2VuQnJhbmNoEiAKB2Jsb2NrZWQYAyADKAsyDy5zbGlwd2F5LnYxLlJ1biJpCgxCcm9rZW5CcmFuY2gSHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SEAoIZmFpbHVyZXMYAiABKAUSKQoFc2luY2UYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInAKEkdldFJ1blN0YXRzUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSEAoId29ya2Zsb3cYAiABKAkSDgoGYnJhbmNoGAMgASgJEgwKBGRheXMYBCABKAUSGgoSdXRjX29mZnNldF9taW51dGVzGAUgASgFIoMBChNHZXRSdW5TdGF0c1Jlc3BvbnNlEiMKBXRvdGFsGAEgASgLMhQuc2xpcHdheS52MS5SdW5TdGF0cxIiCgRkYXlzGAIgAygLMhQuc2xpcHdheS52MS5SdW5TdGF0cxIRCgl3b3JrZmxvd3MYAyADKAkSEAoIYnJhbmNoZXMYBCADKAkikQEKCFJ1blN0YXRzEikKBXN0YXJ0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZwYXNzZWQYAiABKAUSDgoGZmFpbGVkGAMgASgFEg0KBW90aGVyGAQgASgFEhYKDm1lZGlhbl9zZWNvbmRzGAUgASgBEhMKC3A5NV9zZWNvbmRzGAYgASgBImwKEExpc3RRdWV1ZVJlcXVlc3QSDgoGdGVuYW50GAEgASgJEg0KBWxpbWl0GAIgASgFEhIKCndhaXRfaG91cnMYAyABKAUSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAki9gEKEUxpc3RRdWV1ZVJlc3BvbnNlEiUKBXN0ZXBzGAEgAygLMhYuc2xpcHdheS52MS5RdWV1ZWRTdGVwEg0KBXRvdGFsGAIgASgFEjsKB3JlYXNvbnMYAyADKAsyKi5zbGlwd2F5LnYxLkxpc3RRdWV1ZVJlc3BvbnNlLlJlYXNvbnNFbnRyeRIlCgV3YWl0cxgEIAMoCzIWLnNsaXB3YXkudjEuUXVldWVXYWl0cxIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkaLgoMUmVhc29uc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoBToCOAEiegoKUXVldWVXYWl0cxIpCgVzdGFydBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIYXR0ZW1wdHMYAiABKAUSFgoObWVkaWFuX3NlY29uZHMYAyABKAESFwoPbG9uZ2VzdF9zZWNvbmRzGAQgASgBItoCCgpRdWV1ZWRTdGVwEg4KBnRlbmFudBgBIAEoCRILCgNydW4YAiABKAkSEAoId29ya2Zsb3cYAyABKAkSDAoEc3RlcBgEIAEoCRItCglxdWV1ZWRfYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiYKBnJlYXNvbhgGIAEoCzIWLnNsaXB3YXkudjEuV2FpdFJlYXNvbhIQCghydW5fbmFtZRgHIAEoCRINCgVxdWV1ZRgIIAEoCRIuCgR0YWdzGAkgAygLMiAuc2xpcHdheS52MS5RdWV1ZWRTdGVwLlRhZ3NFbnRyeRIQCghleGVjdXRvchgKIAEoCRIoCglyZXNvdXJjZXMYCyABKAsyFS5zbGlwd2F5LnYxLlJlc291cmNlcxorCglUYWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ATLBAQoKTG9nU2VydmljZRJRCglTZWFyY2hMb2cSHC5zbGlwd2F5LnYxLlNlYXJjaExvZ1JlcXVlc3QaHS5zbGlwd2F5LnYxLlNlYXJjaExvZ1Jlc3BvbnNlIgeQAgGo9CMDEmAKDkdldExvZ0Rvd25sb2FkEiEuc2xpcHdheS52MS5HZXRMb2dEb3dubG9hZFJlcXVlc3QaIi5zbGlwd2F5LnYxLkdldExvZ0Rvd25sb2FkUmVzcG9uc2UiB5ACAaj0IwMytQMKD1dvcmtmbG93U2VydmljZRJgCg5HZXRSdW5Xb3JrZmxvdxIhLnNsaXB3YXkudjEuR2V0UnVuV29ya2Zsb3dSZXF1ZXN0GiIuc2xpcHdheS52MS5HZXRSdW5Xb3JrZmxvd1Jlc3BvbnNlIgeQAgGo9CMDEmsKD0luc3BlY3RXb3JrZmxvdxIiLnNsaXB3YXkudjEuSW5zcGVjdFdvcmtmbG93UmVxdWVzdBojLnNsaXB3YXkudjEuSW5zcGVjdFdvcmtmbG93UmVzcG9uc2UiD5ACAqj0IwSw9CMCyPQjARKCAQoRTGlzdFJlcG9Xb3JrZmxvd3MSJC5zbGlwd2F5LnYxLkxpc3RSZXBvV29ya2Zsb3dzUmVxdWVzdBolLnNsaXB3YXkudjEuTGlzdFJlcG9Xb3JrZmxvd3NSZXNwb25zZSIgkAICqPQjBMj0IwHS9CMRCgl3b3JrZmxvd3MSBGZpbGUSTgoJUmVwZWF0UnVuEhwuc2xpcHdheS52MS5SZXBlYXRSdW5SZXF1ZXN0Gh0uc2xpcHdheS52MS5SZXBlYXRSdW5SZXNwb25zZSIEqPQjBDKuAgoQRGFzaGJvYXJkU2VydmljZRJLCgdHZXRIb21lEhouc2xpcHdheS52MS5HZXRIb21lUmVxdWVzdBobLnNsaXB3YXkudjEuR2V0SG9tZVJlc3BvbnNlIgeQAgGo9CMDElcKC0dldFJ1blN0YXRzEh4uc2xpcHdheS52MS5HZXRSdW5TdGF0c1JlcXVlc3QaHy5zbGlwd2F5LnYxLkdldFJ1blN0YXRzUmVzcG9uc2UiB5ACAaj0IwMSdAoJTGlzdFF1ZXVlEhwuc2xpcHdheS52MS5MaXN0UXVldWVSZXF1ZXN0Gh0uc2xpcHdheS52MS5MaXN0UXVldWVSZXNwb25zZSIqkAIBqPQjA7D0IwHS9CMbCgVzdGVwcxIScXVldWVkX2F0IHJ1biBzdGVwQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_slipway_v1_options, file_slipway_v1_types]);
+  fileDesc("ChZzbGlwd2F5L3YxL3ZpZXdzLnByb3RvEgpzbGlwd2F5LnYxIqQBChBTZWFyY2hMb2dSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg8KB2F0dGVtcHQYAyABKAUSDQoFcXVlcnkYBCABKAkSDQoFcmVnZXgYBSABKAgSFgoOY2FzZV9zZW5zaXRpdmUYBiABKAgSDgoGY3Vyc29yGAcgASgJEg0KBWxpbWl0GAggASgFEg8KB2V4Y2VycHQYCSABKAgigQEKEVNlYXJjaExvZ1Jlc3BvbnNlEiUKB21hdGNoZXMYASADKAsyFC5zbGlwd2F5LnYxLkxvZ01hdGNoEg4KBmN1cnNvchgCIAEoCRIMCgRkb25lGAMgASgIEicKB2V4Y2VycHQYBCABKAsyFi5zbGlwd2F5LnYxLkxvZ0V4Y2VycHQiJgoITG9nTWF0Y2gSDAoEbGluZRgBIAEoARIMCgR0ZXh0GAIgASgJIlcKFUdldExvZ0Rvd25sb2FkUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEhIKCnRpbWVzdGFtcHMYBCABKAgiVgoWR2V0TG9nRG93bmxvYWRSZXNwb25zZRIMCgRwYXRoGAEgASgJEi4KCmV4cGlyZXNfYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIugBCglQYXJhbVNwZWMSDAoEbmFtZRgBIAEoCRIMCgR0eXBlGAIgASgJEhMKC2Rlc2NyaXB0aW9uGAMgASgJEhoKDWRlZmF1bHRfdmFsdWUYBCABKAlIAIgBARIPCgdvcHRpb25zGAUgAygJEhAKA21pbhgGIAEoAUgBiAEBEhAKA21heBgHIAEoAUgCiAEBEhIKCm1pbl9sZW5ndGgYCCABKAUSEgoKbWF4X2xlbmd0aBgJIAEoBRIPCgdwYXR0ZXJuGAogASgJQhAKDl9kZWZhdWx0X3ZhbHVlQgYKBF9taW5CBgoEX21heCJHChVHZXRSdW5Xb3JrZmxvd1JlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSEwoLcGFyYW1zX29ubHkYAyABKAgirQEKFkdldFJ1bldvcmtmbG93UmVzcG9uc2USDAoEbmFtZRgBIAEoCRIlCgZwYXJhbXMYAiADKAsyFS5zbGlwd2F5LnYxLlBhcmFtU3BlYxIQCghyZXNvbHZlZBgDIAEoCRIrCglvdmVycmlkZXMYBCADKAsyGC5zbGlwd2F5LnYxLlN0ZXBPdmVycmlkZRIOCgZzY3JpcHQYBSABKAkSDwoHY29tbWFuZBgGIAMoCSKaAQoMU3RlcE92ZXJyaWRlEgwKBHN0ZXAYASABKAkSNAoGcGFyYW1zGAIgAygLMiQuc2xpcHdheS52MS5TdGVwT3ZlcnJpZGUuUGFyYW1zRW50cnkSCwoDZW52GAMgAygJEgoKAmJ5GAQgASgJGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiPQoWSW5zcGVjdFdvcmtmbG93UmVxdWVzdBIVCg13b3JrZmxvd195YW1sGAEgASgJEgwKBGZpbGUYAiABKAkiyQEKF0luc3BlY3RXb3JrZmxvd1Jlc3BvbnNlEgwKBG5hbWUYASABKAkSJQoGcGFyYW1zGAIgAygLMhUuc2xpcHdheS52MS5QYXJhbVNwZWMSJQoIcHJvYmxlbXMYAyADKAsyEy5zbGlwd2F5LnYxLlByb2JsZW0SDQoFdmFsaWQYBCABKAgSDAoEZmlsZRgFIAEoCRI1CgxlbnZpcm9ubWVudHMYBiADKAsyHy5zbGlwd2F5LnYxLldvcmtmbG93RW52aXJvbm1lbnQinQEKE1dvcmtmbG93RW52aXJvbm1lbnQSDAoEbmFtZRgBIAEoCRI7CgZwYXJhbXMYAiADKAsyKy5zbGlwd2F5LnYxLldvcmtmbG93RW52aXJvbm1lbnQuUGFyYW1zRW50cnkSDAoEc2tpcBgDIAMoCRotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBImwKGExpc3RSZXBvV29ya2Zsb3dzUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDAoEcmVwbxgCIAEoCRILCgNyZWYYAyABKAkSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkieQoZTGlzdFJlcG9Xb3JrZmxvd3NSZXNwb25zZRILCgNzaGEYASABKAkSNgoJd29ya2Zsb3dzGAIgAygLMiMuc2xpcHdheS52MS5JbnNwZWN0V29ya2Zsb3dSZXNwb25zZRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkixQEKEFJlcGVhdFJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEjgKBnBhcmFtcxgCIAMoCzIoLnNsaXB3YXkudjEuUmVwZWF0UnVuUmVxdWVzdC5QYXJhbXNFbnRyeRIXCg9pZGVtcG90ZW5jeV9rZXkYAyABKAkSFQoIbm9fY2FjaGUYBCABKAhIAIgBARotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgsKCV9ub19jYWNoZSIxChFSZXBlYXRSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biIjCg5HZXRIb21lUmVxdWVzdBIRCgl3b3JrZmxvd3MYASABKAgixwEKD0dldEhvbWVSZXNwb25zZRIdCgRtaW5lGAEgAygLMg8uc2xpcHdheS52MS5SdW4SKAoGYnJva2VuGAIgAygLMhguc2xpcHdheS52MS5Ccm9rZW5CcmFuY2gSIAoHYmxvY2tlZBgDIAMoCzIPLnNsaXB3YXkudjEuUnVuEi4KCXdvcmtmbG93cxgEIAMoCzIbLnNsaXB3YXkudjEuV29ya2Zsb3dTdW1tYXJ5EhkKEW9taXR0ZWRfd29ya2Zsb3dzGAUgASgFImQKD1dvcmtmbG93U3VtbWFyeRInCgdoaXN0b3J5GAEgASgLMhYuc2xpcHdheS52MS5SdW5IaXN0b3J5EigKBmJyb2tlbhgCIAEoCzIYLnNsaXB3YXkudjEuQnJva2VuQnJhbmNoIncKClJ1bkhpc3RvcnkSHwoGbGF0ZXN0GAEgASgLMg8uc2xpcHdheS52MS5SdW4SIwoEcnVucxgCIAMoCzIVLnNsaXB3YXkudjEuUnVuUmVzdWx0EiMKBXN0YXRzGAMgASgLMhQuc2xpcHdheS52MS5SdW5TdGF0cyKHAQoJUnVuUmVzdWx0EgoKAmlkGAEgASgJEg4KBm51bWJlchgCIAEoBRINCgVzdGF0ZRgDIAEoCRIOCgZicmFuY2gYBCABKAkSLgoKY3JlYXRlZF9hdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHc2Vjb25kcxgGIAEoASJpCgxCcm9rZW5CcmFuY2gSHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SEAoIZmFpbHVyZXMYAiABKAUSKQoFc2luY2UYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIs8BChJHZXRSdW5TdGF0c1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhAKCHdvcmtmbG93GAIgASgJEg4KBmJyYW5jaBgDIAEoCRIMCgRkYXlzGAQgASgFEhoKEnV0Y19vZmZzZXRfbWludXRlcxgFIAEoBRIXCgpyZXBvc2l0b3J5GAYgASgJSACIAQESFgoJZGlyZWN0b3J5GAcgASgJSAGIAQESDwoHZGV0YWlscxgIIAEoCEINCgtfcmVwb3NpdG9yeUIMCgpfZGlyZWN0b3J5IrEBChNHZXRSdW5TdGF0c1Jlc3BvbnNlEiMKBXRvdGFsGAEgASgLMhQuc2xpcHdheS52MS5SdW5TdGF0cxIiCgRkYXlzGAIgAygLMhQuc2xpcHdheS52MS5SdW5TdGF0cxIRCgl3b3JrZmxvd3MYAyADKAkSEAoIYnJhbmNoZXMYBCADKAkSLAoHZGV0YWlscxgFIAEoCzIbLnNsaXB3YXkudjEuV29ya2Zsb3dEZXRhaWxzIpoBCg9Xb3JrZmxvd0RldGFpbHMSHQoEcnVucxgBIAMoCzIPLnNsaXB3YXkudjEuUnVuEigKCGJyYW5jaGVzGAIgAygLMhYuc2xpcHdheS52MS5SdW5IaXN0b3J5EhgKEG9taXR0ZWRfYnJhbmNoZXMYAyABKAUSJAoFc3RlcHMYBCADKAsyFS5zbGlwd2F5LnYxLlN0ZXBTdGF0cyKLAQoJU3RlcFN0YXRzEgwKBHN0ZXAYASABKAkSDAoEcnVucxgCIAEoBRIOCgZmYWlsZWQYAyABKAUSDQoFZmxha3kYBCABKAUSFgoObGFzdF9mbGFreV9ydW4YBSABKAkSFgoObWVkaWFuX3NlY29uZHMYBiABKAESEwoLcDk1X3NlY29uZHMYByABKAEikQEKCFJ1blN0YXRzEikKBXN0YXJ0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZwYXNzZWQYAiABKAUSDgoGZmFpbGVkGAMgASgFEg0KBW90aGVyGAQgASgFEhYKDm1lZGlhbl9zZWNvbmRzGAUgASgBEhMKC3A5NV9zZWNvbmRzGAYgASgBImwKEExpc3RRdWV1ZVJlcXVlc3QSDgoGdGVuYW50GAEgASgJEg0KBWxpbWl0GAIgASgFEhIKCndhaXRfaG91cnMYAyABKAUSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAki9gEKEUxpc3RRdWV1ZVJlc3BvbnNlEiUKBXN0ZXBzGAEgAygLMhYuc2xpcHdheS52MS5RdWV1ZWRTdGVwEg0KBXRvdGFsGAIgASgFEjsKB3JlYXNvbnMYAyADKAsyKi5zbGlwd2F5LnYxLkxpc3RRdWV1ZVJlc3BvbnNlLlJlYXNvbnNFbnRyeRIlCgV3YWl0cxgEIAMoCzIWLnNsaXB3YXkudjEuUXVldWVXYWl0cxIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkaLgoMUmVhc29uc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoBToCOAEitwEKClF1ZXVlV2FpdHMSKQoFc3RhcnQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCGF0dGVtcHRzGAIgASgFEhYKDm1lZGlhbl9zZWNvbmRzGAMgASgBEhcKD2xvbmdlc3Rfc2Vjb25kcxgEIAEoARIVCg1ydW5uaW5nX3N0ZXBzGAUgASgBEhUKDXdhaXRpbmdfc3RlcHMYBiABKAESDQoFc2xvdHMYByABKAEi2gIKClF1ZXVlZFN0ZXASDgoGdGVuYW50GAEgASgJEgsKA3J1bhgCIAEoCRIQCgh3b3JrZmxvdxgDIAEoCRIMCgRzdGVwGAQgASgJEi0KCXF1ZXVlZF9hdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoGcmVhc29uGAYgASgLMhYuc2xpcHdheS52MS5XYWl0UmVhc29uEhAKCHJ1bl9uYW1lGAcgASgJEg0KBXF1ZXVlGAggASgJEi4KBHRhZ3MYCSADKAsyIC5zbGlwd2F5LnYxLlF1ZXVlZFN0ZXAuVGFnc0VudHJ5EhAKCGV4ZWN1dG9yGAogASgJEigKCXJlc291cmNlcxgLIAEoCzIVLnNsaXB3YXkudjEuUmVzb3VyY2VzGisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBMsEBCgpMb2dTZXJ2aWNlElEKCVNlYXJjaExvZxIcLnNsaXB3YXkudjEuU2VhcmNoTG9nUmVxdWVzdBodLnNsaXB3YXkudjEuU2VhcmNoTG9nUmVzcG9uc2UiB5ACAaj0IwMSYAoOR2V0TG9nRG93bmxvYWQSIS5zbGlwd2F5LnYxLkdldExvZ0Rvd25sb2FkUmVxdWVzdBoiLnNsaXB3YXkudjEuR2V0TG9nRG93bmxvYWRSZXNwb25zZSIHkAIBqPQjAzK1AwoPV29ya2Zsb3dTZXJ2aWNlEmAKDkdldFJ1bldvcmtmbG93EiEuc2xpcHdheS52MS5HZXRSdW5Xb3JrZmxvd1JlcXVlc3QaIi5zbGlwd2F5LnYxLkdldFJ1bldvcmtmbG93UmVzcG9uc2UiB5ACAaj0IwMSawoPSW5zcGVjdFdvcmtmbG93EiIuc2xpcHdheS52MS5JbnNwZWN0V29ya2Zsb3dSZXF1ZXN0GiMuc2xpcHdheS52MS5JbnNwZWN0V29ya2Zsb3dSZXNwb25zZSIPkAICqPQjBLD0IwLI9CMBEoIBChFMaXN0UmVwb1dvcmtmbG93cxIkLnNsaXB3YXkudjEuTGlzdFJlcG9Xb3JrZmxvd3NSZXF1ZXN0GiUuc2xpcHdheS52MS5MaXN0UmVwb1dvcmtmbG93c1Jlc3BvbnNlIiCQAgKo9CMEyPQjAdL0IxEKCXdvcmtmbG93cxIEZmlsZRJOCglSZXBlYXRSdW4SHC5zbGlwd2F5LnYxLlJlcGVhdFJ1blJlcXVlc3QaHS5zbGlwd2F5LnYxLlJlcGVhdFJ1blJlc3BvbnNlIgSo9CMEMq4CChBEYXNoYm9hcmRTZXJ2aWNlEksKB0dldEhvbWUSGi5zbGlwd2F5LnYxLkdldEhvbWVSZXF1ZXN0Ghsuc2xpcHdheS52MS5HZXRIb21lUmVzcG9uc2UiB5ACAaj0IwMSVwoLR2V0UnVuU3RhdHMSHi5zbGlwd2F5LnYxLkdldFJ1blN0YXRzUmVxdWVzdBofLnNsaXB3YXkudjEuR2V0UnVuU3RhdHNSZXNwb25zZSIHkAIBqPQjAxJ0CglMaXN0UXVldWUSHC5zbGlwd2F5LnYxLkxpc3RRdWV1ZVJlcXVlc3QaHS5zbGlwd2F5LnYxLkxpc3RRdWV1ZVJlc3BvbnNlIiqQAgGo9CMDsPQjAdL0IxsKBXN0ZXBzEhJxdWV1ZWRfYXQgcnVuIHN0ZXBCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp, file_slipway_v1_options, file_slipway_v1_types]);
 
 /**
  * @generated from message slipway.v1.SearchLogRequest
@@ -617,6 +617,12 @@ export const RepeatRunResponseSchema: GenMessage<RepeatRunResponse> = /*@__PURE_
  * @generated from message slipway.v1.GetHomeRequest
  */
 export type GetHomeRequest = Message<"slipway.v1.GetHomeRequest"> & {
+  /**
+   * also summarize each workflow
+   *
+   * @generated from field: bool workflows = 1;
+   */
+  workflows: boolean;
 };
 
 /**
@@ -648,6 +654,18 @@ export type GetHomeResponse = Message<"slipway.v1.GetHomeResponse"> & {
    * @generated from field: repeated slipway.v1.Run blocked = 3;
    */
   blocked: Run[];
+
+  /**
+   * on request; broken ones first, then the most recent; at most 500
+   *
+   * @generated from field: repeated slipway.v1.WorkflowSummary workflows = 4;
+   */
+  workflows: WorkflowSummary[];
+
+  /**
+   * @generated from field: int32 omitted_workflows = 5;
+   */
+  omittedWorkflows: number;
 };
 
 /**
@@ -656,6 +674,115 @@ export type GetHomeResponse = Message<"slipway.v1.GetHomeResponse"> & {
  */
 export const GetHomeResponseSchema: GenMessage<GetHomeResponse> = /*@__PURE__*/
   messageDesc(file_slipway_v1_views, 17);
+
+/**
+ * WorkflowSummary describes one workflow of one repository. Its latest run has its tenant, repository, directory and name.
+ *
+ * @generated from message slipway.v1.WorkflowSummary
+ */
+export type WorkflowSummary = Message<"slipway.v1.WorkflowSummary"> & {
+  /**
+   * of all branches
+   *
+   * @generated from field: slipway.v1.RunHistory history = 1;
+   */
+  history?: RunHistory | undefined;
+
+  /**
+   * set if its latest result on the default branch, within its last 200 runs, is a failure
+   *
+   * @generated from field: slipway.v1.BrokenBranch broken = 2;
+   */
+  broken?: BrokenBranch | undefined;
+};
+
+/**
+ * Describes the message slipway.v1.WorkflowSummary.
+ * Use `create(WorkflowSummarySchema)` to create a new message.
+ */
+export const WorkflowSummarySchema: GenMessage<WorkflowSummary> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_views, 18);
+
+/**
+ * RunHistory has the last 30 runs of a workflow or of one of its branches, without debug runs.
+ *
+ * @generated from message slipway.v1.RunHistory
+ */
+export type RunHistory = Message<"slipway.v1.RunHistory"> & {
+  /**
+   * without steps
+   *
+   * @generated from field: slipway.v1.Run latest = 1;
+   */
+  latest?: Run | undefined;
+
+  /**
+   * newest first
+   *
+   * @generated from field: repeated slipway.v1.RunResult runs = 2;
+   */
+  runs: RunResult[];
+
+  /**
+   * of those runs
+   *
+   * @generated from field: slipway.v1.RunStats stats = 3;
+   */
+  stats?: RunStats | undefined;
+};
+
+/**
+ * Describes the message slipway.v1.RunHistory.
+ * Use `create(RunHistorySchema)` to create a new message.
+ */
+export const RunHistorySchema: GenMessage<RunHistory> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_views, 19);
+
+/**
+ * RunResult is a run in a RunHistory.
+ *
+ * @generated from message slipway.v1.RunResult
+ */
+export type RunResult = Message<"slipway.v1.RunResult"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * @generated from field: int32 number = 2;
+   */
+  number: number;
+
+  /**
+   * @generated from field: string state = 3;
+   */
+  state: string;
+
+  /**
+   * @generated from field: string branch = 4;
+   */
+  branch: string;
+
+  /**
+   * @generated from field: google.protobuf.Timestamp created_at = 5;
+   */
+  createdAt?: Timestamp | undefined;
+
+  /**
+   * from its first step to its end, without the pauses before manual retries; 0 until it has finished
+   *
+   * @generated from field: double seconds = 6;
+   */
+  seconds: number;
+};
+
+/**
+ * Describes the message slipway.v1.RunResult.
+ * Use `create(RunResultSchema)` to create a new message.
+ */
+export const RunResultSchema: GenMessage<RunResult> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_views, 20);
 
 /**
  * BrokenBranch is a workflow whose latest result on a default branch is a failure.
@@ -690,7 +817,7 @@ export type BrokenBranch = Message<"slipway.v1.BrokenBranch"> & {
  * Use `create(BrokenBranchSchema)` to create a new message.
  */
 export const BrokenBranchSchema: GenMessage<BrokenBranch> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 18);
+  messageDesc(file_slipway_v1_views, 21);
 
 /**
  * @generated from message slipway.v1.GetRunStatsRequest
@@ -724,6 +851,27 @@ export type GetRunStatsRequest = Message<"slipway.v1.GetRunStatsRequest"> & {
    * @generated from field: int32 utc_offset_minutes = 5;
    */
   utcOffsetMinutes: number;
+
+  /**
+   * as in ChangeSummary; empty selects the runs without one
+   *
+   * @generated from field: optional string repository = 6;
+   */
+  repository?: string | undefined;
+
+  /**
+   * of a monorepo; empty selects the root
+   *
+   * @generated from field: optional string directory = 7;
+   */
+  directory?: string | undefined;
+
+  /**
+   * also return details; it needs a workflow
+   *
+   * @generated from field: bool details = 8;
+   */
+  details: boolean;
 };
 
 /**
@@ -731,7 +879,7 @@ export type GetRunStatsRequest = Message<"slipway.v1.GetRunStatsRequest"> & {
  * Use `create(GetRunStatsRequestSchema)` to create a new message.
  */
 export const GetRunStatsRequestSchema: GenMessage<GetRunStatsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 19);
+  messageDesc(file_slipway_v1_views, 22);
 
 /**
  * @generated from message slipway.v1.GetRunStatsResponse
@@ -762,6 +910,13 @@ export type GetRunStatsResponse = Message<"slipway.v1.GetRunStatsResponse"> & {
    * @generated from field: repeated string branches = 4;
    */
   branches: string[];
+
+  /**
+   * on request
+   *
+   * @generated from field: slipway.v1.WorkflowDetails details = 5;
+   */
+  details?: WorkflowDetails | undefined;
 };
 
 /**
@@ -769,7 +924,102 @@ export type GetRunStatsResponse = Message<"slipway.v1.GetRunStatsResponse"> & {
  * Use `create(GetRunStatsResponseSchema)` to create a new message.
  */
 export const GetRunStatsResponseSchema: GenMessage<GetRunStatsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 20);
+  messageDesc(file_slipway_v1_views, 23);
+
+/**
+ * WorkflowDetails describes the selected runs of a period by branch and by step.
+ *
+ * @generated from message slipway.v1.WorkflowDetails
+ */
+export type WorkflowDetails = Message<"slipway.v1.WorkflowDetails"> & {
+  /**
+   * the latest 10, without steps
+   *
+   * @generated from field: repeated slipway.v1.Run runs = 1;
+   */
+  runs: Run[];
+
+  /**
+   * the default branch first, then the most recent; at most 20
+   *
+   * @generated from field: repeated slipway.v1.RunHistory branches = 2;
+   */
+  branches: RunHistory[];
+
+  /**
+   * @generated from field: int32 omitted_branches = 3;
+   */
+  omittedBranches: number;
+
+  /**
+   * the flakiest first, then the slowest; at most 200
+   *
+   * @generated from field: repeated slipway.v1.StepStats steps = 4;
+   */
+  steps: StepStats[];
+};
+
+/**
+ * Describes the message slipway.v1.WorkflowDetails.
+ * Use `create(WorkflowDetailsSchema)` to create a new message.
+ */
+export const WorkflowDetailsSchema: GenMessage<WorkflowDetails> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_views, 24);
+
+/**
+ * StepStats counts the runs in which a step passed or failed on an agent. A matrix or a sharded step is one step.
+ *
+ * @generated from message slipway.v1.StepStats
+ */
+export type StepStats = Message<"slipway.v1.StepStats"> & {
+  /**
+   * @generated from field: string step = 1;
+   */
+  step: string;
+
+  /**
+   * @generated from field: int32 runs = 2;
+   */
+  runs: number;
+
+  /**
+   * its last attempt failed or timed out
+   *
+   * @generated from field: int32 failed = 3;
+   */
+  failed: number;
+
+  /**
+   * it failed, and then passed in a retry without changes
+   *
+   * @generated from field: int32 flaky = 4;
+   */
+  flaky: number;
+
+  /**
+   * @generated from field: string last_flaky_run = 5;
+   */
+  lastFlakyRun: string;
+
+  /**
+   * of the runs in which it passed; of a matrix, its slowest combination
+   *
+   * @generated from field: double median_seconds = 6;
+   */
+  medianSeconds: number;
+
+  /**
+   * @generated from field: double p95_seconds = 7;
+   */
+  p95Seconds: number;
+};
+
+/**
+ * Describes the message slipway.v1.StepStats.
+ * Use `create(StepStatsSchema)` to create a new message.
+ */
+export const StepStatsSchema: GenMessage<StepStats> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_views, 25);
 
 /**
  * RunStats counts the runs that were created in a period.
@@ -819,7 +1069,7 @@ export type RunStats = Message<"slipway.v1.RunStats"> & {
  * Use `create(RunStatsSchema)` to create a new message.
  */
 export const RunStatsSchema: GenMessage<RunStats> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 21);
+  messageDesc(file_slipway_v1_views, 26);
 
 /**
  * @generated from message slipway.v1.ListQueueRequest
@@ -862,7 +1112,7 @@ export type ListQueueRequest = Message<"slipway.v1.ListQueueRequest"> & {
  * Use `create(ListQueueRequestSchema)` to create a new message.
  */
 export const ListQueueRequestSchema: GenMessage<ListQueueRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 22);
+  messageDesc(file_slipway_v1_views, 27);
 
 /**
  * @generated from message slipway.v1.ListQueueResponse
@@ -903,7 +1153,7 @@ export type ListQueueResponse = Message<"slipway.v1.ListQueueResponse"> & {
  * Use `create(ListQueueResponseSchema)` to create a new message.
  */
 export const ListQueueResponseSchema: GenMessage<ListQueueResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 23);
+  messageDesc(file_slipway_v1_views, 28);
 
 /**
  * QueueWaits describes the attempts that left the queue in one period. The last period includes those that still wait.
@@ -932,6 +1182,27 @@ export type QueueWaits = Message<"slipway.v1.QueueWaits"> & {
    * @generated from field: double longest_seconds = 4;
    */
   longestSeconds: number;
+
+  /**
+   * The remaining fields are means over the period.
+   *
+   * including other tenants' steps on the shared agents that still exist
+   *
+   * @generated from field: double running_steps = 5;
+   */
+  runningSteps: number;
+
+  /**
+   * @generated from field: double waiting_steps = 6;
+   */
+  waitingSteps: number;
+
+  /**
+   * of the pools that the caller can see; a drained or removed agent may count only with the slots that it used
+   *
+   * @generated from field: double slots = 7;
+   */
+  slots: number;
 };
 
 /**
@@ -939,7 +1210,7 @@ export type QueueWaits = Message<"slipway.v1.QueueWaits"> & {
  * Use `create(QueueWaitsSchema)` to create a new message.
  */
 export const QueueWaitsSchema: GenMessage<QueueWaits> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 24);
+  messageDesc(file_slipway_v1_views, 29);
 
 /**
  * @generated from message slipway.v1.QueuedStep
@@ -1012,7 +1283,7 @@ export type QueuedStep = Message<"slipway.v1.QueuedStep"> & {
  * Use `create(QueuedStepSchema)` to create a new message.
  */
 export const QueuedStepSchema: GenMessage<QueuedStep> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 25);
+  messageDesc(file_slipway_v1_views, 30);
 
 /**
  * LogService searches and exports logs on the server, so that a client need not read them.
