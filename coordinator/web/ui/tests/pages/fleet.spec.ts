@@ -41,6 +41,7 @@ test("an agent's page shows its load and work, and only counts that of other ten
 
   await page.getByRole("link", { name: "All its runs" }).click();
   await expect(page.getByRole("main")).toContainText("nightly");
+  await button(page, "Filters 1").click();
   await page.getByRole("searchbox", { name: "Agent" }).fill("another-host");
   await expect(page.getByText("No run matches")).toBeVisible();
   gate.open();

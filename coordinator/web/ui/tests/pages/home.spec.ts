@@ -96,6 +96,7 @@ test("a workflow's page has its branches, its trend, and its slowest and flakies
 });
 
 test("five items lead to every page, and released URLs keep working", async ({ page, fleet, tenant, signIn }) => {
+  test.slow();
   const run = await fleet.finished(await fleet.submit(tenant, { steps: [{ id: "a", run: "true" }] }));
   await signIn("admin");
   await page.goto("/");

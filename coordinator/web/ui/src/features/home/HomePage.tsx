@@ -8,7 +8,7 @@ import { live } from "@/api/client";
 import { useWatch } from "@/api/watch";
 import { useSession } from "@/app/session";
 import { Card, Page } from "@/components/Layout";
-import { Empty, Loaded } from "@/components/States";
+import { Empty, Loaded, Loading } from "@/components/States";
 import { Badge } from "@/components/Status";
 import { actorName } from "@/lib/format";
 import { paths } from "@/lib/paths";
@@ -57,57 +57,59 @@ function Overview() {
   const checklist = home.data && clusterRole === "admin" && <Checklist />;
   return (
     <Page title="Home">
-      <Suspense>
-        <Loaded query={attention}>{({ items }) => <BrokenProduction items={items} />}</Loaded>
-      </Suspense>
-      <div className="home">
-        <div className="stack">
-          <Suspense>
-            <RepoProblems />
-            {workflows.length === 0 && checklist}
-          </Suspense>
-          <Loaded query={home}>{(data) => <Workflows home={data} />}</Loaded>
-        </div>
-        <div className="stack">
-          <Suspense>{attention.data && <NeedsAttention items={attention.data.items} />}</Suspense>
-          {blocked.length > 0 && (
-            <Card title="Waiting for you" lead="Open a run to approve its step.">
-              <SideRuns runs={blocked} />
-            </Card>
-          )}
-          <Suspense>{workflows.length > 0 && checklist}</Suspense>
-          {mine.length > 0 && (
-            <Card title="Your runs">
-              <SideRuns runs={mine.slice(0, ownRuns)} />
-            </Card>
-          )}
-          <Suspense>
-            <Services />
-          </Suspense>
-          <Card
-            title="Tenants"
-            actions={
-              (canCreateTenant || clusterRole === "admin") && (
-                <Link className="button" href="/new-tenant">
-                  <Plus size={15} />
-                  New
-                </Link>
-              )
-            }
-          >
-            <ul className="tenant-list">
-              {tenants.map(({ tenant, role }) => (
-                <li key={tenant}>
-                  <Link href={paths.tenant(tenant)}>
-                    <strong className="truncate">{tenant}</strong>
-                    <Badge>{role}</Badge>
+      {/* The rest waits for production's state, or it would look well for a moment and then move down. */}
+      <Suspense fallback={<Loading />}>
+        <BrokenProduction items={attention.data?.items ?? []} />
+        <Loaded query={attention}>{() => null}</Loaded>
+        <div className="home" hidden={!attention.data && !attention.error}>
+          <div className="stack">
+            <Suspense>
+              <RepoProblems />
+              {workflows.length === 0 && checklist}
+            </Suspense>
+            <Loaded query={home}>{(data) => <Workflows home={data} />}</Loaded>
+          </div>
+          <div className="stack">
+            <Suspense>{attention.data && <NeedsAttention items={attention.data.items} />}</Suspense>
+            {blocked.length > 0 && (
+              <Card title="Waiting for you" lead="Open a run to approve its step.">
+                <SideRuns runs={blocked} />
+              </Card>
+            )}
+            <Suspense>{workflows.length > 0 && checklist}</Suspense>
+            {mine.length > 0 && (
+              <Card title="Your runs">
+                <SideRuns runs={mine.slice(0, ownRuns)} />
+              </Card>
+            )}
+            <Suspense>
+              <Services />
+            </Suspense>
+            <Card
+              title="Tenants"
+              actions={
+                (canCreateTenant || clusterRole === "admin") && (
+                  <Link className="button" href="/new-tenant">
+                    <Plus size={15} />
+                    New
                   </Link>
-                </li>
-              ))}
-            </ul>
-          </Card>
+                )
+              }
+            >
+              <ul className="tenant-list">
+                {tenants.map(({ tenant, role }) => (
+                  <li key={tenant}>
+                    <Link href={paths.tenant(tenant)}>
+                      <strong className="truncate">{tenant}</strong>
+                      <Badge>{role}</Badge>
+                    </Link>
+                  </li>
+                ))}
+              </ul>
+            </Card>
+          </div>
         </div>
-      </div>
+      </Suspense>
     </Page>
   );
 }
