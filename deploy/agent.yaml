@@ -68,7 +68,7 @@
 # health_timeout: 30s
 
 # disk:
-##   Disk usage in percent at which cleanup starts. See docs/operate/agent.md#disk-cleanup.
+##   Disk usage in percent at which cleanup starts. See docs/operate/disk-cleanup.md.
 #   start: 75
 
 ##   Disk usage in percent at which recently used data is deleted too.
@@ -90,7 +90,7 @@
 #   caps: { cache: 50Gi, mirror: 20Gi }
 
 ## Which Docker data cleanup may delete: pulled, used or all. See
-## docs/operate/agent.md#docker-images.
+## docs/operate/disk-cleanup.md#docker-images.
 # reclaim: used
 
 ## Idle networks kept ready for container steps, at most one per slot. 0 disables the pool.
@@ -110,14 +110,14 @@
 # docker_host: unix:///var/run/docker.sock
 
 ## Start Docker engines for each tenant, for docker: private and build steps. See
-## docs/operate/agent.md#private-engines.
+## docs/operate/private-engines.md.
 # private_engines: true
 
 ## How long a private engine keeps running after its last step. Its images and build cache stay.
 # private_engine_idle: 10m
 
 ## Directory for sockets and the secrets of running steps. Its path must be short, and it should
-## be in memory. See docs/security/secrets.md#where-plaintext-exists. Default: /run/slipway as
+## be in memory. See docs/security/encryption-keys.md#where-plaintext-exists. Default: /run/slipway as
 ## root, otherwise $XDG_RUNTIME_DIR/slipway.
 # runtime_dir: /run/slipway
 
@@ -181,7 +181,7 @@
 # max_uptime: 24h
 
 ## Whether the host can be terminated at any time, as a spot instance can. It then gets no new
-## volume. See docs/operate/autoscaling.md#termination-notices.
+## volume. See docs/operate/termination-notices.md.
 # temporary: false
 
 # notice:

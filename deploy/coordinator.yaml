@@ -25,7 +25,7 @@
 # trusted_proxies: [10.0.0.5, 10.0.8.0/28]
 
 ## Issuer of ID tokens. Set the same value on all coordinators. AWS accepts no port in it. See
-## docs/security/secrets.md#cloud-access-without-stored-keys. Default: the value of public_url.
+## docs/security/id-tokens.md. Default: the value of public_url.
 # id_token_issuer: https://oidc.ci.example.com
 
 ## Mutual TLS address for agents and other coordinators.
@@ -59,7 +59,7 @@
 # secret_file: /var/lib/slipway/coordinator/cluster.secret
 
 ## The keys that encrypt tenants' secrets. The coordinator creates the file; back it up. See
-## docs/security/secrets.md#encryption-keys. Default: secrets.keys in the data directory.
+## docs/security/encryption-keys.md. Default: secrets.keys in the data directory.
 # secrets_key_file: /var/lib/slipway/coordinator/secrets.keys
 
 ## Address of an external image registry, which slipway whoami shows. It does not affect the
@@ -96,7 +96,7 @@
 # node_certificates: 24h
 
 ## How long after its certificate's expiry an agent may
-## [rejoin](../operate/agent.md#rejoin-after-an-outage) without a token. 0s turns that off.
+## [rejoin](../operate/host-failures.md#rejoin-after-an-outage) without a token. 0s turns that off.
 # rejoin_window: 336h
 
 # tls:

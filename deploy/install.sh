@@ -122,6 +122,7 @@ joined_folder() {
 # engine_packages installs what private Docker engines need beside Docker. The agent works without them.
 engine_packages() {
 	PATH=$PATH:/usr/sbin:/sbin
+	has git || say "git is not installed: steps need it for their checkout"
 	if ! has dockerd; then
 		say "Docker is not installed: container steps need docker.io or docker-ce"
 		return

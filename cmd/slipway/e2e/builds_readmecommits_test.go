@@ -15,20 +15,46 @@ import (
 	"github.com/slipway-ci/slipway/internal/base/testkit"
 )
 
-// TestE2EReadmeWorkflowForEightCommits runs the README's workflow four at a time, on two hosts with the containerd image
+// oneNameWorkflow builds, tests and pushes an image under one name on the host's engine, as many projects do.
+const oneNameWorkflow = `on: push
+timeout: 30m
+steps:
+  - id: test
+    image: golang:1.26
+    checkout: { depth: 1 }
+    cache: [{ path: /go/pkg/mod, key: modules, mode: shared, remote: true }]
+    tool_cache: [go]
+    run: go test -trimpath ./...
+  - id: image
+    image: docker:29-cli
+    docker: host
+    run: docker build -t app .
+  - id: smoke-test
+    image: docker:29-cli
+    docker: host
+    run: docker run --rm app --help
+  - id: push
+    image: docker:29-cli
+    docker: host
+    run: |
+      docker tag app "$SLIPWAY_REGISTRY/app:$SLIPWAY_SHA"
+      docker --config "$SLIPWAY_REGISTRY_CONFIG" push "$SLIPWAY_REGISTRY/app:$SLIPWAY_SHA"
+`
+
+// TestE2EOneImageNameForEightCommits runs that workflow four at a time, on two hosts with the containerd image
 // store. Each run must test its own commit's image, and push it under that commit's tag.
 //
 //test:suite chaos
 //test:once
 //test:long
-func TestE2EReadmeWorkflowForEightCommits(t *testing.T) {
+func TestE2EOneImageNameForEightCommits(t *testing.T) {
 	const commits, concurrent = 8, 4
 	f := startStoreFleet(t, []imagemodel.Host{{Name: "one", Containerd: true}, {Name: "two", Containerd: true}}, concurrent/2)
 	if f == nil {
 		return
 	}
 	local := strings.NewReplacer("golang:1.26", f.loadGoImage(), "go test", "go build", "docker:29-cli", dockerClients)
-	workflow := local.Replace(examples(t, "../README.md", "yaml")[0])
+	workflow := local.Replace(oneNameWorkflow)
 	const stamp = imagemodel.StampDir + "/version"
 	// The archive makes the engine unpack each image for seconds after naming it.
 	const dockerfile = "FROM scratch\nCOPY busybox /\nCOPY version " + stamp + "\nADD bulk.tar /bulk/\n" +

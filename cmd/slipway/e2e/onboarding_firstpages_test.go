@@ -21,21 +21,20 @@ import (
 //test:suite e2e core core-docker20
 func TestE2EReadmeWorkflow(t *testing.T) {
 	t.Parallel()
-	needs.Image(t, dockerClients)
 	f := startPageFleet(t, withoutRoot)
 	goImage := f.cluster + ":go"
 	docker(t, "build", "-q", "-t", goImage, goImageContext(t))
-	t.Cleanup(func() { _ = exec.Command("docker", "rmi", f.cluster, goImage).Run() })
+	t.Cleanup(func() { _ = exec.Command("docker", "rmi", goImage).Run() })
 	project := &repo{f, f.path("project")}
 	project.write(map[string]string{
 		"go.mod":     "module app\n",
 		"main.go":    "package main\n\nfunc main() {}\n",
-		"Dockerfile": "FROM " + busybox + "\nLABEL test=" + f.cluster + "\nCOPY go.mod /\nENTRYPOINT [\"echo\", \"usage:\"]\n",
+		"Dockerfile": "FROM " + busybox + "\nLABEL test=" + f.cluster + "\nCOPY go.mod /\n",
 	})
 	f.finish(f.readerShell(project.dir, "git init -b main; git add .; git commit -m Start")).want(t, 0)
 
 	// The local Go image has only what `go build` needs.
-	local := strings.NewReplacer("golang:1.26", goImage, "go test", "go build", "docker:29-cli", dockerClients, " app", " "+f.cluster)
+	local := strings.NewReplacer("golang:1.26", goImage, "go test", "go build")
 	project.write(map[string]string{".slipway/ci.yaml": local.Replace(examples(t, "../README.md", "yaml")[0])})
 	f.finish(f.readerShell(project.dir, strings.Replace(readmeCommands(t, "git commit"), " --watch", "", 1))).want(t, 0)
 	var id string
@@ -45,12 +44,10 @@ func TestE2EReadmeWorkflow(t *testing.T) {
 	})
 	f.awaitPass(id)
 	f.do("logs", id+"/test").want(t, 0, "tool cache go: ")
-	f.do("logs", id+"/smoke-test").want(t, 0, "usage: --help")
 	f.do("images", "ls").want(t, 0, "app")
-	built := docker(t, "run", "--rm", "--entrypoint", "cat", f.cluster, "/go.mod")
-	if !strings.Contains(built, "module app") {
-		t.Errorf("the image has the go.mod %q", built)
-	}
+	pushed := regexp.MustCompile(`registry\.slipway\.internal/default/app@sha256:\w+`).FindString(f.must("logs", id+"/app").stdout)
+	project.write(map[string]string{"read.yaml": "checkout: false\ntimeout: 1m\nsteps: [{ image: '" + pushed + "', run: cat /go.mod }]\n"})
+	f.finish(f.readerShell(project.dir, "slipway run --file read.yaml --follow")).want(t, 0, "module app")
 }
 
 // TestE2EFirstBuild follows docs/start/first-build.md as an ordinary user, with local images, and with the host's AWS CLI

@@ -1,5 +1,5 @@
 // Package commanddriver starts and stops hosts with a program that the operator has put on each coordinator.
-// docs/operate/autoscaling.md has the program's contract.
+// docs/operate/scaling-drivers.md has the program's contract.
 package commanddriver
 
 import (

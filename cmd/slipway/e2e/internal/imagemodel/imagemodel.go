@@ -1,5 +1,5 @@
 // Package imagemodel generates workflows that use a few image names, and predicts what each run sees and pushes when it is
-// alone. It shares no code with the agent: its rules are Docker's own, and those of docs/ci/docker.md.
+// alone. It shares no code with the agent: its rules are Docker's own, and those of docs/ci/images.md.
 package imagemodel
 
 import (

@@ -32,7 +32,7 @@ type Settings struct {
 	// Example: [10.0.0.5, 10.0.8.0/28]
 	TrustedProxies []string `key:"trusted_proxies"`
 	// Issuer of ID tokens. Set the same value on all coordinators. AWS accepts no port in it.
-	// See docs/security/secrets.md#cloud-access-without-stored-keys.
+	// See docs/security/id-tokens.md.
 	// Default: the value of `public_url`
 	// Example: https://oidc.ci.example.com
 	IDTokenIssuer string `key:"id_token_issuer"`
@@ -66,7 +66,7 @@ type Settings struct {
 	// Default: `cluster.secret` in the data directory
 	// Example: /var/lib/slipway/coordinator/cluster.secret
 	SecretFile string `key:"secret_file"`
-	// The keys that encrypt tenants' secrets. The coordinator creates the file; back it up. See docs/security/secrets.md#encryption-keys.
+	// The keys that encrypt tenants' secrets. The coordinator creates the file; back it up. See docs/security/encryption-keys.md.
 	// Default: `secrets.keys` in the data directory
 	// Example: /var/lib/slipway/coordinator/secrets.keys
 	SecretsKeyFile string `key:"secrets_key_file"`
@@ -97,7 +97,7 @@ type Settings struct {
 	// Lifetime of coordinator and agent certificates, from 30s to 144h. They are renewed at half their lifetime.
 	// Default: `24h`
 	NodeCertificates time.Duration `key:"node_certificates"`
-	// How long after its certificate's expiry an agent may [rejoin](../operate/agent.md#rejoin-after-an-outage) without a token. `0s` turns that off.
+	// How long after its certificate's expiry an agent may [rejoin](../operate/host-failures.md#rejoin-after-an-outage) without a token. `0s` turns that off.
 	// Default: `336h`
 	RejoinWindow time.Duration `key:"rejoin_window"`
 

@@ -83,7 +83,7 @@ type Settings struct {
 	HealthTimeout time.Duration `key:"health_timeout"`
 
 	Disk struct {
-		// Disk usage in percent at which cleanup starts. See docs/operate/agent.md#disk-cleanup.
+		// Disk usage in percent at which cleanup starts. See docs/operate/disk-cleanup.md.
 		// Default: `75`
 		Start float64 `key:"start"`
 		// Disk usage in percent at which recently used data is deleted too.
@@ -106,7 +106,7 @@ type Settings struct {
 		Caps map[string]settings.Size `key:"caps"`
 	} `key:"disk"`
 
-	// Which Docker data cleanup may delete: `pulled`, `used` or `all`. See docs/operate/agent.md#docker-images.
+	// Which Docker data cleanup may delete: `pulled`, `used` or `all`. See docs/operate/disk-cleanup.md#docker-images.
 	// Default: `used`
 	Reclaim string `key:"reclaim"`
 	// Idle networks kept ready for container steps, at most one per slot. 0 disables the pool.
@@ -126,14 +126,14 @@ type Settings struct {
 	// Default: `DOCKER_HOST`, or the standard socket
 	// Example: unix:///var/run/docker.sock
 	DockerHost string `key:"docker_host"`
-	// Start Docker engines for each tenant, for `docker: private` and `build` steps. See docs/operate/agent.md#private-engines.
+	// Start Docker engines for each tenant, for `docker: private` and `build` steps. See docs/operate/private-engines.md.
 	// Default: `true`
 	PrivateEngines bool `key:"private_engines"`
 	// How long a private engine keeps running after its last step. Its images and build cache stay.
 	// Default: `10m`
 	PrivateEngineIdle time.Duration `key:"private_engine_idle"`
 	// Directory for sockets and the secrets of running steps. Its path must be short, and it should be in memory.
-	// See docs/security/secrets.md#where-plaintext-exists.
+	// See docs/security/encryption-keys.md#where-plaintext-exists.
 	// Default: `/run/slipway` as root, otherwise `$XDG_RUNTIME_DIR/slipway`
 	// Example: /run/slipway
 	RuntimeDir string `key:"runtime_dir"`
@@ -173,7 +173,7 @@ type Settings struct {
 	// Example: 24h
 	MaxUptime time.Duration `key:"max_uptime"`
 	// Whether the host can be terminated at any time, as a spot instance can. It then gets no new volume.
-	// See docs/operate/autoscaling.md#termination-notices.
+	// See docs/operate/termination-notices.md.
 	// Default: `false`
 	Temporary bool `key:"temporary"`
 

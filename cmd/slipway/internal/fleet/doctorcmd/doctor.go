@@ -213,7 +213,7 @@ func privateEngines(ctx context.Context, cfg agent.Config, docker doctor.Finding
 func probeFailure(f doctor.Finding, err error, prerequisites ...doctor.Finding) doctor.Finding {
 	f.State = doctor.Fail
 	f.Found = err.Error()
-	f.Do = "fix this error, or set private_engines: false in agent.yaml; see docs/operate/agent.md#private-engines"
+	f.Do = "fix this error, or set private_engines: false in agent.yaml; see docs/operate/private-engines.md"
 	for _, p := range prerequisites {
 		if p.State != doctor.OK {
 			f.State = p.State

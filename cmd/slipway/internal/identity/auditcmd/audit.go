@@ -24,7 +24,7 @@ func Command(env *cli.Env) *cobra.Command {
 		Use:     "ls",
 		Aliases: []string{"list"},
 		Short:   "List changes made by users and tokens, newest first",
-		Example: `  slipway audit ls --run 01k3`,
+		Example: `  slipway audit ls --run ci#12`,
 		Args:    cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cl, err := env.Client()

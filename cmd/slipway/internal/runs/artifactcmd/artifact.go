@@ -98,11 +98,11 @@ func getCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get RUN[/STEP[#NUMBER]] PATH",
 		Short: "Download an artifact or a directory of them, and verify checksums",
-		Example: `  slipway artifact get 01k3/build app/out/app
-  slipway artifact get 01k3/build dist --to site
-  slipway artifact get 01k3/build .
-  slipway artifact get 01k3 report/junit.xml --to -
-  slipway artifact get 01k3/test#1 . --log-path --to first-attempt`,
+		Example: `  slipway artifact get ci#12/build app/out/app
+  slipway artifact get ci#12/build dist --to site
+  slipway artifact get ci#12/build .
+  slipway artifact get ci#12 report/junit.xml --to -
+  slipway artifact get ci#12/test#1 . --log-path --to first-attempt`,
 		Args: cli.Exactly(2, "a run or a step, and the artifact's path"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ref, err := runview.ParseRef(args[0])

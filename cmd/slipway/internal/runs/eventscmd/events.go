@@ -46,7 +46,7 @@ list starts at the oldest of the latest 100,000 events. Older events are read fr
 		Example: `  slipway events --follow
   slipway events --follow --kind run.finished -o jsonl
   slipway events --follow --service shop --environment prod
-  slipway events --run 01k3 --from 0`,
+  slipway events --run ci#12 --from 0`,
 		Args: cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.limit < 1 {

@@ -40,9 +40,9 @@ For --from, each agent message counts as a line. So does each fragment of a line
 was printed in pieces or is longer than 16 KiB.`,
 		Example: `  slipway logs --follow
   slipway logs latest/test
-  slipway logs 01k3/test --tail 50
+  slipway logs ci#12/test --tail 50
   slipway logs latest/test --service db --follow
-  slipway logs 01k3/test#1 --raw > first-attempt.log`,
+  slipway logs ci#12/test#1 --raw > first-attempt.log`,
 		Args: cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ref, err := runview.ParseRef(runview.RunArg(args))

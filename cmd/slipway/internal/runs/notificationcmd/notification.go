@@ -30,7 +30,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 		Use:     "ls [RUN]",
 		Aliases: []string{"list"},
 		Short:   "List the notifications of a run (default the latest) or of services, with their results",
-		Example: `  slipway notification ls 01k3
+		Example: `  slipway notification ls ci#12
   slipway notification ls --service shop --environment prod
   slipway notification ls --undelivered`,
 		Args: cli.AtMost(1),

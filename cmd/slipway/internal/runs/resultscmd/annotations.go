@@ -19,7 +19,7 @@ func AnnotationsCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "annotations [RUN[/STEP]]",
 		Short:   "Show the lint findings and notes of a run (default the latest)",
-		Example: "  slipway annotations 01k3/lint",
+		Example: "  slipway annotations ci#12/lint",
 		Args:    cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			run, step, err := runAndStep(cmd.Context(), env, args)

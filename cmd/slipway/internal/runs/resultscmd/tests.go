@@ -36,9 +36,9 @@ func TestsCommand(env *cli.Env) *cobra.Command {
 		Long: `List which tests ran, where, and with what result. The default is the latest run.
 A test is flaky if it both failed and passed with the same commit, step and parameters.
 It is missing if "slipway step split" gave it to a shard whose reports do not have it.`,
-		Example: `  slipway tests 01k3/unit --result failed
+		Example: `  slipway tests ci#12/unit --result failed
   slipway tests --sha HEAD --name checkout
-  slipway tests 01k3 --plan
+  slipway tests ci#12 --plan
   slipway tests --flaky --since 7d`,
 		Args: cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {

@@ -12,7 +12,7 @@ func openCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "open [RUN[/STEP]]",
 		Short:   "Open a run or a step in the web UI",
-		Example: `  slipway runs open 01k3/test`,
+		Example: `  slipway runs open ci#12/test`,
 		Args:    cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()

@@ -42,7 +42,7 @@ dependencies did not pass.
 A run that deploys or verifies a promotion stays as it is. Its promotion is requested again
 instead, through the gates and without a rebuild.`,
 		Example: `  slipway runs retry latest --follow
-  slipway runs retry 01k3 --from deploy --param dry_run=false`,
+  slipway runs retry ci#12 --from deploy --param dry_run=false`,
 		Args: cli.Exactly(1, "a run"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Run = args[0]

@@ -331,7 +331,7 @@ For HEAD or a commit ID, follow all runs of the commit, and exit with 0 only if 
 workflow failed to start. -o json prints the run that decides the result. For HEAD, wait up to 15 seconds
 for a run to start.`,
 		Example: `  slipway runs watch HEAD
-  slipway runs watch 01k3 --logs`,
+  slipway runs watch ci#12 --logs`,
 		Args: cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cl, err := env.Client()
@@ -373,7 +373,7 @@ func cancelCommand(env *cli.Env) *cobra.Command {
 		Use:     "cancel RUN",
 		Short:   "Cancel a run",
 		Long:    `Cancel a run. Its finally steps still run unless you pass --hard.`,
-		Example: `  slipway runs cancel 01k3 -m "wrong branch"`,
+		Example: `  slipway runs cancel ci#12 -m "wrong branch"`,
 		Args:    cli.Exactly(1, "a run"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cl, err := env.Client()

@@ -125,7 +125,7 @@ func retryCommand(env *cli.Env) *cobra.Command {
 		Short: "Retry a step and the steps it blocked",
 		Long: `Retry a step and the steps that did not run because of it. The run's finally steps run
 again afterwards.`,
-		Example: `  slipway step retry 01k3/test --env VERBOSE=1 --follow`,
+		Example: `  slipway step retry ci#12/test --env VERBOSE=1 --follow`,
 		Args:    cli.Exactly(1, "a step as RUN/STEP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ref, err := runview.ParseStepRef(args[0])
@@ -148,7 +148,7 @@ func skipCommand(env *cli.Env) *cobra.Command {
 		}
 		return runview.PrintChange(env, res.GetRun(), "step %s of run %s is skipped", ref.Step, res.GetRun().GetId())
 	})
-	cmd.Example = `  slipway step skip 01k3/e2e -m "the test environment is down"`
+	cmd.Example = `  slipway step skip ci#12/e2e -m "the test environment is down"`
 	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
 		if why == "" {
 			return cli.Usagef("cannot skip %s without a reason: give one with -m", args[0])
