@@ -196,7 +196,7 @@ func renderRelease(v *state.View, r *service.Release) *pb.Release {
 		Name: r.Name(), Service: r.Service, Tenant: string(r.Tenant), Id: r.ID, Image: r.Image, Digest: r.Digest,
 		Commit: r.Source.SHA, Branch: r.Source.Branch, Repo: r.Source.Repo, Run: string(r.Run), Trust: r.Trust.String(),
 		Pipeline: r.File.Pipeline, CreatedBy: r.CreatedBy.String(), CreatedAt: timestamppb.New(r.CreatedAt),
-		Ref: valid(pipeline.RefOf(v, r)),
+		Ref:    valid(pipeline.RefOf(v, r)),
 		Change: releaseChange(v, r), RunName: r.RunName, Platforms: r.Platforms,
 	}
 	if r.Deleted != nil {

@@ -84,12 +84,10 @@ func (w *worker) timeline(ctx context.Context, h *ci.Head, comment forge.Comment
 // refuse answers a delegated command that no handler gets. Of several links to a repository, only the oldest posts the reason.
 func (w *worker) refuse(ctx context.Context, comment forge.Comment, index int, command decide.Command, why error) (string, error) {
 	summary := "refused: " + why.Error()
-	hosted, ok := w.forge.(forge.Hosted)
 	all := w.view().Links(w.repo())
-	if !ok || (len(all) > 0 && all[0].ID != w.id) {
+	if len(all) > 0 && all[0].ID != w.id {
 		return summary, nil
 	}
 	text := fmt.Sprintf("%s was refused: %s", links.Code(command.Name), links.Code(why.Error()))
-	_, err := hosted.UpsertComment(ctx, w.repo().Name, comment.Number, fmt.Sprintf("reply/%s/%d/%d", w.id, comment.ID, index), text)
-	return summary, err
+	return summary, w.reply(ctx, comment.Number, fmt.Sprintf("reply/%s/%d/%d", w.id, comment.ID, index), text)
 }

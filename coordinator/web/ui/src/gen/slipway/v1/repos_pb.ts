@@ -17,7 +17,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/repos.proto.
  */
 export const file_slipway_v1_repos: GenFile = /*@__PURE__*/
-  fileDesc("ChZzbGlwd2F5L3YxL3JlcG9zLnByb3RvEgpzbGlwd2F5LnYxImYKBUZvcmdlEgwKBG5hbWUYASABKAkSDAoEa2luZBgCIAEoCRILCgN1cmwYAyABKAkSDwoHYWNjb3VudBgEIAEoCRIOCgZhcHBfaWQYBSABKAkSEwoLd2ViaG9va191cmwYBiABKAkiowEKD0FkZEZvcmdlUmVxdWVzdBIMCgRuYW1lGAEgASgJEgwKBGtpbmQYAiABKAkSCwoDdXJsGAMgASgJEg0KBXRva2VuGAQgASgJEg4KBmFwcF9pZBgFIAEoCRIXCg9hcHBfcHJpdmF0ZV9rZXkYBiABKAkSFwoPY2FfY2VydGlmaWNhdGVzGAcgASgJEhYKDndlYmhvb2tfc2VjcmV0GAggASgJIlYKEEFkZEZvcmdlUmVzcG9uc2USIAoFZm9yZ2UYASABKAsyES5zbGlwd2F5LnYxLkZvcmdlEhQKB2NoYW5nZWQYbiABKAhIAIgBAUIKCghfY2hhbmdlZCI6ChFMaXN0Rm9yZ2VzUmVxdWVzdBIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJQChJMaXN0Rm9yZ2VzUmVzcG9uc2USIQoGZm9yZ2VzGAEgAygLMhEuc2xpcHdheS52MS5Gb3JnZRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkiIgoSUmVtb3ZlRm9yZ2VSZXF1ZXN0EgwKBG5hbWUYASABKAkiFQoTUmVtb3ZlRm9yZ2VSZXNwb25zZSLcAwoEUmVwbxIKCgJpZBgBIAEoCRIOCgZ0ZW5hbnQYAiABKAkSDQoFZm9yZ2UYAyABKAkSDAoEbmFtZRgEIAEoCRILCgN1cmwYBSABKAkSDAoEcGF0aBgGIAEoCRIWCg5kZWZhdWx0X2JyYW5jaBgHIAEoCRIRCglwcm90ZWN0ZWQYCCADKAkSEQoJdXBzdHJlYW1zGAkgAygJEhQKDHBvbGxfc2Vjb25kcxgKIAEoARITCgt3ZWJob29rX3VybBgLIAEoCRINCgVyZWFkeRgMIAEoCBISCgpyZWFkX2Vycm9yGA0gASgJEhQKDHJlcG9ydF9lcnJvchgOIAEoCRIWCg51bnNlbnRfcmVwb3J0cxgPIAEoBRIrCglzY2hlZHVsZXMYECADKAsyGC5zbGlwd2F5LnYxLlJlcG9TY2hlZHVsZRISCgpjcmVhdGVkX2J5GBEgASgJEi4KCmNyZWF0ZWRfYXQYEiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB2FjdGlvbnMYEyABKAgSHQoVbGVhdmVfb3V0X3Vuc3VwcG9ydGVkGDwgASgIEhIKCnRvb2xfY2FjaGUYPSADKAkSEQoJbGVhdmVfb3V0GD4gAygJIncKDFJlcG9TY2hlZHVsZRIMCgRmaWxlGAEgASgJEgwKBG5hbWUYAiABKAkSDAoEY3JvbhgDIAEoCRIQCgh0aW1lem9uZRgEIAEoCRIrCgduZXh0X2F0GAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLyAgoPTGlua1JlcG9SZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRILCgN1cmwYAiABKAkSDQoFZm9yZ2UYAyABKAkSDAoEcGF0aBgEIAEoCRIUCgxwb2xsX3NlY29uZHMYBSABKAESEgoKbm9fd2ViaG9vaxgGIAEoCBIRCglwcm90ZWN0ZWQYByADKAkSEQoJdXBzdHJlYW1zGAggAygJEhMKC2ZvcmdlX3Rva2VuGAkgASgJEhQKB2FjdGlvbnMYCiABKAhIAIgBARIiChVsZWF2ZV9vdXRfdW5zdXBwb3J0ZWQYPCABKAhIAYgBARIwCgp0b29sX2NhY2hlGD0gASgLMhwuc2xpcHdheS52MS5Ub29sQ2FjaGVTZXR0aW5nEi4KCWxlYXZlX291dBg+IAEoCzIbLnNsaXB3YXkudjEuTGVhdmVPdXRTZXR0aW5nQgoKCF9hY3Rpb25zQhgKFl9sZWF2ZV9vdXRfdW5zdXBwb3J0ZWQiHwoPTGVhdmVPdXRTZXR0aW5nEgwKBGpvYnMYASADKAkiIQoQVG9vbENhY2hlU2V0dGluZxINCgV0b29scxgBIAMoCSJmChBMaW5rUmVwb1Jlc3BvbnNlEh4KBHJlcG8YASABKAsyEC5zbGlwd2F5LnYxLlJlcG8SEAoId2FybmluZ3MYAiADKAkSFAoHY2hhbmdlZBhuIAEoCEgAiAEBQgoKCF9jaGFuZ2VkIkkKEExpc3RSZXBvc1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIk0KEUxpc3RSZXBvc1Jlc3BvbnNlEh8KBXJlcG9zGAEgAygLMhAuc2xpcHdheS52MS5SZXBvEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSI/ChFVbmxpbmtSZXBvUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDAoEcmVwbxgCIAEoCRIMCgRwYXRoGAMgASgJIkYKElVubGlua1JlcG9SZXNwb25zZRIeCgRyZXBvGAEgASgLMhAuc2xpcHdheS52MS5SZXBvEhAKCHdhcm5pbmdzGAIgAygJIuQBCghEZWxpdmVyeRIKCgJpZBgBIAEoCRIMCgRyZXBvGAIgASgJEhEKCXJlcG9fbmFtZRgDIAEoCRINCgVldmVudBgEIAEoCRIOCgZzZW5kZXIYBSABKAkSCwoDcmVmGAYgASgJEgsKA3NoYRgHIAEoCRIUCgxwdWxsX3JlcXVlc3QYCCABKAUSLwoLcmVjZWl2ZWRfYXQYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBGRvbmUYCiABKAgSDwoHb3V0Y29tZRgLIAMoCRIMCgRydW5zGAwgAygJInkKFUxpc3REZWxpdmVyaWVzUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDAoEcmVwbxgCIAEoCRIMCgRwYXRoGAMgASgJEg0KBWxpbWl0GAQgASgFEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIlsKFkxpc3REZWxpdmVyaWVzUmVzcG9uc2USKAoKZGVsaXZlcmllcxgBIAMoCzIULnNsaXB3YXkudjEuRGVsaXZlcnkSFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJItMDCg5SdW5SZXBvUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDAoEcmVwbxgCIAEoCRIMCgRwYXRoGAMgASgJEgsKA3JlZhgEIAEoCRIQCgh3b3JrZmxvdxgFIAEoCRI2CgZwYXJhbXMYBiADKAsyJi5zbGlwd2F5LnYxLlJ1blJlcG9SZXF1ZXN0LlBhcmFtc0VudHJ5EgwKBG9ubHkYByADKAkSDAoEc2tpcBgIIAMoCRIXCg9pZGVtcG90ZW5jeV9rZXkYCSABKAkSEwoLbGlua2VkX29ubHkYCiABKAgSEwoLZW52aXJvbm1lbnQYCyABKAkSEAoIbm9fY2FjaGUYDCABKAgSHQoVbGVhdmVfb3V0X3Vuc3VwcG9ydGVkGDwgASgIEjcKBmxhYmVscxiWASADKAsyJi5zbGlwd2F5LnYxLlJ1blJlcG9SZXF1ZXN0LkxhYmVsc0VudHJ5EhcKDmNoZWNrX3RyaWdnZXJzGKEBIAEoCBotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEymQIKDEZvcmdlU2VydmljZRJLCghBZGRGb3JnZRIbLnNsaXB3YXkudjEuQWRkRm9yZ2VSZXF1ZXN0Ghwuc2xpcHdheS52MS5BZGRGb3JnZVJlc3BvbnNlIgSo9CMGEmYKCkxpc3RGb3JnZXMSHS5zbGlwd2F5LnYxLkxpc3RGb3JnZXNSZXF1ZXN0Gh4uc2xpcHdheS52MS5MaXN0Rm9yZ2VzUmVzcG9uc2UiGZACAaj0IwPS9CMOCgZmb3JnZXMSBG5hbWUSVAoLUmVtb3ZlRm9yZ2USHi5zbGlwd2F5LnYxLlJlbW92ZUZvcmdlUmVxdWVzdBofLnNsaXB3YXkudjEuUmVtb3ZlRm9yZ2VSZXNwb25zZSIEqPQjBjLkAwoLUmVwb1NlcnZpY2USSwoITGlua1JlcG8SGy5zbGlwd2F5LnYxLkxpbmtSZXBvUmVxdWVzdBocLnNsaXB3YXkudjEuTGlua1JlcG9SZXNwb25zZSIEqPQjBRJgCglMaXN0UmVwb3MSHC5zbGlwd2F5LnYxLkxpc3RSZXBvc1JlcXVlc3QaHS5zbGlwd2F5LnYxLkxpc3RSZXBvc1Jlc3BvbnNlIhaQAgGo9CMD0vQjCwoFcmVwb3MSAmlkElEKClVubGlua1JlcG8SHS5zbGlwd2F5LnYxLlVubGlua1JlcG9SZXF1ZXN0Gh4uc2xpcHdheS52MS5VbmxpbmtSZXBvUmVzcG9uc2UiBKj0IwUShgEKDkxpc3REZWxpdmVyaWVzEiEuc2xpcHdheS52MS5MaXN0RGVsaXZlcmllc1JlcXVlc3QaIi5zbGlwd2F5LnYxLkxpc3REZWxpdmVyaWVzUmVzcG9uc2UiLZACAaj0IwPS9CMiCgpkZWxpdmVyaWVzEhQtcmVjZWl2ZWRfYXQgcmVwbyBpZBJKCgdSdW5SZXBvEhouc2xpcHdheS52MS5SdW5SZXBvUmVxdWVzdBodLnNsaXB3YXkudjEuU3VibWl0UnVuUmVzcG9uc2UiBKj0IwRCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp, file_slipway_v1_api, file_slipway_v1_options]);
+  fileDesc("ChZzbGlwd2F5L3YxL3JlcG9zLnByb3RvEgpzbGlwd2F5LnYxImYKBUZvcmdlEgwKBG5hbWUYASABKAkSDAoEa2luZBgCIAEoCRILCgN1cmwYAyABKAkSDwoHYWNjb3VudBgEIAEoCRIOCgZhcHBfaWQYBSABKAkSEwoLd2ViaG9va191cmwYBiABKAkixQEKCVJhdGVMaW1pdBIMCgRuYW1lGAEgASgJEg0KBWZvcmdlGAIgASgJEg0KBXJlcG9zGAMgAygJEhAKCHJlcXVlc3RzGAQgASgFEhUKDXJlcXVlc3RzX2xlZnQYBSABKAUSLQoJcmVzZXRzX2F0GAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZ3cml0ZXMYByABKAUSEwoLd3JpdGVzX2xlZnQYCCABKAUSDwoHd2FybmluZxgJIAEoCSI+ChVMaXN0UmF0ZUxpbWl0c1JlcXVlc3QSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkiXQoWTGlzdFJhdGVMaW1pdHNSZXNwb25zZRIqCgtyYXRlX2xpbWl0cxgBIAMoCzIVLnNsaXB3YXkudjEuUmF0ZUxpbWl0EhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSKjAQoPQWRkRm9yZ2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSDAoEa2luZBgCIAEoCRILCgN1cmwYAyABKAkSDQoFdG9rZW4YBCABKAkSDgoGYXBwX2lkGAUgASgJEhcKD2FwcF9wcml2YXRlX2tleRgGIAEoCRIXCg9jYV9jZXJ0aWZpY2F0ZXMYByABKAkSFgoOd2ViaG9va19zZWNyZXQYCCABKAkiVgoQQWRkRm9yZ2VSZXNwb25zZRIgCgVmb3JnZRgBIAEoCzIRLnNsaXB3YXkudjEuRm9yZ2USFAoHY2hhbmdlZBhuIAEoCEgAiAEBQgoKCF9jaGFuZ2VkIjoKEUxpc3RGb3JnZXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIlAKEkxpc3RGb3JnZXNSZXNwb25zZRIhCgZmb3JnZXMYASADKAsyES5zbGlwd2F5LnYxLkZvcmdlEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCSIiChJSZW1vdmVGb3JnZVJlcXVlc3QSDAoEbmFtZRgBIAEoCSIVChNSZW1vdmVGb3JnZVJlc3BvbnNlItwDCgRSZXBvEgoKAmlkGAEgASgJEg4KBnRlbmFudBgCIAEoCRINCgVmb3JnZRgDIAEoCRIMCgRuYW1lGAQgASgJEgsKA3VybBgFIAEoCRIMCgRwYXRoGAYgASgJEhYKDmRlZmF1bHRfYnJhbmNoGAcgASgJEhEKCXByb3RlY3RlZBgIIAMoCRIRCgl1cHN0cmVhbXMYCSADKAkSFAoMcG9sbF9zZWNvbmRzGAogASgBEhMKC3dlYmhvb2tfdXJsGAsgASgJEg0KBXJlYWR5GAwgASgIEhIKCnJlYWRfZXJyb3IYDSABKAkSFAoMcmVwb3J0X2Vycm9yGA4gASgJEhYKDnVuc2VudF9yZXBvcnRzGA8gASgFEisKCXNjaGVkdWxlcxgQIAMoCzIYLnNsaXB3YXkudjEuUmVwb1NjaGVkdWxlEhIKCmNyZWF0ZWRfYnkYESABKAkSLgoKY3JlYXRlZF9hdBgSIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHYWN0aW9ucxgTIAEoCBIdChVsZWF2ZV9vdXRfdW5zdXBwb3J0ZWQYPCABKAgSEgoKdG9vbF9jYWNoZRg9IAMoCRIRCglsZWF2ZV9vdXQYPiADKAkidwoMUmVwb1NjaGVkdWxlEgwKBGZpbGUYASABKAkSDAoEbmFtZRgCIAEoCRIMCgRjcm9uGAMgASgJEhAKCHRpbWV6b25lGAQgASgJEisKB25leHRfYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIvICCg9MaW5rUmVwb1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEgsKA3VybBgCIAEoCRINCgVmb3JnZRgDIAEoCRIMCgRwYXRoGAQgASgJEhQKDHBvbGxfc2Vjb25kcxgFIAEoARISCgpub193ZWJob29rGAYgASgIEhEKCXByb3RlY3RlZBgHIAMoCRIRCgl1cHN0cmVhbXMYCCADKAkSEwoLZm9yZ2VfdG9rZW4YCSABKAkSFAoHYWN0aW9ucxgKIAEoCEgAiAEBEiIKFWxlYXZlX291dF91bnN1cHBvcnRlZBg8IAEoCEgBiAEBEjAKCnRvb2xfY2FjaGUYPSABKAsyHC5zbGlwd2F5LnYxLlRvb2xDYWNoZVNldHRpbmcSLgoJbGVhdmVfb3V0GD4gASgLMhsuc2xpcHdheS52MS5MZWF2ZU91dFNldHRpbmdCCgoIX2FjdGlvbnNCGAoWX2xlYXZlX291dF91bnN1cHBvcnRlZCIfCg9MZWF2ZU91dFNldHRpbmcSDAoEam9icxgBIAMoCSIhChBUb29sQ2FjaGVTZXR0aW5nEg0KBXRvb2xzGAEgAygJImYKEExpbmtSZXBvUmVzcG9uc2USHgoEcmVwbxgBIAEoCzIQLnNsaXB3YXkudjEuUmVwbxIQCgh3YXJuaW5ncxgCIAMoCRIUCgdjaGFuZ2VkGG4gASgISACIAQFCCgoIX2NoYW5nZWQiSQoQTGlzdFJlcG9zUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkiTQoRTGlzdFJlcG9zUmVzcG9uc2USHwoFcmVwb3MYASADKAsyEC5zbGlwd2F5LnYxLlJlcG8SFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIj8KEVVubGlua1JlcG9SZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIMCgRyZXBvGAIgASgJEgwKBHBhdGgYAyABKAkiRgoSVW5saW5rUmVwb1Jlc3BvbnNlEh4KBHJlcG8YASABKAsyEC5zbGlwd2F5LnYxLlJlcG8SEAoId2FybmluZ3MYAiADKAki5AEKCERlbGl2ZXJ5EgoKAmlkGAEgASgJEgwKBHJlcG8YAiABKAkSEQoJcmVwb19uYW1lGAMgASgJEg0KBWV2ZW50GAQgASgJEg4KBnNlbmRlchgFIAEoCRILCgNyZWYYBiABKAkSCwoDc2hhGAcgASgJEhQKDHB1bGxfcmVxdWVzdBgIIAEoBRIvCgtyZWNlaXZlZF9hdBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEZG9uZRgKIAEoCBIPCgdvdXRjb21lGAsgAygJEgwKBHJ1bnMYDCADKAkieQoVTGlzdERlbGl2ZXJpZXNSZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIMCgRyZXBvGAIgASgJEgwKBHBhdGgYAyABKAkSDQoFbGltaXQYBCABKAUSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkiWwoWTGlzdERlbGl2ZXJpZXNSZXNwb25zZRIoCgpkZWxpdmVyaWVzGAEgAygLMhQuc2xpcHdheS52MS5EZWxpdmVyeRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAki0wMKDlJ1blJlcG9SZXF1ZXN0Eg4KBnRlbmFudBgBIAEoCRIMCgRyZXBvGAIgASgJEgwKBHBhdGgYAyABKAkSCwoDcmVmGAQgASgJEhAKCHdvcmtmbG93GAUgASgJEjYKBnBhcmFtcxgGIAMoCzImLnNsaXB3YXkudjEuUnVuUmVwb1JlcXVlc3QuUGFyYW1zRW50cnkSDAoEb25seRgHIAMoCRIMCgRza2lwGAggAygJEhcKD2lkZW1wb3RlbmN5X2tleRgJIAEoCRITCgtsaW5rZWRfb25seRgKIAEoCBITCgtlbnZpcm9ubWVudBgLIAEoCRIQCghub19jYWNoZRgMIAEoCBIdChVsZWF2ZV9vdXRfdW5zdXBwb3J0ZWQYPCABKAgSNwoGbGFiZWxzGJYBIAMoCzImLnNsaXB3YXkudjEuUnVuUmVwb1JlcXVlc3QuTGFiZWxzRW50cnkSFwoOY2hlY2tfdHJpZ2dlcnMYoQEgASgIGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ATKWAwoMRm9yZ2VTZXJ2aWNlEksKCEFkZEZvcmdlEhsuc2xpcHdheS52MS5BZGRGb3JnZVJlcXVlc3QaHC5zbGlwd2F5LnYxLkFkZEZvcmdlUmVzcG9uc2UiBKj0IwYSZgoKTGlzdEZvcmdlcxIdLnNsaXB3YXkudjEuTGlzdEZvcmdlc1JlcXVlc3QaHi5zbGlwd2F5LnYxLkxpc3RGb3JnZXNSZXNwb25zZSIZkAIBqPQjA9L0Iw4KBmZvcmdlcxIEbmFtZRJ7Cg5MaXN0UmF0ZUxpbWl0cxIhLnNsaXB3YXkudjEuTGlzdFJhdGVMaW1pdHNSZXF1ZXN0GiIuc2xpcHdheS52MS5MaXN0UmF0ZUxpbWl0c1Jlc3BvbnNlIiKQAgGo9CMDsPQjAdL0IxMKC3JhdGVfbGltaXRzEgRuYW1lElQKC1JlbW92ZUZvcmdlEh4uc2xpcHdheS52MS5SZW1vdmVGb3JnZVJlcXVlc3QaHy5zbGlwd2F5LnYxLlJlbW92ZUZvcmdlUmVzcG9uc2UiBKj0IwYy5AMKC1JlcG9TZXJ2aWNlEksKCExpbmtSZXBvEhsuc2xpcHdheS52MS5MaW5rUmVwb1JlcXVlc3QaHC5zbGlwd2F5LnYxLkxpbmtSZXBvUmVzcG9uc2UiBKj0IwUSYAoJTGlzdFJlcG9zEhwuc2xpcHdheS52MS5MaXN0UmVwb3NSZXF1ZXN0Gh0uc2xpcHdheS52MS5MaXN0UmVwb3NSZXNwb25zZSIWkAIBqPQjA9L0IwsKBXJlcG9zEgJpZBJRCgpVbmxpbmtSZXBvEh0uc2xpcHdheS52MS5VbmxpbmtSZXBvUmVxdWVzdBoeLnNsaXB3YXkudjEuVW5saW5rUmVwb1Jlc3BvbnNlIgSo9CMFEoYBCg5MaXN0RGVsaXZlcmllcxIhLnNsaXB3YXkudjEuTGlzdERlbGl2ZXJpZXNSZXF1ZXN0GiIuc2xpcHdheS52MS5MaXN0RGVsaXZlcmllc1Jlc3BvbnNlIi2QAgGo9CMD0vQjIgoKZGVsaXZlcmllcxIULXJlY2VpdmVkX2F0IHJlcG8gaWQSSgoHUnVuUmVwbxIaLnNsaXB3YXkudjEuUnVuUmVwb1JlcXVlc3QaHS5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlc3BvbnNlIgSo9CMEQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_slipway_v1_api, file_slipway_v1_options]);
 
 /**
  * Forge is a GitHub or Gitea server.
@@ -68,6 +68,123 @@ export type Forge = Message<"slipway.v1.Forge"> & {
  */
 export const ForgeSchema: GenMessage<Forge> = /*@__PURE__*/
   messageDesc(file_slipway_v1_repos, 0);
+
+/**
+ * RateLimit is the budget of a token, or of one installation of a GitHub App.
+ *
+ * @generated from message slipway.v1.RateLimit
+ */
+export type RateLimit = Message<"slipway.v1.RateLimit"> & {
+  /**
+   * FORGE, or FORGE/ACCOUNT for an installation
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string forge = 2;
+   */
+  forge: string;
+
+  /**
+   * the IDs of the caller's links that share it
+   *
+   * @generated from field: repeated string repos = 3;
+   */
+  repos: string[];
+
+  /**
+   * an hour
+   *
+   * @generated from field: int32 requests = 4;
+   */
+  requests: number;
+
+  /**
+   * @generated from field: int32 requests_left = 5;
+   */
+  requestsLeft: number;
+
+  /**
+   * of requests_left; unset if none are used
+   *
+   * @generated from field: google.protobuf.Timestamp resets_at = 6;
+   */
+  resetsAt?: Timestamp | undefined;
+
+  /**
+   * in any 60 minutes
+   *
+   * @generated from field: int32 writes = 7;
+   */
+  writes: number;
+
+  /**
+   * an estimate, from the leader's own writes
+   *
+   * @generated from field: int32 writes_left = 8;
+   */
+  writesLeft: number;
+
+  /**
+   * set if it is nearly or entirely spent
+   *
+   * @generated from field: string warning = 9;
+   */
+  warning: string;
+};
+
+/**
+ * Describes the message slipway.v1.RateLimit.
+ * Use `create(RateLimitSchema)` to create a new message.
+ */
+export const RateLimitSchema: GenMessage<RateLimit> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_repos, 1);
+
+/**
+ * @generated from message slipway.v1.ListRateLimitsRequest
+ */
+export type ListRateLimitsRequest = Message<"slipway.v1.ListRateLimitsRequest"> & {
+  /**
+   * @generated from field: int32 page_size = 100;
+   */
+  pageSize: number;
+
+  /**
+   * @generated from field: string page_token = 101;
+   */
+  pageToken: string;
+};
+
+/**
+ * Describes the message slipway.v1.ListRateLimitsRequest.
+ * Use `create(ListRateLimitsRequestSchema)` to create a new message.
+ */
+export const ListRateLimitsRequestSchema: GenMessage<ListRateLimitsRequest> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_repos, 2);
+
+/**
+ * @generated from message slipway.v1.ListRateLimitsResponse
+ */
+export type ListRateLimitsResponse = Message<"slipway.v1.ListRateLimitsResponse"> & {
+  /**
+   * @generated from field: repeated slipway.v1.RateLimit rate_limits = 1;
+   */
+  rateLimits: RateLimit[];
+
+  /**
+   * @generated from field: string next_page_token = 100;
+   */
+  nextPageToken: string;
+};
+
+/**
+ * Describes the message slipway.v1.ListRateLimitsResponse.
+ * Use `create(ListRateLimitsResponseSchema)` to create a new message.
+ */
+export const ListRateLimitsResponseSchema: GenMessage<ListRateLimitsResponse> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_repos, 3);
 
 /**
  * @generated from message slipway.v1.AddForgeRequest
@@ -131,7 +248,7 @@ export type AddForgeRequest = Message<"slipway.v1.AddForgeRequest"> & {
  * Use `create(AddForgeRequestSchema)` to create a new message.
  */
 export const AddForgeRequestSchema: GenMessage<AddForgeRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 1);
+  messageDesc(file_slipway_v1_repos, 4);
 
 /**
  * @generated from message slipway.v1.AddForgeResponse
@@ -155,7 +272,7 @@ export type AddForgeResponse = Message<"slipway.v1.AddForgeResponse"> & {
  * Use `create(AddForgeResponseSchema)` to create a new message.
  */
 export const AddForgeResponseSchema: GenMessage<AddForgeResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 2);
+  messageDesc(file_slipway_v1_repos, 5);
 
 /**
  * @generated from message slipway.v1.ListForgesRequest
@@ -177,7 +294,7 @@ export type ListForgesRequest = Message<"slipway.v1.ListForgesRequest"> & {
  * Use `create(ListForgesRequestSchema)` to create a new message.
  */
 export const ListForgesRequestSchema: GenMessage<ListForgesRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 3);
+  messageDesc(file_slipway_v1_repos, 6);
 
 /**
  * @generated from message slipway.v1.ListForgesResponse
@@ -199,7 +316,7 @@ export type ListForgesResponse = Message<"slipway.v1.ListForgesResponse"> & {
  * Use `create(ListForgesResponseSchema)` to create a new message.
  */
 export const ListForgesResponseSchema: GenMessage<ListForgesResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 4);
+  messageDesc(file_slipway_v1_repos, 7);
 
 /**
  * @generated from message slipway.v1.RemoveForgeRequest
@@ -216,7 +333,7 @@ export type RemoveForgeRequest = Message<"slipway.v1.RemoveForgeRequest"> & {
  * Use `create(RemoveForgeRequestSchema)` to create a new message.
  */
 export const RemoveForgeRequestSchema: GenMessage<RemoveForgeRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 5);
+  messageDesc(file_slipway_v1_repos, 8);
 
 /**
  * @generated from message slipway.v1.RemoveForgeResponse
@@ -229,7 +346,7 @@ export type RemoveForgeResponse = Message<"slipway.v1.RemoveForgeResponse"> & {
  * Use `create(RemoveForgeResponseSchema)` to create a new message.
  */
 export const RemoveForgeResponseSchema: GenMessage<RemoveForgeResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 6);
+  messageDesc(file_slipway_v1_repos, 9);
 
 /**
  * Repo is the link between a repository, or one directory of it, and a tenant.
@@ -377,7 +494,7 @@ export type Repo = Message<"slipway.v1.Repo"> & {
  * Use `create(RepoSchema)` to create a new message.
  */
 export const RepoSchema: GenMessage<Repo> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 7);
+  messageDesc(file_slipway_v1_repos, 10);
 
 /**
  * RepoSchedule is a schedule of a workflow on the default branch.
@@ -416,7 +533,7 @@ export type RepoSchedule = Message<"slipway.v1.RepoSchedule"> & {
  * Use `create(RepoScheduleSchema)` to create a new message.
  */
 export const RepoScheduleSchema: GenMessage<RepoSchedule> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 8);
+  messageDesc(file_slipway_v1_repos, 11);
 
 /**
  * @generated from message slipway.v1.LinkRepoRequest
@@ -512,7 +629,7 @@ export type LinkRepoRequest = Message<"slipway.v1.LinkRepoRequest"> & {
  * Use `create(LinkRepoRequestSchema)` to create a new message.
  */
 export const LinkRepoRequestSchema: GenMessage<LinkRepoRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 9);
+  messageDesc(file_slipway_v1_repos, 12);
 
 /**
  * LeaveOutSetting names GitHub Actions jobs to skip. A run that skips one meets no required check and gives no release.
@@ -533,7 +650,7 @@ export type LeaveOutSetting = Message<"slipway.v1.LeaveOutSetting"> & {
  * Use `create(LeaveOutSettingSchema)` to create a new message.
  */
 export const LeaveOutSettingSchema: GenMessage<LeaveOutSetting> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 10);
+  messageDesc(file_slipway_v1_repos, 13);
 
 /**
  * ToolCacheSetting selects tool caches.
@@ -554,7 +671,7 @@ export type ToolCacheSetting = Message<"slipway.v1.ToolCacheSetting"> & {
  * Use `create(ToolCacheSettingSchema)` to create a new message.
  */
 export const ToolCacheSettingSchema: GenMessage<ToolCacheSetting> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 11);
+  messageDesc(file_slipway_v1_repos, 14);
 
 /**
  * @generated from message slipway.v1.LinkRepoResponse
@@ -583,7 +700,7 @@ export type LinkRepoResponse = Message<"slipway.v1.LinkRepoResponse"> & {
  * Use `create(LinkRepoResponseSchema)` to create a new message.
  */
 export const LinkRepoResponseSchema: GenMessage<LinkRepoResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 12);
+  messageDesc(file_slipway_v1_repos, 15);
 
 /**
  * @generated from message slipway.v1.ListReposRequest
@@ -612,7 +729,7 @@ export type ListReposRequest = Message<"slipway.v1.ListReposRequest"> & {
  * Use `create(ListReposRequestSchema)` to create a new message.
  */
 export const ListReposRequestSchema: GenMessage<ListReposRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 13);
+  messageDesc(file_slipway_v1_repos, 16);
 
 /**
  * @generated from message slipway.v1.ListReposResponse
@@ -634,7 +751,7 @@ export type ListReposResponse = Message<"slipway.v1.ListReposResponse"> & {
  * Use `create(ListReposResponseSchema)` to create a new message.
  */
 export const ListReposResponseSchema: GenMessage<ListReposResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 14);
+  messageDesc(file_slipway_v1_repos, 17);
 
 /**
  * @generated from message slipway.v1.UnlinkRepoRequest
@@ -665,7 +782,7 @@ export type UnlinkRepoRequest = Message<"slipway.v1.UnlinkRepoRequest"> & {
  * Use `create(UnlinkRepoRequestSchema)` to create a new message.
  */
 export const UnlinkRepoRequestSchema: GenMessage<UnlinkRepoRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 15);
+  messageDesc(file_slipway_v1_repos, 18);
 
 /**
  * @generated from message slipway.v1.UnlinkRepoResponse
@@ -687,7 +804,7 @@ export type UnlinkRepoResponse = Message<"slipway.v1.UnlinkRepoResponse"> & {
  * Use `create(UnlinkRepoResponseSchema)` to create a new message.
  */
 export const UnlinkRepoResponseSchema: GenMessage<UnlinkRepoResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 16);
+  messageDesc(file_slipway_v1_repos, 19);
 
 /**
  * Delivery is an event of a linked repository.
@@ -769,7 +886,7 @@ export type Delivery = Message<"slipway.v1.Delivery"> & {
  * Use `create(DeliverySchema)` to create a new message.
  */
 export const DeliverySchema: GenMessage<Delivery> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 17);
+  messageDesc(file_slipway_v1_repos, 20);
 
 /**
  * @generated from message slipway.v1.ListDeliveriesRequest
@@ -817,7 +934,7 @@ export type ListDeliveriesRequest = Message<"slipway.v1.ListDeliveriesRequest"> 
  * Use `create(ListDeliveriesRequestSchema)` to create a new message.
  */
 export const ListDeliveriesRequestSchema: GenMessage<ListDeliveriesRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 18);
+  messageDesc(file_slipway_v1_repos, 21);
 
 /**
  * @generated from message slipway.v1.ListDeliveriesResponse
@@ -839,7 +956,7 @@ export type ListDeliveriesResponse = Message<"slipway.v1.ListDeliveriesResponse"
  * Use `create(ListDeliveriesResponseSchema)` to create a new message.
  */
 export const ListDeliveriesResponseSchema: GenMessage<ListDeliveriesResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 19);
+  messageDesc(file_slipway_v1_repos, 22);
 
 /**
  * @generated from message slipway.v1.RunRepoRequest
@@ -944,7 +1061,7 @@ export type RunRepoRequest = Message<"slipway.v1.RunRepoRequest"> & {
  * Use `create(RunRepoRequestSchema)` to create a new message.
  */
 export const RunRepoRequestSchema: GenMessage<RunRepoRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_repos, 20);
+  messageDesc(file_slipway_v1_repos, 23);
 
 /**
  * ForgeService manages the GitHub and Gitea servers of a cluster. No call returns a credential.
@@ -971,6 +1088,16 @@ export const ForgeService: GenService<{
     methodKind: "unary";
     input: typeof ListForgesRequestSchema;
     output: typeof ListForgesResponseSchema;
+  },
+  /**
+   * ListRateLimits lists what remains of the rate limits of the caller's linked repositories. Only GitHub reports any.
+   *
+   * @generated from rpc slipway.v1.ForgeService.ListRateLimits
+   */
+  listRateLimits: {
+    methodKind: "unary";
+    input: typeof ListRateLimitsRequestSchema;
+    output: typeof ListRateLimitsResponseSchema;
   },
   /**
    * RemoveForge removes a forge that no repository uses.

@@ -1,9 +1,0 @@
-<<<<<<< HEAD:coordinator/web/dist/assets/RemoveButton-Bk39MwsD.js
-<<<<<<<< HEAD:coordinator/web/dist/assets/RemoveButton-BER-dLl3.js
-import{En as e,N as t}from"./vendor-F3PoAojs.js";import{m as a}from"./hooks-B_Q6_hce.js";import{O as r,k as i}from"./index-B8rLyVPh.js";import{n}from"./Effects-B0jbmPyf.js";var o=e();function s({verb:e,name:s,consequence:c,change:l,onConfirm:u}){let[d,f,p]=i();return o.jsxs(o.Fragment,{children:[o.jsx(a,{variant:`quiet`,icon:t,label:`${e} ${s}`,onClick:()=>f(o.jsx(r,{title:`${e} ${s}?`,description:c,submit:e,danger:!0,onSubmit:u,onClose:p,children:l&&o.jsx(n,{change:l})}))}),d]})}export{s as t};
-========
-import{En as e,N as t}from"./vendor-F3PoAojs.js";import{m as a}from"./hooks-BbjAHkLL.js";import{O as r,k as i}from"./index-ZjXS3cAG.js";import{n}from"./Effects-DF_uAOll.js";var o=e();function s({verb:e,name:s,consequence:c,change:l,onConfirm:u}){let[d,f,p]=i();return o.jsxs(o.Fragment,{children:[o.jsx(a,{variant:`quiet`,icon:t,label:`${e} ${s}`,onClick:()=>f(o.jsx(r,{title:`${e} ${s}?`,description:c,submit:e,danger:!0,onSubmit:u,onClose:p,children:l&&o.jsx(n,{change:l})}))}),d]})}export{s as t};
->>>>>>>> d6121088 (Regenerate the API code, the golden log and the web UI):coordinator/web/dist/assets/RemoveButton-Bk39MwsD.js
-=======
-import{En as e,N as t}from"./vendor-F3PoAojs.js";import{m as a}from"./hooks-BbjAHkLL.js";import{O as r,k as i}from"./index-Da5d2awG.js";import{n}from"./Effects-BZEOa2D3.js";var o=e();function s({verb:e,name:s,consequence:c,change:l,onConfirm:u}){let[d,f,p]=i();return o.jsxs(o.Fragment,{children:[o.jsx(a,{variant:`quiet`,icon:t,label:`${e} ${s}`,onClick:()=>f(o.jsx(r,{title:`${e} ${s}?`,description:c,submit:e,danger:!0,onSubmit:u,onClose:p,children:l&&o.jsx(n,{change:l})}))}),d]})}export{s as t};
->>>>>>> a2647357 (Regenerate the CLI reference and the web UI):coordinator/web/dist/assets/RemoveButton-Dj-VPsPG.js

@@ -1,1 +1,0 @@
-import{$ as e}from"./index-B8rLyVPh.js";import{t}from"./RunsTab-DgMy88Pd.js";import{En as n}from"./vendor-F3PoAojs.js";var r=n();function i(){return r.jsx(e,{title:`Runs`,lead:`The runs of all your tenants, newest first.`,children:r.jsx(t,{})})}export{i as default};

@@ -1,1 +1,0 @@
-import{rt as e}from"./index-Da5d2awG.js";import{t}from"./RunsTab-BUsr8krO.js";import{En as n}from"./vendor-F3PoAojs.js";var r=n();function i(){return r.jsx(e,{title:`Runs`,lead:`The runs of all your tenants, newest first.`,children:r.jsx(t,{})})}export{i as default};
