@@ -66,7 +66,8 @@ func excludedRef(file string, src ci.Source) error {
 
 // submit creates a run of a parsed workflow file and renders the answer.
 func (a *API) submit(ctx context.Context, file string, problems spec.Problems, req submit.Request) (*pb.SubmitRunResponse, error) {
-	req.Warnings, req.Admin = problems.RunWarnings(), a.cfg.Caller(ctx).roleIn(req.Tenant) == ci.RoleAdmin
+	ofFile := problems.RunWarnings()
+	req.Warnings, req.Admin = slices.Concat(req.Warnings, ofFile), a.cfg.Caller(ctx).roleIn(req.Tenant) == ci.RoleAdmin
 	req.Digest = requestDigest(ctx)
 	res, err := a.cfg.Submitter.Submit(ctx, req)
 	if backpressure.Is(err) {
@@ -89,7 +90,7 @@ func (a *API) submit(ctx context.Context, file string, problems spec.Problems, r
 	}
 	warnings := append(messages(problems), secretWarnings(v, r, file)...)
 	for _, w := range r.Warnings { // those that the submission itself has added
-		if !slices.Contains(req.Warnings, w) {
+		if !slices.Contains(ofFile, w) {
 			warnings = append(warnings, &pb.Problem{
 				File: w.File, Line: int32(w.Line), Column: int32(w.Column), Severity: string(spec.Warning), Code: w.Code, Message: w.Message,
 			})

@@ -42,7 +42,7 @@ func planReport(v *state.View, report *state.Report, last written, since, now ti
 	case report.PullRequest != 0:
 		return planComment(v, report, last)
 	case report.Step != "":
-		return planStep(v.Run(report.Check.Run), report.Step, last)
+		return planStep(v, report, last)
 	case report.Placement.Service != "":
 		return plan{priority: ratelimit.Comment}
 	}
@@ -63,20 +63,24 @@ func inProgress(r *ci.Run) bool {
 	return r != nil && !r.State.Terminal() && r.State != ci.RunBlocked
 }
 
-// planStep ranks a step's status, which only informs.
-func planStep(run *ci.Run, id string, last written) plan {
-	if run == nil || run.Step(id) == nil {
+// planStep ranks a step's status. One that may correct an earlier status comes before one that only adds a success.
+func planStep(v *state.View, report *state.Report, last written) plan {
+	run := v.Run(report.Check.Run)
+	if run == nil || run.Step(report.Step) == nil {
 		return plan{priority: ratelimit.Comment}
 	}
-	switch step := run.Step(id); {
-	case !step.State.Terminal() && run.Round > 1 && last.phase == "":
+	repeated := run.Round > 1 || slices.ContainsFunc(v.CommitRuns(report.Repo, report.Commit), func(other *ci.Run) bool {
+		return other.ID != run.ID && other.Trigger.Check == run.Trigger.Check
+	})
+	switch step := run.Step(report.Step); {
+	case !step.State.Terminal() && repeated && last.phase == "":
 		return plan{priority: ratelimit.Comment, phase: "running"}
 	case !step.State.Terminal():
 		return plan{priority: ratelimit.Progress, phase: "running", replaceable: true}
-	case step.State.Failing() || last.phase != "":
+	case step.State.Failing() || repeated || last.phase != "":
 		return plan{priority: ratelimit.Comment}
 	}
-	return plan{priority: ratelimit.Progress}
+	return plan{priority: ratelimit.Start}
 }
 
 // planComment sends a comment immediately at the start, at the first failure, after a command and at the end.

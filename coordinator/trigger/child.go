@@ -68,7 +68,7 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 	if req.Workflow, err = found.WithBuild(req.Workflow); err != nil {
 		return "", err
 	}
-	req.Warnings = file.Warnings
+	req.Warnings = append(req.Warnings, file.Warnings...)
 	if !req.Workflow.Dispatch && req.Workflow.Actions != nil {
 		return "", ci.Errorf(ci.Conflict, "%s does not list workflow_dispatch under on, so only events start it", found.File)
 	} else if !req.Workflow.Dispatch {

@@ -99,6 +99,13 @@ func (s *Service) Find(ctx context.Context, l Lookup) (Found, error) {
 			return Found{}, links.Explain("repo", err)
 		}
 	}
+	inherited := l.parent != nil && l.parent.Source.SHA == head.Commit
+	if r.ID != "" && !inherited {
+		err = s.distrustDependabot(ctx, client, r, &found.Request)
+		if err != nil {
+			return Found{}, links.Explain("repo", err)
+		}
+	}
 	if ci.ActionsPath(found.File) != "" {
 		source, err := eventSource(ctx, &s.cfg, client, r, l.Sender)
 		if err != nil {

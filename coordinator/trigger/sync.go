@@ -230,6 +230,7 @@ type change struct {
 	by        ci.Actor
 	statuses  []ci.Check
 	pushers   []string
+	pusher    string // set if a command runs a branch's commit again
 	comment   int64
 	changes   *submit.Changes // nil if they are unknown
 	described *ci.Change      // nil until a run needs it
@@ -247,7 +248,7 @@ func (c *change) login() string {
 	if dependabot.Starts(&c.head) {
 		return dependabot.Login
 	}
-	return ""
+	return c.pusher
 }
 
 // noteBefore records the commit that a head has moved from, for run.previous_sha and the payloads of Actions runs.

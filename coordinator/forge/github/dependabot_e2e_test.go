@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/trigger"
 	"github.com/slipway-ci/slipway/internal/forges/dependabot"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -42,9 +43,21 @@ func TestE2EGitHubDependabot(t *testing.T) {
 			return c.github.Push(c, link.Name, login, branch, map[string]string{"go.sum": branch + strings.Repeat("\n", seen)})
 		}
 
+		expectManual := func(ref string, trust ci.Trust) {
+			t.Helper()
+			found, err := c.Triggers.Find(c.Context(), trigger.Lookup{Tenant: link.Tenant, URL: string(link.ID), Ref: ref})
+			c.check(err)
+			if found.Request.Trust != trust {
+				t.Errorf("a manual run of %s is %s, want %s", ref, found.Request.Trust, trust)
+			}
+		}
+
 		// The name of the branch decides nothing.
 		first := push(dependabot.Login, "update")
+		expectManual("update", ci.TrustUntrusted) // before Slipway has seen the push
 		expect("the branch", 2, ci.TrustUntrusted)
+		expectManual("update", ci.TrustUntrusted)
+		expectManual(first, ci.TrustUntrusted)
 		pull := c.github.OpenPullRequest(c, link.Name, dependabot.Login, link.Name, "update", "Update a module")
 		untrusted := expect("the pull request", 2, ci.TrustUntrusted)
 		if comment := c.comment(link.Name, pull); !strings.Contains(comment, "/ok-to-test "+first) {
@@ -54,7 +67,12 @@ func TestE2EGitHubDependabot(t *testing.T) {
 		c.github.AddComment(c, link.Name, pull, forgetest.Reader, "/ok-to-test "+first)
 		expect("a reader's command", 0, "")
 		c.github.AddComment(c, link.Name, pull, forgetest.Writer, "/ok-to-test "+first)
-		expect("a maintainer's command", 4, ci.TrustMember)
+		for _, r := range expect("a maintainer's command", 4, ci.TrustMember) {
+			if r.Trigger.Login != dependabot.Login {
+				t.Errorf("the actor of the allowed %s is %q", r.Trigger.Event, r.Trigger.Login)
+			}
+		}
+		expectManual("update", ci.TrustMember)
 		for _, r := range untrusted {
 			if now := c.Store.View().Run(r.ID); now.Cancel == nil && !now.State.Terminal() {
 				t.Errorf("the replaced run of %s continues", r.Trigger.File)
@@ -78,6 +96,7 @@ func TestE2EGitHubDependabot(t *testing.T) {
 
 		push(dependabot.Login, "main")
 		expect("Dependabot's push to the default branch", 2, ci.TrustUntrusted)
+		expectManual("main", ci.TrustProtected)
 		push(forgetest.Writer, "main")
 		expect("a maintainer's push to it", 2, ci.TrustProtected)
 	})

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
-	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/coordinator/internal/forges/leadertest"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -153,13 +153,13 @@ func (d *workday) work(p *push) {
 	view := d.Store.View()
 	p.stepAt = time.Now().Add(time.Duration(3+d.random.IntN(30)) * time.Second)
 	if view.Run(p.run).State == ci.RunQueued {
-		d.must(&state.SetRun{Run: p.run, State: ci.RunRunning})
+		d.SetRun(p.run, ci.RunRunning)
 		return
 	}
-	if _, err := d.links.CloneCredential(d.Context(), view, view.Run(p.run)); err != nil {
+	if _, err := d.Links.CloneCredential(d.Context(), view, view.Run(p.run)); err != nil {
 		d.Fatalf("a step cannot check out %s: %v", p.link.Name, err)
 	}
-	d.endStep(p.run, p.nextStep, p.nextStep == p.fails)
+	d.EndStep(p.run, p.nextStep, p.nextStep == p.fails)
 	p.nextStep++
 	if p.nextStep < stepsPerRun {
 		return
@@ -168,7 +168,7 @@ func (d *workday) work(p *push) {
 	if p.fails >= 0 {
 		result = ci.RunFailed
 	}
-	d.must(&state.SetRun{Run: p.run, State: result})
+	d.SetRun(p.run, result)
 	p.finished = time.Now()
 }
 
@@ -214,7 +214,7 @@ func TestE2EGitHubBurstOfWrites(t *testing.T) {
 		}
 		c.settle()
 		for _, commit := range commits {
-			c.passRun(c.Store.View().CommitRuns(link.ID, commit)[0].ID)
+			c.PassRun(c.Store.View().CommitRuns(link.ID, commit)[0].ID)
 		}
 		c.github.AddComment(c, link.Name, 1, forgetest.Writer, "/why")
 		commits = append(commits, open(pulls))
@@ -223,7 +223,7 @@ func TestE2EGitHubBurstOfWrites(t *testing.T) {
 		if len(late) != 1 {
 			t.Fatalf("a push during the limit has %d runs", len(late))
 		}
-		c.passRun(late[0].ID)
+		c.PassRun(late[0].ID)
 
 		c.pass(4 * time.Minute)
 		for i, commit := range commits {
@@ -232,7 +232,7 @@ func TestE2EGitHubBurstOfWrites(t *testing.T) {
 				t.Errorf("pull request %d has the statuses %v and the comment %q", i+1, results, c.comment(link.Name, i+1))
 			}
 		}
-		if !strings.Contains(c.comment(link.Name, 1), "The answer to the command.") {
+		if !strings.Contains(c.comment(link.Name, 1), leadertest.Reply) {
 			t.Error("the command has no reply")
 		}
 		c.pass(4 * time.Hour)

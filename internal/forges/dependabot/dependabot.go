@@ -29,11 +29,11 @@ func Warning(file string, h *ci.Head) ci.Warning {
 	case ci.IsMergeTestRef(h.Ref):
 		remedy = "comment `/ok-to-test` on its pull request"
 	case h.Pull == nil:
-		remedy += ", or start the workflow with `slipway run --repo --ref`"
+		remedy += ". On the default branch, start the workflow with `slipway run --repo --ref`"
 	}
 	return ci.Warning{
 		File: file, Line: 1, Column: 1, Code: warningCode,
-		Message: "Dependabot started this run, so it gets no secrets; to allow them, a maintainer can " + remedy,
+		Message: "Dependabot pushed this commit, so the run gets no secrets; to allow them, a maintainer can " + remedy,
 	}
 }
 

@@ -21,9 +21,10 @@ import (
 const (
 	// File has one value in base64 on each line. The agent creates it.
 	File = "masks"
-	// MaxValue limits one value, and MaxFile the file.
+	// MaxValue limits the bytes of one value.
 	MaxValue = 64 << 10
-	MaxFile  = 256 << 10
+	// MaxFile limits the bytes of File.
+	MaxFile = 256 << 10
 )
 
 // Add is `slipway step mask`. It masks all of stdin as one value.

@@ -19,7 +19,7 @@ const (
 	Result Priority = iota
 	// Comment is for what users expect to read, although no merge depends on it.
 	Comment
-	// Start is for the comment that announces runs, which their result replaces.
+	// Start is for the comment that announces runs, which their result replaces, and for the statuses of passed steps.
 	Start
 	// Progress is for details that a later write usually replaces.
 	Progress

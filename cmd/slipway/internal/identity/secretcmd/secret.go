@@ -125,11 +125,11 @@ func audience(s *pb.Secret) string {
 	case s.GetRepo() != "" && s.GetProtected():
 		return "protected runs of " + s.GetRepo()
 	case s.GetRepo() != "":
-		return "runs of " + s.GetRepo() + " except forks'"
+		return "runs of " + s.GetRepo() + " except untrusted ones"
 	case s.GetProtected():
 		return "protected runs"
 	}
-	return "all runs except forks'"
+	return "all runs except untrusted ones"
 }
 
 func listCommand(env *cli.Env, short string, kinds ...ci.SecretKind) *cobra.Command {
