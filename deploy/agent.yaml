@@ -117,8 +117,8 @@
 # private_engine_idle: 10m
 
 ## Directory for sockets and the secrets of running steps. Its path must be short, and it should
-## be in memory. See docs/security/encryption-keys.md#where-plaintext-exists. Default: /run/slipway as
-## root, otherwise $XDG_RUNTIME_DIR/slipway.
+## be in memory. See docs/security/encryption-keys.md#where-plaintext-exists. Default:
+## /run/slipway as root, otherwise $XDG_RUNTIME_DIR/slipway.
 # runtime_dir: /run/slipway
 
 ## IPv4 range from which each hosted service gets a /24. See
