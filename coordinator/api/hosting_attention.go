@@ -52,7 +52,8 @@ func (s overviewService) attend(ctx context.Context, v *state.View, name string)
 	}
 	for _, environment := range stageOrder(v, name) {
 		k := service.Key{Environment: environment, Service: name}
-		for _, item := range slices.Concat(availability(v, k), missingPeers(v, k), missingDependencies(v, k), results.Attend(v, k, time.Now())) {
+		failures := slices.Concat(availability(v, k), missingPeers(v, k), missingDependencies(v, k), failingJobs(state.JobsOf(v).List(k)))
+		for _, item := range append(failures, results.Attend(v, k, time.Now())...) {
 			list = append(list, s.renderAttention(ctx, v, k, item))
 		}
 	}
@@ -130,6 +131,24 @@ func missingPeers(v *state.View, k service.Key) []pipeline.Attention {
 		Detail: strings.Join(warnings.texts(), "; "),
 		Remedy: "ask the peer's team to deploy it and allow this service, or remove it from `peers`",
 	}}
+}
+
+// failingJobs reports the scheduled jobs whose latest result is a failure.
+func failingJobs(jobs []*service.Job) (list []pipeline.Attention) {
+	for _, job := range jobs {
+		i := slices.IndexFunc(job.Runs, func(r service.JobRun) bool { return r.State == service.JobSucceeded || r.State.Failing() })
+		if job.Next.IsZero() || i < 0 || !job.Runs[i].State.Failing() {
+			continue
+		}
+		run, where := job.Runs[i], job.Key.Environment+" "+job.Name+" --service "+job.Key.Service
+		list = append(list, pipeline.Attention{
+			Kind: "job", Failure: true, Release: run.Release, Since: run.FinishedAt,
+			Title:  fmt.Sprintf("the job %s failed in %s", job.Name, job.Key.Environment),
+			Detail: run.Message,
+			Remedy: "read `slipway job logs " + where + "`; a run that succeeds clears it",
+		})
+	}
+	return list
 }
 
 func (s overviewService) renderAttention(ctx context.Context, v *state.View, k service.Key, item pipeline.Attention) *pb.Attention {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
 
@@ -94,6 +95,27 @@ func TestAttentionSaysWhyAnActionIsRefused(t *testing.T) {
 		if user == "mia" && !strings.Contains(refused, refusal) {
 			t.Errorf("the call answers %s, and its action says %q", refused, refusal)
 		}
+	}
+}
+
+func TestTheLatestResultOfAScheduledJobNeedsAttention(t *testing.T) {
+	t.Parallel()
+	job := func(name string, next time.Time, states ...service.JobState) *service.Job {
+		j := &service.Job{Key: service.Key{Environment: "prod", Service: "web"}, Name: name, Next: next}
+		for _, s := range states {
+			j.Runs = append(j.Runs, service.JobRun{State: s})
+		}
+		return j
+	}
+	next := time.Unix(1000, 0)
+	items := failingJobs([]*service.Job{
+		job("recovered", next, service.JobSucceeded, service.JobFailed),
+		job("cleanup", next, service.JobRunning, service.JobCanceled, service.JobTimedOut, service.JobSucceeded),
+		job("manual", time.Time{}, service.JobFailed),
+		job("new", next),
+	})
+	if len(items) != 1 || items[0].Title != "the job cleanup failed in prod" || !items[0].Failure {
+		t.Errorf("it needs attention for %v", items)
 	}
 }
 

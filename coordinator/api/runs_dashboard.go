@@ -216,7 +216,8 @@ func (s dashboardService) GetRunStats(ctx context.Context, req *pb.GetRunStatsRe
 			return false
 		}
 		res.Workflows, res.Branches = suggest(res.GetWorkflows(), r.Workflow.Name), suggest(res.GetBranches(), r.Source.Branch)
-		if filter.Matches(r) && r.Debug == nil && inRepository(req, r) {
+		onBranch := !req.GetDetails() || req.GetBranch() == "" || builtBranch(r) != ""
+		if filter.Matches(r) && onBranch && r.Debug == nil && inRepository(req, r) {
 			days[min(int(r.CreatedAt.Sub(start)/day), n-1)].add(r) // the leader's clock may be ahead
 			total.add(r)
 			if req.GetDetails() {
@@ -266,11 +267,13 @@ func (t *runTally) add(r *ci.Run) {
 		t.other++
 		return
 	}
-	// The duration of a retried run includes the time until a user retried it.
-	if r.Round <= 1 && !r.StartedAt.IsZero() {
-		t.seconds = append(t.seconds, r.FinishedAt.Sub(r.StartedAt).Seconds())
+	if !r.StartedAt.IsZero() {
+		t.seconds = append(t.seconds, runSeconds(r))
 	}
 }
+
+// runSeconds returns the duration of a finished run, without the time until a user retried it.
+func runSeconds(r *ci.Run) float64 { return (r.FinishedAt.Sub(r.StartedAt) - r.Idle()).Seconds() }
 
 func (t *runTally) stats(start time.Time) *pb.RunStats {
 	s := &pb.RunStats{Start: timestamppb.New(start), Passed: t.passed, Failed: t.failed, Other: t.other}

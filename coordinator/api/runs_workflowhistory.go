@@ -41,10 +41,10 @@ func (h *runHistory) render() *pb.RunHistory {
 	for _, r := range h.runs {
 		tally.add(r)
 		result := &pb.RunResult{
-			Id: string(r.ID), Number: int32(r.Number), State: string(r.State), Branch: r.Source.Branch, CreatedAt: timestamppb.New(r.CreatedAt),
+			Id: string(r.ID), Number: int32(r.Number), State: string(r.State), Branch: builtBranch(r), CreatedAt: timestamppb.New(r.CreatedAt),
 		}
 		if r.State.Terminal() && !r.StartedAt.IsZero() {
-			result.Seconds = (r.FinishedAt.Sub(r.StartedAt) - r.Idle()).Seconds()
+			result.Seconds = runSeconds(r)
 		}
 		m.Runs = append(m.Runs, result)
 	}
@@ -52,21 +52,33 @@ func (h *runHistory) render() *pb.RunHistory {
 	return m
 }
 
+// builtBranch returns the branch that a run says something about. An uploaded work tree may differ from its branch.
+func builtBranch(r *ci.Run) string {
+	if r.Source.Archive != "" {
+		return ""
+	}
+	return r.Source.Branch
+}
+
 // summarizeWorkflow reads at most branchDepth of a workflow's runs, which come newest first.
 func summarizeWorkflow(v *state.View, runs iter.Seq[*ci.Run]) *pb.WorkflowSummary {
 	var history runHistory
 	streaks := newFailureStreaks(v)
+	summary := &pb.WorkflowSummary{}
 	read := 0
 	for r := range runs {
 		history.add(r)
 		streaks.add(r)
+		if summary.GetDefaultBranch() == nil && r.State != ci.RunCanceled && onDefaultBranch(v, r) {
+			summary.DefaultBranch = summaryRow(r)
+		}
 		read++
 		complete := history.full() && streaks.ended()
 		if complete || read == branchDepth {
 			break
 		}
 	}
-	summary := &pb.WorkflowSummary{History: history.render()}
+	summary.History = history.render()
 	if len(streaks.broken) > 0 {
 		summary.Broken = streaks.broken[0]
 	}
@@ -95,7 +107,7 @@ func (s dashboardService) addWorkflows(ctx context.Context, v *state.View, res *
 	res.OmittedWorkflows = int32(len(all) - len(res.GetWorkflows()))
 	var latest []*pb.Run
 	for _, w := range res.GetWorkflows() {
-		latest = append(latest, w.GetHistory().GetLatest())
+		latest = append(latest, cmp.Or(w.GetDefaultBranch(), w.GetHistory().GetLatest()))
 	}
 	s.a.explainRows(ctx, v, latest)
 }
@@ -129,7 +141,7 @@ func (d *workflowDetails) add(r *ci.Run) {
 	if len(d.runs) < detailRuns {
 		d.runs = append(d.runs, summaryRow(r))
 	}
-	branch := r.Source.Branch
+	branch := builtBranch(r)
 	if d.branches[branch] == nil {
 		d.branches[branch] = &runHistory{}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -116,6 +117,27 @@ func TestHomeHasARowForEachWorkflowOfEachRepository(t *testing.T) {
 	web := home.GetWorkflows()[0]
 	if web.GetBroken().GetRun().GetId() != failed || web.GetHistory().GetRuns()[0].GetId() != newest {
 		t.Errorf("the broken workflow: %v", web)
+	}
+}
+
+func TestOnlyCommitsOfTheDefaultBranchGiveItsState(t *testing.T) {
+	t.Parallel()
+	s := newHistoryState(t)
+	passed := s.add(shopRun("web", "main"), "ci", ci.RunPassed)
+	s.add(shopRun("web", "wip"), "ci", ci.RunFailed)
+	local := shopRun("web", "main")
+	local.Source.Archive = strings.Repeat("a", 64)
+	s.add(local, "ci", ci.RunFailed)
+
+	home, err := s.dashboard().GetHome(t.Context(), &pb.GetHomeRequest{Workflows: true})
+	if err != nil || home.GetWorkflows()[0].GetDefaultBranch().GetId() != passed {
+		t.Errorf("Home: %v, %v", home, err)
+	}
+	for branch, failed := range map[string]int32{"": 2, "main": 0} {
+		res, err := s.dashboard().GetRunStats(t.Context(), &pb.GetRunStatsRequest{Tenant: "shop", Workflow: "ci", Branch: branch, Details: true})
+		if err != nil || res.GetDetails().GetBranches()[0].GetLatest().GetId() != passed || res.GetTotal().GetFailed() != failed {
+			t.Errorf("the page for branch %q: %v, %v", branch, res.GetDetails(), err)
+		}
 	}
 }
 

@@ -140,11 +140,15 @@ func RefOf(v *state.View, r *service.Release) string {
 
 // withRef returns a text such as "r3 (refs/tags/v1)", or only the name for the default branch.
 func withRef(v *state.View, p *promotion.Promotion) string {
-	ref := RefOf(v, v.Release(p.Release))
-	if ref == "" {
+	r := v.Release(p.Release)
+	if r == nil {
 		return p.ReleaseName()
 	}
-	return p.ReleaseName() + " (" + oneLine(ref, 100) + ")"
+	ref := RefOf(v, r)
+	if ref == "" {
+		return r.Name()
+	}
+	return r.Name() + " (" + oneLine(ref, 100) + ")"
 }
 
 // lastWithCommit returns the latest release of a linked repository that has rolled out at a key, or nil.

@@ -1270,8 +1270,9 @@ func (x *GetHomeResponse) GetOmittedWorkflows() int32 {
 // WorkflowSummary describes one workflow of one repository. Its latest run has its tenant, repository, directory and name.
 type WorkflowSummary struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	History       *RunHistory            `protobuf:"bytes,1,opt,name=history,proto3" json:"history,omitempty"` // of all branches
-	Broken        *BrokenBranch          `protobuf:"bytes,2,opt,name=broken,proto3" json:"broken,omitempty"`   // set if its latest result on the default branch, within its last 200 runs, is a failure
+	History       *RunHistory            `protobuf:"bytes,1,opt,name=history,proto3" json:"history,omitempty"`                                  // of all branches
+	Broken        *BrokenBranch          `protobuf:"bytes,2,opt,name=broken,proto3" json:"broken,omitempty"`                                    // set if its latest result on the default branch, within its last 200 runs, is a failure
+	DefaultBranch *Run                   `protobuf:"bytes,3,opt,name=default_branch,json=defaultBranch,proto3" json:"default_branch,omitempty"` // its latest run on the default branch that was not canceled, within the same runs; without steps
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1316,6 +1317,13 @@ func (x *WorkflowSummary) GetHistory() *RunHistory {
 func (x *WorkflowSummary) GetBroken() *BrokenBranch {
 	if x != nil {
 		return x.Broken
+	}
+	return nil
+}
+
+func (x *WorkflowSummary) GetDefaultBranch() *Run {
+	if x != nil {
+		return x.DefaultBranch
 	}
 	return nil
 }
@@ -1387,7 +1395,7 @@ type RunResult struct {
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Number        int32                  `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
 	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
-	Branch        string                 `protobuf:"bytes,4,opt,name=branch,proto3" json:"branch,omitempty"`
+	Branch        string                 `protobuf:"bytes,4,opt,name=branch,proto3" json:"branch,omitempty"` // empty for a run of an uploaded work tree
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	Seconds       float64                `protobuf:"fixed64,6,opt,name=seconds,proto3" json:"seconds,omitempty"` // from its first step to its end, without the pauses before manual retries; 0 until it has finished
 	unknownFields protoimpl.UnknownFields
@@ -1872,7 +1880,7 @@ type RunStats struct {
 	Passed        int32                  `protobuf:"varint,2,opt,name=passed,proto3" json:"passed,omitempty"`
 	Failed        int32                  `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`                                     // including timed out and expired
 	Other         int32                  `protobuf:"varint,4,opt,name=other,proto3" json:"other,omitempty"`                                       // canceled or unfinished
-	MedianSeconds float64                `protobuf:"fixed64,5,opt,name=median_seconds,json=medianSeconds,proto3" json:"median_seconds,omitempty"` // duration of the passed and failed runs that were not retried
+	MedianSeconds float64                `protobuf:"fixed64,5,opt,name=median_seconds,json=medianSeconds,proto3" json:"median_seconds,omitempty"` // duration of the passed and failed runs, without the pauses before manual retries
 	P95Seconds    float64                `protobuf:"fixed64,6,opt,name=p95_seconds,json=p95Seconds,proto3" json:"p95_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2438,10 +2446,11 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\x06broken\x18\x02 \x03(\v2\x18.slipway.v1.BrokenBranchR\x06broken\x12)\n" +
 	"\ablocked\x18\x03 \x03(\v2\x0f.slipway.v1.RunR\ablocked\x129\n" +
 	"\tworkflows\x18\x04 \x03(\v2\x1b.slipway.v1.WorkflowSummaryR\tworkflows\x12+\n" +
-	"\x11omitted_workflows\x18\x05 \x01(\x05R\x10omittedWorkflows\"u\n" +
+	"\x11omitted_workflows\x18\x05 \x01(\x05R\x10omittedWorkflows\"\xad\x01\n" +
 	"\x0fWorkflowSummary\x120\n" +
 	"\ahistory\x18\x01 \x01(\v2\x16.slipway.v1.RunHistoryR\ahistory\x120\n" +
-	"\x06broken\x18\x02 \x01(\v2\x18.slipway.v1.BrokenBranchR\x06broken\"\x8c\x01\n" +
+	"\x06broken\x18\x02 \x01(\v2\x18.slipway.v1.BrokenBranchR\x06broken\x126\n" +
+	"\x0edefault_branch\x18\x03 \x01(\v2\x0f.slipway.v1.RunR\rdefaultBranch\"\x8c\x01\n" +
 	"\n" +
 	"RunHistory\x12'\n" +
 	"\x06latest\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x06latest\x12)\n" +
@@ -2641,50 +2650,51 @@ var file_slipway_v1_views_proto_depIdxs = []int32{
 	18, // 16: slipway.v1.GetHomeResponse.workflows:type_name -> slipway.v1.WorkflowSummary
 	19, // 17: slipway.v1.WorkflowSummary.history:type_name -> slipway.v1.RunHistory
 	21, // 18: slipway.v1.WorkflowSummary.broken:type_name -> slipway.v1.BrokenBranch
-	39, // 19: slipway.v1.RunHistory.latest:type_name -> slipway.v1.Run
-	20, // 20: slipway.v1.RunHistory.runs:type_name -> slipway.v1.RunResult
-	26, // 21: slipway.v1.RunHistory.stats:type_name -> slipway.v1.RunStats
-	37, // 22: slipway.v1.RunResult.created_at:type_name -> google.protobuf.Timestamp
-	39, // 23: slipway.v1.BrokenBranch.run:type_name -> slipway.v1.Run
-	37, // 24: slipway.v1.BrokenBranch.since:type_name -> google.protobuf.Timestamp
-	26, // 25: slipway.v1.GetRunStatsResponse.total:type_name -> slipway.v1.RunStats
-	26, // 26: slipway.v1.GetRunStatsResponse.days:type_name -> slipway.v1.RunStats
-	24, // 27: slipway.v1.GetRunStatsResponse.details:type_name -> slipway.v1.WorkflowDetails
-	39, // 28: slipway.v1.WorkflowDetails.runs:type_name -> slipway.v1.Run
-	19, // 29: slipway.v1.WorkflowDetails.branches:type_name -> slipway.v1.RunHistory
-	25, // 30: slipway.v1.WorkflowDetails.steps:type_name -> slipway.v1.StepStats
-	37, // 31: slipway.v1.RunStats.start:type_name -> google.protobuf.Timestamp
-	30, // 32: slipway.v1.ListQueueResponse.steps:type_name -> slipway.v1.QueuedStep
-	34, // 33: slipway.v1.ListQueueResponse.reasons:type_name -> slipway.v1.ListQueueResponse.ReasonsEntry
-	29, // 34: slipway.v1.ListQueueResponse.waits:type_name -> slipway.v1.QueueWaits
-	37, // 35: slipway.v1.QueueWaits.start:type_name -> google.protobuf.Timestamp
-	37, // 36: slipway.v1.QueuedStep.queued_at:type_name -> google.protobuf.Timestamp
-	40, // 37: slipway.v1.QueuedStep.reason:type_name -> slipway.v1.WaitReason
-	35, // 38: slipway.v1.QueuedStep.tags:type_name -> slipway.v1.QueuedStep.TagsEntry
-	41, // 39: slipway.v1.QueuedStep.resources:type_name -> slipway.v1.Resources
-	0,  // 40: slipway.v1.LogService.SearchLog:input_type -> slipway.v1.SearchLogRequest
-	3,  // 41: slipway.v1.LogService.GetLogDownload:input_type -> slipway.v1.GetLogDownloadRequest
-	6,  // 42: slipway.v1.WorkflowService.GetRunWorkflow:input_type -> slipway.v1.GetRunWorkflowRequest
-	9,  // 43: slipway.v1.WorkflowService.InspectWorkflow:input_type -> slipway.v1.InspectWorkflowRequest
-	12, // 44: slipway.v1.WorkflowService.ListRepoWorkflows:input_type -> slipway.v1.ListRepoWorkflowsRequest
-	14, // 45: slipway.v1.WorkflowService.RepeatRun:input_type -> slipway.v1.RepeatRunRequest
-	16, // 46: slipway.v1.DashboardService.GetHome:input_type -> slipway.v1.GetHomeRequest
-	22, // 47: slipway.v1.DashboardService.GetRunStats:input_type -> slipway.v1.GetRunStatsRequest
-	27, // 48: slipway.v1.DashboardService.ListQueue:input_type -> slipway.v1.ListQueueRequest
-	1,  // 49: slipway.v1.LogService.SearchLog:output_type -> slipway.v1.SearchLogResponse
-	4,  // 50: slipway.v1.LogService.GetLogDownload:output_type -> slipway.v1.GetLogDownloadResponse
-	7,  // 51: slipway.v1.WorkflowService.GetRunWorkflow:output_type -> slipway.v1.GetRunWorkflowResponse
-	10, // 52: slipway.v1.WorkflowService.InspectWorkflow:output_type -> slipway.v1.InspectWorkflowResponse
-	13, // 53: slipway.v1.WorkflowService.ListRepoWorkflows:output_type -> slipway.v1.ListRepoWorkflowsResponse
-	15, // 54: slipway.v1.WorkflowService.RepeatRun:output_type -> slipway.v1.RepeatRunResponse
-	17, // 55: slipway.v1.DashboardService.GetHome:output_type -> slipway.v1.GetHomeResponse
-	23, // 56: slipway.v1.DashboardService.GetRunStats:output_type -> slipway.v1.GetRunStatsResponse
-	28, // 57: slipway.v1.DashboardService.ListQueue:output_type -> slipway.v1.ListQueueResponse
-	49, // [49:58] is the sub-list for method output_type
-	40, // [40:49] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	39, // 19: slipway.v1.WorkflowSummary.default_branch:type_name -> slipway.v1.Run
+	39, // 20: slipway.v1.RunHistory.latest:type_name -> slipway.v1.Run
+	20, // 21: slipway.v1.RunHistory.runs:type_name -> slipway.v1.RunResult
+	26, // 22: slipway.v1.RunHistory.stats:type_name -> slipway.v1.RunStats
+	37, // 23: slipway.v1.RunResult.created_at:type_name -> google.protobuf.Timestamp
+	39, // 24: slipway.v1.BrokenBranch.run:type_name -> slipway.v1.Run
+	37, // 25: slipway.v1.BrokenBranch.since:type_name -> google.protobuf.Timestamp
+	26, // 26: slipway.v1.GetRunStatsResponse.total:type_name -> slipway.v1.RunStats
+	26, // 27: slipway.v1.GetRunStatsResponse.days:type_name -> slipway.v1.RunStats
+	24, // 28: slipway.v1.GetRunStatsResponse.details:type_name -> slipway.v1.WorkflowDetails
+	39, // 29: slipway.v1.WorkflowDetails.runs:type_name -> slipway.v1.Run
+	19, // 30: slipway.v1.WorkflowDetails.branches:type_name -> slipway.v1.RunHistory
+	25, // 31: slipway.v1.WorkflowDetails.steps:type_name -> slipway.v1.StepStats
+	37, // 32: slipway.v1.RunStats.start:type_name -> google.protobuf.Timestamp
+	30, // 33: slipway.v1.ListQueueResponse.steps:type_name -> slipway.v1.QueuedStep
+	34, // 34: slipway.v1.ListQueueResponse.reasons:type_name -> slipway.v1.ListQueueResponse.ReasonsEntry
+	29, // 35: slipway.v1.ListQueueResponse.waits:type_name -> slipway.v1.QueueWaits
+	37, // 36: slipway.v1.QueueWaits.start:type_name -> google.protobuf.Timestamp
+	37, // 37: slipway.v1.QueuedStep.queued_at:type_name -> google.protobuf.Timestamp
+	40, // 38: slipway.v1.QueuedStep.reason:type_name -> slipway.v1.WaitReason
+	35, // 39: slipway.v1.QueuedStep.tags:type_name -> slipway.v1.QueuedStep.TagsEntry
+	41, // 40: slipway.v1.QueuedStep.resources:type_name -> slipway.v1.Resources
+	0,  // 41: slipway.v1.LogService.SearchLog:input_type -> slipway.v1.SearchLogRequest
+	3,  // 42: slipway.v1.LogService.GetLogDownload:input_type -> slipway.v1.GetLogDownloadRequest
+	6,  // 43: slipway.v1.WorkflowService.GetRunWorkflow:input_type -> slipway.v1.GetRunWorkflowRequest
+	9,  // 44: slipway.v1.WorkflowService.InspectWorkflow:input_type -> slipway.v1.InspectWorkflowRequest
+	12, // 45: slipway.v1.WorkflowService.ListRepoWorkflows:input_type -> slipway.v1.ListRepoWorkflowsRequest
+	14, // 46: slipway.v1.WorkflowService.RepeatRun:input_type -> slipway.v1.RepeatRunRequest
+	16, // 47: slipway.v1.DashboardService.GetHome:input_type -> slipway.v1.GetHomeRequest
+	22, // 48: slipway.v1.DashboardService.GetRunStats:input_type -> slipway.v1.GetRunStatsRequest
+	27, // 49: slipway.v1.DashboardService.ListQueue:input_type -> slipway.v1.ListQueueRequest
+	1,  // 50: slipway.v1.LogService.SearchLog:output_type -> slipway.v1.SearchLogResponse
+	4,  // 51: slipway.v1.LogService.GetLogDownload:output_type -> slipway.v1.GetLogDownloadResponse
+	7,  // 52: slipway.v1.WorkflowService.GetRunWorkflow:output_type -> slipway.v1.GetRunWorkflowResponse
+	10, // 53: slipway.v1.WorkflowService.InspectWorkflow:output_type -> slipway.v1.InspectWorkflowResponse
+	13, // 54: slipway.v1.WorkflowService.ListRepoWorkflows:output_type -> slipway.v1.ListRepoWorkflowsResponse
+	15, // 55: slipway.v1.WorkflowService.RepeatRun:output_type -> slipway.v1.RepeatRunResponse
+	17, // 56: slipway.v1.DashboardService.GetHome:output_type -> slipway.v1.GetHomeResponse
+	23, // 57: slipway.v1.DashboardService.GetRunStats:output_type -> slipway.v1.GetRunStatsResponse
+	28, // 58: slipway.v1.DashboardService.ListQueue:output_type -> slipway.v1.ListQueueResponse
+	50, // [50:59] is the sub-list for method output_type
+	41, // [41:50] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_views_proto_init() }

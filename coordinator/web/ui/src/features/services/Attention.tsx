@@ -77,7 +77,7 @@ export function AttentionCard({ items, showService, title = "Needs attention" }:
           <ul className="rows attention">
             {items.map((item) => (
               <Row
-                key={[item.service, item.environment, item.kind, item.promotion?.id, item.run].join("/")}
+                key={[item.service, item.environment, item.kind, item.promotion?.id, item.run, item.title].join("/")}
                 item={item}
                 showService={showService}
                 open={open}
@@ -93,7 +93,7 @@ export function AttentionCard({ items, showService, title = "Needs attention" }:
 }
 
 function detailsPath({ service, environment, kind, promotion, run }: Attention): string {
-  if (["rollout", "unhealthy", "failing", "maintenance", "peer", "dependency"].includes(kind))
+  if (["rollout", "unhealthy", "failing", "maintenance", "peer", "dependency", "job"].includes(kind))
     return paths.environment({ service, environment });
   if (promotion) return paths.promotion(promotion.id);
   return run ? paths.run(run) : paths.service(service);

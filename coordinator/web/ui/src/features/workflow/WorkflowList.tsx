@@ -8,14 +8,14 @@ import { paths } from "@/lib/paths";
 import { History, HistoryTitles } from "./History";
 import { workflowLabel, workflowOf } from "./identity";
 
-/** Lists workflows with their latest runs. A failure on the default branch takes precedence over the latest run. */
+/** Lists workflows with their latest runs. The icon is that of the default branch, or of the latest run if that branch has none. */
 export function WorkflowList({ workflows, showTenant }: { workflows: WorkflowSummary[]; showTenant?: boolean }) {
   return (
     <div className="histories">
       <HistoryTitles first="Workflow" />
       <ul>
-        {workflows.map(({ history, broken }) => {
-          const run = broken?.run ?? history?.latest;
+        {workflows.map(({ history, broken, defaultBranch }) => {
+          const run = broken?.run ?? defaultBranch ?? history?.latest;
           if (!history || !run) return null;
           const workflow = workflowOf(run);
           return (
@@ -47,7 +47,7 @@ export function LatestRun({ run, failures, subject }: { run: Run; failures?: num
       {failures ? (
         <span className="history-broken">{failures > 1 ? `${failures} failures in a row on ${ref}` : `First failure on ${ref}`}</span>
       ) : (
-        <span className="truncate">{[run.number > 0 && `#${run.number}`, subject ?? (ref && `on ${ref}`)].filter(Boolean).join(" ")}</span>
+        <span className="truncate">{[run.number > 0 && `#${run.number}`, subject ?? (ref && `on ${ref}`), run.dirty && "with local changes"].filter(Boolean).join(" ")}</span>
       )}
       <Ago at={run.createdAt} />
       <RunCause run={run} />

@@ -97,12 +97,13 @@ function Branches({ details: { branches, omittedBranches }, href }: { details: W
         <ul>
           {branches.map((history) => {
             const run = history.latest;
+            const branch = history.runs[0]?.branch;
             return (
               run && (
-                <li key={run.branch} className="history-row">
+                <li key={branch} className="history-row">
                   <div className="history-name">
                     <StatusIcon state={run.state} size={18} />
-                    <strong>{run.branch ? <Link href={href(run.branch)}>{run.branch}</Link> : "Without a branch"}</strong>
+                    <strong>{branch ? <Link href={href(branch)}>{branch}</Link> : "Tags, commits and local runs"}</strong>
                     <LatestRun run={run} subject={run.change?.unverified ? "" : changeTitle(run.change)} />
                   </div>
                   <History history={history} />

@@ -1,1 +1,0 @@
-import{it as e}from"./index-D13fsiZ0.js";import{t}from"./RunsTab-Df5h0od8.js";import{On as n}from"./vendor-DfyqqJ39.js";var r=n();function i(){return r.jsx(e,{title:`Runs`,lead:`The runs of all your tenants, newest first.`,children:r.jsx(t,{})})}export{i as default};
