@@ -1,14 +1,18 @@
 package merge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/coordinator/internal/forges/inbox"
 	"github.com/slipway-ci/slipway/coordinator/links"
 	"github.com/slipway-ci/slipway/coordinator/merge/sequence"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/policy"
 )
@@ -50,7 +54,7 @@ func (s *Service) Command(ctx context.Context, c links.Command) (links.Reply, er
 	op := &state.RequestMerge{Link: c.Repo.ID, Number: p.Number, Head: c.Pull.HeadCommit, Base: c.Pull.BaseBranch, Comment: c.Comment}
 	summary := fmt.Sprintf("requested the merge of %.7s", p.Head)
 	switch arg := strings.ToLower(strings.Trim(strings.Join(c.Args, " "), "`")); {
-	case arg == "cancel":
+	case len(c.Args) > 0 && strings.EqualFold(c.Args[0], "cancel"):
 		op.Withdraw, summary = true, "withdrew the merge request"
 	case policy.Priority(arg).Valid():
 		op.Priority, summary = policy.Priority(arg), summary+" with priority "+arg
@@ -77,6 +81,26 @@ func (s *Service) pause(ctx context.Context, c links.Command) (links.Reply, erro
 		return links.Reply{}, err
 	}
 	return links.Reply{Summary: verb + " the merge queue of " + op.Base, Markdown: fmt.Sprintf("The merge queue of %s is %s.", links.Code(op.Base), verb)}, nil
+}
+
+// checkUnreadStop returns a ci.Conflict while a comment that would stop a merge has yet to be executed.
+// A poll, or a delayed webhook, can bring it minutes after it was written.
+func (r *repository) checkUnreadStop(ctx context.Context, number int) error {
+	comments, err := inbox.Recent(ctx, r.forge, r.view(), r.link)
+	if err != nil {
+		return err
+	}
+	v := r.view()
+	link := cmp.Or(v.Repo(r.link.ID), r.link)
+	for _, comment := range comments {
+		stops := func(c decide.Command) bool {
+			return c.Name == "/merge" && len(c.Args) > 0 && (c.Args[0] == "pause" || (c.Args[0] == "cancel" && comment.Number == number))
+		}
+		if inbox.Ignored(v, link, comment) == "" && slices.ContainsFunc(decide.Commands(comment.Body), stops) {
+			return ci.Errorf(ci.Conflict, "a comment on pull request %d has yet to be executed", comment.Number)
+		}
+	}
+	return nil
 }
 
 // current evaluates a pull request now. It stores the result only if the queue's loop has not

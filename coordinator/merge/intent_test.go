@@ -116,3 +116,24 @@ func TestWithdrawalLastsUntilMerge(t *testing.T) {
 		b.want(1, policy.PullMerged, "")
 	})
 }
+
+func TestAnUnreadCommentStopsTheMerge(t *testing.T) {
+	for _, command := range []string{"/merge cancel", "/merge Cancel, it breaks checkout", "/merge cancel.", "/merge pause: an incident"} {
+		t.Run(command, func(t *testing.T) {
+			run(t, files{ciFile: onPull}, func(b *bed) {
+				b.start("auto_merge: true")
+				b.open("topic")
+				b.forge.AddComment(repo, 1, "ann", command) // its webhook is lost
+				b.finish(b.runs(1)[0], ci.RunPassed)
+				b.pass(time.Hour)
+				if p := b.store.View().Pull(b.link, 1); p.State == policy.PullMerged {
+					b.Fatal("the pull request was merged")
+				}
+				b.say(1, "/merge resume")
+				b.say(1, "/merge")
+				b.pass(time.Minute)
+				b.want(1, policy.PullMerged, "")
+			})
+		})
+	}
+}

@@ -89,6 +89,12 @@ type pull struct {
 
 // Save implements sequence.World. It also cancels the runs of a test that no longer matters.
 func (w *pull) Save(ctx context.Context, old, next policy.Pull) (policy.Pull, error) {
+	if next.State == policy.PullMerging && next.Unsettled.After(old.Unsettled) { // a request to merge follows
+		err := w.checkUnreadStop(ctx, next.Number)
+		if err != nil {
+			return old, err
+		}
+	}
 	op := &state.PutPull{Link: w.link.ID, Pull: next}
 	if next.State == policy.PullMerging && next.Priority == policy.PriorityUrgent {
 		op.PassesPause = state.MergePause(w.view(), w.link, next.Base) != nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forge"
+	"github.com/slipway-ci/slipway/coordinator/internal/forges/inbox"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/coordinator/trigger/decide"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -22,16 +23,10 @@ const (
 	maxReplies = 5
 )
 
-// linkedAt returns when the link was created, for comparisons with the forge's times.
-func (w *worker) linkedAt() time.Time { return w.view().Clock().Past(w.repo().CreatedAt, time.Now()) }
+func (w *worker) linkedAt() time.Time { return inbox.LinkedAt(w.view(), w.repo()) }
 
 func (w *worker) recentComments(ctx context.Context) ([]forge.Comment, error) {
-	comments, ok := w.forge.(forge.Comments)
-	if !ok {
-		return nil, nil
-	}
-	r := w.repo()
-	return comments.RecentComments(ctx, r.Name, later(r.Comments.Since, w.linkedAt()))
+	return inbox.Recent(ctx, w.forge, w.view(), w.repo())
 }
 
 // lastComment returns an ID that no unexecuted comment exceeds now.
@@ -43,24 +38,7 @@ func (w *worker) lastComment(ctx context.Context) (id int64, _ error) {
 	return id, err
 }
 
-// ignored returns why a comment is not executed, or "".
-func (w *worker) ignored(c forge.Comment) string {
-	r := w.repo()
-	switch {
-	case len(decide.Commands(c.Body)) == 0:
-		return "the comment has no command"
-	case c.ID <= r.Comments.Floor || slices.Contains(r.Comments.Handled, c.ID):
-		return "the comment was already processed"
-	case c.Edited:
-		return "ignored: the comment was edited; write a new one"
-	case c.Author.Bot:
-		return "ignored: the author is a bot"
-	case c.Created.Before(w.linkedAt().Truncate(time.Second)):
-		return "ignored: the comment is older than the link"
-	default:
-		return ""
-	}
-}
+func (w *worker) ignored(c forge.Comment) string { return inbox.Ignored(w.view(), w.repo(), c) }
 
 func (w *worker) deliveredComment(ctx context.Context, d *ci.Delivery) error {
 	comments, ok := w.forge.(forge.Comments)

@@ -62,7 +62,7 @@ func Commands(body string) (commands []Command) {
 		case strings.HasPrefix(line, "/") && len(commands) < maxCommands:
 			words := strings.Fields(line)
 			if name := strings.ToLower(words[0]); slices.Contains([]string{OKToTest, Retry, Skip, Cancel}, name) || Delegated(name) {
-				commands = append(commands, Command{Name: name, Args: words[1:min(len(words), maxArgs+1)]})
+				commands = append(commands, withPlainVerb(Command{Name: name, Args: words[1:min(len(words), maxArgs+1)]}))
 			}
 		}
 		if opens, closes := strings.LastIndex(line, "<!--"), strings.LastIndex(line, "-->"); opens != closes {
@@ -70,6 +70,20 @@ func Commands(body string) (commands []Command) {
 		}
 	}
 	return commands
+}
+
+// mergeVerbs are the first arguments of /merge that a reason may follow.
+var mergeVerbs = []string{"cancel", "pause", "resume"}
+
+// withPlainVerb accepts a verb of /merge as part of a sentence, as in "/merge Cancel, it breaks checkout".
+func withPlainVerb(c Command) Command {
+	if c.Name == "/merge" && len(c.Args) > 0 {
+		verb := strings.Trim(firstArg(c), "`.,:;!")
+		if slices.Contains(mergeVerbs, verb) {
+			c.Args[0] = verb
+		}
+	}
+	return c
 }
 
 // Approval returns why /ok-to-test in a comment does not approve the head, or nil.

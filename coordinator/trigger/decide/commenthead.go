@@ -51,7 +51,7 @@ func CheckHead(h *ci.Head, c Command, t Timeline) error {
 // merge, or acts on a queue or an environment means the same for every head.
 func aboutHead(c Command) bool {
 	if c.Name == "/merge" && len(c.Args) > 0 {
-		return !slices.Contains([]string{"cancel", "pause", "resume"}, firstArg(c))
+		return !slices.Contains(mergeVerbs, firstArg(c))
 	}
 	return c.Name != "/why" && c.Name != "/rollback"
 }
