@@ -71,7 +71,7 @@ func spanOf(v *state.View, k service.Key, release string) span {
 		s.repo = link.ID
 	}
 	// After a release without a commit, the last one with a commit is the best base.
-	from := lastWithCommit(v, k)
+	from := lastWithCommit(v, k, r)
 	if from != nil && (from.Repo == r.Repo || from.Source.Repo == r.Source.Repo) {
 		s.base = from.Source.SHA
 	}

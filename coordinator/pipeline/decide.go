@@ -88,6 +88,7 @@ func (d decider) evaluate(p *promotion.Promotion) (Evaluation, error) {
 	e, err := evaluate(after, p, d.now, shipped)
 	if err == nil {
 		e.Verdict.Conditions = append(e.Verdict.Conditions, renameGate(d.v, p, former))
+		e.Verdict.Conditions = append(e.Verdict.Conditions, d.historyGate(p)...)
 	}
 	return e, err
 }

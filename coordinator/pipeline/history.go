@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -152,7 +153,9 @@ func withRef(v *state.View, p *promotion.Promotion) string {
 }
 
 // lastWithCommit returns the latest release of a linked repository that has rolled out at a key, or nil.
-func lastWithCommit(v *state.View, k service.Key) *service.Release {
+// Before the handover of a renamed service, it is that of the former name, which next would replace.
+func lastWithCommit(v *state.View, k service.Key, next *service.Release) *service.Release {
+	k.Service = cmp.Or(formerName(v, k, next), k.Service)
 	for _, d := range v.Deployments(k) {
 		r := v.Release(d.Release)
 		if d.Phase == service.PhaseSucceeded && r.Repo != "" {
@@ -162,10 +165,19 @@ func lastWithCommit(v *state.View, k service.Key) *service.Release {
 	return nil
 }
 
-// historyGate returns the closed gate of an automatic promotion that would remove commits, or that might. Otherwise it returns nil.
+// ofRetry reports whether a user's retry has caused a deploy step's promotion. That user has not chosen a release.
+func ofRetry(v *state.View, p *promotion.Promotion) bool {
+	r := v.Run(p.Step.Run)
+	return p.Via == promotion.ViaStep && r != nil && r.Step(p.Step.Step) != nil && r.Step(p.Step.Step).Override.By.Person()
+}
+
+// historyGate returns the closed gate of a promotion that would remove commits, or that might, unless a user has chosen its release.
+// Otherwise it returns nil.
 func (d decider) historyGate(p *promotion.Promotion) []policy.Condition {
-	r, from := d.v.Release(p.Release), lastWithCommit(d.v, p.Key)
-	if !p.Automatic || p.Key.Sandbox != "" || r == nil || from == nil || r.Repo == "" || r.OfJobs {
+	r := d.v.Release(p.Release)
+	from := lastWithCommit(d.v, p.Key, r)
+	chosen := !p.Automatic && !ofRetry(d.v, p)
+	if chosen || p.Key.Sandbox != "" || r == nil || from == nil || r.Repo == "" || r.OfJobs {
 		return nil
 	}
 	// The deploy steps of unprotected branches may take turns in a test environment.
@@ -187,9 +199,13 @@ func (d decider) historyGate(p *promotion.Promotion) []policy.Condition {
 	} else if missing.commits == 1 {
 		count = "1 commit"
 	}
-	c.Why = fmt.Sprintf("%s would remove %s of %s from %s", withRef(d.v, p), count, from.Name(), p.Key.Environment)
+	replaced := from.Name()
+	if from.Service != r.Service {
+		replaced = from.Service + " " + replaced
+	}
+	c.Why = fmt.Sprintf("%s would remove %s of %s from %s", withRef(d.v, p), count, replaced, p.Key.Environment)
 	if missing.problem != "" {
-		c.Why = fmt.Sprintf("%s may remove commits of %s from %s: %s", withRef(d.v, p), from.Name(), p.Key.Environment, missing.problem)
+		c.Why = fmt.Sprintf("%s may remove commits of %s from %s: %s", withRef(d.v, p), replaced, p.Key.Environment, missing.problem)
 	}
 	return []policy.Condition{c}
 }

@@ -206,6 +206,26 @@ func TestADeployStepOfOldCodeWaits(t *testing.T) {
 	b.expect(beta, "r5", "r1 succeeded, r2 succeeded, r3 superseded, r3 succeeded, r4 succeeded, r5 succeeded")
 }
 
+func TestARetryOfAnOldRunWaitsAtItsDeployStep(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, plainFile)
+	old := b.commit("main", files{".slipway/ship.yaml": buildSteps + "- { id: beta, deploy: beta }"})
+	var runs []ci.RunID
+	for _, commit := range []string{old, b.commit("main", nil)} {
+		runs = append(runs, b.startAt("ship", mainRef, commit))
+		b.settle()
+	}
+	_, err := b.Propose(b.Context(), state.Command{Actor: person("bob"), Op: &state.RetryRun{Run: runs[0], Mode: state.RetrySteps, Steps: []string{"beta"}}})
+	b.check(err)
+	b.settle()
+	b.contains(b.last(beta).Message, "would remove 1 commit of r2 from beta")
+	b.promote(beta, b.last(beta).ReleaseName())
+	b.settle()
+	if serving(b.view(), beta).Source.SHA != old || b.view().Run(runs[0]).State == ci.RunRunning {
+		t.Errorf("after a user's request, the promotion is %s and the run %s", b.last(beta).State, b.view().Run(runs[0]).State)
+	}
+}
+
 func TestARepeatedRequestIsANewDecision(t *testing.T) {
 	t.Parallel()
 	promote := func(release string) Request { return Request{Key: prod, Via: promotion.ViaPromote, Release: release} }

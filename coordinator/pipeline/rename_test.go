@@ -121,6 +121,18 @@ func TestAHandoverKeepsTheGates(t *testing.T) {
 	}
 }
 
+func TestAHandoverRemovesNoCommitsUnasked(t *testing.T) {
+	t.Parallel()
+	b := newRenameBed(t, hostedFile, hostedFile)
+	b.push(files{serviceFile: hostedFile}) // reverts the rename
+	b.rest()
+	b.expect(prod, "r2", "r1 succeeded, r2 succeeded")
+	b.refuses(b.handOver(), "r1 would remove 1 commit of api r2 from prod")
+	b.promote(renamed, "r1")
+	b.rest()
+	b.check(b.handOver())
+}
+
 func TestDeployStartsASecondService(t *testing.T) {
 	t.Parallel()
 	b := newRenameBed(t, hostedFile, strings.Replace(hostedFile, "shop.example.com", "new.example.com", 1))

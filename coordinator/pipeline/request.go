@@ -154,7 +154,7 @@ func (d decider) resolve(req Request) (*Plan, error) {
 		// A user's request from before the active promotion is about to be superseded.
 		outdated := active != nil && p.State.Pending() && p.Via != promotion.ViaPipeline && p.Seq < active.Seq && p.Release != active.Release
 		// Only the pipeline's promotion can be taken over. Any other cannot serve a user who needs a different result from it.
-		keptByStep := p.Automatic && !plan.request.Automatic && (!d.changesNoOrder(plan, p) || closes(p.Decision.Verdict, policy.GateHistory))
+		keptByStep := !plan.request.Automatic && ((p.Automatic && !d.changesNoOrder(plan, p)) || closes(p.Decision.Verdict, policy.GateHistory))
 		keptByRename := req.Via == promotion.ViaDeploy && closes(p.Decision.Verdict, policy.GateRename)
 		differs := p.State.Pending() && p.Via != promotion.ViaPipeline && (keptByStep || keptByRename)
 		same := sameTarget && !outdated && !differs && p.State != promotion.RollingBack
