@@ -267,7 +267,12 @@ func TestRunTallyPercentiles(t *testing.T) {
 	for s := 20; s > 0; s-- {
 		tally.add(&ci.Run{State: ci.RunPassed, Round: 1, StartedAt: start, FinishedAt: start.Add(time.Duration(s) * time.Second)})
 	}
-	tally.add(&ci.Run{State: ci.RunPassed, Round: 2, StartedAt: start, FinishedAt: start.Add(time.Hour)})
+	end := start.Add(time.Hour)
+	retried := &ci.StepRun{Attempts: []*ci.Attempt{ // for 10 seconds in all
+		{Generation: 1, QueuedAt: start, FinishedAt: start.Add(5 * time.Second)},
+		{Generation: 2, QueuedAt: end.Add(-5 * time.Second), FinishedAt: end},
+	}}
+	tally.add(&ci.Run{State: ci.RunPassed, Round: 2, StartedAt: start, FinishedAt: end, Steps: []*ci.StepRun{retried}})
 	tally.add(&ci.Run{State: ci.RunCanceled, Round: 1, StartedAt: start, FinishedAt: start.Add(time.Hour)})
 	if s := tally.stats(start); s.GetMedianSeconds() != 10 || s.GetP95Seconds() != 19 || s.GetPassed() != 21 || s.GetOther() != 1 {
 		t.Errorf("got %v", s)

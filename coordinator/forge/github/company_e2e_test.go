@@ -75,14 +75,15 @@ func workflow(on string, steps int, stepKeys string) string {
 	return text
 }
 
-// addRepo creates and links a repository with these files and some closed pull requests.
+// addRepo creates a repository and a tenant of that name, and links them. The repository has these files and some closed pull requests.
 func (c *company) addRepo(name string, closedPulls int, files map[string]string) *ci.Repo {
 	c.Helper()
 	repo := c.github.CreateRepo(c, name)
 	c.github.Push(c, repo, forgetest.Owner, "main", files)
 	c.github.AddClosedPullRequests(repo, forgetest.Writer, closedPulls)
+	c.AddTenant(ci.TenantID(name))
 	link, err := c.Links.Link(c.Context(), links.LinkRequest{
-		Actor: ci.Actor{Kind: ci.ActorUser, Name: "admin"}, Tenant: leadertest.Tenant, ClusterAdmin: true, URL: c.github.URL + "/" + repo,
+		Actor: ci.Actor{Kind: ci.ActorUser, Name: "admin"}, Tenant: ci.TenantID(name), ClusterAdmin: true, URL: c.github.URL + "/" + repo,
 		NoWebhook: c.polls, Actions: new(files[".github/workflows/test.yml"] != ""),
 	})
 	c.check(err)

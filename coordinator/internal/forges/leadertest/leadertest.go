@@ -20,9 +20,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
-// Tenant is the only tenant of a Leader.
-const Tenant ci.TenantID = "shop"
-
 // Reply is the answer to every command in a comment.
 const Reply = "The answer to the command."
 
@@ -42,7 +39,6 @@ func Start(t *testing.T, driver func(forge.Config) (forge.Forge, error)) *Leader
 	l := &Leader{t: t}
 	l.Store = state.New()
 	l.must(&state.InitCluster{ID: "c", Seed: []byte("seed")})
-	l.must(&state.CreateTenant{Tenant: ci.Tenant{ID: Tenant}})
 	l.Links = links.New(links.Config{
 		Store: l.Store, Proposer: l, Vault: plainVault{}, PublicURL: "https://ci.test", Log: slog.New(slog.DiscardHandler), Driver: driver,
 	})
@@ -74,6 +70,12 @@ func Start(t *testing.T, driver func(forge.Config) (forge.Forge, error)) *Leader
 		}
 	})
 	return l
+}
+
+// AddTenant creates a tenant.
+func (l *Leader) AddTenant(id ci.TenantID) {
+	l.t.Helper()
+	l.must(&state.CreateTenant{Tenant: ci.Tenant{ID: id}})
 }
 
 // SetRun changes the state of a run.
