@@ -33,8 +33,8 @@ const (
 // Masker knows what to mask. It is immutable, and a nil Masker masks nothing.
 type Masker struct {
 	all    *index
-	whole  *index // only complete secrets and their lines
-	values []string
+	whole  *index    // only complete secrets and their lines
+	values *[]string // a pointer keeps Masker comparable
 }
 
 // New returns a Masker for the values, or nil if they are all blank. The order of the values
@@ -56,7 +56,7 @@ func New(values ...string) *Masker {
 	if len(whole) == 0 {
 		return nil
 	}
-	return &Masker{all: newIndex(all), whole: newIndex(whole), values: slices.Clone(values)}
+	return &Masker{all: newIndex(all), whole: newIndex(whole), values: new(slices.Clone(values))}
 }
 
 // With returns a Masker for more values.
@@ -64,7 +64,7 @@ func (m *Masker) With(values ...string) *Masker {
 	if m == nil {
 		return New(values...)
 	}
-	return New(slices.Concat(m.values, values)...)
+	return New(slices.Concat(*m.values, values)...)
 }
 
 // String masks a complete text that people read, such as a message.

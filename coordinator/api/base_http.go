@@ -115,6 +115,7 @@ func (a *API) services() http.Handler {
 	}
 	if a.cfg.Links != nil {
 		mux.mount(slipwayv1connect.NewForgeServiceHandler(forgeService{a}, opts...))
+		mux.mount(slipwayv1connect.NewRateLimitServiceHandler(rateLimitService{a}, opts...))
 		mux.mount(slipwayv1connect.NewRepoServiceHandler(repoService{a}, opts...))
 		mux.mount(slipwayv1connect.NewTryServiceHandler(tryService{a}, opts...))
 	}

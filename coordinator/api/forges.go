@@ -82,8 +82,11 @@ func (a *API) withWebhooks(next http.Handler) http.Handler {
 	})
 }
 
+// rateLimitService serves RateLimitService.
+type rateLimitService struct{ a *API }
+
 // ListRateLimits lists the budgets of the links that the caller can see.
-func (s forgeService) ListRateLimits(ctx context.Context, _ *pb.ListRateLimitsRequest) (*pb.ListRateLimitsResponse, error) {
+func (s rateLimitService) ListRateLimits(ctx context.Context, _ *pb.ListRateLimitsRequest) (*pb.ListRateLimitsResponse, error) {
 	res, v, who := &pb.ListRateLimitsResponse{}, s.a.cfg.Store.View(), s.a.cfg.Caller(ctx)
 	for _, b := range s.a.cfg.Links.Budgets() {
 		m := &pb.RateLimit{

@@ -30,7 +30,7 @@ var memberReads = strings.Fields(`
 	ClusterService/GetCluster ConsoleService/StreamServiceLogs DashboardService/GetHome DashboardService/GetRunStats
 	DashboardService/ListQueue DomainService/ListDomains EnvironmentService/DiffEnvironments EnvironmentService/GetEnvironment
 	EnvironmentService/ListEnvironments EventService/ListEvents EventService/WatchEvents ForgeService/ListForges
-	ForgeService/ListRateLimits
+	RateLimitService/ListRateLimits
 	HostingService/DiffDeployments HostingService/GetDeployment HostingService/GetRelease HostingService/GetService
 	HostingService/ListDeployments HostingService/ListReleases HostingService/ListServices HostingService/ListVolumes
 	IdentityService/ListPools IdentityService/ListTenants LogService/GetLogDownload LogService/SearchLog

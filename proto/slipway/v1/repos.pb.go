@@ -2078,15 +2078,16 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x96\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\x99\x02\n" +
 	"\fForgeService\x12K\n" +
 	"\bAddForge\x12\x1b.slipway.v1.AddForgeRequest\x1a\x1c.slipway.v1.AddForgeResponse\"\x04\xa8\xf4#\x06\x12f\n" +
 	"\n" +
 	"ListForges\x12\x1d.slipway.v1.ListForgesRequest\x1a\x1e.slipway.v1.ListForgesResponse\"\x19\xa8\xf4#\x03\xd2\xf4#\x0e\n" +
-	"\x06forges\x12\x04name\x90\x02\x01\x12{\n" +
+	"\x06forges\x12\x04name\x90\x02\x01\x12T\n" +
+	"\vRemoveForge\x12\x1e.slipway.v1.RemoveForgeRequest\x1a\x1f.slipway.v1.RemoveForgeResponse\"\x04\xa8\xf4#\x062\x8f\x01\n" +
+	"\x10RateLimitService\x12{\n" +
 	"\x0eListRateLimits\x12!.slipway.v1.ListRateLimitsRequest\x1a\".slipway.v1.ListRateLimitsResponse\"\"\xa8\xf4#\x03\xb0\xf4#\x01\xd2\xf4#\x13\n" +
-	"\vrate_limits\x12\x04name\x90\x02\x01\x12T\n" +
-	"\vRemoveForge\x12\x1e.slipway.v1.RemoveForgeRequest\x1a\x1f.slipway.v1.RemoveForgeResponse\"\x04\xa8\xf4#\x062\xe4\x03\n" +
+	"\vrate_limits\x12\x04name\x90\x02\x012\xe4\x03\n" +
 	"\vRepoService\x12K\n" +
 	"\bLinkRepo\x12\x1b.slipway.v1.LinkRepoRequest\x1a\x1c.slipway.v1.LinkRepoResponse\"\x04\xa8\xf4#\x05\x12`\n" +
 	"\tListRepos\x12\x1c.slipway.v1.ListReposRequest\x1a\x1d.slipway.v1.ListReposResponse\"\x16\xa8\xf4#\x03\xd2\xf4#\v\n" +
@@ -2164,8 +2165,8 @@ var file_slipway_v1_repos_proto_depIdxs = []int32{
 	25, // 15: slipway.v1.RunRepoRequest.labels:type_name -> slipway.v1.RunRepoRequest.LabelsEntry
 	4,  // 16: slipway.v1.ForgeService.AddForge:input_type -> slipway.v1.AddForgeRequest
 	6,  // 17: slipway.v1.ForgeService.ListForges:input_type -> slipway.v1.ListForgesRequest
-	2,  // 18: slipway.v1.ForgeService.ListRateLimits:input_type -> slipway.v1.ListRateLimitsRequest
-	8,  // 19: slipway.v1.ForgeService.RemoveForge:input_type -> slipway.v1.RemoveForgeRequest
+	8,  // 18: slipway.v1.ForgeService.RemoveForge:input_type -> slipway.v1.RemoveForgeRequest
+	2,  // 19: slipway.v1.RateLimitService.ListRateLimits:input_type -> slipway.v1.ListRateLimitsRequest
 	12, // 20: slipway.v1.RepoService.LinkRepo:input_type -> slipway.v1.LinkRepoRequest
 	16, // 21: slipway.v1.RepoService.ListRepos:input_type -> slipway.v1.ListReposRequest
 	18, // 22: slipway.v1.RepoService.UnlinkRepo:input_type -> slipway.v1.UnlinkRepoRequest
@@ -2173,8 +2174,8 @@ var file_slipway_v1_repos_proto_depIdxs = []int32{
 	23, // 24: slipway.v1.RepoService.RunRepo:input_type -> slipway.v1.RunRepoRequest
 	5,  // 25: slipway.v1.ForgeService.AddForge:output_type -> slipway.v1.AddForgeResponse
 	7,  // 26: slipway.v1.ForgeService.ListForges:output_type -> slipway.v1.ListForgesResponse
-	3,  // 27: slipway.v1.ForgeService.ListRateLimits:output_type -> slipway.v1.ListRateLimitsResponse
-	9,  // 28: slipway.v1.ForgeService.RemoveForge:output_type -> slipway.v1.RemoveForgeResponse
+	9,  // 27: slipway.v1.ForgeService.RemoveForge:output_type -> slipway.v1.RemoveForgeResponse
+	3,  // 28: slipway.v1.RateLimitService.ListRateLimits:output_type -> slipway.v1.ListRateLimitsResponse
 	15, // 29: slipway.v1.RepoService.LinkRepo:output_type -> slipway.v1.LinkRepoResponse
 	17, // 30: slipway.v1.RepoService.ListRepos:output_type -> slipway.v1.ListReposResponse
 	19, // 31: slipway.v1.RepoService.UnlinkRepo:output_type -> slipway.v1.UnlinkRepoResponse
@@ -2205,7 +2206,7 @@ func file_slipway_v1_repos_proto_init() {
 			NumEnums:      0,
 			NumMessages:   26,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_slipway_v1_repos_proto_goTypes,
 		DependencyIndexes: file_slipway_v1_repos_proto_depIdxs,

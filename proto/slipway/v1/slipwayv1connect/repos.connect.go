@@ -24,6 +24,8 @@ const _ = connect.IsAtLeastVersion1_13_0
 const (
 	// ForgeServiceName is the fully-qualified name of the ForgeService service.
 	ForgeServiceName = "slipway.v1.ForgeService"
+	// RateLimitServiceName is the fully-qualified name of the RateLimitService service.
+	RateLimitServiceName = "slipway.v1.RateLimitService"
 	// RepoServiceName is the fully-qualified name of the RepoService service.
 	RepoServiceName = "slipway.v1.RepoService"
 )
@@ -40,12 +42,12 @@ const (
 	ForgeServiceAddForgeProcedure = "/slipway.v1.ForgeService/AddForge"
 	// ForgeServiceListForgesProcedure is the fully-qualified name of the ForgeService's ListForges RPC.
 	ForgeServiceListForgesProcedure = "/slipway.v1.ForgeService/ListForges"
-	// ForgeServiceListRateLimitsProcedure is the fully-qualified name of the ForgeService's
-	// ListRateLimits RPC.
-	ForgeServiceListRateLimitsProcedure = "/slipway.v1.ForgeService/ListRateLimits"
 	// ForgeServiceRemoveForgeProcedure is the fully-qualified name of the ForgeService's RemoveForge
 	// RPC.
 	ForgeServiceRemoveForgeProcedure = "/slipway.v1.ForgeService/RemoveForge"
+	// RateLimitServiceListRateLimitsProcedure is the fully-qualified name of the RateLimitService's
+	// ListRateLimits RPC.
+	RateLimitServiceListRateLimitsProcedure = "/slipway.v1.RateLimitService/ListRateLimits"
 	// RepoServiceLinkRepoProcedure is the fully-qualified name of the RepoService's LinkRepo RPC.
 	RepoServiceLinkRepoProcedure = "/slipway.v1.RepoService/LinkRepo"
 	// RepoServiceListReposProcedure is the fully-qualified name of the RepoService's ListRepos RPC.
@@ -65,8 +67,6 @@ type ForgeServiceClient interface {
 	AddForge(context.Context, *v1.AddForgeRequest) (*v1.AddForgeResponse, error)
 	// ListForges lists the forges.
 	ListForges(context.Context, *v1.ListForgesRequest) (*v1.ListForgesResponse, error)
-	// ListRateLimits lists what remains of the rate limits of the caller's linked repositories. Only GitHub reports any.
-	ListRateLimits(context.Context, *v1.ListRateLimitsRequest) (*v1.ListRateLimitsResponse, error)
 	// RemoveForge removes a forge that no repository uses.
 	RemoveForge(context.Context, *v1.RemoveForgeRequest) (*v1.RemoveForgeResponse, error)
 }
@@ -95,13 +95,6 @@ func NewForgeServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listRateLimits: connect.NewClient[v1.ListRateLimitsRequest, v1.ListRateLimitsResponse](
-			httpClient,
-			baseURL+ForgeServiceListRateLimitsProcedure,
-			connect.WithSchema(forgeServiceMethods.ByName("ListRateLimits")),
-			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
-			connect.WithClientOptions(opts...),
-		),
 		removeForge: connect.NewClient[v1.RemoveForgeRequest, v1.RemoveForgeResponse](
 			httpClient,
 			baseURL+ForgeServiceRemoveForgeProcedure,
@@ -113,10 +106,9 @@ func NewForgeServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 
 // forgeServiceClient implements ForgeServiceClient.
 type forgeServiceClient struct {
-	addForge       *connect.Client[v1.AddForgeRequest, v1.AddForgeResponse]
-	listForges     *connect.Client[v1.ListForgesRequest, v1.ListForgesResponse]
-	listRateLimits *connect.Client[v1.ListRateLimitsRequest, v1.ListRateLimitsResponse]
-	removeForge    *connect.Client[v1.RemoveForgeRequest, v1.RemoveForgeResponse]
+	addForge    *connect.Client[v1.AddForgeRequest, v1.AddForgeResponse]
+	listForges  *connect.Client[v1.ListForgesRequest, v1.ListForgesResponse]
+	removeForge *connect.Client[v1.RemoveForgeRequest, v1.RemoveForgeResponse]
 }
 
 // AddForge calls slipway.v1.ForgeService.AddForge.
@@ -131,15 +123,6 @@ func (c *forgeServiceClient) AddForge(ctx context.Context, req *v1.AddForgeReque
 // ListForges calls slipway.v1.ForgeService.ListForges.
 func (c *forgeServiceClient) ListForges(ctx context.Context, req *v1.ListForgesRequest) (*v1.ListForgesResponse, error) {
 	response, err := c.listForges.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
-}
-
-// ListRateLimits calls slipway.v1.ForgeService.ListRateLimits.
-func (c *forgeServiceClient) ListRateLimits(ctx context.Context, req *v1.ListRateLimitsRequest) (*v1.ListRateLimitsResponse, error) {
-	response, err := c.listRateLimits.CallUnary(ctx, connect.NewRequest(req))
 	if response != nil {
 		return response.Msg, err
 	}
@@ -161,8 +144,6 @@ type ForgeServiceHandler interface {
 	AddForge(context.Context, *v1.AddForgeRequest) (*v1.AddForgeResponse, error)
 	// ListForges lists the forges.
 	ListForges(context.Context, *v1.ListForgesRequest) (*v1.ListForgesResponse, error)
-	// ListRateLimits lists what remains of the rate limits of the caller's linked repositories. Only GitHub reports any.
-	ListRateLimits(context.Context, *v1.ListRateLimitsRequest) (*v1.ListRateLimitsResponse, error)
 	// RemoveForge removes a forge that no repository uses.
 	RemoveForge(context.Context, *v1.RemoveForgeRequest) (*v1.RemoveForgeResponse, error)
 }
@@ -187,13 +168,6 @@ func NewForgeServiceHandler(svc ForgeServiceHandler, opts ...connect.HandlerOpti
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
-	forgeServiceListRateLimitsHandler := connect.NewUnaryHandlerSimple(
-		ForgeServiceListRateLimitsProcedure,
-		svc.ListRateLimits,
-		connect.WithSchema(forgeServiceMethods.ByName("ListRateLimits")),
-		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
-		connect.WithHandlerOptions(opts...),
-	)
 	forgeServiceRemoveForgeHandler := connect.NewUnaryHandlerSimple(
 		ForgeServiceRemoveForgeProcedure,
 		svc.RemoveForge,
@@ -206,8 +180,6 @@ func NewForgeServiceHandler(svc ForgeServiceHandler, opts ...connect.HandlerOpti
 			forgeServiceAddForgeHandler.ServeHTTP(w, r)
 		case ForgeServiceListForgesProcedure:
 			forgeServiceListForgesHandler.ServeHTTP(w, r)
-		case ForgeServiceListRateLimitsProcedure:
-			forgeServiceListRateLimitsHandler.ServeHTTP(w, r)
 		case ForgeServiceRemoveForgeProcedure:
 			forgeServiceRemoveForgeHandler.ServeHTTP(w, r)
 		default:
@@ -227,12 +199,86 @@ func (UnimplementedForgeServiceHandler) ListForges(context.Context, *v1.ListForg
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.ForgeService.ListForges is not implemented"))
 }
 
-func (UnimplementedForgeServiceHandler) ListRateLimits(context.Context, *v1.ListRateLimitsRequest) (*v1.ListRateLimitsResponse, error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.ForgeService.ListRateLimits is not implemented"))
-}
-
 func (UnimplementedForgeServiceHandler) RemoveForge(context.Context, *v1.RemoveForgeRequest) (*v1.RemoveForgeResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.ForgeService.RemoveForge is not implemented"))
+}
+
+// RateLimitServiceClient is a client for the slipway.v1.RateLimitService service.
+type RateLimitServiceClient interface {
+	// ListRateLimits lists what remains of the rate limits of the caller's linked repositories. Only GitHub reports any.
+	ListRateLimits(context.Context, *v1.ListRateLimitsRequest) (*v1.ListRateLimitsResponse, error)
+}
+
+// NewRateLimitServiceClient constructs a client for the slipway.v1.RateLimitService service. By
+// default, it uses the Connect protocol with the binary Protobuf Codec, asks for gzipped responses,
+// and sends uncompressed requests. To use the gRPC or gRPC-Web protocols, supply the
+// connect.WithGRPC() or connect.WithGRPCWeb() options.
+//
+// The URL supplied here should be the base URL for the Connect or gRPC server (for example,
+// http://api.acme.com or https://acme.com/grpc).
+func NewRateLimitServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...connect.ClientOption) RateLimitServiceClient {
+	baseURL = strings.TrimRight(baseURL, "/")
+	rateLimitServiceMethods := v1.File_slipway_v1_repos_proto.Services().ByName("RateLimitService").Methods()
+	return &rateLimitServiceClient{
+		listRateLimits: connect.NewClient[v1.ListRateLimitsRequest, v1.ListRateLimitsResponse](
+			httpClient,
+			baseURL+RateLimitServiceListRateLimitsProcedure,
+			connect.WithSchema(rateLimitServiceMethods.ByName("ListRateLimits")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
+	}
+}
+
+// rateLimitServiceClient implements RateLimitServiceClient.
+type rateLimitServiceClient struct {
+	listRateLimits *connect.Client[v1.ListRateLimitsRequest, v1.ListRateLimitsResponse]
+}
+
+// ListRateLimits calls slipway.v1.RateLimitService.ListRateLimits.
+func (c *rateLimitServiceClient) ListRateLimits(ctx context.Context, req *v1.ListRateLimitsRequest) (*v1.ListRateLimitsResponse, error) {
+	response, err := c.listRateLimits.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// RateLimitServiceHandler is an implementation of the slipway.v1.RateLimitService service.
+type RateLimitServiceHandler interface {
+	// ListRateLimits lists what remains of the rate limits of the caller's linked repositories. Only GitHub reports any.
+	ListRateLimits(context.Context, *v1.ListRateLimitsRequest) (*v1.ListRateLimitsResponse, error)
+}
+
+// NewRateLimitServiceHandler builds an HTTP handler from the service implementation. It returns the
+// path on which to mount the handler and the handler itself.
+//
+// By default, handlers support the Connect, gRPC, and gRPC-Web protocols with the binary Protobuf
+// and JSON codecs. They also support gzip compression.
+func NewRateLimitServiceHandler(svc RateLimitServiceHandler, opts ...connect.HandlerOption) (string, http.Handler) {
+	rateLimitServiceMethods := v1.File_slipway_v1_repos_proto.Services().ByName("RateLimitService").Methods()
+	rateLimitServiceListRateLimitsHandler := connect.NewUnaryHandlerSimple(
+		RateLimitServiceListRateLimitsProcedure,
+		svc.ListRateLimits,
+		connect.WithSchema(rateLimitServiceMethods.ByName("ListRateLimits")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
+	return "/slipway.v1.RateLimitService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case RateLimitServiceListRateLimitsProcedure:
+			rateLimitServiceListRateLimitsHandler.ServeHTTP(w, r)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+}
+
+// UnimplementedRateLimitServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedRateLimitServiceHandler struct{}
+
+func (UnimplementedRateLimitServiceHandler) ListRateLimits(context.Context, *v1.ListRateLimitsRequest) (*v1.ListRateLimitsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.RateLimitService.ListRateLimits is not implemented"))
 }
 
 // RepoServiceClient is a client for the slipway.v1.RepoService service.

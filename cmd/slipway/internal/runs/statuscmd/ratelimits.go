@@ -22,7 +22,7 @@ func (r *Report) readRateLimits(ctx context.Context, cl *slipway.Client) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, rateLimitsTimeout)
 	defer cancel()
-	res, _ := slipway.Service(cl, slipwayv1connect.NewForgeServiceClient).ListRateLimits(ctx, &pb.ListRateLimitsRequest{})
+	res, _ := slipway.Service(cl, slipwayv1connect.NewRateLimitServiceClient).ListRateLimits(ctx, &pb.ListRateLimitsRequest{})
 	for _, limit := range res.GetRateLimits() {
 		shares := func(link *pb.Repo) bool { return slices.Contains(limit.GetRepos(), link.GetId()) }
 		if r.Everything || slices.ContainsFunc(r.Links, shares) {

@@ -1,7 +1,7 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { FolderGit2, KeyRound, Plus } from "lucide-react";
 import { useState } from "react";
-import { type Forge, ForgeService, type RateLimit } from "@proto/repos_pb";
+import { type Forge, ForgeService, type RateLimit, RateLimitService } from "@proto/repos_pb";
 import { act } from "@/api/action";
 import { Button } from "@/components/Button";
 import { FormDialog, useDialog } from "@/components/Dialog";
@@ -15,7 +15,7 @@ import { Table } from "@/components/Table";
 export function Forges() {
   const [dialog, open, close] = useDialog();
   const forges = useQuery(ForgeService.method.listForges, {});
-  const limits = useQuery(ForgeService.method.listRateLimits, {}).data?.rateLimits ?? [];
+  const limits = useQuery(RateLimitService.method.listRateLimits, {}).data?.rateLimits ?? [];
   const connect = (forge?: Forge) => open(<ForgeDialog forge={forge} taken={forges.data?.forges ?? []} onClose={close} />);
   const actions = (
     <>

@@ -47,7 +47,11 @@ export function LatestRun({ run, failures, subject }: { run: Run; failures?: num
       {failures ? (
         <span className="history-broken">{failures > 1 ? `${failures} failures in a row on ${ref}` : `First failure on ${ref}`}</span>
       ) : (
-        <span className="truncate">{[run.number > 0 && `#${run.number}`, subject ?? (ref && `on ${ref}`), run.dirty && "with local changes"].filter(Boolean).join(" ")}</span>
+        <span className="truncate">
+          {[run.number > 0 && `#${run.number}`, subject ?? (ref && `on ${ref}`), run.dirty && "with local changes"]
+            .filter(Boolean)
+            .join(" ")}
+        </span>
       )}
       <Ago at={run.createdAt} />
       <RunCause run={run} />

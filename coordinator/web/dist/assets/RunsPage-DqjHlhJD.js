@@ -1,1 +1,0 @@
-import{it as e}from"./index-DJ-XFpZ5.js";import{t}from"./RunsTab-CaeKABBz.js";import{On as n}from"./vendor-DfyqqJ39.js";var r=n();function i(){return r.jsx(e,{title:`Runs`,lead:`The runs of all your tenants, newest first.`,children:r.jsx(t,{})})}export{i as default};
