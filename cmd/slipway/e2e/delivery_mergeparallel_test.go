@@ -36,6 +36,7 @@ func TestE2EMergeQueueParallel(t *testing.T) {
 	p.f.must("pr", "pause", p.repo, "--reason", "release freeze")
 	enqueue := func(name string) proposal {
 		pr := p.open(name, map[string]string{name: "new\n"})
+		p.await(pr)
 		p.host.AddComment(t, p.repo, pr.number, forgetest.Writer, "/merge")
 		p.await(pr, "testing (position", "release freeze")
 		return pr

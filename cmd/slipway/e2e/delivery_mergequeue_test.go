@@ -182,6 +182,7 @@ func (p *queueProject) reviewed() proposal {
 }
 
 func (p *queueProject) onlyOneMerges(first, second proposal) {
+	p.await(second) // a command in the same second as a push that Slipway has not seen is refused
 	// A request waits for the conditions, so the second pull request is queued last.
 	p.host.AddComment(p.t, p.repo, second.number, forgetest.Writer, "/merge")
 	p.awaitReply(second, "Merge requested")
