@@ -293,7 +293,7 @@ steps:
 	f.eventually("the step has masked the second value", func() bool { _, err := os.Stat(f.path("masked")); return err == nil })
 	h.start(false)
 	r = f.wait(r.ID)
-	r.ends(t, 1, "s=passed next=failed")
+	r.ends(t, 1, "s=passed next=failed(exit_code)")
 	for step, wants := range map[string][]string{
 		"s":    {"unmasked\n", "the value is empty", "refused\n", "before *** ***", "after *** ***\n"},
 		"next": {"error: got ***\n", "error: ***\n"},
