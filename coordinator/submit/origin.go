@@ -1,6 +1,7 @@
 package submit
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -8,11 +9,17 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// withCommitTrust makes a user's run of a fork's commit untrusted, and explains that in a warning.
+// withCommitTrust makes a user's run of a fork's or Dependabot's commit untrusted, and explains that in a warning.
 func withCommitTrust(v *state.View, req Request) Request {
 	ofFork := func(commit string) bool { return commit != "" && onlyInFork(v, req.Tenant, commit) }
 	if req.Trigger == nil && (ofFork(req.Source.SHA) || ofFork(req.Parent)) {
 		req.Trust = ci.TrustUntrusted
+	}
+	if req.Trigger == nil && req.Workflow != nil {
+		h := cmp.Or(dependabotHead(v, req.Tenant, req.Source.SHA), dependabotHead(v, req.Tenant, req.Parent))
+		if h != nil {
+			req.Trust, req.Warnings = ci.TrustUntrusted, append(slices.Clip(req.Warnings), dependabot.Warning(req.Workflow.Name, h))
+		}
 	}
 	ofPullRequest := req.Trigger != nil && req.Trigger.PullRequest != 0
 	if req.Trust == ci.TrustUntrusted && !ofPullRequest && req.Workflow != nil && !slices.ContainsFunc(req.Warnings, dependabot.IsWarning) {
@@ -22,6 +29,26 @@ func withCommitTrust(v *state.View, req Request) Request {
 		})
 	}
 	return req
+}
+
+// dependabotHead returns an open head at a commit that Dependabot has pushed and no maintainer has allowed, or nil.
+// The commit of a default branch is exempt.
+func dependabotHead(v *state.View, tenant ci.TenantID, commit string) (found *ci.Head) {
+	if commit == "" {
+		return nil
+	}
+	for _, link := range v.ReposOf(tenant) {
+		for _, h := range v.Heads(link.ID) {
+			switch {
+			case h.Commit != commit || !h.Open():
+			case h.Ref == "refs/heads/"+link.DefaultBranch:
+				return nil
+			case dependabot.Starts(h):
+				found = h
+			}
+		}
+	}
+	return found
 }
 
 // onlyInFork reports whether a commit is the head of an unmerged pull request from a fork, and of none of the tenant's refs.

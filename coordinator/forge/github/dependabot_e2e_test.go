@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/coordinator/trigger"
 	"github.com/slipway-ci/slipway/internal/forges/dependabot"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -99,6 +100,17 @@ func TestE2EGitHubDependabot(t *testing.T) {
 		expectManual("main", ci.TrustProtected)
 		push(forgetest.Writer, "main")
 		expect("a maintainer's push to it", 2, ci.TrustProtected)
+
+		// A user who has checked out Dependabot's branch submits a workflow from the work tree.
+		latest := push(dependabot.Login, "other")
+		pushed := expect("another branch", 2, ci.TrustUntrusted)
+		native := pushed[slices.IndexFunc(pushed, func(r *ci.Run) bool { return r.Actions == nil })]
+		_, err := submit.New(submit.Config{Store: c.Store, Proposer: c}).Submit(c.Context(), submit.Request{
+			Tenant: link.Tenant, Actor: ci.Actor{Kind: ci.ActorUser, Name: "ann"}, Workflow: native.Workflow,
+			Source: ci.Source{Repo: native.Source.Repo, SHA: latest},
+		})
+		c.check(err)
+		expect("a submitted workflow", 1, ci.TrustUntrusted)
 	})
 }
 
