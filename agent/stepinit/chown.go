@@ -54,13 +54,23 @@ func chownTree(dir string, chown chownFunc) error {
 // chownEntries resolves each name in an os.Root of its parent, because a leftover process of the
 // step could replace any entry with a symlink.
 func chownEntries(in *os.Root, chown chownFunc) error {
-	entries, err := fs.ReadDir(in.FS(), ".")
+	entries, err := readRoot(in)
 	for _, e := range entries {
 		if err := chownEntry(in, e, chown); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
 	return err
+}
+
+// readRoot avoids Root.FS, which would link more of os into the init.
+func readRoot(root *os.Root) ([]fs.DirEntry, error) {
+	dir, err := root.Open(".")
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	return dir.ReadDir(-1)
 }
 
 func chownEntry(in *os.Root, e fs.DirEntry, chown chownFunc) error {

@@ -5,10 +5,10 @@ package stepmask
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"io"
 	"io/fs"
 	"os"
@@ -97,6 +97,7 @@ func Parse(data []byte) (values []string, _ error) {
 }
 
 // Digest identifies the values that a step has masked so far, in any order. It is empty if there are none.
+// The hash is not cryptographic, because crypto/sha256 would add 150 KB to the init. Store or show only a keyed hash of the digest.
 func Digest(reportDir string) string {
 	data, err := os.ReadFile(filepath.Join(reportDir, File))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -105,6 +106,9 @@ func Digest(reportDir string) string {
 	if len(data) == 0 {
 		return ""
 	}
-	lines := slices.Sorted(strings.Lines(string(data)))
-	return fmt.Sprintf("%x", sha256.Sum256([]byte(strings.Join(lines, ""))))
+	lines := strings.Fields(string(data))
+	slices.Sort(lines)
+	hash := fnv.New64a()
+	hash.Write([]byte(strings.Join(lines, " ")))
+	return fmt.Sprintf("%x", hash.Sum64())
 }
