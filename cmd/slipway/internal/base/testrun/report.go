@@ -61,6 +61,17 @@ func headline(r *result) string {
 // message matches the start of a test's message, a crash, or an error of the CLI.
 var message = regexp.MustCompile(`(?m)^\s*(--- FAIL: |\S+\.go:\d+: |FAIL: |panic: |fatal error: |error: ).{0,300}`)
 
+// keyMessages returns the first and the last messages of a failed job. The cause is often among the first,
+// because a test's clean-up prints the logs of its servers.
+func keyMessages(output string) []string {
+	const first, last = 4, 8
+	messages := message.FindAllString(output, -1)
+	if len(messages) <= first+last {
+		return messages
+	}
+	return slices.Delete(messages, first, len(messages)-last)
+}
+
 // summary is the outcome of a run.
 type summary struct {
 	passed, skipped, failed int
@@ -95,8 +106,7 @@ func summarize(results []*result) summary {
 			s.flaky = append(s.flaky, fmt.Sprintf("FLAKY %s: failed (%s), then passed alone (%s)", r.job.name, r.log, r.repetition.log))
 		} else if len(r.problems) > 0 {
 			s.failed += max(failed, 1)
-			messages := message.FindAllString(failureOutput(r), -1)
-			s.failures = append(s.failures, messages[max(0, len(messages)-8):]...)
+			s.failures = append(s.failures, keyMessages(failureOutput(r))...)
 			s.failures = append(s.failures, headline(r))
 		}
 	}
