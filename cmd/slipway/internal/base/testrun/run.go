@@ -112,8 +112,9 @@ func (r *runner) commandLine(j *job) []string {
 		return []string{"make", "-o", "agent/stepinit/embedded/bin/slipway-init", "-o", "build", "-o", "bin/testrun", "-o", "test-images", j.target}
 	}
 	dir := filepath.Join(r.root, j.dir)
+	// Some tests send SIGHUP, which their processes would ignore under nohup.
 	return slices.Concat([]string{
-		"env", "--chdir", dir, "PWD=" + dir, j.binary,
+		"env", "--default-signal=HUP", "--chdir", dir, "PWD=" + dir, j.binary,
 		"-test.v=test2json", "-test.paniconexit0", "-test.timeout=" + j.suite.timeout.String(), "-test.run=" + j.pattern(),
 	}, r.args)
 }
