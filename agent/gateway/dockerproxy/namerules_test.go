@@ -49,6 +49,10 @@ func TestNameRules(t *testing.T) {
 		"a list has a name that the engine lacks": {
 			"mine: build buildx $app one", "other: build buildx $app two; docker rmi $app", "mine: says $(docker images -q $app) one; docker images | grep -c $label",
 		},
+		"a list has no row for another repository": {
+			"mine: build buildx $app one; docker tag $app $app-pushed; docker push $app-pushed", "other: build buildx $app two",
+			`mine: docker images $app; [ "$(docker images -q $app | wc -l)" = 1 ]; says $(docker images -q $app) one`,
+		},
 		"Compose finds only the run's own build": {
 			"other: dockerfile $BASE 'LABEL com.docker.compose.project=test-0123abcd' | buildx $app; docker image inspect $app",
 			"mine: fails 'o such' docker image inspect $app",

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/filters"
 
@@ -142,11 +143,22 @@ func (q imageRequest) list(ctx context.Context) error {
 	for _, image := range others {
 		hasName := slices.ContainsFunc(names, func(name string) bool { return r.Names[name].ID == image.ID })
 		if hasName && !hasImage(listed, image.ID) {
-			image.RepoTags = nil
-			listed = append(listed, image)
+			listed = append(listed, image.filtered(patterns))
 		}
 	}
 	return q.answer(stepList(r, listed, names))
+}
+
+// filtered returns the image as a list with the filter reference has it, before the step's names are added.
+// The CLI prints a row for each repository that has a digest, even without a tag.
+func (i shownImage) filtered(patterns []string) shownImage {
+	i.RepoTags = nil
+	i.RepoDigests = slices.DeleteFunc(slices.Clone(i.RepoDigests), func(digest string) bool {
+		repository, _, _ := strings.Cut(digest, "@")
+		return !matchesSpelling(patterns, digest, repository)
+	})
+	_ = i.fields.setAny("RepoDigests", i.RepoDigests) // strings always encode
+	return i
 }
 
 func (q imageRequest) listImages(ctx context.Context, query url.Values) ([]shownImage, error) {
@@ -162,8 +174,12 @@ func hasImage(images []shownImage, id string) bool {
 // matchesAny applies the filter reference as Docker 29 does. Without patterns, every name matches.
 func matchesAny(patterns []string, name string) bool {
 	full := runimage.FullName(name)
+	return matchesSpelling(patterns, name, runimage.Repository(name), full, runimage.Repository(full))
+}
+
+func matchesSpelling(patterns []string, spellings ...string) bool {
 	for _, pattern := range patterns {
-		for _, spelling := range []string{name, runimage.Repository(name), full, runimage.Repository(full)} {
+		for _, spelling := range spellings {
 			matches, _ := path.Match(pattern, spelling) // the engine refuses an invalid pattern
 			if matches {
 				return true
