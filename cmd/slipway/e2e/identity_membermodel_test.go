@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"regexp"
 	"slices"
@@ -210,11 +211,16 @@ func (m *model) page(host string) string { return servedAt(m.t, "http://"+host+"
 // check waits until the last move has had its effects, and then tests the promise.
 func (m *model) check() {
 	m.t.Helper()
-	m.f.eventually("the fleet is idle", func() bool {
-		idle := m.idle()
-		m.inspectProduction()
-		return idle
-	})
+	// Promotions deploy one at a time, so the timeout applies to each step of progress.
+	for least := math.MaxInt; least > 0; {
+		m.f.eventually("the fleet has less work", func() bool {
+			work := m.workUnderWay()
+			m.inspectProduction()
+			progressed := work < least
+			least = min(least, work)
+			return progressed
+		})
+	}
 	for _, host := range guardedHosts {
 		m.inspect("the page of "+host, m.page(host))
 	}
@@ -238,9 +244,9 @@ func (m *model) check() {
 	}
 }
 
-// idle reports whether no run, promotion or rollout is under way. A deploy step that has
+// workUnderWay counts the runs, promotions and rollouts that are under way. A deploy step that has
 // requested its promotion may wait for an approval.
-func (m *model) idle() bool {
+func (m *model) workUnderWay() int {
 	type object struct{ ID, State string }
 	var work struct{ Runs, Promotions, Services []object }
 	for _, method := range []string{"RunService/ListRuns", "PromotionService/ListPromotions", "HostingService/ListServices"} {
@@ -249,9 +255,9 @@ func (m *model) idle() bool {
 	work.Runs = slices.DeleteFunc(work.Runs, func(r object) bool {
 		return r.State == "running" && slices.ContainsFunc(m.run(r.ID).Steps, func(s modelStep) bool { return s.Promotion != "" })
 	})
-	return !slices.ContainsFunc(slices.Concat(work.Runs, work.Promotions, work.Services), func(o object) bool {
-		return slices.Contains(strings.Fields("queued running canceling deploying verifying rolling_back"), o.State)
-	})
+	return len(slices.DeleteFunc(slices.Concat(work.Runs, work.Promotions, work.Services), func(o object) bool {
+		return !slices.Contains(strings.Fields("queued running canceling deploying verifying rolling_back"), o.State)
+	}))
 }
 
 // scan fails the test if a text that the member has received holds a secret.

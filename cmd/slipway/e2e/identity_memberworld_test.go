@@ -113,7 +113,7 @@ func newModel(t *testing.T, gate string, rnd *rand.Rand) *model {
 	m.busybox = f.pushBusybox("default")
 	m.commit(m.images, forgetest.Owner, "main", "Add the base", m.baseFiles("base"))
 	m.deployNeighbors()
-	m.f.eventually("the base is built", m.idle)
+	m.f.eventually("the base is built", func() bool { return m.workUnderWay() == 0 })
 	first := m.commit(m.app, forgetest.Owner, "main", "Add the service", appFiles)
 	m.app.awaitPromotion("prod", first, "succeeded")
 
