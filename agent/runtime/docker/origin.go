@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/slipway-ci/slipway/agent/runtime"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // The classic image store lists a digest only for an image that was pulled or pushed. The
@@ -22,7 +23,7 @@ import (
 const (
 	// identityAPI is the first API version in which the engine reports where an image came from.
 	identityAPI = "1.53"
-	// registryWait bounds registryHas, so that a host without a route to the registry can deploy.
+	// registryWait bounds isUnpublished, so that a host without a route to the registry can deploy.
 	registryWait = 15 * time.Second
 )
 
@@ -85,15 +86,29 @@ func (r *Runtime) sources(ctx context.Context, id string) (repositories []string
 	return repositories, true
 }
 
-// registryHas asks the registry for an image's digest. Unlike a pull of the tag, that cannot
-// replace a local image by an unrelated one of the same name.
-func (r *Runtime) registryHas(ctx context.Context, s runtime.Spec, img localImage) bool {
+// isUnpublished reports whether no registry has an image. If the engine cannot tell, it asks the registry for the image's
+// digest. Unlike a pull of the tag, that cannot replace a local image by an unrelated one of the same name.
+// A registry that is overloaded or failing leaves the question open, which is an error.
+func (r *Runtime) isUnpublished(ctx context.Context, s runtime.Spec, img localImage) (bool, error) {
+	if !img.unproven {
+		return img.digest == img.id, nil
+	}
 	named, err := reference.ParseNormalizedNamed(img.digest)
 	if err != nil {
-		return false
+		return false, pullProblem(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, registryWait)
+	registry := reference.Domain(named)
+	bounded, cancel := context.WithTimeout(ctx, registryWait)
 	defer cancel()
-	_, err = r.api().DistributionInspect(ctx, img.digest, loginFor(ctx, s, reference.Domain(named)).encoded)
-	return err == nil
+	_, err = r.api().DistributionInspect(bounded, img.digest, loginFor(bounded, s, registry).encoded)
+	if !isRegistryFault(err) {
+		return err != nil, nil
+	}
+	_, mirrored := askMirror(ctx, s, named)
+	if mirrored {
+		return false, nil
+	}
+	return false, pullProblem(ci.Errorf(ci.Unavailable,
+		"cannot tell whether image %s on this host was built here or is an old copy from %s, which is failing or limits requests; "+
+			"try again, or deploy the host's image as %s (the engine says: %w)", s.Image, registry, img.id, err))
 }

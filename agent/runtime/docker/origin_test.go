@@ -19,6 +19,7 @@ type containerdStore struct {
 	api        string
 	repository string
 	source     string // the repository that it was pulled from, if any
+	failure    string // the engine's message for every request to the registry, if any
 	offline    atomic.Bool
 	pulls      atomic.Int32
 }
@@ -35,7 +36,10 @@ func (e *containerdStore) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	}
 	switch {
 	case pull || strings.Contains(q.URL.Path, "/distribution/"):
-		if e.source == "" || e.offline.Load() {
+		if e.failure != "" {
+			w.WriteHeader(http.StatusInternalServerError)
+			answer["message"] = e.failure
+		} else if e.source == "" || e.offline.Load() {
 			w.WriteHeader(http.StatusNotFound)
 			answer["message"] = "manifest unknown"
 		}
@@ -110,6 +114,34 @@ func TestContainerdImageStoreAndRestrictedTenants(t *testing.T) {
 		e.offline.Store(true)
 		if _, err := e.open(t)(true); (err == nil) != c.allowed {
 			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+// Before API 1.53, only the registry can tell a local image from an old copy of its own.
+func TestContainerdImageStoreAndFailingRegistry(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		failure string
+		local   bool
+	}{
+		"rate limit":              {"toomanyrequests: You have reached your pull rate limit.", false},
+		"rate limit without body": {"error parsing HTTP 429 response body: unexpected end of JSON input", false},
+		"server error":            {"received unexpected HTTP status: 503 Service Unavailable", false},
+		"no such repository":      {"errors:\ndenied: requested access to the resource is denied", true},
+		"no network":              {`Get "https://registry.test/v2/": dial tcp: lookup registry.test: no such host`, true},
+		"proxy without a route":   {`Get "https://registry.test/v2/": Service Unavailable`, true},
+	} {
+		for _, repository := range []string{"hello", "registry.test/hello"} {
+			e := &containerdStore{api: "1.52", repository: repository, failure: c.failure}
+			digest, err := e.open(t)(false)
+			if c.local && digest != manifestID {
+				t.Errorf("%s, %s: the local image was not used: %v", name, repository, err)
+			}
+			explained := err != nil && strings.Contains(err.Error(), "deploy the host's image as "+manifestID)
+			if !c.local && !explained {
+				t.Errorf("%s, %s: digest %q, error %v", name, repository, digest, err)
+			}
 		}
 	}
 }

@@ -24,11 +24,14 @@ var refusals = []string{
 	"incorrect username or password", "insufficient_scope", "authorization failed", "403 forbidden", "401 unauthorized",
 }
 
+// rateLimits are a registry's errors for too many requests.
+var rateLimits = []string{"toomanyrequests", "rate limit", "too many requests"}
+
 // pullCauses are checked in order, and the first match wins.
 var pullCauses = []pullCause{
 	{
 		ci.Exhausted,
-		[]string{"toomanyrequests", "rate limit", "too many requests"},
+		rateLimits,
 		"%[1]s limits how much is pulled; wait, store a login with `slipway credential` and name it under registry_auth, or copy the image to the cluster's registry",
 	},
 	{
@@ -91,6 +94,13 @@ func (c *pullCause) matches(text string) bool {
 func isDamagedLayer(err error) bool {
 	mismatch := pullCause{patterns: []string{"verification failed for digest", "unexpected commit digest"}}
 	return err != nil && mismatch.matches(err.Error())
+}
+
+// isRegistryFault recognizes a rate limit or a server error of a registry that the engine has reached.
+// A proxy that cannot connect to the registry reports its status in other words.
+func isRegistryFault(err error) bool {
+	fault := pullCause{patterns: append([]string{"http status: 5", "http 429"}, rateLimits...)}
+	return err != nil && fault.matches(strings.ToLower(err.Error()))
 }
 
 // explainPull returns a problem that names the image, the registry and the cause of a failed pull.

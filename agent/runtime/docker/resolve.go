@@ -28,7 +28,13 @@ func (r *Runtime) ResolveImage(ctx context.Context, s runtime.Spec) (id, digest 
 		return "", "", nil, err
 	}
 	present := err == nil
-	unpublished := present && r.mayUse(s, local) && (local.digest == local.id || local.unproven && !r.registryHas(ctx, s, local))
+	unpublished := false
+	if present && r.mayUse(s, local) {
+		unpublished, err = r.isUnpublished(ctx, s, local)
+		if err != nil {
+			return "", "", nil, err
+		}
+	}
 	named, _ := reference.ParseNormalizedNamed(s.Image) // the pull explains an invalid name
 	_, pinned := named.(reference.Digested)
 	switch {
