@@ -143,7 +143,7 @@ func (w *pull) verdict(ctx context.Context, pr forge.PullRequest, base string, p
 		return all, err
 	}
 	if slices.ContainsFunc(applicable, func(p *policy.Policy) bool { return p.Review.CodeOwners }) {
-		if err := w.readOwners(ctx, &in, pr, base, p); reconcile.Temporary(err) {
+		if err := w.readOwners(ctx, &in, pr, base, p, applicable); reconcile.Temporary(err) {
 			return all, err
 		} else if err != nil {
 			in.Unknown[policy.GateCodeOwners] = ci.Cut(err.Error(), 300)
@@ -187,7 +187,7 @@ func union[T comparable](list, more []T) []T {
 // codeOwnersPaths are the places of a CODEOWNERS file. The first that exists counts.
 var codeOwnersPaths = []string{".slipway/CODEOWNERS", ".github/CODEOWNERS", "CODEOWNERS", "docs/CODEOWNERS", ".gitea/CODEOWNERS"}
 
-func (w *pull) readOwners(ctx context.Context, in *evaluate.PullRequest, pr forge.PullRequest, base string, p policy.Pull) error {
+func (w *pull) readOwners(ctx context.Context, in *evaluate.PullRequest, pr forge.PullRequest, base string, p policy.Pull, applicable []*policy.Policy) error {
 	for i, file := range codeOwnersPaths {
 		text, err := w.forge.ReadFile(ctx, w.link.Name, base, file, forge.MaxFileSize)
 		if errors.Is(err, forge.ErrNotFound) {
@@ -206,6 +206,7 @@ func (w *pull) readOwners(ctx context.Context, in *evaluate.PullRequest, pr forg
 		}
 		return w.readTeams(ctx, in)
 	}
+	in.AutoMergeWithoutOwners, _ = evaluate.MergeSettings(applicable)
 	return nil
 }
 

@@ -119,3 +119,29 @@ func TestInvalidCodeOwnersLinesAreShown(t *testing.T) {
 		b.want(1, policy.PullWaiting, "approved by the code owners; skipped in CODEOWNERS: line 2 (a pattern cannot be negated)")
 	})
 }
+
+func TestAutoMergeWithoutCodeOwnersNeedsAReview(t *testing.T) {
+	t.Run("no file", func(t *testing.T) {
+		run(t, nil, func(b *bed) {
+			b.start("code_owners: true, auto_merge: true")
+			b.open("topic")
+			b.want(1, policy.PullWaiting, "the base branch has no CODEOWNERS file")
+			b.deliver(b.forge.Review(repo, 1, "bob", true))
+			b.want(1, policy.PullMerged, "")
+		})
+	})
+	t.Run("a path without an owner", func(t *testing.T) {
+		run(t, files{"CODEOWNERS": "* @bob\ntopic\n"}, func(b *bed) {
+			b.start("code_owners: true, auto_merge: true")
+			b.open("topic")
+			b.want(1, policy.PullMerged, "")
+		})
+	})
+	t.Run("merges on request", func(t *testing.T) {
+		run(t, nil, func(b *bed) {
+			b.start("code_owners: true")
+			b.open("topic")
+			b.want(1, policy.PullWaiting, "no changed file has a code owner")
+		})
+	})
+}

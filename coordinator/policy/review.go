@@ -49,6 +49,8 @@ type PullRequest struct {
 	Reviews []Review
 	// Ownership is the result of CodeOwners for the base branch's file.
 	Ownership []Ownership
+	// AutoMergeWithoutOwners is set if the base branch has no such file, and a policy merges without a request.
+	AutoMergeWithoutOwners bool
 	// SkippedOwners describes the invalid lines of that file.
 	SkippedOwners []string
 	// TeamProblem says why some reviewer's teams are unknown.
@@ -226,6 +228,13 @@ func (in *PullRequest) ownerApprovals(rule *policy.Review) policy.Condition {
 		}
 	}
 	switch {
+	case in.AutoMergeWithoutOwners && rule.Approvals == 0: // otherwise, every pull request would merge unreviewed
+		one := *rule
+		one.Approvals = 1
+		c := in.approvals(&one)
+		c.Gate = policy.GateCodeOwners
+		c.Why = "the base branch has no CODEOWNERS file, so an automatic merge needs a review: " + c.Why
+		return c
 	case len(in.Ownership) == 0:
 		return met(policy.GateCodeOwners, "no changed file has a code owner")
 	case len(paths) == 0:
