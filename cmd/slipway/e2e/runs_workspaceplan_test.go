@@ -387,7 +387,7 @@ type historyStart string
 const (
 	startClean       historyStart = "a clean build"
 	startIncremental historyStart = "an incremental build"
-	// startEither is for files from the future, which may be among those that an ancestor replaces.
+	// startEither is for files that prevent an incremental start, but may not be among those that return.
 	startEither historyStart = "either"
 )
 
@@ -418,6 +418,11 @@ func (r *historyRun) start(s historyStep) historyStart {
 		return startClean
 	}
 	if slices.ContainsFunc(s.withAncestors(), func(a historyStep) bool { return r.earlier.offsets[a.owns] == daySeconds }) {
+		return startEither
+	}
+	// Later steps have rebuilt an application that was a day old, and Cargo has put their own paths into its dependency files.
+	// The step cargo now resets those files.
+	if s.id != "cargo" && s.follows("cargo") && r.earlier.offsets["cargo_app"] == -daySeconds {
 		return startEither
 	}
 	return startIncremental
