@@ -224,7 +224,6 @@ func TestArchiveNames(t *testing.T) {
 }
 
 func FuzzArchiveNames(f *testing.F) {
-	testkit.Integration(f)
 	f.Add(archiveOf("manifest.json", `[{"Config":"ab.json","RepoTags":["app:1"]}]`))
 	f.Add([]byte{0x1f, 0x8b})
 	f.Fuzz(func(t *testing.T, archive []byte) {
