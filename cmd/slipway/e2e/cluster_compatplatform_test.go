@@ -3,10 +3,18 @@
 package e2e
 
 import (
+	"io"
+	"log"
+	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/google/go-containerregistry/pkg/registry"
+
+	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/shared/needs"
 )
 
 // platformUpgrade is a cluster of the second release, with what that release added.
@@ -23,7 +31,9 @@ type platformUpgrade struct {
 //test:once
 func TestE2ECompatPlatform(t *testing.T) {
 	release := releaseBinary(t, "5f8258f")
+	image := publishedBusybox(t)
 	d := startPlatform(t, release, 3)
+	d.image = image
 	u := &platformUpgrade{platform: d, nodes: &upgrade{t: t, release: release, current: d.f.bin, c: d.c, token: d.f.token}}
 	nodes, seats := u.nodes, d.c.seats
 
@@ -89,6 +99,22 @@ func TestE2ECompatPlatform(t *testing.T) {
 	d.f.must("audit", "verify", d.f.path("export"), "--key", d.f.path("key"))
 }
 
+// publishedBusybox returns a copy of busybox that a registry serves. On the containerd image store,
+// the release pulls every image that it deploys, including a local one.
+func publishedBusybox(t *testing.T) string {
+	t.Helper()
+	needs.Image(t, busybox)
+	origin := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
+	t.Cleanup(origin.Close)
+	image := origin.Listener.Addr().String() + "/busybox:1"
+	container := docker(t, "create", busybox, "true")
+	imageID := docker(t, "commit", "--change", "LABEL mark="+id.New(), container, image)
+	docker(t, "rm", container)
+	t.Cleanup(func() { docker(t, "rmi", "--force", imageID) })
+	docker(t, "push", image)
+	return image
+}
+
 // populate stores data with the release, and returns the promotion that waits.
 func (u *platformUpgrade) populate() (waiting string) {
 	u.t.Helper()
@@ -143,5 +169,5 @@ func (u *platformUpgrade) deployWithShm(flags ...string) result {
 	if err := os.WriteFile(file, []byte("service: shared\n"+platformServer+"  env: { PAGE: shared }\n  shm: 128MiB\n"), 0o644); err != nil {
 		u.t.Fatal(err)
 	}
-	return u.f.do(append([]string{"deploy", "lab", "--file", file, "--image", busybox}, flags...)...)
+	return u.f.do(append([]string{"deploy", "lab", "--file", file, "--image", u.image}, flags...)...)
 }

@@ -52,6 +52,8 @@ type platform struct {
 	c          *council
 	agent      *host
 	metricsURL string
+	// image is what deploy and pushToBeta release.
+	image string
 	// agentSettings is appended to the agent.yaml of a host that joins.
 	agentSettings string
 }
@@ -73,7 +75,7 @@ func startPlatform(t *testing.T, bin string, members int, settings ...string) *p
 	t.Helper()
 	needs.Root(t)
 	needs.Image(t, busybox)
-	d := &platform{c: newCouncil(t)}
+	d := &platform{c: newCouncil(t), image: busybox}
 	d.c.raftMultiplier = 3 // as documented for hosts with shared CPUs: a restore is refused during an election
 	current := d.c.bin
 	d.c.bin = cmp.Or(bin, current)
@@ -149,7 +151,7 @@ func (d *platform) deploy(name, page, more string) {
 	if err := os.WriteFile(file, []byte("service: "+name+"\n"+platformServer+"  env: { PAGE: "+page+" }\n"+more), 0o644); err != nil {
 		d.t.Fatal(err)
 	}
-	d.f.must("deploy", "beta", "--file", file, "--image", busybox, "--wait")
+	d.f.must("deploy", "beta", "--file", file, "--image", d.image, "--wait")
 }
 
 // pushToBeta pushes a version of the service web and follows it into beta. It returns the promotion that waits for prod.
@@ -157,7 +159,7 @@ func (d *platform) pushToBeta(page string) (promotion string) {
 	d.t.Helper()
 	commit := d.push("main", map[string]string{
 		".slipway/build.yaml": platformBuild,
-		".slipway/service.yaml": "service: web\nrelease: { workflow: build, image: " + busybox + " }\n" + platformServer + "  env: { PAGE: " + page + " }\n" +
+		".slipway/service.yaml": "service: web\nrelease: { workflow: build, image: " + d.image + " }\n" + platformServer + "  env: { PAGE: " + page + " }\n" +
 			"environments: { prod: { approvals: { count: 1 } } }\npipeline: [beta, prod]\n",
 	})
 	d.awaitStatus(commit, buildCheck, "success")
