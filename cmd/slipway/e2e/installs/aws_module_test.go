@@ -85,7 +85,8 @@ func TestE2EAWSModuleHosts(t *testing.T) {
 	sh(t, "make packages TRIMPATH= KINDS=deb TO="+files)
 	sh(t, fmt.Sprintf("mv %[1]s/*.deb %[1]s/slipway.deb", files))
 	m := startMoto(t)
-	state := applyExample(t, m, filepath.Join(files, "slipway.deb"))
+	tf := applyExample(t, m, filepath.Join(files, "slipway.deb"))
+	state := tf.resources()
 	attribute := func(address, name string) string {
 		value, _ := state[address][name].(string)
 		if value == "" {
@@ -114,7 +115,9 @@ func TestE2EAWSModuleHosts(t *testing.T) {
 	for _, service := range []string{"s3", bucket + ".s3", "amazon-ssm-" + awsRegion + ".s3", "sts", "ssm", "monitoring", "autoscaling"} {
 		names = append(names, service+"."+awsRegion+".amazonaws.com")
 	}
-	front, certificate := m.serveTLS(t, names)
+	coordinatorRole := attribute(`module.slipway.aws_iam_role.host["coordinator"]`, "arn")
+	coordinatorKey := m.accessKey(t, coordinatorRole)
+	front, certificate := serveTLS(t, m.withSessionPolicies(t, tf.run("state", "pull"), coordinatorKey, coordinatorRole), names)
 	buildHost, err := base64.StdEncoding.DecodeString(attribute("module.builds.aws_launch_template.build_host[0]", "user_data"))
 	if err != nil {
 		t.Fatal(err)
@@ -125,7 +128,7 @@ func TestE2EAWSModuleHosts(t *testing.T) {
 		"bucket":                 bucket,
 		"coordinator.address":    attribute("module.slipway.aws_network_interface.coordinator[0]", "private_ip"),
 		"coordinator.user-data":  attribute("module.slipway.aws_instance.coordinator[0]", "user_data"),
-		"coordinator.key":        m.accessKey(t, attribute(`module.slipway.aws_iam_role.host["coordinator"]`, "arn")),
+		"coordinator.key":        coordinatorKey,
 		"service-host.user-data": attribute(`module.prod.aws_instance.service_host["a"]`, "user_data"),
 		"service-host.key":       m.accessKey(t, attribute("module.prod.aws_iam_role.host", "arn")),
 		"build-host.user-data":   string(buildHost),
@@ -153,8 +156,8 @@ func TestE2EAWSModuleHosts(t *testing.T) {
 	}
 }
 
-// applyExample applies examples/two-accounts with a mirror and a pool of build hosts, and returns its resources.
-func applyExample(t *testing.T, m *moto, deb string) map[string]map[string]any {
+// applyExample applies examples/two-accounts with a mirror and a pool of build hosts.
+func applyExample(t *testing.T, m *moto, deb string) *terraform {
 	t.Helper()
 	dir := t.TempDir()
 	example := filepath.Join(dir, "examples/two-accounts")
@@ -164,7 +167,7 @@ func applyExample(t *testing.T, m *moto, deb string) map[string]map[string]any {
 		"region": awsRegion, "package": deb, "domain": "example.com", "certificate_arn": m.requestCertificate(t), "client_cidrs": []string{"192.0.2.0/24"},
 	})
 	tf.apply()
-	return tf.resources()
+	return tf
 }
 
 // emptyVolume returns QEMU's arguments for a disk whose serial number is that of an EBS volume.

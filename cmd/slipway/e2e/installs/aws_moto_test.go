@@ -13,7 +13,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
 	"net/url"
 	"os/exec"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/cmd/slipway/e2e/internal/iamgate"
 	"github.com/slipway-ci/slipway/internal/base/freeport"
 	"github.com/slipway-ci/slipway/internal/base/testkit"
 	"github.com/slipway-ci/slipway/shared/needs"
@@ -108,8 +108,23 @@ func (m *moto) accessKey(t *testing.T, role string) string {
 	return session.Key
 }
 
-// serveTLS serves moto under AWS's host names. It returns its loopback address and its certificate.
-func (m *moto) serveTLS(t *testing.T, names []string) (address string, certificate []byte) {
+// withSessionPolicies returns a proxy for moto that enforces session policies, without which coordinators
+// issue no S3 credentials. key belongs to the coordinators' role in the Terraform state.
+func (m *moto) withSessionPolicies(t *testing.T, state []byte, key, role string) http.Handler {
+	t.Helper()
+	target, err := url.Parse(m.url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	gate, err := iamgate.New(target, state, key, role)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return gate.SessionsOnly()
+}
+
+// serveTLS serves a handler under AWS's host names. It returns its loopback address and its certificate.
+func serveTLS(t *testing.T, aws http.Handler, names []string) (address string, certificate []byte) {
 	t.Helper()
 	public, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -121,11 +136,7 @@ func (m *moto) serveTLS(t *testing.T, names []string) (address string, certifica
 	if err != nil {
 		t.Fatal(err)
 	}
-	target, err := url.Parse(m.url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := httptest.NewUnstartedServer(httputil.NewSingleHostReverseProxy(target))
+	server := httptest.NewUnstartedServer(aws)
 	server.TLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, MinVersion: tls.VersionTLS12}
 	server.StartTLS()
 	t.Cleanup(server.Close)

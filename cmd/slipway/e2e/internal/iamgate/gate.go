@@ -5,13 +5,11 @@
 package iamgate
 
 import (
-	"bytes"
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"html"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -122,13 +120,34 @@ func (g *Gate) authorize(r request) (caller principal, denial string) {
 	return caller, g.check(handler, r.handlerNeeds(caller.account()))
 }
 
+// SessionsOnly returns a handler that evaluates the requests for sessions with a session policy, and the
+// calls of those sessions. All other calls reach moto unchecked.
+func (g *Gate) SessionsOnly() http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, in *http.Request) {
+		r, err := readRequest(in)
+		if err != nil {
+			return // the client is gone
+		}
+		g.mu.Lock()
+		limited := g.sessions[r.key].policy != nil
+		g.mu.Unlock()
+		if limited || r.form.Has("Policy") {
+			g.serve(w, r)
+			return
+		}
+		g.next.ServeHTTP(w, in)
+	})
+}
+
 func (g *Gate) ServeHTTP(w http.ResponseWriter, in *http.Request) {
-	body, err := io.ReadAll(in.Body)
+	r, err := readRequest(in)
 	if err != nil {
 		return // the client is gone
 	}
-	in.Body = io.NopCloser(bytes.NewReader(body))
-	r := parseRequest(in, body)
+	g.serve(w, r)
+}
+
+func (g *Gate) serve(w http.ResponseWriter, r request) {
 	caller, denial := g.authorize(r)
 	switch {
 	case denial != "":
@@ -138,13 +157,13 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, in *http.Request) {
 	case strings.HasSuffix(r.Header.Get("X-Amz-Target"), ".GetAuthorizationToken"):
 		g.logIn(w, caller)
 	default:
-		bucket := strings.Trim(r.URL.Path, "/")
-		if r.Method == http.MethodPut && !strings.Contains(bucket, "/") {
+		bucket, key := r.s3Target()
+		if r.Method == http.MethodPut && key == "" {
 			g.mu.Lock()
 			g.bucketOwners[bucket] = caller.account()
 			g.mu.Unlock()
 		}
-		g.next.ServeHTTP(w, in)
+		g.next.ServeHTTP(w, r.Request)
 	}
 }
 

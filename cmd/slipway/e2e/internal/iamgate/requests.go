@@ -1,7 +1,9 @@
 package iamgate
 
 import (
+	"bytes"
 	"encoding/json"
+	"io"
 	"maps"
 	"net/http"
 	"net/url"
@@ -21,7 +23,13 @@ type request struct {
 
 var credentialScope = regexp.MustCompile(`Credential=([^/]+)/[0-9]+/([^/]+)/([^/]+)/`)
 
-func parseRequest(r *http.Request, body []byte) request {
+// readRequest parses a call, and leaves its body readable.
+func readRequest(r *http.Request) (request, error) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return request{}, err
+	}
+	r.Body = io.NopCloser(bytes.NewReader(body))
 	parsed := request{Request: r, body: body}
 	match := credentialScope.FindStringSubmatch(r.Header.Get("Authorization") + "Credential=" + r.URL.Query().Get("X-Amz-Credential"))
 	if match != nil {
@@ -30,7 +38,7 @@ func parseRequest(r *http.Request, body []byte) request {
 	if parsed.service == "sts" || parsed.service == "cloudformation" || parsed.service == "autoscaling" {
 		parsed.form, _ = url.ParseQuery(string(body)) // without an action, the call is denied
 	}
-	return parsed
+	return parsed, nil
 }
 
 // arn names a resource of the request's service and region.
@@ -140,9 +148,20 @@ var s3Actions = map[string]string{
 
 var deletedKey = regexp.MustCompile(`<Key>([^<]+)</Key>`)
 
+// s3Target returns the bucket and the key of a virtual-hosted or a path-style request.
+func (r request) s3Target() (bucket, key string) {
+	target := strings.TrimPrefix(r.URL.Path, "/")
+	bucket, _, hosted := strings.Cut(r.Host, ".s3.")
+	if hosted {
+		return bucket, target
+	}
+	bucket, key, _ = strings.Cut(target, "/")
+	return bucket, key
+}
+
 func (r request) s3Needs(account string, bucketOwners map[string]string) (needs []permission) {
 	const prefix = "arn:aws:s3:::"
-	bucket, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
+	bucket, key := r.s3Target()
 	query := r.URL.Query()
 	keys := map[string]string{"s3:ResourceAccount": account, "s3:prefix": query.Get("prefix")}
 	owner := bucketOwners[bucket]

@@ -1,5 +1,5 @@
 # A build host in the second account joins its tenant's pool. Its step reads a secret from before
-# the restore.
+# the restore, and reports to the bucket with temporary credentials.
 source /root/aws/lib.sh
 
 boot_agent build-host
@@ -8,5 +8,5 @@ eventually agent builds .id
 create_image
 workflow 'image: box, secrets: { WORD: }' <<<'[ "$WORD" = from-before-the-loss ] && echo verified'
 run=$(slipway run -f workflow.yaml --tenant shop -o name)
-# The log is never uploaded: moto ignores session policies, so coordinators issue no S3 credentials.
 eventually prints 'it +passed +1 ' slipway runs show "$run"
+eventually prints "/$run/.*/status.json" aws s3 ls --recursive "s3://$bucket"
