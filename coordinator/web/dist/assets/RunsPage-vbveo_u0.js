@@ -1,1 +1,0 @@
-import{at as e}from"./index-Ce73v5eh.js";import{t}from"./RunsTab-7Kl5RJtC.js";import{On as n}from"./vendor-DfyqqJ39.js";var r=n();function i(){return r.jsx(e,{title:`Runs`,lead:`The runs of all your tenants, newest first.`,children:r.jsx(t,{})})}export{i as default};
