@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/internal/base/reverseproxy"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -86,7 +87,7 @@ func (e *exchange) serve(rewrite func(*httputil.ProxyRequest)) {
 			e.server.fail(w, e.in, err, e.from != "")
 		},
 	}
-	proxy.ServeHTTP(e.writer, e.in)
+	reverseproxy.Serve(&proxy, e.writer, e.in)
 }
 
 // fail answers a request that no instance has answered.

@@ -14,6 +14,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/slipway-ci/slipway/internal/base/reverseproxy"
 	"github.com/slipway-ci/slipway/internal/cluster/rpc"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/wire"
@@ -68,14 +69,14 @@ func (a *API) routeToLeader(next http.Handler) http.Handler {
 
 // forward proxies a call to the leader. An error means that the leader did not process it and no response was
 // written, so the call can be retried.
-func (a *API) forward(proxy http.Handler, w http.ResponseWriter, r *http.Request, leader string) (undelivered error) {
+func (a *API) forward(proxy *httputil.ReverseProxy, w http.ResponseWriter, r *http.Request, leader string) (undelivered error) {
 	leaderCtx, done := a.cfg.Cluster.WhileLeads(r.Context(), leader)
 	defer done()
 	if leaderCtx.Err() != nil && r.Context().Err() == nil {
 		return errNotLeader // the leader has just changed
 	}
 	h := &forwardedCall{leader: leader}
-	proxy.ServeHTTP(w, r.WithContext(context.WithValue(leaderCtx, forwardedCallKey{}, h)))
+	reverseproxy.Serve(proxy, w, r.WithContext(context.WithValue(leaderCtx, forwardedCallKey{}, h)))
 	return h.undelivered
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
+	"github.com/slipway-ci/slipway/internal/base/reverseproxy"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -234,7 +235,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.refuse(w, r, err)
 		return
 	}
-	p.relay.ServeHTTP(w, r)
+	reverseproxy.Serve(p.relay, w, r)
 }
 
 // toEngine directs a request to the engine and preserves its raw query.

@@ -16,6 +16,7 @@ import (
 	timetypes "github.com/docker/docker/api/types/time"
 	"github.com/docker/docker/api/types/versions"
 
+	"github.com/slipway-ci/slipway/internal/base/reverseproxy"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -106,7 +107,7 @@ func (p *Proxy) prune(w http.ResponseWriter, r *http.Request) {
 func (p *Proxy) pruneOwn(w http.ResponseWriter, r *http.Request) error {
 	err := p.scopeToAttempt(r)
 	if err == nil {
-		p.relay.ServeHTTP(w, r)
+		reverseproxy.Serve(p.relay, w, r)
 	}
 	return err
 }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
+	"github.com/slipway-ci/slipway/internal/base/reverseproxy"
 	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
 )
 
@@ -73,7 +74,7 @@ func (k *keeper) forwardFallback(w http.ResponseWriter, r *http.Request) {
 			http.NotFound(w, r)
 		},
 	}
-	proxy.ServeHTTP(w, r)
+	reverseproxy.Serve(proxy, w, r)
 }
 
 // admitUnconfirmed refuses a tag that the engine has pulled with another digest, which may be newer, and warns the attempts

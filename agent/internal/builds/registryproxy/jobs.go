@@ -21,6 +21,7 @@ import (
 
 	"github.com/slipway-ci/slipway/internal/actions/jobendpoint"
 	"github.com/slipway-ci/slipway/internal/base/retry"
+	"github.com/slipway-ci/slipway/internal/base/reverseproxy"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -97,7 +98,7 @@ func (e *Endpoint) jobHandler(log *slog.Logger) http.Handler {
 			refuseJob(w, http.StatusNotFound, "the job endpoint has no such path")
 		default:
 			e.awaitCoordinators(r)
-			proxy.ServeHTTP(w, r)
+			reverseproxy.Serve(proxy, w, r)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/slipway-ci/slipway/internal/base/reverseproxy"
 	"github.com/slipway-ci/slipway/internal/builds/buildjob"
 )
 
@@ -39,7 +40,7 @@ func (e *Endpoint) handler(log *slog.Logger) http.Handler {
 		case forHub(r), strings.HasPrefix(p, mirrorPrefix):
 			mirror.ServeHTTP(w, r)
 		default:
-			proxy.ServeHTTP(w, r)
+			reverseproxy.Serve(proxy, w, r)
 		}
 	})
 }
