@@ -33,6 +33,8 @@ var aliases = map[string]string{
 var (
 	item   = regexp.MustCompile(`^(\*|\d{1,2}(-\d{1,2})?)(/\d{1,2})?$`)
 	hashed = regexp.MustCompile(`^H(?:/([1-9]\d?))?$`)
+	// openWeekdays is a step without an end, such as 1/2.
+	openWeekdays = regexp.MustCompile(`(^|,)(0?[0-6])/`)
 	// epoch makes validation independent of the clock.
 	epoch = time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
 )
@@ -77,6 +79,8 @@ func Parse(expr string, zone *time.Location, seed string) (Schedule, error) {
 			}
 		}
 	}
+	// Such a step ends on Saturday. gronx would continue to 7, which is Sunday.
+	segments[5] = openWeekdays.ReplaceAllString(segments[5], "${1}${2}-6/")
 	s := Schedule{expr: strings.Join(segments[:6], " "), zone: zone}
 	if s.Next(epoch).IsZero() {
 		return Schedule{}, fmt.Errorf("no date matches %q", expr)
