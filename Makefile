@@ -16,12 +16,12 @@ export GOFLAGS := $(shell .ci/go-flags)
 # Releases optimize every library, and do not depend on the clone's directory.
 RELEASE_FLAGS := -trimpath -gcflags=all=-dwarf=false
 
-GOLANGCI_VERSION := v2.15.0
-BUF_VERSION      := v1.75.0
-NFPM_VERSION     := v2.45.2
+GOLANGCI_VERSION := v2.16.0
+BUF_VERSION      := v1.76.0
+NFPM_VERSION     := v2.49.1
 SYFT_VERSION     := 1.44.0
-VULN_VERSION     := v1.10.0
-APIDIFF_VERSION  := v0.0.0-20261014143641-f0251eb4aa3e
+VULN_VERSION     := v1.11.0
+APIDIFF_VERSION  := v0.0.0-20261211212107-2c960c75c82f
 
 CACHE  := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/slipway
 TOOLS  := $(CACHE)/tools-go$(shell go env GOVERSION | tr -d 'a-z')-lint$(GOLANGCI_VERSION)-buf$(BUF_VERSION)
@@ -85,11 +85,15 @@ build: $(if $(filter linux,$(shell go env GOOS)),$(EMBED)) ## build the static b
 # The target is phony because the go command decides what is stale. An unchanged binary is not
 # installed again, so the package that embeds it stays cached. Only packages
 # sets INITFLAGS: with -trimpath, the standard library is compiled a second time.
-# Less padding between functions saves 60 KB of the init's limit of 3 MiB.
+# The init's limit is 3 MiB. Less padding between functions saves 60 KB, and the earlier JSON
+# package and allocator 560 KB. A later Go may not know these experiments.
+ifneq ($(filter go1.27%,$(shell go env GOVERSION)),)
+INITENV := GOEXPERIMENT=nojsonv2,nosizespecializedmalloc
+endif
 .PHONY: $(EMBED)
 $(EMBED):
 	@mkdir -p bin
-	@.ci/go-build $(INITFLAGS) -ldflags '-s -w -funcalign=4' -o bin/slipway-init ./cmd/slipway-init
+	@$(INITENV) .ci/go-build $(INITFLAGS) -ldflags '-s -w -funcalign=4' -o bin/slipway-init ./cmd/slipway-init
 	@cmp -s bin/slipway-init $@ || install -m 755 bin/slipway-init $@
 
 # The architecture of packages. Their builds are reproducible.
@@ -340,7 +344,7 @@ arm-setup: build bin/testrun test-images arm-binaries
 # The overlay embeds the init for arm64, and leaves this machine's in place.
 arm-binaries: export GOARCH := arm64
 arm-binaries:
-	@.ci/go-build -ldflags '-s -w' -o bin/arm64/slipway-init ./cmd/slipway-init
+	@$(INITENV) .ci/go-build -ldflags '-s -w' -o bin/arm64/slipway-init ./cmd/slipway-init
 	@echo '{"Replace": {"$(EMBED)": "bin/arm64/slipway-init"}}' >bin/arm64/overlay.json
 	@$(GOBUILD) -overlay bin/arm64/overlay.json -o bin/arm64/slipway ./cmd/slipway
 	@.ci/go-build -overlay bin/arm64/overlay.json -ldflags '-s -w -X $(STAMP).Version=v0.0.1' -o bin/arm64/slipway-old ./cmd/slipway

@@ -8,7 +8,7 @@ on:
 
 steps:
   - id: check
-    image: golang:1.26-trixie
+    image: golang:1.27-trixie
     timeout: 90m
     resources: { memory: 12Gi }
     env: { GOTOOLCHAIN: auto }

@@ -13,7 +13,7 @@ export GOFLAGS="${GOFLAGS:-} -modcacherw -buildvcs=false -trimpath"
 # slipway_build FOLDER: what `make build` does, with the commit as version.
 slipway_build() {
 	mkdir -p "$1"
-	go build -ldflags '-s -w -funcalign=4' -o "$1/slipway-init" ./cmd/slipway-init
+	GOEXPERIMENT=nojsonv2,nosizespecializedmalloc go build -ldflags '-s -w -funcalign=4' -o "$1/slipway-init" ./cmd/slipway-init
 	cp "$1/slipway-init" agent/stepinit/embedded/bin/slipway-init
 	go build -ldflags "-s -w -X github.com/slipway-ci/slipway/shared/version.Commit=${SLIPWAY_SHA:-unknown}" \
 		-o "$1/slipway" ./cmd/slipway

@@ -33,7 +33,7 @@ jobs:
           docker run --rm --pull always --init --privileged --cgroupns host --env SHARD --workdir /src \
             --volume "$PWD:/src" --volume "$RUNNER_TEMP/micromamba:/usr/local/bin/micromamba" \
             --volume /var/lib/docker --volume /var/tmp --volume /tmp \
-            golang:1.26-bookworm \
+            golang:1.27-bookworm \
             sh -ec 'git config --system safe.directory "*"; .ci/actions-clones /clones; make release-check CLONES=/clones'
       - uses: actions/upload-artifact@v4
         if: failure()
@@ -52,6 +52,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26" # as for a release
+          go-version: "1.27" # as for a release
           check-latest: true
       - run: make govulncheck

@@ -26,7 +26,7 @@ jobs:
           fi
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26" # its latest patch release; go.mod has the oldest that builds
+          go-version: "1.27" # its latest patch release; go.mod has the oldest that builds
           check-latest: true
           cache: false # a release uses nothing that another run has built
       - uses: mamba-org/setup-micromamba@v2

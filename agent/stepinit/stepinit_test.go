@@ -372,14 +372,14 @@ func TestStopByExternalSIGTERM(t *testing.T) {
 	}
 }
 
-// build compiles slipway-init. Without flags, it shares the build cache of the tests.
+// build compiles slipway-init as the Makefile does. Without flags, it shares that build cache.
 func build(t *testing.T, flags ...string) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "slipway-init")
 	cmd := exec.Command("go", "build", "-ldflags", "-s -w -funcalign=4", "-o", program)
 	cmd.Args = append(cmd.Args, flags...)
 	cmd.Args = append(cmd.Args, "github.com/slipway-ci/slipway/cmd/slipway-init")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOEXPERIMENT=nojsonv2,nosizespecializedmalloc")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("cannot build slipway-init: %v\n%s", err, out)
 	}

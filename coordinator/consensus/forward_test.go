@@ -194,9 +194,14 @@ func TestNothingOutlivesItsTerm(t *testing.T) {
 	old.propose(t, "unbound")
 }
 
+type opWithUnknownField struct {
+	state.CheckpointAgents
+	Unknown int
+}
+
 // unreadableCommand can be encoded, but no member can decode it.
 func unreadableCommand() state.Command {
-	return state.Command{Actor: ci.System, Op: &state.CheckpointAgents{Seen: []state.AgentSeen{{ID: "a", Wall: time.Date(10_000, 1, 1, 0, 0, 0, 0, time.UTC)}}}}
+	return state.Command{Actor: ci.System, Op: &opWithUnknownField{}}
 }
 
 // Concurrent callers share a request to the leader, and each gets its own outcome.

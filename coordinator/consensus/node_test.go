@@ -145,9 +145,14 @@ func TestUnreadableStaysOut(t *testing.T) {
 	t.Parallel()
 	m := single(t, nil)
 	odd := ci.Tenant{ID: "odd", CreatedAt: time.Date(10_000, 1, 1, 0, 0, 0, 0, time.UTC)}
-	_, err := m.node.Propose(soon(t), state.Command{Actor: ci.System, Op: &state.CreateTenant{Tenant: odd}})
-	if ci.KindOf(err) != ci.Invalid {
-		t.Errorf("it is taken: %v", err)
+	for reason, cmd := range map[string]state.Command{
+		"cannot encode":                      {Actor: ci.System, Op: &state.CreateTenant{Tenant: odd}},
+		"no coordinator could read it again": unreadableCommand(),
+	} {
+		_, err := m.node.Propose(soon(t), cmd)
+		if ci.KindOf(err) != ci.Invalid || !strings.Contains(err.Error(), reason) {
+			t.Errorf("got %v, want %q", err, reason)
+		}
 	}
 	if _, err := m.node.Propose(soon(t), tenant("next", 0)); err != nil {
 		t.Errorf("and then: %v", err)

@@ -93,7 +93,7 @@ func packAll(cmds []state.Command) (packed []state.Packed, refused error) {
 	for _, c := range cmds {
 		data, err := state.Pack(c)
 		if err != nil {
-			return packed, ci.Errorf(ci.Internal, "cannot propose a change: %w", err)
+			return packed, ci.Errorf(ci.Invalid, "cannot propose a change: %w", err)
 		}
 		if len(data) > MaxBatch {
 			return packed, tooLarge(c.Op, len(data))

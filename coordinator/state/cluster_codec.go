@@ -84,7 +84,7 @@ func Pack(c Command) (Packed, error) {
 }
 
 // Readable returns an error if a packed command cannot be decoded. Some values encode but do not decode, such as a
-// time outside the range of RFC 3339.
+// list beyond the decoder's limit.
 func Readable(p Packed) error {
 	_, err := Unpack(p)
 	return err

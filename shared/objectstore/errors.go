@@ -2,6 +2,7 @@ package objectstore
 
 import (
 	"context"
+	"encoding/xml"
 	"errors"
 	"net/http"
 	"strings"
@@ -36,6 +37,8 @@ func (s *S3) wrapError(verb, key string, err error) error {
 	switch {
 	case noKeys(err):
 		hint = " (this host has no keys for the store: neither settings, AWS_* variables, ~/.aws nor an instance role give any)"
+	case notS3(err):
+		hint = " (check that the endpoint is an S3 API, not its web console)"
 	case kind == ci.Unavailable:
 		hint = " (is the store at " + s.base.String() + " up and reachable?)"
 	case noBucket(err):
@@ -44,6 +47,13 @@ func (s *S3) wrapError(verb, key string, err error) error {
 		hint = " (check the access key, its policy and this machine's clock)"
 	}
 	return ci.Errorf(kind, "cannot %s %s%s: %w", verb, s.objectURL(key), hint, storeError{err})
+}
+
+// notS3 reports whether the server has answered with success, and with a body that is not XML.
+func notS3(err error) bool {
+	resp, answered := errors.AsType[*awshttp.ResponseError](err)
+	_, malformed := errors.AsType[*xml.SyntaxError](err)
+	return answered && resp.HTTPStatusCode() == http.StatusOK && malformed
 }
 
 // wrongRegion returns an error if the store says that the bucket is elsewhere. Like a wrong

@@ -112,12 +112,13 @@ func TestUnquotedNegationIsKept(t *testing.T) {
 	}
 }
 
+// The shell parser accepts 10,000 levels. Each command of a chain is one, and a subshell in a pipe is two.
 func TestLongScriptsAreExamined(t *testing.T) {
 	t.Parallel()
 	for name, run := range map[string]string{
-		"chain":   strings.Repeat("a&&", 20_000) + "a|b",
-		"pipe":    strings.Repeat("a|", 30_000) + "a",
-		"nesting": strings.Repeat("( ", 10_000) + "a|b" + strings.Repeat(")|:", 10_000),
+		"chain":   strings.Repeat("a&&", 9_990) + "a|b",
+		"pipe":    strings.Repeat("a|", 9_990) + "a",
+		"nesting": strings.Repeat("( ", 4_990) + "a|b" + strings.Repeat(")|:", 4_990),
 	} {
 		t.Run(name, func(t *testing.T) { scriptWarns(t, "name: long", run, "a pipe hides") })
 	}

@@ -263,7 +263,7 @@ func TestRefused(t *testing.T) {
 	big := `{"Env":["` + strings.Repeat("x", maxBody) + `"]}`
 	for body, want := range map[string]string{
 		big:                             "has more than 4 MiB",
-		`{"Labels":`:                    "at byte 10: EOF",
+		`{"Labels":`:                    "at byte 9: unexpected EOF",
 		`[]`:                            "expected a JSON object",
 		`{"Labels":[]}`:                 "Labels: expected a JSON object",
 		`{"HostConfig":7}`:              "HostConfig: expected a JSON object",

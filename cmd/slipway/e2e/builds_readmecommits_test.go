@@ -20,7 +20,7 @@ const oneNameWorkflow = `on: push
 timeout: 30m
 steps:
   - id: test
-    image: golang:1.26
+    image: golang:1.27
     checkout: { depth: 1 }
     cache: [{ path: /go/pkg/mod, key: modules, mode: shared, remote: true }]
     tool_cache: [go]
@@ -53,7 +53,7 @@ func TestE2EOneImageNameForEightCommits(t *testing.T) {
 	if f == nil {
 		return
 	}
-	local := strings.NewReplacer("golang:1.26", f.loadGoImage(), "go test", "go build", "docker:29-cli", dockerClients)
+	local := strings.NewReplacer("golang:1.27", f.loadGoImage(), "go test", "go build", "docker:29-cli", dockerClients)
 	workflow := local.Replace(oneNameWorkflow)
 	const stamp = imagemodel.StampDir + "/version"
 	// The archive makes the engine unpack each image for seconds after naming it.

@@ -34,7 +34,7 @@ func TestE2EReadmeWorkflow(t *testing.T) {
 	f.finish(f.readerShell(project.dir, "git init -b main; git add .; git commit -m Start")).want(t, 0)
 
 	// The local Go image has only what `go build` needs.
-	local := strings.NewReplacer("golang:1.26", goImage, "go test", "go build")
+	local := strings.NewReplacer("golang:1.27", goImage, "go test", "go build")
 	project.write(map[string]string{".slipway/ci.yaml": local.Replace(examples(t, "../README.md", "yaml")[0])})
 	f.finish(f.readerShell(project.dir, strings.Replace(readmeCommands(t, "git commit"), " --watch", "", 1))).want(t, 0)
 	var id string

@@ -1,7 +1,7 @@
 # `slipway up` compiles the service here. The workflow passes BINARY=artifact, and packages the binary of its first step.
 ARG BINARY=source
 
-FROM golang:1.26 AS source
+FROM golang:1.27 AS source
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/root/.cache CGO_ENABLED=0 go build -o /hello .

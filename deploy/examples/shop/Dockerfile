@@ -1,4 +1,4 @@
-FROM golang:1.26 AS source
+FROM golang:1.27 AS source
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/root/.cache --mount=type=cache,target=/go/pkg CGO_ENABLED=0 go build -o /shop .

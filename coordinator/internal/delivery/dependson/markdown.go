@@ -4,23 +4,39 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/yuin/goldmark/ast"
-	"github.com/yuin/goldmark/parser"
-	"github.com/yuin/goldmark/text"
-	"github.com/yuin/goldmark/util"
+	"github.com/yuin/goldmark/v2/ast"
+	"github.com/yuin/goldmark/v2/parser"
+	"github.com/yuin/goldmark/v2/text"
+	"github.com/yuin/goldmark/v2/util"
 )
 
 var htmlComment = regexp.MustCompile(`(?s)<!(?:-?-->|--.*?(?:-->|$))`)
+
+// newParser parses all of CommonMark's blocks, and the only inline elements that decide where a comment is.
+func newParser() parser.Parser {
+	return parser.New(
+		parser.WithDefaultParsers(false),
+		parser.WithBlockParsers(
+			util.Prioritized(parser.NewSetextHeadingParser(), 1),
+			util.Prioritized(parser.NewThematicBreakParser(), 2),
+			util.Prioritized(parser.NewListParser(), 3),
+			util.Prioritized(parser.NewListItemParser(), 4),
+			util.Prioritized(parser.NewCodeBlockParser(), 5),
+			util.Prioritized(parser.NewATXHeadingParser(), 6),
+			util.Prioritized(parser.NewFencedCodeBlockParser(), 7),
+			util.Prioritized(parser.NewBlockquoteParser(), 8),
+			util.Prioritized(parser.NewHTMLBlockParser(), 9),
+			util.Prioritized(parser.NewParagraphParser(), 10),
+		),
+		parser.WithInlineParsers(util.Prioritized(parser.NewCodeSpanParser(), 1), util.Prioritized(parser.NewRawHTMLParser(), 2)),
+	)
+}
 
 // visibleText returns a description without its fenced code and HTML comments. If one of those
 // is never closed, unclosed is the rest of the description, which it hides.
 func visibleText(description string) (visible, unclosed string) {
 	// Only a block that is never closed reaches the added paragraph.
 	source := []byte(description + "\n\nend")
-	markdown := parser.NewParser(
-		parser.WithBlockParsers(parser.DefaultBlockParsers()...),
-		parser.WithInlineParsers(util.Prioritized(parser.NewCodeSpanParser(), 1), util.Prioritized(parser.NewRawHTMLParser(), 2)),
-	)
 	var b strings.Builder
 	copied := 0
 	hide := func(start, stop int) {
@@ -37,27 +53,32 @@ func visibleText(description string) (visible, unclosed string) {
 		}
 	}
 	// The visitor returns no error.
-	_ = ast.Walk(markdown.Parse(text.NewReader(source)), func(node ast.Node, entering bool) (ast.WalkStatus, error) {
+	_ = ast.Walk(newParser().Parse(source), func(node ast.Node, entering bool) (ast.WalkStatus, error) {
 		if !entering {
 			return ast.WalkContinue, nil
 		}
 		switch n := node.(type) {
-		case *ast.FencedCodeBlock:
-			hide(extent(n.Lines()))
+		case *ast.CodeBlock:
+			if n.CodeBlockKind == ast.CodeBlockKindFenced {
+				hide(extent(n.Value))
+			}
 		case *ast.RawHTML:
-			hideComments(extent(n.Segments))
+			lines := n.Value.Indices()
+			if len(lines) > 0 {
+				hideComments(lines[0].Start, lines[len(lines)-1].Stop)
+			}
 		case *ast.HTMLBlock:
-			start, stop := extent(n.Lines())
-			hideComments(start, max(stop, n.ClosureLine.Stop))
+			hideComments(extent(n.Value))
 		}
 		return ast.WalkContinue, nil
 	})
 	return b.String() + description[copied:], unclosed
 }
 
-func extent(lines *text.Segments) (start, stop int) {
-	if lines.Len() == 0 {
+func extent(block text.Lines) (start, stop int) {
+	lines := block.Segments()
+	if len(lines) == 0 {
 		return 0, 0
 	}
-	return lines.At(0).Start, lines.At(lines.Len() - 1).Stop
+	return lines[0].Start, lines[len(lines)-1].Stop
 }

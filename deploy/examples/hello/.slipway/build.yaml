@@ -1,7 +1,7 @@
 on: [push, pull_request]
 params:
   executor: { type: choice, options: [docker, process], default: docker }
-  image: { type: string, default: "golang:1.26" }
+  image: { type: string, default: "golang:1.27" }
   tests: { type: string, default: ".", description: Regular expression that selects the tests }
   signoff: { type: choice, options: [given, missing], default: given }
 timeout: 15m
