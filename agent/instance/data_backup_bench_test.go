@@ -158,7 +158,7 @@ func plainBackup(b *testing.B, bucket *objectstore.S3, dir, archive string) {
 
 // backUp plays the leader.
 func backUp(b *testing.B, m *Manager, bucket *objectstore.S3, volume service.VolumeMount) service.TransferProgress {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateX25519Identity() //nolint:staticcheck // stored backups and released agents use X25519
 	if err != nil {
 		b.Fatal(err)
 	}

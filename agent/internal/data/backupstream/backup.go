@@ -91,7 +91,7 @@ func (s *Stream) take(ctx context.Context) (part int, link string, err error) {
 // Upload stores what write writes. If write fails, the end of the stream is not written,
 // so the parts that exist can never be decrypted as a complete backup.
 func (s *Stream) Upload(ctx context.Context, recipient string, write func(io.Writer) error) error {
-	to, err := age.ParseX25519Recipient(recipient)
+	to, err := age.ParseX25519Recipient(recipient) //nolint:staticcheck // stored backups and released agents use X25519
 	if err != nil {
 		return fmt.Errorf("cannot read the backup's key: %w", err)
 	}

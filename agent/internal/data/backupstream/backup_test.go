@@ -68,7 +68,7 @@ func (s *store) stream(t *testing.T, limit int64) *Stream {
 }
 
 func newKey(t testing.TB) *age.X25519Identity {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateX25519Identity() //nolint:staticcheck // stored backups and released agents use X25519
 	if err != nil {
 		t.Fatal(err)
 	}

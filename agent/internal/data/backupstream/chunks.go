@@ -24,7 +24,7 @@ var chunkEncoder = sync.OnceValues(func() (*zstd.Encoder, error) {
 
 // PutChunk stores data as one part that is compressed and encrypted by itself, and returns its stored size.
 func (s *Stream) PutChunk(ctx context.Context, recipient string, data []byte) (int, error) {
-	to, err := age.ParseX25519Recipient(recipient)
+	to, err := age.ParseX25519Recipient(recipient) //nolint:staticcheck // stored backups and released agents use X25519
 	if err != nil {
 		return 0, fmt.Errorf("cannot read the backup's key: %w", err)
 	}

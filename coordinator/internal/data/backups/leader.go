@@ -43,7 +43,7 @@ type Vault interface {
 
 // NewKey returns a sealed age identity for one backup. It is sealed like a secret, so a rotation of the cluster's keys covers it.
 func NewKey(ctx context.Context, vault Sealer, tenant ci.TenantID, backup string) (ci.Sealed, error) {
-	identity, err := age.GenerateX25519Identity()
+	identity, err := age.GenerateX25519Identity() //nolint:staticcheck // stored backups and released agents use X25519
 	if err != nil {
 		return ci.Sealed{}, err
 	}

@@ -27,7 +27,7 @@ const control = /\x1b(?:\[([0-?]*)[ -/]*([@-~])|\][^\x07\x1b]*(?:\x07|\x1b\\)?|[
  * and text attributes are interpreted; every other escape sequence is dropped. Text after a
  * carriage return replaces the line, so a progress bar shows its last state.
  */
-export function parseAnsi(line: string, initial: Style = plain): { spans: Span[]; style: Style } {
+export function parseAnsi(line: string, initial = plain): { spans: Span[]; style: Style } {
   let spans: Span[] = [];
   let style = initial;
   let overwrite = false;
