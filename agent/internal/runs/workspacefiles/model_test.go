@@ -139,10 +139,12 @@ func (h *host) run(s step) result {
 	return left
 }
 
-// describe has the mode, time and content of each entry.
-func describe(t *testing.T, dir string) map[string]string {
+// describe has the mode, time and content of each entry. It adds the times of the directories to an empty checkout.
+// A step never gets one of those with an older time, even if a rename has left one, so they count as at least that new.
+func describe(t *testing.T, dir string, checkout map[string]int64) map[string]string {
 	t.Helper()
 	entries := map[string]string{}
+	first := len(checkout) == 0
 	must(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
 		must(t, err)
 		info, err := d.Info()
@@ -153,7 +155,14 @@ func describe(t *testing.T, dir string) map[string]string {
 			must(t, err)
 			content = string(data)
 		}
-		entries[name] = fmt.Sprintf("%s %d %q", info.Mode(), info.ModTime().UnixNano(), content)
+		modified := info.ModTime().UnixNano()
+		if info.IsDir() {
+			if first {
+				checkout[name] = modified
+			}
+			modified = max(modified, checkout[name])
+		}
+		entries[name] = fmt.Sprintf("%s %d %q", info.Mode(), modified, content)
 		return nil
 	}))
 	return entries
@@ -199,16 +208,17 @@ func TestStepStartsWhereTheLastEnded(t *testing.T) {
 		created := time.Now().Add(-time.Hour)
 		var ancestors []result
 		var ended map[string]string
+		checkout := map[string]int64{}
 		for range 6 {
 			ancestors = []result{h.run(step{sources: sources, time: created, ancestors: ancestors, run: func(dir string) {
-				found := describe(t, dir)
+				found := describe(t, dir, checkout)
 				if ended != nil && !maps.Equal(found, ended) {
 					t.Fatalf("a step has left\n%v\nand the next has got\n%v", ended, found)
 				}
 				for range r.IntN(8) {
 					mutate(r, dir)
 				}
-				ended = describe(t, dir)
+				ended = describe(t, dir, checkout)
 			}})}
 		}
 	}
@@ -315,7 +325,7 @@ func TestWhatReturns(t *testing.T) {
 			}})
 			var got []string
 			second := h.run(step{sources: c.second, time: time.Now(), earlier: &first, run: func(dir string) {
-				found := describe(t, dir)
+				found := describe(t, dir, map[string]int64{})
 				got = slices.DeleteFunc(slices.Sorted(maps.Keys(outputs)), func(name string) bool { return found[name] == "" })
 			}})
 			if !slices.Equal(got, c.want) || !strings.Contains(second.origin, c.origin) {
