@@ -122,7 +122,7 @@
 # runtime_dir: /run/slipway
 
 ## IPv4 range from which each hosted service gets a /24. See
-## docs/delivery/hosting.md#containers.
+## docs/operate/service-hosts.md#containers.
 # service_subnets: 10.212.0.0/14
 
 # gossip:
@@ -202,7 +202,7 @@
 
 # otlp:
 ##   URL of the OTLP/HTTP receiver of this host's service logs. See
-##   docs/operate/monitoring.md#opentelemetry.
+##   docs/operate/opentelemetry.md.
 #   endpoint: http://collector.internal:4318
 
 ##   HTTP headers for that receiver, such as its credentials.

@@ -21,7 +21,7 @@
 
 ## Addresses and CIDR ranges of the HTTP load balancers whose X-Forwarded-For names the client,
 ## for the audit log and rate limits. Set the same value on all coordinators. See
-## docs/operate/cluster.md#client-addresses.
+## docs/operate/load-balancer.md#client-addresses.
 # trusted_proxies: [10.0.0.5, 10.0.8.0/28]
 
 ## Issuer of ID tokens. Set the same value on all coordinators. AWS accepts no port in it. See
@@ -81,7 +81,7 @@
 # raft_snapshot_entries: 8192
 
 ## Memory that the coordinator may use, at least 512Mi. Set it on a shared host. See
-## docs/operate/cluster.md#memory. Default: the host's memory, or the limit of the service or
+## docs/operate/retention.md#memory. Default: the host's memory, or the limit of the service or
 ## container.
 # memory: 2Gi
 
@@ -169,7 +169,7 @@
 
 # retention:
 ##   How long a finished run stays in memory before it is archived to the bucket, at least 10m.
-##   See docs/operate/cluster.md#retention.
+##   See docs/operate/retention.md#retention.
 #   runs: 720h
 
 ##   Maximum number of finished runs in memory.
@@ -240,7 +240,7 @@
 
 # otlp:
 ##   URL of the OTLP/HTTP receiver of the traces of runs and promotions. See
-##   docs/operate/monitoring.md#opentelemetry.
+##   docs/operate/opentelemetry.md.
 #   endpoint: http://collector.internal:4318
 
 ##   HTTP headers for that receiver, such as its credentials.

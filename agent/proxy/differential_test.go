@@ -261,7 +261,7 @@ func (tr *trial) run(t *testing.T, transport http.RoundTripper) (request, respon
 	if want := digest(m.body, nil); request.Body != want {
 		t.Errorf("the instance received %s, want %s", request.Body, want)
 	}
-	// These are the differences that docs/delivery/networking.md lists.
+	// These are the differences that docs/reference/proxy.md lists.
 	for _, name := range []string{"X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", callerHeader, "Expect"} {
 		delete(request.Header, name)
 	}

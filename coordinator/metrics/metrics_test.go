@@ -116,13 +116,13 @@ func ours(t *testing.T) map[string]bool {
 // Operators find every metric in the documents.
 func TestMetricsAreDocumented(t *testing.T) {
 	t.Parallel()
-	doc, err := os.ReadFile("../../docs/operate/monitoring.md")
+	doc, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name := range ours(t) {
 		if !strings.Contains(string(doc), "`"+name+"`") {
-			t.Errorf("docs/operate/monitoring.md lacks %s", name)
+			t.Errorf("docs/reference/metrics.md lacks %s", name)
 		}
 	}
 }

@@ -28,7 +28,7 @@ type Settings struct {
 	// Example: https://ci.example.com
 	PublicURL string `key:"public_url"`
 	// Addresses and CIDR ranges of the HTTP load balancers whose `X-Forwarded-For` names the client, for the audit log and rate limits.
-	// Set the same value on all coordinators. See docs/operate/cluster.md#client-addresses.
+	// Set the same value on all coordinators. See docs/operate/load-balancer.md#client-addresses.
 	// Example: [10.0.0.5, 10.0.8.0/28]
 	TrustedProxies []string `key:"trusted_proxies"`
 	// Issuer of ID tokens. Set the same value on all coordinators. AWS accepts no port in it.
@@ -84,7 +84,7 @@ type Settings struct {
 	// A lower value keeps the log smaller on disk and writes more snapshots.
 	// Default: `8192`
 	SnapshotEntries int `key:"raft_snapshot_entries"`
-	// Memory that the coordinator may use, at least 512Mi. Set it on a shared host. See docs/operate/cluster.md#memory.
+	// Memory that the coordinator may use, at least 512Mi. Set it on a shared host. See docs/operate/retention.md#memory.
 	// Default: the host's memory, or the limit of the service or container
 	// Example: 2Gi
 	Memory settings.Size `key:"memory"`
@@ -177,7 +177,7 @@ type Settings struct {
 
 	Retention struct {
 		// How long a finished run stays in memory before it is archived to the bucket, at least 10m.
-		// See docs/operate/cluster.md#retention.
+		// See docs/operate/retention.md#retention.
 		// Default: `720h`
 		Runs time.Duration `key:"runs"`
 		// Maximum number of finished runs in memory.
@@ -251,7 +251,7 @@ type Settings struct {
 	} `key:"network"`
 
 	OTLP struct {
-		// URL of the OTLP/HTTP receiver of the traces of runs and promotions. See docs/operate/monitoring.md#opentelemetry.
+		// URL of the OTLP/HTTP receiver of the traces of runs and promotions. See docs/operate/opentelemetry.md.
 		// Example: http://collector.internal:4318
 		Endpoint string `key:"endpoint"`
 		// HTTP headers for that receiver, such as its credentials.

@@ -137,7 +137,7 @@ type Settings struct {
 	// Default: `/run/slipway` as root, otherwise `$XDG_RUNTIME_DIR/slipway`
 	// Example: /run/slipway
 	RuntimeDir string `key:"runtime_dir"`
-	// IPv4 range from which each hosted service gets a /24. See docs/delivery/hosting.md#containers.
+	// IPv4 range from which each hosted service gets a /24. See docs/operate/service-hosts.md#containers.
 	// Default: `10.212.0.0/14`
 	ServiceSubnets string `key:"service_subnets"`
 
@@ -195,7 +195,7 @@ type Settings struct {
 	} `key:"notice"`
 
 	OTLP struct {
-		// URL of the OTLP/HTTP receiver of this host's service logs. See docs/operate/monitoring.md#opentelemetry.
+		// URL of the OTLP/HTTP receiver of this host's service logs. See docs/operate/opentelemetry.md.
 		// Example: http://collector.internal:4318
 		Endpoint string `key:"endpoint"`
 		// HTTP headers for that receiver, such as its credentials.
