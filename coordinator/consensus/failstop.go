@@ -120,7 +120,16 @@ func (s *failStop) Set(key, val []byte) error {
 	return s.guard(voteLabel, func() error { return s.LogStore.Set(key, val) })
 }
 
-// SetUint64 implements raft.StableStore.
+// currentTermKey is the key under which Raft stores its term.
+const currentTermKey = "CurrentTerm"
+
+// SetUint64 implements raft.StableStore. It hides a failure to store the term, because Raft would panic before Run
+// has reported the cause. Losing that term is safe: the node stores no vote and no entry afterwards, so it can
+// neither help to elect a leader nor to commit.
 func (s *failStop) SetUint64(key []byte, val uint64) error {
-	return s.guard(voteLabel, func() error { return s.LogStore.SetUint64(key, val) })
+	err := s.guard(voteLabel, func() error { return s.LogStore.SetUint64(key, val) })
+	if string(key) == currentTermKey {
+		return nil
+	}
+	return err
 }

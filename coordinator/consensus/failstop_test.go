@@ -158,8 +158,47 @@ func TestAFollowersDiskFails(t *testing.T) {
 	if !errors.Is(m.node.failure, errIO) {
 		t.Errorf("failed with %v", m.node.failure)
 	}
-	leader.propose(t, "two")
+	// Until its owner closes the node, the other members can begin a term that it cannot store.
+	healthy := h.all.without(m)
+	term := m.node.raft.CurrentTerm()
+	await(t, "the node to see a new term", func() bool {
+		_ = healthy.leader(t).node.raft.LeadershipTransfer().Error() // repeated if it fails
+		return m.node.raft.CurrentTerm() > term
+	})
+	healthy.leader(t).propose(t, "two")
 	if m.has("two") {
 		t.Error("it took what it cannot keep")
+	}
+}
+
+// fullAtElection fails to store the term of a new cluster's first election, and accepts every other write.
+type fullAtElection struct{ LogStore }
+
+func (d fullAtElection) SetUint64(key []byte, val uint64) error {
+	if string(key) == currentTermKey && val == 2 {
+		return errIO
+	}
+	return d.LogStore.SetUint64(key, val)
+}
+
+// The node reports the disk's error instead of a panic, and neither votes nor leads in that term.
+func TestATermThatCannotBeStoredEndsTheNode(t *testing.T) {
+	t.Parallel()
+	store := raft.NewInmemStore()
+	m := newMember(t)
+	m.cfg.Storage = &Storage{Log: fullAtElection{inMemory{store}}, Snapshots: raft.NewInmemSnapshotStore()}
+	m.mustStart(t, authority(t))
+
+	err := m.node.Run(soon(t))
+	if !errors.Is(err, errIO) || !strings.Contains(err.Error(), "cannot write the vote") {
+		t.Errorf("the node ended with %v", err)
+	}
+	voted, err := store.GetUint64([]byte("LastVoteTerm"))
+	if err != nil || voted != 0 {
+		t.Errorf("the node has voted in term %d: %v", voted, err)
+	}
+	last, err := store.LastIndex()
+	if err != nil || last != 1 {
+		t.Errorf("the log ends at %d, want only the first configuration: %v", last, err)
 	}
 }

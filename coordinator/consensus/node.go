@@ -3,6 +3,7 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -267,7 +268,8 @@ func (n *Node) startRaft() error {
 			{Suffrage: raft.Voter, ID: conf.LocalID, Address: n.net.LocalAddr()},
 		}}
 		if err := raft.BootstrapCluster(conf, d.wal, d.wal, d.snaps, n.net, alone); err != nil {
-			return fmt.Errorf("cannot bootstrap the cluster: %w", err)
+			// After a failure to store the term, err is only errBroken.
+			return fmt.Errorf("cannot bootstrap the cluster: %w", cmp.Or(n.failure, err))
 		}
 	}
 	f := &fsm{store: n.cfg.Store, applied: &n.applied, halt: n.fail, committed: n.announce}
