@@ -130,6 +130,8 @@ func cpuTime(t *testing.T) time.Duration {
 // The promise is 100 ms and 64 MB on a machine with nothing else to do. The
 // bound on CPU time asserted here only tells linear from not; that on memory counts
 // what is allocated in all, which is more than what is ever held at once.
+//
+//test:norace // with the race detector, sync.Pool discards regexp's buffers, which adds 60 MiB
 func TestPoison(t *testing.T) {
 	const maxTime, maxAlloc = 5 * time.Second, 160 << 20
 	for name, c := range poison() {
