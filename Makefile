@@ -396,7 +396,7 @@ bench-fleet: build ## measure coordinators with 200 and 2,000 simulated agents, 
 
 .PHONY: bench-api
 bench-api: build ## measure reads and submits of 64 clients on a follower, against version 0.6.0
-	@RELEASES=be6f643e .ci/compat binaries
+	@RELEASES=be6f643e .ci/compat baselines
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkFollower$$' -benchtime 1x ./cmd/slipway/e2e
 
 .PHONY: bench-proxy

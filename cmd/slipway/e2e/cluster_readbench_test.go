@@ -21,7 +21,7 @@ import (
 func BenchmarkFollower(b *testing.B) {
 	const rounds = 5
 	released := newCouncil(b)
-	released.bin = needs.Cached(b, "release-be6f643/slipway", "make compat")
+	released.bin = needs.Cached(b, "release-be6f643/slipway-optimized", "make bench-api")
 	clients := [][]*plainClient{released.followerClients(), councilOn(b, released.store).followerClients()}
 	submit := func(c *plainClient) (plainResponse, error) {
 		return c.call("RunService/SubmitRun", plainRequest{"workflow_yaml": queuedSteps, "idempotency_key": id.New()})
