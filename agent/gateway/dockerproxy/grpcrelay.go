@@ -167,7 +167,7 @@ func (g *grpcRelay) status(w http.ResponseWriter, r *http.Request) error {
 		case <-build.sent:
 		case <-r.Context().Done():
 		}
-		log = &build.plan.bases
+		log = &messageSplitter{each: build.plan.bases.read}
 	case <-time.After(solveDelay):
 	case <-r.Context().Done():
 	}

@@ -1,7 +1,6 @@
 package dockerproxy
 
 import (
-	"bytes"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -13,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/docker/docker/api/types/registry"
 
@@ -215,6 +213,8 @@ func (plan *buildPlan) dropCanonical(ctx context.Context, ids []string) {
 	}
 }
 
+const pinAdvice = "build with Buildx on Docker 23 or later, or name the base by its digest"
+
 // checkBases returns an error if the build may have read another image than a name means to the run.
 func (plan *buildPlan) checkBases(ctx context.Context) error {
 	reads := maps.Clone(plan.reads)
@@ -223,6 +223,16 @@ func (plan *buildPlan) checkBases(ctx context.Context) error {
 		return isPulledAgain || slices.Contains(plan.writes, name)
 	})
 	wrong := plan.bases.wrong()
+	for _, name := range plan.bases.unknown() {
+		current, err := plan.t.p.engine.RemoteDigest(ctx, name, "") // the client's logins stay in its session with BuildKit
+		if err != nil {
+			return &engineError{http.StatusConflict, fmt.Sprintf("slipway: the build has taken %s from its registry, and this engine cannot tell "+
+				"whether that is this run's image (%s); %s", name, err, pinAdvice)}
+		}
+		if !slices.Contains(plan.bases.allowed[name], current) {
+			wrong = name
+		}
+	}
 	for name, pinned := range plan.pins {
 		if !plan.classic { // the classic builder leaves the name that it has pulled
 			break
@@ -238,47 +248,9 @@ func (plan *buildPlan) checkBases(ctx context.Context) error {
 		}
 	}
 	if wrong != "" {
-		return &engineError{http.StatusConflict, fmt.Sprintf("slipway: the build has taken %s from its registry, which has another image than this run; "+
-			"build with Buildx on Docker 23 or later, or name the base by its digest", wrong)}
+		return &engineError{http.StatusConflict, fmt.Sprintf("slipway: the build has taken %s from its registry, which has another image than this run; %s", wrong, pinAdvice)}
 	}
 	return plan.t.verify(ctx, reads)
-}
-
-const digestLength = len("sha256:") + 64
-
-// baseWatch finds the digests of bases in BuildKit's status messages, for builds that get or honor no named contexts.
-type baseWatch struct {
-	allowed map[string][]string // the digests of each name
-
-	mu    sync.Mutex
-	tail  []byte // of the last write, which may end within a name
-	found string
-}
-
-// Write implements io.Writer.
-func (w *baseWatch) Write(b []byte) (int, error) {
-	if len(w.allowed) == 0 {
-		return len(b), nil
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	text := append(w.tail, b...)
-	for name, digests := range w.allowed {
-		for _, after := range bytes.Split(text, []byte("FROM "+runimage.FullName(name)+"@"))[1:] {
-			if len(after) >= digestLength && !slices.Contains(digests, string(after[:digestLength])) {
-				w.found = name
-			}
-		}
-	}
-	w.tail = slices.Clone(text[max(len(text)-2*maxImageName, 0):])
-	return len(b), nil
-}
-
-// wrong returns a name that the build has read with another digest, or "".
-func (w *baseWatch) wrong() string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.found
 }
 
 // build is for POST /build.
@@ -305,7 +277,7 @@ func (q imageRequest) build(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	q.x.progress.trace = &plan.bases
+	q.x.progress.trace = plan.bases.read
 	q.x.finish = func(ctx context.Context) error {
 		if q.x.progress.failed {
 			return nil

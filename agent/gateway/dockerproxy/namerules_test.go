@@ -1,7 +1,6 @@
 package dockerproxy
 
 import (
-	"bytes"
 	"io"
 	"log"
 	"net/http/httptest"
@@ -24,6 +23,7 @@ buildx() { name=$1; shift; $BUILDX build -q --network none -t $name "$@" -; }
 classic() { name=$1; shift; DOCKER_BUILDKIT=0 docker build -q --no-cache --network none -t $name "$@" -; }
 build() { dockerfile $BASE "RUN echo $3 >/word; echo $label >/label" | $1 $2; }
 derive() { builder=$1 from=$2; shift 2; dockerfile $from "LABEL derived=1" | $builder $app:derived "$@"; }
+copy() { dockerfile $BASE "COPY --from=$1 /word /word" | buildx $app:derived; }
 says() { got=$(docker run --rm --network none $1 cat /word); [ "$got" = $2 ] || { echo "$1 says $got, not $2"; exit 1; }; }
 fails() { text=$1; shift; if "$@" >out 2>&1; then echo "$* has passed"; exit 1; fi; grep -q "$text" out || { cat out; exit 1; }; }
 `
@@ -94,6 +94,14 @@ func TestNameRules(t *testing.T) {
 			pushAndRemove, otherPushes,
 			`mine: case $(docker version -f '{{.Server.Version}}') in 20.*) fails 'from its registry' derive buildx $app ;; *) derive buildx $app; says $app:derived one ;; esac`,
 		},
+		"a removed name is the source of a copy": {
+			pushAndRemove, "mine: copy $app; says $app:derived one", otherPushes,
+			`mine: case $(docker version -f '{{.Server.Version}}') in 20.*) fails 'from its registry' copy $app; fails 'from its registry' copy $app ;; *) copy $app; says $app:derived one ;; esac`,
+		},
+		"a digest means its own image beside a removed name": {
+			pushAndRemove, otherPushes + "; docker inspect -f '{{index .RepoDigests 0}}' $app | cut -d@ -f2 >digest",
+			"mine: for base in $app $app:latest; do derive buildx $base@$(cat digest); says $app:derived two; done",
+		},
 		"a build with push pins its name": {"mine: dockerfile $BASE 'RUN echo one >/word' | buildx $app --push", otherPushes, "mine: docker pull $app; says $app one"},
 		"all tags are bound": {
 			"user: build classic $app:1 one; docker push $app:1; docker rmi $app:1", "mine: docker pull -a $app", "other: build buildx $app:1 two", "mine: says $app:1 one",
@@ -122,25 +130,5 @@ func TestNameRules(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-func TestBaseWatch(t *testing.T) {
-	t.Parallel()
-	own := "sha256:" + strings.Repeat("1", 64)
-	other := "sha256:" + strings.Repeat("2", 64)
-	for text, want := range map[string]string{
-		"[1/2] FROM docker.io/library/app:1@" + own:    "",
-		"[1/2] FROM docker.io/library/app:1@" + other:  "app:1",
-		"[1/2] FROM docker.io/library/app:10@" + other: "",
-		"[1/2] FROM docker.io/library/app:1":           "",
-	} {
-		watch := baseWatch{allowed: map[string][]string{"app:1": {own}}}
-		for part := range bytes.SplitSeq([]byte(text), nil) {
-			_, _ = watch.Write(part)
-		}
-		if watch.wrong() != want {
-			t.Errorf("%s: got %q, want %q", text, watch.wrong(), want)
-		}
 	}
 }

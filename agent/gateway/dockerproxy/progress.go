@@ -37,7 +37,7 @@ type progress struct {
 	// onLoaded, if set, gets each entry of loaded before the client does.
 	onLoaded func(string)
 	// trace, if set, gets BuildKit's status messages.
-	trace io.Writer
+	trace func(status []byte)
 }
 
 // reading returns a body that passes on the response unchanged.
@@ -84,7 +84,7 @@ func (p *progress) readBuild(kind, stream string, aux json.RawMessage) {
 	if kind == "moby.buildkit.trace" {
 		var status []byte
 		if p.trace != nil && json.Unmarshal(aux, &status) == nil {
-			_, _ = p.trace.Write(status) // it only searches
+			p.trace(status)
 		}
 		return
 	}

@@ -41,6 +41,26 @@ const defaultProvenance = "mode=min,inline-only=true"
 // messageOf returns the message in the body of a unary gRPC call or of its response.
 func messageOf(body []byte) []byte { return body[min(grpcHeader, len(body)):] }
 
+// messageSplitter passes on each message of a gRPC stream.
+type messageSplitter struct {
+	each    func(message []byte)
+	pending []byte
+}
+
+// Write implements io.Writer.
+func (s *messageSplitter) Write(b []byte) (int, error) {
+	s.pending = append(s.pending, b...)
+	for len(s.pending) >= grpcHeader {
+		end := grpcHeader + int(binary.BigEndian.Uint32(s.pending[1:]))
+		if len(s.pending) < end {
+			break
+		}
+		s.each(s.pending[grpcHeader:end])
+		s.pending = s.pending[end:]
+	}
+	return len(b), nil
+}
+
 // exportersOf returns those of a Solve call. Clients repeat the first one in the fields of older engines.
 func exportersOf(call []byte) (found []exporter) {
 	message := messageOf(call)
