@@ -24,6 +24,8 @@ classic() { name=$1; shift; DOCKER_BUILDKIT=0 docker build -q --no-cache --netwo
 build() { dockerfile $BASE "RUN echo $3 >/word; echo $label >/label" | $1 $2; }
 derive() { builder=$1 from=$2; shift 2; dockerfile $from "LABEL derived=1" | $builder $app:derived "$@"; }
 copy() { dockerfile $BASE "COPY --from=$1 /word /word" | buildx $app:derived; }
+context() { from=$1; shift; dockerfile base "LABEL derived=1" | buildx $app:derived --build-context base=docker-image://$from "$@"; }
+has_contexts() { case $(docker version -f '{{.Server.Version}}') in 20.*) fails . context $BASE; return 1 ;; esac; }
 says() { got=$(docker run --rm --network none $1 cat /word); [ "$got" = $2 ] || { echo "$1 says $got, not $2"; exit 1; }; }
 fails() { text=$1; shift; if "$@" >out 2>&1; then echo "$* has passed"; exit 1; fi; grep -q "$text" out || { cat out; exit 1; }; }
 `
@@ -102,7 +104,15 @@ func TestNameRules(t *testing.T) {
 			pushAndRemove, otherPushes + "; docker inspect -f '{{index .RepoDigests 0}}' $app | cut -d@ -f2 >digest",
 			"mine: for base in $app $app:latest; do derive buildx $base@$(cat digest); says $app:derived two; done",
 		},
-		"a build with push pins its name": {"mine: dockerfile $BASE 'RUN echo one >/word' | buildx $app --push", otherPushes, "mine: docker pull $app; says $app one"},
+		"a named context is the run's image": {
+			"mine: build buildx $app one; docker push $app", otherPushes,
+			`mine: has_contexts || exit 0; context $app; says $app:derived one
+			build buildx $app three; context $app; says $app:derived three
+			context $app --pull; says $app:derived one
+			docker rmi $app; context $app; says $app:derived one`,
+		},
+		"a named context is an image in no registry": {"mine: has_contexts || exit 0; build buildx $app one; context $app; says $app:derived one"},
+		"a build with push pins its name":            {"mine: dockerfile $BASE 'RUN echo one >/word' | buildx $app --push", otherPushes, "mine: docker pull $app; says $app one"},
 		"all tags are bound": {
 			"user: build classic $app:1 one; docker push $app:1; docker rmi $app:1", "mine: docker pull -a $app", "other: build buildx $app:1 two", "mine: says $app:1 one",
 		},

@@ -19,6 +19,7 @@ const (
 	fieldExporterAttrs = 4
 	fieldFrontend      = 6
 	fieldFrontendAttrs = 7
+	fieldSourcePolicy  = 12
 	fieldExporters     = 13
 	fieldType          = 1 // of an exporter
 	fieldAttrs         = 2
@@ -90,10 +91,14 @@ func solveOptions(call []byte) buildOptions {
 	return options
 }
 
-// withPlan returns a Solve call whose images get canonical names, and whose pinned bases are read by digest.
+// withPlan returns a Solve call whose images get canonical names, and whose bases are the run's images.
 func withPlan(call []byte, plan *buildPlan) []byte {
 	if plan.needsCanonical() {
 		call = framed(withCanonicalNames(slices.Clone(messageOf(call))))
+	}
+	policy := sourcePolicy(plan)
+	if len(policy) > 0 {
+		call = framed(appendField(slices.Clone(messageOf(call)), fieldSourcePolicy, policy))
 	}
 	return withPins(call, fieldFrontend, fieldFrontendAttrs, plan.pins)
 }
