@@ -68,6 +68,12 @@ func generateLogs(t *testing.T) (logs []*recordedLog) {
 				g.playRotations(1500)
 			})
 		}
+		if level >= handoverLevel {
+			add(fmt.Sprintf("handovers at %d", level), level, func(g *logGenerator) {
+				g.setUpPlatform()
+				g.playHandovers(2500)
+			})
+		}
 	}
 	add("rising", hostingLevel, func(g *logGenerator) {
 		g.setUpPlatform()
@@ -88,6 +94,8 @@ type logGenerator struct {
 	level int
 	now   time.Duration
 	ids   int
+	// skew is how far the leader's wall clock is ahead.
+	skew time.Duration
 	// ineffective counts the commands that have changed no table, by op and error.
 	ineffective map[string]int
 }
@@ -117,7 +125,12 @@ func (g *logGenerator) newID() string {
 	return fmt.Sprintf("id%05d", g.ids)
 }
 
-func (g *logGenerator) stamp() Stamp { return (&world{now: g.now}).stamp() }
+func (g *logGenerator) stamp() Stamp {
+	stamp := (&world{now: g.now}).stamp()
+	stamp.Wall = stamp.Wall.Add(g.skew)
+	stamp.Unsettled = g.skew
+	return stamp
+}
 
 func (g *logGenerator) encode(commands ...Command) []byte {
 	data, err := EncodeEntry(Entry{Stamp: g.stamp(), Commands: commands})

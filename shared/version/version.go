@@ -10,7 +10,7 @@ import (
 )
 
 // next is the release that this source leads to. The Makefile reads this line.
-const next = "v0.8.0"
+const next = "v0.9.0"
 
 // pseudoVersion matches the time and the commit in the version that Go gives to an untagged commit.
 var pseudoVersion = regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{12})(\+dirty)?$`)
