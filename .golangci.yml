@@ -70,11 +70,11 @@ linters:
     rules:
       # Programs and tests are where a context begins and a process ends.
       - linters: [forbidigo]
-        path: (^|/)cmd/|_test\.go$|test/[a-z0-9_]+\.go$|^shared/needs/
+        path: (^|/)cmd/|_test\.go$|test/[a-z0-9_]+\.go$|^shared/base/needs/
         text: os\.Exit|log\.|context\.|slog\.|fmt\.Print
-      # The init of a step is a program, packed as a library for `go run`.
+      # The programs that run inside steps are packed as libraries.
       - linters: [forbidigo]
-        path: ^agent/stepinit/
+        path: ^agent/(runs/stepinit|actions/actionsrunner|builds/builder)/
         text: os\.Exit|context\.|fmt\.Print
       # A test may compare with the very error it made, and clean up carelessly.
       - linters: [errcheck]

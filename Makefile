@@ -41,7 +41,7 @@ LDFLAGS := -s -w $(if $(VERSION),-X $(STAMP).Version=$(VERSION)) $(if $(filter-o
 GOBUILD := .ci/go-build -ldflags '$(LDFLAGS)'
 
 # slipway embeds the init that is pid 1 of every step; git ignores the file.
-EMBED := agent/stepinit/embedded/bin/slipway-init
+EMBED := agent/runs/stepinit/embedded/bin/slipway-init
 
 .PHONY: help
 help: ## show this list
@@ -144,18 +144,20 @@ cross-check:
 	@GOFLAGS="$$GOFLAGS '-gcflags=all=-N -l -dwarf=false'" $(MAKE) cross
 
 .PHONY: docs
-docs: ## generate the command and configuration references, the example settings in deploy and the tables of architecture.md
-	$(GOTEST) -count=1 -run '^Test((Config)?ReferenceIsCurrent|Layers)$$' ./cmd/slipway -update-reference
+docs: ## generate the command and configuration references, and the example settings in deploy
+	$(GOTEST) -count=1 -run '^Test(Config)?ReferenceIsCurrent$$' ./cmd/slipway -update-reference
+
+# The API, and the messages of BuildKit and of GitHub's cache.
+PROTO_MODULES := proto agent/builds coordinator/actions
 
 .PHONY: proto
 proto: $(TOOLS)/buf $(TOOLS)/protoc-gens ## generate Go from the .proto files, the OpenAPI document and the API reference
-	cd proto && PATH="$(TOOLS):$$PATH" buf lint && PATH="$(TOOLS):$$PATH" buf generate
-	cd internal && PATH="$(TOOLS):$$PATH" buf lint && PATH="$(TOOLS):$$PATH" buf generate
-	$(TOOLS)/buf build proto --as-file-descriptor-set -o - | go run ./cmd/slipway/internal/base/apidoc coordinator/api/openapi.json docs/reference/api-methods.md
+	export PATH="$(TOOLS):$$PATH"; for module in $(PROTO_MODULES); do (cd $$module && buf lint && buf generate); done
+	$(TOOLS)/buf build proto --as-file-descriptor-set -o - | go run ./cmd/apidoc coordinator/api/openapi.json docs/reference/api-methods.md
 
 .PHONY: proto-check
 proto-check: $(TOOLS)/buf $(TOOLS)/protoc-gens ## fail if generated code is out of date
-	PATH="$(TOOLS):$$PATH" .ci/proto-check
+	PATH="$(TOOLS):$$PATH" .ci/proto-check $(PROTO_MODULES)
 
 # The web UI needs Node.js only when it changes: its build output is committed.
 UI := coordinator/web/ui
@@ -204,7 +206,7 @@ E2ERUN  = SLIPWAY_BIN=$(CURDIR)/bin/slipway SLIPWAY_FAILPOINT_BIN=$(CURDIR)/bin/
 
 .PHONY: bin/testrun
 bin/testrun: $(EMBED)
-	@go build -ldflags=-s -o $@ ./cmd/slipway/internal/base/testrun
+	@go build -ldflags=-s -o $@ ./cmd/testrun
 
 .PHONY: integration
 integration: bin/testrun test-images ## run the package tests that need Docker or more time
@@ -232,7 +234,7 @@ affected: bin/testrun ## run the end-to-end and integration tests of the changed
 	@$(E2ERUN) $(if $(WITHIN),-within '$(WITHIN)') $(if $(SINCE),-since '$(SINCE)') $(if $(PLAN),-plan) $(AFFECTED) affected $(ARGS)
 
 # The tests have no network, so these targets download and build everything first.
-# `make affected` runs only those that its checks need; see catalog.go in cmd/slipway/internal/base/testrun.
+# `make affected` runs only those that its checks need; see catalog.go in cmd/testrun.
 .PHONY: e2e-setup test-images e2e-tools e2e-binaries release-binary packager
 e2e-setup: bin/testrun test-images e2e-tools e2e-binaries packager
 
@@ -269,7 +271,7 @@ toolchains: build test-images
 .PHONY: sim
 sim: bin/testrun ## simulate a cluster in virtual time with faults (HOURS=1; RUNS=5 tries random seeds)
 	@for i in $$(seq $(or $(RUNS),1)); do \
-		$(if $(RUNS),env SLIPWAY_SEED=$$((RANDOM + 1))) $(TESTRUN) -v -pkg cmd/slipway/sim integration -hours $(or $(HOURS),1) $(ARGS); \
+		$(if $(RUNS),env SLIPWAY_SEED=$$((RANDOM + 1))) $(TESTRUN) -v -pkg cmd/slipway/cluster/sim integration -hours $(or $(HOURS),1) $(ARGS); \
 	done
 
 ##@ Release
@@ -292,12 +294,12 @@ release-check: ## run every check in its full form; it resumes on an unchanged t
 
 .PHONY: scaler-model
 scaler-model: ## check the safety, progress and cost of pools that scale, with faulty drivers, hosts and leaders
-	$(GOTEST) -count=1 -timeout 60m ./coordinator/internal/fleet/scaler -scaler.histories 500
+	$(GOTEST) -count=1 -timeout 60m ./coordinator/fleet/scaler -scaler.histories 500
 
 .PHONY: github-day
 github-day: ## simulate a working day of 200 repositories against GitHub's rate limits, with webhooks and polling
 	@.ci/forges
-	SLIPWAY_NO_SKIP=1 $(GOTEST) -count=1 -timeout 40m -v -tags e2e -run '^TestE2EGitHubWorkingDay$$' ./coordinator/forge/github -day.length 8h -day.repos 200
+	SLIPWAY_NO_SKIP=1 $(GOTEST) -count=1 -timeout 40m -v -tags e2e -run '^TestE2EGitHubWorkingDay$$' ./coordinator/forges/forge/github -day.length 8h -day.repos 200
 
 .PHONY: bin/slipway-clock
 bin/slipway-clock: $(EMBED)
@@ -388,11 +390,11 @@ fuzz: ## run every fuzz target for FUZZTIME (default 20s; RUN=REGEX selects by d
 
 .PHONY: bench
 bench: build ## measure the fleet against its baselines (ARGS="-quick -run REGEX -o json")
-	go run ./cmd/slipway/bench -bin bin/slipway $(ARGS)
+	go run ./cmd/bench -bin bin/slipway $(ARGS)
 
 .PHONY: bench-fleet
 bench-fleet: build ## measure coordinators with 200 and 2,000 simulated agents, long steps and history (ARGS="-scales 1 -base BINARY -profiles DIR -o json")
-	go run ./cmd/slipway/bench/fleet -bin bin/slipway $(ARGS)
+	go run ./cmd/bench/fleet -bin bin/slipway $(ARGS)
 
 .PHONY: bench-api
 bench-api: build ## measure reads and submits of 64 clients on a follower, against version 0.6.0
@@ -411,7 +413,7 @@ bench-merge: build ## measure the time to merge ten pull requests on Gitea, also
 .PHONY: bench-backup
 bench-backup: build ## measure the backup of a volume against tar, zstd and a plain upload (root; MIB=1024)
 	@deploy/test-images.sh
-	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkBackup$$' -benchtime 3x ./agent/instance -backup.mib $(or $(MIB),1024)
+	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkBackup$$' -benchtime 3x ./agent/hosting/instance -backup.mib $(or $(MIB),1024)
 
 .PHONY: bench-data
 bench-data: build test-images ## measure continuous backup, a move and the loss of a host under pgbench (root; MIB=100)
@@ -420,7 +422,7 @@ bench-data: build test-images ## measure continuous backup, a move and the loss 
 .PHONY: bench-scaler
 bench-scaler: build ## measure the first step of an empty pool against its driver, and simulated working days against two other rules
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkScaleFromZero$$' -benchtime 5x ./cmd/slipway/e2e
-	$(GOTEST) -tags bench -count=1 -v -run '^TestWorkingDay$$' ./coordinator/internal/fleet/scaler $(ARGS)
+	$(GOTEST) -tags bench -count=1 -v -run '^TestWorkingDay$$' ./coordinator/fleet/scaler $(ARGS)
 
 .PHONY: bench-up
 bench-up: build ## measure slipway up after a one-line change, against docker build, push and run
@@ -455,7 +457,7 @@ bench-images: build test-images ## measure a build, a test and a push, and an im
 
 .PHONY: bench-gossip
 bench-gossip: ## measure the gossip of a thousand nodes in one process (GOSSIP_NODES=N)
-	$(GOTEST) -tags bench -count=1 -v -timeout 30m -run '^TestThousandNodes$$' ./shared/gossip
+	$(GOTEST) -tags bench -count=1 -v -timeout 30m -run '^TestThousandNodes$$' ./shared/cluster/gossip
 
 .PHONY: microbench
 microbench: $(EMBED) ## run the benchmarks of packages, with allocations
@@ -500,7 +502,7 @@ govulncheck: $(EMBED) ## look up the code that the binaries call in Go's vulnera
 
 .PHONY: clean
 clean: ## remove the build's output
-	rm -rf bin agent/stepinit/embedded/bin/slipway-init
+	rm -rf bin agent/runs/stepinit/embedded/bin/slipway-init
 
 ##@ Tools
 

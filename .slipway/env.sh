@@ -14,7 +14,7 @@ export GOFLAGS="${GOFLAGS:-} -modcacherw -buildvcs=false -trimpath"
 slipway_build() {
 	mkdir -p "$1"
 	GOEXPERIMENT=nojsonv2,nosizespecializedmalloc go build -ldflags '-s -w -funcalign=4' -o "$1/slipway-init" ./cmd/slipway-init
-	cp "$1/slipway-init" agent/stepinit/embedded/bin/slipway-init
+	cp "$1/slipway-init" agent/runs/stepinit/embedded/bin/slipway-init
 	go build -ldflags "-s -w -X github.com/slipway-ci/slipway/shared/version.Commit=${SLIPWAY_SHA:-unknown}" \
 		-o "$1/slipway" ./cmd/slipway
 }

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/supervisor"
-	"github.com/slipway-ci/slipway/shared/atomicfile"
+	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/agent/runs/supervisor"
+	"github.com/slipway-ci/slipway/shared/base/atomicfile"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/slipway-ci/slipway/agent/internal/builds/engineapi"
-	"github.com/slipway-ci/slipway/agent/internal/builds/layerfetch"
-	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/agent/builds/engineapi"
+	"github.com/slipway-ci/slipway/agent/builds/layerfetch"
+	"github.com/slipway-ci/slipway/agent/runs/supervisor"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

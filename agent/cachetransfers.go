@@ -10,14 +10,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/cache"
-	"github.com/slipway-ci/slipway/agent/internal/builds/imagemover"
-	"github.com/slipway-ci/slipway/agent/internal/runs/transfer"
-	"github.com/slipway-ci/slipway/agent/session"
-	"github.com/slipway-ci/slipway/internal/base/retry"
-	"github.com/slipway-ci/slipway/internal/runs/caches"
+	"github.com/slipway-ci/slipway/agent/builds/imagemover"
+	"github.com/slipway-ci/slipway/agent/fleet/session"
+	"github.com/slipway-ci/slipway/agent/runs/cache"
+	"github.com/slipway-ci/slipway/agent/runs/transfer"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
+	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
 const (

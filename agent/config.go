@@ -16,14 +16,14 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/instance"
-	"github.com/slipway-ci/slipway/agent/notice"
-	"github.com/slipway-ci/slipway/agent/proxy"
-	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
+	"github.com/slipway-ci/slipway/agent/fleet/notice"
+	"github.com/slipway-ci/slipway/agent/hosting/instance"
+	"github.com/slipway-ci/slipway/agent/network/proxy"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/join"
-	"github.com/slipway-ci/slipway/shared/objectstore"
-	"github.com/slipway-ci/slipway/shared/pki"
+	"github.com/slipway-ci/slipway/shared/cluster/diagnostics"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/cluster/pki"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 )
 
 // Config configures an agent.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slipway-ci/slipway/shared/base/needs"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/needs"
 )
 
 func TestConfigRefuses(t *testing.T) {

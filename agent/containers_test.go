@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/runtime/docker"
-	"github.com/slipway-ci/slipway/agent/runtime/runtimetest"
+	"github.com/slipway-ci/slipway/agent/runs/runtime/docker"
+	"github.com/slipway-ci/slipway/agent/runs/runtime/runtimetest"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/needs"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 

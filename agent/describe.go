@@ -3,9 +3,9 @@ package agent
 import (
 	"maps"
 
-	"github.com/slipway-ci/slipway/internal/runs/caches"
-	carried "github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/caches"
+	carried "github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 // describe returns the agent's registration details. Tags from the join token override the host's own,

@@ -8,15 +8,15 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/slipway-ci/slipway/agent/disk"
-	"github.com/slipway-ci/slipway/agent/internal/builds/registryproxy"
-	"github.com/slipway-ci/slipway/agent/internal/fleet/hostprobe"
-	"github.com/slipway-ci/slipway/agent/runtime/docker"
-	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
-	"github.com/slipway-ci/slipway/internal/fleet/withheld"
+	"github.com/slipway-ci/slipway/agent/builds/registryproxy"
+	"github.com/slipway-ci/slipway/agent/fleet/disk"
+	"github.com/slipway-ci/slipway/agent/fleet/hostprobe"
+	"github.com/slipway-ci/slipway/agent/runs/runtime/docker"
+	"github.com/slipway-ci/slipway/shared/base/id"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/id"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/fleet/addressbook"
+	"github.com/slipway-ci/slipway/shared/fleet/withheld"
 )
 
 // Diagnosis has the results of an agent's own probes. A probe that does not apply leaves its fields zero.

@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/session"
-	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
-	"github.com/slipway-ci/slipway/internal/network/hostnet"
-	"github.com/slipway-ci/slipway/shared/metric"
+	"github.com/slipway-ci/slipway/agent/fleet/session"
+	"github.com/slipway-ci/slipway/shared/base/metric"
+	"github.com/slipway-ci/slipway/shared/cluster/diagnostics"
+	"github.com/slipway-ci/slipway/shared/network/hostnet"
 )
 
 // hideCredentials keeps the keys of the bucket and the proxy out of reports. The former can change between incarnations.

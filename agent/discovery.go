@@ -5,10 +5,10 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/slipway-ci/slipway/agent/session"
-	"github.com/slipway-ci/slipway/shared/gossip"
-	"github.com/slipway-ci/slipway/shared/join"
-	"github.com/slipway-ci/slipway/shared/pki"
+	"github.com/slipway-ci/slipway/agent/fleet/session"
+	"github.com/slipway-ci/slipway/shared/cluster/gossip"
+	"github.com/slipway-ci/slipway/shared/cluster/pki"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 )
 
 // rankCoordinators merges the current gossip members with the configured and saved addresses, and assigns

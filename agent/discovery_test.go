@@ -5,9 +5,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/slipway-ci/slipway/agent/session"
-	"github.com/slipway-ci/slipway/shared/gossip"
-	"github.com/slipway-ci/slipway/shared/join"
+	"github.com/slipway-ci/slipway/agent/fleet/session"
+	"github.com/slipway-ci/slipway/shared/cluster/gossip"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 )
 
 func TestCoordinatorsByDistance(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/runtime/docker"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/agent/runs/runtime/docker"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 )
 
 // Steps should not fail because the Docker engine restarts or crashes. While it is unavailable, new steps go

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/slipway-ci/slipway/agent/internal/fleet/hostprobe"
+	"github.com/slipway-ci/slipway/agent/fleet/hostprobe"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
 // If the Docker engine is unavailable at startup, the agent starts without it. It offers its process executor

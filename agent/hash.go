@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/agent/fileset"
+	"github.com/slipway-ci/slipway/agent/runs/fileset"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/expr"
+	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
 
 // resolveKeys returns spec with the values of hash() in its key and its restore prefixes.

@@ -6,15 +6,15 @@ import (
 	"errors"
 	"path/filepath"
 
-	"github.com/slipway-ci/slipway/agent/checkout"
-	"github.com/slipway-ci/slipway/agent/internal/fleet/hostprobe"
-	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/session"
-	"github.com/slipway-ci/slipway/agent/supervisor"
-	"github.com/slipway-ci/slipway/internal/fleet/bucketprobe"
-	"github.com/slipway-ci/slipway/internal/fleet/hostfault"
+	"github.com/slipway-ci/slipway/agent/fleet/hostprobe"
+	"github.com/slipway-ci/slipway/agent/fleet/session"
+	"github.com/slipway-ci/slipway/agent/runs/checkout"
+	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/agent/runs/supervisor"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/join"
+	"github.com/slipway-ci/slipway/shared/fleet/bucketprobe"
+	"github.com/slipway-ci/slipway/shared/fleet/hostfault"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 )
 
 // checkHost answers the order "check". It tests what every step needs, and what the order's

@@ -6,11 +6,11 @@ import (
 	"os"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/host"
-	"github.com/slipway-ci/slipway/agent/internal/fleet/hostprobe"
-	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/agent/fleet/host"
+	"github.com/slipway-ci/slipway/agent/fleet/hostprobe"
+	"github.com/slipway-ci/slipway/agent/runs/supervisor"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
 // faultInterval is how often a fault is applied to the attempts that have not started.

@@ -12,11 +12,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/runtime/runtimetest"
+	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/agent/runs/runtime/runtimetest"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
-	"github.com/slipway-ci/slipway/shared/needs"
 	"github.com/slipway-ci/slipway/shared/wire"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"

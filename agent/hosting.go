@@ -10,14 +10,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/instance"
-	"github.com/slipway-ci/slipway/agent/internal/hosting/logexport"
-	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/session"
-	"github.com/slipway-ci/slipway/internal/base/retry"
-	"github.com/slipway-ci/slipway/internal/data/pauseguard"
-	"github.com/slipway-ci/slipway/internal/runs/otlp"
+	"github.com/slipway-ci/slipway/agent/fleet/session"
+	"github.com/slipway-ci/slipway/agent/hosting/instance"
+	"github.com/slipway-ci/slipway/agent/hosting/logexport"
+	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/data/pauseguard"
+	"github.com/slipway-ci/slipway/shared/runs/otlp"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 

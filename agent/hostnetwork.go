@@ -6,11 +6,11 @@ import (
 	"net"
 	"net/url"
 
-	"github.com/slipway-ci/slipway/agent/internal/fleet/hostprobe"
-	"github.com/slipway-ci/slipway/agent/runtime/docker"
-	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
+	"github.com/slipway-ci/slipway/agent/fleet/hostprobe"
+	"github.com/slipway-ci/slipway/agent/runs/runtime/docker"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/fleet/addressbook"
 )
 
 func (a *agent) newNetworkWatch() *hostprobe.NetworkWatch {

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/slipway-ci/slipway/agent/internal/fleet/hostprobe"
+	"github.com/slipway-ci/slipway/agent/fleet/hostprobe"
 )
 
 // unprovenFile exists in the data directory from an agent's first start until it has passed its proof.

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/session"
-	"github.com/slipway-ci/slipway/internal/fleet/hostusage"
+	"github.com/slipway-ci/slipway/agent/fleet/session"
+	"github.com/slipway-ci/slipway/shared/fleet/hostusage"
 )
 
 // cpuSample is the time over which CPU use is measured.

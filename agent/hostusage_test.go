@@ -3,7 +3,7 @@ package agent
 import (
 	"testing"
 
-	"github.com/slipway-ci/slipway/internal/fleet/hostusage"
+	"github.com/slipway-ci/slipway/shared/fleet/hostusage"
 )
 
 func TestUsageOf(t *testing.T) {

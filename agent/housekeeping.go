@@ -11,17 +11,17 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/slipway-ci/slipway/agent/cache"
-	"github.com/slipway-ci/slipway/agent/checkout"
-	"github.com/slipway-ci/slipway/agent/disk"
-	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/agent/base/rmtree"
+	"github.com/slipway-ci/slipway/agent/fleet/disk"
+	"github.com/slipway-ci/slipway/agent/runs/cache"
+	"github.com/slipway-ci/slipway/agent/runs/checkout"
+	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/agent/runs/supervisor"
+	"github.com/slipway-ci/slipway/shared/base/dirsize"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/dirsize"
-	"github.com/slipway-ci/slipway/shared/rmtree"
 )
 
-// DiskMarks are the disk usage thresholds. Zero fields use the defaults of agent/disk.
+// DiskMarks are the disk usage thresholds. Zero fields use the defaults of agent/fleet/disk.
 type DiskMarks = disk.Marks
 
 // Names of the locations whose disks are monitored.

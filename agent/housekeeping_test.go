@@ -13,13 +13,13 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/slipway-ci/slipway/agent/disk"
-	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/runtime/docker"
-	"github.com/slipway-ci/slipway/agent/runtime/runtimetest"
-	"github.com/slipway-ci/slipway/agent/supervisor"
-	"github.com/slipway-ci/slipway/internal/base/testkit"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/agent/fleet/disk"
+	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/agent/runs/runtime/docker"
+	"github.com/slipway-ci/slipway/agent/runs/runtime/runtimetest"
+	"github.com/slipway-ci/slipway/agent/runs/supervisor"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 // The directory of an unknown attempt is a leftover.

@@ -6,9 +6,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/slipway-ci/slipway/shared/base/failpoint"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/failpoint"
-	"github.com/slipway-ci/slipway/shared/pki"
+	"github.com/slipway-ci/slipway/shared/cluster/pki"
 )
 
 // An abstract socket can briefly outlive its owner, because a child process holds it between fork and exec.

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/notice"
-	"github.com/slipway-ci/slipway/internal/base/retry"
+	"github.com/slipway-ci/slipway/agent/fleet/notice"
+	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

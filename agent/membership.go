@@ -5,8 +5,8 @@ import (
 	"sync"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/gossip"
-	"github.com/slipway-ci/slipway/shared/join"
+	"github.com/slipway-ci/slipway/shared/cluster/gossip"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 )
 
 // membership holds the node credentials and the pool that the cluster has assigned to this agent. Renewals

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/join"
-	"github.com/slipway-ci/slipway/shared/pki"
+	"github.com/slipway-ci/slipway/shared/cluster/pki"
+	"github.com/slipway-ci/slipway/shared/fleet/addressbook"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 )
 
 // The assigned pool is saved to disk and determines which tenants' steps may run.

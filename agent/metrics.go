@@ -4,10 +4,10 @@ import (
 	"encoding/json"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/internal/hosting/metricstore"
-	"github.com/slipway-ci/slipway/agent/session"
-	"github.com/slipway-ci/slipway/internal/telemetry"
+	"github.com/slipway-ci/slipway/agent/fleet/session"
+	"github.com/slipway-ci/slipway/agent/hosting/metricstore"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/hosting/telemetry"
 )
 
 // serviceMetrics answers a query for the metrics of this host's services.

@@ -1,11 +1,11 @@
 package agent
 
 import (
-	"github.com/slipway-ci/slipway/agent/internal/runs/optional"
-	"github.com/slipway-ci/slipway/agent/logship"
-	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/runtime/process"
-	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/agent/runs/logship"
+	"github.com/slipway-ci/slipway/agent/runs/optional"
+	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/agent/runs/runtime/process"
+	"github.com/slipway-ci/slipway/agent/runs/supervisor"
 )
 
 // An adapter that stopped matching one of the supervisor's optional interfaces would still compile, and turn that feature off.

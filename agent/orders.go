@@ -6,16 +6,16 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/slipway-ci/slipway/agent/disk"
-	"github.com/slipway-ci/slipway/agent/session"
-	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
-	"github.com/slipway-ci/slipway/internal/fleet/hostusage"
-	"github.com/slipway-ci/slipway/internal/runs/caches"
-	"github.com/slipway-ci/slipway/internal/runs/imagequery"
-	"github.com/slipway-ci/slipway/internal/runs/shellorder"
-	"github.com/slipway-ci/slipway/internal/telemetry"
+	"github.com/slipway-ci/slipway/agent/fleet/disk"
+	"github.com/slipway-ci/slipway/agent/fleet/session"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/cluster/diagnostics"
+	"github.com/slipway-ci/slipway/shared/fleet/hostusage"
+	"github.com/slipway-ci/slipway/shared/hosting/telemetry"
+	"github.com/slipway-ci/slipway/shared/runs/caches"
+	"github.com/slipway-ci/slipway/shared/runs/imagequery"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/runs/shellorder"
 )
 
 // orders implements session.Orders. An order is a coordinator's request to the agent itself.

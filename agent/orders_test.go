@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/session"
-	"github.com/slipway-ci/slipway/agent/supervisor"
-	"github.com/slipway-ci/slipway/agent/upgrade"
+	"github.com/slipway-ci/slipway/agent/fleet/session"
+	"github.com/slipway-ci/slipway/agent/fleet/upgrade"
+	"github.com/slipway-ci/slipway/agent/runs/supervisor"
 )
 
 // An attempt that cannot finish, for example during an S3 outage, does not block a forced stop.

@@ -3,7 +3,7 @@ package agent
 import (
 	"testing"
 
-	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/agent/runs/supervisor"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -7,8 +7,8 @@ import (
 	"net/netip"
 	"os"
 
-	"github.com/slipway-ci/slipway/agent/proxy"
-	"github.com/slipway-ci/slipway/internal/network/hostnet"
+	"github.com/slipway-ci/slipway/agent/network/proxy"
+	"github.com/slipway-ci/slipway/shared/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/service"
 	"github.com/slipway-ci/slipway/shared/version"
 )

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/slipway-ci/slipway/agent/proxy"
+	"github.com/slipway-ci/slipway/agent/network/proxy"
 )
 
 func TestProxyAddressesFollowGossip(t *testing.T) {

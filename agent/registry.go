@@ -6,12 +6,12 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/internal/builds/registryproxy"
-	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/supervisor"
+	"github.com/slipway-ci/slipway/agent/builds/registryproxy"
+	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/agent/runs/supervisor"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
-	"github.com/slipway-ci/slipway/shared/pki"
+	"github.com/slipway-ci/slipway/shared/cluster/pki"
 )
 
 // registryProbeTimeout bounds the check that the engine reaches the registry endpoint.

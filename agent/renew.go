@@ -5,10 +5,10 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/base/retry"
+	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/join"
-	"github.com/slipway-ci/slipway/shared/pki"
+	"github.com/slipway-ci/slipway/shared/cluster/pki"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 )
 
 // The agent renews its certificate shortly after half of its lifetime, saves it, and presents it from the

@@ -12,13 +12,13 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/runtime/docker"
-	"github.com/slipway-ci/slipway/agent/runtime/process"
-	"github.com/slipway-ci/slipway/agent/stepinit"
-	"github.com/slipway-ci/slipway/agent/stepinit/embedded"
+	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/agent/runs/runtime/docker"
+	"github.com/slipway-ci/slipway/agent/runs/runtime/process"
+	"github.com/slipway-ci/slipway/agent/runs/stepinit"
+	"github.com/slipway-ci/slipway/agent/runs/stepinit/embedded"
+	"github.com/slipway-ci/slipway/shared/base/dirlock"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/dirlock"
 )
 
 // engineStartupWait is how long a starting agent retries a failing engine before it continues without one.

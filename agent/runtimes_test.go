@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/agent/stepinit/embedded"
+	"github.com/slipway-ci/slipway/agent/runs/stepinit/embedded"
 )
 
 func TestProcessStepsUseTheEmbeddedInit(t *testing.T) {

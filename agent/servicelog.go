@@ -4,9 +4,9 @@ import (
 	"context"
 	"encoding/json"
 
-	"github.com/slipway-ci/slipway/agent/session"
+	"github.com/slipway-ci/slipway/agent/fleet/session"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
 
 // stepServiceLog answers a logpath.ServiceLogQuery.

@@ -6,16 +6,16 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/slipway-ci/slipway/agent/gateway"
-	"github.com/slipway-ci/slipway/agent/gateway/dockerproxy"
-	"github.com/slipway-ci/slipway/agent/gateway/stepapi"
-	"github.com/slipway-ci/slipway/agent/internal/builds/imagenames"
-	"github.com/slipway-ci/slipway/agent/runtime"
-	"github.com/slipway-ci/slipway/agent/runtime/docker"
-	"github.com/slipway-ci/slipway/agent/supervisor"
-	"github.com/slipway-ci/slipway/internal/builds/buildjob"
+	"github.com/slipway-ci/slipway/agent/builds/dockerproxy"
+	"github.com/slipway-ci/slipway/agent/builds/imagenames"
+	"github.com/slipway-ci/slipway/agent/runs/gateway"
+	"github.com/slipway-ci/slipway/agent/runs/gateway/stepapi"
+	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/agent/runs/runtime/docker"
+	"github.com/slipway-ci/slipway/agent/runs/supervisor"
+	"github.com/slipway-ci/slipway/shared/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
 
 // stepEndpoints implements supervisor.Doors using the step gateway.

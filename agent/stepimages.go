@@ -12,13 +12,13 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/slipway-ci/slipway/agent/disk"
-	"github.com/slipway-ci/slipway/agent/internal/builds/imagemover"
-	"github.com/slipway-ci/slipway/agent/internal/builds/imagenames"
-	"github.com/slipway-ci/slipway/agent/supervisor"
-	"github.com/slipway-ci/slipway/internal/builds/buildjob"
-	"github.com/slipway-ci/slipway/internal/runs/runimage"
+	"github.com/slipway-ci/slipway/agent/builds/imagemover"
+	"github.com/slipway-ci/slipway/agent/builds/imagenames"
+	"github.com/slipway-ci/slipway/agent/fleet/disk"
+	"github.com/slipway-ci/slipway/agent/runs/supervisor"
+	"github.com/slipway-ci/slipway/shared/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/runimage"
 )
 
 const (

@@ -5,9 +5,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/base/retry"
-	"github.com/slipway-ci/slipway/shared/join"
-	"github.com/slipway-ci/slipway/shared/objectstore"
+	"github.com/slipway-ci/slipway/shared/base/retry"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 )
 
 // The bucket's keys are part of the node credentials. Each coordinator sends a fingerprint (join.Store.Mark)

@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/base/retry"
-	"github.com/slipway-ci/slipway/shared/join"
-	"github.com/slipway-ci/slipway/shared/objectstore"
+	"github.com/slipway-ci/slipway/shared/base/retry"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 )
 
 const (

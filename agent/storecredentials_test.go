@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/shared/join"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
-	"github.com/slipway-ci/slipway/shared/objectstore"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 )
 
 func TestRefresher(t *testing.T) {

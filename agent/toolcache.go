@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/disk"
-	"github.com/slipway-ci/slipway/agent/internal/runs/toolstore"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/agent/fleet/disk"
+	"github.com/slipway-ci/slipway/agent/runs/toolstore"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 )
 
 func (a *agent) toolCaches() toolstore.Host {

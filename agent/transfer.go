@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
-	"github.com/slipway-ci/slipway/agent/session"
+	"github.com/slipway-ci/slipway/agent/fleet/session"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )

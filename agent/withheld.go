@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/agent/internal/builds/registryproxy"
-	"github.com/slipway-ci/slipway/agent/internal/fleet/hostprobe"
-	"github.com/slipway-ci/slipway/agent/runtime/docker"
-	"github.com/slipway-ci/slipway/internal/fleet/withheld"
+	"github.com/slipway-ci/slipway/agent/builds/registryproxy"
+	"github.com/slipway-ci/slipway/agent/fleet/hostprobe"
+	"github.com/slipway-ci/slipway/agent/runs/runtime/docker"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/withheld"
 )
 
 // This file decides which capabilities depend on the host, and why the agent withholds one.

@@ -16,10 +16,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/slipway-ci/slipway/internal/base/retry"
-	"github.com/slipway-ci/slipway/internal/cluster/rpc"
+	"github.com/slipway-ci/slipway/shared/base/id"
+	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/shared/cluster/rpc"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/base/retry"
+	"github.com/slipway-ci/slipway/shared/base/retry"
 )
 
 // After a failure, other members are preferred for failureCooldown. Each further failure doubles that, up to maxCooldown.

@@ -1,9 +1,9 @@
 package coordinator
 
 import (
-	"github.com/slipway-ci/slipway/coordinator/dispatch"
-	"github.com/slipway-ci/slipway/coordinator/internal/actions/jobrouter"
-	"github.com/slipway-ci/slipway/coordinator/internal/actions/jobstorage"
+	"github.com/slipway-ci/slipway/coordinator/actions/jobrouter"
+	"github.com/slipway-ci/slipway/coordinator/actions/jobstorage"
+	"github.com/slipway-ci/slipway/coordinator/fleet/dispatch"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

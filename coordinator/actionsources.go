@@ -4,12 +4,12 @@ import (
 	"context"
 	"path/filepath"
 
-	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/coordinator/forge/drivers"
-	"github.com/slipway-ci/slipway/coordinator/internal/actions/actionsource"
-	"github.com/slipway-ci/slipway/coordinator/internal/actions/jobtoken"
-	"github.com/slipway-ci/slipway/coordinator/links"
-	"github.com/slipway-ci/slipway/internal/actions"
+	"github.com/slipway-ci/slipway/coordinator/actions/actionsource"
+	"github.com/slipway-ci/slipway/coordinator/actions/jobtoken"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/drivers"
+	"github.com/slipway-ci/slipway/coordinator/forges/links"
+	"github.com/slipway-ci/slipway/shared/actions"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -6,17 +6,17 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/api"
-	"github.com/slipway-ci/slipway/coordinator/archive"
-	"github.com/slipway-ci/slipway/coordinator/auth"
-	"github.com/slipway-ci/slipway/coordinator/consensus"
-	"github.com/slipway-ci/slipway/coordinator/engine"
-	"github.com/slipway-ci/slipway/coordinator/logs"
-	"github.com/slipway-ci/slipway/coordinator/scheduler"
+	"github.com/slipway-ci/slipway/coordinator/cluster/consensus"
+	"github.com/slipway-ci/slipway/coordinator/fleet/scheduler"
+	"github.com/slipway-ci/slipway/coordinator/identity/auth"
+	"github.com/slipway-ci/slipway/coordinator/runs/archive"
+	"github.com/slipway-ci/slipway/coordinator/runs/engine"
+	"github.com/slipway-ci/slipway/coordinator/runs/logs"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/runs/stepupload"
 	"github.com/slipway-ci/slipway/shared/spec"
-	"github.com/slipway-ci/slipway/shared/stepupload"
 )
 
 func caller(ctx context.Context) api.Caller { return api.Caller(auth.From(ctx)) }

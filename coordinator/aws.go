@@ -1,7 +1,7 @@
 package coordinator
 
 import (
-	"github.com/slipway-ci/slipway/coordinator/internal/awscheck"
+	"github.com/slipway-ci/slipway/coordinator/aws/awscheck"
 )
 
 func (c *coordinator) newAWSChecker() *awscheck.Checker {

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/slipway-ci/slipway/shared/atomicfile"
+	"github.com/slipway-ci/slipway/shared/base/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/network/certificates"
+	"github.com/slipway-ci/slipway/coordinator/network/certificates"
 )
 
 // orderCertificates runs on the leader.

@@ -5,9 +5,9 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/cluster/clocks"
+	"github.com/slipway-ci/slipway/coordinator/cluster/clocks"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
 const (

@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/cloud"
+	"github.com/slipway-ci/slipway/coordinator/aws/cloud"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/base/retry"
+	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/objectstore"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 )
 
 func (c *coordinator) cloudIssuer() *cloud.Issuer {

@@ -12,15 +12,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/archive"
-	"github.com/slipway-ci/slipway/coordinator/consensus"
-	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/coordinator/join"
-	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
-	"github.com/slipway-ci/slipway/internal/cluster/memorybudget"
+	"github.com/slipway-ci/slipway/coordinator/cluster/consensus"
+	"github.com/slipway-ci/slipway/coordinator/fleet/join"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge"
+	"github.com/slipway-ci/slipway/coordinator/runs/archive"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/objectstore"
-	"github.com/slipway-ci/slipway/shared/pki"
+	"github.com/slipway-ci/slipway/shared/cluster/diagnostics"
+	"github.com/slipway-ci/slipway/shared/cluster/memorybudget"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/cluster/pki"
 )
 
 // Config configures a coordinator.

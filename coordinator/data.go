@@ -3,9 +3,9 @@ package coordinator
 import (
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/data/backups"
-	"github.com/slipway-ci/slipway/coordinator/internal/data/databases"
-	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/coordinator/data/backups"
+	"github.com/slipway-ci/slipway/coordinator/data/databases"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
 
 // reconcileDatabases runs on the leader.

@@ -7,9 +7,9 @@ import (
 	"net/http/pprof"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/metrics"
+	"github.com/slipway-ci/slipway/coordinator/cluster/metrics"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
 )
 
 // serveDebug serves metrics and Go's profiler. They have a separate address because they are unauthenticated

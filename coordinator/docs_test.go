@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/internal/base/testkit"
-	"github.com/slipway-ci/slipway/shared/needs"
-	"github.com/slipway-ci/slipway/shared/objectstore/s3dev/s3devtest"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore/s3dev/s3devtest"
 )
 
 // blocks returns the fenced sh blocks of a text, each with the line it begins on.

@@ -10,7 +10,7 @@ import (
 
 	slipway "github.com/slipway-ci/slipway/client"
 
-	"github.com/slipway-ci/slipway/internal/base/testkit"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 // oneAgent adds an agent that connects to the current leader.

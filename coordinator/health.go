@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/cluster/memberhealth"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
+	"github.com/slipway-ci/slipway/shared/cluster/memberhealth"
 )
 
 // hostCheckInterval is how often a coordinator checks its disk, certificates and scaling drivers.

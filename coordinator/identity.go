@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/install"
-	"github.com/slipway-ci/slipway/coordinator/internal/fleet/binaries"
-	joinserver "github.com/slipway-ci/slipway/coordinator/join"
-	"github.com/slipway-ci/slipway/shared/join"
-	"github.com/slipway-ci/slipway/shared/pki"
+	"github.com/slipway-ci/slipway/coordinator/fleet/binaries"
+	"github.com/slipway-ci/slipway/coordinator/fleet/install"
+	joinserver "github.com/slipway-ci/slipway/coordinator/fleet/join"
+	"github.com/slipway-ci/slipway/shared/cluster/pki"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 )
 
 // DefaultRejoinWindow is the default of Config.RejoinWindow.

@@ -3,7 +3,7 @@ package coordinator
 import (
 	"net/http"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/builds/mirror"
+	"github.com/slipway-ci/slipway/coordinator/builds/mirror"
 	"github.com/slipway-ci/slipway/coordinator/state"
 )
 

@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/auth"
-	"github.com/slipway-ci/slipway/coordinator/internal/registry"
-	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/coordinator/builds/registry"
+	"github.com/slipway-ci/slipway/coordinator/identity/auth"
+	"github.com/slipway-ci/slipway/shared/base/id"
 )
 
 // tokenCatchUp bounds a follower's wait for a token that the leader may have just created.

@@ -3,12 +3,12 @@ package coordinator
 import (
 	"context"
 
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/hosting"
-	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
-	"github.com/slipway-ci/slipway/coordinator/internal/hosting/servicehealth"
-	"github.com/slipway-ci/slipway/coordinator/internal/hosting/servicemetrics"
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/finalstatus"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/coordinator/hosting/servicehealth"
+	"github.com/slipway-ci/slipway/coordinator/hosting/servicemetrics"
+	"github.com/slipway-ci/slipway/coordinator/runs/finalstatus"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 )
 
 // leadWhenElected runs the leader's work in each of this node's terms.

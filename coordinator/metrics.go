@@ -3,15 +3,15 @@ package coordinator
 import (
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/dispatch"
-	"github.com/slipway-ci/slipway/coordinator/internal/base/reconcile"
-	"github.com/slipway-ci/slipway/coordinator/internal/hosting/servicemetrics"
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/traces"
-	"github.com/slipway-ci/slipway/coordinator/metrics"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/cluster/metrics"
+	"github.com/slipway-ci/slipway/coordinator/fleet/dispatch"
+	"github.com/slipway-ci/slipway/coordinator/hosting/servicemetrics"
+	"github.com/slipway-ci/slipway/coordinator/runs/traces"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/runs/otlp"
+	"github.com/slipway-ci/slipway/shared/base/metric"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/metric"
+	"github.com/slipway-ci/slipway/shared/runs/otlp"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 

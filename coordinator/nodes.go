@@ -6,16 +6,16 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/dispatch"
-	"github.com/slipway-ci/slipway/coordinator/install"
-	"github.com/slipway-ci/slipway/coordinator/internal/builds/mirror"
-	"github.com/slipway-ci/slipway/coordinator/internal/hosting/localimages"
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/cachetransfer"
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
-	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
-	"github.com/slipway-ci/slipway/internal/fleet/addressbook"
+	"github.com/slipway-ci/slipway/coordinator/builds/mirror"
+	"github.com/slipway-ci/slipway/coordinator/fleet/dispatch"
+	"github.com/slipway-ci/slipway/coordinator/fleet/install"
+	"github.com/slipway-ci/slipway/coordinator/hosting/localimages"
+	"github.com/slipway-ci/slipway/coordinator/runs/cachetransfer"
+	"github.com/slipway-ci/slipway/coordinator/runs/shardplan"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
+	"github.com/slipway-ci/slipway/shared/builds/mirrorref"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/fleet/addressbook"
 )
 
 // nodeShutdownGrace is how long calls in flight on the node port may take at shutdown. The agents' streams

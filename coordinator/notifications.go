@@ -3,7 +3,7 @@ package coordinator
 import (
 	"fmt"
 
-	"github.com/slipway-ci/slipway/coordinator/notify"
+	"github.com/slipway-ci/slipway/coordinator/runs/notify"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

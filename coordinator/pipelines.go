@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/builds/lineage"
-	"github.com/slipway-ci/slipway/coordinator/pipeline"
+	"github.com/slipway-ci/slipway/coordinator/builds/lineage"
+	"github.com/slipway-ci/slipway/coordinator/delivery/pipeline"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	slipway "github.com/slipway-ci/slipway/client"
-	"github.com/slipway-ci/slipway/coordinator/archive"
-	"github.com/slipway-ci/slipway/internal/base/testkit"
+	"github.com/slipway-ci/slipway/coordinator/runs/archive"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"

@@ -3,9 +3,9 @@ package coordinator
 import (
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/reuse"
-	"github.com/slipway-ci/slipway/coordinator/scheduler"
+	"github.com/slipway-ci/slipway/coordinator/fleet/scheduler"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge"
+	"github.com/slipway-ci/slipway/coordinator/runs/reuse"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -3,10 +3,10 @@ package coordinator
 import (
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/pipeline"
-	"github.com/slipway-ci/slipway/coordinator/sandbox"
+	"github.com/slipway-ci/slipway/coordinator/delivery/pipeline"
+	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
+	"github.com/slipway-ci/slipway/coordinator/delivery/sandbox"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/promotion"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 

@@ -5,15 +5,15 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/slipway-ci/slipway/coordinator/aws/asgdriver"
+	"github.com/slipway-ci/slipway/coordinator/fleet/commanddriver"
+	"github.com/slipway-ci/slipway/coordinator/fleet/scale"
+	"github.com/slipway-ci/slipway/coordinator/fleet/scaler"
 	"github.com/slipway-ci/slipway/coordinator/hosting"
-	"github.com/slipway-ci/slipway/coordinator/internal/aws/asgdriver"
-	"github.com/slipway-ci/slipway/coordinator/internal/fleet/commanddriver"
-	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
-	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scaler"
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/cachetransfer"
+	"github.com/slipway-ci/slipway/coordinator/runs/cachetransfer"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/pki"
+	"github.com/slipway-ci/slipway/shared/cluster/pki"
 )
 
 // scaling connects the scaler and the API to the drivers and the scheduler.

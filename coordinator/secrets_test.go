@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/slipway-ci/slipway/internal/base/testkit"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

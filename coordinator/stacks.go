@@ -3,7 +3,7 @@ package coordinator
 import (
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/aws/stacks"
+	"github.com/slipway-ci/slipway/coordinator/aws/stacks"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 

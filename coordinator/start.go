@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/auth"
-	"github.com/slipway-ci/slipway/coordinator/bootstrap"
-	"github.com/slipway-ci/slipway/coordinator/internal/cluster/epochs"
-	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/coordinator/cluster/bootstrap"
+	"github.com/slipway-ci/slipway/coordinator/cluster/epochs"
+	"github.com/slipway-ci/slipway/coordinator/identity/auth"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
 
 // startupTimeout is how long `systemctl start` waits for a leader.

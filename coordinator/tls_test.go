@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/base/testkit"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
-	"github.com/slipway-ci/slipway/shared/objectstore/s3dev/s3devtest"
-	"github.com/slipway-ci/slipway/shared/pki"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore/s3dev/s3devtest"
+	"github.com/slipway-ci/slipway/shared/cluster/pki"
 )
 
 // newSecret returns the secret of a new cluster.

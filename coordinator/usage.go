@@ -1,6 +1,6 @@
 package coordinator
 
-import "github.com/slipway-ci/slipway/coordinator/internal/runs/usage"
+import "github.com/slipway-ci/slipway/coordinator/runs/usage"
 
 // wireUsage creates the usage history. It needs the archive and the reader of results.
 func (c *coordinator) wireUsage() {

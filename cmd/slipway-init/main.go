@@ -10,7 +10,7 @@ package main
 import (
 	"os"
 
-	"github.com/slipway-ci/slipway/agent/stepinit"
+	"github.com/slipway-ci/slipway/agent/runs/stepinit"
 )
 
 func main() { os.Exit(stepinit.Command(os.Args[1:])) }

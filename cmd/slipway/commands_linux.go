@@ -1,16 +1,16 @@
 package main
 
 import (
-	"github.com/slipway-ci/slipway/agent/stepinit"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/actions/actionsrunner"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/builds/builder"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/coordinatord"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/installer"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/fleet/agentd"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/fleet/doctorcmd"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/onboarding/demo"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/onboarding/dev"
+	"github.com/slipway-ci/slipway/agent/actions/actionsrunner"
+	"github.com/slipway-ci/slipway/agent/builds/builder"
+	"github.com/slipway-ci/slipway/agent/runs/stepinit"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/cluster/coordinatord"
+	"github.com/slipway-ci/slipway/cmd/slipway/cluster/installer"
+	"github.com/slipway-ci/slipway/cmd/slipway/fleet/agentd"
+	"github.com/slipway-ci/slipway/cmd/slipway/fleet/doctorcmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/onboarding/demo"
+	"github.com/slipway-ci/slipway/cmd/slipway/onboarding/dev"
 )
 
 // maybeStepInit takes over when the agent has started this binary as the init of a step, a builder, a runner,

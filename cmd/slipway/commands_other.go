@@ -2,7 +2,7 @@
 
 package main
 
-import "github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
+import "github.com/slipway-ci/slipway/cmd/slipway/base/cli"
 
 func maybeStepInit() {}
 

@@ -50,8 +50,8 @@ func TestConfigReferenceIsCurrent(t *testing.T) {
 	}
 	want := head + configMarker
 	for _, daemon := range []struct{ title, command, source, example string }{
-		{"Coordinator", "slipway coordinator", "internal/cluster/coordinatord/settings.go", "../../deploy/coordinator.yaml"},
-		{"Agent", "slipway agent run", "internal/fleet/agentd/settings.go", "../../deploy/agent.yaml"},
+		{"Coordinator", "slipway coordinator", "cluster/coordinatord/settings.go", "../../deploy/coordinator.yaml"},
+		{"Agent", "slipway agent run", "fleet/agentd/settings.go", "../../deploy/agent.yaml"},
 	} {
 		file, err := parser.ParseFile(token.NewFileSet(), daemon.source, nil, parser.ParseComments)
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
 )
 
 // One import of a server package by a client command breaks `make cross`, or makes it
@@ -22,7 +22,7 @@ func TestClientBuildsLeaveOutTheServer(t *testing.T) {
 			t.Fatalf("%s: %v\n%s", goos, err, out)
 		}
 		for path := range strings.FieldsSeq(string(out)) {
-			for _, server := range []string{"agent", "coordinator", "shared/objectstore", "cmd/slipway/internal/cluster/daemon"} {
+			for _, server := range []string{"agent", "coordinator", "shared/cluster/objectstore", "cmd/slipway/cluster/daemon"} {
 				if strings.HasPrefix(path, "github.com/slipway-ci/slipway/"+server) {
 					t.Errorf("the %s build imports %s", goos, path)
 				}

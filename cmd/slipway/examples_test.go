@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/cluster/coordinatord"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/fleet/agentd"
-	"github.com/slipway-ci/slipway/cmd/slipway/settings"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/settings"
+	"github.com/slipway-ci/slipway/cmd/slipway/cluster/coordinatord"
+	"github.com/slipway-ci/slipway/cmd/slipway/fleet/agentd"
 )
 
 // A commented setting, or a line of one: "# key: value", "#   key: value".

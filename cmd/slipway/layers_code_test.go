@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/features"
+	"github.com/slipway-ci/slipway/cmd/testrun/features"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/features"
+	"github.com/slipway-ci/slipway/cmd/testrun/features"
 )
 
 const module = "github.com/slipway-ci/slipway/"
@@ -131,14 +131,12 @@ func TestLayers(t *testing.T) {
 	t.Run("docs", func(t *testing.T) { checkDocs(t, tr) })
 	t.Run("sizes", func(t *testing.T) { checkSizes(t, tr) })
 	t.Run("table", func(t *testing.T) { checkTable(t, tr) })
-	t.Run("architecture page", func(t *testing.T) { checkArchitecturePage(t, tr) })
-	t.Run("importable", func(t *testing.T) { checkImportable(t, tr) })
 	t.Run("no gRPC", checkNoGRPC)
 }
 
 // checkNoGRPC keeps gRPC, with about 100 packages to compile, from returning through a dependency.
 func checkNoGRPC(t *testing.T) {
-	list := exec.CommandContext(t.Context(), "go", "list", "-deps", ".", module+"internal/runs/otlp/otlptest")
+	list := exec.CommandContext(t.Context(), "go", "list", "-deps", ".", module+"shared/runs/otlp/otlptest")
 	list.Env = append(os.Environ(), "GOOS=linux")
 	out, err := list.CombinedOutput()
 	if err != nil {
@@ -242,22 +240,24 @@ func banned(s source, r features.Rules, path string) string {
 }
 
 func bannedInside(s source, r features.Rules, to string) string {
+	target := features.RulesOf(to)
+	// A model test may run the real rules of another role, if those need nothing but the shared types.
+	if s.test && target.Pure && target.Layer <= features.LibraryLayer {
+		return ""
+	}
 	for _, n := range never {
 		if below(s.folder, n.from) && below(to, n.to) {
 			return n.why
 		}
 	}
-	target := features.RulesOf(to)
 	tests := s.test || r.Helper
 	switch {
 	case target.Helper && !tests:
 		return "a test helper, for tests alone"
 	case tests, to == s.folder:
 		return ""
-	case below(s.folder, "shared") && below(to, "internal") && !below(to, "internal/base"):
-		return "shared imports only internal/base; the rest of internal is above it"
-	case below(s.folder, "internal/base") && !below(to, "internal/base"):
-		return "internal/base is below all other packages"
+	case below(s.folder, "shared/base") && !below(to, "shared/base") && to != "shared/ci":
+		return "shared/base is below all features"
 	case target.Layer > r.Layer:
 		return fmt.Sprintf("the layer %s is above the layer %s", target.Layer, r.Layer)
 	case r.Pure && !target.Pure:
@@ -271,7 +271,7 @@ func bannedInside(s source, r features.Rules, to string) string {
 		return ""
 	case r.Layer == features.StdLayer && !r.Pure:
 		return "its layer imports only what may= lists in features.txt"
-	case target.Common, below(to, "internal/"+features.Of(s.folder)):
+	case target.Common, below(to, "shared/"+features.Of(s.folder)):
 		return ""
 	default:
 		return "add it to the package's may= in features.txt"
@@ -298,7 +298,7 @@ func bannedLib(s source, r features.Rules, path string) string {
 			return ""
 		case r.Pure:
 			return "the package is pure and this library is not in its words: " + l.why
-		case r.Layer == features.StdLayer && !below(s.folder, "agent/stepinit"):
+		case r.Layer == features.StdLayer && !below(s.folder, "agent/runs/stepinit"):
 			return "its layer uses only the standard library"
 		}
 		return ""

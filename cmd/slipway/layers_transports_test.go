@@ -5,16 +5,16 @@ import (
 	"go/types"
 	"testing"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/features"
+	"github.com/slipway-ci/slipway/cmd/testrun/features"
 )
 
 // sameHost lists the code whose transports reach only their own host, or have pings of their own.
 var sameHost = []string{
-	"agent/gateway/*", "agent/instance/hosting_httpcheck.go", "agent/internal/builds/engineapi/*", "agent/internal/builds/engines/*",
-	"agent/internal/builds/grpccall/*", "agent/proxy/instance.go", "agent/runtime/docker/mirror.go", "cmd/slipway/bench/*",
-	"cmd/slipway/doctor/host.go", "cmd/slipway/internal/base/cli/devuser.go", "cmd/slipway/internal/builds/builder/registry.go",
-	"cmd/slipway/internal/builds/dockerclient/*", "cmd/slipway/internal/onboarding/demo/*", "internal/actions/jobendpoint/*",
-	"shared/needs/*",
+	"agent/builds/dockerproxy/*", "agent/runs/gateway/*", "agent/hosting/instance/hosting_httpcheck.go", "agent/builds/engineapi/*", "agent/builds/engines/*",
+	"agent/builds/grpccall/*", "agent/network/proxy/instance.go", "agent/runs/runtime/docker/mirror.go", "cmd/bench/*",
+	"cmd/slipway/fleet/doctor/host.go", "cmd/slipway/base/cli/devuser.go", "agent/builds/builder/registry.go",
+	"agent/builds/dockerclient/*", "cmd/slipway/onboarding/demo/*", "shared/actions/jobendpoint/*",
+	"shared/base/needs/*",
 }
 
 // checkTransports finds the HTTP transports that would not notice a dead connection.

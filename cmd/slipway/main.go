@@ -7,11 +7,11 @@ import (
 	"os"
 	"strings"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/alias"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/complete"
-	_ "github.com/slipway-ci/slipway/cmd/slipway/internal/base/earlygc" // shortens the start
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/hosting/serviceview"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/alias"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/complete"
+	_ "github.com/slipway-ci/slipway/cmd/slipway/base/earlygc" // shortens the start
+	"github.com/slipway-ci/slipway/cmd/slipway/hosting/serviceview"
 	"github.com/spf13/cobra"
 )
 

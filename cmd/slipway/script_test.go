@@ -5,8 +5,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/slipway-ci/slipway/agent/stepinit"
-	"github.com/slipway-ci/slipway/internal/base/testkit/script"
+	"github.com/slipway-ci/slipway/agent/runs/stepinit"
+	"github.com/slipway-ci/slipway/shared/base/testkit/script"
 )
 
 func TestMain(m *testing.M) {

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/cli"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/complete"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/complete"
 )
 
 // Every argument and flag has completion, or is listed as a value that the user invents. For a user
@@ -32,7 +32,7 @@ func TestEveryValueCompletesSilently(t *testing.T) {
 		cmd.SetContext(t.Context())
 		try := func(what string, completion cobra.CompletionFunc, args ...string) {
 			if completion == nil {
-				t.Errorf("%s: %s has no completion; add its placeholder to internal/base/complete/tables.go", cmd.UseLine(), what)
+				t.Errorf("%s: %s has no completion; add its placeholder to base/complete/tables.go", cmd.UseLine(), what)
 			} else if _, directive := completion(cmd, args, ""); directive&cobra.ShellCompDirectiveError != 0 {
 				t.Errorf("%s: the completion of %s fails", cmd.CommandPath(), what)
 			}

@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/awscheck"
+	"github.com/slipway-ci/slipway/coordinator/aws/awscheck"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 

@@ -10,11 +10,11 @@ import (
 	"connectrpc.com/connect"
 	"connectrpc.com/grpcreflect"
 
-	"github.com/slipway-ci/slipway/internal/cluster/rpc"
-	"github.com/slipway-ci/slipway/internal/network/clientaddr"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/cluster/rpc"
+	"github.com/slipway-ci/slipway/shared/network/clientaddr"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 

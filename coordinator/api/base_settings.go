@@ -5,10 +5,10 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/base/reseal"
+	"github.com/slipway-ci/slipway/coordinator/base/reseal"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/cluster/rpc"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/cluster/rpc"
 )
 
 // save proposes a setting, unless it is already in effect. changed is for the response's field of that name.

@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"github.com/slipway-ci/slipway/coordinator/auth"
+	"github.com/slipway-ci/slipway/coordinator/identity/auth"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 

@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/builds/provenance"
+	"github.com/slipway-ci/slipway/coordinator/builds/provenance"
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/cluster/clocks"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/cluster/clocks"
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"

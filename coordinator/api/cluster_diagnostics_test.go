@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/cluster/diagnostics"
+	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/shared/cluster/diagnostics"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

@@ -10,9 +10,9 @@ import (
 
 	"google.golang.org/protobuf/types/descriptorpb"
 
-	"github.com/slipway-ci/slipway/internal/cluster/rpc"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/cluster/rpc"
 )
 
 // Headers for read consistency. The first three are set on responses, the last two on requests.

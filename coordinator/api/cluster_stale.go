@@ -9,9 +9,9 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/slipway-ci/slipway/internal/cluster/rpc"
+	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/shared/cluster/rpc"
 )
 
 // verifyTimeout bounds the wait for proof that this member is up to date.

@@ -6,10 +6,10 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/data/backups"
+	"github.com/slipway-ci/slipway/coordinator/data/backups"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/data/backups"
+	"github.com/slipway-ci/slipway/coordinator/data/backups"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/cluster/paging"
+	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/shared/cluster/paging"
 	"github.com/slipway-ci/slipway/shared/service"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"

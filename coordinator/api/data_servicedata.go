@@ -8,9 +8,9 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/data/backups"
-	"github.com/slipway-ci/slipway/coordinator/internal/data/backupstatus"
-	"github.com/slipway-ci/slipway/coordinator/internal/hosting/servicehealth"
+	"github.com/slipway-ci/slipway/coordinator/data/backups"
+	"github.com/slipway-ci/slipway/coordinator/data/backupstatus"
+	"github.com/slipway-ci/slipway/coordinator/hosting/servicehealth"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"

@@ -6,7 +6,7 @@ import (
 	"crypto/rand"
 	"slices"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/data/backups"
+	"github.com/slipway-ci/slipway/coordinator/data/backups"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"

@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
+	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
+	"github.com/slipway-ci/slipway/coordinator/runs/submit"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/coordinator/submit"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/promotion"
 )
 
 // supplier describes the caller who gives values to an existing run: parameters, or the fields of block if that is set.

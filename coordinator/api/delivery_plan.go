@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/delivery/preview"
+	"github.com/slipway-ci/slipway/coordinator/delivery/preview"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
-	"github.com/slipway-ci/slipway/coordinator/secrets"
+	"github.com/slipway-ci/slipway/coordinator/fleet/scale"
+	"github.com/slipway-ci/slipway/coordinator/identity/secrets"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"

@@ -3,8 +3,8 @@ package api
 import (
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/delivery/preview"
-	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
+	"github.com/slipway-ci/slipway/coordinator/delivery/preview"
+	"github.com/slipway-ci/slipway/coordinator/fleet/scale"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"

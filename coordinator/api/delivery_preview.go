@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/delivery/preview"
-	"github.com/slipway-ci/slipway/coordinator/pipeline"
+	"github.com/slipway-ci/slipway/coordinator/delivery/pipeline"
+	"github.com/slipway-ci/slipway/coordinator/delivery/preview"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	rpcs "github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/policy"
-	"github.com/slipway-ci/slipway/shared/promotion"
+	"github.com/slipway-ci/slipway/shared/delivery/policy"
 	"github.com/slipway-ci/slipway/shared/service"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"

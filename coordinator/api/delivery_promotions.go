@@ -10,11 +10,11 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/slipway-ci/slipway/coordinator/pipeline"
+	"github.com/slipway-ci/slipway/coordinator/delivery/pipeline"
+	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/cluster/paging"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/promotion"
+	"github.com/slipway-ci/slipway/shared/cluster/paging"
 	"github.com/slipway-ci/slipway/shared/service"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/cachetransfer"
+	"github.com/slipway-ci/slipway/coordinator/runs/cachetransfer"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"

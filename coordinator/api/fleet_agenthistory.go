@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/fleet/outliers"
+	"github.com/slipway-ci/slipway/coordinator/fleet/outliers"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 

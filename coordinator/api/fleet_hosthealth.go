@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/fleet/hostfault"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/hostfault"
 )
 
 // maxUnhealthyNamed bounds the hosts that the cluster's status names.

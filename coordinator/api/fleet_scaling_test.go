@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
+	"github.com/slipway-ci/slipway/coordinator/fleet/scale"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 

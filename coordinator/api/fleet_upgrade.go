@@ -7,13 +7,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/fleet/binaries"
+	"github.com/slipway-ci/slipway/coordinator/fleet/binaries"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/fleet/platform"
+	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/id"
-	"github.com/slipway-ci/slipway/shared/logpath"
-	"github.com/slipway-ci/slipway/shared/program"
+	"github.com/slipway-ci/slipway/shared/fleet/platform"
+	"github.com/slipway-ci/slipway/shared/fleet/program"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 	"github.com/slipway-ci/slipway/shared/version"
 	"github.com/slipway-ci/slipway/shared/wire"
 

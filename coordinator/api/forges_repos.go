@@ -12,12 +12,12 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/coordinator/forges/links"
+	"github.com/slipway-ci/slipway/coordinator/forges/trigger"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/coordinator/trigger"
-	"github.com/slipway-ci/slipway/internal/cluster/paging"
-	"github.com/slipway-ci/slipway/internal/forges/triggerfilter"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/cluster/paging"
+	"github.com/slipway-ci/slipway/shared/forges/triggerfilter"
 	"github.com/slipway-ci/slipway/shared/spec"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"

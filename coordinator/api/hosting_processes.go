@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/hosting/servicehealth"
+	"github.com/slipway-ci/slipway/coordinator/hosting/servicehealth"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/id"
-	"github.com/slipway-ci/slipway/shared/policy"
+	"github.com/slipway-ci/slipway/shared/delivery/policy"
 	"github.com/slipway-ci/slipway/shared/service"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"

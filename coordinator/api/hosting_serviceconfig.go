@@ -1,7 +1,7 @@
 package api
 
 import (
-	"github.com/slipway-ci/slipway/coordinator/internal/configdiff"
+	"github.com/slipway-ci/slipway/coordinator/hosting/configdiff"
 	"github.com/slipway-ci/slipway/shared/service"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"

@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/auditkey"
+	"github.com/slipway-ci/slipway/coordinator/identity/auditkey"
 	"github.com/slipway-ci/slipway/coordinator/state"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"

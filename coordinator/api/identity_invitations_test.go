@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/delivery/contributors"
+	"github.com/slipway-ci/slipway/coordinator/delivery/contributors"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/id"
 )
 
 // redeem exchanges the hash of a sign-in link for a session, and returns its secret.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/base/expiry"
+	"github.com/slipway-ci/slipway/coordinator/base/expiry"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/auth"
+	"github.com/slipway-ci/slipway/coordinator/identity/auth"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )

@@ -11,10 +11,10 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/cluster/rpc"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/shared/cluster/rpc"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/expr"
 	"github.com/slipway-ci/slipway/shared/wire"
+	"github.com/slipway-ci/slipway/shared/workflow/expr"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

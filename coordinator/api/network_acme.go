@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/network/certificates"
+	"github.com/slipway-ci/slipway/coordinator/network/certificates"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 

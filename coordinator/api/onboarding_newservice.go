@@ -8,9 +8,9 @@ import (
 	"path"
 	"slices"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/onboarding/newservice"
+	"github.com/slipway-ci/slipway/coordinator/forges/trigger"
+	"github.com/slipway-ci/slipway/coordinator/onboarding/newservice"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/coordinator/trigger"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

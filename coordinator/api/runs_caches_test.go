@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/caches"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

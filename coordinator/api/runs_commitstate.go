@@ -3,7 +3,7 @@ package api
 import (
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/commitstate"
+	"github.com/slipway-ci/slipway/coordinator/runs/commitstate"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/ci"

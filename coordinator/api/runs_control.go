@@ -6,8 +6,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/overrides"
-	"github.com/slipway-ci/slipway/coordinator/pipeline"
+	"github.com/slipway-ci/slipway/coordinator/delivery/pipeline"
+	"github.com/slipway-ci/slipway/coordinator/runs/overrides"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"

@@ -10,14 +10,14 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/delivery/contributors"
-	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/usage"
+	"github.com/slipway-ci/slipway/coordinator/delivery/contributors"
+	"github.com/slipway-ci/slipway/coordinator/fleet/scale"
+	"github.com/slipway-ci/slipway/coordinator/runs/usage"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/cluster/paging"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/expr"
+	"github.com/slipway-ci/slipway/shared/cluster/paging"
 	"github.com/slipway-ci/slipway/shared/wire"
+	"github.com/slipway-ci/slipway/shared/workflow/expr"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

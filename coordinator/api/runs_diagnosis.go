@@ -6,12 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/critical"
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/failurelog"
+	"github.com/slipway-ci/slipway/coordinator/delivery/evidence"
+	"github.com/slipway-ci/slipway/coordinator/runs/critical"
+	"github.com/slipway-ci/slipway/coordinator/runs/failurelog"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/delivery/evidence"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 	"github.com/slipway-ci/slipway/shared/wire"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/client"
-	"github.com/slipway-ci/slipway/coordinator/auth"
-	"github.com/slipway-ci/slipway/coordinator/logs"
+	"github.com/slipway-ci/slipway/coordinator/identity/auth"
+	"github.com/slipway-ci/slipway/coordinator/runs/logs"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/logpath"
-	"github.com/slipway-ci/slipway/shared/objectstore"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
 
 // lastLine is an agent that has nothing but the eighth and last line of a log.

@@ -10,12 +10,12 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/testcount"
-	"github.com/slipway-ci/slipway/coordinator/results"
-	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
-	"github.com/slipway-ci/slipway/internal/cluster/paging"
+	"github.com/slipway-ci/slipway/coordinator/runs/results"
+	"github.com/slipway-ci/slipway/coordinator/runs/shardplan"
+	"github.com/slipway-ci/slipway/coordinator/runs/testcount"
+	"github.com/slipway-ci/slipway/shared/base/lazyregexp"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/cluster/paging"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

@@ -4,10 +4,10 @@ import (
 	"context"
 	"strings"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
-	"github.com/slipway-ci/slipway/coordinator/results"
-	"github.com/slipway-ci/slipway/internal/testsplit"
+	"github.com/slipway-ci/slipway/coordinator/runs/results"
+	"github.com/slipway-ci/slipway/coordinator/runs/shardplan"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/testsplit"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/shardplan"
+	"github.com/slipway-ci/slipway/coordinator/runs/shardplan"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/testsplit"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/testsplit"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

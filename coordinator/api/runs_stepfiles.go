@@ -13,10 +13,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
-	"github.com/slipway-ci/slipway/internal/cluster/paging"
+	"github.com/slipway-ci/slipway/shared/base/lazyregexp"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/objectstore"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/cluster/paging"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

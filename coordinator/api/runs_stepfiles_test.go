@@ -8,7 +8,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/objectstore"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

@@ -10,12 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/base/backpressure"
-	"github.com/slipway-ci/slipway/coordinator/links"
-	"github.com/slipway-ci/slipway/coordinator/submit"
-	"github.com/slipway-ci/slipway/internal/actions"
-	"github.com/slipway-ci/slipway/internal/forges/triggerfilter"
+	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
+	"github.com/slipway-ci/slipway/coordinator/forges/links"
+	"github.com/slipway-ci/slipway/coordinator/runs/submit"
+	"github.com/slipway-ci/slipway/shared/actions"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/forges/triggerfilter"
 	"github.com/slipway-ci/slipway/shared/spec"
 	"github.com/slipway-ci/slipway/shared/wire"
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/runs/usage"
+	"github.com/slipway-ci/slipway/coordinator/runs/usage"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 

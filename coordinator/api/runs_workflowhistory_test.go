@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/id"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/slipway-ci/slipway/coordinator/submit"
+	"github.com/slipway-ci/slipway/coordinator/runs/submit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 

@@ -5,10 +5,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/actions/actionsevent"
-	"github.com/slipway-ci/slipway/coordinator/submit"
-	"github.com/slipway-ci/slipway/coordinator/trigger"
-	"github.com/slipway-ci/slipway/internal/actions"
+	"github.com/slipway-ci/slipway/coordinator/actions/actionsevent"
+	"github.com/slipway-ci/slipway/coordinator/forges/trigger"
+	"github.com/slipway-ci/slipway/coordinator/runs/submit"
+	"github.com/slipway-ci/slipway/shared/actions"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/fleet/withheld"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/withheld"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/base/walltime"
-	"github.com/slipway-ci/slipway/shared/cron"
+	"github.com/slipway-ci/slipway/shared/base/walltime"
 	"github.com/slipway-ci/slipway/shared/service"
+	"github.com/slipway-ci/slipway/shared/workflow/cron"
 )
 
 const (

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/internal/fleet/platform"
-	"github.com/slipway-ci/slipway/internal/fleet/withheld"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/platform"
+	"github.com/slipway-ci/slipway/shared/fleet/withheld"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/id"
 )
 
 // BenchmarkApply measures an entry of one command among n runs of 50 steps, including publishing the view: it must

@@ -3,7 +3,7 @@ package state
 import (
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/base/walltime"
+	"github.com/slipway-ci/slipway/shared/base/walltime"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

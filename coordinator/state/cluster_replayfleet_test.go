@@ -3,7 +3,7 @@ package state
 import (
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
+	"github.com/slipway-ci/slipway/coordinator/fleet/scale"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/runs/workspaces"
+	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/promotion"
+	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 

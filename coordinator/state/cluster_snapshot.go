@@ -10,8 +10,8 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/slipway-ci/slipway/internal/cluster/snapshotfile"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/cluster/snapshotfile"
 )
 
 // A snapshot begins with these bytes, of which the last is the version of what

@@ -10,7 +10,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/slipway-ci/slipway/internal/base/walltime"
+	"github.com/slipway-ci/slipway/shared/base/walltime"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

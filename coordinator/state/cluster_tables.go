@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/policy"
+	"github.com/slipway-ci/slipway/shared/delivery/policy"
 )
 
 // meta holds the state's singleton values. Views copy it by value, so its maps, slices and pointers must be replaced,

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/internal/base/walltime"
+	"github.com/slipway-ci/slipway/shared/base/walltime"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

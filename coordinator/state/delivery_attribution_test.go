@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/promotion"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 

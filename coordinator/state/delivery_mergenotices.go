@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/policy"
+	"github.com/slipway-ci/slipway/shared/delivery/policy"
 )
 
 // notifyPull sends the event, if any, of a change of a pull request.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/cluster/historylimit"
+	"github.com/slipway-ci/slipway/coordinator/cluster/historylimit"
+	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/promotion"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 

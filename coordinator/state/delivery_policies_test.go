@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/policy"
+	"github.com/slipway-ci/slipway/shared/delivery/policy"
 )
 
 func queueRepo(id ci.RepoID, dir string) []Op {

@@ -3,13 +3,13 @@ package state
 import (
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/policy"
-	"github.com/slipway-ci/slipway/shared/promotion"
+	"github.com/slipway-ci/slipway/shared/delivery/policy"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
-// promotionOps follows hostingOps. coordinator/pipeline tests what the ops do.
+// promotionOps follows hostingOps. coordinator/delivery/pipeline tests what the ops do.
 func promotionOps() []Op {
 	key := service.Key{Environment: "beta", Service: "web"}
 	file := service.File{Service: key.Service, Pipeline: []string{"beta"}}

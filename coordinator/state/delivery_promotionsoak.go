@@ -3,8 +3,8 @@ package state
 import (
 	"slices"
 
-	"github.com/slipway-ci/slipway/internal/cluster/historylimit"
-	"github.com/slipway-ci/slipway/shared/promotion"
+	"github.com/slipway-ci/slipway/coordinator/cluster/historylimit"
+	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 

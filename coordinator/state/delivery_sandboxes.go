@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/promotion"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 

@@ -3,8 +3,8 @@ package state
 import (
 	"slices"
 
+	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/promotion"
 )
 
 func init() { addOp[BindService](4) }

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
+	"github.com/slipway-ci/slipway/coordinator/fleet/scale"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

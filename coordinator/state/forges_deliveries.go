@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/base/backpressure"
-	"github.com/slipway-ci/slipway/internal/cluster/historylimit"
+	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
+	"github.com/slipway-ci/slipway/coordinator/cluster/historylimit"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

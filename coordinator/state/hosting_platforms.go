@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/coordinator/internal/fleet/scale"
-	"github.com/slipway-ci/slipway/internal/fleet/platform"
+	"github.com/slipway-ci/slipway/coordinator/fleet/scale"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/platform"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 

@@ -3,7 +3,7 @@ package state
 import (
 	"strings"
 
-	"github.com/slipway-ci/slipway/internal/cluster/historylimit"
+	"github.com/slipway-ci/slipway/coordinator/cluster/historylimit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/fleet/fairshare"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/fairshare"
 )
 
 func init() {

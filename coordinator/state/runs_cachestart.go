@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/slipway-ci/slipway/internal/runs/caches"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
 func init() { addOp[ChooseCacheStart](8) }

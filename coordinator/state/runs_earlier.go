@@ -4,8 +4,8 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 // The two kinds of key in the index runsEarlier.

@@ -3,8 +3,8 @@ package state
 import (
 	"testing"
 
-	"github.com/slipway-ci/slipway/internal/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 func incremental(id string, needs ...string) ci.Step {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/cluster/historylimit"
+	"github.com/slipway-ci/slipway/coordinator/cluster/historylimit"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

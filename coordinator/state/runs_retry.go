@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	inheritance "github.com/slipway-ci/slipway/internal/runs/inherit"
+	inheritance "github.com/slipway-ci/slipway/coordinator/runs/inherit"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/internal/delivery/evidence"
+	"github.com/slipway-ci/slipway/coordinator/delivery/evidence"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -91,7 +91,7 @@ type Secret struct {
 	Revoked bool `json:",omitempty" level:"8"`
 }
 
-// Sealed is a value that coordinator/secrets has encrypted.
+// Sealed is a value that coordinator/identity/secrets has encrypted.
 type Sealed struct {
 	Key  string // ID of the DataKey
 	Data []byte

@@ -3,7 +3,7 @@ package service
 import (
 	"strings"
 
-	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
+	"github.com/slipway-ci/slipway/shared/base/lazyregexp"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

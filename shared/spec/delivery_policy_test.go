@@ -14,7 +14,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"go.yaml.in/yaml/v4"
 
-	"github.com/slipway-ci/slipway/shared/policy"
+	"github.com/slipway-ci/slipway/shared/delivery/policy"
 )
 
 const fullPolicy = `policy: production

@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/slipway-ci/slipway/shared/policy"
+	"github.com/slipway-ci/slipway/shared/delivery/policy"
 )
 
 var (

@@ -9,11 +9,11 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/slipway-ci/slipway/internal/base/glob"
-	"github.com/slipway-ci/slipway/shared/expr"
-	"github.com/slipway-ci/slipway/shared/expr/suggest"
-	"github.com/slipway-ci/slipway/shared/policy"
+	"github.com/slipway-ci/slipway/shared/base/glob"
+	"github.com/slipway-ci/slipway/shared/delivery/policy"
 	"github.com/slipway-ci/slipway/shared/service"
+	"github.com/slipway-ci/slipway/shared/workflow/expr"
+	"github.com/slipway-ci/slipway/shared/workflow/expr/suggest"
 )
 
 const codeSelector = "unmatched_selector"

@@ -11,8 +11,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/cron"
-	"github.com/slipway-ci/slipway/shared/expr"
+	"github.com/slipway-ci/slipway/shared/workflow/cron"
+	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
 
 // The limits of on.

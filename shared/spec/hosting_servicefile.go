@@ -13,9 +13,9 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/expr"
-	"github.com/slipway-ci/slipway/shared/expr/suggest"
 	"github.com/slipway-ci/slipway/shared/service"
+	"github.com/slipway-ci/slipway/shared/workflow/expr"
+	"github.com/slipway-ci/slipway/shared/workflow/expr/suggest"
 )
 
 // ServicePath is where a repository keeps its service file.

@@ -2,8 +2,8 @@ package spec
 
 import (
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/expr"
 	"github.com/slipway-ci/slipway/shared/service"
+	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
 
 // runsIn reads runs_in, service and sandbox. Such a step drops the defaults that are meant for

@@ -6,7 +6,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/expr"
+	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
 
 // workflow reads the whole file into p.w.

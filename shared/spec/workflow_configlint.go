@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/internal/base/glob"
+	"github.com/slipway-ci/slipway/shared/base/glob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

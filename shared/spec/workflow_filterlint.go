@@ -8,8 +8,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/slipway-ci/slipway/internal/base/glob"
-	"github.com/slipway-ci/slipway/shared/expr/suggest"
+	"github.com/slipway-ci/slipway/shared/base/glob"
+	"github.com/slipway-ci/slipway/shared/workflow/expr/suggest"
 )
 
 const (

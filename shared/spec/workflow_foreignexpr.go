@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
+	"github.com/slipway-ci/slipway/shared/base/lazyregexp"
 )
 
 // expressionNames turns the remedy for a variable in a script into that for an expression.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/expr"
+	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
 
 func mustParseSteps(t *testing.T, text string) *ci.Workflow {

@@ -9,7 +9,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/expr/suggest"
+	"github.com/slipway-ci/slipway/shared/workflow/expr/suggest"
 )
 
 // Severity says whether a problem keeps the workflow from running.

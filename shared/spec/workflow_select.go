@@ -6,7 +6,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/expr/suggest"
+	"github.com/slipway-ci/slipway/shared/workflow/expr/suggest"
 )
 
 // Select checks the steps that a run is to leave out (skip) or is to have alone

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/internal/base/testkit"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 // shellBed runs scripts with real shells, in a directory with the programs ./pass and ./fail.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/expr"
+	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
 
 // withFiles serves includes from a map and lists what was read.

@@ -3,7 +3,7 @@ package spec
 import (
 	"go.yaml.in/yaml/v4"
 
-	"github.com/slipway-ci/slipway/internal/base/lazyregexp"
+	"github.com/slipway-ci/slipway/shared/base/lazyregexp"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 

@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/expr"
-	"github.com/slipway-ci/slipway/shared/expr/suggest"
+	"github.com/slipway-ci/slipway/shared/workflow/expr"
+	"github.com/slipway-ci/slipway/shared/workflow/expr/suggest"
 )
 
 // MaxParamLength bounds the text of one parameter, in bytes.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/expr"
+	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
 
 // noteVariable adds the stored variable that a reference reads to the workflow's. A run copies its

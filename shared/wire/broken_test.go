@@ -11,8 +11,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

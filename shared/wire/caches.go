@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/slipway-ci/slipway/internal/base/workspacekey"
+	"github.com/slipway-ci/slipway/shared/base/workspacekey"
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"

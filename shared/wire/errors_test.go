@@ -16,8 +16,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/needs"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/logpath"
-	"github.com/slipway-ci/slipway/shared/objectstore"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
 
 // noMetadata keeps an agent without keys from asking the EC2 metadata service.

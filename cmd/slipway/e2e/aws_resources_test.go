@@ -14,8 +14,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/needs"
-	"github.com/slipway-ci/slipway/shared/objectstore"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 )
 
 // startMoto starts the AWS emulator with a bucket. The test has a network of its own, so the port is free.

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/e2e/internal/iamgate"
-	"github.com/slipway-ci/slipway/shared/needs"
-	"github.com/slipway-ci/slipway/shared/objectstore"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 )
 
 const (

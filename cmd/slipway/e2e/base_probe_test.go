@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // busybox is the image of steps that want a shell.

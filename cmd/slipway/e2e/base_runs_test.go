@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/logpath"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
 
 // The JSON of the command line, as far as tests look at it.

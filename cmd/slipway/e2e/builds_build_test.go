@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/slipway-ci/slipway/shared/base/needs"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/needs"
 )
 
 // buildBase is pushed by testBuildStep, because a private engine has none of the host's images.

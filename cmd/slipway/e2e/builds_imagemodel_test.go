@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/e2e/internal/imagemodel"
-	"github.com/slipway-ci/slipway/internal/base/testkit"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/e2e/internal/imagemodel"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // TestE2ENewEngineFetchesLayersDuringCheckout holds a checkout until the engine has asked for the cached layer of a stage.

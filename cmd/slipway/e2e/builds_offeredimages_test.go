@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/registry"
 
-	"github.com/slipway-ci/slipway/internal/builds/mirrorref"
+	"github.com/slipway-ci/slipway/shared/builds/mirrorref"
 )
 
 // hasContainerdStore reports whether the suite's engine has the containerd image store.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/dirlock"
+	"github.com/slipway-ci/slipway/shared/base/dirlock"
 )
 
 // engineIDs maps the directories of the fleet's private engines to their IDs on the host.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/e2e/internal/imagemodel"
-	"github.com/slipway-ci/slipway/internal/base/testkit"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 // oneNameWorkflow builds, tests and pushes an image under one name on the host's engine, as many projects do.

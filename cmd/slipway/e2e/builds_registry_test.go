@@ -22,8 +22,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/devregistry"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/cmd/slipway/builds/devregistry"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 const registryTools = ".ci/registry-tools"

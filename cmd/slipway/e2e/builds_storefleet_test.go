@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/cmd/slipway/base/launch"
 	"github.com/slipway-ci/slipway/cmd/slipway/e2e/internal/imagemodel"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
-	"github.com/slipway-ci/slipway/shared/needs"
-	"github.com/slipway-ci/slipway/shared/objectstore/s3dev/s3devtest"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore/s3dev/s3devtest"
 )
 
 // storeFleet has hosts whose engines have chosen image stores, and a registry whose storage can be slow or fail.

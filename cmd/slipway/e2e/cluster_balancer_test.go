@@ -24,9 +24,9 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/client"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
-	"github.com/slipway-ci/slipway/internal/base/testkit"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/launch"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 // balancer is nginx with TLS and the default settings of a proxy, in front of a council.

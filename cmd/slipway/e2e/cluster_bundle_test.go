@@ -24,7 +24,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/forge/github/githubtest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/github/githubtest"
 )
 
 // bundle is the result of `slipway doctor --bundle -o json`, and the files of the archive.

@@ -16,10 +16,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
-	"github.com/slipway-ci/slipway/internal/base/testkit"
-	"github.com/slipway-ci/slipway/shared/needs"
-	"github.com/slipway-ci/slipway/shared/pki"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
+	"github.com/slipway-ci/slipway/shared/cluster/pki"
 )
 
 // clockedCluster is three coordinators and an agent, each with a wall clock of its own.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // releaseBinary returns the binary of the release with the given commit.

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
-	"github.com/slipway-ci/slipway/coordinator/forge/gitea/giteatest"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/gitea/giteatest"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // release4Upgrade is a cluster of the fourth release, with what that release added.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/id"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/id"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // release7Upgrade is a cluster of the seventh release, with what that release added.

@@ -16,11 +16,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
-	"github.com/slipway-ci/slipway/internal/base/freeport"
-	"github.com/slipway-ci/slipway/internal/base/testkit"
-	"github.com/slipway-ci/slipway/shared/objectstore"
-	"github.com/slipway-ci/slipway/shared/objectstore/s3dev/s3devtest"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/launch"
+	"github.com/slipway-ci/slipway/shared/base/freeport"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore/s3dev/s3devtest"
 )
 
 // council is coordinators of one cluster, each a process of its own on loopback.

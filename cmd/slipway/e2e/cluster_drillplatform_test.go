@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slipway-ci/slipway/internal/base/testkit"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 // TestE2EDrillsPlatform upgrades a cluster that has secrets, a linked repository, services and

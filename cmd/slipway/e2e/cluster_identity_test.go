@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/launch"
 )
 
 // The first coordinator starts with an empty data directory, as when its volume is not mounted. It must not

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/slipway-ci/slipway/shared/id"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/id"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // BenchmarkFollower compares 64 plain HTTP clients of a follower with those of 0.6.0, whose reads did not catch up.

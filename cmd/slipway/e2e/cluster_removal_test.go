@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
-	"github.com/slipway-ci/slipway/shared/id"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/launch"
+	"github.com/slipway-ci/slipway/shared/base/id"
 )
 
 func (c *council) foundThree() {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/shared/join"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 )
 
 // fleet is the cluster as a client sees it, to run steps and hosts with.

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
-	"github.com/slipway-ci/slipway/shared/join"
-	"github.com/slipway-ci/slipway/shared/objectstore"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/launch"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 )
 
 // bucketServer is an S3 server of its own process, whose keys can be changed.

@@ -5,8 +5,8 @@ package e2e
 import (
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/objectstore"
-	"github.com/slipway-ci/slipway/shared/objectstore/otherstores"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore/otherstores"
 )
 
 // TestE2EOtherStores has fleets do what they do with a bucket on the stores that people run

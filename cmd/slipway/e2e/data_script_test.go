@@ -11,7 +11,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/slipway-ci/slipway/internal/base/testkit/script"
+	"github.com/slipway-ci/slipway/shared/base/testkit/script"
 )
 
 // TestE2EScripts runs testdata/script on one fleet. Each script is the admin of its own tenant, $TENANT.

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
-	"github.com/slipway-ci/slipway/coordinator/forge/gitea"
-	"github.com/slipway-ci/slipway/coordinator/forge/gitea/giteatest"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/gitea"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/gitea/giteatest"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // TestE2EMergeQueueParallel keeps the queue paused while it arranges the tests, so that their order does not depend on timing.

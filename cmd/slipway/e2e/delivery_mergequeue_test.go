@@ -15,11 +15,11 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/forge"
-	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
-	"github.com/slipway-ci/slipway/coordinator/forge/gitea/giteatest"
-	"github.com/slipway-ci/slipway/coordinator/forge/github/githubtest"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/gitea/giteatest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/github/githubtest"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 const reviewPolicy = `policy: review

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // debProject is a service that a workflow installs from a .deb into $ROOT, which is a secret of each environment.

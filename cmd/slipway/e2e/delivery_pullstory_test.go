@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
-	"github.com/slipway-ci/slipway/coordinator/forge/gitea/giteatest"
-	"github.com/slipway-ci/slipway/coordinator/forge/github/githubtest"
-	"github.com/slipway-ci/slipway/coordinator/links"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/gitea/giteatest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/github/githubtest"
+	"github.com/slipway-ci/slipway/coordinator/forges/links"
 )
 
 const shopPolicy = `policy: shop

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
 )
 
 // TestE2ESandboxAmongServices measures how long a sandbox takes among 2 and among 20 services,

@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
-	"github.com/slipway-ci/slipway/internal/base/freeport"
-	"github.com/slipway-ci/slipway/internal/base/shellword"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/launch"
+	"github.com/slipway-ci/slipway/shared/base/freeport"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/base/shellword"
 )
 
 // armTimeout bounds each wait for the guest. Emulation is about 15 times slower than the host.

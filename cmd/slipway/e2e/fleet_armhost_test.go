@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slipway-ci/slipway/shared/base/needs"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/needs"
-	"github.com/slipway-ci/slipway/shared/program"
+	"github.com/slipway-ci/slipway/shared/fleet/program"
 )
 
 // armFleet is an x86 fleet, and an Arm guest whose agent is named arm.

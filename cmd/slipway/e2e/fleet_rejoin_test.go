@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/shared/join"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 )
 
 func (h *host) credentials() *join.Kit {

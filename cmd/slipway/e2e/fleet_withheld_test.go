@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // posingAsRootless serves the test's engine on a socket, and adds the option by which a rootless engine identifies itself.

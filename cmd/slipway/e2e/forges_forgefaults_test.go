@@ -19,8 +19,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
-	"github.com/slipway-ci/slipway/coordinator/forge/gitea/giteatest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/gitea/giteatest"
 )
 
 // mailbox stands at the cluster's public URL. It keeps every webhook, so that the

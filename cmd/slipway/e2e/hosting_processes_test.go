@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/runs/otlp/otlptest"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/runs/otlp/otlptest"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
 )
 
 // printSecrets prints the secrets that reach a command, in a form that masking does not know.

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
 )
 
 // The moves that take effect through something that the member leaves for others, or through their ordinary work.

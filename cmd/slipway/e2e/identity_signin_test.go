@@ -14,10 +14,10 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
-	"github.com/slipway-ci/slipway/coordinator/forge/gitea/giteatest"
-	"github.com/slipway-ci/slipway/coordinator/login/logintest"
-	"github.com/slipway-ci/slipway/shared/join"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/gitea/giteatest"
+	"github.com/slipway-ci/slipway/coordinator/identity/login/logintest"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 )
 
 // person is a user with a browser, and a CLI that has no token until login.

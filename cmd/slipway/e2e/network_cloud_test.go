@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/shared/needs"
-	"github.com/slipway-ci/slipway/shared/objectstore"
-	"github.com/slipway-ci/slipway/shared/objectstore/objectstoretest"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore/objectstoretest"
 )
 
 // isolatedVariable is set for a test process that has a network namespace of its own.

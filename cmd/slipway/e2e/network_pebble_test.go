@@ -27,7 +27,7 @@ import (
 
 	"golang.org/x/net/dns/dnsmessage"
 
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // pebbleKey is the key of the external account binding "slipway", in standard base64 as some CAs hand it out.

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/internal/base/testkit"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 // The containers of a converted project see what they see under `docker compose up`, except for what `slipway init` has listed.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // BenchmarkTry compares a warm `slipway try` on a machine without a fleet with act, for a workflow that prints one line.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // relay is steps that hand a value on, each with a log, an output and an

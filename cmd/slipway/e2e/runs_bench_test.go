@@ -7,7 +7,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // TestE2EBench keeps the benchmark of the fleet alive: what it prints is a
@@ -20,7 +20,7 @@ func TestE2EBench(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command("go", "run", "../bench", "-bin", bin, "-quick", "-run", "^(process step|follow process|webhook step)$", "-o", "json").Output()
+	out, err := exec.Command("go", "run", "../../bench", "-bin", bin, "-quick", "-run", "^(process step|follow process|webhook step)$", "-o", "json").Output()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/base/testkit"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 // made counts what carries the label of an attempt: containers, networks, volumes.

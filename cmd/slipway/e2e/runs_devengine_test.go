@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // TestE2EDevEngineAway: a fleet that is restarted while its Docker engine is away takes up

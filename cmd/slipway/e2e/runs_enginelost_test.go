@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/launch"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // ownEngine is a dockerd of one test.

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/base/testkit"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 // barriers is a server at which steps and containers wait: GET /NAME says that

@@ -15,11 +15,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/slipway-ci/slipway/coordinator/consensus"
+	"github.com/slipway-ci/slipway/coordinator/cluster/consensus"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/id"
-	"github.com/slipway-ci/slipway/shared/pki"
+	"github.com/slipway-ci/slipway/shared/cluster/pki"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 

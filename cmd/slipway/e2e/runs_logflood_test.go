@@ -21,11 +21,11 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"github.com/slipway-ci/slipway/internal/base/testkit"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
-	"github.com/slipway-ci/slipway/shared/logpath"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
 
 // floodBytes is about how much text N lines of the probe's flood are: 61 bytes each.

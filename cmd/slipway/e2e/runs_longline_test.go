@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 )
 
 // flat limits the anonymous memory of each process of a fleet, whatever is printed, in bytes.

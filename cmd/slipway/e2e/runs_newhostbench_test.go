@@ -21,9 +21,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/shared/needs"
-	"github.com/slipway-ci/slipway/shared/objectstore"
-	"github.com/slipway-ci/slipway/shared/objectstore/s3dev/s3devtest"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore/s3dev/s3devtest"
 )
 
 var newHostRounds = flag.Int("newhost.rounds", 3, "interleaved rounds of BenchmarkNewHost")

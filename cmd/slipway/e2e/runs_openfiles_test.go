@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // engineWithLowLimits returns the address of a relay to the engine that acts like `--default-ulimit nofile=1024:4000`.

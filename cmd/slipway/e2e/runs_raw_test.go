@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // toolsImage has a docker client, git and a shell; needTools makes it.

@@ -23,10 +23,10 @@ import (
 	"github.com/Shopify/toxiproxy/v2"
 	"github.com/rs/zerolog"
 
-	"github.com/slipway-ci/slipway/internal/base/testkit"
-	"github.com/slipway-ci/slipway/shared/logpath"
-	"github.com/slipway-ci/slipway/shared/objectstore"
-	"github.com/slipway-ci/slipway/shared/objectstore/s3dev/s3devtest"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore/s3dev/s3devtest"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
 
 // badStore is an S3 service behind a network that can be made bad, and a front

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/id"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/id"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // publisher is a finished step that counts its executions outside its workspace.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/forge/github/githubtest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/github/githubtest"
 )
 
 // A debug run whose command passes leaves the commit's failed status as it is, and sends no notification.

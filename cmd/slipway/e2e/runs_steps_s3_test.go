@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/logpath"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
 
 // inside is a step that runs the probe, in a container or as a process.

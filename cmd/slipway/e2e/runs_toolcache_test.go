@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/slipway-ci/slipway/shared/base/id"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/id"
-	"github.com/slipway-ci/slipway/shared/needs"
 )
 
 // toolResult is the last step of a run with one tool cache.

@@ -21,9 +21,9 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/e2e/internal/iamgate"
-	"github.com/slipway-ci/slipway/internal/base/freeport"
-	"github.com/slipway-ci/slipway/internal/base/testkit"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/freeport"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 const (

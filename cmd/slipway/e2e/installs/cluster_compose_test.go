@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/runtime/runtimetest"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/agent/runs/runtime/runtimetest"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 const patience = 3 * time.Minute

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/base/freeport"
-	"github.com/slipway-ci/slipway/internal/base/shellword"
+	"github.com/slipway-ci/slipway/shared/base/freeport"
+	"github.com/slipway-ci/slipway/shared/base/shellword"
 )
 
 // guestTimeout ends a boot or a script that hangs. Emulation is about 15 times slower than the host.

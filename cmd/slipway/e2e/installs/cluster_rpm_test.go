@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // TestE2EPackagesRPM is TestE2EPackages with the .rpm, by rpm itself: what it calls the

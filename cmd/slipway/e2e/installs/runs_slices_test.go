@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/agent/runtime/runtimetest"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/agent/runs/runtime/runtimetest"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
 // TestE2ESlices runs a step on a host where systemd has the engine's control groups, as

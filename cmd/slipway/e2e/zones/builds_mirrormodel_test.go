@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/static"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
-	"github.com/slipway-ci/slipway/internal/base/testkit"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 // TestE2EMirrorMatchesDirectPulls plays one seeded history of a tag and its registry twice: without the mirror and with it.

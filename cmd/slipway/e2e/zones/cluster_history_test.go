@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slipway-ci/slipway/client"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/client"
-	"github.com/slipway-ci/slipway/internal/base/testkit"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 // running is true of a step whose process has begun, or is over.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
-	"github.com/slipway-ci/slipway/internal/base/testkit"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/launch"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 // patience is how long an event may take on a starved machine.

@@ -19,8 +19,8 @@ import (
 
 	"github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/e2e/internal/soakcheck"
-	"github.com/slipway-ci/slipway/internal/base/testkit"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 var (

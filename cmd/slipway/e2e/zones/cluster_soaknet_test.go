@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/e2e/internal/soakcheck"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 )
 
 // The test's own servers. The hub is a network namespace of its own, so the ports are free.

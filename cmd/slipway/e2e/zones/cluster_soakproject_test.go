@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/e2e/internal/soakcheck"
-	"github.com/slipway-ci/slipway/coordinator/forge/forgetest"
-	"github.com/slipway-ci/slipway/coordinator/forge/gitea/giteatest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/gitea/giteatest"
 )
 
 const (

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/shared/gossip"
-	"github.com/slipway-ci/slipway/shared/id"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
-	"github.com/slipway-ci/slipway/shared/pki"
+	"github.com/slipway-ci/slipway/shared/base/id"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
+	"github.com/slipway-ci/slipway/shared/cluster/gossip"
+	"github.com/slipway-ci/slipway/shared/cluster/pki"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

@@ -18,7 +18,7 @@ import (
 
 	"github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

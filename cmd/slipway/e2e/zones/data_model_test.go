@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/base/testkit"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
 var modelRounds = flag.Int("datamodel.rounds", 1, "how often the full form of TestE2EDataModel plays each operation")

@@ -18,8 +18,8 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/slipway-ci/slipway/client"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
+	"github.com/slipway-ci/slipway/shared/base/needs"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

@@ -25,11 +25,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slipway-ci/slipway/client"
-	"github.com/slipway-ci/slipway/cmd/slipway/internal/base/launch"
-	"github.com/slipway-ci/slipway/internal/base/testkit"
+	"github.com/slipway-ci/slipway/cmd/slipway/base/launch"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
-	"github.com/slipway-ci/slipway/shared/lifecycle"
-	"github.com/slipway-ci/slipway/shared/needs"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
+	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/base/testkit"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/slipway-ci/slipway/shared/join"
+	"github.com/slipway-ci/slipway/shared/fleet/join"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/lifecycle"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )

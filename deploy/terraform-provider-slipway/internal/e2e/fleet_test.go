@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/internal/base/freeport"
+	"github.com/slipway-ci/slipway/shared/base/freeport"
 )
 
 // fleet is a cluster with the guide's prerequisites: a sign-in provider, a driver and two repositories.

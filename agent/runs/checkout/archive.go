@@ -1,0 +1,205 @@
+package checkout
+
+import (
+	"archive/tar"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/slipway-ci/slipway/agent/runs/filetimes"
+	"github.com/slipway-ci/slipway/agent/runs/preparation"
+	"github.com/slipway-ci/slipway/shared/base/retry"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// These limits bound the cost of a malicious source archive.
+const (
+	maxArchiveBytes = 8 << 30
+	maxArchiveFiles = 1_000_000
+)
+
+// archived is the suffix of a cached source archive. It is stored and evicted like a mirror.
+const archived = ".archive"
+
+// storeMaxBackoff is the longest pause between two requests to an unavailable store.
+const storeMaxBackoff = 15 * time.Second
+
+// storeTimeout limits how long a step waits for the store.
+const storeTimeout = 10 * time.Minute
+
+// unpack puts a source archive into target. Every path goes through os.Root,
+// so that no name and no link leads out of the workspace.
+func (m *Manager) unpack(ctx context.Context, req Request, target string, logLine func(string)) error {
+	begun := time.Now()
+	kept, err := m.cacheArchive(ctx, req, logLine)
+	if err != nil {
+		return fmt.Errorf("cannot fetch the source archive: %w", err)
+	}
+	in, err := os.Open(packed(kept))
+	if err != nil {
+		return fmt.Errorf("cannot open the source archive: %w", err)
+	}
+	defer in.Close()
+	root, err := os.OpenRoot(target)
+	if err != nil {
+		return fmt.Errorf("cannot open the workspace: %w", err)
+	}
+	defer root.Close()
+	files, err := extract(ctx, root, in, submoduleFilter(req.Checkout.Submodules, logLine))
+	if err != nil {
+		return fmt.Errorf("cannot unpack the source archive: %w", err)
+	}
+	logLine(fmt.Sprintf("unpacked %d files of the work tree in %.1f s", files, time.Since(begun).Seconds()))
+	err = m.limitHistory(ctx, req, root, kept, logLine)
+	if err != nil {
+		return fmt.Errorf("cannot limit the uploaded history to depth %d: %w", req.Checkout.Depth, err)
+	}
+	return nil
+}
+
+// cacheArchive returns the directory in which this host caches the archive for all steps. It waits for an unavailable
+// store, because the step would probably fail on another host too. The wait is limited, because only this host's
+// connection may be broken.
+func (m *Manager) cacheArchive(ctx context.Context, req Request, logLine func(string)) (string, error) {
+	kept := filepath.Join(m.cfg.Dir, "mirrors", string(req.Tenant), safeName(req.Source.Archive)+archived)
+	pause := retry.Spread(500*time.Millisecond, storeMaxBackoff)
+	for n, begun := 1, time.Now(); ; n++ {
+		err := m.download(ctx, req, kept)
+		if ci.KindOf(err) != ci.Unavailable || time.Since(begun) > storeTimeout {
+			return kept, err
+		}
+		if n == 1 {
+			logLine(fmt.Sprintf("cannot fetch the work tree yet; retrying until the object store responds: %v", err))
+		}
+		if !retry.Pause(ctx, pause.Next()) {
+			return "", ctx.Err()
+		}
+	}
+}
+
+// download fetches the archive, unless it is cached.
+func (m *Manager) download(ctx context.Context, req Request, kept string) error {
+	unlock, err := m.lock(ctx, kept, req.Attempt)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if _, err := os.Stat(kept); err == nil {
+		m.touch(kept)
+		return nil
+	}
+	if m.cfg.Archive == nil {
+		return errors.New("this agent has no bucket")
+	}
+	in, err := m.cfg.Archive(ctx, req.Tenant, req.Source.Archive)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	part := kept + ".new"
+	if err := m.empty(part); err != nil {
+		return err
+	}
+	defer os.RemoveAll(part)
+	if err := save(packed(part), in, req.Source.Archive); err != nil {
+		return err
+	}
+	info, err := os.Stat(packed(part))
+	if err == nil {
+		preparation.Downloaded(ctx, info.Size())
+	}
+	return os.Rename(part, kept)
+}
+
+func packed(kept string) string { return filepath.Join(kept, "source.tar.zst") }
+
+// save writes an archive whose SHA-256 must be want. It syncs the file, because the checksum is not verified again.
+func save(name string, in io.Reader, want string) error {
+	out, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer out.Close()
+	sum := sha256.New()
+	n, err := io.Copy(io.MultiWriter(out, sum), io.LimitReader(in, maxArchiveBytes+1))
+	if err != nil {
+		return err
+	}
+	if n > maxArchiveBytes {
+		return ci.Errorf(ci.Invalid, "the source archive has more than %d bytes: add large files to .gitignore", int64(maxArchiveBytes))
+	}
+	if got := hex.EncodeToString(sum.Sum(nil)); got != want {
+		return ci.Errorf(ci.Invalid, "the source archive has sha256 %s, not %s: send it again", got, want)
+	}
+	return out.Sync()
+}
+
+func extract(ctx context.Context, root *os.Root, r io.Reader, wanted func(*tar.Header) bool) (int, error) {
+	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(256<<20))
+	if err != nil {
+		return 0, err
+	}
+	defer z.Close()
+	in := tar.NewReader(z)
+	left := int64(maxArchiveBytes)
+	for n := 0; ; n++ {
+		h, err := in.Next()
+		if errors.Is(err, io.EOF) {
+			return n, nil
+		}
+		if err != nil {
+			return n, err
+		}
+		if left -= h.Size; left < 0 || n >= maxArchiveFiles {
+			return n, fmt.Errorf("it holds more than %d bytes or %d files", int64(maxArchiveBytes), maxArchiveFiles)
+		}
+		if err := ctx.Err(); err != nil {
+			return n, err
+		}
+		if !wanted(h) {
+			continue
+		}
+		if err := extractOne(root, in, h); err != nil {
+			return n, fmt.Errorf("%s: %w", h.Name, err)
+		}
+	}
+}
+
+func extractOne(root *os.Root, in io.Reader, h *tar.Header) error {
+	name := path.Clean(h.Name)
+	if !fs.ValidPath(name) {
+		return errors.New("its path is outside the workspace")
+	}
+	if dir := path.Dir(name); dir != "." {
+		if err := root.MkdirAll(dir, 0o755); err != nil {
+			return err
+		}
+	}
+	switch h.Typeflag {
+	case tar.TypeDir:
+		return root.MkdirAll(name, 0o755)
+	case tar.TypeSymlink:
+		return root.Symlink(h.Linkname, name)
+	case tar.TypeReg:
+		f, err := root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, fs.FileMode(h.Mode).Perm()|0o600)
+		if err != nil {
+			return err
+		}
+		if _, err := io.Copy(f, in); err != nil {
+			f.Close()
+			return err
+		}
+		return errors.Join(filetimes.TouchOpen(f), f.Close())
+	}
+	return fmt.Errorf("a source archive may contain only files, directories and links, not type %q", h.Typeflag)
+}

@@ -1,0 +1,80 @@
+package supervisor
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"time"
+
+	"github.com/slipway-ci/slipway/agent/runs/cachefiles"
+	"github.com/slipway-ci/slipway/agent/runs/workspacefiles"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/workspaces"
+)
+
+// leaveCarried moves what a step that has ended leaves for later ones out of its workspace. Copies of its artifacts
+// stay there for the upload. It can be repeated. After a failure, the commit reports a lost version.
+func (w *worker) leaveCarried(ctx context.Context) {
+	e := &w.entry
+	if e.Carried == nil {
+		return
+	}
+	w.takeBackCaches(e)
+	saved := filepath.Join(w.dir(), "artifacts")
+	how := workspacefiles.Leaving{
+		MountPoints: mountPoints(e),
+		Save:        func(since time.Time) error { return saveArtifacts(ctx, e, saved, since) },
+		Warn:        func(text string) { w.log.Say("warning: %s", text) },
+	}
+	if workspaces.PlanOf(e.Assignment.Inheritance).Keep {
+		how.Repository = path.Clean(e.Assignment.Step.Checkout.Path)
+	}
+	err := errors.Join(e.Carried.Leave(ctx, how), putBack(saved, e.Workspace.Dir))
+	if err != nil && ctx.Err() == nil {
+		w.log.Say("warning: cannot keep the workspace for later steps: %v", err)
+	}
+}
+
+// saveArtifacts copies the files that the step may upload to a directory. A report from before since is another step's.
+func saveArtifacts(ctx context.Context, e *Entry, dir string, since time.Time) error {
+	for _, spec := range e.Assignment.Step.Artifacts {
+		var oldest time.Time
+		if spec.Report() != "" {
+			oldest = since
+		}
+		err := cachefiles.CopySelected(ctx, e.Workspace.Dir, dir, spec.Paths, oldest)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func putBack(saved, workspace string) error {
+	var names []string
+	err := fs.WalkDir(os.DirFS(saved), ".", func(name string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			names = append(names, name)
+		}
+		return err
+	})
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return moveAll(saved, workspace, names)
+}
+
+// describeCarried adds what the step has started with to the result of its workspace.
+func describeCarried(e *Entry, results []ci.CacheResult) {
+	for i := range results {
+		if e.Carried != nil && results[i].Path == workspaces.CachePath {
+			results[i].Origin = e.Carried.Origin
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package supervisor
+
+import (
+	"context"
+	"errors"
+
+	"github.com/slipway-ci/slipway/agent/builds/composeimages"
+	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// Engines are the private Docker engines of a host. All methods are idempotent by attempt.
+type Engines interface {
+	// Available reports whether new attempts can get an engine.
+	Available() bool
+	// Attach starts the attempt's engine if necessary, and makes the step's directories visible to it. It
+	// returns the control group for the step's own container.
+	Attach(ctx context.Context, e *Entry, use EngineUse) (cgroupParent string, err error)
+	// Detach removes the attempt's resources from its engine, after the step's own container is gone.
+	Detach(ctx context.Context, a *Assignment) error
+	// Lost reports whether the engine has stopped since Attach.
+	Lost(ctx context.Context, a *Assignment) bool
+	// Written returns the bytes that the attempt has added to the engine's data.
+	Written(ctx context.Context, a *Assignment) (int64, error)
+	// Pressure returns the limits that the attempt has reached in its engine since Attach.
+	Pressure(ctx context.Context, a *Assignment) (EnginePressure, error)
+}
+
+// EnginePressure names the limits that an attempt has reached in its private engine.
+type EnginePressure struct {
+	Memory bool // the kernel killed a process
+	Pids   bool
+	Shared bool // with a concurrent attempt, which may be the cause
+	// Warnings has a line for each image that the engine has used although it may be out of date.
+	Warnings string
+}
+
+// EngineUse holds the arguments of Engines.Attach that are not in the journal entry.
+type EngineUse struct {
+	Executor  string
+	ReportDir string
+	TempDir   string // empty if the step shares none with its containers
+	Sockets   string // the directory with the step's Docker socket
+	NoDevices bool   // the step cannot create device nodes
+	Say       func(string)
+	// JoinNetwork, if set, receives the ID of a container through which the step can share the engine's network.
+	JoinNetwork func(container string)
+}
+
+// chooseEngine decides the engine of a build step or a GitHub Actions job once, when its attempt arrives.
+// The choice is journaled with the assignment, so it holds if the agent gains or loses private engines.
+// An attempt without host access always chooses a private engine, and is retried if there is none.
+func (d *Deps) chooseEngine(a *Assignment) {
+	fallback := a.Step.EngineFallback()
+	if fallback == "" {
+		return
+	}
+	capabilities := []ci.Capability{fallback}
+	if d.Engines != nil && d.Engines.Available() {
+		capabilities = append(capabilities, ci.CapPrivateEngine)
+	}
+	onHost := ci.FallsBackToHost(fallback, capabilities, a.Restricted)
+	a.Step.PrivateEngine = !onHost
+	if onHost && a.Step.Actions != nil {
+		a.Step.Docker = ci.DockerHost
+	}
+}
+
+// dockerMode returns which Docker engine an attempt reaches, after chooseEngine.
+func dockerMode(a *Assignment) ci.DockerMode {
+	switch {
+	case a.Step.Build == nil:
+		return a.Step.Docker
+	case a.Step.PrivateEngine:
+		return ci.DockerPrivate
+	default:
+		return ci.DockerHost
+	}
+}
+
+// UsesHostEngine reports whether the attempt's Docker socket leads to the host's engine.
+func (a *Assignment) UsesHostEngine() bool { return dockerMode(a) == ci.DockerHost }
+
+// engines returns the host's engines if the attempt uses one of them, and nil otherwise.
+func (w *worker) engines(a *Assignment) Engines {
+	if dockerMode(a) != ci.DockerPrivate {
+		return nil
+	}
+	return w.sup.deps.Engines
+}
+
+// checkEngines rejects an attempt that needs a private engine which the agent cannot start.
+func (w *worker) checkEngines(a *Assignment) error {
+	engines := w.sup.deps.Engines
+	isAvailable := engines != nil && engines.Available()
+	if dockerMode(a) == ci.DockerPrivate && !isAvailable {
+		return withReason(ci.ReasonInfra, errors.New("this agent has no private engines; run `slipway doctor` on its host"))
+	}
+	return nil
+}
+
+// attachEngine connects a step to its private engine, if it uses one.
+func (w *worker) attachEngine(ctx context.Context, e *Entry, endpoints Opened, spec *runtime.Spec) (err error) {
+	if dockerMode(&e.Assignment) != ci.DockerPrivate {
+		return nil
+	}
+	engines := w.sup.deps.Engines
+	spec.NoDevices = w.executor() == ci.ExecutorDocker // a process keeps the agent's privileges
+	use := EngineUse{Executor: w.executor(), ReportDir: w.reportDir(), Sockets: endpoints.Folder, NoDevices: spec.NoDevices, Say: spec.Say}
+	use.TempDir = w.tempDir(&e.Assignment)
+	if e.Assignment.Step.Actions != nil {
+		use.JoinNetwork = func(container string) { spec.NetworkOf = container }
+	}
+	spec.DockerSocket = false // the step creates nothing on the host's engine
+	if spec.CgroupParent, err = engines.Attach(ctx, e, use); err != nil {
+		return withReason(ci.ReasonInfra, err)
+	}
+	return nil
+}
+
+// untagComposeImages keeps a step from running the images that Compose built for it in an earlier run.
+// A private engine has none.
+func (w *worker) untagComposeImages(ctx context.Context, e *Entry, endpoints Opened) {
+	step := &e.Assignment.Step
+	if endpoints.Docker == "" || step.Build != nil || !e.Assignment.UsesHostEngine() {
+		return
+	}
+	err := composeimages.Untag(ctx, endpoints.Docker, composeimages.Project(step.ID, e.Workspace.Dir))
+	if err != nil {
+		w.log.Say("warning: without --build, Docker Compose may use the images of an earlier run: %v", err)
+	}
+}

@@ -1,0 +1,127 @@
+package supervisor
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/slipway-ci/slipway/agent/runs/preparation"
+	"github.com/slipway-ci/slipway/shared/ci"
+)
+
+// checkCachePaths checks what the step's caches would cover in its workspace.
+func checkCachePaths(e *Entry, logLine func(string)) error {
+	step := &e.Assignment.Step
+	for _, c := range step.Caches {
+		if err := checkCachePath(e.Workspace.Dir, c.Path, executorOf(step), logLine); err != nil {
+			return withReason(ci.ReasonInvalidPath, err)
+		}
+	}
+	return nil
+}
+
+func (w *worker) restoreInputs(ctx context.Context, a *Assignment, dir string, logLine func(string)) (err error) {
+	inputs := a.Step.Inputs
+	if len(inputs) == 0 {
+		return nil
+	}
+	ctx, finish := preparation.Start(ctx, "inputs", "")
+	defer finish()
+	d := &w.sup.deps
+	switch {
+	case d.InputsWithin != nil:
+		w.restored, err = d.InputsWithin(ctx, inputTimeout(a), inputs, dir, logLine)
+	case d.Inputs != nil:
+		err = d.Inputs(ctx, inputs, dir, logLine)
+	default:
+		err = ci.Errorf(ci.Unsupported, "this agent cannot restore inputs")
+	}
+	if err != nil {
+		return withReason(fileErrorReason(err, ci.ReasonInfra), err)
+	}
+	return nil
+}
+
+// inputTimeout returns how long an attempt waits for an unavailable bucket. Early attempts give up quickly,
+// because the fault may be local to this host. Later ones wait long enough to outlast an outage.
+func inputTimeout(a *Assignment) time.Duration {
+	switch {
+	case len(a.Step.Retry) == 0 || a.Number > 2:
+		return 10 * time.Minute
+	case a.Number == 2:
+		return time.Minute
+	default:
+		return 20 * time.Second
+	}
+}
+
+// checkCachePath warns of files that a cache hides, and refuses a cache that cannot be mounted.
+func checkCachePath(workspace, name, executor string, logLine func(string)) error {
+	if _, home := ci.HomePath(name); home || filepath.IsAbs(name) {
+		return nil
+	}
+	f, err := openIn(workspace, name)
+	if err != nil {
+		return nil //nolint:nilerr // nothing is there, or the runtime reports what is
+	}
+	defer func() { _ = f.Close() }()
+	if info, err := f.Stat(); err == nil && !info.IsDir() {
+		return fmt.Errorf("cannot mount the cache at %s: the workspace has a file there, and a cache is a directory", name)
+	}
+	hidden, _ := f.Readdirnames(1)
+	switch {
+	case len(hidden) == 0:
+	case executor == ci.ExecutorProcess:
+		return fmt.Errorf("cannot mount the cache at %s: the workspace has files there, such as %s; cache a directory without committed files", name, hidden[0])
+	default:
+		logLine(fmt.Sprintf("warning: the cache at %s hides the workspace's files there, such as %s; cache a directory without committed files", name, hidden[0]))
+	}
+	return nil
+}
+
+// bypassedCaches returns a warning for each cache whose files the step wrote to the workspace instead.
+func bypassedCaches(e *Entry) []string {
+	var warnings []string
+	for _, c := range e.Caches {
+		if isBypassed(e, c) {
+			warnings = append(warnings, fmt.Sprintf("warning: the files written to %s are not in the cache: "+
+				"the step replaced the directory, so delete only its contents, or set mode: snapshot", c.Target))
+		}
+	}
+	return warnings
+}
+
+// isBypassed reports whether a process step has replaced the link to a cache with a directory that has files.
+func isBypassed(e *Entry, c CacheLease) bool {
+	if c.Moved || executorOf(&e.Assignment.Step) != ci.ExecutorProcess {
+		return false
+	}
+	f, err := openIn(e.Workspace.Dir, c.Target) // which does not follow the link to a cache
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }()
+	names, _ := f.Readdirnames(1)
+	return len(names) > 0
+}
+
+func openIn(dir, name string) (*os.File, error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = root.Close() }()
+	return root.OpenFile(filepath.Clean(name), os.O_RDONLY|syscall.O_NONBLOCK, 0)
+}
+
+// fileErrorReason returns ReasonInvalidPath for a mistake in the workflow's paths, and fallback for an
+// infrastructure failure.
+func fileErrorReason(err error, fallback ci.Reason) ci.Reason {
+	if kind := ci.KindOf(err); kind == ci.Invalid || kind == ci.Exhausted {
+		return ci.ReasonInvalidPath
+	}
+	return fallback
+}

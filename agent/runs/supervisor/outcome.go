@@ -1,0 +1,128 @@
+package supervisor
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"syscall"
+
+	"github.com/slipway-ci/slipway/agent/identity/mask"
+	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
+)
+
+// exitOutcome returns the outcome of a step that exited by itself. Unless the step completes by exit only,
+// its final report takes precedence over the exit code, so a reported failure overrides exit 0.
+func exitOutcome(e runtime.Exit, c ci.Completion, r *logpath.Report) Outcome {
+	o := Outcome{Exited: true, ExitCode: e.Code}
+	switch {
+	case e.Reason == ci.ReasonDockerRestarted || e.Reason == ci.ReasonInfra || e.Reason == ci.ReasonSelfFenced:
+		// The step's own result is unknown, and the step is not at fault.
+		o = Outcome{State: ci.AttemptLost, Reason: e.Reason, Message: e.Message}
+	case c != ci.CompletionExit && r != nil && r.State.Final():
+		o.State, o.Reason, o.Message = reportedResult(*r)
+	case e.Reason != ci.ReasonNone:
+		o.State, o.Reason, o.Message = ci.AttemptFailed, e.Reason, e.Message
+	case e.Code != 0:
+		o.State, o.Reason, o.Message = ci.AttemptFailed, ci.ReasonExitCode, fmt.Sprintf("exit code %d", e.Code)
+		if e.Message != "" { // the runtime knows the cause, such as a missing executable
+			o.Message += ": " + e.Message
+		}
+	case c == ci.CompletionReport:
+		o.State, o.Reason, o.Message = ci.AttemptFailed, ci.ReasonNoReport,
+			"the step ended without a final report: write SUCCESS to $SLIPWAY_REPORT_DIR/complete or to $LOG_PATH/complete"
+	default:
+		o.State = ci.AttemptSucceeded
+	}
+	return o
+}
+
+// reportedResult returns the state, reason and message for a step's final report.
+func reportedResult(r logpath.Report) (ci.AttemptState, ci.Reason, string) {
+	if r.State == logpath.ReportFailed {
+		message := r.Message
+		if message == "" {
+			message = "the step reported a failure"
+		}
+		return ci.AttemptFailed, ci.ReasonReportedFailure, message
+	}
+	return ci.AttemptSucceeded, ci.ReasonNone, r.Message
+}
+
+// canceledOutcome returns the outcome of an attempt that the coordinator has canceled or timed out.
+func canceledOutcome(w ci.Want, reason ci.Reason) Outcome {
+	if w == ci.WantTimeout {
+		if reason == ci.ReasonNone {
+			reason = ci.ReasonTimeout
+		}
+		return Outcome{State: ci.AttemptTimedOut, Reason: reason, Message: "stopped: the step timed out"}
+	}
+	if reason == ci.ReasonNone {
+		reason = ci.ReasonCanceledUser
+	}
+	return Outcome{State: ci.AttemptCanceled, Reason: reason, Message: "canceled"}
+}
+
+// rejectedOutcome returns the outcome of an attempt that failed before its command ran.
+func rejectedOutcome(err error) Outcome {
+	return Outcome{State: ci.AttemptRejected, Reason: reasonOf(err), Message: truncateText(err.Error(), maxMessage)}
+}
+
+// withReason attaches the reason that users see to an error, unless it already has one.
+func withReason(reason ci.Reason, err error) error {
+	var p *runtime.Problem
+	if err == nil || errors.As(err, &p) {
+		return err
+	}
+	return &runtime.Problem{Reason: reason, Err: err}
+}
+
+// reasonOf returns the reason attached to an error, by default ReasonInfra. A full disk overrides any other
+// reason.
+func reasonOf(err error) ci.Reason {
+	var p *runtime.Problem
+	switch {
+	case errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT):
+		return ci.ReasonDiskFull
+	case errors.As(err, &p) && p.Reason != ci.ReasonNone:
+		return p.Reason
+	default:
+		return ci.ReasonInfra
+	}
+}
+
+// mergeOutputs sets the masked outputs from the step's outputs file and its last report, and returns lines
+// for the step's log. Unreadable or oversized outputs fail a step that passed, because later steps would run
+// without them.
+func (o *Outcome) mergeOutputs(masker *mask.Masker, files map[string]string, unreadable error, r *logpath.Report) (notes []string) {
+	o.Outputs = map[string]string{}
+	maps.Copy(o.Outputs, files)
+	if r != nil {
+		maps.Copy(o.Outputs, r.Outputs)
+	}
+	o.Outputs, notes = maskOutputs(masker, o.Outputs)
+	if size := outputSize(o.Outputs); size > logpath.MaxOutputs {
+		o.Outputs, notes = map[string]string{}, nil
+		unreadable = fmt.Errorf("cannot use outputs: the file and the report have %d bytes of outputs together, and the limit is %d", size, logpath.MaxOutputs)
+	}
+	if unreadable != nil && o.State == ci.AttemptSucceeded {
+		o.State, o.Reason, o.Message = ci.AttemptFailed, ci.ReasonReportedFailure, unreadable.Error()
+	}
+	for i, warning := range notes {
+		notes[i] = "warning: " + warning
+		o.Message = strings.TrimPrefix(o.Message+"; "+notes[i], "; ")
+	}
+	if unreadable != nil {
+		notes = append(notes, unreadable.Error())
+	}
+	return notes
+}
+
+func outputSize(outputs map[string]string) (size int) {
+	for k, v := range outputs {
+		size += len(k) + len(v)
+	}
+	return size
+}

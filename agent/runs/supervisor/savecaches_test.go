@@ -1,0 +1,115 @@
+package supervisor
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/caches"
+)
+
+// uploadingCaches calls save in place of an upload.
+type uploadingCaches struct {
+	Caches
+	save func()
+}
+
+func (c uploadingCaches) Save(context.Context, ci.AttemptID, func(string)) { c.save() }
+
+func TestOutcomeWaitsForRemoteCaches(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		upload, timeout time.Duration
+		cancel, held    bool
+	}{
+		"ordinary upload":  {upload: remoteCacheWait - time.Second, timeout: time.Hour, held: true},
+		"slow upload":      {upload: remoteCacheWait + time.Second},
+		"near the timeout": {upload: 21 * time.Second, timeout: 20 * time.Second},
+		"canceled":         {upload: time.Second, cancel: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newFixture(t, exits(0))
+				w.set = []Assignment{assignment(func(a *Assignment) {
+					a.Step.Caches[0].Remote = true
+					a.Step.Timeout = c.timeout
+				})}
+				var held bool
+				save := func() {
+					if c.cancel {
+						w.mu.Lock()
+						w.set[0].Want = ci.WantCancel
+						w.mu.Unlock()
+						w.send()
+					}
+					time.Sleep(c.upload)
+					w.mu.Lock()
+					defer w.mu.Unlock()
+					held = len(w.reports) == 0
+				}
+				w.adjust = func(d *Deps) { d.Caches = uploadingCaches{d.Caches, save} }
+				w.runAgent()
+				w.checkClean()
+				final := w.report("01attempt", PhaseFinal)
+				if held != c.held || final == nil || final.Outcome != ci.AttemptSucceeded {
+					t.Errorf("held until the upload's end: %t; reports: %+v", held, w.reports)
+				}
+			})
+		})
+	}
+}
+
+// committingCaches leaves a version, and records how the attempt has ended.
+type committingCaches struct {
+	uploadingCaches
+	ending *caches.Ending
+}
+
+func (c committingCaches) Commit(_ context.Context, _ ci.AttemptID, how caches.Ending, _ func(string)) []ci.CacheResult {
+	*c.ending = how
+	return []ci.CacheResult{{Version: "v1"}}
+}
+
+func (committingCaches) Aliases(ci.AttemptID, string) ([]string, error) { return nil, nil }
+
+func (committingCaches) Unmount(ci.AttemptID)                   {}
+func (committingCaches) Unsaved(ci.AttemptID) []string          { return nil }
+func (committingCaches) HandOver(context.Context, ci.AttemptID) {}
+
+func TestReportsNameVersionsBeforeTheirUpload(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		code int
+		want caches.Ending
+	}{
+		"passed": {0, caches.Passed},
+		"failed": {1, caches.Failed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newFixture(t, exits(c.code))
+				w.set = []Assignment{assignment(func(a *Assignment) {
+					a.Step.Caches[0].Remote = true
+					a.Inheritance = &ci.Inheritance{Followed: true}
+				})}
+				save := func() {
+					time.Sleep(time.Minute)
+					w.mu.Lock()
+					defer w.mu.Unlock()
+					if len(w.reports) == 0 {
+						t.Error("the outcome has waited for the upload")
+					}
+				}
+				var ending caches.Ending
+				w.adjust = func(d *Deps) { d.Caches = committingCaches{uploadingCaches{d.Caches, save}, &ending} }
+				w.runAgent()
+				w.checkClean()
+				if ending != c.want || len(w.reports[0].Caches) != 1 {
+					t.Errorf("committed as %d, want %d; reports: %+v", ending, c.want, w.reports)
+				}
+			})
+		})
+	}
+}

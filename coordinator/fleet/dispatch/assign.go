@@ -1,0 +1,196 @@
+package dispatch
+
+import (
+	"cmp"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/slipway-ci/slipway/coordinator/runs/reuse"
+	"github.com/slipway-ci/slipway/coordinator/runs/stepinputs"
+	"github.com/slipway-ci/slipway/coordinator/state"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/platform"
+	"github.com/slipway-ci/slipway/shared/fleet/withheld"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/wire"
+	"github.com/slipway-ci/slipway/shared/workflow/expr"
+)
+
+// assignment builds the message that an agent needs to run an attempt of a step.
+func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attempt) (*pb.Assignment, error) {
+	root := s.cfg.Root
+	if r.Workflow == nil || r.Workflow.Step(step) == nil {
+		return nil, ci.Errorf(ci.Internal, "run %s has no definition of step %s", r.ID, step)
+	}
+	def, err := expr.RenderStep(r, r.Workflow.Step(step))
+	if err != nil {
+		return nil, err
+	}
+	// Use the resources that the scheduler reserved, because a retry rule may have raised them.
+	def.Resources = def.OwnResources(at.Resources)
+	def.Services = expr.WithStartedServices(r, &def).Services
+	def = *def.WithoutSecrets(at.MissingSecrets)
+	grants := toolCaches(v, r.ForReading(), r.Workflow.Step(step), at)
+	var toolContext []byte
+	if len(grants) > 0 {
+		toolContext = reuse.ToolContext(v, r.ForReading(), &def, at)
+	}
+	if def.Actions != nil {
+		job := ci.ActionsStep{Secrets: def.Actions.Secrets, Permissions: def.Actions.Permissions, Features: def.Actions.Features}
+		if job.Task, err = jobTask(v, r, step, at); err != nil {
+			return nil, err
+		}
+		def.Actions = &job
+	}
+	def.Inputs = stepinputs.Locate(root, r, def.Inputs)
+	if err := attach(v, r, at, &def); err != nil {
+		return nil, err
+	}
+	if def.Attachment != nil {
+		s.addCloudEnv(def.Env)
+	}
+	if r.Debug == nil {
+		def.Withheld = reuse.Withheld(r, &def)
+	}
+	clearCoordinatorFields(&def)
+	def.RunEngine = def.MayUsePrivateEngine() && (r.HasOwnEngine() || r.JobEnvironment(step) != "")
+	vars := expr.Variables(r, step)
+	outputs := map[string]string{}
+	for name, value := range vars {
+		if strings.HasPrefix(name, "STEP_") {
+			outputs[name] = value
+		}
+	}
+	agent := v.Agent(at.Agent)
+	def.Caches = cachesFor(agent, def.Caches)
+	def.Upload = uploadToRepeat(r.Workflow.Step(step), at, agent)
+	restricted := !v.Tenant(r.Tenant).HasHostAccess(at.Trust, pool(v, agent))
+	if def.Docker == ci.DockerRaw && at.State < ci.AttemptAccepted && !v.Tenant(r.Tenant).Granted(ci.GrantDockerRaw) {
+		return nil, ci.Errorf(ci.Forbidden, "tenant %s no longer holds the grant %s", r.Tenant, ci.GrantDockerRaw)
+	}
+	requires := v.Requires(r, &def)
+	if def.Actions != nil && !slices.Contains(agent.Capabilities, def.EngineFallback()) {
+		requires = append(requires, ci.CapPrivateEngine) // this agent does not choose the job's engine
+	}
+	if restricted {
+		requires = append(requires, ci.CapRestricted)
+		limitProcesses(&def)
+	}
+	for _, c := range requires {
+		// The agent may have been downgraded, or the grant revoked, since the placement.
+		if at.State < ci.AttemptAccepted && !slices.Contains(agent.Capabilities, c) {
+			return nil, ci.Errorf(ci.Unsupported, "the step needs a capability that its agent lacks: %s", withheld.Sentence(agent, c))
+		}
+	}
+	// Only the coordinator reads RepoSubject, and an older agent refuses a field that it does not know.
+	def.IDTokens = slices.Clone(def.IDTokens)
+	for i := range def.IDTokens {
+		def.IDTokens[i].RepoSubject = false
+	}
+	workflowKey, partition := cacheNames(v, r.ForReading(), at.Trust)
+	var removals []ci.CacheRemoval
+	if len(def.Caches) > 0 || def.Workspace != "" {
+		removals = state.CacheRemovalsOf(v, r.Tenant)
+	}
+	ancestors := cacheAncestors(r.Workflow, &def)
+	return wire.AssignmentMessage(&wire.Assignment{
+		WorkflowKey: workflowKey, Partition: partition, CacheRemovals: removals, Platform: platform.UnlessDefault(agent),
+		CacheAncestors: ancestors, UnsavedCaches: unsavedCaches(r, ancestors), Inheritance: inheritance(v, r, &def, at),
+		ToolCaches: grants, ToolContext: toolContext,
+		Attempt: at.ID, Fence: at.Fence, Number: at.Number, Generation: at.Generation,
+		Tenant: r.Tenant, Run: r.ID, RunState: ci.RunState(vars["RUN_STATE"]), RunReason: r.Reason,
+		Workflow: r.Workflow.Name, Step: def, Source: r.Source,
+		Params: expr.Params(r, step), Outputs: outputs,
+		LogPath:   logpath.New(root, r.Tenant, r.ID, step, at.Number, at.Fence).String(),
+		CacheSeed: cacheSeed(v.Cluster().Seed, r.Tenant, cacheScope(r, at.Trust)),
+		Want:      at.Want, WantReason: at.WantReason, State: at.State,
+		Trust: at.Trust, Fork: at.Trust == ci.TrustUntrusted, Restricted: restricted, Requires: requires,
+		Credentials: def.ReceivesSecrets() || r.JobEnvironment(step) != "" || slices.Contains(requires, ci.CapGitCredentials),
+		NoCache:     slices.Contains(requires, ci.CapNoCache),
+	})
+}
+
+// cacheAncestors returns the steps whose changes a step may expect in its remote caches. It serves fleets with agents before 0.7.0.
+func cacheAncestors(w *ci.Workflow, step *ci.Step) (ids []string) {
+	isRemote := func(c ci.CacheSpec) bool { return c.Remote }
+	if !slices.ContainsFunc(step.Caches, isRemote) {
+		return nil
+	}
+	ancestors := reuse.Ancestors(w, step)
+	for i := range w.Steps {
+		other := &w.Steps[i]
+		precedesFinally := step.Finally && !other.Finally
+		earlier := ancestors[other.ID] || precedesFinally
+		if earlier && slices.ContainsFunc(other.Caches, isRemote) {
+			ids = append(ids, other.ID)
+		}
+	}
+	return ids
+}
+
+// unsavedCaches returns the changes that the latest attempts of some steps could not upload.
+func unsavedCaches(r *ci.Run, steps []string) (ids []string) {
+	if len(steps) == 0 {
+		return nil
+	}
+	for _, s := range r.Steps {
+		if len(s.Attempts) == 0 {
+			continue
+		}
+		unsaved := s.Attempts[len(s.Attempts)-1].UnsavedCaches
+		if len(unsaved) > 0 && slices.Contains(steps, s.ID) {
+			ids = append(ids, unsaved...)
+		}
+	}
+	return ids
+}
+
+// limitProcesses gives a step and its services the default process limit, unless they set one.
+func limitProcesses(def *ci.Step) {
+	def.Resources.Pids = cmp.Or(def.Resources.Pids, state.DefaultPids)
+	def.Services = slices.Clone(def.Services)
+	for i := range def.Services {
+		r := &def.Services[i].Resources
+		r.Pids = cmp.Or(r.Pids, state.DefaultPids)
+	}
+}
+
+// cacheSeed derives the secret that names a tenant's caches on every agent. It reveals neither the cluster's
+// seed nor another tenant's.
+func cacheSeed(seed []byte, t ci.TenantID, scope string) string {
+	mac := hmac.New(sha256.New, seed)
+	_, _ = mac.Write([]byte("caches of tenant " + string(t) + scope)) // never fails
+	return hex.EncodeToString(mac.Sum(nil))
+}
+
+// cacheScope keeps less trusted runs from writing the caches of more trusted
+// ones. Each fork pull request has caches of its own, and so have the promotions of each
+// service to each environment, because they hold secrets that an unapproved build must not reach.
+func cacheScope(r *ci.Run, trust ci.Trust) string {
+	if p := r.Promotion(); p != nil {
+		return "\x00promotion\x00" + trust.String() + "\x00" + p.Service + "\x00" + r.Environment
+	}
+	switch trust {
+	case ci.TrustProtected:
+		return "\x00protected"
+	case ci.TrustUntrusted:
+		return "\x00untrusted\x00" + r.Source.Repo + "\x00" + r.Source.Ref
+	default:
+		return ""
+	}
+}
+
+// clearCoordinatorFields empties the fields tagged agent:"-". Agents refuse fields
+// that they do not know, and need no upgrade for those that only coordinators read.
+func clearCoordinatorFields(s *ci.Step) {
+	for field, value := range reflect.ValueOf(s).Elem().Fields() {
+		if field.Tag.Get("agent") == "-" {
+			value.SetZero()
+		}
+	}
+}

@@ -1,0 +1,80 @@
+// Package uploadcopy opens an uploaded work tree as a git repository on this coordinator.
+package uploadcopy
+
+import (
+	"context"
+	"io"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/slipway-ci/slipway/coordinator/forges/forge"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
+)
+
+const maxDecoderMemory = 256 << 20
+
+// Source has the uploads below Root, and the plain git driver that copies them.
+type Source struct {
+	Bucket objectstore.Bucket
+	Root   string
+	Git    func(forge.Config) (forge.Forge, error)
+}
+
+// driver is implemented by plain git.
+type driver interface {
+	forge.Copier
+	ForCopy(forge.Copy) forge.Forge
+}
+
+// Ref returns the branch that has the uploaded files.
+func Ref(src ci.Source) string {
+	ref := forge.BranchPrefix + src.Branch
+	if forge.IsRef(ref) {
+		return ref
+	}
+	return forge.BranchPrefix + "main"
+}
+
+// Open returns the repository of an upload, and a client that reads its commits under any repository name.
+func (s Source) Open(ctx context.Context, tenant ci.TenantID, src ci.Source) (forge.Copy, forge.Forge, error) {
+	client, err := s.Git(forge.Config{})
+	if err != nil {
+		return nil, nil, err
+	}
+	git, ok := client.(driver)
+	if !ok {
+		return nil, nil, ci.Errorf(ci.Unsupported, "the git driver cannot copy a repository")
+	}
+	key := logpath.Source(s.Root, tenant, src.Archive)
+	local, err := git.Import(ctx, key, Ref(src), func() (io.ReadCloser, error) { return s.unpack(ctx, key) })
+	if err != nil {
+		return nil, nil, err
+	}
+	return local, git.ForCopy(local), nil
+}
+
+func (s Source) unpack(ctx context.Context, key string) (io.ReadCloser, error) {
+	object, err := s.Bucket.Get(ctx, key, 0, -1)
+	if err != nil {
+		return nil, err
+	}
+	z, err := zstd.NewReader(object, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxDecoderMemory))
+	if err != nil {
+		object.Close()
+		return nil, err
+	}
+	return unpacked{z, object}, nil
+}
+
+type unpacked struct {
+	*zstd.Decoder
+	object io.Closer
+}
+
+// Close implements io.Closer.
+func (u unpacked) Close() error {
+	u.Decoder.Close()
+	return u.object.Close()
+}

@@ -1,0 +1,165 @@
+package reuse
+
+import (
+	"archive/tar"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+	"golang.org/x/sync/semaphore"
+	"golang.org/x/sync/singleflight"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
+)
+
+const (
+	// treeTimeout bounds the listing of a run's files, with its wait for a turn.
+	treeTimeout = time.Minute
+	// treesPerTenant bounds the concurrent listings, so that one tenant's slow server delays no other.
+	treesPerTenant = 4
+	// maxCachedFiles bounds the cache of listings, and the listing of an uploaded work tree.
+	maxCachedFiles = 500_000
+	maxCachedTrees = 256
+	maxUploadBytes = 8 << 30
+)
+
+// trees lists the files of runs, once for all of their steps.
+type trees struct {
+	loop    *Loop
+	flights singleflight.Group
+
+	mu     sync.Mutex
+	turns  map[ci.TenantID]*semaphore.Weighted
+	cached []cachedTree // oldest first
+}
+
+type cachedTree struct {
+	key   string
+	files []File
+}
+
+// of returns the files of a run's source, sorted by path. The caller must not change them.
+func (t *trees) of(ctx context.Context, r *ci.Run) ([]File, error) {
+	if r.Source.Archive == "" && r.Source.SHA == "" {
+		return nil, nil
+	}
+	// The trust level decides which credentials read the repository.
+	key := fmt.Sprintf("%q", []string{string(r.Tenant), string(r.Trust), r.Source.Repo, r.Source.SHA, r.Source.Archive})
+	value, err, _ := t.flights.Do(key, func() (any, error) {
+		files, turns := t.find(key, r.Tenant)
+		if files != nil {
+			return files, nil
+		}
+		ctx, cancel := context.WithTimeout(ctx, treeTimeout)
+		defer cancel()
+		err := turns.Acquire(ctx, 1)
+		if err != nil {
+			return nil, err
+		}
+		defer turns.Release(1)
+		files, err = t.list(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		slices.SortStableFunc(files, func(a, b File) int { return strings.Compare(a.Path, b.Path) })
+		t.keep(key, files)
+		return files, nil
+	})
+	files, _ := value.([]File)
+	return files, err
+}
+
+func (t *trees) find(key string, tenant ci.TenantID) ([]File, *semaphore.Weighted) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, c := range t.cached {
+		if c.key == key {
+			return c.files, nil
+		}
+	}
+	if t.turns[tenant] == nil {
+		t.turns[tenant] = semaphore.NewWeighted(treesPerTenant)
+	}
+	return nil, t.turns[tenant]
+}
+
+func (t *trees) keep(key string, files []File) {
+	if len(files) == 0 {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.cached = append(t.cached, cachedTree{key, files})
+	total := 0
+	for _, c := range t.cached {
+		total += len(c.files)
+	}
+	for len(t.cached) > 1 && (total > maxCachedFiles || len(t.cached) > maxCachedTrees) {
+		total -= len(t.cached[0].files)
+		t.cached = slices.Delete(t.cached, 0, 1)
+	}
+}
+
+func (t *trees) list(ctx context.Context, r *ci.Run) ([]File, error) {
+	if r.Source.Archive != "" {
+		return t.listUpload(ctx, r)
+	}
+	files, err := t.loop.Commit(ctx, r)
+	if err != nil && r.Trigger == nil {
+		// Any member can name any URL, and must not learn what a server near the coordinator answers.
+		t.loop.Log.InfoContext(ctx, "cannot list the commit of a submitted run", "run", r.ID, "error", err)
+		return nil, errors.New("the coordinator cannot fetch the commit; add a git credential, link the repository, or use --local")
+	}
+	return files, err
+}
+
+// listUpload reads a source archive. Like the agent, it verifies the archive's checksum.
+func (t *trees) listUpload(ctx context.Context, r *ci.Run) (files []File, _ error) {
+	object, err := t.loop.Bucket.Get(ctx, logpath.Source(t.loop.Root, r.Tenant, r.Source.Archive), 0, -1)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = object.Close() }()
+	whole := sha256.New()
+	packed := io.TeeReader(object, whole)
+	unpacked, err := zstd.NewReader(packed, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(256<<20))
+	if err != nil {
+		return nil, err
+	}
+	defer unpacked.Close()
+	archive := tar.NewReader(io.LimitReader(unpacked, maxUploadBytes))
+	for size := int64(0); ; {
+		h, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+		size += h.Size + int64(len(h.Name))
+		if len(files) == maxCachedFiles || size > maxUploadBytes || len(h.Name) > 4096 {
+			return nil, fmt.Errorf("the work tree has more than %d files or %d GiB", maxCachedFiles, maxUploadBytes>>30)
+		}
+		data := sha256.New()
+		_, _ = io.WriteString(data, h.Linkname+h.PAXRecords[ci.SubmoduleRecord]) // never fails
+		_, err = io.Copy(data, archive)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, File{Path: path.Clean(h.Name), Content: fmt.Sprintf("%c %o %x", h.Typeflag, h.Mode, data.Sum(nil))})
+	}
+	_, err = io.Copy(io.Discard, packed)
+	if err == nil && fmt.Sprintf("%x", whole.Sum(nil)) != r.Source.Archive {
+		err = errors.New("the uploaded work tree is damaged")
+	}
+	return files, err
+}

@@ -1,0 +1,44 @@
+package reuse
+
+import (
+	"fmt"
+	"maps"
+
+	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/base/id"
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/caches"
+	"github.com/slipway-ci/slipway/shared/runs/workspaces"
+)
+
+// AddWorkspaceConditions completes the plan of a rendered step's workspace. It has the conditions of cached results.
+// make and its like have no keys of their own, so the written commands and variables count too.
+func AddWorkspaceConditions(v *state.View, r *ci.Run, step *ci.Step, at *ci.Attempt, left *ci.Inheritance) {
+	if !workspaces.LeavesFiles(step) || r.Debug != nil {
+		return
+	}
+	plan := workspaces.PlanOf(left)
+	shared := caches.DecodeToolContext(ToolContext(v, r, step, at))
+	plan.Platform = shared.Host.Platform
+	plan.Pool = shared.Host.Pool
+	plan.Conditions = map[string]string{}
+	maps.Copy(plan.Conditions, shared.Conditions)
+	written := r.Workflow.Step(step.ID)
+	plan.Conditions["the command"] = id.Hash(fmt.Sprintf("%q %q %q", written.Commands(), written.Shell, step.Workdir))
+	for prefix, values := range map[string]map[string]string{"parameter ": r.Params, "stored variable ": r.Vars} {
+		for name, value := range values {
+			plan.Conditions[prefix+name] += id.Hash(value)
+		}
+	}
+	for _, env := range []map[string]string{r.Workflow.Env, written.Env} {
+		for name, template := range env {
+			plan.Conditions["variable "+name] += id.Hash(template)
+		}
+	}
+	if shared.Unshared != "" && step.Workspace == workspaces.Incremental {
+		plan.Earlier = nil
+		plan.Clean = shared.Unshared
+		plan.Keep = false
+	}
+	left.Workspace = plan.Encode()
+}

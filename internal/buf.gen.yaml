@@ -1,5 +1,0 @@
-version: v2
-plugins:
-  - local: protoc-gen-go
-    out: .
-    opt: module=github.com/slipway-ci/slipway/internal

@@ -1,7 +1,0 @@
-# Messages of other programs' protocols, with only the fields that Slipway uses. They are not part of its API.
-version: v2
-modules:
-  - path: actions
-  - path: builds
-lint:
-  use: [BASIC]
