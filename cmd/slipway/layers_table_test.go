@@ -128,7 +128,6 @@ var pureCalls = map[string]bool{
 var goStatements = map[string]string{
 	"agent/runs/stepinit/ports.go": "a forwarded port serves until pid 1 exits with its container",
 	"shared/base/lifecycle":        "the library that starts, watches and awaits goroutines",
-	"shared/base/detach":           "a system call on a hung disk cannot be canceled, so the agent must be able to abandon it",
 }
 
 // drawers are names that attract anything; a package is named by what it gives.

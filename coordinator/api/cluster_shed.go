@@ -9,8 +9,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 
@@ -47,7 +47,7 @@ func (s *shedder) wrap(next connect.UnaryFunc) connect.UnaryFunc {
 		}
 		defer s.active.Add(-1)
 		if s.active.Add(1) > shedAbove && s.delay() > shedDelay {
-			return nil, wire.Later(backpressure.Errorf("this coordinator is overloaded; nothing was changed,"), time.Second)
+			return nil, wire.Later(ci.BackPressuref("this coordinator is overloaded; nothing was changed,"), time.Second)
 		}
 		return next(ctx, req)
 	}

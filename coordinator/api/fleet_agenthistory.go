@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/fleet/outliers"
+	"github.com/slipway-ci/slipway/coordinator/fleet/hosthealth"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 
@@ -78,20 +78,20 @@ func readHistory(v *state.View, now time.Time) *fleetHistory {
 		h.steps += len(r.Steps)
 		return runs < historyRuns && h.steps < historySteps
 	})
-	var compared []outliers.Attempt
+	var compared []hosthealth.Attempt
 	for _, ag := range v.Agents() {
 		for _, at := range h.finished[ag.ID] {
 			if !commandDecided(at.Attempt) || now.Sub(at.FinishedAt) > outlierWindow {
 				continue
 			}
-			step := outliers.Step{
+			step := hosthealth.Step{
 				Pool: cmp.Or(ag.Pool, ci.DefaultPool), Tenant: at.run.Tenant, Workflow: at.run.WorkflowID(), Branch: at.run.Source.Branch, ID: at.step,
 			}
-			compared = append(compared, outliers.Attempt{Step: step, Run: at.run.ID, Host: ag.ID, At: at.FinishedAt, Failed: at.State != ci.AttemptSucceeded})
+			compared = append(compared, hosthealth.Attempt{Step: step, Run: at.run.ID, Host: ag.ID, At: at.FinishedAt, Failed: at.State != ci.AttemptSucceeded})
 		}
 	}
 	h.warnings = map[ci.AgentID]string{}
-	for id, finding := range outliers.Find(compared) {
+	for id, finding := range hosthealth.Outliers(compared) {
 		h.warnings[id] = finding.String()
 	}
 	maps.Copy(h.warnings, sparedHosts(v, h, now))

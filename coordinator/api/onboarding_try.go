@@ -5,10 +5,9 @@ import (
 	"crypto/sha256"
 	"fmt"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/links"
-	"github.com/slipway-ci/slipway/coordinator/forges/tryplan"
+	"github.com/slipway-ci/slipway/coordinator/forges/trigger"
 	"github.com/slipway-ci/slipway/coordinator/runs/submit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
@@ -33,7 +32,7 @@ func (s tryService) StartTry(ctx context.Context, req *pb.StartTryRequest) (*pb.
 	for _, w := range plan.Workflows {
 		decision := &pb.TryWorkflow{File: valid(w.File), State: string(w.State), Reason: valid(w.Reason)}
 		res.Workflows = append(res.Workflows, decision)
-		if w.State != tryplan.Selected {
+		if w.State != trigger.TrySelected {
 			continue
 		}
 		res.UsesDefaultRunner = res.GetUsesDefaultRunner() || w.DefaultRunner
@@ -41,7 +40,7 @@ func (s tryService) StartTry(ctx context.Context, req *pb.StartTryRequest) (*pb.
 			continue
 		}
 		decision.Run, err = s.start(ctx, w, req.GetIdempotencyKey())
-		if backpressure.Is(err) {
+		if ci.IsBackPressure(err) {
 			return nil, wire.Later(err, queueFull)
 		}
 		if err != nil {
@@ -51,22 +50,22 @@ func (s tryService) StartTry(ctx context.Context, req *pb.StartTryRequest) (*pb.
 	return res, nil
 }
 
-func (s tryService) request(ctx context.Context, req *pb.StartTryRequest) (tryplan.Request, error) {
+func (s tryService) request(ctx context.Context, req *pb.StartTryRequest) (trigger.TryRequest, error) {
 	tenant, err := s.a.tenant(ctx, req.GetTenant())
 	if err != nil {
-		return tryplan.Request{}, err
+		return trigger.TryRequest{}, err
 	}
 	dir, err := links.CleanDir(req.GetPath())
 	if err != nil {
-		return tryplan.Request{}, err
+		return trigger.TryRequest{}, err
 	}
 	err = checkTry(req)
 	if err != nil {
-		return tryplan.Request{}, err
+		return trigger.TryRequest{}, err
 	}
 	who := s.a.cfg.Caller(ctx)
 	origin, _ := ci.SplitRepoLogin(req.GetRepo()) // nothing is fetched from there
-	try := tryplan.Request{BaseBranch: req.GetBaseBranch(), BaseCommit: req.GetBaseSha(), LinkedOnly: req.GetLinkedOnly(), Run: submit.Request{
+	try := trigger.TryRequest{BaseBranch: req.GetBaseBranch(), BaseCommit: req.GetBaseSha(), LinkedOnly: req.GetLinkedOnly(), Run: submit.Request{
 		Tenant: tenant.ID, Actor: who.Actor, HostPaths: who.Tenant == "", Dir: dir, Changes: sentChanges(req.GetChanges()), NoCache: req.GetNoCache(),
 		Source: ci.Source{Repo: origin, SHA: req.GetSha(), Branch: ci.TryBranch, Archive: req.GetArchive(), Dirty: req.GetDirty()},
 		Parent: req.GetParentSha(),
@@ -96,7 +95,7 @@ func checkTry(req *pb.StartTryRequest) error {
 }
 
 // start creates one run. Each file has an idempotency key of its own, so a repeated request completes an interrupted one.
-func (s tryService) start(ctx context.Context, w tryplan.Workflow, key string) (*pb.Run, error) {
+func (s tryService) start(ctx context.Context, w trigger.TryWorkflow, key string) (*pb.Run, error) {
 	if key != "" {
 		w.Run.Key = fmt.Sprintf("try/%x", sha256.Sum256([]byte(key+"\x00"+w.File)))
 		w.Run.Digest = requestDigest(ctx)

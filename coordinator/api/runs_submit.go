@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/forges/links"
 	"github.com/slipway-ci/slipway/coordinator/runs/submit"
 	"github.com/slipway-ci/slipway/shared/actions"
@@ -70,7 +69,7 @@ func (a *API) submit(ctx context.Context, file string, problems spec.Problems, r
 	req.Warnings, req.Admin = slices.Concat(req.Warnings, ofFile), a.cfg.Caller(ctx).roleIn(req.Tenant) == ci.RoleAdmin
 	req.Digest = requestDigest(ctx)
 	res, err := a.cfg.Submitter.Submit(ctx, req)
-	if backpressure.Is(err) {
+	if ci.IsBackPressure(err) {
 		return nil, wire.Later(err, queueFull)
 	} else if err != nil {
 		return nil, err

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -150,7 +149,7 @@ func TestQuota(t *testing.T) {
 	// Loops retry back-pressure, so a run that can never fit must not be reported as such.
 	for limit, temporary := range map[int]bool{1: false, 2: true} {
 		w.must(&SetQuota{Tenant: "default", MaxQueued: limit})
-		if err := w.s.View().Room(w.s.View().Run("r1")); err == nil || backpressure.Is(err) != temporary {
+		if err := w.s.View().Room(w.s.View().Run("r1")); err == nil || ci.IsBackPressure(err) != temporary {
 			t.Errorf("two steps under a limit of %d: %v", limit, err)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/cluster/historylimit"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -77,7 +76,7 @@ func (o *AddDelivery) apply(x *tx) error {
 		d.Seq = 0
 		x.finishDelivery(r.ID, d)
 	} else if !x.addPending(d) {
-		return backpressure.Errorf("%s has %d deliveries that wait to be processed;", r, MaxPendingDeliveries)
+		return ci.BackPressuref("%s has %d deliveries that wait to be processed;", r, MaxPendingDeliveries)
 	}
 	x.notePush(r, &d)
 	return nil

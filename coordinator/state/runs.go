@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -81,7 +80,7 @@ func (x *tx) checkQueueCapacity(id ci.TenantID, more int) error {
 		return ci.Errorf(ci.Exhausted, "the queue of tenant %s is too small: this run needs %d steps queued and the limit is %d; "+
 			"an administrator can raise it with `slipway tenant quota --max-queued`", id, more, limit)
 	}
-	return backpressure.Errorf("the queue of tenant %s is full: %d steps wait, this run has %d more and the limit is %d;", id, has.waiting, more, limit)
+	return ci.BackPressuref("the queue of tenant %s is full: %d steps wait, this run has %d more and the limit is %d;", id, has.waiting, more, limit)
 }
 
 // newRun builds the row of a new run.

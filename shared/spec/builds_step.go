@@ -9,7 +9,6 @@ import (
 	"github.com/distribution/reference"
 	"go.yaml.in/yaml/v4"
 
-	"github.com/slipway-ci/slipway/shared/base/workspacekey"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
@@ -75,7 +74,7 @@ func readBuildStep(p *parser, m *mapping, s *ci.Step, index int) {
 	}
 	readWorkspace(p, m, s)
 	if s.Workspace != "" { // it leaves nothing that could return
-		s.Workspace = workspacekey.Continue
+		s.Workspace = ci.WorkspaceContinue
 	}
 	n := m.at("build")
 	if n == nil {

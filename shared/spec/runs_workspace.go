@@ -7,7 +7,6 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/slipway-ci/slipway/shared/base/workspacekey"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -21,9 +20,9 @@ func readWorkspace(p *parser, m *mapping, s *ci.Step) {
 		p.errorf(n, codeType, "for the directory of the sources, use checkout.path", "workspace must be fresh, continue or incremental, not a mapping")
 		return
 	}
-	mode, ok := p.oneOf(n, "workspace", workspacekey.Fresh, workspacekey.Continue, workspacekey.Incremental)
+	mode, ok := p.oneOf(n, "workspace", ci.WorkspaceFresh, ci.WorkspaceContinue, ci.WorkspaceIncremental)
 	s.Workspace = ""
-	if ok && mode != workspacekey.Fresh {
+	if ok && mode != ci.WorkspaceFresh {
 		s.Workspace = mode
 	}
 }
@@ -38,13 +37,13 @@ func checkWorkspace(p *parser, m *mapping, s *ci.Step) {
 	at := func(key string) *yaml.Node { return cmp.Or(m.keys[key], m.keys["workspace"], m.node) }
 	if s.Docker == ci.DockerRaw {
 		p.errorf(at("docker"), codeValue, "use docker: host or private, or "+useFresh,
-			"step %s cannot have docker: raw with workspace: %s: the engine would not know the path %s", s.ID, s.Workspace, workspacekey.ContainerPath)
+			"step %s cannot have docker: raw with workspace: %s: the engine would not know the path %s", s.ID, s.Workspace, ci.WorkspaceContainerPath)
 	}
 	if len(s.Sources) > 0 {
 		p.errorf(at("sources"), codeValue, "remove sources, or "+useFresh, "step %s cannot have sources with workspace: %s", s.ID, s.Workspace)
 	}
 	for _, c := range s.Caches {
-		if strings.HasPrefix(path.Clean(c.Path)+"/", workspacekey.ContainerPath+"/") {
+		if strings.HasPrefix(path.Clean(c.Path)+"/", ci.WorkspaceContainerPath+"/") {
 			p.errorf(at("cache"), codeValue, "write it relative to the workspace", "the cache at %s is in the workspace of step %s", short(c.Path), s.ID)
 		}
 	}

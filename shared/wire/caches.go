@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/slipway-ci/slipway/shared/base/workspacekey"
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -36,7 +35,7 @@ func attemptCaches(def *ci.Step, a *ci.Attempt) (all []*pb.AttemptCache) {
 		}
 	}
 	for _, c := range a.Caches {
-		if c.Path != workspacekey.CachePath {
+		if c.Path != ci.WorkspaceCachePath {
 			all = append(all, &pb.AttemptCache{Path: c.Path, Key: c.Key, Origin: c.Origin, Warning: c.Warning})
 		}
 	}
@@ -45,7 +44,7 @@ func attemptCaches(def *ci.Step, a *ci.Attempt) (all []*pb.AttemptCache) {
 
 func attemptWorkspace(def *ci.Step, a *ci.Attempt) *pb.AttemptWorkspace {
 	for _, c := range a.Caches {
-		if def != nil && c.Path == workspacekey.CachePath && c.Origin != "" {
+		if def != nil && c.Path == ci.WorkspaceCachePath && c.Origin != "" {
 			return &pb.AttemptWorkspace{Mode: def.Workspace, Origin: c.Origin, Warning: c.Warning}
 		}
 	}
@@ -57,7 +56,7 @@ func offersCleanRetry(r *ci.Run, s *ci.StepRun) bool {
 	if r.EarlierRun == "" || !s.State.Failing() || len(s.Attempts) == 0 {
 		return false
 	}
-	return slices.ContainsFunc(r.Workflow.Steps, func(def ci.Step) bool { return def.Workspace == workspacekey.Incremental })
+	return slices.ContainsFunc(r.Workflow.Steps, func(def ci.Step) bool { return def.Workspace == ci.WorkspaceIncremental })
 }
 
 const maxCacheWarnings = 5

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slipway-ci/slipway/shared/base/detach"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 )
 
 const (
@@ -59,7 +59,7 @@ func (c *Checker) run(ctx context.Context, p Probe) error {
 	}
 	var err error
 	done := make(chan struct{})
-	detach.Go(func() {
+	lifecycle.Detach(func() {
 		defer close(done)
 		err = p.Run(ctx)
 	})
@@ -72,7 +72,7 @@ func (c *Checker) run(ctx context.Context, p Probe) error {
 	case <-ctx.Done():
 	}
 	c.addStuck(p.Subject, 1)
-	detach.Go(func() {
+	lifecycle.Detach(func() {
 		<-done
 		c.addStuck(p.Subject, -1)
 	})

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slipway-ci/slipway/shared/base/detach"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/network/hostnet"
 )
@@ -122,7 +122,7 @@ func (c *Command) runOnce(ctx context.Context) <-chan struct{} {
 	var output tail
 	var err error
 	exited := make(chan struct{})
-	detach.Go(func() {
+	lifecycle.Detach(func() {
 		defer close(exited)
 		err = c.execute(limited, &output)
 	})

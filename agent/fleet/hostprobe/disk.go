@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slipway-ci/slipway/shared/base/detach"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 )
 
@@ -79,7 +79,7 @@ func (w *DiskWatch) access() error {
 func (w *DiskWatch) Run(ctx context.Context) error {
 	for retry.Pause(ctx, diskInterval) {
 		done := make(chan error, 1)
-		detach.Go(func() { done <- w.access() })
+		lifecycle.Detach(func() { done <- w.access() })
 		w.await(ctx, done)
 	}
 	return nil

@@ -13,7 +13,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
-	"github.com/slipway-ci/slipway/shared/base/detach"
 	"github.com/slipway-ci/slipway/shared/base/httptransport"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/base/retry"
@@ -87,7 +86,7 @@ func (s *Session) dial(ctx context.Context, network, addr string) (net.Conn, err
 // would otherwise prevent reconnection.
 func (conn *connection) runTasks(ctx context.Context) error {
 	done := make(chan error, 1)
-	detach.Go(func() { done <- conn.tasks.Run(ctx) })
+	lifecycle.Detach(func() { done <- conn.tasks.Run(ctx) })
 	select {
 	case err := <-done:
 		return err

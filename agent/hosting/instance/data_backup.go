@@ -10,7 +10,6 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"github.com/slipway-ci/slipway/agent/data/dbscript"
 	"github.com/slipway-ci/slipway/shared/data/volumesync"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -28,9 +27,9 @@ func (t *transfer) backUp(ctx context.Context) error {
 	return t.stream.Upload(ctx, t.job.Recipient, func(w io.Writer) error {
 		switch {
 		case revised && method.Format == string(service.Postgres):
-			return t.dumpDatabase(ctx, dbscript.PostgresDump, w)
+			return t.dumpDatabase(ctx, postgresDumpScript, w)
 		case revised && method.Format == string(service.Redis):
-			return t.dumpDatabase(ctx, dbscript.RedisDump, w)
+			return t.dumpDatabase(ctx, redisDumpScript, w)
 		case len(method.Dump) > 0:
 			return t.dump(ctx, w)
 		case revised:
@@ -68,7 +67,7 @@ func (t *transfer) dump(ctx context.Context, w io.Writer) error {
 	variable := "SLIPWAY_DUMP=" + rand.Text()
 	command := t.job.Method.Dump
 	if t.job.Method.Format == service.FormatDump {
-		command = dbscript.WithPipefail(command)
+		command = withPipefail(command)
 	}
 	p, err := e.exec(ctx, t.job.Assignment.ID, container.ExecOptions{Cmd: command, Env: []string{variable}})
 	if err != nil {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
-	"github.com/slipway-ci/slipway/agent/data/dbscript"
 	"github.com/slipway-ci/slipway/agent/data/wal"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/data/volumesync"
@@ -51,7 +50,7 @@ func (t *transfer) baseBackup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = t.stream.Upload(ctx, t.job.Recipient, func(w io.Writer) error { return t.dumpDatabase(ctx, dbscript.PostgresBaseBackup, w) })
+	err = t.stream.Upload(ctx, t.job.Recipient, func(w io.Writer) error { return t.dumpDatabase(ctx, postgresBaseBackupScript, w) })
 	if err != nil {
 		// If this fails, the next base backup drops the slot.
 		_ = within(context.WithoutCancel(ctx), callTimeout, func(ctx context.Context) error { return t.withSession(ctx, (*wal.Session).Drop) })
@@ -106,7 +105,7 @@ func (t *transfer) archiveWAL(ctx context.Context) error {
 
 // recoverBase writes a base backup and its WAL to the volume, and lets a private server replay them.
 func (t *transfer) recoverBase(ctx context.Context) error {
-	server, err := t.serverSidecar(ctx, dbscript.PostgresRecover)
+	server, err := t.serverSidecar(ctx, postgresRecoverScript)
 	if err != nil {
 		return err
 	}

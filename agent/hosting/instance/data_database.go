@@ -12,7 +12,6 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/mount"
 
-	"github.com/slipway-ci/slipway/agent/data/dbscript"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -37,13 +36,13 @@ func (k *checker) checkLogin(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, loginInterval)
 	defer cancel()
-	out, err := k.w.m.engine.output(ctx, k.a.ID, dbscript.PostgresCheck.Command(k.c.ip.String(), mode), k.w.passwordEnv()...)
+	out, err := k.w.m.engine.output(ctx, k.a.ID, postgresCheckScript.Command(k.c.ip.String(), mode), k.w.passwordEnv()...)
 	if err != nil && starting {
 		return fmt.Errorf("cannot set the database's password: %w", err)
 	}
 	k.nextLogin = time.Now().Add(loginInterval)
 	k.database = nil
-	for _, warning := range dbscript.Warnings(out) {
+	for _, warning := range scriptWarnings(out) {
 		k.database = append(k.database, service.DatabaseWarning+warning)
 	}
 	return nil
@@ -68,7 +67,7 @@ func imageCommand(img *image.InspectResponse) []string {
 }
 
 // clientSidecar runs a script beside a database's container, outside its memory limit.
-func (t *transfer) clientSidecar(script dbscript.Script, server string, volume service.VolumeMount) *sidecar {
+func (t *transfer) clientSidecar(script dbScript, server string, volume service.VolumeMount) *sidecar {
 	s := newSidecar("the dump command", t.imageID, script.Command(), []mount.Mount{mountAt(volume.ID, volume.Path, false)})
 	s.like(&t.job.Assignment, t.job.Credentials.Secrets)
 	s.addClientMemory()
@@ -76,7 +75,7 @@ func (t *transfer) clientSidecar(script dbscript.Script, server string, volume s
 	return s
 }
 
-func (t *transfer) dumpDatabase(ctx context.Context, script dbscript.Script, w io.Writer) error {
+func (t *transfer) dumpDatabase(ctx context.Context, script dbScript, w io.Writer) error {
 	a := &t.job.Assignment
 	err := t.m.engine.runSidecar(ctx, t.clientSidecar(script, containerName(a.ID), t.job.Volume), nil, w)
 	if err != nil && a.Config.Resources.Memory > 0 && strings.Contains(err.Error(), "server closed the connection unexpectedly") {
@@ -86,7 +85,7 @@ func (t *transfer) dumpDatabase(ctx context.Context, script dbscript.Script, w i
 }
 
 // serverSidecar runs a script on the new volume, with the image's command as its arguments.
-func (t *transfer) serverSidecar(ctx context.Context, script dbscript.Script) (*sidecar, error) {
+func (t *transfer) serverSidecar(ctx context.Context, script dbScript) (*sidecar, error) {
 	s, err := t.restoreSidecar(ctx, script.Command(), true)
 	if err != nil {
 		return nil, err
@@ -98,11 +97,11 @@ func (t *transfer) serverSidecar(ctx context.Context, script dbscript.Script) (*
 	return s, nil
 }
 
-// runScript runs a script of dbscript, and keeps its warnings.
+// runScript runs a database script, and keeps its warnings.
 func (t *transfer) runScript(ctx context.Context, s *sidecar, input io.Reader) error {
 	var out lastBytes
 	err := t.m.engine.runSidecar(ctx, s, input, &out)
-	for _, warning := range dbscript.Warnings(string(out.data)) {
+	for _, warning := range scriptWarnings(string(out.data)) {
 		t.warn(warning)
 	}
 	return err

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/data/dbscript"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -69,15 +68,15 @@ func (k *checker) setPassword(ctx context.Context, password string) error {
 	defer cancel()
 	engine := k.w.m.engine
 	if isDatabase(k.a, service.Redis) {
-		_, err := engine.output(ctx, k.a.ID, dbscript.RedisPassword.Command(), append(k.w.passwordEnv(), "NEW_PASSWORD="+password)...)
+		_, err := engine.output(ctx, k.a.ID, redisPasswordScript.Command(), append(k.w.passwordEnv(), "NEW_PASSWORD="+password)...)
 		return err
 	}
-	out, err := engine.output(ctx, k.a.ID, dbscript.PostgresCheck.Command(k.c.ip.String(), "reset"), "POSTGRES_PASSWORD="+password)
+	out, err := engine.output(ctx, k.a.ID, postgresCheckScript.Command(k.c.ip.String(), "reset"), "POSTGRES_PASSWORD="+password)
 	if err != nil {
 		return err
 	}
-	for _, warning := range dbscript.Warnings(out) {
-		refusal, refused := strings.CutPrefix(warning, dbscript.LoginRefused)
+	for _, warning := range scriptWarnings(out) {
+		refusal, refused := strings.CutPrefix(warning, loginRefused)
 		if refused {
 			return errors.New(refusal)
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/mount"
 
-	"github.com/slipway-ci/slipway/agent/data/dbscript"
 	"github.com/slipway-ci/slipway/shared/data/volumesync"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -48,7 +47,7 @@ func (t *transfer) restore(ctx context.Context) error {
 	}
 	format := t.job.Method.Format
 	if format == service.FormatFiles && t.job.Assignment.Config.Runs == service.Postgres {
-		server, err := t.serverSidecar(ctx, dbscript.PostgresOpen)
+		server, err := t.serverSidecar(ctx, postgresOpenScript)
 		if err != nil {
 			return err
 		}
@@ -68,11 +67,11 @@ func (t *transfer) fill(ctx context.Context) error {
 	case method.Format == service.FormatPostgresBase:
 		return t.recoverBase(ctx)
 	case method.Format == string(service.Postgres):
-		command, err = t.serverSidecar(ctx, dbscript.PostgresLoad)
+		command, err = t.serverSidecar(ctx, postgresLoadScript)
 	case method.Format == string(service.Redis):
-		command, err = t.serverSidecar(ctx, dbscript.RedisLoad)
+		command, err = t.serverSidecar(ctx, redisLoadScript)
 	case len(method.Restore) > 0:
-		command, err = t.restoreSidecar(ctx, dbscript.WithPipefail(method.Restore), method.AppendImageCommand)
+		command, err = t.restoreSidecar(ctx, withPipefail(method.Restore), method.AppendImageCommand)
 	case t.job.Revision > 0:
 		return t.withVolumeTool(ctx, func(tool *volumesync.Client) error { return t.download(ctx, tool, t.job.Stored) })
 	}
@@ -158,7 +157,7 @@ func (t *transfer) checkFiles(ctx context.Context, trial bool) error {
 	for i, name := range found.SQLite {
 		found.SQLite[i] = path.Join(t.job.Volume.Path, name)
 	}
-	check, err := t.restoreSidecar(ctx, dbscript.SQLiteCheck.Command(found.SQLite...), false)
+	check, err := t.restoreSidecar(ctx, sqliteCheckScript.Command(found.SQLite...), false)
 	if err != nil {
 		return err
 	}

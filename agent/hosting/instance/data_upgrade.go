@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/data/dbscript"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -47,7 +46,7 @@ func (t *transfer) upgrade(ctx context.Context) error {
 	return t.convert(ctx, oldImage)
 }
 
-func (t *transfer) privateServer(ctx context.Context, what, imageID string, a *service.Assignment, script dbscript.Script) (*sidecar, error) {
+func (t *transfer) privateServer(ctx context.Context, what, imageID string, a *service.Assignment, script dbScript) (*sidecar, error) {
 	img, err := t.m.engine.inspectImage(ctx, imageID)
 	if err != nil {
 		return nil, err
@@ -56,7 +55,7 @@ func (t *transfer) privateServer(ctx context.Context, what, imageID string, a *s
 }
 
 func (t *transfer) fingerprint(ctx context.Context, what, imageID string, a *service.Assignment) ([]byte, error) {
-	s, err := t.privateServer(ctx, "a test server of "+what, imageID, a, dbscript.PostgresFingerprint)
+	s, err := t.privateServer(ctx, "a test server of "+what, imageID, a, postgresFingerprintScript)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +70,7 @@ func (t *transfer) rehearse(ctx context.Context, oldImage string) error {
 	if w == nil || w.snapshot().Status.State != service.StateHealthy {
 		return nil
 	}
-	target, err := t.privateServer(ctx, "a test server of the new image", t.imageID, &t.job.Assignment, dbscript.PostgresLoad)
+	target, err := t.privateServer(ctx, "a test server of the new image", t.imageID, &t.job.Assignment, postgresLoadScript)
 	if err != nil {
 		return err
 	}
@@ -81,7 +80,7 @@ func (t *transfer) rehearse(ctx context.Context, oldImage string) error {
 
 // copyServer dumps the server in a container into a target, which compares the result with the server's inventory.
 func (t *transfer) copyServer(ctx context.Context, stage, oldImage, server string, target *sidecar) error {
-	client := t.clientSidecar(dbscript.PostgresDump, server, t.job.Previous.Volumes[0])
+	client := t.clientSidecar(postgresDumpScript, server, t.job.Previous.Volumes[0])
 	client.cfg.Image = oldImage
 	client.cfg.Env = append(client.cfg.Env, "SLIPWAY_UPGRADE="+stage)
 	target.cfg.Env = append(target.cfg.Env, "SLIPWAY_UPGRADE="+stage)
@@ -96,7 +95,7 @@ func (t *transfer) convert(ctx context.Context, oldImage string) error {
 	if err := t.m.volumes.ensure(ctx, previous, true); err != nil {
 		return err
 	}
-	source, err := t.privateServer(ctx, "the previous server", oldImage, previous, dbscript.PostgresServe)
+	source, err := t.privateServer(ctx, "the previous server", oldImage, previous, postgresServeScript)
 	if err != nil {
 		return err
 	}
@@ -113,7 +112,7 @@ func (t *transfer) convert(ctx context.Context, oldImage string) error {
 	}
 	source.cfg.Labels = map[string]string{labelWriter: "true"}
 	source.guard = func(start func() error) error { return t.m.volumes.whenUnused(ctx, previous, start) }
-	target, err := t.serverSidecar(ctx, dbscript.PostgresLoad)
+	target, err := t.serverSidecar(ctx, postgresLoadScript)
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,6 @@ import (
 	"github.com/docker/docker/client"
 	"golang.org/x/sys/unix"
 
-	"github.com/slipway-ci/slipway/agent/data/dbscript"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -283,7 +282,7 @@ func setCommand(cfg *container.Config, a *service.Assignment, img *image.Inspect
 		}
 	}
 	if isDatabase(a, service.Redis) {
-		command = dbscript.RedisStart.Command(strconv.FormatInt(a.Config.Resources.Memory, 10))
+		command = redisStartScript.Command(strconv.FormatInt(a.Config.Resources.Memory, 10))
 	}
 	if len(command) > 0 {
 		cfg.Entrypoint, cfg.Cmd = command[:1], slices.Concat(command[1:], args)

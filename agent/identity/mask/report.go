@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/slipway-ci/slipway/shared/runs/reporttext"
+	"github.com/slipway-ci/slipway/shared/runs/testreport"
 )
 
 var (
@@ -28,15 +28,15 @@ func (m *Masker) Report(data []byte, isXML bool) (masked []byte, ok bool) {
 		return data, true
 	}
 	// Decoding can both reveal a secret and distort one, so both forms are searched.
-	text, raw := string(reporttext.Decode(data)), m.String(string(data))
+	text, raw := string(testreport.DecodeText(data)), m.String(string(data))
 	var out string
 	switch {
 	case !isXML:
-		out = m.String(string(reporttext.Decode([]byte(raw))))
+		out = m.String(string(testreport.DecodeText([]byte(raw))))
 	case raw == string(data) || m.String(text) != text && wellFormed(text):
 		out = m.xml(text)
 	default:
-		out = m.xml(string(reporttext.Decode([]byte(raw))))
+		out = m.xml(string(testreport.DecodeText([]byte(raw))))
 	}
 	if ok = m.String(out) == out; out == text {
 		return data, ok
@@ -78,7 +78,7 @@ func (m *Masker) xmlText(escaped string) string {
 	if escaped = m.String(escaped); !strings.Contains(escaped, "&") {
 		return escaped
 	}
-	plain := string(reporttext.Decode([]byte(html.UnescapeString(escaped))))
+	plain := string(testreport.DecodeText([]byte(html.UnescapeString(escaped))))
 	if masked := m.String(plain); masked != plain {
 		return xmlEscapes.Replace(masked)
 	}

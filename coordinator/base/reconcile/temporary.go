@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -14,6 +13,6 @@ import (
 func Temporary(err error) bool {
 	var marked interface{ RetryLater() } // a forge's outage or rate limit
 	kind := ci.KindOf(err)
-	return kind == ci.Unavailable || kind == ci.Canceled || backpressure.Is(err) || errors.As(err, &marked) ||
+	return kind == ci.Unavailable || kind == ci.Canceled || ci.IsBackPressure(err) || errors.As(err, &marked) ||
 		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }

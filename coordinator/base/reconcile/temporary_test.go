@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -15,7 +14,7 @@ func TestTemporary(t *testing.T) {
 	t.Parallel()
 	for _, err := range []error{
 		ci.Errorf(ci.Unavailable, "no leader"), ci.Errorf(ci.Canceled, "the term ended"), context.Canceled, context.DeadlineExceeded,
-		backpressure.Errorf("the log is full:"), forge.ErrUnavailable, forge.ErrRateLimited, &forge.RateLimitError{},
+		ci.BackPressuref("the log is full:"), forge.ErrUnavailable, forge.ErrRateLimited, &forge.RateLimitError{},
 	} {
 		if !Temporary(err) || !Temporary(fmt.Errorf("wrapped: %w", err)) {
 			t.Errorf("%q is not temporary", err)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -306,6 +305,6 @@ func outcomeFrom(m *pb.PeerOutcome) outcome {
 	if !known {
 		kind = ci.Internal
 	}
-	o.err = backpressure.Restore(&ci.Error{Kind: kind, Field: m.GetField(), Msg: m.GetMessage()})
+	o.err = ci.RestoreBackPressure(&ci.Error{Kind: kind, Field: m.GetField(), Msg: m.GetMessage()})
 	return o
 }

@@ -3,8 +3,8 @@ package consensus
 import (
 	"sync"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 const (
@@ -72,7 +72,7 @@ func (q *queue) push(ws ...*request) (open bool, err error) {
 		return false, nil
 	}
 	if q.bytes > 0 && q.bytes+bytes > maxWaitingBytes {
-		return true, backpressure.Errorf("too many changes wait for the log (%d bytes):", q.bytes)
+		return true, ci.BackPressuref("too many changes wait for the log (%d bytes):", q.bytes)
 	}
 	q.items = append(q.items, ws...)
 	q.bytes += bytes

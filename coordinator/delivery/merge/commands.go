@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/delivery/merge/sequence"
-	"github.com/slipway-ci/slipway/coordinator/forges/inbox"
 	"github.com/slipway-ci/slipway/coordinator/forges/links"
 	"github.com/slipway-ci/slipway/coordinator/forges/trigger/decide"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -86,7 +85,7 @@ func (s *Service) pause(ctx context.Context, c links.Command) (links.Reply, erro
 // checkUnreadStop returns a ci.Conflict while a comment that would stop a merge has yet to be executed.
 // A poll, or a delayed webhook, can bring it minutes after it was written.
 func (r *repository) checkUnreadStop(ctx context.Context, number int) error {
-	comments, err := inbox.Recent(ctx, r.forge, r.view(), r.link)
+	comments, err := links.RecentComments(ctx, r.forge, r.view(), r.link)
 	if err != nil {
 		return err
 	}
@@ -96,7 +95,7 @@ func (r *repository) checkUnreadStop(ctx context.Context, number int) error {
 		stops := func(c decide.Command) bool {
 			return c.Name == "/merge" && len(c.Args) > 0 && (c.Args[0] == "pause" || (c.Args[0] == "cancel" && comment.Number == number))
 		}
-		if inbox.Ignored(v, link, comment) == "" && slices.ContainsFunc(decide.Commands(comment.Body), stops) {
+		if links.WhyIgnored(v, link, comment) == "" && slices.ContainsFunc(decide.Commands(comment.Body), stops) {
 			return ci.Errorf(ci.Conflict, "a comment on pull request %d has yet to be executed", comment.Number)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/runs/submit"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
@@ -75,7 +74,7 @@ func TestFullRaftQueueOnlyDelaysARelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t, plainFile)
 		settle := b.serve(t)
-		b.refuseReleases(backpressure.Errorf("too many changes wait for the log:"))
+		b.refuseReleases(ci.BackPressuref("too many changes wait for the log:"))
 		b.push(nil)
 		settle()
 		if builds := b.view().Builds(); len(builds) != 1 || builds[0].Error != "" {

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -61,7 +60,7 @@ func TestBuildWaitsForBackPressureAndFailsOnAQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.passPull()
-		busy := &failing{err: backpressure.Errorf("the log is full:")}
+		busy := &failing{err: ci.BackPressuref("the log is full:")}
 		if s := c.lead(20*time.Second, busy); len(s.Builds) != 1 || s.State != "" || busy.reads < 5 || busy.reads > 10 {
 			t.Errorf("after %d reads the sandbox is %+v", busy.reads, s)
 		}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
-	"github.com/slipway-ci/slipway/coordinator/forges/inbox"
+	"github.com/slipway-ci/slipway/coordinator/forges/links"
 	"github.com/slipway-ci/slipway/coordinator/forges/trigger/decide"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -23,10 +23,10 @@ const (
 	maxReplies = 5
 )
 
-func (w *worker) linkedAt() time.Time { return inbox.LinkedAt(w.view(), w.repo()) }
+func (w *worker) linkedAt() time.Time { return links.LinkedAt(w.view(), w.repo()) }
 
 func (w *worker) recentComments(ctx context.Context) ([]forge.Comment, error) {
-	return inbox.Recent(ctx, w.forge, w.view(), w.repo())
+	return links.RecentComments(ctx, w.forge, w.view(), w.repo())
 }
 
 // lastComment returns an ID that no unexecuted comment exceeds now.
@@ -38,7 +38,7 @@ func (w *worker) lastComment(ctx context.Context) (id int64, _ error) {
 	return id, err
 }
 
-func (w *worker) ignored(c forge.Comment) string { return inbox.Ignored(w.view(), w.repo(), c) }
+func (w *worker) ignored(c forge.Comment) string { return links.WhyIgnored(w.view(), w.repo(), c) }
 
 func (w *worker) deliveredComment(ctx context.Context, d *ci.Delivery) error {
 	comments, ok := w.forge.(forge.Comments)

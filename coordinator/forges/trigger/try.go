@@ -11,7 +11,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/links"
 	"github.com/slipway-ci/slipway/coordinator/forges/trigger/decide"
-	"github.com/slipway-ci/slipway/coordinator/forges/tryplan"
 	"github.com/slipway-ci/slipway/coordinator/runs/submit"
 	"github.com/slipway-ci/slipway/shared/actions"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -20,20 +19,20 @@ import (
 
 // PlanTry decides on each workflow of an uploaded work tree as for a pull request, or else for the push of its new branch.
 // A real pull request gets the runs of both events.
-func (s *Service) PlanTry(ctx context.Context, req tryplan.Request) (*tryplan.Plan, error) {
+func (s *Service) PlanTry(ctx context.Context, req TryRequest) (*TryPlan, error) {
 	link, unlinked := s.linkOfTry(req)
 	_, files, err := s.cfg.Uploads.Open(ctx, req.Run.Tenant, req.Run.Source)
 	if err != nil {
 		return nil, links.Explain("archive", err)
 	}
-	t := &try{Request: req, worker: &worker{cfg: &s.cfg, forge: files, upload: link}}
+	t := &try{TryRequest: req, worker: &worker{cfg: &s.cfg, forge: files, upload: link}}
 	err = t.read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	plan := &tryplan.Plan{BaseBranch: t.upload.DefaultBranch, LacksWorkflow: true}
+	plan := &TryPlan{BaseBranch: t.upload.DefaultBranch, LacksWorkflow: true}
 	for _, f := range t.workflowFiles {
-		plan.Workflows = append(plan.Workflows, tryplan.Workflow{File: f.Path, State: tryplan.LeftOut})
+		plan.Workflows = append(plan.Workflows, TryWorkflow{File: f.Path, State: TryLeftOut})
 	}
 	if unlinked && req.LinkedOnly {
 		return explained(plan, "the repository's links do not include this directory"), nil
@@ -45,14 +44,14 @@ func (s *Service) PlanTry(ctx context.Context, req tryplan.Request) (*tryplan.Pl
 		}
 	}
 	called := calledFiles(plan)
-	plan.Workflows = slices.DeleteFunc(plan.Workflows, func(w tryplan.Workflow) bool { return w.State == tryplan.LeftOut && called[w.File] })
+	plan.Workflows = slices.DeleteFunc(plan.Workflows, func(w TryWorkflow) bool { return w.State == TryLeftOut && called[w.File] })
 	return explained(plan, "neither a pull request nor a push of a new branch starts it"), nil
 }
 
 // explained gives a reason to the workflows that are left out without one.
-func explained(plan *tryplan.Plan, reason string) *tryplan.Plan {
+func explained(plan *TryPlan, reason string) *TryPlan {
 	for i, w := range plan.Workflows {
-		if w.State == tryplan.LeftOut && w.Reason == "" {
+		if w.State == TryLeftOut && w.Reason == "" {
 			plan.Workflows[i].Reason = reason
 		}
 	}
@@ -60,10 +59,10 @@ func explained(plan *tryplan.Plan, reason string) *tryplan.Plan {
 }
 
 // calledFiles returns the reusable workflows that run as a part of a selected one.
-func calledFiles(plan *tryplan.Plan) map[string]bool {
+func calledFiles(plan *TryPlan) map[string]bool {
 	called := map[string]bool{}
 	for _, w := range plan.Workflows {
-		if w.State != tryplan.Selected || w.Run.Workflow.Actions == nil {
+		if w.State != TrySelected || w.Run.Workflow.Actions == nil {
 			continue
 		}
 		for _, file := range w.Run.Workflow.Actions.Files[1:] {
@@ -75,7 +74,7 @@ func calledFiles(plan *tryplan.Plan) map[string]bool {
 
 // try reads an upload with the worker of a link that is not stored.
 type try struct {
-	tryplan.Request
+	TryRequest
 	*worker
 	commit        forge.Commit
 	workflowFiles []decide.File
@@ -83,7 +82,7 @@ type try struct {
 
 // linkOfTry returns the settings of the upload's link, or those that a new link would need. It never has an ID.
 // unlinked means that only other directories of the repository have a link.
-func (s *Service) linkOfTry(req tryplan.Request) (link *ci.Repo, unlinked bool) {
+func (s *Service) linkOfTry(req TryRequest) (link *ci.Repo, unlinked bool) {
 	run := req.Run
 	link = &ci.Repo{Tenant: run.Tenant, URL: run.Source.Repo, Dir: run.Dir, Actions: true, DefaultBranch: cmp.Or(req.BaseBranch, "main")}
 	v := s.cfg.Store.View()
@@ -142,17 +141,17 @@ func (t *try) checks(h *ci.Head, changes *submit.Changes) []ci.Check {
 }
 
 // consider adds what one event starts to the plan.
-func (t *try) consider(ctx context.Context, plan *tryplan.Plan, h *ci.Head) error {
+func (t *try) consider(ctx context.Context, plan *TryPlan, h *ci.Head) error {
 	whateverChanges := t.checks(h, nil)
 	for n, check := range t.checks(h, t.Run.Changes) {
 		i := slices.IndexFunc(t.workflowFiles, func(f decide.File) bool { return f.Path == check.File })
-		if plan.Workflows[i].State != tryplan.LeftOut { // an earlier event has decided
+		if plan.Workflows[i].State != TryLeftOut { // an earlier event has decided
 			continue
 		}
-		w := tryplan.Workflow{File: check.File, State: tryplan.LeftOut, Reason: check.Message}
+		w := TryWorkflow{File: check.File, State: TryLeftOut, Reason: check.Message}
 		switch check.State {
 		case ci.CheckInvalid:
-			w.State = tryplan.Invalid
+			w.State = TryInvalid
 		case ci.CheckRun:
 			err := t.prepare(ctx, &w, h, t.workflowFiles[i])
 			if err != nil {
@@ -161,13 +160,13 @@ func (t *try) consider(ctx context.Context, plan *tryplan.Plan, h *ci.Head) erro
 		default:
 		}
 		filteredByPath := check.State != whateverChanges[n].State
-		if filteredByPath || w.State != tryplan.LeftOut {
+		if filteredByPath || w.State != TryLeftOut {
 			plan.LacksWorkflow = false
 		}
-		if w.State == tryplan.Selected || w.State == tryplan.Refused {
+		if w.State == TrySelected || w.State == TryRefused {
 			plan.Event = cmp.Or(plan.Event, decide.Kind(h))
 		}
-		if w.State != tryplan.LeftOut || plan.Workflows[i].Reason == "" {
+		if w.State != TryLeftOut || plan.Workflows[i].Reason == "" {
 			plan.Workflows[i] = w
 		}
 	}
@@ -175,7 +174,7 @@ func (t *try) consider(ctx context.Context, plan *tryplan.Plan, h *ci.Head) erro
 }
 
 // prepare selects a workflow that an event starts, unless its run would be refused or do nothing.
-func (t *try) prepare(ctx context.Context, w *tryplan.Workflow, h *ci.Head, f decide.File) error {
+func (t *try) prepare(ctx context.Context, w *TryWorkflow, h *ci.Head, f decide.File) error {
 	w.Run = t.Run
 	w.Run.Workflow, w.Run.Warnings = f.Workflow, f.Warnings
 	w.Run.Source.Ref = h.Ref
@@ -195,7 +194,7 @@ func (t *try) prepare(ctx context.Context, w *tryplan.Workflow, h *ci.Head, f de
 		return err
 	}
 	if err != nil {
-		w.State, w.Reason = tryplan.Refused, err.Error()
+		w.State, w.Reason = TryRefused, err.Error()
 		return nil
 	}
 	if f.Workflow.Actions != nil {
@@ -205,7 +204,7 @@ func (t *try) prepare(ctx context.Context, w *tryplan.Workflow, h *ci.Head, f de
 		w.Reason = "step " + draft.Workflow.Steps[0].ID + " is skipped: " + draft.Workflow.Steps[0].Skip
 	}
 	if w.Reason == "" {
-		w.State = tryplan.Selected
+		w.State = TrySelected
 	}
 	return nil
 }

@@ -3,7 +3,7 @@ package auth
 import (
 	"net/http"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // Authenticate returns the holder of a token, for a handler that is not an RPC and authorizes
@@ -18,7 +18,7 @@ func (i *Interceptor) Authenticate(r *http.Request, token string) (Principal, er
 		return Principal{}, i.slowed(r.RemoteAddr, err)
 	}
 	if i.calls.take(string(c.id)) > 0 {
-		return Principal{}, backpressure.Errorf("the token of %s makes more than %d requests a second", c.principal.Actor.Name, callRate)
+		return Principal{}, ci.BackPressuref("the token of %s makes more than %d requests a second", c.principal.Actor.Name, callRate)
 	}
 	return c.principal, nil
 }

@@ -11,7 +11,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
@@ -74,7 +73,7 @@ func (i *Interceptor) enter(ctx context.Context, method, from string, h http.Hea
 	}
 	name := c.principal.Actor.Name
 	if wait := i.calls.take(string(c.id)); wait > 0 {
-		return nil, nil, wire.Later(backpressure.Errorf(
+		return nil, nil, wire.Later(ci.BackPressuref(
 			"the token of %s calls more than %d times a second; nothing was done:", name, callRate), wait)
 	}
 	if in, err = allow(ctx, method, c.principal); err != nil {

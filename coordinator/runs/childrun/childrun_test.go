@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -58,7 +57,7 @@ func TestStartIsRetriedWithAPause(t *testing.T) {
 	for logged, fail := range map[string]func() error{
 		`panic="a bug"`:   func() error { panic("a bug") },
 		"forge is down":   func() error { return ci.Errorf(ci.Unavailable, "the forge is down") },
-		"try again later": func() error { return backpressure.Errorf("the tenant's queue is full;") },
+		"try again later": func() error { return ci.BackPressuref("the tenant's queue is full;") },
 	} {
 		step, starts, log := lead(t, fail)
 		if step.State != ci.StepPassed || step.Child != "child" || len(starts) != 4 || !strings.Contains(log, logged) {

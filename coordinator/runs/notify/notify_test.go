@@ -19,7 +19,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
@@ -340,7 +339,7 @@ func TestFailedRecordingDoesNotRepeatAnAttempt(t *testing.T) {
 		return secret(ctx, tenant, name, trust) // it is missing, so the attempt needs no network
 	}
 	synctest.Test(t, func(t *testing.T) {
-		b.Fault = statetest.Refuse(backpressure.Errorf("the log is full:"))
+		b.Fault = statetest.Refuse(ci.BackPressuref("the log is full:"))
 		tasks := lifecycle.NewTasks(t.Context())
 		tasks.Go("leader", func(ctx context.Context) { _ = New(b.cfg).Run(ctx) })
 		time.Sleep(2 * time.Second)

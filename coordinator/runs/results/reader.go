@@ -17,7 +17,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/glob"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
-	"github.com/slipway-ci/slipway/shared/runs/reporttext"
 	"github.com/slipway-ci/slipway/shared/runs/testreport"
 	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/workflow/expr"
@@ -314,7 +313,7 @@ func (c *Content) parse(f *file, r *Report) {
 	case ci.ReportCheckstyle:
 		err = parseCheckstyle(f.data, annotate)
 	default:
-		if text := testreport.Clip(string(reporttext.Decode(f.data)), maxNote); text != "" {
+		if text := testreport.Clip(string(testreport.DecodeText(f.data)), maxNote); text != "" {
 			err = annotate(note(f.name, text))
 		}
 	}

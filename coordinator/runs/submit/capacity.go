@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/slipway-ci/slipway/coordinator/base/backpressure"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/memorybudget"
@@ -19,7 +18,7 @@ const memoryRemedy = "new runs are accepted once others have finished and been a
 func capacity(v *state.View, r *ci.Run, memory memorybudget.Budget) error {
 	refusal := memoryRefusal(v, r.Tenant, memory)
 	if refusal != "" {
-		return backpressure.Errorf("%s;", refusal)
+		return ci.BackPressuref("%s;", refusal)
 	}
 	return v.Room(r)
 }

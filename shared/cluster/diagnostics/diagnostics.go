@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slipway-ci/slipway/shared/base/detach"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/version"
 )
 
@@ -124,7 +124,7 @@ type result struct {
 
 func start(name string, into *string, collect func() (string, error)) part {
 	p := part{name, into, make(chan result, 1)}
-	detach.Go(func() {
+	lifecycle.Detach(func() {
 		defer func() {
 			// The node may be in a state that its status does not expect, and must survive being examined.
 			cause := recover()

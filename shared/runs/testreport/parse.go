@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/reporttext"
 )
 
 // Limits of the text that is kept of a report, in bytes.
@@ -99,7 +98,7 @@ func (e *element) number(name string) int {
 // walk calls visit at the start and at the end of each element, with the open elements
 // from the root down. It builds no tree, so nesting does not multiply its memory use.
 func walk(data []byte, visit func(open []element, end bool) error) error {
-	data = controlReference.ReplaceAll(reporttext.Decode(data), nil)
+	data = controlReference.ReplaceAll(DecodeText(data), nil)
 	dec := xml.NewDecoder(bytes.NewReader(data))
 	dec.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil } // decode has converted it
 	dec.Entity = xml.HTMLEntity

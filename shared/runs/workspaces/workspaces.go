@@ -5,15 +5,14 @@ package workspaces
 import (
 	"slices"
 
-	"github.com/slipway-ci/slipway/shared/base/workspacekey"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// See package workspacekey.
+// The constants of package ci.
 const (
-	Incremental   = workspacekey.Incremental
-	ContainerPath = workspacekey.ContainerPath
-	CachePath     = workspacekey.CachePath
+	Incremental   = ci.WorkspaceIncremental
+	ContainerPath = ci.WorkspaceContainerPath
+	CachePath     = ci.WorkspaceCachePath
 )
 
 // Capability means that an agent knows the key.

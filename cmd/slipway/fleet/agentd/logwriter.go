@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slipway-ci/slipway/shared/base/detach"
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 )
 
 const (
@@ -37,7 +37,7 @@ func (w *logWriter) Write(p []byte) (int, error) {
 		return len(p), nil
 	}
 	done := make(chan struct{})
-	detach.Go(func() {
+	lifecycle.Detach(func() {
 		defer close(done)
 		for data := w.next(); data != nil; data = w.next() {
 			_, _ = w.out.Write(data) // a failing log has nowhere to report that

@@ -1,5 +1,4 @@
-// Package inbox finds the comments of a linked repository whose commands have yet to be executed.
-package inbox
+package links
 
 import (
 	"context"
@@ -15,8 +14,8 @@ import (
 // LinkedAt returns when a link was created, for comparisons with the forge's times.
 func LinkedAt(v *state.View, r *ci.Repo) time.Time { return v.Clock().Past(r.CreatedAt, time.Now()) }
 
-// Recent lists the comments after a link's cursor. A forge without comments has none.
-func Recent(ctx context.Context, client forge.Forge, v *state.View, r *ci.Repo) ([]forge.Comment, error) {
+// RecentComments lists the comments after a link's cursor. A forge without comments has none.
+func RecentComments(ctx context.Context, client forge.Forge, v *state.View, r *ci.Repo) ([]forge.Comment, error) {
 	comments, ok := client.(forge.Comments)
 	if !ok {
 		return nil, nil
@@ -24,8 +23,8 @@ func Recent(ctx context.Context, client forge.Forge, v *state.View, r *ci.Repo) 
 	return comments.RecentComments(ctx, r.Name, slices.MaxFunc([]time.Time{r.Comments.Since, LinkedAt(v, r)}, time.Time.Compare))
 }
 
-// Ignored returns why a comment is not executed, or "".
-func Ignored(v *state.View, r *ci.Repo, c forge.Comment) string {
+// WhyIgnored returns why a comment is not executed, or "".
+func WhyIgnored(v *state.View, r *ci.Repo, c forge.Comment) string {
 	switch {
 	case len(decide.Commands(c.Body)) == 0:
 		return "the comment has no command"

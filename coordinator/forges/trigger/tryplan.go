@@ -1,13 +1,12 @@
-// Package tryplan describes what `slipway try` asks of the triggers, and their answer.
-package tryplan
+package trigger
 
 import (
 	"github.com/slipway-ci/slipway/coordinator/runs/submit"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Request describes an uploaded work tree.
-type Request struct {
+// TryRequest describes an uploaded work tree.
+type TryRequest struct {
 	// Run has what all runs share: the tenant, the actor, the source, its directory and its changes.
 	Run submit.Request
 	// BaseBranch and BaseCommit are the default branch as the client knows it. They may be empty.
@@ -18,33 +17,33 @@ type Request struct {
 	Workflow []byte
 }
 
-// Plan has a decision on each workflow.
-type Plan struct {
+// TryPlan has a decision on each workflow.
+type TryPlan struct {
 	// Event is the first of the events that starts a workflow, or empty.
 	Event      ci.TriggerEvent
 	BaseBranch string
-	Workflows  []Workflow
+	Workflows  []TryWorkflow
 	// LacksWorkflow means that no workflow would start or fail, whichever files had changed.
 	LacksWorkflow bool
 }
 
-// State says what becomes of a workflow. The API returns it.
-type State string
+// TryState says what becomes of a workflow. The API returns it.
+type TryState string
 
-// The states. A workflow that is Invalid or Refused fails the try.
+// The states. A workflow that is TryInvalid or TryRefused fails the try.
 const (
-	Selected State = "selected"
-	LeftOut  State = "left_out"
-	Invalid  State = "invalid"
-	Refused  State = "refused"
+	TrySelected TryState = "selected"
+	TryLeftOut  TryState = "left_out"
+	TryInvalid  TryState = "invalid"
+	TryRefused  TryState = "refused"
 )
 
-// Workflow is the decision on one file.
-type Workflow struct {
+// TryWorkflow is the decision on one file.
+type TryWorkflow struct {
 	File   string
-	State  State
+	State  TryState
 	Reason string
-	// Run starts a Selected workflow. DefaultRunner is as in actions.Outlook.
+	// Run starts a TrySelected workflow. DefaultRunner is as in actions.Outlook.
 	Run           submit.Request
 	DefaultRunner bool
 }

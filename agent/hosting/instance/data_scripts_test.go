@@ -1,4 +1,4 @@
-package dbscript
+package instance
 
 import (
 	"os/exec"
@@ -12,7 +12,7 @@ func TestWithPipefail(t *testing.T) {
 		"{ cat; exit 3; } | cat":               true,
 		"set +o pipefail; { cat; false; }|cat": false,
 	} {
-		command := WithPipefail([]string{"/bin/sh", "-ec", line})
+		command := withPipefail([]string{"/bin/sh", "-ec", line})
 		cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
 		cmd.Stdin = strings.NewReader("rows")
 		out, err := cmd.Output()

@@ -1,11 +1,4 @@
-// Package outliers finds hosts on which users' commands fail unusually often.
-//
-// A failure rate alone says little, because hosts run different steps, and a step returns to the host
-// that has its caches. A failure therefore counts against a host only if the attempt of the same step
-// just before or after it passed on another host of the pool. It then also counts for that other host.
-// A broken step fails everywhere and counts for none, and a flaky step counts for and against all hosts
-// alike. Each run counts once, so one bad commit cannot mark a host.
-package outliers
+package hosthealth
 
 import (
 	"fmt"
@@ -51,8 +44,14 @@ func (f Finding) String() string {
 		f.Against, f.For)
 }
 
-// Find returns the outliers among the hosts of some attempts, which may be in any order.
-func Find(attempts []Attempt) map[ci.AgentID]Finding {
+// Outliers returns the hosts on which users' commands fail unusually often. The attempts may be in any order.
+//
+// A failure rate alone says little, because hosts run different steps, and a step returns to the host
+// that has its caches. A failure therefore counts against a host only if the attempt of the same step
+// just before or after it passed on another host of the pool. It then also counts for that other host.
+// A broken step fails everywhere and counts for none, and a flaky step counts for and against all hosts
+// alike. Each run counts once, so one bad commit cannot mark a host.
+func Outliers(attempts []Attempt) map[ci.AgentID]Finding {
 	steps := map[Step][]Attempt{}
 	for _, a := range attempts {
 		steps[a.Step] = append(steps[a.Step], a)

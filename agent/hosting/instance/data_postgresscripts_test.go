@@ -1,4 +1,4 @@
-package dbscript
+package instance
 
 import (
 	"os"
@@ -10,8 +10,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
-// prelude starts a server. A case gets each script in a variable, and `run` gives it a clean /tmp like that of a new container.
-const prelude = `
+// postgresPrelude starts a server. A case gets each script in a variable, and `run` gives it a clean /tmp like that of a new container.
+const postgresPrelude = `
 export PGDATA=/var/lib/postgresql/old PGUSER=postgres POSTGRES_PASSWORD=secret PGPASSWORD=secret
 q() { psql -XqAtw -v ON_ERROR_STOP=1 "$@"; }
 up() { start-postgres -c fsync=off >/server.log 2>&1 & until pg_isready -qh 127.0.0.1; do kill -0 $!; sleep 0.1; done; }
@@ -24,15 +24,15 @@ is() { [ "$1" = "$2" ] || { echo "got \"$1\", want \"$2\""; exit 1; }; }
 up
 `
 
-// TestPostgresScripts runs each file of testdata in a container.
+// TestPostgresScripts runs each file of testdata/postgres in a container.
 func TestPostgresScripts(t *testing.T) {
 	testkit.Integration(t)
-	cases, err := filepath.Glob("testdata/*.sh")
+	cases, err := filepath.Glob("testdata/postgres/*.sh")
 	if err != nil || len(cases) == 0 {
 		t.Fatal("no cases:", err)
 	}
-	scripts := map[string]Script{
-		"DUMP": PostgresDump, "LOAD": PostgresLoad, "BASE": PostgresBaseBackup, "RECOVER": PostgresRecover, "OPEN": PostgresOpen, "CHECK": PostgresCheck,
+	scripts := map[string]dbScript{
+		"DUMP": postgresDumpScript, "LOAD": postgresLoadScript, "BASE": postgresBaseBackupScript, "RECOVER": postgresRecoverScript, "OPEN": postgresOpenScript, "CHECK": postgresCheckScript,
 	}
 	for _, name := range []string{"postgres", "postgres18"} {
 		for _, file := range cases {
@@ -48,7 +48,7 @@ func TestPostgresScripts(t *testing.T) {
 				for variable, script := range scripts {
 					args = append(args, "--env", variable+"="+string(script))
 				}
-				out, err := exec.CommandContext(t.Context(), "docker", append(args, image, "sh", "-ec", prelude+string(text))...).CombinedOutput()
+				out, err := exec.CommandContext(t.Context(), "docker", append(args, image, "sh", "-ec", postgresPrelude+string(text))...).CombinedOutput()
 				if err != nil {
 					t.Errorf("%v\n%s", err, out)
 				}

@@ -1,6 +1,4 @@
-// Package reporttext decodes the text of test reports. Agents mask the text that
-// coordinators later show, so both must decode it in the same way.
-package reporttext
+package testreport
 
 import (
 	"bytes"
@@ -13,9 +11,10 @@ import (
 
 var colorCode = regexp.MustCompile(`(\x1b|&#27;|&#x1[bB];)\[[0-9;]*m`)
 
-// Decode converts a file to UTF-8 without control characters. It reads UTF-16 with a byte
-// order mark, and takes bytes that are not valid UTF-8 for ISO-8859-1.
-func Decode(data []byte) []byte {
+// DecodeText converts a file to UTF-8 without control characters. It reads UTF-16 with a byte
+// order mark, and takes bytes that are not valid UTF-8 for ISO-8859-1. Agents mask the text that
+// coordinators later show, so both decode it here.
+func DecodeText(data []byte) []byte {
 	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
 		if rest, ok := bytes.CutPrefix(data, []byte(mark)); ok {
 			units := make([]uint16, len(rest)/2)
