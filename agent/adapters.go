@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
-	"time"
 
 	"github.com/slipway-ci/slipway/agent/fleet/session"
 	"github.com/slipway-ci/slipway/agent/runs/cache"
@@ -33,8 +32,8 @@ func (l *sessionAdapter) Accept(ctx context.Context, attempt ci.AttemptID, fence
 	return l.s.Accept(ctx, attempt, fence)
 }
 
-func (l *sessionAdapter) Report(ctx context.Context, r supervisor.Report) (bool, error) {
-	return l.s.Report(ctx, wire.Report(r))
+func (l *sessionAdapter) Report(ctx context.Context, r wire.Report) (bool, error) {
+	return l.s.Report(ctx, r)
 }
 
 func (l *sessionAdapter) Credentials(ctx context.Context, attempt ci.AttemptID, fence uint64) (*ci.Credentials, error) {
@@ -53,39 +52,14 @@ func (l *sessionAdapter) Ask(ctx context.Context, path string, request, response
 	return l.s.Ask(ctx, path, request, response)
 }
 
-// sessionWork implements session.Work.
-type sessionWork struct{ s *supervisor.Supervisor }
-
-func (w sessionWork) Set(at session.Index, full bool, assigned []wire.Assignment, removed []ci.AttemptID) {
-	all := make([]supervisor.Assignment, 0, len(assigned))
-	for _, a := range assigned {
-		all = append(all, supervisor.Assignment(a))
-	}
-	w.s.Set(supervisor.Index(at), full, all, removed)
-}
-
-func (w sessionWork) Fencing(after, grace time.Duration) { w.s.Fencing(after, grace) }
-
-func (w sessionWork) Acked(sent time.Duration) { w.s.Acked(sent) }
-
-func (w sessionWork) Seen() session.Index { return session.Index(w.s.Seen()) }
-
-func (w sessionWork) Progress() []wire.Progress {
-	var all []wire.Progress
-	for _, p := range w.s.Progress() {
-		all = append(all, wire.Progress(p))
-	}
-	return all
-}
-
 // workspaces implements supervisor.Workspaces.
 type workspaces struct{ m *checkout.Manager }
 
-func (w workspaces) Prepare(ctx context.Context, a *supervisor.Assignment, logLine func(string)) (supervisor.Workspace, error) {
+func (w workspaces) Prepare(ctx context.Context, a *wire.Assignment, logLine func(string)) (supervisor.Workspace, error) {
 	return w.PrepareWith(ctx, a, nil, "", logLine)
 }
 
-func (w workspaces) PrepareWith(ctx context.Context, a *supervisor.Assignment, git []ci.GitCredential, keyDir string, logLine func(string)) (supervisor.Workspace, error) {
+func (w workspaces) PrepareWith(ctx context.Context, a *wire.Assignment, git []ci.GitCredential, keyDir string, logLine func(string)) (supervisor.Workspace, error) {
 	var limit *checkout.Limit
 	if len(a.Step.Sources) > 0 || a.Step.SkipIfPassed {
 		limit = &checkout.Limit{Sources: a.Step.Sources}
@@ -126,7 +100,7 @@ type cacheLeases struct {
 	transfers *cacheTransfers
 }
 
-func (c cacheLeases) Acquire(ctx context.Context, a *supervisor.Assignment, workspace string, logLine func(string)) ([]supervisor.CacheLease, error) {
+func (c cacheLeases) Acquire(ctx context.Context, a *wire.Assignment, workspace string, logLine func(string)) ([]supervisor.CacheLease, error) {
 	specs := make([]ci.CacheSpec, 0, len(a.Step.Caches))
 	for _, spec := range a.Step.Caches {
 		spec, err := resolveKeys(ctx, spec, workspace, logLine)
@@ -146,7 +120,7 @@ func (c cacheLeases) Acquire(ctx context.Context, a *supervisor.Assignment, work
 	return leases, nil
 }
 
-func (c cacheLeases) AcquireWorkspace(ctx context.Context, a *supervisor.Assignment, start *workspacefiles.Start, logLine func(string)) (string, error) {
+func (c cacheLeases) AcquireWorkspace(ctx context.Context, a *wire.Assignment, start *workspacefiles.Start, logLine func(string)) (string, error) {
 	req := cacheRequest(a, []ci.CacheSpec{carried.Cache()})
 	req.Workspace = start
 	mounts, err := c.m.Acquire(ctx, req, logLine)
@@ -156,7 +130,7 @@ func (c cacheLeases) AcquireWorkspace(ctx context.Context, a *supervisor.Assignm
 	return mounts[0].Source, nil
 }
 
-func (c cacheLeases) Adopt(a *supervisor.Assignment, leases []supervisor.CacheLease) {
+func (c cacheLeases) Adopt(a *wire.Assignment, leases []supervisor.CacheLease) {
 	specs := make([]ci.CacheSpec, 0, len(leases))
 	for _, l := range leases {
 		specs = append(specs, l.Spec)
@@ -193,14 +167,14 @@ func (c cacheLeases) Unsaved(attempt ci.AttemptID) []string { return c.m.Unsaved
 
 // rootOf reads the cluster's place in the bucket from LOG_PATH, because a restarted agent
 // adopts attempts before it reaches a coordinator.
-func rootOf(a *supervisor.Assignment) string {
+func rootOf(a *wire.Assignment) string {
 	if i := strings.LastIndex(a.LogPath, "/t/"+string(a.Tenant)+"/r/"+string(a.Run)+"/"); i >= 0 {
 		return a.LogPath[:i]
 	}
 	return ""
 }
 
-func cacheRequest(a *supervisor.Assignment, specs []ci.CacheSpec) cache.Request {
+func cacheRequest(a *wire.Assignment, specs []ci.CacheSpec) cache.Request {
 	return cache.Request{
 		Attempt: a.Attempt, Seed: []byte(a.CacheSeed), Tenant: a.Tenant,
 		Workflow: cmp.Or(a.WorkflowKey, a.Workflow), Step: a.Step.ID, Caches: specs, Partition: cachePartition(a), Platform: a.Platform,
@@ -212,7 +186,7 @@ func cacheRequest(a *supervisor.Assignment, specs []ci.CacheSpec) cache.Request 
 
 // cachePartition gives protected runs caches that no other run writes, and each pull request
 // from a fork its own.
-func cachePartition(a *supervisor.Assignment) string {
+func cachePartition(a *wire.Assignment) string {
 	if a.Trust == ci.TrustUntrusted {
 		return string(a.Trust) + " " + cmp.Or(a.Source.Ref, string(a.Run))
 	}

@@ -3,14 +3,14 @@ package agent
 import (
 	"testing"
 
-	"github.com/slipway-ci/slipway/agent/runs/supervisor"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 func TestCachePartitions(t *testing.T) {
 	t.Parallel()
 	of := func(trust ci.Trust, ref string) string {
-		return cacheRequest(&supervisor.Assignment{Trust: trust, Source: ci.Source{Ref: ref}}, nil).Partition
+		return cacheRequest(&wire.Assignment{Trust: trust, Source: ci.Source{Ref: ref}}, nil).Partition
 	}
 	if got := of(ci.TrustMember, "refs/heads/x"); got != "" {
 		t.Errorf("member runs lose their existing caches to the partition %q", got)

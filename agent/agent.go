@@ -287,7 +287,7 @@ func (a *agent) wire(ctx context.Context) error {
 		Coordinators: a.knownCoordinators, Found: a.gossip.Changed, Registered: a.onRegistered,
 		Again: a.previous.hasRegistered, Keys: keys, Store: func(mark string) { a.observeStore(mark); a.refresher.connected() },
 		TLS:  func() *tls.Config { return cfg.Identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
-		Work: sessionWork{a.sup}, News: a.sup.Changed(), Tail: ship, Instances: a.instances,
+		Work: a.sup, News: a.sup.Changed(), Tail: ship, Instances: a.instances,
 		DiskFree: a.health.disk.Free, Boottime: host.Boottime, Refuses: a.refusalReason, Orders: orders{a}, Log: cfg.Log,
 	})
 	adapter.s = a.session

@@ -8,12 +8,12 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/builds/engineapi"
 	"github.com/slipway-ci/slipway/agent/builds/layerfetch"
-	"github.com/slipway-ci/slipway/agent/runs/supervisor"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // FetchLayers reads the registry with the attempt's own access, so it gets only what the builder could pull.
-func (p *privateEngines) FetchLayers(ctx, checkout context.Context, a *supervisor.Assignment, login ci.RegistryLogin, say func(string)) error {
+func (p *privateEngines) FetchLayers(ctx, checkout context.Context, a *wire.Assignment, login ci.RegistryLogin, say func(string)) error {
 	name, err := p.manager.Reserve(engineKey(a), a.Attempt, nil) // the attempt has its engine already
 	if err != nil {
 		return err

@@ -15,12 +15,13 @@ import (
 	"github.com/slipway-ci/slipway/shared/fleet/bucketprobe"
 	"github.com/slipway-ci/slipway/shared/fleet/hostfault"
 	"github.com/slipway-ci/slipway/shared/fleet/join"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // checkHost answers the order "check". It tests what every step needs, and what the order's
 // assignment needed when this host rejected it. It uses no credentials of the tenant.
 func (a *agent) checkHost(ctx context.Context, order session.Order) error {
-	rejected := (*supervisor.Assignment)(order.Assignment)
+	rejected := (*wire.Assignment)(order.Assignment)
 	reason := ci.Reason(order.Reason)
 	probes := directoryProbes(a.cfg)
 	probes = append(probes, a.engineProbes(rejected)...)
@@ -65,9 +66,9 @@ func checkDirectories(dirs []string) error {
 }
 
 // engineProbes tests the engine if the agent offers it, or if the rejected step needed it.
-func (a *agent) engineProbes(rejected *supervisor.Assignment) []hostprobe.Probe {
+func (a *agent) engineProbes(rejected *wire.Assignment) []hostprobe.Probe {
 	r := a.runtimes
-	needed := rejected != nil && rejected.NeedsEngine() && a.cfg.hasExecutor(ci.ExecutorDocker)
+	needed := rejected != nil && supervisor.NeedsEngine(rejected) && a.cfg.hasExecutor(ci.ExecutorDocker)
 	if !needed && !r.offersContainers(a.cfg.Executors) {
 		return nil
 	}
@@ -79,7 +80,7 @@ func (a *agent) engineProbes(rejected *supervisor.Assignment) []hostprobe.Probe 
 	}}}
 }
 
-func (a *agent) stepProbes(rejected *supervisor.Assignment, reason ci.Reason) []hostprobe.Probe {
+func (a *agent) stepProbes(rejected *wire.Assignment, reason ci.Reason) []hostprobe.Probe {
 	switch reason {
 	case ci.ReasonCheckout:
 		return a.checkoutProbes(rejected)
@@ -94,7 +95,7 @@ func (a *agent) stepProbes(rejected *supervisor.Assignment, reason ci.Reason) []
 	}
 }
 
-func (a *agent) checkoutProbes(rejected *supervisor.Assignment) []hostprobe.Probe {
+func (a *agent) checkoutProbes(rejected *wire.Assignment) []hostprobe.Probe {
 	req := checkout.Request{
 		Tenant: rejected.Tenant, Workflow: rejected.Workflow, Step: rejected.Step.ID, Source: rejected.Source,
 		Access: &checkout.Access{Restricted: rejected.Restricted},
@@ -112,7 +113,7 @@ func (a *agent) checkoutProbes(rejected *supervisor.Assignment) []hostprobe.Prob
 	}})
 }
 
-func (a *agent) registryProbes(rejected *supervisor.Assignment) []hostprobe.Probe {
+func (a *agent) registryProbes(rejected *wire.Assignment) []hostprobe.Probe {
 	engine := a.runtimes.engine
 	var probes []hostprobe.Probe
 	add := func(image string, pull ci.PullPolicy) {
@@ -147,7 +148,7 @@ func unlessAnswered(err error) error {
 	}
 }
 
-func involvesBucket(rejected *supervisor.Assignment, reason ci.Reason) bool {
+func involvesBucket(rejected *wire.Assignment, reason ci.Reason) bool {
 	switch reason {
 	case ci.ReasonInfra, ci.ReasonArtifactUpload, ci.ReasonLogUpload:
 		return true

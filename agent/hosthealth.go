@@ -11,6 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/supervisor"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // faultInterval is how often a fault is applied to the attempts that have not started.
@@ -118,8 +119,8 @@ func (a *agent) applyFaults() {
 	if diskFault == nil && engineFault == nil {
 		return
 	}
-	a.sup.RejectUnstarted(func(attempt *supervisor.Assignment) error {
-		if diskFault == nil && attempt.NeedsEngine() {
+	a.sup.RejectUnstarted(func(attempt *wire.Assignment) error {
+		if diskFault == nil && supervisor.NeedsEngine(attempt) {
 			return engineFault
 		}
 		return diskFault

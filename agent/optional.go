@@ -6,6 +6,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/agent/runs/runtime/process"
 	"github.com/slipway-ci/slipway/agent/runs/supervisor"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // An adapter that stopped matching one of the supervisor's optional interfaces would still compile, and turn that feature off.
@@ -22,8 +23,8 @@ var (
 	_ optional.ToolCacheExplainer     = stepEndpoints{}
 	_ optional.ResultCounter          = (*privateEngines)(nil)
 
-	_ optional.LayerFetcher[supervisor.Assignment]     = (*privateEngines)(nil)
-	_ optional.WorkspaceCarrier[supervisor.Assignment] = cacheLeases{}
+	_ optional.LayerFetcher[wire.Assignment]     = (*privateEngines)(nil)
+	_ optional.WorkspaceCarrier[wire.Assignment] = cacheLeases{}
 
 	_ optional.ImagePuller     = dockerRuntime{}
 	_ optional.StartPreventer  = dockerRuntime{}

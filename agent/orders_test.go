@@ -10,6 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/fleet/session"
 	"github.com/slipway-ci/slipway/agent/fleet/upgrade"
 	"github.com/slipway-ci/slipway/agent/runs/supervisor"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // An attempt that cannot finish, for example during an S3 outage, does not block a forced stop.
@@ -21,7 +22,7 @@ func TestStopByForce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		sup.Set(supervisor.Index{Epoch: 1}, true, []supervisor.Assignment{{Attempt: "01a"}}, nil)
+		sup.Set(wire.Index{Epoch: 1}, true, []wire.Assignment{{Attempt: "01a"}}, nil)
 		ctx, quit := context.WithCancel(t.Context())
 		defer quit()
 		a := &agent{cfg: Config{Log: log}, sup: sup, quit: quit, upgrade: upgrade.New(upgrade.Config{})}

@@ -21,6 +21,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/stepinit"
 	"github.com/slipway-ci/slipway/agent/runs/supervisor"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // engineSweepWait bounds one sweep of the private engines.
@@ -111,7 +112,7 @@ func (p *privateEngines) declare(a *ci.Agent) {
 	}
 }
 
-func engineKey(a *supervisor.Assignment) engines.Key {
+func engineKey(a *wire.Assignment) engines.Key {
 	key := engines.Key{Tenant: a.Tenant, Trust: a.Trust, Seed: a.CacheSeed + a.Partition}
 	if a.Step.RunEngine || a.Trust == ci.TrustUntrusted {
 		key.Run = a.Run
@@ -128,7 +129,7 @@ func engineKey(a *supervisor.Assignment) engines.Key {
 }
 
 // socket describes the Docker socket that leads an attempt to its engine.
-func (p *privateEngines) socket(a *supervisor.Assignment, want *supervisor.PrivateSocket, d *gateway.Docker) {
+func (p *privateEngines) socket(a *wire.Assignment, want *supervisor.PrivateSocket, d *gateway.Docker) {
 	at := p.manager.Endpoint(engineKey(a), a.Attempt)
 	d.Engine, d.Cgroup = "unix://"+at.Socket, at.Cgroup
 	d.Private = &dockerproxy.Private{Control: at.Control, PortsPath: at.PortsPath, Paths: map[string]string{}}
@@ -171,7 +172,7 @@ func (p *privateEngines) Attach(ctx context.Context, e *supervisor.Entry, use su
 }
 
 // start reserves and starts an attempt's engine, and returns its name. It runs at least until keep ends.
-func (p *privateEngines) start(ctx, keep context.Context, a *supervisor.Assignment, images map[string]int, say func(string)) (string, error) {
+func (p *privateEngines) start(ctx, keep context.Context, a *wire.Assignment, images map[string]int, say func(string)) (string, error) {
 	name, err := p.manager.Reserve(engineKey(a), a.Attempt, images)
 	if err != nil {
 		return "", fmt.Errorf("cannot reserve a private Docker engine: %w", err)
@@ -209,22 +210,22 @@ func engineMounts(workspace string, use supervisor.EngineUse, caches []superviso
 	return mounts
 }
 
-func (p *privateEngines) Detach(ctx context.Context, a *supervisor.Assignment) error {
+func (p *privateEngines) Detach(ctx context.Context, a *wire.Assignment) error {
 	if a.Step.Debug != nil { // its run has no later step that could use the engine
 		return p.manager.Discard(ctx, engineKey(a), a.Attempt)
 	}
 	return p.manager.Detach(ctx, engineKey(a), a.Attempt)
 }
 
-func (p *privateEngines) Lost(ctx context.Context, a *supervisor.Assignment) bool {
+func (p *privateEngines) Lost(ctx context.Context, a *wire.Assignment) bool {
 	return p.manager.Lost(ctx, engineKey(a), a.Attempt)
 }
 
-func (p *privateEngines) Written(ctx context.Context, a *supervisor.Assignment) (int64, error) {
+func (p *privateEngines) Written(ctx context.Context, a *wire.Assignment) (int64, error) {
 	return p.manager.Written(ctx, engineKey(a), a.Attempt)
 }
 
-func (p *privateEngines) Pressure(ctx context.Context, a *supervisor.Assignment) (supervisor.EnginePressure, error) {
+func (p *privateEngines) Pressure(ctx context.Context, a *wire.Assignment) (supervisor.EnginePressure, error) {
 	met, err := p.manager.Pressure(ctx, engineKey(a), a.Attempt)
 	return supervisor.EnginePressure(met), err
 }

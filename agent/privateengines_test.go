@@ -3,8 +3,8 @@ package agent
 import (
 	"testing"
 
-	"github.com/slipway-ci/slipway/agent/runs/supervisor"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 func TestRunsThatShareAnEngine(t *testing.T) {
@@ -18,8 +18,8 @@ func TestRunsThatShareAnEngine(t *testing.T) {
 		"fork":      {ci.Run{Trust: ci.TrustUntrusted}, false},
 		"promotion": {ci.Run{Trust: ci.TrustProtected, Trigger: &ci.Trigger{Promotion: &ci.PromotionRun{}}}, false},
 	} {
-		own := engineKey(&supervisor.Assignment{Run: "1", Trust: c.run.Trust, Step: ci.Step{RunEngine: c.run.HasOwnEngine()}})
-		other := engineKey(&supervisor.Assignment{Run: "2", Trust: c.run.Trust})
+		own := engineKey(&wire.Assignment{Run: "1", Trust: c.run.Trust, Step: ci.Step{RunEngine: c.run.HasOwnEngine()}})
+		other := engineKey(&wire.Assignment{Run: "2", Trust: c.run.Trust})
 		if shared := own == other; shared != c.shared {
 			t.Errorf("%s: shares its engine with another run: %v", name, shared)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // stepEndpoints implements supervisor.Doors using the step gateway.
@@ -53,7 +54,7 @@ func gatewaySetup(cfg Config, hostInNetwork string) gateway.Setup {
 	return gateway.Setup{Bucket: cfg.Bucket, Engine: cfg.DockerHost, Hosts: hosts}
 }
 
-func (d stepEndpoints) Open(ctx context.Context, a *supervisor.Assignment, e supervisor.Entrance) (supervisor.Opened, error) {
+func (d stepEndpoints) Open(ctx context.Context, a *wire.Assignment, e supervisor.Entrance) (supervisor.Opened, error) {
 	want := gateway.Attempt{
 		Executor: e.Executor,
 		API: stepapi.Grant{
@@ -145,8 +146,8 @@ func (d stepEndpoints) ToolCacheNotes(ctx context.Context, attempt ci.AttemptID)
 	return d.link.ToolCacheNotes(ctx, attempt)
 }
 
-func (d stepEndpoints) Close(ctx context.Context, a *supervisor.Assignment) error {
-	if a.UsesHostEngine() && d.engine != nil {
+func (d stepEndpoints) Close(ctx context.Context, a *wire.Assignment) error {
+	if supervisor.UsesHostEngine(a) && d.engine != nil {
 		// The gateway forgets an attempt's images when its endpoints close, so record them first. If that
 		// fails, each image keeps its previous record or is treated as foreign.
 		if images, err := d.link.Images(ctx, a.Attempt); err == nil {

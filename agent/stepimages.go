@@ -19,6 +19,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/runimage"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 const (
@@ -54,12 +55,12 @@ func (a *agent) newStepImages(coordinators *sessionAdapter) *stepImages {
 	return &stepImages{mover: imagemover.New(cfg), engines: a.engines, agent: a}
 }
 
-func knowsImages(a *supervisor.Assignment) bool {
+func knowsImages(a *wire.Assignment) bool {
 	return a.Inheritance != nil && a.Inheritance.KnowsImages
 }
 
 // request returns what an attempt inherits, for the host's engine.
-func (s *stepImages) request(a *supervisor.Assignment, use supervisor.ImageUse) imagemover.Request {
+func (s *stepImages) request(a *wire.Assignment, use supervisor.ImageUse) imagemover.Request {
 	req := imagemover.Request{
 		Record: imagenames.Record{ID: string(a.Attempt), Attempt: a.Attempt, Tenant: a.Tenant, Run: a.Run, Step: a.Step.ID},
 		Logins: use.Logins, Say: use.Say,
@@ -75,7 +76,7 @@ func (s *stepImages) request(a *supervisor.Assignment, use supervisor.ImageUse) 
 	return req
 }
 
-func (s *stepImages) Provide(ctx, keep context.Context, a *supervisor.Assignment, use supervisor.ImageUse) (err error) {
+func (s *stepImages) Provide(ctx, keep context.Context, a *wire.Assignment, use supervisor.ImageUse) (err error) {
 	req := s.request(a, use)
 	if a.Step.Build != nil {
 		req.Record.Passive = true
@@ -84,7 +85,7 @@ func (s *stepImages) Provide(ctx, keep context.Context, a *supervisor.Assignment
 			return a.Step.Build.PushesIndex() || !runimage.OnlyOnHosts(i.Result) // its builder pulls the others by digest
 		})
 	}
-	if !a.UsesHostEngine() {
+	if !supervisor.UsesHostEngine(a) {
 		req.Record.Engine, err = s.engines.start(ctx, keep, a, s.mover.Holders(req.Record.Run, req.Images), use.Say)
 	}
 	if err == nil && a.Step.Build != nil {
@@ -130,7 +131,7 @@ func readDockerfile(workspace, name string) (text string, ok bool) {
 
 // ForContainers gives a step without host access nothing, because the host's engine runs only proven images for it.
 // Such a step pulls what the run has pushed.
-func (s *stepImages) ForContainers(ctx context.Context, a *supervisor.Assignment, use supervisor.ImageUse) (map[string]string, error) {
+func (s *stepImages) ForContainers(ctx context.Context, a *wire.Assignment, use supervisor.ImageUse) (map[string]string, error) {
 	req := s.request(a, use)
 	req.Record.ID += containersSuffix
 	req.Images = runimage.RunBy(&a.Step, req.Images)
@@ -156,7 +157,7 @@ func (s *stepImages) ForContainers(ctx context.Context, a *supervisor.Assignment
 
 func (s *stepImages) Notes(attempt ci.AttemptID) []string { return s.mover.Notes(attempt) }
 
-func (s *stepImages) Commit(ctx context.Context, a *supervisor.Assignment) ([]ci.ImageResult, error) {
+func (s *stepImages) Commit(ctx context.Context, a *wire.Assignment) ([]ci.ImageResult, error) {
 	isDebug := a.Step.Debug != nil
 	_, ownErr := s.mover.Commit(ctx, string(a.Attempt)+containersSuffix, imagemover.Ending{Scratch: isDebug})
 	isPrivate := a.Step.Docker == ci.DockerPrivate || a.Step.PrivateEngine

@@ -10,8 +10,23 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
+// Index is the version of a coordinator's set of assignments. The epoch increases when the cluster's state is
+// restored or recovered. Agents store it as JSON.
+type Index struct{ Epoch, Applied uint64 }
+
+// Before reports whether i is older than o.
+func (i Index) Before(o Index) bool {
+	if i.Epoch != o.Epoch {
+		return i.Epoch < o.Epoch
+	}
+	return i.Applied < o.Applied
+}
+
 // Assignment is everything an agent needs to run one attempt. Of two for the
 // same attempt only Want, WantReason, State, CacheRemovals, UnsavedCaches, Inheritance, ToolCaches and ToolContext may differ.
+//
+// Agents journal it as JSON, so its field names are a stored format, and each new field reaches their disks.
+// Secrets that must stay in memory belong in ci.Credentials.
 type Assignment struct {
 	Attempt    ci.AttemptID
 	Fence      uint64
@@ -31,40 +46,40 @@ type Assignment struct {
 	Fork       bool              // the source comes from a fork: less trust
 	Want       ci.Want
 	WantReason ci.Reason
-	State      ci.AttemptState // as the coordinator sees it when it is sent; 0 from an older one
+	State      ci.AttemptState // as the coordinator sees it when it is sent
 
 	// Trust is the attempt's trust level. CacheSeed already differs between
 	// levels, and Fork is set for an untrusted attempt.
-	Trust ci.Trust
+	Trust ci.Trust `json:",omitempty"`
 	// Restricted denies host access: the Docker engine, process steps, and the
 	// host's git and registry logins, local paths and other tenants' images.
-	Restricted bool
+	Restricted bool `json:",omitempty"`
 	// Credentials says that the agent must call FetchCredentials before the
 	// checkout, the pull and the start.
-	Credentials bool
+	Credentials bool `json:",omitempty"`
 	// Requires lists the capabilities that the agent must have.
-	Requires []ci.Capability
+	Requires []ci.Capability `json:",omitempty"`
 	// NoCache makes a build step skip the layer cache.
-	NoCache bool
+	NoCache bool `json:",omitempty"`
 	// WorkflowKey, if set, replaces Workflow in the names of caches.
-	WorkflowKey string
+	WorkflowKey string `json:",omitempty"`
 	// Partition separates the engines and build caches of one trust level.
-	Partition string
+	Partition string `json:",omitempty"`
 	// Platform is ci.Attempt.Platform.
-	Platform string
+	Platform string `json:",omitempty"`
 	// CacheRemovals are those of the tenant, for a step with caches. An agent keeps the first that it receives.
-	CacheRemovals []ci.CacheRemoval
+	CacheRemovals []ci.CacheRemoval `json:",omitempty"`
 	// ToolCaches has one grant for each tool. An agent keeps the first that it receives.
-	ToolCaches []ci.ToolCacheGrant
+	ToolCaches []ci.ToolCacheGrant `json:",omitempty"`
 	// ToolContext accompanies ToolCaches. Its format is internal.
-	ToolContext []byte
+	ToolContext []byte `json:",omitempty"`
 	// CacheAncestors are the steps with remote caches that this step follows, directly or not. It is empty
 	// for a step without a remote cache.
-	CacheAncestors []string
+	CacheAncestors []string `json:",omitempty"`
 	// UnsavedCaches joins the ci.Attempt.UnsavedCaches of those steps. An agent keeps the first that it receives.
-	UnsavedCaches []string
+	UnsavedCaches []string `json:",omitempty"`
 	// Inheritance is set for a step with caches, or one that may use images of its run. An agent keeps the first that it receives.
-	Inheritance *ci.Inheritance
+	Inheritance *ci.Inheritance `json:",omitempty"`
 }
 
 // strictCBOR refuses unknown fields: an agent that dropped one would run a

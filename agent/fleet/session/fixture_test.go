@@ -108,7 +108,7 @@ func (b *fixture) eventually(what string, ok func() bool) {
 }
 
 type set struct {
-	at       Index
+	at       wire.Index
 	full     bool
 	assigned []ci.AttemptID
 	removed  []ci.AttemptID
@@ -116,7 +116,7 @@ type set struct {
 
 type work struct {
 	news     chan struct{}
-	seen     Index
+	seen     wire.Index
 	progress []wire.Progress
 
 	acks atomic.Int64
@@ -128,7 +128,7 @@ func (w *work) Fencing(after, grace time.Duration) {}
 
 func (w *work) Acked(time.Duration) { w.acks.Add(1) }
 
-func (w *work) Set(at Index, full bool, assigned []wire.Assignment, removed []ci.AttemptID) {
+func (w *work) Set(at wire.Index, full bool, assigned []wire.Assignment, removed []ci.AttemptID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := set{at: at, full: full, removed: removed}
@@ -144,7 +144,7 @@ func (w *work) sets() []set {
 	return append([]set(nil), w.got...)
 }
 
-func (w *work) Seen() Index { return w.seen }
+func (w *work) Seen() wire.Index { return w.seen }
 
 func (w *work) Progress() []wire.Progress {
 	w.mu.Lock()

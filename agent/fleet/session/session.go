@@ -24,15 +24,12 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// Index is the version of a set of assignments.
-type Index struct{ Epoch, Applied uint64 }
-
 // Work receives assignments and reports their progress.
 type Work interface {
 	// Set applies the full set or a delta. It must not block.
-	Set(at Index, full bool, assigned []wire.Assignment, removed []ci.AttemptID)
+	Set(at wire.Index, full bool, assigned []wire.Assignment, removed []ci.AttemptID)
 	// Seen returns the highest index applied.
-	Seen() Index
+	Seen() wire.Index
 	// Progress returns the attempt states to send in a heartbeat.
 	Progress() []wire.Progress
 	// Fencing sets how long steps with on_disconnect: stop may run without an acknowledged heartbeat, and
@@ -160,7 +157,7 @@ type Session struct {
 	selector   selector       // used only by Run's goroutine and those it waits for
 	failback   failbackTiming
 	// instancesSeen is the latest state of instances received; only watchInstances uses it.
-	instancesSeen Index
+	instancesSeen wire.Index
 	leaving       atomic.Bool
 	stopping      func() bool // see AnnounceStop
 }
@@ -447,4 +444,6 @@ func (s *Session) resetIfUnknown(err error) error {
 }
 
 // index converts a wire index.
-func index(m *pb.SetIndex) Index { return Index{m.GetEpoch(), m.GetApplied()} }
+func index(m *pb.SetIndex) wire.Index {
+	return wire.Index{Epoch: m.GetEpoch(), Applied: m.GetApplied()}
+}

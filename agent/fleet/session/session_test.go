@@ -22,7 +22,7 @@ func TestLife(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	c := b.coordinator()
-	w := &work{news: make(chan struct{}, 1), seen: Index{1, 4}, progress: []wire.Progress{{Attempt: "a1", Fence: 7, State: ci.AttemptRunning, Progress: 0.5}}}
+	w := &work{news: make(chan struct{}, 1), seen: wire.Index{Epoch: 1, Applied: 4}, progress: []wire.Progress{{Attempt: "a1", Fence: 7, State: ci.AttemptRunning, Progress: 0.5}}}
 	s := b.session(w, c)
 
 	reg := <-c.registers
@@ -43,9 +43,9 @@ func TestLife(t *testing.T) {
 	c.send <- &pb.AssignmentsResponse{Index: &pb.SetIndex{Epoch: 1, Applied: 7}, Full: true, Assignments: []*pb.Assignment{m, {Attempt: "unreadable", Want: "fly"}}}
 	b.eventually("all sets are taken", func() bool { return len(w.sets()) == 3 })
 	want := []set{
-		{at: Index{1, 5}, full: true, assigned: []ci.AttemptID{"a1"}},
-		{at: Index{1, 6}, removed: []ci.AttemptID{"a0"}},
-		{at: Index{1, 7}, assigned: []ci.AttemptID{"a1"}},
+		{at: wire.Index{Epoch: 1, Applied: 5}, full: true, assigned: []ci.AttemptID{"a1"}},
+		{at: wire.Index{Epoch: 1, Applied: 6}, removed: []ci.AttemptID{"a0"}},
+		{at: wire.Index{Epoch: 1, Applied: 7}, assigned: []ci.AttemptID{"a1"}},
 	}
 	if diff := cmp.Diff(want, w.sets(), cmp.AllowUnexported(set{})); diff != "" {
 		t.Error(diff)

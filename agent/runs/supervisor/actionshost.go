@@ -8,6 +8,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/actions/actionsjob"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // The runner of a GitHub Actions job on the host's engine creates portsSocket in portsTarget.
@@ -20,7 +21,7 @@ func (w *worker) portsDir() string { return filepath.Join(string(w.secretsDir())
 
 // jobSocket returns Entrance.Job.
 func (w *worker) jobSocket(e *Entry) *JobSocket {
-	if e.Assignment.Step.Actions == nil || !e.Assignment.UsesHostEngine() {
+	if e.Assignment.Step.Actions == nil || !UsesHostEngine(&e.Assignment) {
 		return nil
 	}
 	return &JobSocket{PortsSocket: filepath.Join(w.portsDir(), portsSocket), Paths: w.actionsPaths(e)}
@@ -28,8 +29,8 @@ func (w *worker) jobSocket(e *Entry) *JobSocket {
 
 // prepareHostEngine adds to spec what a job needs on the host's engine, and describes it for the
 // runner. It returns nil for a job on a private engine.
-func (w *worker) prepareHostEngine(a *Assignment, spec *runtime.Spec) (*actionsjob.HostEngine, error) {
-	if !a.UsesHostEngine() {
+func (w *worker) prepareHostEngine(a *wire.Assignment, spec *runtime.Spec) (*actionsjob.HostEngine, error) {
+	if !UsesHostEngine(a) {
 		return nil, nil
 	}
 	if spec.Registry == nil {

@@ -53,7 +53,7 @@ func jobVariables(in envInput, native map[string]string) map[string]string {
 	for name, value := range native {
 		// On the host's engine, concurrent jobs would otherwise share a Compose project.
 		forHostEngine := name == "COMPOSE_PROJECT_NAME" || name == "TESTCONTAINERS_HOST_OVERRIDE"
-		if strings.HasPrefix(name, "SLIPWAY") || (forHostEngine && in.UsesHostEngine()) {
+		if strings.HasPrefix(name, "SLIPWAY") || (forHostEngine && UsesHostEngine(in.Assignment)) {
 			env[name] = value
 		}
 	}

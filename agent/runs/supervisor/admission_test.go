@@ -10,6 +10,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // fixedDisk is a Disk with fixed answers.
@@ -26,10 +27,10 @@ func TestRefusedForLackOfRoom(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, exits(0))
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.disk = fixedDisk{refuses: "the disk of /data is 91 % full (limit 90 %)"}
 		w.runAgent()
-		r := w.report("01attempt", PhaseRejected)
+		r := w.report("01attempt", wire.PhaseRejected)
 		if r == nil || r.Reason != ci.ReasonDiskFull || !strings.Contains(r.Message, "91 % full") {
 			t.Errorf("report %+v", r)
 		}
@@ -44,9 +45,9 @@ func TestRefusedForTheTenant(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, exits(0))
-		own := assignment(func(a *Assignment) { a.Attempt, a.LogPath = "02own", "s3://b/c/t/pay/r/02run/unit/1-8" })
-		other := assignment(func(a *Assignment) { a.Tenant, a.LogPath = "shop", "s3://b/c/t/shop/r/01run/unit/1-7" })
-		w.set = []Assignment{other, own}
+		own := assignment(func(a *wire.Assignment) { a.Attempt, a.LogPath = "02own", "s3://b/c/t/pay/r/02run/unit/1-8" })
+		other := assignment(func(a *wire.Assignment) { a.Tenant, a.LogPath = "shop", "s3://b/c/t/shop/r/01run/unit/1-7" })
+		w.set = []wire.Assignment{other, own}
 		w.serves = func(t ci.TenantID) error {
 			if t == "pay" {
 				return nil
@@ -54,11 +55,11 @@ func TestRefusedForTheTenant(t *testing.T) {
 			return errors.New("this agent serves pay alone")
 		}
 		w.runAgent()
-		r := w.report("01attempt", PhaseRejected)
+		r := w.report("01attempt", wire.PhaseRejected)
 		if r == nil || r.Reason != ci.ReasonPolicy || !strings.Contains(r.Message, "serves pay alone") {
 			t.Errorf("report %+v", r)
 		}
-		if r := w.report("02own", PhaseFinal); r == nil || r.Outcome != ci.AttemptSucceeded {
+		if r := w.report("02own", wire.PhaseFinal); r == nil || r.Outcome != ci.AttemptSucceeded {
 			t.Errorf("its own: %+v", r)
 		}
 	})
@@ -89,9 +90,9 @@ func TestBlameDiskThatWasFull(t *testing.T) {
 					p.print("make: *** [all] Error 1")
 					p.end(runtime.Exit{Code: 2})
 				})
-				w.set, w.disk = []Assignment{assignment()}, fixedDisk{filled: c.filled}
+				w.set, w.disk = []wire.Assignment{assignment()}, fixedDisk{filled: c.filled}
 				w.runAgent()
-				if r := w.final(PhaseFinal); r.Reason != c.want || strings.Contains(r.Message, "was full") != (c.want == ci.ReasonDiskFull) {
+				if r := w.final(wire.PhaseFinal); r.Reason != c.want || strings.Contains(r.Message, "was full") != (c.want == ci.ReasonDiskFull) {
 					t.Errorf("%+v", r)
 				}
 			})

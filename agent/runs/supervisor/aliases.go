@@ -5,6 +5,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // aliasWorkspace makes the absolute paths that earlier steps have written into a cache lead to this step's files.
@@ -30,10 +31,10 @@ func (w *worker) aliasWorkspace(ctx context.Context, e *Entry) (aliases []runtim
 }
 
 func (w *worker) linkWorkspace(ctx context.Context, e *Entry, paths []string) error {
-	defer w.updateProgress(func(p *Progress) { p.Note = "" })
+	defer w.updateProgress(func(p *wire.Progress) { p.Note = "" })
 	waited := false
 	err := w.sup.ext.workspaceLinker.Link(ctx, w.id, paths, func(path string) {
-		w.updateProgress(func(p *Progress) { p.Note = "waiting for another step that uses " + path })
+		w.updateProgress(func(p *wire.Progress) { p.Note = "waiting for another step that uses " + path })
 		if !waited {
 			w.log.Say("a cache refers to %s, which another step uses; without root, this agent runs such steps in turn", path)
 		}

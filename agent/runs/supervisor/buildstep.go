@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/runs/runimage"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 const jobTarget = "/.slipway/build"
@@ -28,7 +29,7 @@ type Builder struct {
 }
 
 // fetchLayers cannot fail the step, because the builder downloads whatever its engine lacks.
-func (w *worker) fetchLayers(ctx, checkout context.Context, a *Assignment, say func(string)) {
+func (w *worker) fetchLayers(ctx, checkout context.Context, a *wire.Assignment, say func(string)) {
 	fetcher := w.sup.ext.layerFetcher
 	logins := w.registryLogins(a)
 	usesLayers := a.Step.Build != nil && !a.Step.Build.PushesIndex() && !a.NoCache && w.engines(a) != nil
@@ -101,9 +102,9 @@ func (w *worker) runBuilder(e *Entry, creds *ci.Credentials, spec *runtime.Spec)
 }
 
 // connectBuilder gives a builder the network from which its engine would push: the host's, or else that of a step.
-func (w *worker) connectBuilder(a *Assignment, spec *runtime.Spec, roots []byte) *buildjob.Outbound {
+func (w *worker) connectBuilder(a *wire.Assignment, spec *runtime.Spec, roots []byte) *buildjob.Outbound {
 	spec.Network = ci.NetworkBridge
-	spec.HostNetwork = a.UsesHostEngine()
+	spec.HostNetwork = UsesHostEngine(a)
 	n := w.network(a)
 	if spec.HostNetwork {
 		n = hostnet.Current()

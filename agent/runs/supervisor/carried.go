@@ -18,6 +18,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/stepenv"
 	"github.com/slipway-ci/slipway/shared/runs/workspaces"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // A workspace that is not fresh is carried from step to step. This file prepares one; see package workspacefiles.
@@ -35,7 +36,7 @@ func (w *worker) provisionFit(ctx context.Context, e *Entry) error {
 }
 
 // beginCarrying sets w.carrying, which stays nil for a fresh workspace.
-func (w *worker) beginCarrying(a *Assignment) error {
+func (w *worker) beginCarrying(a *wire.Assignment) error {
 	if a.Step.Workspace == "" {
 		return nil
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 type contextT = context.Context
@@ -115,7 +116,7 @@ func TestAwayWhileTheStepEnds(t *testing.T) {
 					exits(0)(p)
 				})
 				w.rt.waitDelay = c.busy
-				w.set = []Assignment{assignment(func(a *Assignment) { a.Step.Timeout = c.stop })}
+				w.set = []wire.Assignment{assignment(func(a *wire.Assignment) { a.Step.Timeout = c.stop })}
 				w.programs.Go("kill", func(contextT) {
 					time.Sleep(300 * time.Millisecond)
 					w.mu.Lock()
@@ -130,7 +131,7 @@ func TestAwayWhileTheStepEnds(t *testing.T) {
 					t.Fatal("the agent died")
 				}
 				w.checkClean()
-				if r := w.final(PhaseFinal); r.Outcome != c.want || w.rt.runs != 1 {
+				if r := w.final(wire.PhaseFinal); r.Outcome != c.want || w.rt.runs != 1 {
 					t.Errorf("%v after %d starts", r.Outcome, w.rt.runs)
 				}
 				if log := w.log(t); c.stop == 0 && strings.Count(log, "line ") != 100 {
@@ -150,7 +151,7 @@ func TestAdoptedWhileTheStoreIsAway(t *testing.T) {
 			p.sleep(10 * time.Second)
 			p.end(runtime.Exit{})
 		})
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.storeHangs = true
 		w.programs.Go("kill", func(contextT) {
 			time.Sleep(3 * time.Second)
@@ -159,7 +160,7 @@ func TestAdoptedWhileTheStoreIsAway(t *testing.T) {
 			w.mu.Unlock()
 			time.Sleep(8 * time.Second)
 			w.mu.Lock()
-			if w.report("01attempt", PhaseExited) == nil {
+			if w.report("01attempt", wire.PhaseExited) == nil {
 				t.Error("the end is not told a second after it")
 			}
 			w.storeHangs = false
@@ -176,7 +177,7 @@ func TestHostRestarted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, exitsOnSignal)
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.programs.Go("power", func(contextT) {
 			time.Sleep(3 * time.Second)
 			w.mu.Lock()
@@ -187,7 +188,7 @@ func TestHostRestarted(t *testing.T) {
 		w.runAgent()
 		w.runAgent()
 		w.checkClean()
-		if r := w.final(PhaseExited); r.Outcome != ci.AttemptLost || r.Reason != ci.ReasonAgentLost {
+		if r := w.final(wire.PhaseExited); r.Outcome != ci.AttemptLost || r.Reason != ci.ReasonAgentLost {
 			t.Errorf("%+v", r)
 		}
 		if log := w.log(t); !w.status(t).Log.Truncated || !strings.Contains(log, "the step's last output may be missing") {

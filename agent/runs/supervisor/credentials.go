@@ -10,6 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/identity/mask"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // hasSecrets reports whether the step receives values that must be masked. Git credentials
@@ -17,7 +18,7 @@ import (
 func hasSecrets(s *ci.Step) bool { return s.ReceivesSecrets() }
 
 // fetchCredentials asks the coordinators until they answer or refuse.
-func (w *worker) fetchCredentials(ctx context.Context, a *Assignment) (*ci.Credentials, error) {
+func (w *worker) fetchCredentials(ctx context.Context, a *wire.Assignment) (*ci.Credentials, error) {
 	if !a.Credentials && !hasSecrets(&a.Step) {
 		return &ci.Credentials{}, nil
 	}
@@ -34,11 +35,11 @@ func (w *worker) fetchCredentials(ctx context.Context, a *Assignment) (*ci.Crede
 			return nil
 		}
 		if err != nil {
-			w.updateProgress(func(p *Progress) { p.Note = "waiting for credentials: " + err.Error() })
+			w.updateProgress(func(p *wire.Progress) { p.Note = "waiting for credentials: " + err.Error() })
 		}
 		return err
 	})
-	w.updateProgress(func(p *Progress) { p.Note = "" })
+	w.updateProgress(func(p *wire.Progress) { p.Note = "" })
 	var known *ci.Error
 	switch {
 	case err != nil:
@@ -127,7 +128,7 @@ func (w *worker) setRepoURL(url string) {
 
 // checkHostAccess refuses a restricted assignment whose step needs host access. The scheduler does not assign
 // such steps, but the agent does not rely on that.
-func checkHostAccess(a *Assignment) error {
+func checkHostAccess(a *wire.Assignment) error {
 	var what string
 	switch {
 	case !a.Restricted:

@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 	"github.com/slipway-ci/slipway/shared/runs/testsplit"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // Deps holds the dependencies and settings of a Supervisor.
@@ -108,7 +109,7 @@ type Session interface {
 	Accept(ctx context.Context, attempt ci.AttemptID, fence uint64) (run bool, want ci.Want, err error)
 	// Report returns once the report is committed. If accepted is false, the attempt already has another
 	// result.
-	Report(ctx context.Context, r Report) (accepted bool, err error)
+	Report(ctx context.Context, r wire.Report) (accepted bool, err error)
 }
 
 // Workspace is a step's working directory.
@@ -119,7 +120,7 @@ type Workspace struct {
 
 // Workspaces provides workspaces with the run's code checked out. All methods are idempotent by attempt.
 type Workspaces interface {
-	Prepare(ctx context.Context, a *Assignment, logLine func(string)) (Workspace, error)
+	Prepare(ctx context.Context, a *wire.Assignment, logLine func(string)) (Workspace, error)
 	// Date sets the modification times of a workspace's files so that they are newer than the step's caches.
 	Date(ctx context.Context, attempt ci.AttemptID) error
 	// Adopt reserves a workspace that an earlier agent process gave to the attempt.
@@ -131,7 +132,7 @@ type Workspaces interface {
 type CredentialWorkspaces interface {
 	// PrepareWith is Prepare with git credentials. It may create keyDir for key files, and
 	// deletes it before it returns.
-	PrepareWith(ctx context.Context, a *Assignment, git []ci.GitCredential, keyDir string, logLine func(string)) (Workspace, error)
+	PrepareWith(ctx context.Context, a *wire.Assignment, git []ci.GitCredential, keyDir string, logLine func(string)) (Workspace, error)
 }
 
 // CacheLease is one cache volume in use.
@@ -145,8 +146,8 @@ type CacheLease struct {
 
 // Caches provides cache volumes. All methods are idempotent by attempt.
 type Caches interface {
-	Acquire(ctx context.Context, a *Assignment, workspace string, logLine func(string)) ([]CacheLease, error)
-	Adopt(a *Assignment, leases []CacheLease)
+	Acquire(ctx context.Context, a *wire.Assignment, workspace string, logLine func(string)) ([]CacheLease, error)
+	Adopt(a *wire.Assignment, leases []CacheLease)
 	Release(attempt ci.AttemptID, passed bool)
 }
 
@@ -205,7 +206,7 @@ type Opened struct {
 type Doors interface {
 	// Open opens the attempt's endpoints. A repeated call, even from a later agent process, keeps those that
 	// are already open.
-	Open(ctx context.Context, a *Assignment, e Entrance) (Opened, error)
+	Open(ctx context.Context, a *wire.Assignment, e Entrance) (Opened, error)
 	// Puts returns the reports that the step has uploaded to its LOG_PATH, by name. A nil body must be read
 	// from the store.
 	Puts(ctx context.Context, attempt ci.AttemptID) (map[string][]byte, error)
@@ -213,7 +214,7 @@ type Doors interface {
 	// socket.
 	EngineLost(ctx context.Context, attempt ci.AttemptID) (bool, error)
 	// Close closes the endpoints and their connections. It succeeds if they are not open.
-	Close(ctx context.Context, a *Assignment) error
+	Close(ctx context.Context, a *wire.Assignment) error
 }
 
 // Logs creates an attempt's log in a directory, or reopens the existing one.

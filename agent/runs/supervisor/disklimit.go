@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/dirsize"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 const (
@@ -61,7 +62,7 @@ func diskLimitOutcome(used, limit int64, shared bool) Outcome {
 }
 
 // diskUsed returns the step's disk usage. Parts that cannot be measured are skipped until the next poll.
-func (m *monitor) diskUsed(ctx context.Context, a *Assignment, handle runtime.Handle, dirs, skipped []string) (used int64) {
+func (m *monitor) diskUsed(ctx context.Context, a *wire.Assignment, handle runtime.Handle, dirs, skipped []string) (used int64) {
 	add := func(n int64, err error) {
 		if used += n; err != nil {
 			m.w.logger.Debug("cannot measure all files of a step", "error", err)

@@ -7,6 +7,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/builds/composeimages"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // Engines are the private Docker engines of a host. All methods are idempotent by attempt.
@@ -17,13 +18,13 @@ type Engines interface {
 	// returns the control group for the step's own container.
 	Attach(ctx context.Context, e *Entry, use EngineUse) (cgroupParent string, err error)
 	// Detach removes the attempt's resources from its engine, after the step's own container is gone.
-	Detach(ctx context.Context, a *Assignment) error
+	Detach(ctx context.Context, a *wire.Assignment) error
 	// Lost reports whether the engine has stopped since Attach.
-	Lost(ctx context.Context, a *Assignment) bool
+	Lost(ctx context.Context, a *wire.Assignment) bool
 	// Written returns the bytes that the attempt has added to the engine's data.
-	Written(ctx context.Context, a *Assignment) (int64, error)
+	Written(ctx context.Context, a *wire.Assignment) (int64, error)
 	// Pressure returns the limits that the attempt has reached in its engine since Attach.
-	Pressure(ctx context.Context, a *Assignment) (EnginePressure, error)
+	Pressure(ctx context.Context, a *wire.Assignment) (EnginePressure, error)
 }
 
 // EnginePressure names the limits that an attempt has reached in its private engine.
@@ -50,7 +51,7 @@ type EngineUse struct {
 // chooseEngine decides the engine of a build step or a GitHub Actions job once, when its attempt arrives.
 // The choice is journaled with the assignment, so it holds if the agent gains or loses private engines.
 // An attempt without host access always chooses a private engine, and is retried if there is none.
-func (d *Deps) chooseEngine(a *Assignment) {
+func (d *Deps) chooseEngine(a *wire.Assignment) {
 	fallback := a.Step.EngineFallback()
 	if fallback == "" {
 		return
@@ -67,7 +68,7 @@ func (d *Deps) chooseEngine(a *Assignment) {
 }
 
 // dockerMode returns which Docker engine an attempt reaches, after chooseEngine.
-func dockerMode(a *Assignment) ci.DockerMode {
+func dockerMode(a *wire.Assignment) ci.DockerMode {
 	switch {
 	case a.Step.Build == nil:
 		return a.Step.Docker
@@ -79,10 +80,10 @@ func dockerMode(a *Assignment) ci.DockerMode {
 }
 
 // UsesHostEngine reports whether the attempt's Docker socket leads to the host's engine.
-func (a *Assignment) UsesHostEngine() bool { return dockerMode(a) == ci.DockerHost }
+func UsesHostEngine(a *wire.Assignment) bool { return dockerMode(a) == ci.DockerHost }
 
 // engines returns the host's engines if the attempt uses one of them, and nil otherwise.
-func (w *worker) engines(a *Assignment) Engines {
+func (w *worker) engines(a *wire.Assignment) Engines {
 	if dockerMode(a) != ci.DockerPrivate {
 		return nil
 	}
@@ -90,7 +91,7 @@ func (w *worker) engines(a *Assignment) Engines {
 }
 
 // checkEngines rejects an attempt that needs a private engine which the agent cannot start.
-func (w *worker) checkEngines(a *Assignment) error {
+func (w *worker) checkEngines(a *wire.Assignment) error {
 	engines := w.sup.deps.Engines
 	isAvailable := engines != nil && engines.Available()
 	if dockerMode(a) == ci.DockerPrivate && !isAvailable {
@@ -122,7 +123,7 @@ func (w *worker) attachEngine(ctx context.Context, e *Entry, endpoints Opened, s
 // A private engine has none.
 func (w *worker) untagComposeImages(ctx context.Context, e *Entry, endpoints Opened) {
 	step := &e.Assignment.Step
-	if endpoints.Docker == "" || step.Build != nil || !e.Assignment.UsesHostEngine() {
+	if endpoints.Docker == "" || step.Build != nil || !UsesHostEngine(&e.Assignment) {
 		return
 	}
 	err := composeimages.Untag(ctx, endpoints.Docker, composeimages.Project(step.ID, e.Workspace.Dir))

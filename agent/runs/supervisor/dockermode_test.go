@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 type someEngines struct {
@@ -30,7 +31,7 @@ func TestChooseEngine(t *testing.T) {
 	} {
 		for kind, step := range map[string]ci.Step{"build": build, "job": job} {
 			t.Run(name+"/"+kind, func(t *testing.T) {
-				a := Assignment{Restricted: c.restricted, Step: step}
+				a := wire.Assignment{Restricted: c.restricted, Step: step}
 				(&Deps{Engines: c.engines}).chooseEngine(&a)
 				got := dockerMode(&a)
 				if got != c.want {

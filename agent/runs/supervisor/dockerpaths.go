@@ -9,6 +9,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // tempTarget is TMPDIR in a container step with a Docker socket. It is not /tmp, where a path may mean the host's,
@@ -25,7 +26,7 @@ type DockerPaths struct {
 
 // tempDir returns the temporary directory that a step shares with its containers, or "" if it needs none.
 // A GitHub Actions job shares all of /tmp instead.
-func (w *worker) tempDir(a *Assignment) string {
+func (w *worker) tempDir(a *wire.Assignment) string {
 	proxied := a.Step.Docker == ci.DockerHost || a.Step.Docker == ci.DockerPrivate
 	if !proxied || a.Step.Build != nil || a.Step.Actions != nil {
 		return ""
@@ -34,7 +35,7 @@ func (w *worker) tempDir(a *Assignment) string {
 }
 
 // createTempDir creates that directory. In a container, it is writable for any user.
-func (w *worker) createTempDir(a *Assignment) error {
+func (w *worker) createTempDir(a *wire.Assignment) error {
 	dir := w.tempDir(a)
 	if dir == "" {
 		return nil
@@ -50,7 +51,7 @@ func (w *worker) createTempDir(a *Assignment) error {
 }
 
 // useTempDir makes that directory the step's TMPDIR, unless the workflow or the agent's step_env sets one.
-func (w *worker) useTempDir(a *Assignment, spec *runtime.Spec) {
+func (w *worker) useTempDir(a *wire.Assignment, spec *runtime.Spec) {
 	dir := w.tempDir(a)
 	if dir == "" {
 		return

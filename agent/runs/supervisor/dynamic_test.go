@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 func TestRetryWithoutTheEarlierUploadFails(t *testing.T) {
@@ -19,10 +20,10 @@ func TestRetryWithoutTheEarlierUploadFails(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newFixture(t, exits(c.exit))
-				w.set = []Assignment{assignment(func(a *Assignment) { a.Step.Upload = &ci.Upload{Digest: "d"} })}
+				w.set = []wire.Assignment{assignment(func(a *wire.Assignment) { a.Step.Upload = &ci.Upload{Digest: "d"} })}
 				w.runAgent()
 				w.checkClean()
-				final := w.final(PhaseFinal)
+				final := w.final(wire.PhaseFinal)
 				if final.Outcome != ci.AttemptFailed || final.Reason != c.want {
 					t.Errorf("the attempt is %s (%s), want a failure with %s", final.Outcome, final.Reason, c.want)
 				}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // writesArtifact is a program that creates the file "out".
@@ -20,7 +21,7 @@ func writesArtifact(p *proc) {
 	p.end(runtime.Exit{})
 }
 
-func withArtifact(a *Assignment) { a.Step.Artifacts = []ci.ArtifactSpec{{Paths: []string{"out"}}} }
+func withArtifact(a *wire.Assignment) { a.Step.Artifacts = []ci.ArtifactSpec{{Paths: []string{"out"}}} }
 
 // While the bucket is unavailable, the workspace is released once the artifacts are uploaded and the
 // container is removed.
@@ -28,7 +29,7 @@ func TestVacate(t *testing.T) {
 	t.Parallel()
 	const outage = time.Hour
 	for name, tt := range map[string]struct {
-		step  func(a *Assignment)
+		step  func(a *wire.Assignment)
 		world func(w *fixture)
 		freed time.Duration
 	}{
@@ -50,7 +51,7 @@ func TestVacate(t *testing.T) {
 				if freed := w.freed.Sub(w.began); freed < tt.freed || freed > tt.freed+time.Minute {
 					t.Errorf("the workspace went after %s, want %s", freed, tt.freed)
 				}
-				if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded || len(r.Artifacts) != len(w.set[0].Step.Artifacts) {
+				if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptSucceeded || len(r.Artifacts) != len(w.set[0].Step.Artifacts) {
 					t.Errorf("%+v", r)
 				}
 			})
@@ -96,7 +97,7 @@ func TestAdoptedByTheNext(t *testing.T) {
 		t.Fatal(err)
 	}
 	for id, stage := range map[ci.AttemptID]Stage{"01": StageStarted, "02": StageShipped, "03": StageEnded} {
-		e := Entry{Assignment: assignment(func(a *Assignment) { a.Attempt = id }), Stage: stage, Workspace: Workspace{Dir: "workspace"}}
+		e := Entry{Assignment: assignment(func(a *wire.Assignment) { a.Attempt = id }), Stage: stage, Workspace: Workspace{Dir: "workspace"}}
 		if err := j.Put(&e); err != nil {
 			t.Fatal(err)
 		}

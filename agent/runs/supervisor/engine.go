@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // attributeToEngine turns a non-zero exit into a lost attempt if the step's Docker engine went down. A
@@ -14,7 +15,7 @@ import (
 func (w *worker) attributeToEngine(ctx context.Context, o *Outcome) {
 	a, endpoints := &w.entry.Assignment, w.sup.deps.Doors
 	engines := w.engines(a)
-	if o.Reason != ci.ReasonExitCode || !a.UsesHostEngine() && engines == nil || endpoints == nil {
+	if o.Reason != ci.ReasonExitCode || !UsesHostEngine(a) && engines == nil || endpoints == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, gatewayTimeout)
@@ -45,7 +46,7 @@ const engineMemory = "the private Docker engine reached the step's memory limit 
 const sharedEngine = " (the private Docker engine is shared with concurrent steps, which may be the cause)"
 
 // enginePressure returns the limits that the attempt is known to have reached in its private engine.
-func (w *worker) enginePressure(ctx context.Context, a *Assignment) EnginePressure {
+func (w *worker) enginePressure(ctx context.Context, a *wire.Assignment) EnginePressure {
 	engines := w.engines(a)
 	if engines == nil {
 		return EnginePressure{}
@@ -109,7 +110,7 @@ const detachWait = 10 * time.Second
 // has no bind mounts, so it leaves no files there.
 func (w *worker) awaitDetach(ctx context.Context) {
 	a := &w.entry.Assignment
-	if a.Step.Docker != ci.DockerPrivate && !a.UsesHostEngine() {
+	if a.Step.Docker != ci.DockerPrivate && !UsesHostEngine(a) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, detachWait)

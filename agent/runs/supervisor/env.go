@@ -13,11 +13,12 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/noproxy"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/stepupload"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // envInput holds the inputs of a step's environment.
 type envInput struct {
-	*Assignment
+	*wire.Assignment
 	StepEnv   map[string]string // the agent's step_env
 	URL       string            // of the step API
 	Token     string

@@ -12,12 +12,13 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 var update = flag.Bool("update", false, "rewrite testdata")
 
 func fullInput() envInput {
-	a := assignment(func(a *Assignment) {
+	a := assignment(func(a *wire.Assignment) {
 		a.Number, a.RunState = 2, ci.RunFailed
 		a.Params = map[string]string{"suite": "full", "dry-run": "true"}
 		a.Outputs = map[string]string{"STEP_IMAGE_DIGEST": "sha256:1"}
@@ -113,7 +114,7 @@ func TestNoProxyForTheHost(t *testing.T) {
 func TestSpec(t *testing.T) {
 	t.Parallel()
 	e := &Entry{
-		Assignment: assignment(func(a *Assignment) {
+		Assignment: assignment(func(a *wire.Assignment) {
 			a.Step = ci.Step{ID: "unit", Image: "golang", Docker: ci.DockerRaw, Run: "make", CancelSignal: "SIGINT", Resources: ci.Resources{Memory: 1}}
 		}),
 		Workspace: Workspace{Dir: "/w", Mirror: "/m"},

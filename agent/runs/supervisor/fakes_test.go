@@ -12,6 +12,7 @@ import (
 
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // fakeSession simulates the coordinator. It commits reports, accepts identical replays, and fails the test if
@@ -28,7 +29,7 @@ func (s *fakeSession) Accept(ctx context.Context, id ci.AttemptID, fence uint64)
 			return ci.Errorf(ci.Unavailable, "no coordinator")
 		case w.refuse:
 			return nil
-		case w.report(id, PhaseFinal) != nil || w.report(id, PhaseRejected) != nil:
+		case w.report(id, wire.PhaseFinal) != nil || w.report(id, wire.PhaseRejected) != nil:
 			return ci.Errorf(ci.Conflict, "attempt %s is over", id)
 		}
 		for _, a := range w.set {
@@ -42,7 +43,7 @@ func (s *fakeSession) Accept(ctx context.Context, id ci.AttemptID, fence uint64)
 	return run, want, err
 }
 
-func (s *fakeSession) Report(ctx context.Context, r Report) (bool, error) {
+func (s *fakeSession) Report(ctx context.Context, r wire.Report) (bool, error) {
 	w, accepted := (*fixture)(s), false
 	err := w.call(ctx, "Report "+r.Phase, func() error {
 		w.mu.Lock()
@@ -69,9 +70,9 @@ func (s *fakeSession) Report(ctx context.Context, r Report) (bool, error) {
 
 // equivalentReports compares reports as a coordinator would. It ignores the log's upload progress, and
 // timestamps, which change when a transition is repeated.
-func equivalentReports(a, b Report) bool {
+func equivalentReports(a, b wire.Report) bool {
 	a.Log.Chunks, b.Log.Chunks = 0, 0
-	if a.Phase == PhaseExited {
+	if a.Phase == wire.PhaseExited {
 		a.Log, b.Log = ci.LogManifest{}, ci.LogManifest{}
 	}
 	a.StartedAt, a.FinishedAt = b.StartedAt, b.FinishedAt
@@ -82,7 +83,7 @@ type fakeWorkspaces fixture
 
 func (s *fakeWorkspaces) Date(context.Context, ci.AttemptID) error { return nil }
 
-func (s *fakeWorkspaces) Prepare(ctx context.Context, a *Assignment, logLine func(string)) (Workspace, error) {
+func (s *fakeWorkspaces) Prepare(ctx context.Context, a *wire.Assignment, logLine func(string)) (Workspace, error) {
 	w := (*fixture)(s)
 	ws := Workspace{Dir: filepath.Join(w.dir, "work", string(a.Attempt)), Mirror: filepath.Join(w.dir, "mirror")}
 	return ws, w.call(ctx, "Checkout", func() error {
@@ -144,7 +145,7 @@ func (s *fakeWorkspaces) sweep() {
 
 type fakeCaches fixture
 
-func (s *fakeCaches) Acquire(ctx context.Context, a *Assignment, _ string, _ func(string)) ([]CacheLease, error) {
+func (s *fakeCaches) Acquire(ctx context.Context, a *wire.Assignment, _ string, _ func(string)) ([]CacheLease, error) {
 	w := (*fixture)(s)
 	return []CacheLease{{Spec: a.Step.Caches[0], Source: "/host/cache", Target: "/c"}}, w.call(ctx, "Acquire", func() error {
 		w.mu.Lock()
@@ -154,7 +155,7 @@ func (s *fakeCaches) Acquire(ctx context.Context, a *Assignment, _ string, _ fun
 	})
 }
 
-func (s *fakeCaches) Adopt(*Assignment, []CacheLease) {
+func (s *fakeCaches) Adopt(*wire.Assignment, []CacheLease) {
 	w := (*fixture)(s)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -178,7 +179,7 @@ func (s *fakeCaches) Release(_ ci.AttemptID, passed bool) {
 
 type fakeEndpoints fixture
 
-func (s *fakeEndpoints) Open(ctx context.Context, a *Assignment, e Entrance) (Opened, error) {
+func (s *fakeEndpoints) Open(ctx context.Context, a *wire.Assignment, e Entrance) (Opened, error) {
 	w := (*fixture)(s)
 	w.mu.Lock()
 	upAt := w.gatewayUpAt
@@ -213,7 +214,7 @@ func (s *fakeEndpoints) EngineLost(context.Context, ci.AttemptID) (bool, error) 
 	return s.engineLost, nil
 }
 
-func (s *fakeEndpoints) Close(context.Context, *Assignment) error {
+func (s *fakeEndpoints) Close(context.Context, *wire.Assignment) error {
 	w := (*fixture)(s)
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/workspaces"
+	"github.com/slipway-ci/slipway/shared/wire"
 	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
 
@@ -81,7 +82,7 @@ func (w *worker) fetchAll(ctx context.Context, e *Entry, creds *ci.Credentials, 
 }
 
 // pullAhead gets the images of the step's own containers, if the step has other parts to wait for.
-func (w *worker) pullAhead(ctx, keep context.Context, a *Assignment, spec runtime.Spec, use ImageUse) error {
+func (w *worker) pullAhead(ctx, keep context.Context, a *wire.Assignment, spec runtime.Spec, use ImageUse) error {
 	err := w.findOwnImages(ctx, a, use)
 	puller := w.sup.ext.runtimeOf(a).imagePuller
 	hasOwnImage := a.Step.Build == nil && a.Step.Actions == nil
@@ -97,7 +98,7 @@ func (w *worker) pullAhead(ctx, keep context.Context, a *Assignment, spec runtim
 	return nil
 }
 
-func checksOut(a *Assignment) bool {
+func checksOut(a *wire.Assignment) bool {
 	return !a.Step.Checkout.Disabled && (a.Source.Repo != "" || a.Source.Archive != "")
 }
 
@@ -176,7 +177,7 @@ func hashesFiles(c ci.CacheSpec) bool {
 }
 
 // acquireCaches sets the leases at these indexes of the step's caches.
-func (w *worker) acquireCaches(ctx context.Context, a Assignment, workspace string, indexes []int, leases []CacheLease, logLine func(string)) error {
+func (w *worker) acquireCaches(ctx context.Context, a wire.Assignment, workspace string, indexes []int, leases []CacheLease, logLine func(string)) error {
 	if len(indexes) == 0 {
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // Each slow part takes a minute.
@@ -24,12 +25,12 @@ type (
 	slowRuntime struct{ runtime.Runtime }
 )
 
-func (s slowWorkspaces) Prepare(context.Context, *Assignment, func(string)) (Workspace, error) {
+func (s slowWorkspaces) Prepare(context.Context, *wire.Assignment, func(string)) (Workspace, error) {
 	time.Sleep(time.Minute)
 	return Workspace{Dir: s.dir}, os.WriteFile(filepath.Join(s.dir, "file"), []byte("committed"), 0o644)
 }
 
-func (slowCaches) Acquire(_ context.Context, a *Assignment, _ string, _ func(string)) ([]CacheLease, error) {
+func (slowCaches) Acquire(_ context.Context, a *wire.Assignment, _ string, _ func(string)) ([]CacheLease, error) {
 	time.Sleep(time.Minute)
 	return []CacheLease{{Target: a.Step.Caches[0].Path}}, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/preparation"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // checkCachePaths checks what the step's caches would cover in its workspace.
@@ -23,7 +24,7 @@ func checkCachePaths(e *Entry, logLine func(string)) error {
 	return nil
 }
 
-func (w *worker) restoreInputs(ctx context.Context, a *Assignment, dir string, logLine func(string)) (err error) {
+func (w *worker) restoreInputs(ctx context.Context, a *wire.Assignment, dir string, logLine func(string)) (err error) {
 	inputs := a.Step.Inputs
 	if len(inputs) == 0 {
 		return nil
@@ -47,7 +48,7 @@ func (w *worker) restoreInputs(ctx context.Context, a *Assignment, dir string, l
 
 // inputTimeout returns how long an attempt waits for an unavailable bucket. Early attempts give up quickly,
 // because the fault may be local to this host. Later ones wait long enough to outlast an outage.
-func inputTimeout(a *Assignment) time.Duration {
+func inputTimeout(a *wire.Assignment) time.Duration {
 	switch {
 	case len(a.Step.Retry) == 0 || a.Number > 2:
 		return 10 * time.Minute

@@ -9,6 +9,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 func TestCheckCachePath(t *testing.T) {
@@ -42,7 +43,7 @@ func TestOutputOf100kB(t *testing.T) {
 			p.report("outputs", "v="+value)
 			p.end(runtime.Exit{})
 		})
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.runAgent()
 		w.checkClean()
 		if got := w.status(t).Outputs["v"]; got != value {

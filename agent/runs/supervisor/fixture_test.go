@@ -17,6 +17,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore/objectstoretest"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 func TestMain(m *testing.M) { needs.NoLeaks(m) }
@@ -43,13 +44,13 @@ type fixture struct {
 	partialOutage bool          // the bucket rejects this attempt's uploads, but accepts others
 
 	mu          sync.Mutex
-	set         []Assignment // the coordinator's assignments
+	set         []wire.Assignment // the coordinator's assignments
 	index       uint64
 	down        bool            // the coordinator is unavailable
 	refuse      bool            // the coordinator refuses every accept
 	invalid     ci.AttemptState // the coordinator refuses reports with this outcome
 	accepted    map[ci.AttemptID]bool
-	reports     []Report
+	reports     []wire.Report
 	puts        map[string][]byte       // reports that the step has put through S3
 	oldGateway  bool                    // the gateway is an older version that returns no report bodies
 	offered     bool                    // the caches were marked as passed before any report
@@ -94,8 +95,8 @@ func newFixture(t *testing.T, program func(p *proc)) *fixture {
 }
 
 // assignment returns the assignment of an ordinary step, with the given changes.
-func assignment(change ...func(a *Assignment)) Assignment {
-	a := Assignment{
+func assignment(change ...func(a *wire.Assignment)) wire.Assignment {
+	a := wire.Assignment{
 		Attempt: "01attempt", Fence: 7, Number: 1, Generation: 1, Tenant: "pay", Run: "01run", Workflow: "build",
 		LogPath: "s3://b/c/t/pay/r/01run/unit/1-7", CacheSeed: "seed",
 		Step: ci.Step{ID: "unit", Executor: "fake", Run: "make", S3: true, Caches: []ci.CacheSpec{{Path: "/c", Key: "k"}}},
@@ -214,14 +215,14 @@ func (w *fixture) setWant(want ci.Want, why ci.Reason) {
 // send sends the full set of unfinished assignments to the running agent, if any.
 func (w *fixture) send() {
 	w.mu.Lock()
-	var live []Assignment
+	var live []wire.Assignment
 	for _, a := range w.set {
-		if r := w.report(a.Attempt, PhaseFinal); r == nil && w.report(a.Attempt, PhaseRejected) == nil {
+		if r := w.report(a.Attempt, wire.PhaseFinal); r == nil && w.report(a.Attempt, wire.PhaseRejected) == nil {
 			live = append(live, a)
 		}
 	}
 	w.index++
-	sup, at := w.sup, Index{Epoch: 1, Applied: w.index}
+	sup, at := w.sup, wire.Index{Epoch: 1, Applied: w.index}
 	w.mu.Unlock()
 	if sup != nil {
 		sup.Set(at, true, live, nil)
@@ -229,7 +230,7 @@ func (w *fixture) send() {
 }
 
 // report finds a report; the caller holds mu.
-func (w *fixture) report(id ci.AttemptID, phase string) *Report {
+func (w *fixture) report(id ci.AttemptID, phase string) *wire.Report {
 	for i := range w.reports {
 		if w.reports[i].Attempt == id && w.reports[i].Phase == phase {
 			return &w.reports[i]
@@ -239,7 +240,7 @@ func (w *fixture) report(id ci.AttemptID, phase string) *Report {
 }
 
 // final returns the committed report of a phase.
-func (w *fixture) final(phase string) Report {
+func (w *fixture) final(phase string) wire.Report {
 	w.t.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()

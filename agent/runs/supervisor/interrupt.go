@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // A worker can be blocked in a call that no context ends, such as a write to a hung disk. An
@@ -73,14 +74,14 @@ func (l *launch) rejected() *Outcome {
 }
 
 // NeedsEngine reports whether the attempt depends on the host's Docker engine.
-func (a *Assignment) NeedsEngine() bool {
+func NeedsEngine(a *wire.Assignment) bool {
 	mode := dockerMode(a)
 	return executorOf(&a.Step) == ci.ExecutorDocker || mode.Reaches() || mode == ci.DockerPrivate
 }
 
 // RejectUnstarted rejects each attempt that has not started and for which fault returns an
 // error. It does not block, and neither may fault.
-func (s *Supervisor) RejectUnstarted(fault func(*Assignment) error) {
+func (s *Supervisor) RejectUnstarted(fault func(*wire.Assignment) error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.tasks == nil {
@@ -111,8 +112,8 @@ func (w *worker) interrupt(spawn func(string, func(context.Context)) bool, cause
 		case <-ctx.Done():
 		case <-time.After(ownReportWait):
 			// It fails only when the agent stops. The next one finds the attempt in the journal.
-			_ = w.send(ctx, Report{
-				Attempt: w.id, Fence: w.assigned.Fence, Phase: PhaseRejected, Reason: o.Reason, Message: o.Message, FinishedAt: o.FinishedAt,
+			_ = w.send(ctx, wire.Report{
+				Attempt: w.id, Fence: w.assigned.Fence, Phase: wire.PhaseRejected, Reason: o.Reason, Message: o.Message, FinishedAt: o.FinishedAt,
 			})
 		}
 	})

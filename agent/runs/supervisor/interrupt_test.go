@@ -11,6 +11,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // preventable is a runtime whose start can be aborted if its command has not run.
@@ -24,7 +25,7 @@ func (p preventable) PreventStart(runtime.Handle) bool { return !p.ran }
 // uninterruptible simulates a disk on which a checkout blocks for an hour and ignores its context.
 type uninterruptible struct{ Workspaces }
 
-func (u uninterruptible) Prepare(ctx context.Context, a *Assignment, logLine func(string)) (Workspace, error) {
+func (u uninterruptible) Prepare(ctx context.Context, a *wire.Assignment, logLine func(string)) (Workspace, error) {
 	time.Sleep(time.Hour)
 	return u.Workspaces.Prepare(ctx, a, logLine)
 }
@@ -45,11 +46,11 @@ func (w *fixture) faultAfter(d time.Duration) (rejected *atomic.Bool) {
 		w.mu.Lock()
 		sup := w.sup
 		w.mu.Unlock()
-		sup.RejectUnstarted(func(*Assignment) error { return errors.New("it hangs") })
+		sup.RejectUnstarted(func(*wire.Assignment) error { return errors.New("it hangs") })
 		time.Sleep(5 * time.Second)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		rejected.Store(w.report("01attempt", PhaseRejected) != nil)
+		rejected.Store(w.report("01attempt", wire.PhaseRejected) != nil)
 	})
 	return rejected
 }
@@ -70,14 +71,14 @@ func TestFaultRejectsWhatHasNotStarted(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				w := newFixture(t, func(*proc) { t.Error("user code ran") })
-				w.set = []Assignment{assignment()}
+				w.set = []wire.Assignment{assignment()}
 				w.lateReports = true
 				block(w)
 				rejected := w.faultAfter(time.Minute)
 				w.runAgent()
 				time.Sleep(time.Minute)
 				w.checkClean()
-				r := w.final(PhaseRejected)
+				r := w.final(wire.PhaseRejected)
 				if !rejected.Load() || r.Reason != ci.ReasonInfra || r.Message != "it hangs" || len(w.reports) != 1 {
 					t.Errorf("rejected in time: %v; reports: %+v", rejected.Load(), w.reports)
 				}
@@ -93,14 +94,14 @@ func TestFaultSparesWhatMayHaveStarted(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				w := newFixture(t, func(p *proc) { p.sleep(time.Hour) })
-				w.set = []Assignment{assignment()}
+				w.set = []wire.Assignment{assignment()}
 				w.rt.hangs = startHangs
 				w.adjust = func(d *Deps) { d.Runtimes["fake"] = preventable{w.rt, startHangs} }
 				w.faultAfter(time.Minute)
 				time.AfterFunc(2*startTimeout, func() { w.setWant(ci.WantCancel, ci.ReasonCanceledUser) })
 				w.runAgent()
 				w.checkClean()
-				if r := w.final(PhaseFinal); r.Reason != ci.ReasonCanceledUser || w.report("01attempt", PhaseRejected) != nil {
+				if r := w.final(wire.PhaseFinal); r.Reason != ci.ReasonCanceledUser || w.report("01attempt", wire.PhaseRejected) != nil {
 					t.Errorf("%+v", w.reports)
 				}
 			})
@@ -112,12 +113,12 @@ func TestStartThatNeverReturnsIsRejected(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, func(*proc) { t.Error("user code ran") })
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.rt.hangs = true
 		w.adjust = func(d *Deps) { d.Runtimes["fake"] = preventable{fakeRuntime: w.rt} }
 		w.runAgent()
 		w.checkClean()
-		if r := w.final(PhaseRejected); r.Reason != ci.ReasonInfra {
+		if r := w.final(wire.PhaseRejected); r.Reason != ci.ReasonInfra {
 			t.Errorf("%+v", r)
 		}
 	})
@@ -132,16 +133,16 @@ func TestHostHealthAndOutcomes(t *testing.T) {
 		reason      ci.Reason
 		failures    int32
 	}{
-		"a pass":                      {phase: PhaseFinal},
-		"a command's own failure":     {code: 1, phase: PhaseFinal, reason: ci.ReasonExitCode, failures: 1},
-		"a failure on a faulty disk":  {code: 1, disk: syscall.EROFS, phase: PhaseFinal, reason: ci.ReasonInfra, failures: 1},
-		"a step on an unhealthy host": {admit: errors.New("no GPU"), phase: PhaseRejected, reason: ci.ReasonInfra, failures: 1},
+		"a pass":                      {phase: wire.PhaseFinal},
+		"a command's own failure":     {code: 1, phase: wire.PhaseFinal, reason: ci.ReasonExitCode, failures: 1},
+		"a failure on a faulty disk":  {code: 1, disk: syscall.EROFS, phase: wire.PhaseFinal, reason: ci.ReasonInfra, failures: 1},
+		"a step on an unhealthy host": {admit: errors.New("no GPU"), phase: wire.PhaseRejected, reason: ci.ReasonInfra, failures: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				w := newFixture(t, func(p *proc) { p.end(runtime.Exit{Code: c.code}) })
-				w.set = []Assignment{assignment()}
+				w.set = []wire.Assignment{assignment()}
 				health := &fakeHealth{admit: c.admit, disk: c.disk}
 				w.adjust = func(d *Deps) { d.Health = health }
 				w.runAgent()

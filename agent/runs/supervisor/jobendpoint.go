@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/actions/jobendpoint"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // jobEndpoint returns the attempt's token for the job endpoint, and the mount with its socket.
@@ -32,7 +33,7 @@ func jobHosts(s *ci.Step) []string {
 }
 
 // maskerFor masks a step's credentials and the ones that the agent issues itself.
-func (w *worker) maskerFor(a *Assignment, creds *ci.Credentials) *mask.Masker {
+func (w *worker) maskerFor(a *wire.Assignment, creds *ci.Credentials) *mask.Masker {
 	tokens := w.network(a).Secrets()
 	if a.Step.Actions != nil {
 		if token, _, err := w.jobEndpoint(); err == nil {

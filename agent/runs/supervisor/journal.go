@@ -20,6 +20,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/agent/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // Stage is the state of an attempt's state machine, as stored in the journal. See worker for the transitions.
@@ -37,7 +38,7 @@ const (
 // Entry is the journaled state of an attempt: everything that a restarted agent needs to adopt it. Its field
 // names are the stored format.
 type Entry struct {
-	Assignment Assignment
+	Assignment wire.Assignment
 	Stage      Stage
 	BootID     string
 	Token      string // of the step API
@@ -92,7 +93,7 @@ type Journal struct {
 	freeSpace func() bool
 
 	indexMu sync.Mutex
-	index   Index // the highest index stored
+	index   wire.Index // the highest index stored
 }
 
 // OpenJournal opens the journal in dir, and creates the directory if necessary.
@@ -260,18 +261,18 @@ const indexFile = "index.json"
 
 // LoadIndex returns the highest index stored. It ignores a corrupt one, because the index only protects
 // against stale assignments from a lagging coordinator.
-func (j *Journal) LoadIndex() (Index, error) {
+func (j *Journal) LoadIndex() (wire.Index, error) {
 	data, err := os.ReadFile(filepath.Join(j.dir, indexFile))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(data) == 0 { // empty after a crash during its creation
-		return Index{}, nil
+		return wire.Index{}, nil
 	}
 	if err != nil {
-		return Index{}, fmt.Errorf("cannot read the index of the agent's last assignment set: %w", err)
+		return wire.Index{}, fmt.Errorf("cannot read the index of the agent's last assignment set: %w", err)
 	}
-	var at Index
+	var at wire.Index
 	if err := json.Unmarshal(data, &at); err != nil {
 		j.log.Error("the index of the last assignment set is corrupt; ignoring it", "error", err)
-		return Index{}, nil
+		return wire.Index{}, nil
 	}
 	j.index = at
 	return at, nil
@@ -280,7 +281,7 @@ func (j *Journal) LoadIndex() (Index, error) {
 // PutIndex stores an index unless a higher one is stored. A worker calls it before it takes an attempt, so
 // that an older set of assignments cannot stop the attempt after a restart. The file is overwritten in place
 // with one fixed-length write, because replacing it by rename makes the kernel flush it.
-func (j *Journal) PutIndex(at Index) error {
+func (j *Journal) PutIndex(at wire.Index) error {
 	j.indexMu.Lock()
 	defer j.indexMu.Unlock()
 	if !j.index.Before(at) {

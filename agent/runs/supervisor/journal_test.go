@@ -17,6 +17,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/needs"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 func TestJournal(t *testing.T) {
@@ -34,7 +35,7 @@ func TestJournal(t *testing.T) {
 	if err := j.Put(&e); err != nil {
 		t.Fatal(err)
 	}
-	if err := j.PutIndex(Index{Epoch: 2, Applied: 9}); err != nil {
+	if err := j.PutIndex(wire.Index{Epoch: 2, Applied: 9}); err != nil {
 		t.Fatal(err)
 	}
 	// A crash in the middle of a write, and a broken disk, leave such files.
@@ -76,7 +77,7 @@ func TestJournal(t *testing.T) {
 	if left, err := filepath.Glob(dir + "/*" + brokenExt); err != nil || len(left) != 3 {
 		t.Errorf("set aside: %v, %v; want all but the old one", left, err)
 	}
-	if at, err := j.LoadIndex(); err != nil || at != (Index{Epoch: 2, Applied: 9}) {
+	if at, err := j.LoadIndex(); err != nil || at != (wire.Index{Epoch: 2, Applied: 9}) {
 		t.Errorf("%v, %v", at, err)
 	}
 	if err := errors.Join(j.Remove("01attempt"), j.Remove("01attempt")); err != nil {
@@ -136,29 +137,29 @@ func TestOldSetsAreIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, exits(0))
 		w.index = 10
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.programs.Go("old", func(contextT) {
 			time.Sleep(500 * time.Millisecond)
 			w.mu.Lock()
 			sup := w.sup
 			w.mu.Unlock()
-			if sup.Set(Index{Epoch: 1, Applied: 3}, true, nil, nil) || sup.Set(Index{Epoch: 0, Applied: 99}, true, nil, nil) {
+			if applies(sup, wire.Index{Epoch: 1, Applied: 3}, nil) || applies(sup, wire.Index{Epoch: 0, Applied: 99}, nil) {
 				t.Error("an old set is taken")
 			}
-			if sup.Seen() != (Index{Epoch: 1, Applied: 11}) {
+			if sup.Seen() != (wire.Index{Epoch: 1, Applied: 11}) {
 				t.Errorf("seen %v", sup.Seen())
 			}
 		})
 		w.runAgent()
 		w.checkClean()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded {
+		if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptSucceeded {
 			t.Errorf("%+v", r)
 		}
 		sup, err := New(w.deps())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if sup.Set(Index{Epoch: 1, Applied: 10}, true, []Assignment{assignment()}, nil) {
+		if applies(sup, wire.Index{Epoch: 1, Applied: 10}, []wire.Assignment{assignment()}) {
 			t.Error("a later agent forgets the index")
 		}
 	})
@@ -169,7 +170,7 @@ func TestOverStaysOver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, exits(0))
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.runAgent()
 		w.reports = nil // the coordinator has forgotten
 		if w.runAgent() {
@@ -183,7 +184,7 @@ func TestOverStaysOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		sup.finished.add("01attempt")
-		sup.Set(Index{Epoch: 1, Applied: 99}, true, []Assignment{assignment()}, nil)
+		sup.Set(wire.Index{Epoch: 1, Applied: 99}, true, []wire.Assignment{assignment()}, nil)
 		if len(sup.workers) != 0 {
 			t.Error("it begins again")
 		}
@@ -195,7 +196,7 @@ func TestRefusedAttemptLeavesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, exits(0))
 		w.refuse = true
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.runAgent()
 		w.checkClean()
 		if len(w.reports) != 0 || w.rt.runs != 0 || len(w.bucket.Keys()) != 0 {
@@ -214,7 +215,7 @@ func TestLeftoversAreSwept(t *testing.T) {
 		if err := os.MkdirAll(filepath.Join(w.dir, "agent", "attempts", "stranger", "log"), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.runAgent()
 		w.checkClean()
 	})
@@ -224,7 +225,7 @@ func TestCancelAll(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, exitsOnSignal)
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.programs.Go("shutdown", func(contextT) {
 			time.Sleep(time.Second)
 			w.mu.Lock()
@@ -234,7 +235,7 @@ func TestCancelAll(t *testing.T) {
 		})
 		w.runAgent()
 		w.checkClean()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptCanceled || r.Reason != ci.ReasonAgentShutdown {
+		if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptCanceled || r.Reason != ci.ReasonAgentShutdown {
 			t.Errorf("%+v", r)
 		}
 	})
@@ -279,7 +280,7 @@ func TestNoHeartbeatWaitsForTheDisk(t *testing.T) {
 	if err := syscall.Mkfifo(filepath.Join(dir, "journal", indexFile), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	sup.Set(Index{Epoch: 1, Applied: 1}, true, nil, nil)
+	sup.Set(wire.Index{Epoch: 1, Applied: 1}, true, nil, nil)
 	if got := sup.Progress(); len(got) != 0 {
 		t.Errorf("%+v", got)
 	}
@@ -301,4 +302,10 @@ func TestJournalRecreatesItsDirectory(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
+}
+
+// applies sends a full set of assignments, and reports whether the supervisor has accepted it.
+func applies(sup *Supervisor, at wire.Index, assigned []wire.Assignment) bool {
+	sup.Set(at, true, assigned, nil)
+	return sup.Seen() == at
 }

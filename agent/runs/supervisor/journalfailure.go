@@ -3,6 +3,8 @@ package supervisor
 import (
 	"fmt"
 	"time"
+
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // journalRetryTimeout is how long an attempt retries failed journal writes. They fail if the disk is broken,
@@ -24,7 +26,7 @@ func (w *worker) continueWithoutJournal(to Stage, cause error) bool {
 	}
 	if w.journalFailedAt.IsZero() {
 		w.journalFailedAt = time.Now()
-		w.updateProgress(func(p *Progress) {
+		w.updateProgress(func(p *wire.Progress) {
 			if p.State != 0 {
 				p.Note = fmt.Sprintf("cannot write the agent's journal to disk: %v", cause)
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/base/needs"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // breakJournal makes writes to the attempt's journal file fail with ENOSPC.
@@ -37,7 +38,7 @@ func TestVerdictWithoutAJournal(t *testing.T) {
 			p.end(runtime.Exit{Code: 3})
 		})
 		w.disk = fixedDisk{full: "the disk of /data is full"}
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		noted := false
 		began := time.Now()
 		watch := time.AfterFunc(journalRetryTimeout/2, func() {
@@ -51,7 +52,7 @@ func TestVerdictWithoutAJournal(t *testing.T) {
 		defer watch.Stop()
 		w.runAgent()
 		w.checkClean()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptFailed || r.Reason != ci.ReasonDiskFull || r.ExitCode != 3 {
+		if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptFailed || r.Reason != ci.ReasonDiskFull || r.ExitCode != 3 {
 			t.Errorf("%+v", r)
 		}
 		if took := time.Since(began); !noted || took < journalRetryTimeout || took > 4*journalRetryTimeout {
@@ -67,11 +68,11 @@ func TestNoStartWithoutAJournal(t *testing.T) {
 	_ = full.Close()
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, func(*proc) { t.Error("user code ran") })
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.prepared = w.breakJournal
 		w.runAgent()
 		w.checkClean()
-		if r := w.report("01attempt", PhaseRejected); r == nil || r.Reason != ci.ReasonDiskFull {
+		if r := w.report("01attempt", wire.PhaseRejected); r == nil || r.Reason != ci.ReasonDiskFull {
 			t.Errorf("%+v", w.reports)
 		}
 	})
@@ -97,7 +98,7 @@ func TestJournalHasItsRoom(t *testing.T) {
 			t.Fatalf("%s: %v", stage, err)
 		}
 	}
-	other := Entry{Assignment: assignment(func(a *Assignment) { a.Attempt = "02" }), Stage: StageTaken}
+	other := Entry{Assignment: assignment(func(a *wire.Assignment) { a.Attempt = "02" }), Stage: StageTaken}
 	if err := j.Put(&other); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("another one is taken on a full disk: %v", err)
 	}
@@ -133,10 +134,10 @@ func TestNeighbourFillsTheDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		smallDisk(t, attempts)
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.runAgent()
 		w.checkClean()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded || r.Log.Lines < lines+1 || r.Log.Truncated {
+		if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptSucceeded || r.Log.Lines < lines+1 || r.Log.Truncated {
 			t.Errorf("%+v", r)
 		}
 	})

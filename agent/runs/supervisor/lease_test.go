@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/agent/runs/stepinit"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // ackHeartbeats acknowledges a heartbeat every three seconds for the given span.
@@ -32,7 +33,7 @@ func ackHeartbeats(w *fixture, span time.Duration) {
 	}
 }
 
-func stopOnDisconnect(a *Assignment) { a.Step.OnDisconnect = ci.DisconnectStop }
+func stopOnDisconnect(a *wire.Assignment) { a.Step.OnDisconnect = ci.DisconnectStop }
 
 // leased is a program with an init that enforces the lease.
 func leased(p *proc) {
@@ -78,7 +79,7 @@ func TestLeases(t *testing.T) {
 			want:   Outcome{State: ci.AttemptSucceeded, Exited: true}, within: 2*time.Hour + time.Second,
 		},
 		{
-			name: "canceled with a long grace, then cut off", step: func(a *Assignment) { stopOnDisconnect(a); a.Step.CancelGrace = time.Hour },
+			name: "canceled with a long grace, then cut off", step: func(a *wire.Assignment) { stopOnDisconnect(a); a.Step.CancelGrace = time.Hour },
 			program: leased, setup: func(w *fixture) { w.rt.record = "there" },
 			during: func(w *fixture) { ackHeartbeats(w, time.Second); w.setWant(ci.WantCancel, ci.ReasonCanceledUser) },
 			want:   Outcome{State: ci.AttemptCanceled, Reason: ci.ReasonCanceledUser, Exited: true, ExitCode: 137}, within: 80 * time.Second,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // The complete log is kept even if reading it takes much longer than the step ran.
@@ -21,7 +22,7 @@ func TestLogIsReadOnWhileItGrows(t *testing.T) {
 			p.end(runtime.Exit{})
 		})
 		w.rt.logDelay = 50 * time.Second // less than logStallTimeout
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.runAgent()
 		w.checkClean()
 		log := w.log(t)
@@ -30,7 +31,7 @@ func TestLogIsReadOnWhileItGrows(t *testing.T) {
 				t.Fatalf("line %d is missing:\n%s", i, log)
 			}
 		}
-		if m := w.final(PhaseFinal).Log; m.Truncated {
+		if m := w.final(wire.PhaseFinal).Log; m.Truncated {
 			t.Errorf("the manifest is %+v", m)
 		}
 	})
@@ -45,13 +46,13 @@ func TestLogThatIsGivenUpIsMarked(t *testing.T) {
 			p.end(runtime.Exit{})
 		})
 		w.rt.logDelay = time.Hour
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.runAgent()
 		w.checkClean()
 		if log := w.log(t); !strings.Contains(log, "the end of the log could not be read") {
 			t.Errorf("the log does not say so:\n%s", log)
 		}
-		for _, phase := range []string{PhaseExited, PhaseFinal} {
+		for _, phase := range []string{wire.PhaseExited, wire.PhaseFinal} {
 			if m := w.final(phase).Log; !m.Truncated {
 				t.Errorf("the report %s says %+v", phase, m)
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // The coordinators give a restarted agent a newer login than the step has.
@@ -28,7 +29,7 @@ func TestTemporaryLoginIsMaskedWhereverTheAgentIsKilled(t *testing.T) {
 				p.end(runtime.Exit{})
 			})
 			w.creds = login(canary)
-			w.set = []Assignment{assignment(func(a *Assignment) { a.Credentials, a.Step.RegistryAuth = true, []string{"ecr"} })}
+			w.set = []wire.Assignment{assignment(func(a *wire.Assignment) { a.Credentials, a.Step.RegistryAuth = true, []string{"ecr"} })}
 			w.killAt = n
 			for w.runAgent() {
 				w.noCanary(t)

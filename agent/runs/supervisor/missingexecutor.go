@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // awaitExecutor blocks until ctx ends, for a step that an earlier agent process started with an executor that
@@ -17,7 +18,7 @@ import (
 // lease is renewed until wantCtx ends; the step's init stops it when the lease expires.
 func (w *worker) awaitExecutor(ctx, wantCtx context.Context, cause error) error {
 	w.logger.Error("cannot supervise a step that an earlier agent started: it waits for an agent with its executor", "error", cause)
-	w.updateProgress(func(p *Progress) {
+	w.updateProgress(func(p *wire.Progress) {
 		p.State, p.StartedAt, p.Note = ci.AttemptRunning, w.entry.StartedAt, "it may be running, but cannot be supervised: "+cause.Error()
 	})
 	if w.leased() && w.entry.Stage == StageStarted {

@@ -8,6 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/agent/runs/stepinit"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // An agent that lacks a running step's executor reports no outcome, and the next agent with the executor
@@ -64,7 +65,7 @@ func TestExecutorThatIsMissing(t *testing.T) {
 				if needsExecutor(w, "fake") {
 					t.Error("the next agent needs the executor for nothing")
 				}
-				if r := w.final(PhaseFinal); (r.Outcome == ci.AttemptSucceeded) == cancel || cancel != (ended < 6*time.Minute) {
+				if r := w.final(wire.PhaseFinal); (r.Outcome == ci.AttemptSucceeded) == cancel || cancel != (ended < 6*time.Minute) {
 					t.Errorf("%v, ended after %s", r.Outcome, ended)
 				}
 			})

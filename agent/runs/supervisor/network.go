@@ -11,13 +11,14 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/stepinit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/network/hostnet"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // GetsProxyLogin reports whether an attempt and its private engine may know the password of the host's proxy.
-func GetsProxyLogin(a *Assignment) bool { return !a.Restricted && a.Trust != ci.TrustUntrusted }
+func GetsProxyLogin(a *wire.Assignment) bool { return !a.Restricted && a.Trust != ci.TrustUntrusted }
 
 // networkFor returns the part of the host's network that an attempt gets. Containers reach the host at hostAddress.
-func networkFor(n hostnet.Network, a *Assignment, hostAddress string) hostnet.Network {
+func networkFor(n hostnet.Network, a *wire.Assignment, hostAddress string) hostnet.Network {
 	hasEgressRules := a.Step.Attachment != nil && a.Step.Attachment.NeedsEgress
 	if a.Step.Network == ci.NetworkNone || hasEgressRules {
 		n.Proxy = ""
@@ -31,12 +32,12 @@ func networkFor(n hostnet.Network, a *Assignment, hostAddress string) hostnet.Ne
 	return n
 }
 
-func (w *worker) network(a *Assignment) hostnet.Network {
+func (w *worker) network(a *wire.Assignment) hostnet.Network {
 	return networkFor(hostnet.Current(), a, w.sup.deps.HostAddress)
 }
 
 // useProxy gives the step the host's proxy. A runtime stores spec.Env, so the password goes with the secret variables.
-func (w *worker) useProxy(a *Assignment, spec *runtime.Spec) error {
+func (w *worker) useProxy(a *wire.Assignment, spec *runtime.Spec) error {
 	n := w.network(a)
 	if n.Proxy == "" {
 		return nil

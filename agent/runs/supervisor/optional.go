@@ -3,6 +3,7 @@ package supervisor
 import (
 	"github.com/slipway-ci/slipway/agent/runs/optional"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // extensions are the optional interfaces of Deps. A field is nil if the dependency lacks it.
@@ -10,7 +11,7 @@ type extensions struct {
 	credentialWorkspaces CredentialWorkspaces
 	workspaceLinker      optional.WorkspaceLinker
 	workspaceIndexer     optional.WorkspaceIndexer
-	workspaceCarrier     optional.WorkspaceCarrier[Assignment]
+	workspaceCarrier     optional.WorkspaceCarrier[wire.Assignment]
 	remoteCaches         RemoteCaches
 	earlyCaches          EarlyCaches
 	versionedCaches      optional.VersionedCaches
@@ -19,7 +20,7 @@ type extensions struct {
 	toolCacheEndpoints   optional.ToolCacheEndpoints
 	toolCacheExplainer   optional.ToolCacheExplainer
 	resultCounter        optional.ResultCounter
-	layerFetcher         optional.LayerFetcher[Assignment]
+	layerFetcher         optional.LayerFetcher[wire.Assignment]
 	runtimes             map[string]runtimeExtensions // by executor
 }
 
@@ -41,7 +42,7 @@ func extensionsOf(d Deps) extensions {
 		credentialWorkspaces: as[CredentialWorkspaces](d.Workspaces),
 		workspaceLinker:      as[optional.WorkspaceLinker](d.Workspaces),
 		workspaceIndexer:     as[optional.WorkspaceIndexer](d.Workspaces),
-		workspaceCarrier:     as[optional.WorkspaceCarrier[Assignment]](d.Caches),
+		workspaceCarrier:     as[optional.WorkspaceCarrier[wire.Assignment]](d.Caches),
 		remoteCaches:         as[RemoteCaches](d.Caches),
 		earlyCaches:          as[EarlyCaches](d.Caches),
 		versionedCaches:      as[optional.VersionedCaches](d.Caches),
@@ -50,7 +51,7 @@ func extensionsOf(d Deps) extensions {
 		toolCacheEndpoints:   as[optional.ToolCacheEndpoints](d.Doors),
 		toolCacheExplainer:   as[optional.ToolCacheExplainer](d.Doors),
 		resultCounter:        as[optional.ResultCounter](d.Engines),
-		layerFetcher:         as[optional.LayerFetcher[Assignment]](d.Engines),
+		layerFetcher:         as[optional.LayerFetcher[wire.Assignment]](d.Engines),
 		runtimes:             map[string]runtimeExtensions{},
 	}
 	for executor, rt := range d.Runtimes {
@@ -76,6 +77,6 @@ func as[T any](dependency any) T {
 }
 
 // runtimeOf returns the extensions of the runtime that runs an assignment.
-func (e *extensions) runtimeOf(a *Assignment) runtimeExtensions {
+func (e *extensions) runtimeOf(a *wire.Assignment) runtimeExtensions {
 	return e.runtimes[executorOf(&a.Step)]
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // If the engine hangs while it starts a step, a cancellation abandons the start and stops the step.
@@ -22,14 +23,14 @@ func TestCanceledWhileItStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, func(*proc) { t.Error("user code ran") })
 		w.rt.hangs = true
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.programs.Go("cancel", func(contextT) {
 			time.Sleep(3 * time.Second)
 			w.setWant(ci.WantCancel, ci.ReasonCanceledUser)
 		})
 		w.runAgent()
 		w.checkClean()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptCanceled || r.Exited || time.Since(w.began) > 10*time.Second {
+		if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptCanceled || r.Exited || time.Since(w.began) > 10*time.Second {
 			t.Errorf("after %s: %+v", time.Since(w.began), r)
 		}
 	})
@@ -59,7 +60,7 @@ func TestWatchedWithoutDoors(t *testing.T) {
 						p.end(runtime.Exit{})
 					}
 				})
-				w.set = []Assignment{assignment(func(a *Assignment) { a.Step.Timeout, a.Step.CancelGrace = c.limit, time.Second })}
+				w.set = []wire.Assignment{assignment(func(a *wire.Assignment) { a.Step.Timeout, a.Step.CancelGrace = c.limit, time.Second })}
 				w.programs.Go("kill", func(contextT) {
 					time.Sleep(3 * time.Second)
 					w.mu.Lock()
@@ -71,7 +72,7 @@ func TestWatchedWithoutDoors(t *testing.T) {
 				w.runAgent()
 				w.checkClean()
 				took := time.Since(w.began)
-				if r := w.final(PhaseFinal); r.Outcome != c.outcome || took < c.want || took > c.want+5*time.Second {
+				if r := w.final(wire.PhaseFinal); r.Outcome != c.outcome || took < c.want || took > c.want+5*time.Second {
 					t.Errorf("%s after %s", r.Outcome, took)
 				}
 				if open != (c.want > time.Minute) {
@@ -95,7 +96,7 @@ func TestNotStartedWithoutDoors(t *testing.T) {
 			}
 			p.end(runtime.Exit{})
 		})
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.killAt = start
 		if !w.runAgent() {
 			t.Fatal("the agent was not killed")
@@ -103,7 +104,7 @@ func TestNotStartedWithoutDoors(t *testing.T) {
 		w.gatewayUpAt, w.held["api"] = time.Now().Add(time.Minute), false
 		w.runAgent()
 		w.checkClean()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded {
+		if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptSucceeded {
 			t.Errorf("%+v", r)
 		}
 	})
@@ -123,11 +124,11 @@ func TestEndIsKnownWithoutTheStore(t *testing.T) {
 					p.rt.w.bucket.Down(true)
 					p.end(runtime.Exit{})
 				})
-				w.set = []Assignment{assignment()}
+				w.set = []wire.Assignment{assignment()}
 				w.programs.Go("heal", func(contextT) {
 					time.Sleep(3 * time.Second)
 					w.mu.Lock()
-					if r := w.report("01attempt", PhaseExited); r == nil || r.Outcome != want {
+					if r := w.report("01attempt", wire.PhaseExited); r == nil || r.Outcome != want {
 						t.Errorf("two seconds after the end: %+v", r)
 					}
 					w.mu.Unlock()
@@ -159,10 +160,10 @@ func TestOutputsOfTheLastWord(t *testing.T) {
 						p.sleep(sleeps)
 						p.end(runtime.Exit{})
 					})
-					w.set = []Assignment{assignment()}
+					w.set = []wire.Assignment{assignment()}
 					w.runAgent()
 					w.checkClean()
-					if r := w.final(PhaseExited); r.Outcome != ci.AttemptSucceeded || r.Outputs["digest"] != "x" {
+					if r := w.final(wire.PhaseExited); r.Outcome != ci.AttemptSucceeded || r.Outputs["digest"] != "x" {
 						t.Errorf("%+v", r)
 					}
 				})
@@ -199,10 +200,10 @@ func TestReportThatTheStoreGivesLate(t *testing.T) {
 			p.end(runtime.Exit{})
 		})
 		w.oldGateway = true
-		w.set = []Assignment{assignment(func(a *Assignment) { a.Step.Completion = ci.CompletionReport })}
+		w.set = []wire.Assignment{assignment(func(a *wire.Assignment) { a.Step.Completion = ci.CompletionReport })}
 		w.runAgent()
 		w.checkClean()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded {
+		if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptSucceeded {
 			t.Errorf("%+v", r)
 		}
 	})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // Files that only the step's user can access go through Deps.TakeOver and Deps.RemoveAll, so the outputs and
@@ -25,7 +26,7 @@ func TestFoldersOfAnotherUser(t *testing.T) {
 		})
 		a := assignment()
 		a.Step.Artifacts = []ci.ArtifactSpec{{Paths: []string{"app.tar"}}}
-		w.set = []Assignment{a}
+		w.set = []wire.Assignment{a}
 		w.takeOver = func(_ context.Context, dirs ...string) error {
 			if len(dirs) != 2 {
 				t.Errorf("taken over: %q", dirs)
@@ -42,7 +43,7 @@ func TestFoldersOfAnotherUser(t *testing.T) {
 		}
 		w.runAgent()
 		w.checkClean()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded || len(r.Artifacts) != 1 || w.final(PhaseExited).Outputs["a"] != "b" {
+		if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptSucceeded || len(r.Artifacts) != 1 || w.final(wire.PhaseExited).Outputs["a"] != "b" {
 			t.Errorf("%+v", r)
 		}
 		if !slices.ContainsFunc(removed, func(path string) bool { return strings.HasSuffix(path, "01attempt") }) {

@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/failpoint"
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // errNotAssigned means that the coordinator refused to let this agent run the attempt.
@@ -103,7 +104,7 @@ func (w *worker) accept(ctx context.Context) error {
 		return errNotAssigned
 	}
 	if run {
-		w.updateProgress(func(p *Progress) { p.State = ci.AttemptPreparing })
+		w.updateProgress(func(p *wire.Progress) { p.State = ci.AttemptPreparing })
 	}
 	return nil
 }
@@ -216,7 +217,7 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 	if err != nil {
 		return withReason(ci.ReasonInfra, err)
 	}
-	w.updateProgress(func(p *Progress) { p.ImageDigest = e.Handle.ImageDigest })
+	w.updateProgress(func(p *wire.Progress) { p.ImageDigest = e.Handle.ImageDigest })
 	err = w.finishCarrying(e)
 	if err != nil {
 		return err
@@ -236,7 +237,7 @@ func (w *worker) dateSources(ctx context.Context, e *Entry, logLine func(string)
 }
 
 // createDirs creates the step's directories outside its workspace.
-func (w *worker) createDirs(a *Assignment) error {
+func (w *worker) createDirs(a *wire.Assignment) error {
 	err := newReportDir(w.reportDir(), w.secrets).create()
 	if err != nil {
 		return err
@@ -347,7 +348,7 @@ func (w *worker) start(ctx, wantCtx context.Context, rt runtime.Runtime) (*Outco
 	}
 	switch {
 	case err == nil:
-		w.updateProgress(func(p *Progress) {
+		w.updateProgress(func(p *wire.Progress) {
 			p.State, p.StartedAt, p.ImageDigest = ci.AttemptRunning, w.entry.StartedAt, w.entry.Handle.ImageDigest
 		})
 		return nil, nil

@@ -7,6 +7,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/identity/mask"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // registryConfigTarget is where a container with the host's engine finds its login for the cluster's registry.
@@ -22,7 +23,7 @@ func (w *worker) registryAccess() runtime.Registry {
 
 // registryLogins returns the step's login for the cluster's registry, under the name by which
 // its engine reaches that. A step without an engine has none.
-func (w *worker) registryLogins(a *Assignment) []ci.RegistryLogin {
+func (w *worker) registryLogins(a *wire.Assignment) []ci.RegistryLogin {
 	access, mode := w.registryAccess(), dockerMode(a)
 	if access == nil || !mode.Reaches() && mode != ci.DockerPrivate {
 		return nil
@@ -35,14 +36,14 @@ func (w *worker) registryLogins(a *Assignment) []ci.RegistryLogin {
 }
 
 // withRegistryLogin returns a copy of creds that also has the login for the cluster's registry.
-func (w *worker) withRegistryLogin(a *Assignment, creds *ci.Credentials) *ci.Credentials {
+func (w *worker) withRegistryLogin(a *wire.Assignment, creds *ci.Credentials) *ci.Credentials {
 	all := *creds
 	all.Registries = slices.Concat(w.registryLogins(a), creds.Registries)
 	return &all
 }
 
 // localMasker masks the values that a step receives without a coordinator. It is nil if there are none.
-func (w *worker) localMasker(a *Assignment) *mask.Masker {
+func (w *worker) localMasker(a *wire.Assignment) *mask.Masker {
 	if w.registryLogins(a) != nil || a.Step.Actions != nil || w.network(a).HasLogin() {
 		return w.maskerFor(a, &ci.Credentials{})
 	}
@@ -53,7 +54,7 @@ func (w *worker) localMasker(a *Assignment) *mask.Masker {
 func startsLoggedIn(s *ci.Step) bool { return s.Docker == ci.DockerPrivate || s.Actions != nil }
 
 // deliverAll writes the step's credentials, with its login for the cluster's registry.
-func (w *worker) deliverAll(a *Assignment, creds *ci.Credentials) (delivery, error) {
+func (w *worker) deliverAll(a *wire.Assignment, creds *ci.Credentials) (delivery, error) {
 	dir, logins := w.secretsDir(), w.registryLogins(a)
 	err := dir.saveLogins(creds.Registries)
 	if err != nil {

@@ -10,12 +10,13 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // unclosableEndpoints fail to close, so requests may still pass through them.
 type unclosableEndpoints struct{ Doors }
 
-func (unclosableEndpoints) Close(context.Context, *Assignment) error {
+func (unclosableEndpoints) Close(context.Context, *wire.Assignment) error {
 	return errors.New("the engine is still creating something")
 }
 
@@ -45,7 +46,7 @@ func TestWhatAppearsLate(t *testing.T) {
 			Log:   slog.New(slog.DiscardHandler),
 			Doors: unclosableEndpoints{}, Caches: noCaches{}, Runtimes: map[string]runtime.Runtime{ci.ExecutorDocker: engine},
 		}}, Entry{})
-		left := &Entry{Assignment: assignment(func(a *Assignment) { a.Step.Executor, a.Step.Docker = ci.ExecutorDocker, ci.DockerHost })}
+		left := &Entry{Assignment: assignment(func(a *wire.Assignment) { a.Step.Executor, a.Step.Docker = ci.ExecutorDocker, ci.DockerHost })}
 		if err := w.remove(t.Context(), left, Outcome{}); err != nil || engine.left {
 			t.Errorf("remove = %v after %s; something is left: %t", err, time.Since(began), engine.left)
 		}
@@ -66,7 +67,7 @@ func TestOutcomeWaitsForDockerCleanup(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newFixture(t, exits(0))
 				w.rt.hungRemoval = "01attempt"
-				w.set = []Assignment{assignment(func(a *Assignment) { a.Step.Docker = c.docker })}
+				w.set = []wire.Assignment{assignment(func(a *wire.Assignment) { a.Step.Docker = c.docker })}
 				reported := func() bool {
 					w.mu.Lock()
 					defer w.mu.Unlock()

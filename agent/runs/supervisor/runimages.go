@@ -8,19 +8,20 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/runimage"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // Images passes images between the steps of a run. All methods are idempotent by attempt.
 type Images interface {
 	// Provide gives the engine behind a step's Docker socket the images of the step's ancestors. It starts a private
 	// engine, which then runs at least until keep ends.
-	Provide(ctx, keep context.Context, a *Assignment, use ImageUse) error
+	Provide(ctx, keep context.Context, a *wire.Assignment, use ImageUse) error
 	// ForContainers gives the host's engine those of the images that the step's own containers run, and returns their IDs by name.
-	ForContainers(ctx context.Context, a *Assignment, use ImageUse) (map[string]string, error)
+	ForContainers(ctx context.Context, a *wire.Assignment, use ImageUse) (map[string]string, error)
 	// Notes returns the lines for the step's log that its Docker socket has produced.
 	Notes(attempt ci.AttemptID) []string
 	// Commit returns the names that the step has left, even with an error. Its Docker socket must be closed.
-	Commit(ctx context.Context, a *Assignment) ([]ci.ImageResult, error)
+	Commit(ctx context.Context, a *wire.Assignment) ([]ci.ImageResult, error)
 	// HandOver uploads what later steps need of the attempt's images, if the host is draining.
 	HandOver(ctx context.Context, attempt ci.AttemptID)
 }
@@ -42,11 +43,11 @@ const (
 	imageCommitTime = 20 * time.Second
 )
 
-func hasSocket(a *Assignment) bool {
+func hasSocket(a *wire.Assignment) bool {
 	return dockerMode(a) == ci.DockerHost || dockerMode(a) == ci.DockerPrivate
 }
 
-func (w *worker) provideImages(ctx, keep context.Context, a *Assignment, use ImageUse) error {
+func (w *worker) provideImages(ctx, keep context.Context, a *wire.Assignment, use ImageUse) error {
 	if w.sup.deps.Images == nil || !hasSocket(a) {
 		return nil
 	}
@@ -58,7 +59,7 @@ func (w *worker) provideImages(ctx, keep context.Context, a *Assignment, use Ima
 	return nil
 }
 
-func (w *worker) findOwnImages(ctx context.Context, a *Assignment, use ImageUse) (err error) {
+func (w *worker) findOwnImages(ctx context.Context, a *wire.Assignment, use ImageUse) (err error) {
 	if w.sup.deps.Images == nil {
 		return nil
 	}
@@ -79,7 +80,7 @@ func (w *worker) useOwnImages(spec *runtime.Spec) {
 	}
 }
 
-func inheritedImages(a *Assignment) []ci.InheritedImage {
+func inheritedImages(a *wire.Assignment) []ci.InheritedImage {
 	if a.Inheritance == nil {
 		return nil
 	}
@@ -128,7 +129,7 @@ func (w *worker) imageResults() []ci.ImageResult {
 	return *left
 }
 
-func (w *worker) handOverImages(ctx context.Context, a *Assignment) {
+func (w *worker) handOverImages(ctx context.Context, a *wire.Assignment) {
 	if w.sup.deps.Images != nil && a.Step.PassesImages() {
 		w.sup.deps.Images.HandOver(ctx, w.id)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 	"github.com/slipway-ci/slipway/shared/runs/workspaces"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // RemoteCaches are Caches that can keep a copy in the bucket.
@@ -132,12 +133,12 @@ func (w *worker) releaseCaches(ctx context.Context, e *Entry, o *Outcome) {
 }
 
 // dependentsNeedArchive reports whether the step's dependents may be unable to ask this host for its versions.
-func dependentsNeedArchive(a *Assignment) bool {
+func dependentsNeedArchive(a *wire.Assignment) bool {
 	return a.Inheritance == nil || a.Inheritance.OlderAgents
 }
 
 // uploadsAfterLog reports whether the archives are uploaded after the final report, because dependents wait for it.
-func uploadsAfterLog(a *Assignment) bool {
+func uploadsAfterLog(a *wire.Assignment) bool {
 	return !dependentsNeedArchive(a) && a.Inheritance.Followed && a.Step.DecidesAtFinal()
 }
 

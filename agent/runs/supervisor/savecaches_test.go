@@ -8,6 +8,7 @@ import (
 
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // uploadingCaches calls save in place of an upload.
@@ -32,7 +33,7 @@ func TestOutcomeWaitsForRemoteCaches(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newFixture(t, exits(0))
-				w.set = []Assignment{assignment(func(a *Assignment) {
+				w.set = []wire.Assignment{assignment(func(a *wire.Assignment) {
 					a.Step.Caches[0].Remote = true
 					a.Step.Timeout = c.timeout
 				})}
@@ -52,7 +53,7 @@ func TestOutcomeWaitsForRemoteCaches(t *testing.T) {
 				w.adjust = func(d *Deps) { d.Caches = uploadingCaches{d.Caches, save} }
 				w.runAgent()
 				w.checkClean()
-				final := w.report("01attempt", PhaseFinal)
+				final := w.report("01attempt", wire.PhaseFinal)
 				if held != c.held || final == nil || final.Outcome != ci.AttemptSucceeded {
 					t.Errorf("held until the upload's end: %t; reports: %+v", held, w.reports)
 				}
@@ -90,7 +91,7 @@ func TestReportsNameVersionsBeforeTheirUpload(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newFixture(t, exits(c.code))
-				w.set = []Assignment{assignment(func(a *Assignment) {
+				w.set = []wire.Assignment{assignment(func(a *wire.Assignment) {
 					a.Step.Caches[0].Remote = true
 					a.Inheritance = &ci.Inheritance{Followed: true}
 				})}

@@ -20,6 +20,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // exits is a program that prints, works for a second and exits.
@@ -62,8 +63,8 @@ func withoutKeys(p *proc) {
 	p.end(runtime.Exit{})
 }
 
-func dockerHost(a *Assignment) { a.Step.Docker = ci.DockerHost }
-func loseEngine(w *fixture)    { w.engineLost = true }
+func dockerHost(a *wire.Assignment) { a.Step.Docker = ci.DockerHost }
+func loseEngine(w *fixture)         { w.engineLost = true }
 
 type loopbackRegistry struct{ runtime.Registry }
 
@@ -96,7 +97,7 @@ func reportBuild(p *proc, text string) {
 type scenario struct {
 	name    string
 	program func(p *proc)
-	step    func(a *Assignment)
+	step    func(a *wire.Assignment)
 	setup   func(w *fixture)
 	during  func(w *fixture) // runs concurrently with the agent
 	want    Outcome          // Outputs, FinishedAt and Message left out
@@ -145,7 +146,7 @@ var scenarios = []scenario{
 	},
 	{
 		name: "reports an unreachable base, and is stopped before its exit is seen", setup: withBuilder,
-		step: func(a *Assignment) { a.Step.Build = &ci.Build{}; a.Step.S3 = false },
+		step: func(a *wire.Assignment) { a.Step.Build = &ci.Build{}; a.Step.S3 = false },
 		program: func(p *proc) {
 			reportBuild(p, `{"state":"failed","message":"connection refused"}`)
 			select {
@@ -162,26 +163,26 @@ var scenarios = []scenario{
 	},
 	{
 		name: "reports ignored", program: func(p *proc) { p.report("complete", "FAILURE"); p.sleep(time.Minute); p.end(runtime.Exit{}) },
-		step: func(a *Assignment) { a.Step.Completion = ci.CompletionExit }, want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: 61 * time.Second,
+		step: func(a *wire.Assignment) { a.Step.Completion = ci.CompletionExit }, want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: 61 * time.Second,
 	},
 	{
-		name: "no report", program: exits(0), step: func(a *Assignment) { a.Step.Completion = ci.CompletionReport },
+		name: "no report", program: exits(0), step: func(a *wire.Assignment) { a.Step.Completion = ci.CompletionReport },
 		want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonNoReport, Exited: true}, within: 2 * time.Second,
 	},
 	{
-		name: "report awaited", program: hangs("complete", "SUCCESS"), step: func(a *Assignment) { a.Step.Completion = ci.CompletionReport },
+		name: "report awaited", program: hangs("complete", "SUCCESS"), step: func(a *wire.Assignment) { a.Step.Completion = ci.CompletionReport },
 		want: Outcome{State: ci.AttemptSucceeded, Exited: true, ExitCode: 137}, within: 3 * time.Second,
 	},
 	{
-		name: "step timeout", program: exitsOnSignal, step: func(a *Assignment) { a.Step.Timeout = 5 * time.Second; a.Step.CancelSignal = "SIGINT" },
+		name: "step timeout", program: exitsOnSignal, step: func(a *wire.Assignment) { a.Step.Timeout = 5 * time.Second; a.Step.CancelSignal = "SIGINT" },
 		want: Outcome{State: ci.AttemptTimedOut, Reason: ci.ReasonTimeout, Exited: true, ExitCode: 143}, within: 6 * time.Second, text: "timeout of 5s expired",
 	},
 	{
-		name: "silent for too long", program: exitsOnSignal, step: func(a *Assignment) { a.Step.SilenceTimeout = 5 * time.Second },
+		name: "silent for too long", program: exitsOnSignal, step: func(a *wire.Assignment) { a.Step.SilenceTimeout = 5 * time.Second },
 		want: Outcome{State: ci.AttemptTimedOut, Reason: ci.ReasonTimeout, Exited: true, ExitCode: 143}, within: 6 * time.Second, text: "5s without output",
 	},
 	{
-		name: "slow, but never silent for too long", step: func(a *Assignment) { a.Step.SilenceTimeout = 5 * time.Second },
+		name: "slow, but never silent for too long", step: func(a *wire.Assignment) { a.Step.SilenceTimeout = 5 * time.Second },
 		program: func(p *proc) {
 			for range 3 {
 				p.sleep(4900 * time.Millisecond)
@@ -192,7 +193,7 @@ var scenarios = []scenario{
 		want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: 16 * time.Second,
 	},
 	{
-		name: "after reports success for a failed command", step: func(a *Assignment) { a.Step.After = &ci.AfterScript{} },
+		name: "after reports success for a failed command", step: func(a *wire.Assignment) { a.Step.After = &ci.AfterScript{} },
 		program: func(p *proc) {
 			p.report(afterRecord, "")
 			p.report("complete", "SUCCESS")
@@ -203,16 +204,16 @@ var scenarios = []scenario{
 	},
 	{
 		name: "over the disk limit", program: func(p *proc) { p.fill(8 << 10); exitsOnSignal(p) },
-		step: func(a *Assignment) { a.Step.Resources.Disk = 4 << 10 }, text: "resources.disk",
+		step: func(a *wire.Assignment) { a.Step.Resources.Disk = 4 << 10 }, text: "resources.disk",
 		want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonQuota, Exited: true, ExitCode: 143}, within: 3 * time.Second,
 	},
 	{
 		name: "within the disk limit", program: func(p *proc) { p.fill(8 << 10); p.sleep(5 * time.Second); p.end(runtime.Exit{}) },
-		step: func(a *Assignment) { a.Step.Resources.Disk = 8 << 10 },
+		step: func(a *wire.Assignment) { a.Step.Resources.Disk = 8 << 10 },
 		want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: 6 * time.Second,
 	},
 	{
-		name: "step timeout, deaf", program: hangs("x", ""), step: func(a *Assignment) { a.Step.Timeout = 5 * time.Second; a.Step.CancelGrace = 3 * time.Second },
+		name: "step timeout, deaf", program: hangs("x", ""), step: func(a *wire.Assignment) { a.Step.Timeout = 5 * time.Second; a.Step.CancelGrace = 3 * time.Second },
 		want: Outcome{State: ci.AttemptTimedOut, Reason: ci.ReasonTimeout, Exited: true, ExitCode: 137}, within: 9 * time.Second,
 	},
 	{
@@ -229,7 +230,7 @@ var scenarios = []scenario{
 		want:   Outcome{State: ci.AttemptCanceled, Reason: ci.ReasonCanceledUser}, within: 4 * time.Second,
 	},
 	{
-		name: "canceled when it comes", program: exits(0), step: func(a *Assignment) { a.Want = ci.WantCancel; a.WantReason = ci.ReasonFailFast },
+		name: "canceled when it comes", program: exits(0), step: func(a *wire.Assignment) { a.Want = ci.WantCancel; a.WantReason = ci.ReasonFailFast },
 		want: Outcome{State: ci.AttemptCanceled, Reason: ci.ReasonFailFast}, within: time.Second,
 	},
 	{name: "taken back", program: exitsOnSignal, during: func(w *fixture) {
@@ -243,7 +244,7 @@ var scenarios = []scenario{
 		w.rt.prepareErr = &runtime.Problem{Reason: ci.ReasonImagePull, Err: fmt.Errorf("no such image")}
 	}, want: Outcome{State: ci.AttemptRejected, Reason: ci.ReasonImagePull}, within: time.Second, text: "no such image"},
 	{
-		name: "bad repository", program: exits(0), step: func(a *Assignment) { a.Source.Repo = "bad" },
+		name: "bad repository", program: exits(0), step: func(a *wire.Assignment) { a.Source.Repo = "bad" },
 		want: Outcome{State: ci.AttemptRejected, Reason: ci.ReasonCheckout}, within: time.Second, text: "no such repository",
 	},
 	{
@@ -251,7 +252,7 @@ var scenarios = []scenario{
 		want: Outcome{State: ci.AttemptRejected, Reason: ci.ReasonInfra}, within: time.Second, text: "no such file",
 	},
 	{
-		name: "no executor", program: exits(0), step: func(a *Assignment) { a.Step.Executor = "vm" },
+		name: "no executor", program: exits(0), step: func(a *wire.Assignment) { a.Step.Executor = "vm" },
 		want: Outcome{State: ci.AttemptRejected, Reason: ci.ReasonInfra}, within: time.Second, text: `no executor "vm"`,
 	},
 	{name: "coordinator away in the middle", program: exits(0), during: func(w *fixture) {
@@ -284,7 +285,7 @@ var scenarios = []scenario{
 		want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: time.Second, text: "no S3 endpoint",
 	},
 	{
-		name: "somebody of its own at AWS", program: withoutKeys, step: func(a *Assignment) { a.Step.Env = map[string]string{"AWS_PROFILE": "deploy"} },
+		name: "somebody of its own at AWS", program: withoutKeys, step: func(a *wire.Assignment) { a.Step.Env = map[string]string{"AWS_PROFILE": "deploy"} },
 		want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: time.Second, text: "AWS_PROFILE is set",
 	},
 	{name: "failure through S3, exit 0", program: func(p *proc) {
@@ -344,7 +345,7 @@ func (c scenario) start(t *testing.T) *fixture {
 	if c.setup != nil {
 		c.setup(w)
 	}
-	w.set = []Assignment{a}
+	w.set = []wire.Assignment{a}
 	if c.during != nil {
 		w.programs.Go("during", func(contextT) { c.during(w) })
 	}
@@ -374,13 +375,13 @@ func TestPaths(t *testing.T) {
 func (c scenario) check(t *testing.T, w *fixture) {
 	t.Helper()
 	w.checkClean()
-	phase := PhaseFinal
+	phase := wire.PhaseFinal
 	if c.want.State == ci.AttemptRejected {
-		phase = PhaseRejected
+		phase = wire.PhaseRejected
 	}
 	r := w.final(phase)
 	want := c.want
-	if phase == PhaseRejected {
+	if phase == wire.PhaseRejected {
 		want.State = 0
 	}
 	got := Outcome{State: r.Outcome, Reason: r.Reason, Exited: r.Exited, ExitCode: r.ExitCode}
@@ -391,8 +392,8 @@ func (c scenario) check(t *testing.T, w *fixture) {
 	if status.State != c.want.State.String() || status.Reason != c.want.Reason || status.Attempt != r.Attempt || status.Fence != r.Fence {
 		t.Errorf("status.json %+v", status)
 	}
-	if phase == PhaseFinal {
-		early := w.final(PhaseExited)
+	if phase == wire.PhaseFinal {
+		early := w.final(wire.PhaseExited)
 		if early.Outcome != r.Outcome {
 			t.Errorf("exited says %v, final %v", early.Outcome, r.Outcome)
 		}
@@ -451,13 +452,13 @@ func TestEverythingTravels(t *testing.T) {
 		})
 		a := assignment()
 		a.Step.Artifacts = []ci.ArtifactSpec{{Paths: []string{"out.txt"}}, {When: "failed", Paths: []string{"gone"}}}
-		w.set = []Assignment{a}
+		w.set = []wire.Assignment{a}
 		w.programs.Go("watch", func(contextT) {
 			time.Sleep(3 * time.Second)
 			w.mu.Lock()
 			sup := w.sup
 			w.mu.Unlock()
-			want := []Progress{{Attempt: "01attempt", Fence: 7, State: ci.AttemptRunning, StartedAt: w.began, Progress: 0.5, Note: "half", ImageDigest: "img@sha256:1"}}
+			want := []wire.Progress{{Attempt: "01attempt", Fence: 7, State: ci.AttemptRunning, StartedAt: w.began, Progress: 0.5, Note: "half", ImageDigest: "img@sha256:1"}}
 			if diff := cmp.Diff(want, sup.Progress()); diff != "" {
 				t.Error(diff)
 			}
@@ -468,8 +469,8 @@ func TestEverythingTravels(t *testing.T) {
 		})
 		w.runAgent()
 		w.checkClean()
-		r := w.final(PhaseFinal)
-		if diff := cmp.Diff(map[string]string{"digest": "x", "size": "3"}, w.final(PhaseExited).Outputs); diff != "" || r.Outputs != nil {
+		r := w.final(wire.PhaseFinal)
+		if diff := cmp.Diff(map[string]string{"digest": "x", "size": "3"}, w.final(wire.PhaseExited).Outputs); diff != "" || r.Outputs != nil {
 			t.Errorf("%s; said again: %v", diff, r.Outputs)
 		}
 		if len(r.Artifacts) != 1 || r.Artifacts[0].Path != "out.txt" || len(w.status(t).Artifacts) != 1 {
@@ -478,7 +479,7 @@ func TestEverythingTravels(t *testing.T) {
 		if string(w.object(t, "c/t/pay/r/01run/unit/1-7/artifacts/out.txt")) != "made" {
 			t.Error("the artifact is another")
 		}
-		if len(w.final(PhaseExited).Artifacts) != 0 {
+		if len(w.final(wire.PhaseExited).Artifacts) != 0 {
 			t.Error("the exit waited for artifacts")
 		}
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/stepinit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 const canary = "canary-5f1d8c0e7b3a9246-d41f0b6c8e2a7395-0c7e4b1a9d3f8265-6a2e9c4f"
@@ -39,7 +40,7 @@ func newSecretFixture(t *testing.T, program func(p *proc)) *fixture {
 	t.Helper()
 	w := newFixture(t, program)
 	w.creds = &ci.Credentials{Secrets: map[string][]byte{"token": []byte(canary)}}
-	w.set = []Assignment{assignment(func(a *Assignment) {
+	w.set = []wire.Assignment{assignment(func(a *wire.Assignment) {
 		a.Credentials, a.Step.Secrets = true, []ci.SecretRef{{Name: "token", Env: "TOKEN"}}
 	})}
 	return w
@@ -97,7 +98,7 @@ func TestSecretsAreMaskedWhereverTheAgentIsKilled(t *testing.T) {
 				w.checkClean()
 				w.noCanary(t)
 				calls = max(calls, len(w.calls))
-				r := w.final(PhaseFinal)
+				r := w.final(wire.PhaseFinal)
 				status := w.status(t)
 				if !strings.HasPrefix(r.Message, "bad ***; warning: output url") || status.Outputs["url"] != "https://u:***@host" {
 					t.Errorf("killed at call %d: %+v, %+v", n, r, status)
@@ -159,7 +160,7 @@ func TestOutputWaitsUntilItCanBeMasked(t *testing.T) {
 				t.Errorf("%s: the log is %q", name, log)
 			}
 			// A step whose outputs had to be withheld must not pass.
-			if r := w.final(PhaseFinal); (r.Outcome == ci.AttemptSucceeded) != (c.refusal == nil) || r.Log.Truncated != (c.refusal != nil) {
+			if r := w.final(wire.PhaseFinal); (r.Outcome == ci.AttemptSucceeded) != (c.refusal == nil) || r.Log.Truncated != (c.refusal != nil) {
 				t.Errorf("%s: %+v", name, r)
 			}
 		})
@@ -183,7 +184,7 @@ func TestSecretsInOutputsAreAnnounced(t *testing.T) {
 			t.Errorf("the outputs are %s", got)
 		}
 		for _, want := range []string{"warning: outputs file, report contain a secret", "warning: output host contains a part of a secret"} {
-			if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded || !strings.Contains(r.Message, want) || !strings.Contains(log, want) {
+			if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptSucceeded || !strings.Contains(r.Message, want) || !strings.Contains(log, want) {
 				t.Errorf("want %q in the result %+v and in the log %q", want, r, log)
 			}
 		}
@@ -201,7 +202,7 @@ func TestMalformedOutputNamesItsLine(t *testing.T) {
 			p.end(runtime.Exit{})
 		})
 		w.runAgent()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptFailed || !strings.Contains(r.Message, `line 5, "stray"`) {
+		if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptFailed || !strings.Contains(r.Message, `line 5, "stray"`) {
 			t.Errorf("%+v", r)
 		}
 	})
@@ -227,25 +228,25 @@ func TestParseErrorsDoNotQuoteSecrets(t *testing.T) {
 func TestStepsThatMustNotStart(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		change func(w *fixture, a *Assignment)
+		change func(w *fixture, a *wire.Assignment)
 		reason ci.Reason
 		text   string
 	}{
-		"refused secret": {func(w *fixture, _ *Assignment) {
+		"refused secret": {func(w *fixture, _ *wire.Assignment) {
 			w.credsErr = ci.FieldErrorf(ci.NotFound, ci.FieldSecret, "there is no secret token")
 		}, ci.ReasonSecretMissing, "no secret token"},
-		"omitted secret": {func(w *fixture, _ *Assignment) { clear(w.creds.Secrets) }, ci.ReasonSecretMissing, "secret token is not available"},
-		"binary secret":  {func(w *fixture, _ *Assignment) { w.creds.Secrets["token"] = []byte{0} }, ci.ReasonSecretMissing, "as a file"},
-		"docker: host":   {func(_ *fixture, a *Assignment) { a.Restricted, a.Step.Docker = true, ci.DockerHost }, ci.ReasonPolicy, "docker: host needs host access"},
-		"docker: raw":    {func(_ *fixture, a *Assignment) { a.Restricted, a.Step.Docker = true, ci.DockerRaw }, ci.ReasonPolicy, "docker: raw needs host access"},
-		"process":        {func(_ *fixture, a *Assignment) { a.Restricted, a.Step.Executor = true, "" }, ci.ReasonPolicy, "without an image needs host access"},
+		"omitted secret": {func(w *fixture, _ *wire.Assignment) { clear(w.creds.Secrets) }, ci.ReasonSecretMissing, "secret token is not available"},
+		"binary secret":  {func(w *fixture, _ *wire.Assignment) { w.creds.Secrets["token"] = []byte{0} }, ci.ReasonSecretMissing, "as a file"},
+		"docker: host":   {func(_ *fixture, a *wire.Assignment) { a.Restricted, a.Step.Docker = true, ci.DockerHost }, ci.ReasonPolicy, "docker: host needs host access"},
+		"docker: raw":    {func(_ *fixture, a *wire.Assignment) { a.Restricted, a.Step.Docker = true, ci.DockerRaw }, ci.ReasonPolicy, "docker: raw needs host access"},
+		"process":        {func(_ *fixture, a *wire.Assignment) { a.Restricted, a.Step.Executor = true, "" }, ci.ReasonPolicy, "without an image needs host access"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newSecretFixture(t, func(*proc) { t.Errorf("%s: user code ran", name) })
 			c.change(w, &w.set[0])
 			w.runAgent()
 			w.checkClean()
-			if r := w.final(PhaseRejected); r.Reason != c.reason || !strings.Contains(r.Message, c.text) {
+			if r := w.final(wire.PhaseRejected); r.Reason != c.reason || !strings.Contains(r.Message, c.text) {
 				t.Errorf("%s: %+v", name, r)
 			}
 		})
@@ -308,11 +309,11 @@ func TestPasswordInRepositoryURL(t *testing.T) {
 				w.noCanary(t)
 				p.end(runtime.Exit{})
 			})
-			w.killAt, w.set = killAt, []Assignment{assignment(func(a *Assignment) { a.Source.Repo = repo })}
+			w.killAt, w.set = killAt, []wire.Assignment{assignment(func(a *wire.Assignment) { a.Source.Repo = repo })}
 			for w.runAgent() {
 				w.noCanary(t)
 			}
-			if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded || w.checkedOut != repo {
+			if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptSucceeded || w.checkedOut != repo {
 				t.Errorf("checked out %s: %+v", w.checkedOut, r)
 			}
 		})

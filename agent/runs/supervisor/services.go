@@ -11,6 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 const (
@@ -55,9 +56,9 @@ func (w *worker) startServices(ctx, wantCtx context.Context) error {
 	if runner == nil {
 		return ci.Errorf(ci.Unsupported, "the %s executor cannot run services", w.executor())
 	}
-	defer w.updateProgress(func(p *Progress) { p.Note = "" })
+	defer w.updateProgress(func(p *wire.Progress) { p.Note = "" })
 	for _, s := range services {
-		w.updateProgress(func(p *Progress) { p.Note = "waiting for service " + s.ID })
+		w.updateProgress(func(p *wire.Progress) { p.Note = "waiting for service " + s.ID })
 		w.log.Say("starting service %s (%s)", s.ID, s.Image)
 		began := time.Now()
 		if err := runner.StartService(wantCtx, w.id, runtime.Service{ID: s.ID, Ready: s.Ready}); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // ship moves the attempt from ended to shipped. It concurrently reports the outcome, so that dependent steps
@@ -24,7 +25,7 @@ func (w *worker) ship(ctx, wantCtx context.Context) error {
 	w.releaseLease()
 	o := *w.entry.Outcome
 	w.startCleanup(o)
-	w.updateProgress(func(p *Progress) {
+	w.updateProgress(func(p *wire.Progress) {
 		// A rejected attempt must skip the reporting state: the coordinator would refuse the rejection after
 		// a heartbeat with that state.
 		if p.State != 0 && o.State != ci.AttemptRejected {
@@ -49,7 +50,7 @@ func (w *worker) ship(ctx, wantCtx context.Context) error {
 	g.Go(func() error {
 		if o.State == ci.AttemptRejected {
 			closedWithin(uploaded, rejectWait) // this is the last report, so the log should be readable by then
-			return w.report(gctx, PhaseRejected, o)
+			return w.report(gctx, wire.PhaseRejected, o)
 		}
 		w.holdOutcomeForCaches(wantCtx)
 		if savesToolCaches(&w.entry) {
@@ -62,7 +63,7 @@ func (w *worker) ship(ctx, wantCtx context.Context) error {
 			return nil // the final report follows immediately and carries the outcome
 		}
 		exitReported = true
-		return w.report(gctx, PhaseExited, o)
+		return w.report(gctx, wire.PhaseExited, o)
 	})
 	uploading, cancelUpload := w.uploadContext(gctx)
 	g.Go(func() error {
@@ -337,7 +338,7 @@ func statusOf(e *Entry) logpath.Status {
 func (w *worker) finalize(ctx context.Context) error {
 	o := *w.entry.Outcome
 	if !o.Dropped && o.State != ci.AttemptRejected {
-		if err := w.report(ctx, PhaseFinal, o); err != nil {
+		if err := w.report(ctx, wire.PhaseFinal, o); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // If uploads are fast, the worker sends only the final report.
@@ -19,8 +20,8 @@ func TestOneReportWhereTheBucketIsNear(t *testing.T) {
 			p.report("outputs", "a=b")
 			p.end(runtime.Exit{})
 		})
-		first, second := assignment(), assignment(func(a *Assignment) { a.Attempt, a.LogPath = "02next", "s3://b/c/t/pay/r/01run/unit/2-8" })
-		w.set = []Assignment{first}
+		first, second := assignment(), assignment(func(a *wire.Assignment) { a.Attempt, a.LogPath = "02next", "s3://b/c/t/pay/r/01run/unit/2-8" })
+		w.set = []wire.Assignment{first}
 		w.programs.Go("next", func(contextT) {
 			time.Sleep(time.Second)
 			w.mu.Lock()
@@ -31,10 +32,10 @@ func TestOneReportWhereTheBucketIsNear(t *testing.T) {
 		w.rt.prepareDelay = 2 * time.Second
 		w.runAgent()
 		w.checkClean()
-		if r := w.report("02next", PhaseFinal); r == nil || r.Outcome != ci.AttemptSucceeded || r.Outputs["a"] != "b" {
+		if r := w.report("02next", wire.PhaseFinal); r == nil || r.Outcome != ci.AttemptSucceeded || r.Outputs["a"] != "b" {
 			t.Errorf("the second: %+v", r)
 		}
-		if w.report("01attempt", PhaseExited) == nil || w.report("02next", PhaseExited) != nil {
+		if w.report("01attempt", wire.PhaseExited) == nil || w.report("02next", wire.PhaseExited) != nil {
 			t.Errorf("reports %+v", w.reports)
 		}
 	})
@@ -50,7 +51,7 @@ func TestRejectedWithItsLog(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newFixture(t, exits(0))
 				w.rt.prepareErr, w.rt.prepareDelay = errors.New("no such image"), time.Millisecond // lets the accept finish first
-				w.set = []Assignment{assignment()}
+				w.set = []wire.Assignment{assignment()}
 				w.bucket.Down(outage)
 				w.programs.Go("heal", func(contextT) {
 					time.Sleep(rejectWait / 2)
@@ -58,12 +59,12 @@ func TestRejectedWithItsLog(t *testing.T) {
 					sup := w.sup
 					w.mu.Unlock()
 					// The coordinator would refuse the rejection after a heartbeat with the reporting state.
-					if sup != nil && slices.ContainsFunc(sup.Progress(), func(p Progress) bool { return p.State > ci.AttemptRunning }) {
+					if sup != nil && slices.ContainsFunc(sup.Progress(), func(p wire.Progress) bool { return p.State > ci.AttemptRunning }) {
 						t.Errorf("what was never started is %+v", sup.Progress())
 					}
 					time.Sleep(rejectWait/2 + time.Second)
 					w.mu.Lock()
-					reported := w.report("01attempt", PhaseRejected) != nil
+					reported := w.report("01attempt", wire.PhaseRejected) != nil
 					w.mu.Unlock()
 					if !reported {
 						t.Error("it is not rejected yet")
@@ -72,7 +73,7 @@ func TestRejectedWithItsLog(t *testing.T) {
 				})
 				w.runAgent()
 				w.checkClean()
-				if log, report := slices.Index(w.calls, "PutStatus"), slices.Index(w.calls, "Report "+PhaseRejected); !outage && log > report {
+				if log, report := slices.Index(w.calls, "PutStatus"), slices.Index(w.calls, "Report "+wire.PhaseRejected); !outage && log > report {
 					t.Errorf("calls %v", w.calls)
 				}
 			})
@@ -107,7 +108,7 @@ func TestCachesAreOfferedBeforeTheOutcomeIsReported(t *testing.T) {
 	for _, code := range []int{0, 1} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newFixture(t, func(p *proc) { p.end(runtime.Exit{Code: code}) })
-			w.set = []Assignment{assignment()}
+			w.set = []wire.Assignment{assignment()}
 			w.runAgent()
 			if w.offered != (code == 0) {
 				t.Errorf("exit code %d: offered is %v", code, w.offered)

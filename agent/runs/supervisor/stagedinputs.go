@@ -9,12 +9,14 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // stagingDir holds the inputs until the checkout has finished, because they replace its files.
 func (w *worker) stagingDir() string { return filepath.Join(w.dir(), "inputs") }
 
-func (w *worker) stageInputs(ctx context.Context, a *Assignment, logLine func(string)) error {
+func (w *worker) stageInputs(ctx context.Context, a *wire.Assignment, logLine func(string)) error {
 	// The empty .git marks the destination as a checkout, whose history the inputs must not replace.
 	err := errors.Join(os.RemoveAll(w.stagingDir()), os.MkdirAll(filepath.Join(w.stagingDir(), ".git"), 0o755))
 	if err != nil {

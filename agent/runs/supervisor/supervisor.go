@@ -45,6 +45,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/fleet/hostfault"
 	"github.com/slipway-ci/slipway/shared/runs/workspaces"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // Supervisor owns the attempts of a host. It is safe for concurrent use.
@@ -63,7 +64,7 @@ type Supervisor struct {
 	// every attempt on the host to be declared lost.
 	mu           sync.Mutex
 	tasks        *lifecycle.Tasks // nil before Run
-	seen         Index
+	seen         wire.Index
 	workers      map[ci.AttemptID]*worker
 	finished     *recentSet    // attempts that ended here, which a stale set must not restart
 	prevFinished *recentSet    // the same for the previous epoch; a recovered state may lack their results
@@ -165,13 +166,13 @@ func (s *Supervisor) removeWorker(w *worker) {
 
 // Set applies a coordinator's set of assignments, either full or a delta, at the given index. It starts new
 // attempts and cancels those that are no longer assigned, without waiting for either. It ignores a set that
-// is older than the last one, and then returns false.
-func (s *Supervisor) Set(at Index, full bool, assigned []Assignment, removed []ci.AttemptID) bool {
+// is older than the last one.
+func (s *Supervisor) Set(at wire.Index, full bool, assigned []wire.Assignment, removed []ci.AttemptID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if at.Before(s.seen) {
 		s.deps.Log.Info("ignoring an outdated assignment set from a lagging coordinator", "index", at, "seen", s.seen)
-		return false
+		return
 	}
 	if at.Epoch > s.seen.Epoch {
 		s.prevFinished, s.finished = s.finished, newRecentSet(4096)
@@ -194,11 +195,10 @@ func (s *Supervisor) Set(at Index, full bool, assigned []Assignment, removed []c
 			}
 		}
 	}
-	return true
 }
 
 // assign creates or updates the worker of an assignment. The caller holds mu.
-func (s *Supervisor) assign(a Assignment) {
+func (s *Supervisor) assign(a wire.Assignment) {
 	w := s.workers[a.Attempt]
 	switch {
 	case w != nil:
@@ -243,7 +243,7 @@ func (s *Supervisor) Taken() int {
 }
 
 // Seen returns the index of the newest set of assignments applied.
-func (s *Supervisor) Seen() Index {
+func (s *Supervisor) Seen() wire.Index {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.seen
@@ -262,10 +262,10 @@ func (s *Supervisor) uploadNote(w *worker) string {
 }
 
 // Progress returns the status of every accepted attempt, for a heartbeat.
-func (s *Supervisor) Progress() []Progress {
+func (s *Supervisor) Progress() []wire.Progress {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := []Progress{}
+	all := []wire.Progress{}
 	var trouble error
 	if s.deps.Trouble != nil {
 		trouble = s.deps.Trouble()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // leftover creates a container and a directory for an attempt that has no worker.
@@ -40,7 +41,7 @@ func TestSweep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, exits(0))
 		w.rt.prepareDelay = 5 * time.Minute
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.leftover("01earlier")
 		w.programs.Go("leave", func(contextT) {
 			time.Sleep(14 * time.Second)
@@ -61,7 +62,7 @@ func TestSweep(t *testing.T) {
 			t.Fatal("the agent died")
 		}
 		w.checkClean()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded || w.rt.runs != 1 || w.rt.removed != 3 {
+		if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptSucceeded || w.rt.runs != 1 || w.rt.removed != 3 {
 			t.Errorf("%v after %d starts, %d removals", r.Outcome, w.rt.runs, w.rt.removed)
 		}
 	})
@@ -104,7 +105,7 @@ func TestSweepFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, exits(0))
 		w.rt.prepareDelay = 70 * time.Second
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		tries, live := 0, false
 		w.sweeps = []Sweep{{Name: "a place", Run: func(known func(ci.AttemptID) bool) error {
 			tries++
@@ -132,15 +133,15 @@ func TestStuckContainer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, exits(0))
 		w.rt.stuck = true
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		if w.runAgent() {
 			t.Fatal("the agent died")
 		}
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptSucceeded || time.Since(w.began) > 5*time.Minute {
+		if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptSucceeded || time.Since(w.began) > 5*time.Minute {
 			t.Errorf("%v after %s", r.Outcome, time.Since(w.began))
 		}
 		w.rt.stuck, w.rt.prepareDelay = false, time.Minute
-		w.set = []Assignment{assignment(func(a *Assignment) { a.Attempt = "01next" })}
+		w.set = []wire.Assignment{assignment(func(a *wire.Assignment) { a.Attempt = "01next" })}
 		w.runAgent()
 		w.checkClean()
 	})
@@ -152,7 +153,7 @@ func TestSweepGetsPastWhatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, exits(0))
 		w.rt.prepareDelay, w.rt.hungRemoval = 10*time.Minute, "01hangs"
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		others := []ci.AttemptID{"02", "03", "04", "05"} // the sweep's order is random
 		for _, id := range append(others, w.rt.hungRemoval) {
 			w.leftover(id)
@@ -174,7 +175,7 @@ func TestSweepCutShort(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, exits(0))
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.leftover(sweptPrefix + "01earlier")
 		delete(w.rt.procs, sweptPrefix+"01earlier")
 		w.runAgent()

@@ -19,6 +19,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/network/hostnet"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 	"github.com/slipway-ci/slipway/shared/runs/stepenv"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 const (
@@ -61,7 +62,7 @@ func (w *worker) reportImagesToToolCaches(ctx context.Context, e *Entry) error {
 }
 
 // observedFile returns where the runner of a GitHub Actions job adds conditions, or "" without tool caches.
-func (w *worker) observedFile(a *Assignment) string {
+func (w *worker) observedFile(a *wire.Assignment) string {
 	if len(a.ToolCaches) == 0 {
 		return ""
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 func TestWords(t *testing.T) {
@@ -42,10 +43,10 @@ func TestStepWithTooManyWords(t *testing.T) {
 			p.report("report.json", `{"state":"failed","message":"`+long+`"}`)
 			p.end(runtime.Exit{Code: 1})
 		})
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.runAgent()
 		w.checkClean()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptFailed || len(r.Message) > maxMessage || !utf8.ValidString(r.Message) {
+		if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptFailed || len(r.Message) > maxMessage || !utf8.ValidString(r.Message) {
 			t.Errorf("%v with %d bytes of message", r.Outcome, len(r.Message))
 		}
 		if log := w.log(t); !strings.Contains(log, "hello") || w.status(t).Log.Truncated {
@@ -64,10 +65,10 @@ func TestTooManyOutputs(t *testing.T) {
 			p.report("outputs", "b="+half+half+half)
 			p.end(runtime.Exit{})
 		})
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.runAgent()
 		w.checkClean()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptFailed || len(r.Outputs) != 0 || !strings.Contains(r.Message, "limit is 130048") {
+		if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptFailed || len(r.Outputs) != 0 || !strings.Contains(r.Message, "limit is 130048") {
 			t.Errorf("%v, %d outputs, %q", r.Outcome, len(r.Outputs), r.Message)
 		}
 	})
@@ -79,10 +80,10 @@ func TestReportThatIsNotTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, exits(0))
 		w.invalid = ci.AttemptSucceeded
-		w.set = []Assignment{assignment()}
+		w.set = []wire.Assignment{assignment()}
 		w.runAgent()
 		w.checkClean()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptLost || r.Reason != ci.ReasonInfra || r.Fence != 7 {
+		if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptLost || r.Reason != ci.ReasonInfra || r.Fence != 7 {
 			t.Errorf("%+v", r)
 		}
 	})

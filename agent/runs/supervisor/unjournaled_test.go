@@ -7,6 +7,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // An accepted attempt that is missing from the journal is reported as lost and does not run again, whether
@@ -15,7 +16,7 @@ func TestForgottenAttempts(t *testing.T) {
 	t.Parallel()
 	lost := func(t *testing.T, w *fixture) {
 		t.Helper()
-		if r := w.final(PhaseFinal); r.Outcome != ci.AttemptLost || r.Reason != ci.ReasonAgentLost {
+		if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptLost || r.Reason != ci.ReasonAgentLost {
 			t.Errorf("%+v", r)
 		}
 		w.checkClean()
@@ -26,7 +27,7 @@ func TestForgottenAttempts(t *testing.T) {
 			w := newFixture(t, exits(0))
 			w.disk = fixedDisk{refuses: "it is full"} // must not cause a rejection, which the coordinator would refuse
 			w.leftover("01attempt")
-			w.set = []Assignment{assignment(func(a *Assignment) { a.State = ci.AttemptRunning })}
+			w.set = []wire.Assignment{assignment(func(a *wire.Assignment) { a.State = ci.AttemptRunning })}
 			w.runAgent()
 			lost(t, w)
 			if w.rt.runs != 0 {
@@ -39,7 +40,7 @@ func TestForgottenAttempts(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newFixture(t, exits(0))
 			first := assignment()
-			w.set = []Assignment{first, assignment(func(a *Assignment) { a.Attempt, a.LogPath = "02long", "s3://b/c/t/pay/r/01run/unit/2-8" })}
+			w.set = []wire.Assignment{first, assignment(func(a *wire.Assignment) { a.Attempt, a.LogPath = "02long", "s3://b/c/t/pay/r/01run/unit/2-8" })}
 			w.programs.Go("recover", func(contextT) {
 				time.Sleep(500 * time.Millisecond)
 				w.rt.mu.Lock()
@@ -50,7 +51,7 @@ func TestForgottenAttempts(t *testing.T) {
 				sup := w.sup
 				w.reports = nil
 				w.mu.Unlock()
-				sup.Set(Index{Epoch: 2, Applied: 1}, false, []Assignment{first}, nil)
+				sup.Set(wire.Index{Epoch: 2, Applied: 1}, false, []wire.Assignment{first}, nil)
 			})
 			w.runAgent()
 			lost(t, w)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // An unavailable bucket does not block a run forever. The attempt finishes with an incomplete upload after
@@ -16,9 +17,9 @@ import (
 func TestUploadDeadline(t *testing.T) {
 	t.Parallel()
 	const limit = 24 * time.Hour
-	keep := func(a *Assignment) { a.Step.Artifacts = []ci.ArtifactSpec{{Paths: []string{"out"}}} }
+	keep := func(a *wire.Assignment) { a.Step.Artifacts = []ci.ArtifactSpec{{Paths: []string{"out"}}} }
 	for name, tt := range map[string]struct {
-		step          func(a *Assignment)
+		step          func(a *wire.Assignment)
 		downtime      time.Duration // the agent is killed after an hour, and restarted this much later
 		reboot        bool
 		heals         bool // the bucket recovers while the agent is down
@@ -49,7 +50,7 @@ func TestUploadDeadline(t *testing.T) {
 				if tt.step != nil {
 					tt.step(&a)
 				}
-				w.set = []Assignment{a}
+				w.set = []wire.Assignment{a}
 				w.bucket.Down(true)
 				if tt.downtime > 0 {
 					w.programs.Go("kill", func(contextT) {
@@ -69,7 +70,7 @@ func TestUploadDeadline(t *testing.T) {
 				}
 				w.runAgent()
 				w.checkClean()
-				r := w.final(PhaseFinal)
+				r := w.final(wire.PhaseFinal)
 				if r.Outcome != tt.want || r.Reason != tt.reason || r.Log.Truncated == tt.heals || !tt.heals && r.Log.Chunks != 0 {
 					t.Errorf("%+v", r)
 				}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // Usage appears in heartbeats while the step runs. Its peak appears in the reports, in status.json and as a
@@ -22,8 +23,8 @@ func TestUsageTravels(t *testing.T) {
 			p.sleep(9 * time.Second)
 			p.end(runtime.Exit{Usage: ci.Usage{CPU: 4 * time.Second}})
 		})
-		w.set = []Assignment{assignment(func(a *Assignment) { a.Step.Resources.Memory = 100 << 20 })}
-		var live []Progress
+		w.set = []wire.Assignment{assignment(func(a *wire.Assignment) { a.Step.Resources.Memory = 100 << 20 })}
+		var live []wire.Progress
 		w.programs.Go("watch", func(contextT) {
 			time.Sleep(8 * time.Second)
 			w.mu.Lock()
@@ -37,7 +38,7 @@ func TestUsageTravels(t *testing.T) {
 			t.Errorf("while it runs heartbeats say %+v", live)
 		}
 		want := ci.Usage{CPU: 4 * time.Second, MaxMemory: 95 << 20, ReadBytes: 7, WriteBytes: 9}
-		for _, phase := range []string{PhaseExited, PhaseFinal} {
+		for _, phase := range []string{wire.PhaseExited, wire.PhaseFinal} {
 			if got := w.final(phase).Usage; got != want {
 				t.Errorf("the report %s says %+v, want %+v", phase, got, want)
 			}
@@ -60,11 +61,11 @@ func TestOOMTellsTheLimit(t *testing.T) {
 			p.sleep(time.Second)
 			p.end(runtime.Exit{Code: 137, Reason: ci.ReasonOOM, Message: "the step used more memory than its limit"})
 		})
-		w.set = []Assignment{assignment(func(a *Assignment) { a.Step.Resources.Memory = 64 << 20 })}
+		w.set = []wire.Assignment{assignment(func(a *wire.Assignment) { a.Step.Resources.Memory = 64 << 20 })}
 		w.runAgent()
 		w.checkClean()
 		want := "the step used more memory than its limit of 64.0 MiB (60.0 MiB were seen in use)"
-		if r := w.final(PhaseFinal); r.Reason != ci.ReasonOOM || r.Message != want {
+		if r := w.final(wire.PhaseFinal); r.Reason != ci.ReasonOOM || r.Message != want {
 			t.Errorf("got %s: %q, want %q", r.Reason, r.Message, want)
 		}
 		if log := w.log(t); !strings.Contains(log, want) {

@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 const (
@@ -76,7 +77,7 @@ func (w *worker) newMonitor(ctx context.Context, rt runtime.Runtime) *monitor {
 	handle, log := w.entry.Handle, w.log
 	m.tasks.Go("logs", func(ctx context.Context) { m.logDone <- w.readLog(ctx, m.silence.observe(rt), handle, log) })
 	m.tasks.Go("usage", m.used.run)
-	if w.sup.deps.Images != nil && w.entry.Assignment.UsesHostEngine() {
+	if w.sup.deps.Images != nil && UsesHostEngine(&w.entry.Assignment) {
 		m.tasks.Go("image notes", w.logImageNotes)
 	}
 	return m
@@ -473,7 +474,7 @@ func (m *monitor) applyReport(r logpath.Report, file *FileReport) {
 		m.final, m.file = &r, file
 	}
 	m.last, m.stale = &r, true
-	m.w.updateProgress(func(p *Progress) { p.Progress, p.Note = r.Progress, r.Message })
+	m.w.updateProgress(func(p *wire.Progress) { p.Progress, p.Note = r.Progress, r.Message })
 }
 
 // publishState writes state.json in the background if it is out of date, at most once per stateInterval.

@@ -19,6 +19,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // A worker is the state machine of one attempt. Each call of advance performs one transition and journals the
@@ -60,7 +61,7 @@ type worker struct {
 
 	unjournaled bool // the attempt was accepted earlier, but is missing from the journal
 
-	assigned     Assignment // never changes, so that other goroutines may read it
+	assigned     wire.Assignment // never changes, so that other goroutines may read it
 	launch       launch
 	interrupted  atomic.Bool   // an interruption was tried
 	reported     chan struct{} // closed once a report has been answered
@@ -84,7 +85,7 @@ type worker struct {
 	cancelWant context.CancelCauseFunc // cancels wantCtx; see advance
 	hints      map[string][]byte       // unread reports uploaded to LOG_PATH; a nil body is in the store
 	wakeup     chan struct{}           // capacity 1; signals new hints
-	status     Progress
+	status     wire.Progress
 
 	// restored has the paths of the inputs. It is not journaled, because a restart repeats the preparation.
 	restored []string
@@ -102,7 +103,7 @@ func newWorker(s *Supervisor, e Entry) *worker {
 		sup: s, id: e.Assignment.Attempt, path: path, entry: e,
 		logger: s.deps.Log.With("attempt", e.Assignment.Attempt, "step", e.Assignment.Step.ID, "run", e.Assignment.Run),
 		hints:  map[string][]byte{}, wakeup: make(chan struct{}, 1),
-		status:        Progress{Attempt: e.Assignment.Attempt, Fence: e.Assignment.Fence},
+		status:        wire.Progress{Attempt: e.Assignment.Attempt, Fence: e.Assignment.Fence},
 		maybePrepared: e.Stage == StageTaken,
 		grace:         e.Assignment.Step.StopGrace(),
 	}
@@ -190,14 +191,14 @@ func (w *worker) takeHints() map[string][]byte {
 	return hints
 }
 
-func (w *worker) progress() Progress {
+func (w *worker) progress() wire.Progress {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.status
 }
 
 // updateProgress changes the attempt's status and requests an early heartbeat.
-func (w *worker) updateProgress(change func(p *Progress)) {
+func (w *worker) updateProgress(change func(p *wire.Progress)) {
 	w.mu.Lock()
 	change(&w.status)
 	w.status.Note = truncateText(w.status.Note, maxNote)
@@ -328,7 +329,7 @@ func (w *worker) begin(ctx context.Context) (finished bool, err error) {
 		return false, err
 	}
 	o := rejectedOutcome(fmt.Errorf("cannot accept the attempt: %w", err))
-	if err := w.report(ctx, PhaseRejected, o); err != nil {
+	if err := w.report(ctx, wire.PhaseRejected, o); err != nil {
 		return false, err
 	}
 	if err := w.tasks.Stop(); err != nil {
@@ -359,7 +360,7 @@ func (w *worker) abandonUnjournaled(ctx context.Context) (finished bool, err err
 	if err := w.remove(ctx, &w.entry, o); err != nil {
 		return false, err
 	}
-	if err := w.report(ctx, PhaseFinal, o); err != nil {
+	if err := w.report(ctx, wire.PhaseFinal, o); err != nil {
 		return false, err
 	}
 	err = w.sup.deps.RemoveAll(w.dir())
@@ -428,7 +429,7 @@ func (w *worker) report(ctx context.Context, phase string, o Outcome) error {
 }
 
 // send is like report, but does not read w.entry, so any goroutine may call it.
-func (w *worker) send(ctx context.Context, r Report) error {
+func (w *worker) send(ctx context.Context, r wire.Report) error {
 	phase := r.Phase
 	defer w.reportedOnce.Do(func() { close(w.reported) })
 	return w.sup.retryForever(ctx, fmt.Sprintf("report attempt %s %s", w.id, phase), func() error {
@@ -438,8 +439,8 @@ func (w *worker) send(ctx context.Context, r Report) error {
 		switch {
 		case ci.KindOf(err) == ci.Invalid && r.Outcome != ci.AttemptLost:
 			// Resending cannot succeed, and the attempt never finishes without a report, so report a loss.
-			r = Report{
-				Attempt: r.Attempt, Fence: r.Fence, Phase: PhaseFinal, Outcome: ci.AttemptLost, Reason: ci.ReasonInfra,
+			r = wire.Report{
+				Attempt: r.Attempt, Fence: r.Fence, Phase: wire.PhaseFinal, Outcome: ci.AttemptLost, Reason: ci.ReasonInfra,
 				Message: truncateText("the coordinators do not accept the agent's report: "+err.Error(), maxMessage),
 			}
 			return err
@@ -453,10 +454,10 @@ func (w *worker) send(ctx context.Context, r Report) error {
 	})
 }
 
-func (w *worker) reportOf(phase string, o Outcome) Report {
+func (w *worker) reportOf(phase string, o Outcome) wire.Report {
 	e := &w.entry
 	left := w.leftCaches()
-	r := Report{
+	r := wire.Report{
 		Attempt: w.id, Fence: e.Assignment.Fence, Phase: phase, Outcome: o.State,
 		Reason: o.Reason, Message: o.Message, Exited: o.Exited, ExitCode: o.ExitCode, Outputs: o.Outputs,
 		Log: e.Manifest, Artifacts: e.Artifacts, ToolCaches: e.ToolCaches, Preparation: e.Preparation,
@@ -467,11 +468,11 @@ func (w *worker) reportOf(phase string, o Outcome) Report {
 		r.ServiceDigests = strings.Fields(e.Handle.ServiceDigests)
 	}
 	switch {
-	case phase == PhaseRejected:
+	case phase == wire.PhaseRejected:
 		r.Outcome = 0
-	case phase == PhaseExited:
+	case phase == wire.PhaseExited:
 		r.Artifacts = nil // an earlier try may have set them, but only the final report lists them
-	case phase == PhaseFinal && e.Told:
+	case phase == wire.PhaseFinal && e.Told:
 		r.Outputs = nil // already sent; with many artifacts they could exceed the size of a Raft entry
 	}
 	return r

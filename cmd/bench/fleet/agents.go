@@ -50,7 +50,7 @@ type agent struct {
 	news    chan struct{}
 
 	mu       sync.Mutex
-	seen     session.Index
+	seen     wire.Index
 	assigned map[ci.AttemptID]bool
 	running  map[ci.AttemptID]wire.Progress
 }
@@ -168,7 +168,7 @@ func (f *fleet) finishOldest(ctx context.Context) error {
 }
 
 // Set accepts each new assignment.
-func (a *agent) Set(at session.Index, _ bool, assigned []wire.Assignment, removed []ci.AttemptID) {
+func (a *agent) Set(at wire.Index, _ bool, assigned []wire.Assignment, removed []ci.AttemptID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.seen = at
@@ -216,7 +216,7 @@ func (a *agent) notify() {
 }
 
 // Seen returns the index of the latest assignments.
-func (a *agent) Seen() session.Index {
+func (a *agent) Seen() wire.Index {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.seen

@@ -152,7 +152,7 @@ func (l *lineOf) Accept(ctx context.Context, attempt ci.AttemptID, fence uint64)
 	return l.s.Accept(ctx, attempt, fence)
 }
 
-func (l *lineOf) Report(ctx context.Context, r supervisor.Report) (bool, error) {
+func (l *lineOf) Report(ctx context.Context, r wire.Report) (bool, error) {
 	return l.s.Report(ctx, wire.Report(r))
 }
 
@@ -161,12 +161,12 @@ type workOf struct {
 	w *world
 }
 
-func (w workOf) Set(at session.Index, full bool, assigned []wire.Assignment, removed []ci.AttemptID) {
-	all := make([]supervisor.Assignment, 0, len(assigned))
+func (w workOf) Set(at wire.Index, full bool, assigned []wire.Assignment, removed []ci.AttemptID) {
+	all := make([]wire.Assignment, 0, len(assigned))
 	for _, a := range assigned {
-		all = append(all, supervisor.Assignment(a))
+		all = append(all, wire.Assignment(a))
 	}
-	w.s.Set(supervisor.Index(at), full, all, removed)
+	w.s.Set(wire.Index(at), full, all, removed)
 }
 
 func (w workOf) Fencing(after, grace time.Duration) {
@@ -177,7 +177,7 @@ func (w workOf) Fencing(after, grace time.Duration) {
 }
 
 func (w workOf) Acked(sent time.Duration) { w.s.Acked(sent) }
-func (w workOf) Seen() session.Index      { return session.Index(w.s.Seen()) }
+func (w workOf) Seen() wire.Index         { return wire.Index(w.s.Seen()) }
 
 func (w workOf) Progress() []wire.Progress {
 	var all []wire.Progress
@@ -222,7 +222,7 @@ type folders struct{ dir string }
 
 func (folders) Date(context.Context, ci.AttemptID) error { return nil }
 
-func (f folders) Prepare(context.Context, *supervisor.Assignment, func(string)) (supervisor.Workspace, error) {
+func (f folders) Prepare(context.Context, *wire.Assignment, func(string)) (supervisor.Workspace, error) {
 	return supervisor.Workspace{Dir: filepath.Join(f.dir, "work")}, nil
 }
 
@@ -231,9 +231,9 @@ func (folders) Release(ci.AttemptID) error               { return nil }
 
 type noCaches struct{}
 
-func (noCaches) Acquire(context.Context, *supervisor.Assignment, string, func(string)) ([]supervisor.CacheLease, error) {
+func (noCaches) Acquire(context.Context, *wire.Assignment, string, func(string)) ([]supervisor.CacheLease, error) {
 	return nil, errors.New("the sim has no caches")
 }
 
-func (noCaches) Adopt(*supervisor.Assignment, []supervisor.CacheLease) {}
-func (noCaches) Release(ci.AttemptID, bool)                            {}
+func (noCaches) Adopt(*wire.Assignment, []supervisor.CacheLease) {}
+func (noCaches) Release(ci.AttemptID, bool)                      {}
