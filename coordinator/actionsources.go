@@ -7,16 +7,16 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/actions/actionsource"
 	"github.com/slipway-ci/slipway/coordinator/actions/jobtoken"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
-	"github.com/slipway-ci/slipway/coordinator/forges/forge/drivers"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/git"
 	"github.com/slipway-ci/slipway/coordinator/forges/links"
 	"github.com/slipway-ci/slipway/shared/actions"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // plainGit returns a git client with the coordinator's cache.
-func (c *coordinator) plainGit(cfg forge.Config) (forge.Forge, error) {
+func (c *coordinator) plainGit(cfg forge.Config) (forge.PlainGit, error) {
 	cfg.Kind, cfg.CacheDir, cfg.AllowLocal = forge.Git, filepath.Join(c.cfg.Dir, "git"), c.cfg.LocalRepos
-	return drivers.Open(cfg)
+	return git.New(cfg)
 }
 
 func (c *coordinator) actionSource(l *links.Service) *actionsource.Service {

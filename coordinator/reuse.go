@@ -29,11 +29,7 @@ func (c *coordinator) commitFiles(ctx context.Context, r *ci.Run) ([]reuse.File,
 	if err != nil {
 		return nil, err
 	}
-	reader, ok := client.(forge.TreeReader)
-	if !ok {
-		return nil, ci.Errorf(ci.Unsupported, "the git driver cannot list a commit")
-	}
-	entries, err := reader.Tree(ctx, r.Source.Repo, r.Source.SHA)
+	entries, err := client.Tree(ctx, r.Source.Repo, r.Source.SHA)
 	files := make([]reuse.File, len(entries))
 	for i, e := range entries {
 		files[i] = reuse.File{Path: e.Path, Content: e.Mode + " " + e.Object, Submodule: e.Mode == forge.SubmoduleMode}

@@ -69,10 +69,8 @@ func (s Source) Push(h *ci.Head, commits []forge.LogCommit) *ci.ActionsRun {
 // because the pull request may have changed since Slipway decided to run it.
 func (s Source) PullRequest(h *ci.Head, action string, p forge.PullRequest) *ci.ActionsRun {
 	labels := []object{}
-	for name := range strings.Lines(p.Labels) {
-		if len(labels) < maxLabels {
-			labels = append(labels, object{"name": text(strings.TrimSuffix(name, "\n"), maxLine)})
-		}
+	for _, name := range p.Labels[:min(len(p.Labels), maxLabels)] {
+		labels = append(labels, object{"name": text(name, maxLine)})
 	}
 	base, head := s.repository(), object(nil) // the repository of a deleted fork is null
 	if !h.Pull.Fork {

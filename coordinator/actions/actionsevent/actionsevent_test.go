@@ -35,7 +35,7 @@ func TestPayloadsAreBounded(t *testing.T) {
 	for _, unit := range []string{"\"", "\x00a", "\xff", "\u2028", "€"} {
 		huge := strings.Repeat(unit, 20_000)
 		commit := forge.LogCommit{Commit: forge.Commit{SHA: "a", Message: huge, Author: huge}, Email: huge}
-		pull := forge.PullRequest{Title: huge, Body: huge, Labels: strings.Repeat(huge[:300]+"\n", 300)}
+		pull := forge.PullRequest{Title: huge, Body: huge, Labels: slices.Repeat([]string{huge[:300]}, 300)}
 		for _, e := range []*ci.ActionsRun{
 			s.Push(&ci.Head{Ref: "refs/heads/main", Commit: "a"}, slices.Repeat([]forge.LogCommit{commit}, 30)),
 			s.PullRequest(&ci.Head{Commit: "a", Pull: &ci.PullHead{Fork: true}}, "opened", pull),

@@ -64,10 +64,6 @@ func (s *Service) download(ctx context.Context, o origin, commit, key string) er
 	if err != nil {
 		return err
 	}
-	archiver, ok := client.(forge.Archiver)
-	if !ok {
-		return ci.Errorf(ci.Unsupported, "the git driver cannot export a commit")
-	}
 	r, w := io.Pipe()
 	z, err := zstd.NewWriter(w, zstd.WithEncoderConcurrency(1))
 	if err != nil {
@@ -78,7 +74,7 @@ func (s *Service) download(ctx context.Context, o origin, commit, key string) er
 	stop := context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })
 	defer stop()
 	g.Go(func() error {
-		if err := archiver.Archive(ctx, o.url, commit, forge.ArchiveOptions{MaxBytes: maxActionBytes, MaxFiles: maxActionFiles}, z); err != nil {
+		if err := client.Archive(ctx, o.url, commit, forge.ArchiveOptions{MaxBytes: maxActionBytes, MaxFiles: maxActionFiles}, z); err != nil {
 			return err
 		}
 		if err := z.Close(); err != nil {

@@ -29,7 +29,7 @@ type Config struct {
 	// Link returns the forge of a linked repository.
 	Link func(context.Context, *ci.Repo) (forge.Forge, error)
 	// Git returns a client for plain git.
-	Git func(forge.Config) (forge.Forge, error)
+	Git func(forge.Config) (forge.PlainGit, error)
 	Log *slog.Logger
 }
 
@@ -140,7 +140,7 @@ func mayUseLink(v *state.View, u User, link *ci.Repo) bool {
 		func(c *ci.Secret) bool { return c.Protected && ci.RepoHasPrefix(link.URL, c.Target) })
 }
 
-func (s *Service) client(ctx context.Context, o origin) (forge.Forge, error) {
+func (s *Service) client(ctx context.Context, o origin) (forge.PlainGit, error) {
 	cfg := forge.Config{CACert: o.caCert}
 	if o.credentials != nil {
 		c, err := o.credentials(ctx)

@@ -17,8 +17,8 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/actions/jobrouter"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
-	"github.com/slipway-ci/slipway/coordinator/forges/forge/drivers"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/git"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/actions/actioncache"
 	"github.com/slipway-ci/slipway/shared/actions/jobendpoint"
@@ -47,7 +47,7 @@ func (linkedForge) CloneCredentials(context.Context, string) (forge.Credentials,
 func newBed(t *testing.T) *bed {
 	t.Parallel()
 	b := &bed{T: t, Proposer: &statetest.Proposer{Store: state.New()}, repos: t.TempDir()}
-	git, cache, log := forgetest.GitHandler(t, b.repos), t.TempDir(), slog.New(slog.DiscardHandler)
+	gitServer, cache, log := forgetest.GitHandler(t, b.repos), t.TempDir(), slog.New(slog.DiscardHandler)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch _, password, _ := r.BasicAuth(); {
 		case b.down.Load():
@@ -62,7 +62,7 @@ func newBed(t *testing.T) *bed {
 			w.Header().Set("WWW-Authenticate", "Basic")
 			w.WriteHeader(http.StatusUnauthorized)
 		default:
-			git.ServeHTTP(w, r)
+			gitServer.ServeHTTP(w, r)
 		}
 	}))
 	t.Cleanup(server.Close)
@@ -75,9 +75,9 @@ func newBed(t *testing.T) *bed {
 		View: b.Store.View, Proposer: b, Bucket: objectstoretest.Memory(), Prefix: "c/actions/", Log: log,
 		Open: func(_ context.Context, _ ci.TenantID, _ string, s ci.Sealed) ([]byte, error) { return s.Data, nil },
 		Link: func(context.Context, *ci.Repo) (forge.Forge, error) { return linkedForge{}, nil },
-		Git: func(cfg forge.Config) (forge.Forge, error) {
+		Git: func(cfg forge.Config) (forge.PlainGit, error) {
 			cfg.Kind, cfg.CacheDir = forge.Git, cache
-			return drivers.Open(cfg)
+			return git.New(cfg)
 		},
 	})
 	mux := jobrouter.New(jobrouter.Config{

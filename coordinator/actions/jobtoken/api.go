@@ -33,7 +33,7 @@ const (
 type account struct {
 	forge.Credentials
 	forge  *ci.Forge
-	client forge.Forge
+	client forge.Hosted
 	// api and uploads are the roots of the REST API, and of its uploads.
 	api, uploads string
 }
@@ -46,11 +46,13 @@ type jobCredentials interface {
 // accountFor needs a grant with a link. The token of a GitHub App is valid for that repository only.
 func (s *Service) accountFor(r *request) (a account, err error) {
 	link := r.grant.link
-	if a.client, err = s.cfg.Link(r.Context(), link); err != nil {
+	client, err := s.cfg.Link(r.Context(), link)
+	if err != nil {
 		return a, links.Explain("", err)
 	}
-	merges, ok := a.client.(forge.Merges)
-	if a.forge = r.view.Forge(link.Forge); !ok || a.forge == nil {
+	a.client, _ = client.(forge.Hosted)
+	a.forge = r.view.Forge(link.Forge)
+	if a.client == nil || a.forge == nil {
 		return a, ci.Errorf(ci.Unsupported, "forge %s has no API for jobs", link.Forge)
 	}
 	_, host, _ := strings.Cut(strings.ToLower(a.forge.URL), "://")
@@ -62,7 +64,7 @@ func (s *Service) accountFor(r *request) (a account, err error) {
 	default:
 		a.api, a.uploads = a.forge.URL+"/api/v3", a.forge.URL+"/api/uploads"
 	}
-	credentials := merges.PushCredentials
+	credentials := a.client.PushCredentials
 	if limited, ok := a.client.(jobCredentials); ok {
 		credentials = limited.JobCredentials
 	}

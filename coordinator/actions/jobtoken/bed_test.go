@@ -16,8 +16,8 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/actions/jobrouter"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
-	"github.com/slipway-ci/slipway/coordinator/forges/forge/drivers"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge/git"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/actions/jobendpoint"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -74,9 +74,9 @@ func newBed(t *testing.T) *bed {
 			return []ci.GitCredential{{URL: server.URL + "/acme", Username: "slipway", Password: forgeToken}}, nil
 		},
 		Link: func(context.Context, *ci.Repo) (forge.Forge, error) { return linkedForge{}, nil },
-		Git: func(cfg forge.Config) (forge.Forge, error) {
+		Git: func(cfg forge.Config) (forge.PlainGit, error) {
 			cfg.Kind, cfg.CacheDir, cfg.AllowLocal = forge.Git, cache, true
-			return drivers.Open(cfg)
+			return git.New(cfg)
 		},
 	}).Mount(mux)
 	_, b.endpoint = mux.Handler()
@@ -84,10 +84,7 @@ func newBed(t *testing.T) *bed {
 }
 
 // linkedForge has only the tag v1.
-type linkedForge struct {
-	forge.Forge
-	forge.Merges
-}
+type linkedForge struct{ forge.Hosted }
 
 func (linkedForge) PushCredentials(context.Context, string) (forge.Credentials, error) {
 	return forge.Credentials{Username: "slipway", Password: forgeToken}, nil

@@ -307,19 +307,15 @@ func (s *Service) archive(r *request, m remote, rev, prefix string, w io.Writer)
 	if err != nil {
 		return err
 	}
-	archiver, ok := client.(forge.Archiver)
-	if !ok {
-		return ci.Errorf(ci.Unsupported, "the git driver cannot export a commit")
-	}
 	if forge.IsCommit(rev) {
-		return archiver.Archive(ctx, m.url, rev, opt, w)
+		return client.Archive(ctx, m.url, rev, opt, w)
 	}
 	refs, err := client.Refs(ctx, m.url)
 	if err != nil {
 		return err
 	}
 	if i := slices.IndexFunc(refs, func(ref forge.Ref) bool { return slices.Contains(names, ref.Name) }); i >= 0 {
-		return archiver.Archive(ctx, m.url, refs[i].Commit, opt, w)
+		return client.Archive(ctx, m.url, refs[i].Commit, opt, w)
 	}
 	return ci.Errorf(ci.NotFound, "%s has no branch or tag %q", m.url, ci.Cut(rev, 200))
 }

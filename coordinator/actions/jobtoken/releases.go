@@ -99,8 +99,7 @@ func (c call) releaseNotes() (string, error) {
 	link := c.grant.link
 	tag := c.text("tag_name")
 	previous := c.text("previous_tag_name")
-	history, ok := c.account.client.(forge.History)
-	if !ok || c.text("configuration_file_path") != "" {
+	if c.text("configuration_file_path") != "" {
 		return "", ci.Errorf(ci.Invalid, "forge %s cannot generate release notes from a configuration file", link.Forge)
 	}
 	if previous == "" {
@@ -122,7 +121,7 @@ func (c call) releaseNotes() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	log, err := history.Log(c.Context(), link.Name, base, head)
+	log, err := c.account.client.Log(c.Context(), link.Name, base, head)
 	if err != nil {
 		return "", err
 	}

@@ -103,7 +103,7 @@ func (s *Service) remoteAt(r *request, path string) (m remote, err error) {
 	return m, err
 }
 
-func (s *Service) gitClient(m remote) (forge.Forge, error) {
+func (s *Service) gitClient(m remote) (forge.PlainGit, error) {
 	c := m.credential
 	if c.Password == "" { // the login of https://TOKEN@HOST/PATH
 		c.Username, c.Password = "", c.Username
@@ -122,15 +122,11 @@ func (s *Service) copyOf(r *request, m remote, refresh bool) (forge.Copy, error)
 	if err != nil {
 		return nil, err
 	}
-	copier, ok := client.(forge.Copier)
-	if !ok {
-		return nil, ci.Errorf(ci.Unsupported, "the git driver cannot copy a repository")
-	}
 	commit := ""
 	if m.own {
 		commit = run.Source.SHA
 	}
-	return copier.Mirror(r.Context(), m.url, commit, refresh)
+	return client.Mirror(r.Context(), m.url, commit, refresh)
 }
 
 func serveCheckout(r *request) error {

@@ -39,7 +39,7 @@ type Config struct {
 	// Link returns the forge of a linked repository.
 	Link func(context.Context, *ci.Repo) (forge.Forge, error)
 	// Git returns a client for plain git.
-	Git func(forge.Config) (forge.Forge, error)
+	Git func(forge.Config) (forge.PlainGit, error)
 }
 
 // Service is safe for concurrent use.

@@ -52,7 +52,7 @@ func (w *pull) readDependency(ctx context.Context, graph state.Graph, id state.P
 	if err != nil {
 		return forge.PullRequest{}, err
 	}
-	pulls, ok := client.(forge.PullRequests)
+	pulls, ok := client.(forge.Hosted)
 	if !ok {
 		return forge.PullRequest{}, ci.Errorf(ci.Unsupported, "the forge of %s has no pull requests", link.Name)
 	}

@@ -128,9 +128,9 @@ func (w *worker) pass(ctx context.Context) time.Time {
 func (w *worker) process(ctx context.Context, r *repository, pr *progress) {
 	ctx, cancel := context.WithTimeout(ctx, itemTimeout)
 	defer cancel()
-	var usage forge.Usage
+	var usage ratelimit.Usage
 	if pr.priority < urgent {
-		ctx = forge.WithLowPriority(ctx, &usage)
+		ctx = ratelimit.WithClass(ctx, ratelimit.Class{Background: &usage})
 	}
 	world, p := &pull{repository: r, shown: &pr.shown}, r.stored(pr.number)
 	err := r.connect(ctx)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
+	"github.com/slipway-ci/slipway/coordinator/forges/ratelimit"
 	"github.com/slipway-ci/slipway/shared/base/testkit"
 	"github.com/slipway-ci/slipway/shared/delivery/policy"
 )
@@ -20,7 +21,7 @@ type meter struct {
 }
 
 func (m *meter) intercept(ctx context.Context, method string) error {
-	usage := forge.LowPriority(ctx)
+	usage := ratelimit.ClassOf(ctx).Background
 	if usage != nil && m.reserved.Load() {
 		return &forge.RateLimitError{Until: time.Now().Add(time.Hour)}
 	}

@@ -26,22 +26,11 @@ const (
 	mergeTimeout = 2 * time.Minute
 )
 
-// mergingForge is a forge that can merge.
-type mergingForge interface {
-	forge.Hosted
-	forge.Merges
-	forge.History
-	forge.PullHistory
-	forge.Squashes
-	forge.Rebases
-	forge.UpToDateRule
-}
-
 // repository is a repository on a forge, reached through one of its links.
 type repository struct {
 	cfg   *Config
 	link  *ci.Repo
-	forge mergingForge
+	forge forge.Hosted
 }
 
 func (r *repository) view() *state.View { return r.cfg.Store.View() }
@@ -52,7 +41,7 @@ func (r *repository) connect(ctx context.Context) error {
 		return err
 	}
 	var ok bool
-	if r.forge, ok = client.(mergingForge); !ok {
+	if r.forge, ok = client.(forge.Hosted); !ok {
 		return ci.Errorf(ci.Unsupported, "the forge of %s cannot merge pull requests", r.link.Name)
 	}
 	return nil

@@ -152,29 +152,25 @@ func (s *Service) changes(ctx context.Context, sp span) changes {
 	})
 }
 
-// historyOf opens the forge of a link.
-func (s *Service) historyOf(ctx context.Context, link ci.RepoID) (*ci.Repo, forge.Forge, forge.History, error) {
+// openLink opens the forge of a link.
+func (s *Service) openLink(ctx context.Context, link ci.RepoID) (*ci.Repo, forge.Forge, error) {
 	repo := s.cfg.Store.View().Repo(link)
 	if repo == nil {
-		return nil, nil, nil, ci.Errorf(ci.NotFound, "it is no longer linked")
+		return nil, nil, ci.Errorf(ci.NotFound, "it is no longer linked")
 	}
 	client, err := s.cfg.Client(ctx, repo)
 	if err != nil {
-		return nil, nil, nil, err
+		return nil, nil, err
 	}
-	history, ok := client.(forge.History)
-	if !ok {
-		return nil, nil, nil, ci.Errorf(ci.Unsupported, "its forge lists no commits")
-	}
-	return repo, client, history, nil
+	return repo, client, nil
 }
 
 func (s *Service) readChanges(ctx context.Context, sp span) (c changes, _ error) {
-	repo, client, history, err := s.historyOf(ctx, sp.repo)
+	repo, client, err := s.openLink(ctx, sp.repo)
 	if err != nil {
 		return c, err
 	}
-	log, err := history.Log(ctx, repo.Name, sp.base, sp.head)
+	log, err := client.Log(ctx, repo.Name, sp.base, sp.head)
 	if err != nil {
 		return c, err
 	}
@@ -187,7 +183,7 @@ func (s *Service) readChanges(ctx context.Context, sp span) (c changes, _ error)
 	}
 	var files forge.Changes
 	if sp.base == "" {
-		files, err = history.AllFiles(ctx, repo.Name, sp.head)
+		files, err = client.AllFiles(ctx, repo.Name, sp.head)
 	} else {
 		files, err = client.Changes(ctx, repo.Name, sp.base, sp.head)
 	}
@@ -203,18 +199,18 @@ func (s *Service) readChanges(ctx context.Context, sp span) (c changes, _ error)
 	}
 	descends := slices.ContainsFunc(log.Commits, func(commit forge.LogCommit) bool { return slices.Contains(commit.Parents, sp.base) })
 	if err == nil && sp.base != "" && sp.base != sp.head && !descends {
-		err = c.readRemoved(ctx, history, repo, sp, touches)
+		err = c.readRemoved(ctx, client, repo, sp, touches)
 	}
 	if err == nil && len(log.Commits) == 0 {
-		log, err = history.Log(ctx, repo.Name, "", sp.head)
+		log, err = client.Log(ctx, repo.Name, "", sp.head)
 		c.head = log.Commits
 	}
 	return c, cmp.Or(err, ctx.Err())
 }
 
 // readRemoved lists the commits that only the base of a span has.
-func (c *changes) readRemoved(ctx context.Context, history forge.History, repo *ci.Repo, sp span, touches func(forge.LogCommit) bool) error {
-	log, err := history.Log(ctx, repo.Name, sp.head, sp.base)
+func (c *changes) readRemoved(ctx context.Context, client forge.Forge, repo *ci.Repo, sp span, touches func(forge.LogCommit) bool) error {
+	log, err := client.Log(ctx, repo.Name, sp.head, sp.base)
 	if reconcile.Temporary(links.Explain("repo", err)) {
 		return err
 	}

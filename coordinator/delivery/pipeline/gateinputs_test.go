@@ -259,19 +259,16 @@ func TestApprovalOfARemovedUserSaysWhyItDoesNotCount(t *testing.T) {
 }
 
 // cutLog is a forge that reports each log as incomplete.
-type cutLog struct {
-	forge.Forge
-	forge.History
-}
+type cutLog struct{ forge.Forge }
 
 func (f cutLog) Log(ctx context.Context, repo, base, head string) (forge.Log, error) {
-	log, err := f.History.Log(ctx, repo, base, head)
+	log, err := f.Forge.Log(ctx, repo, base, head)
 	log.Incomplete = true
 	return log, err
 }
 
 func (b *bed) cutLogs() {
-	b.cfg.Client = func(context.Context, *ci.Repo) (forge.Forge, error) { return cutLog{b.forge, b.forge}, nil }
+	b.cfg.Client = func(context.Context, *ci.Repo) (forge.Forge, error) { return cutLog{b.forge}, nil }
 }
 
 func TestUnlistedAuthorsNeedAnotherApproval(t *testing.T) {

@@ -38,11 +38,11 @@ func (s *Service) lacks(ctx context.Context, link ci.RepoID, head, other string)
 	c := s.cached(span{repo: link, base: "without " + head, head: other}, func() (changes, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), historyTimeout)
 		defer cancel()
-		repo, _, history, err := s.historyOf(ctx, link)
+		repo, client, err := s.openLink(ctx, link)
 		if err != nil {
 			return changes{}, err
 		}
-		log, err := history.Log(ctx, repo.Name, head, other)
+		log, err := client.Log(ctx, repo.Name, head, other)
 		return changes{removed: make([]forge.LogCommit, len(log.Commits)), moreRemoved: log.Incomplete}, err
 	})
 	return lacking{commits: len(c.removed), more: c.moreRemoved, problem: c.problem, temporary: c.temporary}
@@ -87,7 +87,7 @@ func (s *Service) leftRef(ctx context.Context, r *service.Release) (bool, error)
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
 	var tip forge.Commit
-	repo, client, _, err := s.historyOf(ctx, r.Repo)
+	repo, client, err := s.openLink(ctx, r.Repo)
 	if err == nil {
 		tip, err = client.Commit(ctx, repo.Name, r.Source.Ref)
 	}

@@ -84,7 +84,7 @@ var errNotHosted = ci.Errorf(ci.Unsupported, "its forge has no pull requests")
 // readPull returns a pull request as of an occasion, which is part of the cache's key. A deleted one has only its number.
 func (h pullHistory) readPull(ctx context.Context, link *ci.Repo, number int, occasion string) (forge.PullRequest, error) {
 	return ask(ctx, h, link, fmt.Sprintln("pull", number, occasion), func(ctx context.Context, client forge.Forge) (forge.PullRequest, error) {
-		pulls, ok := client.(forge.PullRequests)
+		pulls, ok := client.(forge.Hosted)
 		if !ok {
 			return forge.PullRequest{}, errNotHosted
 		}
@@ -117,11 +117,7 @@ func (h pullHistory) pull(ctx context.Context, link *ci.Repo, number int, head *
 // log lists the commits that head contains and base does not.
 func (h pullHistory) log(ctx context.Context, link *ci.Repo, base, head string) (forge.Log, error) {
 	return ask(ctx, h, link, fmt.Sprintln("log", base, head), func(ctx context.Context, client forge.Forge) (forge.Log, error) {
-		reader, ok := client.(forge.History)
-		if !ok {
-			return forge.Log{}, errNotHosted
-		}
-		log, err := reader.Log(ctx, link.Name, base, head)
+		log, err := client.Log(ctx, link.Name, base, head)
 		for i, c := range log.Commits {
 			log.Commits[i].Message = strings.Clone(ci.Cut(c.Message, 4<<10))
 		}
@@ -135,11 +131,7 @@ func (h pullHistory) contains(ctx context.Context, link *ci.Repo, commit, ancest
 		return true, nil
 	}
 	return ask(ctx, h, link, fmt.Sprintln("contains", commit, ancestor), func(ctx context.Context, client forge.Forge) (bool, error) {
-		reader, ok := client.(forge.History)
-		if !ok {
-			return false, errNotHosted
-		}
-		missing, err := reader.Log(ctx, link.Name, commit, ancestor)
+		missing, err := client.Log(ctx, link.Name, commit, ancestor)
 		if errors.Is(err, forge.ErrNotFound) { // a force push has removed ancestor, unless Slipway has lost access
 			_, err = client.Commit(ctx, link.Name, commit)
 			return false, err
@@ -151,7 +143,7 @@ func (h pullHistory) contains(ctx context.Context, link *ci.Repo, commit, ancest
 // pullChanges lists the paths of a pull request. A forge that has lost them lists none, so that counts as incomplete.
 func (h pullHistory) pullChanges(ctx context.Context, link *ci.Repo, pr forge.PullRequest) (forge.Changes, error) {
 	return ask(ctx, h, link, fmt.Sprintln("paths", pr.Number, pr.HeadCommit), func(ctx context.Context, client forge.Forge) (forge.Changes, error) {
-		pulls, ok := client.(forge.PullRequests)
+		pulls, ok := client.(forge.Hosted)
 		if !ok || pr.HeadCommit == "" {
 			return forge.Changes{Incomplete: true}, nil
 		}

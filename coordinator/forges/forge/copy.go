@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// Archiver exports whole commits. Plain git implements it.
+// Archiver exports whole commits.
 type Archiver interface {
 	// Archive writes the files of a commit to w as a tar archive, including those marked export-ignore.
 	// It returns ErrTooLarge before it writes anything if the commit exceeds the limits.
@@ -20,7 +20,7 @@ type ArchiveOptions struct {
 	MaxFiles int
 }
 
-// Copier keeps complete repositories on this host, for clients that cannot reach the original. Plain git implements it.
+// Copier keeps complete repositories on this host, for clients that cannot reach the original.
 type Copier interface {
 	// Mirror returns a copy of a repository's branches and tags, and of commit unless that is empty.
 	// It contacts the server only if it has no copy or refresh is set.
@@ -28,6 +28,8 @@ type Copier interface {
 	// Import returns a repository in which ref names a commit with the files of a tar archive, and its history if it has one. It calls
 	// open only for a key and ref that it has not seen. The same archive gives the same commit on every host.
 	Import(ctx context.Context, key, ref string, open func() (io.ReadCloser, error)) (Copy, error)
+	// ForCopy returns a client that reads the commits of a copy, whichever repository a call names.
+	ForCopy(local Copy) Forge
 }
 
 // Copy is a repository on this host.

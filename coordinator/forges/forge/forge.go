@@ -2,9 +2,9 @@
 // are the same for GitHub, Gitea and plain git. The implementations are the
 // packages below this one; package drivers opens the one that a Config names.
 //
-// Every implementation is a Forge. The other interfaces are optional: test for
-// them with a type assertion. GitHub and Gitea implement all that make up Hosted,
-// and plain git implements none of those.
+// Every implementation is a Forge. GitHub and Gitea are also Hosted, and plain git
+// is PlainGit. An interface outside those belongs to one forge, which its comment
+// names: test for it with a type assertion.
 //
 // A repo argument is "owner/name" on a hosted forge and the clone URL for plain
 // git. A commit argument is a full object name in lower-case hexadecimal. All
@@ -41,6 +41,11 @@ type Forge interface {
 	// CloneCredentials returns credentials that can fetch the repository. Call it
 	// shortly before the checkout, because they may expire.
 	CloneCredentials(ctx context.Context, repo string) (Credentials, error)
+	// Log lists the commits that head contains and base does not, newest first. With an empty
+	// base it lists only head. If base no longer exists, it lists head and is Incomplete.
+	Log(ctx context.Context, repo, base, head string) (Log, error)
+	// AllFiles lists every path of a commit.
+	AllFiles(ctx context.Context, repo, commit string) (Changes, error)
 }
 
 // Webhooks receives events. Use one URL and one secret for all repositories of a
@@ -66,6 +71,9 @@ type PullRequests interface {
 	PullRequest(ctx context.Context, repo string, number int) (PullRequest, error)
 	// PullRequestChanges lists the paths that a pull request currently changes.
 	PullRequestChanges(ctx context.Context, repo string, number int) (Changes, error)
+	// MergedPullRequests lists the merged pull requests that were updated at or after since,
+	// sorted by number. The merge and an edit of the description are updates.
+	MergedPullRequests(ctx context.Context, repo string, since time.Time) ([]PullRequest, error)
 }
 
 // PullUpdates finds changed pull requests without listing all of them. GitHub implements it.
@@ -73,13 +81,6 @@ type PullUpdates interface {
 	// UpdatedPullRequests lists the pull requests, open or not, that were updated at or
 	// after since, sorted by number. A push and a review are updates; a status is not.
 	UpdatedPullRequests(ctx context.Context, repo string, since time.Time) ([]PullRequest, error)
-}
-
-// MergedPulls finds pull requests that were never seen open. GitHub and Gitea implement it.
-type MergedPulls interface {
-	// MergedPullRequests lists the merged pull requests that were updated at or after since,
-	// sorted by number. The merge and an edit of the description are updates.
-	MergedPullRequests(ctx context.Context, repo string, since time.Time) ([]PullRequest, error)
 }
 
 // RepositoryIDs finds a repository whose former name is gone or taken. Gitea implements it.
@@ -136,9 +137,22 @@ type Hosted interface {
 	Forge
 	Webhooks
 	PullRequests
+	PullHistory
+	Merges
 	Comments
 	Statuses
+	Releases
 	Access
+}
+
+// PlainGit is the forge that runs git on this host.
+type PlainGit interface {
+	Forge
+	Archiver
+	Copier
+	TreeReader
+	TestMerger
+	TreeComparer
 }
 
 // Limits that all implementations share, in bytes.

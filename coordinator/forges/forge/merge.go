@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Merges reads reviews and merges pull requests. GitHub and Gitea implement it.
+// Merges reads reviews and merges pull requests.
 type Merges interface {
 	// Reviews lists the submitted reviews that approve or request changes, oldest first.
 	Reviews(ctx context.Context, repo string, number int) ([]Review, error)
@@ -25,34 +25,24 @@ type Merges interface {
 	// the call may or may not fail. Any error other than ErrUnavailable means that this
 	// call merged nothing.
 	Merge(ctx context.Context, repo string, number int, head string, squash bool) error
-}
-
-// Squashes merges with a commit message of the caller's. GitHub and Gitea implement it.
-type Squashes interface {
-	// Squash is Merges.Merge for a squash commit with this subject and body.
+	// Squash is Merge for a squash commit with this subject and body.
 	Squash(ctx context.Context, repo string, number int, head, subject, body string) error
-}
-
-// Rebases merges by replaying commits onto the base branch. GitHub and Gitea implement it.
-type Rebases interface {
-	// Rebase is Merges.Merge without a merge commit.
+	// Rebase is Merge by replaying the commits onto the base branch, without a merge commit.
 	Rebase(ctx context.Context, repo string, number int, head string) error
+	// Outdated reports whether the branch protection rule "require branches to be up to date"
+	// applies to a pull request that lacks commits of its base branch.
+	Outdated(ctx context.Context, repo string, p PullRequest) (bool, error)
 }
 
-// PullHistory reads what happened to a pull request, also while Slipway was not
-// running. GitHub and Gitea implement it.
+// PullHistory reads what happened to a pull request, also while Slipway was not running.
 type PullHistory interface {
 	// Retargets returns when the base branch was changed, oldest first and in whole seconds.
 	Retargets(ctx context.Context, repo string, number int) ([]time.Time, error)
 	// Pushers lists the logins that the forge remembers pushing to the pull request's branch, sorted.
 	Pushers(ctx context.Context, repo string, p PullRequest) ([]string, error)
-}
-
-// UpToDateRule reads the branch protection rule "require branches to be up to date".
-// GitHub and Gitea implement it.
-type UpToDateRule interface {
-	// Outdated reports whether the rule applies to a pull request that lacks commits of its base branch.
-	Outdated(ctx context.Context, repo string, p PullRequest) (bool, error)
+	// PushedBefore reports whether p.HeadCommit has been the head since before a comment was written.
+	// It is false if the forge's records do not show that.
+	PushedBefore(ctx context.Context, repo string, p PullRequest, c Comment) (bool, error)
 }
 
 // ConflictCheck reads the result of the forge's own check for conflicts. Gitea implements it,
@@ -76,7 +66,7 @@ type Review struct {
 	Submitted time.Time
 }
 
-// TestMerger builds merge commits without changing a branch. Plain git implements it.
+// TestMerger builds merge commits without changing a branch.
 type TestMerger interface {
 	// TestMerge merges two commits of a repository and pushes the result to m.Ref. If
 	// m.Head contains m.Base, it returns m.Head and pushes nothing. The same input gives
@@ -95,7 +85,7 @@ type TestMerge struct {
 	Rebase bool
 }
 
-// TreeComparer compares the contents of commits. Plain git implements it.
+// TreeComparer compares the contents of commits.
 type TreeComparer interface {
 	// SameTree reports whether two commits have the same tree.
 	SameTree(ctx context.Context, repo, a, b string) (bool, error)

@@ -2,13 +2,6 @@ package forge
 
 import "context"
 
-// PushOrder orders comments and pushes by the forge's own records. GitHub and Gitea implement it.
-type PushOrder interface {
-	// PushedBefore reports whether p.HeadCommit has been the head since before a comment was written.
-	// It is false if the records do not show that.
-	PushedBefore(ctx context.Context, repo string, p PullRequest, c Comment) (bool, error)
-}
-
 // BranchCleanup deletes the branches of merged pull requests. Gitea implements it. GitHub applies
 // its own setting after each merge, and closes stacked pull requests if a client deletes their base.
 type BranchCleanup interface {

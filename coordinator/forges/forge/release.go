@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Releases is implemented by forges that have releases.
+// Releases reads releases.
 type Releases interface {
 	// Release returns the release of a tag, or ErrNotFound.
 	Release(ctx context.Context, repo, tag string) (Release, error)

@@ -138,8 +138,7 @@ type PullRequest struct {
 	MergeCommit string
 	// MergedAt is zero unless Merged is set.
 	MergedAt time.Time
-	// Labels has the name of one label on each line. It is no slice, so that PullRequest stays comparable.
-	Labels string
+	Labels   []string
 }
 
 // Ref returns the ref of the base repository that holds the head commit. It works

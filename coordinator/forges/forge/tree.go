@@ -2,7 +2,7 @@ package forge
 
 import "context"
 
-// TreeReader lists the content of commits without reading their files. Plain git implements it.
+// TreeReader lists the content of commits without reading their files.
 type TreeReader interface {
 	// Tree lists the files, symbolic links and submodules of a commit, at every depth.
 	Tree(ctx context.Context, repo, commit string) ([]TreeEntry, error)

@@ -16,7 +16,7 @@ func LinkedAt(v *state.View, r *ci.Repo) time.Time { return v.Clock().Past(r.Cre
 
 // RecentComments lists the comments after a link's cursor. A forge without comments has none.
 func RecentComments(ctx context.Context, client forge.Forge, v *state.View, r *ci.Repo) ([]forge.Comment, error) {
-	comments, ok := client.(forge.Comments)
+	comments, ok := client.(forge.Hosted)
 	if !ok {
 		return nil, nil
 	}

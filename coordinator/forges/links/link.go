@@ -281,7 +281,7 @@ func checkProtected(pattern string) error {
 // mayLink keeps a tenant from reading, through the forge's shared credentials, a
 // repository that is not its own. Plain git uses only the tenant's credentials.
 func (s *Service) mayLink(ctx context.Context, client forge.Forge, r *ci.Repo, req LinkRequest) error {
-	access, hosted := client.(forge.Access)
+	access, hosted := client.(forge.Hosted)
 	switch {
 	case !hosted || req.ClusterAdmin && req.ForgeToken == "":
 		return nil

@@ -1,7 +1,6 @@
 package ratelimit
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -47,7 +46,7 @@ var shares = [Priorities]share{
 	Progress: {perMinute: 30, perHour: 120, requests: 0.5},
 }
 
-// backgroundShare is the share of the hourly requests for forge.WithLowPriority.
+// backgroundShare is the share of the hourly requests for Class.Background.
 const backgroundShare = 0.5
 
 // Limiter tracks the limits of one identity. It paces requests only once the forge has reported a limit,
@@ -94,12 +93,13 @@ func (l *Limiter) admit(req *http.Request, now time.Time) (*rate.Limiter, error)
 	if now.Before(l.refusedAll.until) {
 		return nil, &forge.RateLimitError{Until: l.refusedAll.until}
 	}
-	if forge.LowPriority(req.Context()) != nil && l.spent(backgroundShare, now) {
+	class := ClassOf(req.Context())
+	if class.Background != nil && l.spent(backgroundShare, now) {
 		return nil, &forge.RateLimitError{Until: l.reset}
 	}
-	write, priority := isWrite(req), priorityOf(req.Context())
+	write, priority := isWrite(req), class.Writes
 	if write {
-		priority = writePriority(req.Context())
+		priority = class.writePriority()
 	}
 	if write || priority > Result {
 		until := l.nextWrite(priority, now)
@@ -120,13 +120,6 @@ func (l *Limiter) admit(req *http.Request, now time.Time) (*rate.Limiter, error)
 // isWrite leaves out the requests outside a repository, such as those for an App's tokens.
 func isWrite(req *http.Request) bool {
 	return req.Method != http.MethodGet && strings.Contains(req.URL.Path, "/repos/")
-}
-
-func writePriority(ctx context.Context) Priority {
-	if forge.LowPriority(ctx) != nil {
-		return max(Comment, priorityOf(ctx))
-	}
-	return priorityOf(ctx)
 }
 
 // spent reports whether more than a share of the hourly requests is used.
@@ -189,7 +182,7 @@ func (l *Limiter) Observe(req *http.Request, resp *http.Response, message string
 	if limitErr == nil && remainingErr == nil {
 		l.limit, l.remaining = limit, remaining
 		l.reset = now.Add(boundedWait(untilReset(header, now), defaultWait))
-		usage := forge.LowPriority(req.Context())
+		usage := ClassOf(req.Context()).Background
 		if usage != nil && resp.StatusCode != http.StatusNotModified {
 			usage.Requests.Add(1)
 		}
@@ -198,7 +191,7 @@ func (l *Limiter) Observe(req *http.Request, resp *http.Response, message string
 	exhausted := remainingErr == nil && remaining == 0
 	namesLimit := header.Get("Retry-After") != "" || strings.Contains(strings.ToLower(message), "rate limit")
 	refused := resp.StatusCode == http.StatusTooManyRequests || (resp.StatusCode == http.StatusForbidden && (namesLimit || exhausted))
-	onlyWrites, priority := isWrite(req) && !exhausted, writePriority(req.Context())
+	onlyWrites, priority := isWrite(req) && !exhausted, ClassOf(req.Context()).writePriority()
 	state := &l.refusedAll
 	if onlyWrites {
 		state = &l.refusedWrites[priority]

@@ -16,7 +16,7 @@ import (
 )
 
 func request(ctx context.Context, method string, p ratelimit.Priority) *http.Request {
-	return httptest.NewRequestWithContext(ratelimit.WithPriority(ctx, p), method, "https://api.github.test/repos/acme/api/pulls", nil)
+	return httptest.NewRequestWithContext(ratelimit.WithClass(ctx, ratelimit.Class{Writes: p}), method, "https://api.github.test/repos/acme/api/pulls", nil)
 }
 
 func response(code, remaining int) *http.Response {

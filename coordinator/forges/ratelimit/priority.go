@@ -3,8 +3,10 @@
 package ratelimit
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
@@ -28,17 +30,42 @@ const (
 	Priorities
 )
 
-type priorityKey struct{}
+// Usage counts the requests that a forge charged to its rate limit.
+type Usage struct{ Requests atomic.Int64 }
 
-// WithPriority lowers the priority of the writes of ctx to p. While such a write would have to wait,
-// the reads of ctx fail too, because they only prepare it.
-func WithPriority(ctx context.Context, p Priority) context.Context {
-	return context.WithValue(ctx, priorityKey{}, max(p, priorityOf(ctx)))
+// Class says which requests wait first when the limits are near. The zero value waits last.
+type Class struct {
+	// Writes is the priority of the writes. While a write below Result would have to wait,
+	// the reads fail too, because they only prepare it.
+	Writes Priority
+	// Background, if set, marks work that can wait, and counts its requests. They fail with forge.ErrRateLimited
+	// while less than half of the forge's limit remains, which reserves the rest for triggers, statuses and merges.
+	Background *Usage
 }
 
-func priorityOf(ctx context.Context) Priority {
-	p, _ := ctx.Value(priorityKey{}).(Priority)
-	return p
+type classKey struct{}
+
+// WithClass lowers the class of the requests of ctx to c, and never raises it. The class is in the context
+// because it must pass through the forges' client libraries to their HTTP transport.
+func WithClass(ctx context.Context, c Class) context.Context {
+	outer := ClassOf(ctx)
+	c.Writes = max(c.Writes, outer.Writes)
+	c.Background = cmp.Or(c.Background, outer.Background)
+	return context.WithValue(ctx, classKey{}, c)
+}
+
+// ClassOf returns the class of the requests of ctx.
+func ClassOf(ctx context.Context) Class {
+	c, _ := ctx.Value(classKey{}).(Class)
+	return c
+}
+
+// writePriority is Writes, but at most Comment for background work.
+func (c Class) writePriority() Priority {
+	if c.Background != nil {
+		return max(Comment, c.Writes)
+	}
+	return c.Writes
 }
 
 // WriteError is a forge.RateLimitError that affects only the writes of one priority and those below it.

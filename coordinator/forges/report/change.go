@@ -90,7 +90,7 @@ func (g *gatherer) readDependency(ctx context.Context, graph state.Graph, id sta
 	if err != nil {
 		return forge.PullRequest{}, err
 	}
-	pulls, ok := client.(forge.PullRequests)
+	pulls, ok := client.(forge.Hosted)
 	if !ok {
 		return forge.PullRequest{}, forge.ErrNotFound
 	}

@@ -33,13 +33,13 @@ type ancestry map[[2]string]bool
 // locator finds where one commit of a link runs. It asks the forge which releases contain the commit,
 // because their order does not say: a release can be built from any commit.
 type locator struct {
-	view    *state.View
-	repo    *ci.Repo
-	commit  string
-	web     string
-	history forge.History // nil if the forge lists no commits
-	known   ancestry
-	err     error // of the first lookup that failed
+	view   *state.View
+	repo   *ci.Repo
+	commit string
+	web    string
+	forge  forge.Forge
+	known  ancestry
+	err    error // of the first lookup that failed
 }
 
 // in reports whether a release, which may be nil, contains the commit.
@@ -47,14 +47,14 @@ func (l *locator) in(ctx context.Context, r *service.Release) bool {
 	if r == nil || r.Repo == "" || r.Source.SHA == "" || l.err != nil {
 		return false
 	}
-	if r.Source.SHA == l.commit || l.history == nil {
+	if r.Source.SHA == l.commit {
 		return r.Source.SHA == l.commit
 	}
 	pair := [2]string{r.Source.SHA, l.commit}
 	if contains, ok := l.known[pair]; ok {
 		return contains
 	}
-	missing, err := l.history.Log(ctx, l.repo.Name, r.Source.SHA, l.commit)
+	missing, err := l.forge.Log(ctx, l.repo.Name, r.Source.SHA, l.commit)
 	if err != nil && !errors.Is(err, forge.ErrNotFound) {
 		l.err = err
 		return false

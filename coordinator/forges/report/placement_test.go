@@ -47,7 +47,7 @@ func (s *shipping) must(op state.Op) {
 	s.apply(op)
 	v := s.Store.View()
 	for _, r := range v.Reports("link") {
-		l := &locator{view: v, repo: v.Repo("link"), commit: r.Commit, history: s.forge, known: ancestry{}}
+		l := &locator{view: v, repo: v.Repo("link"), commit: r.Commit, forge: s.forge, known: ancestry{}}
 		if r.PullRequest == 0 {
 			p := l.at(s.Context(), r.Placement)
 			s.statuses[r.Commit] = fmt.Sprint(p.state, ": ", p.text)

@@ -130,7 +130,7 @@ func (s *sender) pass(ctx context.Context) time.Time {
 }
 
 func (s *sender) attempt(ctx context.Context, report *state.Report, p plan, d *delay) {
-	ctx, cancel := context.WithTimeout(ratelimit.WithPriority(ctx, p.priority), sendTimeout)
+	ctx, cancel := context.WithTimeout(ratelimit.WithClass(ctx, ratelimit.Class{Writes: p.priority}), sendTimeout)
 	defer cancel()
 	var err error = &ratelimit.WriteError{Priority: p.priority, Until: s.limited[p.priority]}
 	if !time.Now().Before(s.limited[p.priority]) {
@@ -196,8 +196,7 @@ func (s *sender) write(ctx context.Context, r *ci.Repo, report *state.Report) er
 		return err
 	}
 	g := gatherer{cfg: s.cfg, view: v, repo: r}
-	l := &locator{view: v, repo: r, commit: report.Commit, web: s.cfg.Links.URL(), known: s.ancestry}
-	l.history, _ = f.Hosted.(forge.History)
+	l := &locator{view: v, repo: r, commit: report.Commit, web: s.cfg.Links.URL(), forge: f.Hosted, known: s.ancestry}
 	if report.PullRequest != 0 {
 		text, err := g.comment(ctx, l, report.PullRequest)
 		if err != nil || text == "" {

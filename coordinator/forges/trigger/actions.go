@@ -192,17 +192,15 @@ func (w *worker) facts(ctx context.Context, h *ci.Head, sender string) (*eventFa
 	if f.source, err = eventSource(ctx, w.cfg, w.forge, r, sender); err != nil {
 		return nil, err
 	}
-	if pulls, ok := w.forge.(forge.PullRequests); ok && h.Pull != nil {
-		f.pull, err = pulls.PullRequest(ctx, r.Name, h.Pull.Number)
+	if w.hosted != nil && h.Pull != nil {
+		f.pull, err = w.hosted.PullRequest(ctx, r.Name, h.Pull.Number)
 		return f, err
 	}
-	if history, ok := w.forge.(forge.History); ok {
-		log, err := history.Log(ctx, r.Name, h.Before, h.Commit)
-		if reconcile.Temporary(err) {
-			return nil, err
-		}
-		f.commits = log.Commits
+	log, err := w.forge.Log(ctx, r.Name, h.Before, h.Commit)
+	if reconcile.Temporary(err) {
+		return nil, err
 	}
+	f.commits = log.Commits
 	// A branch that was reset has no new commits.
 	if !slices.ContainsFunc(f.commits, func(c forge.LogCommit) bool { return c.SHA == h.Commit }) {
 		commit, err := w.forge.Commit(ctx, r.Name, h.Commit)

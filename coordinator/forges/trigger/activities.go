@@ -37,7 +37,7 @@ func (w *worker) details(p forge.PullRequest) ci.PullDetails {
 	if !w.repo().Actions {
 		return ci.PullDetails{}
 	}
-	labels := ci.Cut(strings.Join(slices.Sorted(strings.SplitSeq(p.Labels, "\n")), "\n")+"\n", maxLabelBytes)
+	labels := ci.Cut(strings.Join(slices.Sorted(slices.Values(p.Labels)), "\n")+"\n", maxLabelBytes)
 	return ci.PullDetails{
 		Text: fmt.Sprintf("%.8x", sha256.Sum256([]byte(p.Title+"\x00"+p.Body))), Draft: p.Draft,
 		Labels: labels[:max(strings.LastIndexByte(labels, '\n'), 0)],
@@ -213,14 +213,13 @@ func (w *worker) startUnreported(ctx context.Context, d *ci.Delivery, req submit
 // syncRelease starts the workflows for a change to the release of the tag d.Ref.
 func (w *worker) syncRelease(ctx context.Context, d *ci.Delivery) error {
 	r := w.repo()
-	releases, ok := w.forge.(forge.Releases)
-	if !ok || !r.Actions {
+	if w.hosted == nil || !r.Actions {
 		return w.finish(ctx, d, "only GitHub Actions workflows have this event, and the link does not run them")
 	}
 	if w.fromOwnAccount(d) {
 		return w.finish(ctx, d, ownEvent)
 	}
-	release, err := releases.Release(ctx, r.Name, strings.TrimPrefix(d.Ref, forge.TagPrefix))
+	release, err := w.hosted.Release(ctx, r.Name, strings.TrimPrefix(d.Ref, forge.TagPrefix))
 	if errors.Is(err, forge.ErrNotFound) || release.Draft {
 		return w.finish(ctx, d, "the tag has no published release")
 	}

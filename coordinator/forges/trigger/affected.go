@@ -101,11 +101,10 @@ func warnOfSources(files []decide.File, p sources.Project, set *sources.Set, all
 func (w *worker) unaffected(ctx context.Context, e decide.Event, files []decide.File) (string, error) {
 	r := w.repo()
 	why := decide.Unaffected(r, e)
-	history, listsFiles := w.forge.(forge.History)
-	if why != "" || r.Dir == "" || len(files) > 0 || !listsFiles {
+	if why != "" || r.Dir == "" || len(files) > 0 {
 		return why, nil
 	}
-	all, err := history.AllFiles(ctx, r.Name, e.Head.Commit)
+	all, err := w.forge.AllFiles(ctx, r.Name, e.Head.Commit)
 	remains := slices.ContainsFunc(all.Paths, func(file string) bool { return strings.HasPrefix(file+"/", r.Dir+"/") })
 	if err != nil || all.Incomplete || remains {
 		return "", err

@@ -33,8 +33,8 @@ func (w *worker) noteLastComment(ctx context.Context, c *change, old *ci.Head) e
 
 // storedPull reads a pull request for a command that was checked against its stored head. If the two
 // differ, the error is temporary, so that the comment is checked again.
-func (w *worker) storedPull(ctx context.Context, pulls forge.PullRequests, number int) (forge.PullRequest, error) {
-	pull, err := pulls.PullRequest(ctx, w.repo().Name, number)
+func (w *worker) storedPull(ctx context.Context, number int) (forge.PullRequest, error) {
+	pull, err := w.hosted.PullRequest(ctx, w.repo().Name, number)
 	if err != nil {
 		return pull, err
 	}
@@ -50,18 +50,16 @@ func (w *worker) storedPull(ctx context.Context, pulls forge.PullRequests, numbe
 // For an open one, it asks the forge only if the comment is older than Slipway's first sight of the head.
 func (w *worker) timeline(ctx context.Context, h *ci.Head, comment forge.Comment) (decide.Timeline, error) {
 	t := decide.Timeline{Comment: comment.ID, Written: comment.Created.Truncate(time.Second)}
-	pulls, ok := w.forge.(forge.PullRequests)
-	if !ok || (h.Open() && decide.Follows(h, comment.ID)) {
+	if w.hosted == nil || (h.Open() && decide.Follows(h, comment.ID)) {
 		return t, nil
 	}
-	pull, err := w.storedPull(ctx, pulls, comment.Number)
+	pull, err := w.storedPull(ctx, comment.Number)
 	if err != nil || !pull.Open {
 		t.Merged = pull.MergedAt.Truncate(time.Second)
 		return t, err
 	}
-	history, ok := w.forge.(forge.PullHistory)
-	if ok && h.Pull.BaseVersion != 1 {
-		retargets, err := history.Retargets(ctx, w.repo().Name, pull.Number)
+	if h.Pull.BaseVersion != 1 {
+		retargets, err := w.hosted.Retargets(ctx, w.repo().Name, pull.Number)
 		if reconcile.Temporary(err) {
 			return t, err
 		}
@@ -70,11 +68,7 @@ func (w *worker) timeline(ctx context.Context, h *ci.Head, comment forge.Comment
 			t.Retargeted = retargets[len(retargets)-1].Truncate(time.Second)
 		}
 	}
-	pushes, ok := w.forge.(forge.PushOrder)
-	if !ok {
-		return t, nil
-	}
-	t.AfterPush, err = pushes.PushedBefore(ctx, w.repo().Name, pull, comment)
+	t.AfterPush, err = w.hosted.PushedBefore(ctx, w.repo().Name, pull, comment)
 	if reconcile.Temporary(err) {
 		return t, err
 	}

@@ -41,11 +41,10 @@ func (w *worker) lastComment(ctx context.Context) (id int64, _ error) {
 func (w *worker) ignored(c forge.Comment) string { return links.WhyIgnored(w.view(), w.repo(), c) }
 
 func (w *worker) deliveredComment(ctx context.Context, d *ci.Delivery) error {
-	comments, ok := w.forge.(forge.Comments)
-	if !ok {
+	if w.hosted == nil {
 		return forge.ErrInvalid
 	}
-	c, err := comments.Comment(ctx, w.repo().Name, d.Comment)
+	c, err := w.hosted.Comment(ctx, w.repo().Name, d.Comment)
 	if err != nil {
 		return err
 	}
@@ -143,11 +142,10 @@ var errPermission = refusal("this needs write access to the repository")
 
 // authorize asks the forge, at the time of execution, whether a user may control runs.
 func (w *worker) authorize(ctx context.Context, login string) error {
-	access, ok := w.forge.(forge.Access)
-	if !ok {
+	if w.hosted == nil {
 		return errPermission
 	}
-	permission, err := access.Permission(ctx, w.repo().Name, login)
+	permission, err := w.hosted.Permission(ctx, w.repo().Name, login)
 	if errors.Is(err, forge.ErrHidden) {
 		return refusal(string(errPermission) + ": " + err.Error())
 	}

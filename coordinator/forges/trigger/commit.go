@@ -48,11 +48,7 @@ func (c *Commit) DefaultBranch() string { return c.repo.DefaultBranch }
 
 // Files lists the commit's paths. In a very large repository it omits the deepest.
 func (c *Commit) Files(ctx context.Context) ([]string, error) {
-	history, ok := c.client.(forge.History)
-	if !ok {
-		return nil, ci.Errorf(ci.Unsupported, "the forge of %s cannot list the files of a commit", c.repo)
-	}
-	all, err := history.AllFiles(ctx, c.repo.Name, c.head.Commit)
+	all, err := c.client.AllFiles(ctx, c.repo.Name, c.head.Commit)
 	return all.Paths, links.Explain("repo", err)
 }
 

@@ -77,8 +77,7 @@ func (w *worker) startComment(ctx context.Context, h *ci.Head) error {
 
 // syncClosed reads the closed pull requests whose lines hold a promotion. No list of the forge has their edits.
 func (w *worker) syncClosed(ctx context.Context) error {
-	pulls, ok := w.forge.(forge.PullRequests)
-	if !ok {
+	if w.hosted == nil {
 		return nil
 	}
 	graph := state.GraphOf(w.view())
@@ -86,7 +85,7 @@ func (w *worker) syncClosed(ctx context.Context) error {
 		if !d.Closed || !holdsPromotion(w.view(), graph.Name(d.Pull)) {
 			continue
 		}
-		p, err := pulls.PullRequest(ctx, w.repo().Name, d.Pull.Number)
+		p, err := w.hosted.PullRequest(ctx, w.repo().Name, d.Pull.Number)
 		if err == nil {
 			err = w.syncDependencies(ctx, &ci.Delivery{}, p)
 		}

@@ -88,8 +88,8 @@ func (w *worker) baseWorkflows(ctx context.Context, branch string) ([]decide.Fil
 // changes lists what a pull request changes, or a branch since it was last processed. A
 // new branch is compared with the default branch.
 func (w *worker) changes(ctx context.Context, h, old *ci.Head) (decide.Changes, error) {
-	if pulls, ok := w.forge.(forge.PullRequests); ok && h.Pull != nil {
-		c, err := pulls.PullRequestChanges(ctx, w.repo().Name, h.Pull.Number)
+	if w.hosted != nil && h.Pull != nil {
+		c, err := w.hosted.PullRequestChanges(ctx, w.repo().Name, h.Pull.Number)
 		return decide.Changes(c), err
 	}
 	if !old.Open() {

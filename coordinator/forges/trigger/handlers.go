@@ -19,12 +19,11 @@ func (s *Service) Handle(h links.CommandHandler) { s.handlers = append(s.handler
 // delegate passes the command at an index of a comment to the handlers, posts the reply
 // and returns its summary.
 func (w *worker) delegate(ctx context.Context, comment forge.Comment, index int, command decide.Command) (string, error) {
-	hosted, ok := w.forge.(forge.Hosted)
-	if !ok {
+	if w.hosted == nil {
 		return "", forge.ErrInvalid
 	}
 	r, id := w.repo(), fmt.Sprintf("%d/%d", comment.ID, index)
-	pull, err := w.storedPull(ctx, hosted, comment.Number)
+	pull, err := w.storedPull(ctx, comment.Number)
 	if err != nil {
 		return "", err
 	}

@@ -67,10 +67,8 @@ func (in *includer) lister(ctx context.Context) spec.FileLister {
 		if in.paths == nil {
 			in.paths = new([]string)
 			own := in.revisions[spec.Include{}]
-			if history, ok := own.client.(forge.History); ok {
-				if all, err := history.AllFiles(ctx, own.repo, own.commit); err == nil && !all.Incomplete {
-					in.paths = &all.Paths
-				}
+			if all, err := own.client.AllFiles(ctx, own.repo, own.commit); err == nil && !all.Incomplete {
+				in.paths = &all.Paths
 			}
 		}
 		return *in.paths

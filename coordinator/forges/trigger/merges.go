@@ -24,15 +24,14 @@ const firstMergeSpan = 24 * time.Hour
 // promotion's gate knows a pull request for which no event has arrived. It returns only temporary
 // errors: any other must not stop the push. It closes that gate instead, until a later call has covered the same time.
 func (w *worker) syncMerges(ctx context.Context, d *ci.Delivery) error {
-	lister, ok := w.forge.(forge.MergedPulls)
-	if !ok {
+	if w.hosted == nil {
 		return nil
 	}
 	started := time.Now()
 	if w.pulls.merges.IsZero() {
 		w.pulls.merges = w.storedMergesRead(started)
 	}
-	err := w.readMerges(ctx, lister, w.pulls.merges.Add(-updateLag))
+	err := w.readMerges(ctx, w.pulls.merges.Add(-updateLag))
 	switch {
 	case err == nil:
 		w.pulls.merges = w.view().Clock().Settled(started)
@@ -79,8 +78,8 @@ func (w *worker) storedMergesRead(now time.Time) time.Time {
 	return since
 }
 
-func (w *worker) readMerges(ctx context.Context, lister forge.MergedPulls, since time.Time) error {
-	merged, err := lister.MergedPullRequests(ctx, w.repo().Name, since)
+func (w *worker) readMerges(ctx context.Context, since time.Time) error {
+	merged, err := w.hosted.MergedPullRequests(ctx, w.repo().Name, since)
 	if err != nil {
 		return err
 	}
@@ -107,7 +106,7 @@ func (w *worker) readMerges(ctx context.Context, lister forge.MergedPulls, since
 		}
 	}
 	if earliest.Before(since) {
-		merged, err = lister.MergedPullRequests(ctx, w.repo().Name, earliest)
+		merged, err = w.hosted.MergedPullRequests(ctx, w.repo().Name, earliest)
 		if err != nil {
 			return err
 		}
@@ -168,13 +167,12 @@ func (w *worker) carries(ctx context.Context, p forge.PullRequest, d *state.Depe
 	if d.LandingIn(w.repo().DefaultBranch) != nil {
 		return byName && decide.Trust(w.repo(), &ci.Head{Ref: forge.BranchPrefix + p.BaseBranch}) == ci.TrustProtected, nil
 	}
-	history, ok := w.forge.(forge.History)
-	if byName || !ok {
-		return byName, nil
+	if byName {
+		return true, nil
 	}
 	own, read := commits[p.Number]
 	if !read {
-		log, err := history.Log(ctx, w.repo().Name, p.BaseCommit, p.HeadCommit)
+		log, err := w.forge.Log(ctx, w.repo().Name, p.BaseCommit, p.HeadCommit)
 		if err != nil && !errors.Is(err, forge.ErrNotFound) { // the forge may have pruned the commits
 			return false, fmt.Errorf("pull request %d: %w", p.Number, err)
 		}

@@ -23,7 +23,7 @@ func (s *Service) StartMergeTests(ctx context.Context, id ci.RepoID, p *policy.P
 	if own := w.cancelable(p); own != nil && !p.Test.Parallel {
 		return nil, ci.Errorf(ci.Unavailable, "waiting for run %s, whose concurrency group the test may share", own.ID)
 	}
-	if w.forge, err = s.cfg.Links.Client(ctx, r); err != nil {
+	if err = w.open(ctx, r); err != nil {
 		return nil, err
 	}
 	h := *stored

@@ -47,12 +47,8 @@ func (s *Service) refHolding(ctx context.Context, client forge.Forge, r *ci.Repo
 			return ref.Name, nil
 		}
 	}
-	history, ok := client.(forge.History)
-	if !ok {
-		return "", nil
-	}
 	for _, ref := range refs[:min(len(refs), maxSearchedRefs)] {
-		beyond, err := history.Log(ctx, r.Name, ref.Commit, commit)
+		beyond, err := client.Log(ctx, r.Name, ref.Commit, commit)
 		if reconcile.Temporary(err) {
 			return "", err
 		}

@@ -28,19 +28,18 @@ func (w *worker) listPulls(ctx context.Context) (pulls []forge.PullRequest, all 
 		pulls, err = updates.UpdatedPullRequests(ctx, w.repo().Name, w.pulls.last.Add(-updateLag))
 		return pulls, false, err
 	}
-	if p, ok := w.forge.(forge.PullRequests); ok {
-		pulls, err = p.OpenPullRequests(ctx, w.repo().Name)
+	if w.hosted != nil {
+		pulls, err = w.hosted.OpenPullRequests(ctx, w.repo().Name)
 	}
 	return pulls, true, err
 }
 
 // baseVersion returns ci.PullHead.BaseVersion. It is unknown if the forge refuses to say.
 func (w *worker) baseVersion(ctx context.Context, p forge.PullRequest) (int, error) {
-	history, ok := w.forge.(forge.PullHistory)
-	if !ok || !p.Open {
+	if w.hosted == nil || !p.Open {
 		return 0, nil
 	}
-	retargets, err := history.Retargets(ctx, w.repo().Name, p.Number)
+	retargets, err := w.hosted.Retargets(ctx, w.repo().Name, p.Number)
 	switch {
 	case err == nil:
 		return len(retargets) + 1, nil
@@ -53,11 +52,10 @@ func (w *worker) baseVersion(ctx context.Context, p forge.PullRequest) (int, err
 // pushers asks the forge who has pushed to a pull request, which a poll does not show. The answer is
 // stored, because promotions need it too and Gitea forgets it on a retarget.
 func (w *worker) pushers(ctx context.Context, p forge.PullRequest) ([]string, error) {
-	history, ok := w.forge.(forge.PullHistory)
-	if !ok {
+	if w.hosted == nil {
 		return nil, nil
 	}
-	logins, err := history.Pushers(ctx, w.repo().Name, p)
+	logins, err := w.hosted.Pushers(ctx, w.repo().Name, p)
 	if err != nil && !reconcile.Temporary(err) { // runs do not depend on it, and the review's verdict shows the error
 		return nil, nil
 	}

@@ -43,10 +43,9 @@ func (w *worker) sendReplies(ctx context.Context) error {
 }
 
 func (w *worker) post(ctx context.Context, r heldReply) error {
-	comments, ok := w.forge.(forge.Comments)
-	if !ok {
+	if w.hosted == nil {
 		return forge.ErrInvalid
 	}
-	_, err := comments.UpsertComment(ctx, w.repo().Name, r.pull, r.marker, r.markdown)
+	_, err := w.hosted.UpsertComment(ctx, w.repo().Name, r.pull, r.marker, r.markdown)
 	return err
 }

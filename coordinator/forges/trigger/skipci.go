@@ -40,11 +40,10 @@ func (w *worker) allMarked(ctx context.Context, h, old *ci.Head) (bool, error) {
 	} else if !old.Open() {
 		old = w.defaultHead()
 	}
-	history, ok := w.forge.(forge.History)
-	if !ok || !old.Open() {
+	if !old.Open() {
 		return true, nil
 	}
-	log, err := history.Log(ctx, w.repo().Name, old.Commit, h.Commit)
+	log, err := w.forge.Log(ctx, w.repo().Name, old.Commit, h.Commit)
 	if err != nil {
 		return false, err
 	}

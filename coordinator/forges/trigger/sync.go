@@ -85,11 +85,10 @@ func (w *worker) commitOf(ctx context.Context, ref string) (object string, isCom
 
 // syncPull brings the head of the pull request d.PullRequest up to date with the forge.
 func (w *worker) syncPull(ctx context.Context, d *ci.Delivery) error {
-	pulls, ok := w.forge.(forge.PullRequests)
-	if !ok {
+	if w.hosted == nil {
 		return forge.ErrInvalid
 	}
-	now, err := pulls.PullRequest(ctx, w.repo().Name, d.PullRequest)
+	now, err := w.hosted.PullRequest(ctx, w.repo().Name, d.PullRequest)
 	if err != nil {
 		return err
 	}

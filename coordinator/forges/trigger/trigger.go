@@ -82,6 +82,7 @@ type worker struct {
 	upload *ci.Repo
 
 	forge     forge.Forge
+	hosted    forge.Hosted // the same client, or nil for plain git
 	refreshed time.Time
 	limited   time.Time // the end of a rate limit
 	files     fileCache
@@ -171,10 +172,17 @@ func (w *worker) try(ctx context.Context, j *job, maxDelay time.Duration, do fun
 	return false
 }
 
-// connect opens the forge with the current credentials and refreshes the link.
-func (w *worker) connect(ctx context.Context) (err error) {
+// open opens the forge of a link with the current credentials.
+func (w *worker) open(ctx context.Context, r *ci.Repo) (err error) {
+	w.forge, err = w.cfg.Links.Client(ctx, r)
+	w.hosted, _ = w.forge.(forge.Hosted)
+	return err
+}
+
+// connect opens the forge and refreshes the link.
+func (w *worker) connect(ctx context.Context) error {
 	r := w.repo()
-	if w.forge, err = w.cfg.Links.Client(ctx, r); err != nil {
+	if err := w.open(ctx, r); err != nil {
 		return err
 	}
 	// The first push to an empty repository can decide its default branch.

@@ -19,13 +19,7 @@ const maxDecoderMemory = 256 << 20
 type Source struct {
 	Bucket objectstore.Bucket
 	Root   string
-	Git    func(forge.Config) (forge.Forge, error)
-}
-
-// driver is implemented by plain git.
-type driver interface {
-	forge.Copier
-	ForCopy(forge.Copy) forge.Forge
+	Git    func(forge.Config) (forge.PlainGit, error)
 }
 
 // Ref returns the branch that has the uploaded files.
@@ -39,13 +33,9 @@ func Ref(src ci.Source) string {
 
 // Open returns the repository of an upload, and a client that reads its commits under any repository name.
 func (s Source) Open(ctx context.Context, tenant ci.TenantID, src ci.Source) (forge.Copy, forge.Forge, error) {
-	client, err := s.Git(forge.Config{})
+	git, err := s.Git(forge.Config{})
 	if err != nil {
 		return nil, nil, err
-	}
-	git, ok := client.(driver)
-	if !ok {
-		return nil, nil, ci.Errorf(ci.Unsupported, "the git driver cannot copy a repository")
 	}
 	key := logpath.Source(s.Root, tenant, src.Archive)
 	local, err := git.Import(ctx, key, Ref(src), func() (io.ReadCloser, error) { return s.unpack(ctx, key) })

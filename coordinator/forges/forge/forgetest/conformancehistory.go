@@ -9,10 +9,6 @@ import (
 
 // checkHistory needs a root commit and its child.
 func checkHistory(t *testing.T, f forge.Forge, repo, first, second string) {
-	h, ok := f.(forge.History)
-	if !ok {
-		t.Fatal("the forge does not implement History")
-	}
 	for _, c := range []struct {
 		name, base, head string
 		want             []string
@@ -24,7 +20,7 @@ func checkHistory(t *testing.T, f forge.Forge, repo, first, second string) {
 		{"older commit", second, first, nil, false},
 		{"pruned base", noCommit, second, []string{second}, true},
 	} {
-		log, err := h.Log(t.Context(), repo, c.base, c.head)
+		log, err := f.Log(t.Context(), repo, c.base, c.head)
 		var got []string
 		for _, commit := range log.Commits {
 			got = append(got, commit.SHA)
@@ -37,11 +33,11 @@ func checkHistory(t *testing.T, f forge.Forge, repo, first, second string) {
 			t.Errorf("%s: got %v, incomplete %t, %v; want %v, incomplete %t", c.name, got, log.Incomplete, err, c.want, c.incomplete)
 		}
 	}
-	_, err := h.Log(t.Context(), repo, first, noCommit)
+	_, err := f.Log(t.Context(), repo, first, noCommit)
 	is(t, "log up to a missing commit", err, forge.ErrNotFound)
-	_, err = h.Log(t.Context(), repo, "--output=x", second)
+	_, err = f.Log(t.Context(), repo, "--output=x", second)
 	is(t, "log since an option", err, forge.ErrInvalid)
-	all, err := h.AllFiles(t.Context(), repo, second)
+	all, err := f.AllFiles(t.Context(), repo, second)
 	if err != nil || all.Incomplete || !slices.Contains(all.Paths, "new/name.go") || slices.Contains(all.Paths, "old/name.go") {
 		t.Errorf("all files: got %+v, %v", all, err)
 	}

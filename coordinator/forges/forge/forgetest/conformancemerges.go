@@ -13,7 +13,7 @@ import (
 
 // checkMerges checks the contract of forge.Merges.
 func checkMerges(t *testing.T, f forge.Hosted, host Host, repo string, work *Clone, base string) {
-	ctx, m := t.Context(), f.(forge.Merges)
+	ctx := t.Context()
 	work.Commit("Change", map[string]string{"a": "a\n"})
 	work.Git("commit", "--quiet", "--amend", "--no-edit", "--author", "Reader <"+Reader+"@example.com>")
 	old := work.Git("rev-parse", "HEAD")
@@ -21,7 +21,7 @@ func checkMerges(t *testing.T, f forge.Hosted, host Host, repo string, work *Clo
 	work.Push("HEAD:refs/heads/topic")
 	number := host.OpenPullRequest(t, repo, Writer, repo, "topic", "Topic")
 
-	logins, err := m.Contributors(ctx, repo, number)
+	logins, err := f.Contributors(ctx, repo, number)
 	equal(t, "contributors", err, logins, []string{Reader})
 	checkReviews(t, f, host, repo, number, old, head)
 	checkPushOrder(t, f, repo, number, old)
@@ -31,23 +31,23 @@ func checkMerges(t *testing.T, f forge.Hosted, host Host, repo string, work *Clo
 	} {
 		equal(t, "writing a status", f.SetStatus(ctx, repo, head, s), true, true)
 	}
-	states, err := m.CommitStates(ctx, repo, head)
+	states, err := f.CommitStates(ctx, repo, head)
 	equal(t, "states", err, states, map[string]forge.State{"a": forge.StateSuccess, "b": forge.StatePending, "c": forge.StateFailure})
 
 	host.CreateTeam(t, "acme/core", Reader)
 	for query, want := range map[[2]string]bool{{"acme/core", Reader}: true, {"acme/core", Writer}: false, {"acme/none", Reader}: false, {"none/core", Reader}: false} {
-		got, err := m.TeamMember(ctx, repo, query[0], query[1])
+		got, err := f.TeamMember(ctx, repo, query[0], query[1])
 		equal(t, query[1]+" in "+query[0], err, got, want)
 	}
 
-	credentials, err := m.PushCredentials(ctx, repo)
+	credentials, err := f.PushCredentials(ctx, repo)
 	equal(t, "push credentials", err, credentials.Password != "", true)
 	work.Git("push", strings.Replace(host.Config().URL, "://", "://"+credentials.Username+":"+credentials.Password+"@", 1)+"/"+repo+".git", old+":refs/slipway/queue/main")
 
 	// Gitea refuses every merge until it has checked for conflicts.
 	merge := func(commit string) error {
 		for tick, deadline := time.Tick(100*time.Millisecond), time.Now().Add(time.Minute); ; <-tick {
-			if err := m.Merge(ctx, repo, number, commit, false); err == nil || !strings.Contains(err.Error(), "try again later") || time.Now().After(deadline) {
+			if err := f.Merge(ctx, repo, number, commit, false); err == nil || !strings.Contains(err.Error(), "try again later") || time.Now().After(deadline) {
 				return err
 			}
 		}
@@ -66,7 +66,7 @@ func checkMerges(t *testing.T, f forge.Hosted, host Host, repo string, work *Clo
 	equal(t, "merged pull request", err, []any{pull.Open, pull.Merged, pull.HeadCommit, pull.MergeCommit}, []any{false, true, head, work.Git("rev-parse", "FETCH_HEAD")})
 	equal(t, "parents of the merge", nil, work.Git("log", "-1", "--format=%P", "FETCH_HEAD"), base+" "+head)
 
-	merged, err := f.(forge.MergedPulls).MergedPullRequests(ctx, repo, pull.MergedAt)
+	merged, err := f.MergedPullRequests(ctx, repo, pull.MergedAt)
 	merged = slices.DeleteFunc(merged, func(p forge.PullRequest) bool { return p.Number != number })
 	equal(t, "listed as merged", err, []any{len(merged), pull.MergedAt.IsZero()}, []any{1, false})
 	for _, p := range merged {
@@ -74,30 +74,26 @@ func checkMerges(t *testing.T, f forge.Hosted, host Host, repo string, work *Clo
 			[]any{p.MergeCommit, p.MergedAt.Unix(), p.HeadBranch, p.HeadCommit, p.BaseBranch},
 			[]any{pull.MergeCommit, pull.MergedAt.Unix(), pull.HeadBranch, head, "main"})
 	}
-	merged, err = f.(forge.MergedPulls).MergedPullRequests(ctx, repo, pull.MergedAt.Add(time.Hour))
+	merged, err = f.MergedPullRequests(ctx, repo, pull.MergedAt.Add(time.Hour))
 	equal(t, "merged later", err, len(merged), 0)
 }
 
 func checkPushOrder(t *testing.T, f forge.Hosted, repo string, number int, earlier string) {
-	pushes, ok := f.(forge.PushOrder)
-	if !ok {
-		return
-	}
 	pull, err := f.PullRequest(t.Context(), repo, number)
 	equal(t, "reading the pull request", err, true, true)
 	later := forge.Comment{ID: math.MaxInt64, Created: time.Now().Add(time.Hour)}
-	before, err := pushes.PushedBefore(t.Context(), repo, pull, later)
+	before, err := f.PushedBefore(t.Context(), repo, pull, later)
 	equal(t, "pushed before a later comment", err, before, true)
-	before, err = pushes.PushedBefore(t.Context(), repo, pull, forge.Comment{ID: 1, Created: time.Now().Add(-time.Hour)})
+	before, err = f.PushedBefore(t.Context(), repo, pull, forge.Comment{ID: 1, Created: time.Now().Add(-time.Hour)})
 	equal(t, "pushed before an earlier comment", err, before, false)
 	pull.HeadCommit = earlier
-	before, err = pushes.PushedBefore(t.Context(), repo, pull, later)
+	before, err = f.PushedBefore(t.Context(), repo, pull, later)
 	equal(t, "a commit that is not the latest push", err, before, false)
 }
 
 func checkReviews(t *testing.T, f forge.Hosted, host Host, repo string, number int, old, head string) {
 	standing := func() map[string]forge.Review {
-		reviews, err := f.(forge.Merges).Reviews(t.Context(), repo, number)
+		reviews, err := f.Reviews(t.Context(), repo, number)
 		equal(t, "reading reviews", err, true, true)
 		last := map[string]forge.Review{}
 		for _, r := range reviews {
@@ -120,15 +116,15 @@ func checkReviewEvent(t *testing.T, r *receiver, host Host, repo string, number 
 	equal(t, "reviewed pull request", nil, e.PullRequest.Number, number)
 }
 
-// checkPullHistory checks the contracts of forge.PullHistory, forge.UpToDateRule and forge.Squashes.
+// checkPullHistory checks the contracts of forge.PullHistory, and of Outdated and Squash.
 func checkPullHistory(t *testing.T, f forge.Hosted, host BranchHost, repo string, work *Clone, base string) {
-	ctx, history := t.Context(), f.(forge.PullHistory)
+	ctx := t.Context()
 	work.Commit("Change", map[string]string{"a": "a\n"})
 	work.Push("HEAD:refs/heads/topic", base+":refs/heads/other")
 	number := host.OpenPullRequest(t, repo, Writer, repo, "topic", "Topic")
 	host.Retarget(t, repo, number, "other")
 	host.Retarget(t, repo, number, "main")
-	times, err := history.Retargets(ctx, repo, number)
+	times, err := f.Retargets(ctx, repo, number)
 	equal(t, "retargets", err, times, []time.Time{time.Now(), time.Now()})
 
 	// Gitea processes a push and checks for conflicts in the background.
@@ -147,7 +143,7 @@ func checkPullHistory(t *testing.T, f forge.Hosted, host BranchHost, repo string
 	}
 	pushers := func(want ...string) func() (bool, error) {
 		return func() (bool, error) {
-			logins, err := history.Pushers(ctx, repo, pull)
+			logins, err := f.Pushers(ctx, repo, pull)
 			return slices.Equal(logins, want), err
 		}
 	}
@@ -162,7 +158,7 @@ func checkPullHistory(t *testing.T, f forge.Hosted, host BranchHost, repo string
 
 	outdated := func(want bool) func() (bool, error) {
 		return func() (bool, error) {
-			got, err := f.(forge.UpToDateRule).Outdated(ctx, repo, pull)
+			got, err := f.Outdated(ctx, repo, pull)
 			return got == want, err
 		}
 	}
@@ -171,14 +167,14 @@ func checkPullHistory(t *testing.T, f forge.Hosted, host BranchHost, repo string
 	eventually("not outdated without the rule", outdated(false))
 	host.RequireUpToDate(t, repo)
 	eventually("outdated", outdated(true))
-	if err := f.(forge.Merges).Merge(ctx, repo, number, pull.HeadCommit, false); !errors.Is(err, forge.ErrInvalid) {
+	if err := f.Merge(ctx, repo, number, pull.HeadCommit, false); !errors.Is(err, forge.ErrInvalid) {
 		t.Errorf("Merge of an outdated branch = %v, want ErrInvalid", err)
 	}
 	work.Git("merge", "--quiet", "--no-edit", newer)
 	work.Push("HEAD:refs/heads/topic")
 	eventually("up to date", outdated(false))
 	eventually("squashed", func() (bool, error) {
-		return true, f.(forge.Squashes).Squash(ctx, repo, number, pull.HeadCommit, "Subject", "Body")
+		return true, f.Squash(ctx, repo, number, pull.HeadCommit, "Subject", "Body")
 	})
 	work.Git("fetch", "--quiet", "origin", "main")
 	if got := work.Git("log", "-1", "--format=%P %B", "FETCH_HEAD"); !strings.HasPrefix(got, newer+" Subject\n\nBody") {

@@ -93,7 +93,7 @@ func (m *Memory) Rename(repo, name string) {
 	m.repos[name], r.info.Name, r.info.CloneURL, r.info.WebURL = r, name, web+".git", web
 }
 
-// Plain returns m without its optional interfaces, as a stand-in for plain git.
+// Plain returns m with only the methods of forge.Forge, as a stand-in for plain git.
 func (m *Memory) Plain() forge.Forge { return struct{ forge.Forge }{m} }
 
 // Fail installs a function that is called with the method's name before each call

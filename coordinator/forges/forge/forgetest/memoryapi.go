@@ -226,7 +226,7 @@ func (m *Memory) UpdatedPullRequests(ctx context.Context, repo string, since tim
 	})
 }
 
-// MergedPullRequests implements forge.MergedPulls.
+// MergedPullRequests implements forge.PullRequests.
 func (m *Memory) MergedPullRequests(ctx context.Context, repo string, since time.Time) ([]forge.PullRequest, error) {
 	return request(ctx, m, "MergedPullRequests", repo, func(r *memoryRepo) ([]forge.PullRequest, error) {
 		return slices.DeleteFunc(slices.Clone(r.pulls), func(p forge.PullRequest) bool { return !p.Merged || p.Updated.Before(since) }), nil
@@ -302,6 +302,11 @@ func (m *Memory) SetStatus(ctx context.Context, repo, commit string, status forg
 		return true, err
 	})
 	return err
+}
+
+// Release implements forge.Releases. A Memory has no releases.
+func (m *Memory) Release(_ context.Context, _, tag string) (forge.Release, error) {
+	return forge.Release{}, fmt.Errorf("release %s: %w", tag, forge.ErrNotFound)
 }
 
 // Self implements forge.Access.

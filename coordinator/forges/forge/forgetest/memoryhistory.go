@@ -6,9 +6,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 )
 
-var _ forge.History = (*Memory)(nil)
-
-// Log implements forge.History.
+// Log implements forge.Forge.
 func (m *Memory) Log(ctx context.Context, repo, base, head string) (forge.Log, error) {
 	return request(ctx, m, "Log", repo, func(r *memoryRepo) (log forge.Log, _ error) {
 		if _, err := r.commit(head); err != nil {
@@ -31,7 +29,7 @@ func (m *Memory) Log(ctx context.Context, repo, base, head string) (forge.Log, e
 	})
 }
 
-// AllFiles implements forge.History.
+// AllFiles implements forge.Forge.
 func (m *Memory) AllFiles(ctx context.Context, repo, commit string) (forge.Changes, error) {
 	return request(ctx, m, "AllFiles", repo, func(r *memoryRepo) (forge.Changes, error) {
 		_, err := r.commit(commit)

@@ -5,20 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 )
 
 var _ interface {
-	forge.Merges
-	forge.Squashes
-	forge.PullHistory
-	forge.UpToDateRule
 	forge.TestMerger
 	forge.TreeComparer
-	forge.Rebases
 } = (*Memory)(nil)
 
 // update changes a pull request and returns the event for that.
@@ -55,7 +49,7 @@ func (m *Memory) Describe(repo string, number int, body string) forge.Event {
 
 // Label sets the labels of a pull request.
 func (m *Memory) Label(repo string, number int, labels ...string) forge.Event {
-	return m.update(repo, number, "labeled", func(_ *memoryRepo, p *forge.PullRequest) { p.Labels = strings.Join(labels, "\n") })
+	return m.update(repo, number, "labeled", func(_ *memoryRepo, p *forge.PullRequest) { p.Labels = labels })
 }
 
 // AddPusher makes the forge remember that a user has pushed to a pull request.
@@ -120,7 +114,12 @@ func (m *Memory) Pushers(ctx context.Context, repo string, p forge.PullRequest) 
 	})
 }
 
-// Outdated implements forge.UpToDateRule.
+// PushedBefore implements forge.PullHistory. A Memory does not record the order of pushes and comments.
+func (m *Memory) PushedBefore(context.Context, string, forge.PullRequest, forge.Comment) (bool, error) {
+	return false, nil
+}
+
+// Outdated implements forge.Merges.
 func (m *Memory) Outdated(ctx context.Context, repo string, p forge.PullRequest) (bool, error) {
 	return request(ctx, m, "Outdated", repo, func(r *memoryRepo) (bool, error) { return r.outdated(p), nil })
 }
@@ -155,7 +154,7 @@ func (m *Memory) Merge(ctx context.Context, repo string, number int, head string
 	return m.Squash(ctx, repo, number, head, fmt.Sprint("Merge pull request #", number), "")
 }
 
-// Rebase implements forge.Rebases. It gives one commit.
+// Rebase implements forge.Merges. It gives one commit.
 func (m *Memory) Rebase(ctx context.Context, repo string, number int, head string) error {
 	return m.Squash(ctx, repo, number, head, "Change files", "")
 }
@@ -175,7 +174,7 @@ func (m *Memory) MergesTo(ctx context.Context, url string, t forge.TestMerge, co
 	return m.SameTree(ctx, url, merged, commit)
 }
 
-// Squash implements forge.Squashes.
+// Squash implements forge.Merges.
 func (m *Memory) Squash(ctx context.Context, repo string, number int, head, subject, body string) error {
 	_, err := request(ctx, m, "Merge", repo, func(r *memoryRepo) (bool, error) {
 		p, err := r.pull(number)

@@ -16,7 +16,7 @@ func TestArchiveLimits(t *testing.T) {
 	work, noise := forgetest.NewClone(t, "unused"), make([]byte, 100<<10)
 	_, _ = rand.Read(noise)
 	commit := work.Commit("Large", map[string]string{"zeros": strings.Repeat("0", 1<<20), "noise": string(noise)})
-	archiver := open(t, forge.Config{AllowLocal: true}).(forge.Archiver)
+	archiver := open(t, forge.Config{AllowLocal: true})
 	for want, limits := range map[string]forge.ArchiveOptions{
 		"the download is too large": {MaxBytes: 50 << 10, MaxFiles: 2},
 		"in 2 files":                {MaxBytes: 1 << 20, MaxFiles: 2},

@@ -35,7 +35,7 @@ type client struct {
 
 // New returns a forge whose repositories are named by their clone URLs. It creates
 // cfg.CacheDir, and sends no request.
-func New(cfg forge.Config) (forge.Forge, error) {
+func New(cfg forge.Config) (forge.PlainGit, error) {
 	switch {
 	case cfg.CacheDir == "":
 		return nil, fmt.Errorf("%w: plain git needs a cache directory", forge.ErrInvalid)

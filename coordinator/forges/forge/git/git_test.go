@@ -21,7 +21,7 @@ import (
 
 const token = `s3cr3t $(x) 'quoted' "%s\n`
 
-func open(t *testing.T, cfg forge.Config) forge.Forge {
+func open(t *testing.T, cfg forge.Config) forge.PlainGit {
 	t.Helper()
 	if cfg.CacheDir == "" {
 		cfg.CacheDir = t.TempDir()

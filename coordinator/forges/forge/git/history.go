@@ -13,8 +13,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/check"
 )
 
-var _ forge.History = (*client)(nil)
-
 func (c *client) Log(ctx context.Context, repo, base, head string) (log forge.Log, _ error) {
 	if base != "" {
 		if err := check.Commits(base); err != nil {

@@ -98,7 +98,6 @@ func (dir localCopy) writeRefs(refs map[string]string, shallow []string) error {
 	return nil
 }
 
-// ForCopy returns a client that reads the commits of one of this package's copies, whichever repository a call names.
 func (c *client) ForCopy(local forge.Copy) forge.Forge {
 	reader := *c
 	reader.only = local.(localCopy)

@@ -22,7 +22,7 @@ func TestTestMerge(t *testing.T) {
 	base, clean, conflicting := branch("base", map[string]string{"a": "2\n"}), branch("clean", map[string]string{"b": "1\n"}), branch("conflict", map[string]string{"a": "3\n"})
 	merge := func(base, head, ref string) (string, error) {
 		// Each call has a new cache, as a new leader has.
-		return open(t, forge.Config{AllowLocal: true}).(forge.TestMerger).TestMerge(t.Context(), repo,
+		return open(t, forge.Config{AllowLocal: true}).TestMerge(t.Context(), repo,
 			forge.TestMerge{Base: base, Head: head, Ref: ref, Message: "Test", Time: time.Unix(1_800_000_000, 0)})
 	}
 	const ref = "refs/slipway/queue/main"
@@ -58,7 +58,7 @@ func TestRebaseMatchesGit(t *testing.T) {
 	work.Push(reverted + ":refs/heads/topic")
 	work.Git("rebase", "--quiet", base, clean)
 	work.Push("HEAD:refs/heads/rebased")
-	trees, rebased := open(t, forge.Config{AllowLocal: true}).(forge.TreeComparer), work.Git("rev-parse", "HEAD")
+	trees, rebased := open(t, forge.Config{AllowLocal: true}), work.Git("rev-parse", "HEAD")
 	for m, want := range map[forge.TestMerge]bool{{Head: clean, Rebase: true}: true, {Head: reverted}: true, {Head: reverted, Rebase: true}: false} {
 		m.Base, m.Time = base, time.Unix(1_800_000_000, 0)
 		if got, err := trees.MergesTo(t.Context(), repo, m, rebased); got != want || err != nil {
@@ -80,7 +80,7 @@ func TestRebaseRefusesChangesInMergeCommits(t *testing.T) {
 		work.Push(head + ":refs/heads/" + branch)
 		return head
 	}
-	merger := open(t, forge.Config{AllowLocal: true}).(forge.TestMerger)
+	merger := open(t, forge.Config{AllowLocal: true})
 	for name, tt := range map[string]struct {
 		before, during map[string]string
 		refused        bool

@@ -11,8 +11,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/check"
 )
 
-var _ forge.TreeReader = (*client)(nil)
-
 // Tree fetches the commit without its files into a temporary repository, unless the cache has it. It adds
 // nothing to the cache, which is named after the credentials: those of a GitHub App change every hour.
 func (c *client) Tree(ctx context.Context, repo, commit string) ([]forge.TreeEntry, error) {

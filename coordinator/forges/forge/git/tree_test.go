@@ -26,7 +26,7 @@ func TestTree(t *testing.T) {
 	for _, filters := range []string{"false", "true"} {
 		work.Git("--git-dir", repo, "config", "uploadpack.allowFilter", filters)
 		cache := t.TempDir()
-		reader := open(t, forge.Config{CacheDir: cache}).(forge.TreeReader)
+		reader := open(t, forge.Config{CacheDir: cache})
 		got, err := reader.Tree(t.Context(), url, work.Git("rev-parse", "HEAD"))
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("with allowFilter %s: %v, %v", filters, got, err)

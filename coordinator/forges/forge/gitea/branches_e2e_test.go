@@ -147,7 +147,7 @@ func (r *topicRepo) comment() forge.Comment {
 }
 
 func (r *topicRepo) pushedBefore(commit string, c forge.Comment) bool {
-	before, err := r.client.(forge.PushOrder).PushedBefore(r.Context(), r.name, forge.PullRequest{Number: 1, HeadCommit: commit}, c)
+	before, err := r.client.PushedBefore(r.Context(), r.name, forge.PullRequest{Number: 1, HeadCommit: commit}, c)
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -164,7 +164,7 @@ func (r *topicRepo) awaitPush(commit string, early forge.Comment) {
 
 func (r *topicRepo) merge() forge.PullRequest {
 	// Gitea refuses every merge until it has checked for conflicts.
-	r.await("the merge", func() bool { return r.client.(forge.Merges).Merge(r.Context(), r.name, 1, r.head, false) == nil })
+	r.await("the merge", func() bool { return r.client.Merge(r.Context(), r.name, 1, r.head, false) == nil })
 	return r.pull(1)
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"testing"
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
@@ -48,7 +49,7 @@ func FuzzParseWebhook(f *testing.F) {
 func TestLabelsOfAPullRequest(t *testing.T) {
 	body := []byte(`{"action":"opened","repository":{"full_name":"a/b"},"pull_request":{"number":1,"labels":[{"name":"a b"},{"name":"c"}]}}`)
 	header := http.Header{"X-Gitea-Event": {"pull_request"}, "X-Gitea-Delivery": {"7"}, "X-Gitea-Signature": {forgetest.Signature(body, "secret")}}
-	if got, err := open(t, "https://forge.test").ParseWebhook(header, body, "secret"); err != nil || got.PullRequest.Labels != "a b\nc" {
+	if got, err := open(t, "https://forge.test").ParseWebhook(header, body, "secret"); err != nil || !slices.Equal(got.PullRequest.Labels, []string{"a b", "c"}) {
 		t.Errorf("ParseWebhook = %+v, %v", got.PullRequest, err)
 	}
 }

@@ -11,8 +11,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/check"
 )
 
-var _ forge.History = (*client)(nil)
-
 type logCommit struct {
 	SHA     string
 	Author  struct{ Login string }

@@ -16,14 +16,8 @@ import (
 )
 
 var _ interface {
-	forge.Merges
-	forge.Squashes
-	forge.Rebases
-	forge.PullHistory
-	forge.UpToDateRule
 	forge.ConflictCheck
 	forge.RepositoryIDs
-	forge.PushOrder
 	forge.BranchCleanup
 } = (*client)(nil)
 

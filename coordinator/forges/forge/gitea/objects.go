@@ -2,7 +2,6 @@ package gitea
 
 import (
 	"cmp"
-	"strings"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
@@ -76,7 +75,7 @@ func (p pullRequest) convert() forge.PullRequest {
 		Fork:     p.Head.Repo.ID == 0 || p.Head.Repo.ID != p.Base.Repo.ID || p.Head.Label == "",
 		HeadRepo: p.Head.Repo.FullName, HeadBranch: p.Head.Label, HeadCommit: p.Head.SHA,
 		BaseBranch: p.Base.Label, BaseCommit: p.Base.SHA, Created: p.Created, Updated: p.Updated, MergeCommit: p.MergeCommit,
-		MergedAt: p.MergedAt, Labels: strings.Join(labels, "\n"),
+		MergedAt: p.MergedAt, Labels: labels,
 	}
 }
 

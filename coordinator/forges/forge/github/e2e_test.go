@@ -19,6 +19,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/github"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/github/githubtest"
+	"github.com/slipway-ci/slipway/coordinator/forges/ratelimit"
 )
 
 func TestE2EGitHubConformance(t *testing.T) {
@@ -241,7 +242,7 @@ func TestE2EGitHubWaitsForNewTokens(t *testing.T) {
 	x.server.DelayTokens(0)
 	again, err := x.forge.CloneCredentials(t.Context(), x.repo)
 	must(t, err)
-	push, err := x.forge.(forge.Merges).PushCredentials(t.Context(), x.repo)
+	push, err := x.forge.PushCredentials(t.Context(), x.repo)
 	must(t, err)
 	other, err := x.forge.CloneCredentials(t.Context(), x.server.CreateRepo(t, "other"))
 	if err != nil || again != first || push.Password == first.Password || other.Password == first.Password {
@@ -257,8 +258,8 @@ func TestE2EGitHubKeepsAReserve(t *testing.T) {
 		x.server.OpenPullRequest(t, x.repo, forgetest.Writer, x.repo, "topic", "Topic")
 	}
 	x.server.SetHourlyLimit(8)
-	var usage forge.Usage
-	low := forge.WithLowPriority(t.Context(), &usage)
+	var usage ratelimit.Usage
+	low := ratelimit.WithClass(t.Context(), ratelimit.Class{Background: &usage})
 	for range 3 {
 		pulls, err := x.forge.(forge.PullUpdates).UpdatedPullRequests(low, x.repo, time.Now().Add(time.Hour))
 		if err != nil || len(pulls) != 0 || usage.Requests.Load() != 1 {

@@ -14,8 +14,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/hosted"
 )
 
-var _ forge.History = (*client)(nil)
-
 func (c *client) Log(ctx context.Context, repo, base, head string) (log forge.Log, _ error) {
 	if err := check.Commits(head); err != nil {
 		return log, err

@@ -17,13 +17,7 @@ import (
 )
 
 var _ interface {
-	forge.Merges
-	forge.Squashes
-	forge.Rebases
-	forge.PullHistory
-	forge.UpToDateRule
 	forge.PullUpdates
-	forge.MergedPulls
 	forge.PermissionCheck
 } = (*client)(nil)
 

@@ -87,8 +87,6 @@ func (c *client) Pusher(ctx context.Context, repo, ref, commit string) (string, 
 	return "", err
 }
 
-var _ forge.PushOrder = (*client)(nil)
-
 // PushedBefore reads the latest activity of the branch. Times are in whole seconds, so the same second shows nothing.
 func (c *client) PushedBefore(ctx context.Context, repo string, p forge.PullRequest, comment forge.Comment) (bool, error) {
 	if p.Fork { // Slipway has no access to it

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	gh "github.com/google/go-github/v88/github"
@@ -35,7 +34,7 @@ func convertPull(p *gh.PullRequest) forge.PullRequest {
 		Fork:     head.GetRepo().GetID() == 0 || head.GetRepo().GetID() != base.GetRepo().GetID(),
 		HeadRepo: head.GetRepo().GetFullName(), HeadBranch: head.GetRef(), HeadCommit: head.GetSHA(),
 		BaseBranch: base.GetRef(), BaseCommit: base.GetSHA(), MergeCommit: mergeCommit, MergedAt: p.GetMergedAt().Time,
-		Created: p.GetCreatedAt().Time, Updated: p.GetUpdatedAt().Time, Labels: strings.Join(labels, "\n"),
+		Created: p.GetCreatedAt().Time, Updated: p.GetUpdatedAt().Time, Labels: labels,
 	}
 }
 
@@ -184,7 +183,7 @@ func (c *client) UpsertComment(ctx context.Context, repo string, number int, mar
 		}
 	}
 	self := c.self.Load()
-	ctx = ratelimit.WithPriority(ctx, ratelimit.Comment)
+	ctx = ratelimit.WithClass(ctx, ratelimit.Class{Writes: ratelimit.Comment})
 	defer c.locks.Lock(fmt.Sprint(repo, "#", number))()
 	comments, err := c.comments(ctx, repo, number, gh.IssueListCommentsOptions{})
 	if err != nil {

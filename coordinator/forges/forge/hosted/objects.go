@@ -94,7 +94,7 @@ func (o *Objects) Diff(ctx context.Context, repo, base, head string) (forge.Chan
 	return o.diff(ctx, repo, base, head)
 }
 
-// AllFiles implements forge.History.
+// AllFiles implements forge.Forge.
 func (o *Objects) AllFiles(ctx context.Context, repo, commit string) (forge.Changes, error) {
 	if err := check.Commits(commit); err != nil {
 		return forge.Changes{}, err
