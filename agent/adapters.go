@@ -55,11 +55,7 @@ func (l *sessionAdapter) Ask(ctx context.Context, path string, request, response
 // workspaces implements supervisor.Workspaces.
 type workspaces struct{ m *checkout.Manager }
 
-func (w workspaces) Prepare(ctx context.Context, a *wire.Assignment, logLine func(string)) (supervisor.Workspace, error) {
-	return w.PrepareWith(ctx, a, nil, "", logLine)
-}
-
-func (w workspaces) PrepareWith(ctx context.Context, a *wire.Assignment, git []ci.GitCredential, keyDir string, logLine func(string)) (supervisor.Workspace, error) {
+func (w workspaces) Prepare(ctx context.Context, a *wire.Assignment, git []ci.GitCredential, keyDir string, logLine func(string)) (supervisor.Workspace, error) {
 	var limit *checkout.Limit
 	if len(a.Step.Sources) > 0 || a.Step.SkipIfPassed {
 		limit = &checkout.Limit{Sources: a.Step.Sources}
@@ -157,13 +153,9 @@ func (c cacheLeases) HandOver(ctx context.Context, attempt ci.AttemptID) {
 	}
 }
 
-// Save implements supervisor.RemoteCaches.
 func (c cacheLeases) Save(ctx context.Context, attempt ci.AttemptID, logLine func(string)) {
 	c.m.Save(ctx, attempt, logLine)
 }
-
-// Unsaved identifies the changes that Save has not uploaded.
-func (c cacheLeases) Unsaved(attempt ci.AttemptID) []string { return c.m.Unsaved(attempt) }
 
 // rootOf reads the cluster's place in the bucket from LOG_PATH, because a restarted agent
 // adopts attempts before it reaches a coordinator.
@@ -180,7 +172,6 @@ func cacheRequest(a *wire.Assignment, specs []ci.CacheSpec) cache.Request {
 		Workflow: cmp.Or(a.WorkflowKey, a.Workflow), Step: a.Step.ID, Caches: specs, Partition: cachePartition(a), Platform: a.Platform,
 		Trust: a.Trust, Root: rootOf(a), Removals: a.CacheRemovals, Scratch: a.Step.Debug != nil || a.Step.Build != nil,
 		Run: a.Run, Inheritance: a.Inheritance, Needs: a.Step.Needs, Finally: a.Step.Finally,
-		CacheAncestors: a.CacheAncestors, UnsavedCaches: a.UnsavedCaches,
 	}
 }
 

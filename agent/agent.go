@@ -244,10 +244,10 @@ func (a *agent) wire(ctx context.Context) error {
 		return err
 	}
 	deps := supervisor.Deps{
-		Dir: cfg.Dir, BootID: a.host.BootID, Runtimes: a.runtimes.byExecutor,
+		Dir: cfg.Dir, BootID: a.host.BootID, Runtimes: a.runtimes.byExecutor, Containers: a.runtimes.containers,
 		Credentials: adapter.Credentials, UploadSteps: adapter.UploadSteps, SplitTests: adapter.SplitTests, Attach: a.attach, SecretsPrefix: cfg.secretsPrefix(),
 		Session: adapter, Workspaces: workspaces{work}, Caches: cacheLeases{caches, a.transfers},
-		Doors: stepEndpoints{a.link, cfg.Bucket.Region, self.Cluster, a.id(), a.runtimes.engine, a.firewall, a.engines, imageRecords(cfg)}, Logs: logs{ship}, Store: ship, InputsWithin: ship.InputsWithin, Disk: a.disk, Health: a.health, Trouble: ship.Trouble, TroubleOf: ship.TroubleOf, Refused: ship.Refused, Serves: a.member.checkTenant,
+		Doors: stepEndpoints{a.link, cfg.Bucket.Region, self.Cluster, a.id(), a.runtimes.engine, a.firewall, a.engines, imageRecords(cfg)}, Logs: logs{ship}, Store: ship, Disk: a.disk, Health: a.health, Trouble: ship.Trouble, TroubleOf: ship.TroubleOf, Refused: ship.Refused, Serves: a.member.checkTenant,
 		Sweeps: sweeps(work, caches, cfg.Log), RemoveAll: a.removeAll(ctx), TakeOver: takeOver,
 		Registry: a.attemptRegistry, JobEndpoint: a.jobEndpoint, Builder: a.builder(),
 		StepEnv: cfg.StepEnv, MaxAttempts: cfg.Life.Steps, UploadDeadline: cfg.UploadDeadline, Boottime: host.Boottime, Log: cfg.Log,

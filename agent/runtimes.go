@@ -36,10 +36,11 @@ const unroutableAddr = "192.0.2.1"
 // runtimes are the executors of an agent.
 type runtimes struct {
 	byExecutor    map[string]runtime.Runtime
-	info          docker.Info // zero without an engine
-	gateway       string      // the host's address as containers see it
-	root          string      // the engine's data directory, if it is on this host
-	images        string      // the engine's image directory, if it differs from root
+	containers    runtime.Containers // nil without an engine
+	info          docker.Info        // zero without an engine
+	gateway       string             // the host's address as containers see it
+	root          string             // the engine's data directory, if it is on this host
+	images        string             // the engine's image directory, if it differs from root
 	engine        *docker.Runtime
 	watch         *engineWatch // nil without an engine
 	missing       error        // why the engine was unavailable at startup; nil if none is configured
@@ -98,7 +99,8 @@ func openRuntimes(ctx context.Context, cfg Config, live func(context.Context) ([
 		r.gateway = unroutableAddr
 	}
 	r.engine, r.watch = d, &engineWatch{ping: d.Answers, changed: changed, log: cfg.Log}
-	r.byExecutor[ci.ExecutorDocker] = dockerRuntime{d, r.watch}
+	r.containers = dockerRuntime{d, r.watch}
+	r.byExecutor[ci.ExecutorDocker] = r.containers
 	return r, nil
 }
 

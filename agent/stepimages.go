@@ -55,23 +55,15 @@ func (a *agent) newStepImages(coordinators *sessionAdapter) *stepImages {
 	return &stepImages{mover: imagemover.New(cfg), engines: a.engines, agent: a}
 }
 
-func knowsImages(a *wire.Assignment) bool {
-	return a.Inheritance != nil && a.Inheritance.KnowsImages
-}
-
 // request returns what an attempt inherits, for the host's engine.
 func (s *stepImages) request(a *wire.Assignment, use supervisor.ImageUse) imagemover.Request {
 	req := imagemover.Request{
 		Record: imagenames.Record{ID: string(a.Attempt), Attempt: a.Attempt, Tenant: a.Tenant, Run: a.Run, Step: a.Step.ID},
 		Logins: use.Logins, Say: use.Say,
 	}
-	switch {
-	case a.Step.Actions != nil:
-	case knowsImages(a):
+	if a.Step.Actions == nil && a.Inheritance != nil {
 		req.Record.Run = a.Inheritance.Run
 		req.Images = a.Inheritance.Images
-	case len(a.Step.Needs) > 0 || a.Step.Finally:
-		req.Images = s.mover.LeftHere(a.Run)
 	}
 	return req
 }

@@ -82,10 +82,10 @@ func (f *fetch) holdOnce(ctx context.Context, get func([]holding) (engineapi.Ima
 	})
 }
 
-// leftOnlyHere reports whether all ancestors that have left the image ran on this host. LeftHere names no agent.
+// leftOnlyHere reports whether all ancestors that have left the image ran on this host.
 func (f *fetch) leftOnlyHere() bool {
 	return !slices.ContainsFunc(f.Images, func(i ci.InheritedImage) bool {
-		return i.Result.ID == f.image.Result.ID && i.Agent != "" && i.Agent != f.Agent
+		return i.Result.ID == f.image.Result.ID && i.Agent != f.Agent
 	})
 }
 

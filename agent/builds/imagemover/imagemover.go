@@ -142,22 +142,6 @@ func (m *Mover) InUse() (ids []string) {
 	return ids
 }
 
-// LeftHere returns what a run's attempts have left on this host, for coordinators that cannot tell.
-func (m *Mover) LeftHere(run ci.RunID) (left []ci.InheritedImage) {
-	records := m.cfg.Records.All()
-	slices.SortFunc(records, func(a, b *imagenames.Record) int { return a.Ended.Compare(b.Ended) })
-	for _, r := range records {
-		if r.Run != run {
-			continue
-		}
-		for _, result := range r.Results {
-			left = slices.DeleteFunc(left, func(i ci.InheritedImage) bool { return i.Result.Name == result.Name })
-			left = append(left, ci.InheritedImage{Result: result, Step: r.Step, Host: "this host"})
-		}
-	}
-	return left
-}
-
 // Notes returns what the proxy has had to tell an attempt's user.
 func (m *Mover) Notes(attempt ci.AttemptID) []string {
 	r, _ := m.cfg.Records.Read(string(attempt)) // the next call may succeed

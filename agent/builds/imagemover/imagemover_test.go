@@ -67,7 +67,4 @@ func TestCommitSaysWhenThereAreTooManyNames(t *testing.T) {
 			t.Errorf("the results begin with %+v and end with %+v", results[0], results[runimage.MaxResults])
 		}
 	}
-	if len(m.LeftHere("r")) != runimage.MaxResults+1 || len(m.LeftHere("another")) > 0 {
-		t.Error("without a coordinator's list, a run does not get exactly its own names")
-	}
 }

@@ -24,7 +24,6 @@ import (
 // Config configures a Manager.
 type Config struct {
 	Dir string
-	Env []string         // has no effect, because the manager starts no programs
 	Now func() time.Time // wall clock of the records; default time.Now
 	// RemoveAll deletes what steps have left; default os.RemoveAll.
 	RemoveAll func(path string) error
@@ -96,10 +95,6 @@ type Request struct {
 	Inheritance *ci.Inheritance
 	Needs       []string
 	Finally     bool
-	// CacheAncestors are the steps with remote caches that Step follows, directly or not. UnsavedCaches
-	// has what Unsaved has returned for them. Both matter only for ancestors that have named no versions.
-	CacheAncestors []string
-	UnsavedCaches  []string
 	// Workspace is required with the cache of a workspace. It selects the files of the earlier run.
 	Workspace *workspacefiles.Start
 }
@@ -240,12 +235,6 @@ func (m *Manager) Commit(ctx context.Context, attempt ci.AttemptID, how caches.E
 	}
 	return results
 }
-
-// MarkPassed commits the caches of an attempt that has passed.
-func (m *Manager) MarkPassed(attempt ci.AttemptID) { m.mark(attempt, caches.Passed) }
-
-// MarkInterrupted keeps the writes of an attempt from all further steps.
-func (m *Manager) MarkInterrupted(attempt ci.AttemptID) { m.mark(attempt, caches.Killed) }
 
 func (m *Manager) mark(attempt ci.AttemptID, how caches.Ending) {
 	m.Commit(context.Background(), attempt, how, quiet) //nolint:forbidigo // the callers take no context, and must finish

@@ -12,6 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/base/needs"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
 func TestMain(m *testing.M) { needs.NoLeaks(m) }
@@ -221,7 +222,7 @@ func TestRestoreBeforeRelease(t *testing.T) {
 			t.Errorf("step %s finds %q, want %q", id, got, want)
 		}
 		put(t, dir, string(id))
-		m.MarkPassed(id)
+		m.Commit(t.Context(), id, caches.Passed, quiet)
 	}
 	step("1", "")
 	step("2", "1")

@@ -203,7 +203,7 @@ func (m *Manager) Reclaim(live func(ci.AttemptID) bool) int {
 	m.mu.Unlock()
 	attempts = slices.DeleteFunc(attempts, live)
 	for _, id := range attempts {
-		m.MarkInterrupted(id)
+		m.mark(id, caches.Killed)
 		m.Release(id, false)
 	}
 	entries, _ := os.ReadDir(m.cfg.Dir) // the next call tries again

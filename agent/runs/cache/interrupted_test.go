@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore/objectstoretest"
+	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
 func writes(t *testing.T, text string) func(string) {
@@ -29,7 +30,7 @@ func interrupt(t *testing.T, m *Manager, req Request, step func(string)) (releas
 	mounts, err := m.Acquire(t.Context(), req, func(string) {})
 	must(t, err)
 	step(mounts[0].Source)
-	m.MarkInterrupted(req.Attempt)
+	m.Commit(t.Context(), req.Attempt, caches.Killed, quiet)
 	return func() { m.Release(req.Attempt, false) }
 }
 

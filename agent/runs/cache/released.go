@@ -1,21 +1,17 @@
 package cache
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
-	"path"
 	"slices"
 
 	"github.com/slipway-ci/slipway/agent/runs/versionstore"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 )
 
 // Before 0.7.0, a volume was one directory without versions, and the steps of a run shared a cache through its
-// archive. This file converts such volumes, and lets a run span old and new agents.
+// archive. This file converts such volumes, and continues the runs that such a release has left unfinished.
 
 const releasedOrigin = "an agent older than 0.7.0"
 
@@ -118,49 +114,5 @@ func (u *use) withOlderAncestors(tell func(string)) (inherited []ci.InheritedCac
 	if !u.hasArchive() {
 		return inherited, false
 	}
-	rec, _ := u.read()
-	for _, step := range u.req.CacheAncestors {
-		isHere := rec.Versions[rec.Newest].Origin == originOf(step, u.req.Run, u.m.cfg.Host)
-		if !isHere && slices.Contains(u.req.UnsavedCaches, u.changeID(step)) {
-			lost := u.Result
-			lost.Lost = "it could not upload them"
-			return []ci.InheritedCache{{Result: lost, Step: step, Host: "its host"}}, true
-		}
-	}
 	return nil, true
-}
-
-// changeID identifies the change of a step to this cache for older agents.
-func (u *use) changeID(step string) string {
-	return u.remote.digest("change", u.remote.archive()+" "+step)
-}
-
-// Unsaved returns the IDs of the attempt's changes to remote caches that are not in their archives, for dependents
-// that receive no versions. Call it after Commit or Save, and before Release.
-func (m *Manager) Unsaved(attempt ci.AttemptID) (ids []string) {
-	for _, u := range m.usesOf(attempt) {
-		rec, _ := u.read()
-		unsaved := u.Result.Version != "" && u.Result.Version != u.Base && u.Result.Version != rec.Archived
-		if u.hasArchive() && u.inheritance().OlderAgents && (unsaved || u.Result.Lost != "") {
-			ids = append(ids, u.changeID(u.req.Step))
-		}
-	}
-	return ids
-}
-
-// tellOlderAgents writes the object from which they learn that the run's later steps need the archive.
-func (u *use) tellOlderAgents(ctx context.Context) {
-	rec, err := u.read()
-	if err != nil || !u.inheritance().OlderAgents || u.req.Run == "" || rec.ETag == "" {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-	r := u.remote
-	name := r.dir() + "handoffs/" + r.Trust.String() + "-" + r.digest("handoff", string(r.Run)+" "+path.Base(r.archive()))
-	data, _ := json.Marshal(map[string]string{"Step": u.req.Step, "ETag": rec.ETag}) // plain data
-	_, err = r.bucket.Put(ctx, name, bytes.NewReader(data), int64(len(data)), objectstore.PutOptions{})
-	if err != nil {
-		u.m.cfg.Log.Warn("cannot point older agents to a cache's archive", "key", u.spec.Key, "error", err)
-	}
 }

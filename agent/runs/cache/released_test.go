@@ -3,7 +3,6 @@ package cache
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -70,27 +69,4 @@ func TestAncestorOnAnOlderAgent(t *testing.T) {
 	f.pass(r, "install", "old", writes(t, "archived"))
 	r.Steps[0].Last().Caches = nil
 	wantLog(t, f.pass(r, "test", "new", expects(t, "archived")), "older than 0.7.0")
-}
-
-// Without an inheritance, as under an older coordinator, steps rely on the archive.
-func TestUnsavedChangesHaveNoSubstitute(t *testing.T) {
-	t.Parallel()
-	bucket, builder, warm := warmHosts(t)
-	build := stepOf("3", "build")
-	build.Caches[0].Mode = ci.CacheExclusive
-	writes(t, "built")(acquire(t, builder, build))
-	bucket.Down(true)
-	builder.Save(t.Context(), build.Attempt, quiet)
-	bucket.Down(false)
-	test := stepOf("3", "test", "build")
-	test.Caches = build.Caches
-	test.CacheAncestors = test.Needs
-	test.UnsavedCaches = builder.Unsaved(build.Attempt)
-	builder.Release(build.Attempt, true)
-
-	wantLog(t, pass(t, warm, test, expects(t, "")), "could not upload")
-	log := pass(t, builder, test, expects(t, "built"))
-	if strings.Contains(log, "warning") {
-		t.Errorf("on the builder's host: %s", log)
-	}
 }

@@ -33,7 +33,7 @@ func TestRemovedCacheInUseDoesNotComeBack(t *testing.T) {
 	log := pass(t, m, remoteRequest("k-1"), func(dir string) {
 		old = dir
 		put(t, dir, "bad")
-		m.MarkPassed("1")
+		m.Commit(t.Context(), "1", caches.Passed, quiet)
 		must(t, m.Remove("a", removalOfK))
 		if get(dir) != "bad" {
 			t.Error("the running step lost its cache")

@@ -45,8 +45,6 @@ func (u *use) save(ctx context.Context, tell func(string)) {
 	case err != nil:
 		u.dropIfDamaged(err)
 		tell(fmt.Sprintf("warning: cannot save the cache %q to the bucket: %v", u.spec.Key, err))
-	default:
-		u.tellOlderAgents(ctx)
 	}
 }
 

@@ -45,7 +45,7 @@ func (u *use) hasArchive() bool { return u.spec.Remote && u.remote.bucket != nil
 
 func (u *use) inheritance() ci.Inheritance {
 	if u.req.Inheritance == nil {
-		return ci.Inheritance{OlderAgents: true}
+		return ci.Inheritance{}
 	}
 	return *u.req.Inheritance
 }

@@ -33,13 +33,9 @@ const (
 // manifest, and returns what the attempt reports (see logpath.Reportable). warn receives a line
 // for each file that is left out and each pattern that matches nothing. Artifacts waits for an
 // unavailable store. An error is final, and means that the artifacts are incomplete.
-func (s *Shipper) Artifacts(ctx context.Context, at logpath.Path, workspace string, specs []ci.ArtifactSpec, warn func(format string, args ...any)) ([]ci.Artifact, error) {
-	return s.MaskedArtifacts(ctx, at, workspace, specs, nil, warn)
-}
-
-// MaskedArtifacts is Artifacts, and passes the reports through mask unless that is nil.
-// mask reports whether the result is free of secrets.
-func (s *Shipper) MaskedArtifacts(
+//
+// Reports pass through mask, unless that is nil. mask reports whether its result is free of secrets.
+func (s *Shipper) Artifacts(
 	ctx context.Context, at logpath.Path, workspace string, specs []ci.ArtifactSpec,
 	mask func(data []byte, isXML bool) ([]byte, bool), warn func(format string, args ...any),
 ) ([]ci.Artifact, error) {

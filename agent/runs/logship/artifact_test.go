@@ -48,7 +48,7 @@ func TestArtifacts(t *testing.T) {
 	got, err := s.Artifacts(t.Context(), testPath, dir, []ci.ArtifactSpec{
 		{Paths: []string{"out/**/*.txt", "./out/a.txt", "missing/*", "../top", filepath.Join(dir, "top"), "/etc/passwd"}},
 		{Name: "tree", Paths: []string{"out/", ".hidden"}},
-	}, warn)
+	}, nil, warn)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func TestArtifactsRefuse(t *testing.T) {
 		defer func() { _ = ln.Close() }()
 	}
 	var warned strings.Builder
-	got, err := newShipper(t, b).Artifacts(t.Context(), testPath, dir, []ci.ArtifactSpec{{Paths: []string{"out"}}},
+	got, err := newShipper(t, b).Artifacts(t.Context(), testPath, dir, []ci.ArtifactSpec{{Paths: []string{"out"}}}, nil,
 		func(format string, args ...any) { fmt.Fprintf(&warned, format+"\n", args...) })
 	if err != nil {
 		t.Fatal(err)
@@ -126,7 +126,7 @@ func TestArtifactsBesideBadFolder(t *testing.T) {
 	dir := workspace(t, map[string]string{"out/a": "a", "out/caf\xe9/b": "b", "out/good/c": "c"})
 	for _, pattern := range []string{"out", "out/*", "out/**", "out/caf*"} {
 		var warned strings.Builder
-		got, err := newShipper(t, objectstoretest.Memory()).Artifacts(t.Context(), testPath, dir, []ci.ArtifactSpec{{Paths: []string{pattern, "out/a", "out/good"}}},
+		got, err := newShipper(t, objectstoretest.Memory()).Artifacts(t.Context(), testPath, dir, []ci.ArtifactSpec{{Paths: []string{pattern, "out/a", "out/good"}}}, nil,
 			func(format string, args ...any) { fmt.Fprintf(&warned, format+"\n", args...) })
 		if err != nil || len(got) != 2 {
 			t.Errorf("%s: kept %v, %v", pattern, got, err)
@@ -144,7 +144,7 @@ func TestArtifactsWaitForTheStore(t *testing.T) {
 		b.Down(true)
 		time.AfterFunc(5*time.Minute, func() { b.Down(false) })
 		got, err := newShipper(t, b).Artifacts(t.Context(), testPath, workspace(t, map[string]string{"a": "b"}),
-			[]ci.ArtifactSpec{{Paths: []string{"a"}}}, t.Logf)
+			[]ci.ArtifactSpec{{Paths: []string{"a"}}}, nil, t.Logf)
 		if err != nil || len(got) != 1 {
 			t.Errorf("%v, %v", got, err)
 		}
@@ -192,7 +192,7 @@ func TestArtifactExpiry(t *testing.T) {
 			{Paths: []string{"week"}, Expire: 7 * day},
 			{Paths: []string{"*"}, Expire: day},
 			{Paths: []string{"kept"}},
-		}, t.Logf)
+		}, nil, t.Logf)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -217,7 +217,7 @@ func TestArtifactExpiry(t *testing.T) {
 			t.Fatal(err)
 		}
 		input := ci.Input{Step: "s", LogPath: testPath.String(), Digest: logpath.ArtifactDigest(list)}
-		err = s.Inputs(t.Context(), []ci.Input{input}, t.TempDir(), func(string) {})
+		_, err = s.Inputs(t.Context(), inputWait, []ci.Input{input}, t.TempDir(), func(string) {})
 		if ci.KindOf(err) != ci.Invalid || !strings.Contains(err.Error(), "day of step s: it expired at 2000-01-02T00:00:00Z; retry step s") {
 			t.Errorf("restoring a deleted input: %v", err)
 		}

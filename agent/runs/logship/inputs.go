@@ -28,10 +28,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
 
-// inputWait is how long a download waits for an unavailable store. It is limited because only
-// this host may have lost its route, and another agent could run the step.
-const inputWait = 10 * time.Minute
-
 // minInputStall is the minimum time that a request may go without receiving data.
 const minInputStall = 30 * time.Second
 
@@ -56,14 +52,10 @@ type inputFile struct {
 // Inputs downloads the artifacts of other steps to their paths in workspace, verifies them and
 // sets their modes. They replace files of the checkout. A ci.Invalid error is a mistake in the
 // workflow, such as two steps that provide different files at one path.
-func (s *Shipper) Inputs(ctx context.Context, inputs []ci.Input, workspace string, say func(string)) error {
-	_, err := s.InputsWithin(ctx, inputWait, inputs, workspace, say)
-	return err
-}
-
-// InputsWithin is Inputs, but fails once a download has made no progress for timeout. It returns
-// the paths of the files and links that it has restored.
-func (s *Shipper) InputsWithin(ctx context.Context, timeout time.Duration, inputs []ci.Input, workspace string, say func(string)) ([]string, error) {
+//
+// It fails once a download has made no progress for timeout, because only this host may have lost its route to the
+// store. It returns the paths of the files and links that it has restored.
+func (s *Shipper) Inputs(ctx context.Context, timeout time.Duration, inputs []ci.Input, workspace string, say func(string)) ([]string, error) {
 	begun := time.Now()
 	root, err := os.OpenRoot(workspace)
 	if err != nil {

@@ -20,11 +20,14 @@ import (
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
 
+// inputWait is how long the downloads of these tests wait for the store.
+const inputWait = 10 * time.Minute
+
 // provide uploads everything in dir as the artifacts of a step.
 func provide(t *testing.T, s *Shipper, step, dir string) (ci.Input, []ci.Artifact) {
 	t.Helper()
 	at := logpath.New("s3://b/c", "t", "r", step, 1, 1)
-	list, err := s.Artifacts(t.Context(), at, dir, []ci.ArtifactSpec{{Name: "prefix", Paths: []string{"."}}}, t.Errorf)
+	list, err := s.Artifacts(t.Context(), at, dir, []ci.ArtifactSpec{{Name: "prefix", Paths: []string{"."}}}, nil, t.Errorf)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +51,7 @@ func TestInputs(t *testing.T) {
 	in, _ := provide(t, s, "build", from)
 	to := workspace(t, map[string]string{"lib/tool": "checked out", "other": "stays"})
 	var said []string
-	if err := s.Inputs(t.Context(), []ci.Input{in, {Step: "skipped"}}, to, func(line string) { said = append(said, line) }); err != nil {
+	if _, err := s.Inputs(t.Context(), inputWait, []ci.Input{in, {Step: "skipped"}}, to, func(line string) { said = append(said, line) }); err != nil {
 		t.Fatal(err)
 	}
 	for name, text := range map[string]string{"lib/tool": "new", "current/tool": "new", "empty": "", "other": "stays"} {
@@ -76,7 +79,7 @@ func TestInputsOfManyFiles(t *testing.T) {
 	if !logpath.Summarized(list) {
 		t.Errorf("the report lists %d files", len(list))
 	}
-	if err := s.Inputs(t.Context(), []ci.Input{in}, to, func(string) {}); err != nil {
+	if _, err := s.Inputs(t.Context(), inputWait, []ci.Input{in}, to, func(string) {}); err != nil {
 		t.Fatal(err)
 	}
 	for name, text := range files {
@@ -108,7 +111,7 @@ func TestInputsRefuse(t *testing.T) {
 		{[]ci.Input{damaged}, t.TempDir(), "SHA-256", ci.Internal},
 		{[]ci.Input{{Step: "one", LogPath: one.LogPath, Digest: two.Digest}}, t.TempDir(), "does not match", ci.Internal},
 	} {
-		if err := s.Inputs(t.Context(), c.inputs, c.dir, func(string) {}); err == nil || !strings.Contains(err.Error(), c.want) || ci.KindOf(err) != c.kind {
+		if _, err := s.Inputs(t.Context(), inputWait, c.inputs, c.dir, func(string) {}); err == nil || !strings.Contains(err.Error(), c.want) || ci.KindOf(err) != c.kind {
 			t.Errorf("got %v, want %v with %q", err, c.kind, c.want)
 		}
 	}
@@ -136,11 +139,11 @@ func TestInputsWaitAndResume(t *testing.T) {
 		in, _ := provide(t, s, "build", workspace(t, map[string]string{"f": "abcdef"}))
 		s.bucket = breaking{b}
 		b.Down(true)
-		if err := s.Inputs(t.Context(), []ci.Input{in}, to, func(string) {}); ci.KindOf(err) != ci.Unavailable {
+		if _, err := s.Inputs(t.Context(), inputWait, []ci.Input{in}, to, func(string) {}); ci.KindOf(err) != ci.Unavailable {
 			t.Errorf("a permanent outage gives %v", err)
 		}
 		time.AfterFunc(inputWait/2, func() { b.Down(false) })
-		if err := s.Inputs(t.Context(), []ci.Input{in}, to, func(string) {}); err != nil {
+		if _, err := s.Inputs(t.Context(), inputWait, []ci.Input{in}, to, func(string) {}); err != nil {
 			t.Fatal(err)
 		}
 		wantFile(t, to+"/f", "abcdef")
@@ -162,7 +165,7 @@ func TestInputsGiveUpOnASilentBucket(t *testing.T) {
 		in, _ := provide(t, s, "build", workspace(t, map[string]string{"f": "abcdef"}))
 		s.bucket = stalling{s.bucket}
 		began := time.Now()
-		_, err := s.InputsWithin(t.Context(), 20*time.Second, []ci.Input{in}, t.TempDir(), func(string) {})
+		_, err := s.Inputs(t.Context(), 20*time.Second, []ci.Input{in}, t.TempDir(), func(string) {})
 		if ci.KindOf(err) != ci.Unavailable || time.Since(began) > minInputStall {
 			t.Errorf("after %s: %v", time.Since(began), err)
 		}
@@ -173,9 +176,9 @@ func TestReportsAreNoInputs(t *testing.T) {
 	t.Parallel()
 	s, to := newShipper(t, objectstoretest.Memory()), t.TempDir()
 	list, err := s.Artifacts(t.Context(), testPath, workspace(t, map[string]string{"app": "a", "junit.xml": "x"}),
-		[]ci.ArtifactSpec{{Paths: []string{"app"}}, {Name: ci.ReportJUnit.ArtifactName(), Paths: []string{"junit.xml"}}}, t.Errorf)
+		[]ci.ArtifactSpec{{Paths: []string{"app"}}, {Name: ci.ReportJUnit.ArtifactName(), Paths: []string{"junit.xml"}}}, nil, t.Errorf)
 	if err == nil {
-		err = s.Inputs(t.Context(), []ci.Input{{Step: "s", LogPath: testPath.String(), Digest: logpath.ArtifactDigest(list)}}, to, func(string) {})
+		_, err = s.Inputs(t.Context(), inputWait, []ci.Input{{Step: "s", LogPath: testPath.String(), Digest: logpath.ArtifactDigest(list)}}, to, func(string) {})
 	}
 	if files, _ := os.ReadDir(to); err != nil || len(files) != 1 || files[0].Name() != "app" {
 		t.Errorf("restored %v, %v", files, err)
@@ -212,7 +215,7 @@ func TestInputsKeepTheCheckoutsHistory(t *testing.T) {
 				c.producer, c.consumer, "commit from added; rm -rf mirror")
 			s := newShipper(t, objectstoretest.Memory())
 			in, _ := provide(t, s, "build", dir+"/from")
-			if err := s.Inputs(t.Context(), []ci.Input{in}, dir+"/to", func(string) {}); err != nil {
+			if _, err := s.Inputs(t.Context(), inputWait, []ci.Input{in}, dir+"/to", func(string) {}); err != nil {
 				t.Fatal(err)
 			}
 			got := run("cd to; git fsck --no-dangling; git log --all --topo-order --format=%s; git tag")

@@ -9,22 +9,18 @@ import (
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
 
-// JobArtifacts is MaskedArtifacts for a GitHub Actions job. The manifest and the result also have
+// JobArtifacts is Artifacts for a GitHub Actions job. The manifest and the result also have
 // the artifacts that the job has uploaded through a coordinator.
 func (s *Shipper) JobArtifacts(
 	ctx context.Context, at logpath.Path, workspace string, specs []ci.ArtifactSpec,
 	mask func(data []byte, isXML bool) ([]byte, bool), warn func(format string, args ...any),
 ) ([]ci.Artifact, error) {
-	bucket, ok := s.bucket.(jobartifact.Bucket)
-	if !ok {
-		return nil, ci.Errorf(ci.Unsupported, "cannot save artifacts: this agent cannot list its bucket")
-	}
 	var records []*jobartifact.Record
 	err := s.withRetry(ctx, "list the artifacts of "+at.String(), func() error {
-		entries, err := jobartifact.List(ctx, bucket, at)
+		entries, err := jobartifact.List(ctx, s.bucket, at)
 		if err == nil {
 			entries = slices.DeleteFunc(entries, func(e jobartifact.Entry) bool { return e.Attempt != jobartifact.AttemptOf(at) })
-			records, err = jobartifact.Read(ctx, bucket, entries)
+			records, err = jobartifact.Read(ctx, s.bucket, entries)
 		}
 		return err
 	})

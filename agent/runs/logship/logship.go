@@ -42,6 +42,7 @@ import (
 type Bucket interface {
 	Put(ctx context.Context, key string, r io.Reader, size int64, opt objectstore.PutOptions) (etag string, err error)
 	Get(ctx context.Context, key string, off, n int64) (io.ReadCloser, error)
+	List(ctx context.Context, prefix, after string) ([]objectstore.Object, error)
 }
 
 // Config configures a Shipper.

@@ -22,7 +22,7 @@ func TestReportsAreMaskedUnderEveryName(t *testing.T) {
 	mask := func(data []byte, isXML bool) ([]byte, bool) {
 		return bytes.ReplaceAll(data, []byte("secret"), []byte("***")), isXML
 	}
-	list, err := newShipper(t, b).MaskedArtifacts(t.Context(), testPath, dir, specs, mask, t.Errorf)
+	list, err := newShipper(t, b).Artifacts(t.Context(), testPath, dir, specs, mask, t.Errorf)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -38,14 +38,37 @@ type Runtime interface {
 	// List finds every attempt of this cluster and agent that still has
 	// something on the host.
 	List(ctx context.Context) (map[ci.AttemptID]Handle, error)
+	// Sweep removes the unused resources that belong to no attempt, or that List cannot attribute to one. It runs when
+	// an agent starts and every minute, concurrently with all other methods, and touches nothing of a live attempt.
+	Sweep(ctx context.Context) error
+	// Sample returns what the attempt has used so far, with its current memory. It is cheap enough to be called
+	// every second. A ci.NotFound error means that there is nothing to sample, now or later.
+	Sample(ctx context.Context, h Handle) (ci.Usage, error)
+	// CanAlias reports whether the runtime can provide Spec.Aliases on this host.
+	CanAlias() bool
 }
 
-// Sweeper is what a Runtime can be that keeps things which belong to no attempt,
-// or not to one that List could tell.
-type Sweeper interface {
-	// Sweep removes those that nobody needs. It is called when an agent starts and
-	// every minute, beside all other methods, and touches nothing of a live attempt.
-	Sweep(ctx context.Context) error
+// Containers is the Runtime of the docker executor, which also has images and services.
+type Containers interface {
+	Runtime
+	// PullAhead gets the images of a spec ahead of Prepare. It keeps them until keep ends.
+	PullAhead(ctx, keep context.Context, s Spec) error
+	// PreventStart aborts a start in progress. It returns true if the step's command has not run, and now never will.
+	PreventStart(h Handle) bool
+	// Written returns the bytes that the attempt's containers hold in their own file systems.
+	Written(ctx context.Context, h Handle) (int64, error)
+
+	// StartService starts one of Spec.Services and returns once it is ready. If it exits or its timeout passes first, the
+	// error is a *Problem with ci.ReasonServiceUnready. Prepare creates the services, and Remove deletes them if
+	// Handle.Services is set.
+	StartService(ctx context.Context, attempt ci.AttemptID, s Service) error
+	// ServiceLacksHealthCheck reports whether the image of a started service defines no readiness check.
+	ServiceLacksHealthCheck(ctx context.Context, attempt ci.AttemptID, id string) bool
+	// ServiceLog writes a service's output so far to the sink. If the service has exited, exit
+	// says how. The error is ci.NotFound for a service that was never started.
+	ServiceLog(ctx context.Context, attempt ci.AttemptID, id string, sink Sink) (exit string, err error)
+	// ServiceLogAfter is ServiceLog for the records after the one with the given cursor.
+	ServiceLogAfter(ctx context.Context, attempt ci.AttemptID, id string, after Cursor, sink Sink) error
 }
 
 // Spec is what to run.
@@ -188,20 +211,6 @@ type Exit struct {
 
 // OutputLostText ends the note in a log whose last output did not fit on the host's disk.
 const OutputLostText = "the host's disk took no more of it"
-
-// Sampler is a Runtime that can tell what an attempt uses while it runs.
-type Sampler interface {
-	// Sample returns what the attempt has used by now, its memory being that of
-	// this moment. It costs little enough to be called every second. A
-	// ci.NotFound says that there is nothing to sample, now or later.
-	Sample(ctx context.Context, h Handle) (ci.Usage, error)
-}
-
-// DiskMeter is a Runtime whose attempts can write outside their mounts.
-type DiskMeter interface {
-	// Written returns the bytes that the attempt's containers hold in their own file systems.
-	Written(ctx context.Context, h Handle) (int64, error)
-}
 
 // Cursor is a place in a log, opaque to everybody but the runtime that gave
 // it. The zero cursor is the beginning.

@@ -11,16 +11,18 @@ import (
 // aliasWorkspace makes the absolute paths that earlier steps have written into a cache lead to this step's files.
 // It returns the aliases for the runtime. If that cannot provide them, the step takes the paths on the host instead.
 func (w *worker) aliasWorkspace(ctx context.Context, e *Entry) (aliases []runtime.Mount, _ error) {
-	versioned := w.sup.ext.versionedCaches
-	if versioned == nil || (len(e.Caches) == 0 && w.carrying == nil) {
+	if len(e.Caches) == 0 && w.carrying == nil {
 		return nil, nil
 	}
-	paths, err := versioned.Aliases(w.id, e.Workspace.Dir)
+	paths, err := w.sup.deps.Caches.Aliases(w.id, e.Workspace.Dir)
 	if err != nil {
 		return nil, withReason(ci.ReasonCache, err)
 	}
-	prober := w.sup.ext.runtimeOf(&e.Assignment).aliasProber
-	if len(paths) > 0 && prober != nil && w.sup.ext.workspaceLinker != nil && !prober.CanAlias() {
+	rt, err := w.runtime()
+	if err != nil {
+		return nil, err
+	}
+	if len(paths) > 0 && !rt.CanAlias() {
 		err = w.linkWorkspace(ctx, e, paths)
 		return w.placeCarried(e, nil, paths), err
 	}
@@ -33,7 +35,7 @@ func (w *worker) aliasWorkspace(ctx context.Context, e *Entry) (aliases []runtim
 func (w *worker) linkWorkspace(ctx context.Context, e *Entry, paths []string) error {
 	defer w.updateProgress(func(p *wire.Progress) { p.Note = "" })
 	waited := false
-	err := w.sup.ext.workspaceLinker.Link(ctx, w.id, paths, func(path string) {
+	err := w.sup.deps.Workspaces.Link(ctx, w.id, paths, func(path string) {
 		w.updateProgress(func(p *wire.Progress) { p.Note = "waiting for another step that uses " + path })
 		if !waited {
 			w.log.Say("a cache refers to %s, which another step uses; without root, this agent runs such steps in turn", path)

@@ -30,13 +30,13 @@ type Builder struct {
 
 // fetchLayers cannot fail the step, because the builder downloads whatever its engine lacks.
 func (w *worker) fetchLayers(ctx, checkout context.Context, a *wire.Assignment, say func(string)) {
-	fetcher := w.sup.ext.layerFetcher
+	engines := w.engines(a)
 	logins := w.registryLogins(a)
-	usesLayers := a.Step.Build != nil && !a.Step.Build.PushesIndex() && !a.NoCache && w.engines(a) != nil
-	if fetcher == nil || !usesLayers || logins == nil || checkout.Err() != nil {
+	usesLayers := a.Step.Build != nil && !a.Step.Build.PushesIndex() && !a.NoCache && engines != nil
+	if !usesLayers || logins == nil || checkout.Err() != nil {
 		return
 	}
-	err := fetcher.FetchLayers(ctx, checkout, a, logins[0], say)
+	err := engines.FetchLayers(ctx, checkout, a, logins[0], say)
 	if err != nil && ctx.Err() == nil {
 		w.logger.Warn("cannot fetch a build's layer cache during the checkout", "error", err)
 	}

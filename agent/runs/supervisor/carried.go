@@ -40,7 +40,7 @@ func (w *worker) beginCarrying(a *wire.Assignment) error {
 	if a.Step.Workspace == "" {
 		return nil
 	}
-	if w.sup.ext.workspaceCarrier == nil || w.sup.ext.workspaceIndexer == nil || a.Inheritance == nil {
+	if a.Inheritance == nil {
 		return ci.Errorf(ci.Unsupported, "this agent cannot run a step with workspace: %s", a.Step.Workspace)
 	}
 	var reports []string
@@ -61,7 +61,7 @@ func (w *worker) checkOutCarried(ctx context.Context, e *Entry, checkOut func(co
 	var workingCopy string
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() (err error) {
-		workingCopy, err = w.sup.ext.workspaceCarrier.AcquireWorkspace(gctx, &e.Assignment, w.carrying, logLine)
+		workingCopy, err = w.sup.deps.Caches.AcquireWorkspace(gctx, &e.Assignment, w.carrying, logLine)
 		return withReason(ci.ReasonCache, err)
 	})
 	g.Go(func() error {
@@ -102,7 +102,7 @@ func (w *worker) dateCarried(ctx context.Context, e *Entry, logLine func(string)
 	if err != nil {
 		return withReason(ci.ReasonInfra, err)
 	}
-	return withReason(ci.ReasonCheckout, w.sup.ext.workspaceIndexer.RefreshIndex(ctx, w.id, size))
+	return withReason(ci.ReasonCheckout, w.sup.deps.Workspaces.RefreshIndex(ctx, w.id, size))
 }
 
 func inWorkspace(c CacheLease) bool { return !c.Spec.InHome() && filepath.IsLocal(c.Target) }

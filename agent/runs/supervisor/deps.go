@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/agent/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/caches"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 	"github.com/slipway-ci/slipway/shared/runs/testsplit"
 	"github.com/slipway-ci/slipway/shared/wire"
@@ -14,9 +16,11 @@ import (
 
 // Deps holds the dependencies and settings of a Supervisor.
 type Deps struct {
-	Dir        string                     // the agent's directory; holds journal/ and attempts/
-	BootID     string                     // the kernel's boot ID; steps that were running under another are lost
-	Runtimes   map[string]runtime.Runtime // by executor
+	Dir      string                     // the agent's directory; holds journal/ and attempts/
+	BootID   string                     // the kernel's boot ID; steps that were running under another are lost
+	Runtimes map[string]runtime.Runtime // by executor
+	// Containers is the entry of Runtimes for ci.ExecutorDocker, or nil if there is none.
+	Containers runtime.Containers
 	Session    Session
 	Workspaces Workspaces
 	Caches     Caches
@@ -33,12 +37,6 @@ type Deps struct {
 	SplitTests func(ctx context.Context, attempt ci.AttemptID, request []byte) (testsplit.Answer, error)
 	// UploadSteps adds an attempt's dynamic steps to its run and returns their ids.
 	UploadSteps func(ctx context.Context, attempt ci.AttemptID, fence uint64, text []byte) ([]string, error)
-	// Inputs restores the artifacts of other steps into a workspace. A ci.Invalid error is a
-	// mistake in the workflow. Nil rejects attempts with inputs.
-	Inputs func(ctx context.Context, inputs []ci.Input, workspace string, logLine func(string)) error
-	// InputsWithin replaces Inputs if it is set. It waits at most for patience while the bucket is unavailable,
-	// and returns the restored paths.
-	InputsWithin func(ctx context.Context, timeout time.Duration, inputs []ci.Input, workspace string, logLine func(string)) ([]string, error)
 	// Attach returns the network of a hosted service, which stays until release is called and no
 	// container uses it. Nil rejects attempts with runs_in.
 	Attach func(ctx context.Context, to *ci.Attachment) (network runtime.Network, release func(), err error)
@@ -120,19 +118,18 @@ type Workspace struct {
 
 // Workspaces provides workspaces with the run's code checked out. All methods are idempotent by attempt.
 type Workspaces interface {
-	Prepare(ctx context.Context, a *wire.Assignment, logLine func(string)) (Workspace, error)
+	// Prepare checks out with a tenant's git credentials. It may create keyDir for key files, and deletes it
+	// before it returns.
+	Prepare(ctx context.Context, a *wire.Assignment, git []ci.GitCredential, keyDir string, logLine func(string)) (Workspace, error)
 	// Date sets the modification times of a workspace's files so that they are newer than the step's caches.
 	Date(ctx context.Context, attempt ci.AttemptID) error
+	// RefreshIndex tells git that the sources, of some total size, only have new times.
+	RefreshIndex(ctx context.Context, attempt ci.AttemptID, size int64) error
+	// Link lends the paths of other workspaces to an attempt; see checkout.Manager.Link.
+	Link(ctx context.Context, attempt ci.AttemptID, paths []string, onWait func(path string)) error
 	// Adopt reserves a workspace that an earlier agent process gave to the attempt.
 	Adopt(attempt ci.AttemptID, w Workspace)
 	Release(attempt ci.AttemptID) error
-}
-
-// CredentialWorkspaces are Workspaces that can check out with a tenant's credentials.
-type CredentialWorkspaces interface {
-	// PrepareWith is Prepare with git credentials. It may create keyDir for key files, and
-	// deletes it before it returns.
-	PrepareWith(ctx context.Context, a *wire.Assignment, git []ci.GitCredential, keyDir string, logLine func(string)) (Workspace, error)
 }
 
 // CacheLease is one cache volume in use.
@@ -147,7 +144,19 @@ type CacheLease struct {
 // Caches provides cache volumes. All methods are idempotent by attempt.
 type Caches interface {
 	Acquire(ctx context.Context, a *wire.Assignment, workspace string, logLine func(string)) ([]CacheLease, error)
+	// AcquireWorkspace returns a working copy with the files that the attempt's workspace has beside its checkout.
+	AcquireWorkspace(ctx context.Context, a *wire.Assignment, start *workspacefiles.Start, logLine func(string)) (string, error)
 	Adopt(a *wire.Assignment, leases []CacheLease)
+	// Aliases returns the paths of other workspaces that the files in the attempt's caches refer to.
+	Aliases(attempt ci.AttemptID, workspace string) ([]string, error)
+	// Commit stores what the attempt has left, and returns the versions for its report.
+	Commit(ctx context.Context, attempt ci.AttemptID, how caches.Ending, logLine func(string)) []ci.CacheResult
+	// Unmount frees the attempt's working copies and locks after Commit.
+	Unmount(attempt ci.AttemptID)
+	// Save uploads the attempt's remote caches, and reports failures to logLine.
+	Save(ctx context.Context, attempt ci.AttemptID, logLine func(string))
+	// HandOver uploads what later steps need of the attempt's caches, if the host is draining.
+	HandOver(ctx context.Context, attempt ci.AttemptID)
 	Release(attempt ci.AttemptID, passed bool)
 }
 
@@ -213,6 +222,10 @@ type Doors interface {
 	// EngineLost reports whether the Docker engine became unavailable while the attempt was using its Docker
 	// socket.
 	EngineLost(ctx context.Context, attempt ci.AttemptID) (bool, error)
+	// FinishToolCaches returns once the attempt's tool cache entries are in the bucket. It precedes Close.
+	FinishToolCaches(ctx context.Context, attempt ci.AttemptID, passed bool) (uses []ci.ToolCacheUse, warnings []string, err error)
+	// ToolCacheNotes returns lines for the step's log that explain its misses. It follows FinishToolCaches.
+	ToolCacheNotes(ctx context.Context, attempt ci.AttemptID) ([]string, error)
 	// Close closes the endpoints and their connections. It succeeds if they are not open.
 	Close(ctx context.Context, a *wire.Assignment) error
 }
@@ -238,10 +251,22 @@ type Log interface {
 	Close() error
 }
 
-// Store saves an attempt's results in the bucket. The Put methods, except PutState, wait while the bucket is
-// unavailable.
+// Store reads an attempt's inputs from the bucket, and saves its results there.
+// The Put methods, except PutState, wait while the bucket is unavailable.
 type Store interface {
-	Artifacts(ctx context.Context, at logpath.Path, workspace string, specs []ci.ArtifactSpec, warn func(format string, args ...any)) ([]ci.Artifact, error)
+	// Inputs restores the artifacts of other steps into a workspace, and returns their paths. It waits at most for
+	// timeout while the bucket is unavailable. A ci.Invalid error is a mistake in the workflow.
+	Inputs(ctx context.Context, timeout time.Duration, inputs []ci.Input, workspace string, logLine func(string)) ([]string, error)
+	// Artifacts uploads a step's files. It passes test reports and annotations through mask, unless that is nil.
+	Artifacts(
+		ctx context.Context, at logpath.Path, workspace string, specs []ci.ArtifactSpec,
+		mask func(data []byte, isXML bool) ([]byte, bool), warn func(format string, args ...any),
+	) ([]ci.Artifact, error)
+	// JobArtifacts is Artifacts for a GitHub Actions job. It also lists those that the job has uploaded itself.
+	JobArtifacts(
+		ctx context.Context, at logpath.Path, workspace string, specs []ci.ArtifactSpec,
+		mask func(data []byte, isXML bool) ([]byte, bool), warn func(format string, args ...any),
+	) ([]ci.Artifact, error)
 	PutStatus(ctx context.Context, at logpath.Path, s logpath.Status) error
 	PutState(ctx context.Context, at logpath.Path, s logpath.State) error
 	PutReport(ctx context.Context, key string, data []byte) error

@@ -71,8 +71,8 @@ func (m *monitor) diskUsed(ctx context.Context, a *wire.Assignment, handle runti
 	for _, dir := range dirs {
 		add(sizeWithout(dir, skipped))
 	}
-	if meter := m.w.sup.ext.runtimeOf(a).diskMeter; meter != nil {
-		add(meter.Written(ctx, handle))
+	if containers := m.w.containers(a); containers != nil {
+		add(containers.Written(ctx, handle))
 	}
 	if engines := m.w.engines(a); engines != nil {
 		add(engines.Written(ctx, a))

@@ -25,6 +25,10 @@ type Engines interface {
 	Written(ctx context.Context, a *wire.Assignment) (int64, error)
 	// Pressure returns the limits that the attempt has reached in its engine since Attach.
 	Pressure(ctx context.Context, a *wire.Assignment) (EnginePressure, error)
+	// FetchLayers pulls a build's layer caches into the attempt's running engine. It starts no pull after checkout has ended.
+	FetchLayers(ctx, checkout context.Context, a *wire.Assignment, login ci.RegistryLogin, say func(string)) error
+	// StepFinished counts an outcome, to detect that the engines cannot run containers.
+	StepFinished(passed bool)
 }
 
 // EnginePressure names the limits that an attempt has reached in its private engine.
@@ -88,6 +92,14 @@ func (w *worker) engines(a *wire.Assignment) Engines {
 		return nil
 	}
 	return w.sup.deps.Engines
+}
+
+// containers returns the attempt's runtime if it runs in a container, and nil otherwise.
+func (w *worker) containers(a *wire.Assignment) runtime.Containers {
+	if executorOf(&a.Step) != ci.ExecutorDocker {
+		return nil
+	}
+	return w.sup.deps.Containers
 }
 
 // checkEngines rejects an attempt that needs a private engine which the agent cannot start.

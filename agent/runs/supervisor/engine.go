@@ -33,9 +33,9 @@ func (w *worker) attributeToEngine(ctx context.Context, o *Outcome) {
 
 // countResult reports the outcome of a step to its private engine, if it has one.
 func (w *worker) countResult(o *Outcome) {
-	counter := w.sup.ext.resultCounter
-	if counter != nil && w.engines(&w.entry.Assignment) != nil {
-		counter.StepFinished(o.State == ci.AttemptSucceeded)
+	engines := w.engines(&w.entry.Assignment)
+	if engines != nil {
+		engines.StepFinished(o.State == ci.AttemptSucceeded)
 	}
 }
 

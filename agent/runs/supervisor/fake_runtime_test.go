@@ -291,6 +291,10 @@ func (f *fakeRuntime) Remove(ctx context.Context, h runtime.Handle) error {
 	})
 }
 
+func (f *fakeRuntime) Sweep(context.Context) error { return nil }
+
+func (f *fakeRuntime) CanAlias() bool { return true }
+
 func (f *fakeRuntime) List(ctx context.Context) (map[ci.AttemptID]runtime.Handle, error) {
 	all := map[ci.AttemptID]runtime.Handle{}
 	err := f.w.call(ctx, "List", func() error {

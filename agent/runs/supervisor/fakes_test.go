@@ -10,8 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/caches"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 
@@ -83,7 +85,7 @@ type fakeWorkspaces fixture
 
 func (s *fakeWorkspaces) Date(context.Context, ci.AttemptID) error { return nil }
 
-func (s *fakeWorkspaces) Prepare(ctx context.Context, a *wire.Assignment, logLine func(string)) (Workspace, error) {
+func (s *fakeWorkspaces) Prepare(ctx context.Context, a *wire.Assignment, _ []ci.GitCredential, _ string, logLine func(string)) (Workspace, error) {
 	w := (*fixture)(s)
 	ws := Workspace{Dir: filepath.Join(w.dir, "work", string(a.Attempt)), Mirror: filepath.Join(w.dir, "mirror")}
 	return ws, w.call(ctx, "Checkout", func() error {
@@ -97,6 +99,12 @@ func (s *fakeWorkspaces) Prepare(ctx context.Context, a *wire.Assignment, logLin
 		w.held["workspace "+string(a.Attempt)] = true
 		return os.MkdirAll(ws.Dir, 0o755)
 	})
+}
+
+func (s *fakeWorkspaces) RefreshIndex(context.Context, ci.AttemptID, int64) error { return nil }
+
+func (s *fakeWorkspaces) Link(context.Context, ci.AttemptID, []string, func(string)) error {
+	return nil
 }
 
 func (s *fakeWorkspaces) Adopt(id ci.AttemptID, _ Workspace) {
@@ -162,12 +170,25 @@ func (s *fakeCaches) Adopt(*wire.Assignment, []CacheLease) {
 	w.held["cache"] = true
 }
 
-func (s *fakeCaches) MarkPassed(ci.AttemptID) {
+func (s *fakeCaches) AcquireWorkspace(context.Context, *wire.Assignment, *workspacefiles.Start, func(string)) (string, error) {
+	return "", errors.New("the fixture has only fresh workspaces")
+}
+
+func (s *fakeCaches) Commit(_ context.Context, _ ci.AttemptID, how caches.Ending, _ func(string)) []ci.CacheResult {
 	w := (*fixture)(s)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.offered = w.offered || len(w.reports) == 0
+	if how == caches.Passed && len(w.reports) == 0 {
+		w.offered = true
+	}
+	return nil
 }
+
+func (s *fakeCaches) Aliases(ci.AttemptID, string) ([]string, error) { return nil, nil }
+
+func (s *fakeCaches) Unmount(ci.AttemptID)                             {}
+func (s *fakeCaches) Save(context.Context, ci.AttemptID, func(string)) {}
+func (s *fakeCaches) HandOver(context.Context, ci.AttemptID)           {}
 
 func (s *fakeCaches) Release(_ ci.AttemptID, passed bool) {
 	w := (*fixture)(s)
@@ -212,6 +233,14 @@ func (s *fakeEndpoints) EngineLost(context.Context, ci.AttemptID) (bool, error) 
 		return false, errors.New("it does not know the question")
 	}
 	return s.engineLost, nil
+}
+
+func (s *fakeEndpoints) FinishToolCaches(context.Context, ci.AttemptID, bool) ([]ci.ToolCacheUse, []string, error) {
+	return nil, nil, nil
+}
+
+func (s *fakeEndpoints) ToolCacheNotes(context.Context, ci.AttemptID) ([]string, error) {
+	return nil, nil
 }
 
 func (s *fakeEndpoints) Close(context.Context, *wire.Assignment) error {

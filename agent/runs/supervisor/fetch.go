@@ -29,10 +29,7 @@ func (w *worker) fetchAll(ctx context.Context, e *Entry, creds *ci.Credentials, 
 	}
 	if len(workspaces.CachesOf(&a.Step)) > 0 {
 		// A failed try may still hold them.
-		versioned := w.sup.ext.versionedCaches
-		if versioned != nil {
-			versioned.Commit(ctx, w.id, endingOf(e, &Outcome{}), logLine)
-		}
+		w.sup.deps.Caches.Commit(ctx, w.id, endingOf(e, &Outcome{}), logLine)
 		w.sup.deps.Caches.Release(w.id, false)
 	}
 	leases := make([]CacheLease, len(a.Step.Caches))
@@ -84,14 +81,14 @@ func (w *worker) fetchAll(ctx context.Context, e *Entry, creds *ci.Credentials, 
 // pullAhead gets the images of the step's own containers, if the step has other parts to wait for.
 func (w *worker) pullAhead(ctx, keep context.Context, a *wire.Assignment, spec runtime.Spec, use ImageUse) error {
 	err := w.findOwnImages(ctx, a, use)
-	puller := w.sup.ext.runtimeOf(a).imagePuller
+	containers := w.containers(a)
 	hasOwnImage := a.Step.Build == nil && a.Step.Actions == nil
 	hasOtherParts := checksOut(a) || len(a.Step.Caches)+len(a.Step.Inputs)+len(a.Step.Services) > 0
-	if err != nil || puller == nil || !hasOwnImage || !hasOtherParts {
+	if err != nil || containers == nil || !hasOwnImage || !hasOtherParts {
 		return err
 	}
 	w.useOwnImages(&spec)
-	err = puller.PullAhead(ctx, keep, spec)
+	err = containers.PullAhead(ctx, keep, spec)
 	if err != nil {
 		return withReason(ci.ReasonInfra, err)
 	}
@@ -117,7 +114,7 @@ func (w *worker) pullSpec(e *Entry, creds *ci.Credentials, logLine func(string))
 // fillWorkspace checks out the code while it downloads the inputs.
 func (w *worker) fillWorkspace(ctx context.Context, e *Entry, creds *ci.Credentials, logLine func(string)) error {
 	g, filling := errgroup.WithContext(ctx)
-	staged := len(e.Assignment.Step.Inputs) > 0 && checksOut(&e.Assignment) && w.sup.deps.InputsWithin != nil
+	staged := len(e.Assignment.Step.Inputs) > 0 && checksOut(&e.Assignment)
 	if staged {
 		defer w.dropStagedInputs()
 		g.Go(func() error { return w.stageInputs(filling, &e.Assignment, logLine) })

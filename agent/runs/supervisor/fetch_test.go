@@ -12,6 +12,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/caches"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 
@@ -22,10 +23,10 @@ type (
 		dir string
 	}
 	slowCaches  struct{ Caches }
-	slowRuntime struct{ runtime.Runtime }
+	slowRuntime struct{ runtime.Containers }
 )
 
-func (s slowWorkspaces) Prepare(context.Context, *wire.Assignment, func(string)) (Workspace, error) {
+func (s slowWorkspaces) Prepare(context.Context, *wire.Assignment, []ci.GitCredential, string, func(string)) (Workspace, error) {
 	time.Sleep(time.Minute)
 	return Workspace{Dir: s.dir}, os.WriteFile(filepath.Join(s.dir, "file"), []byte("committed"), 0o644)
 }
@@ -35,6 +36,10 @@ func (slowCaches) Acquire(_ context.Context, a *wire.Assignment, _ string, _ fun
 	return []CacheLease{{Target: a.Step.Caches[0].Path}}, nil
 }
 
+func (slowCaches) Commit(context.Context, ci.AttemptID, caches.Ending, func(string)) []ci.CacheResult {
+	return nil
+}
+
 func (slowCaches) Release(ci.AttemptID, bool) {}
 
 func (slowRuntime) PullAhead(_, _ context.Context, _ runtime.Spec) error {
@@ -42,7 +47,17 @@ func (slowRuntime) PullAhead(_, _ context.Context, _ runtime.Spec) error {
 	return nil
 }
 
-func slowInputs(_ context.Context, _ time.Duration, _ []ci.Input, dir string, _ func(string)) ([]string, error) {
+// inputStore calls restore in place of a download.
+type inputStore struct {
+	Store
+	restore func(dir string) ([]string, error)
+}
+
+func (s inputStore) Inputs(_ context.Context, _ time.Duration, _ []ci.Input, dir string, _ func(string)) ([]string, error) {
+	return s.restore(dir)
+}
+
+func slowInputs(dir string) ([]string, error) {
 	time.Sleep(time.Minute - time.Second)
 	_, err := os.Stat(filepath.Join(dir, ".git")) // the real download protects only a checkout that it can see
 	if err != nil {
@@ -53,12 +68,13 @@ func slowInputs(_ context.Context, _ time.Duration, _ []ci.Input, dir string, _ 
 
 func TestPreparationIsConcurrent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		deps := Deps{Dir: t.TempDir(), Workspaces: slowWorkspaces{dir: t.TempDir()}, Caches: slowCaches{}, InputsWithin: slowInputs}
+		deps := Deps{Dir: t.TempDir(), Workspaces: slowWorkspaces{dir: t.TempDir()}, Caches: slowCaches{}, Store: inputStore{restore: slowInputs}}
 		e := Entry{Assignment: assignment()}
 		e.Assignment.Source.Repo = "https://git.example.com/app"
 		e.Assignment.Step.Inputs = []ci.Input{{Step: "build"}}
-		deps.Runtimes = map[string]runtime.Runtime{executorOf(&e.Assignment.Step): slowRuntime{}}
-		w := &worker{id: e.Assignment.Attempt, sup: &Supervisor{deps: deps, ext: extensionsOf(deps)}}
+		e.Assignment.Step.Executor = ci.ExecutorDocker
+		deps.Containers = slowRuntime{}
+		w := &worker{id: e.Assignment.Attempt, sup: &Supervisor{deps: deps}}
 
 		began := time.Now()
 		err := w.fetchAll(t.Context(), &e, &ci.Credentials{}, func(string) {})
@@ -92,18 +108,18 @@ func TestCachesWaitOnlyForTheirKeys(t *testing.T) {
 func TestInputsHaveTimesOfTheirOwn(t *testing.T) {
 	t.Parallel()
 	names := []string{"1.0", "2.0"}
-	inputs := func(_ context.Context, _ time.Duration, _ []ci.Input, dir string, _ func(string)) (_ []string, err error) {
+	inputs := func(dir string) (_ []string, err error) {
 		for _, name := range names {
 			err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte(name), 0o644))
 		}
 		return names, err
 	}
 	synctest.Test(t, func(t *testing.T) {
-		deps := Deps{Dir: t.TempDir(), Workspaces: slowWorkspaces{dir: t.TempDir()}, InputsWithin: inputs}
+		deps := Deps{Dir: t.TempDir(), Workspaces: slowWorkspaces{dir: t.TempDir()}, Store: inputStore{restore: inputs}}
 		e := Entry{Assignment: assignment()}
 		e.Assignment.Source.Repo = "https://git.example.com/app"
 		e.Assignment.Step.Inputs = []ci.Input{{Step: "build"}}
-		w := &worker{id: e.Assignment.Attempt, sup: &Supervisor{deps: deps, ext: extensionsOf(deps)}}
+		w := &worker{id: e.Assignment.Attempt, sup: &Supervisor{deps: deps}}
 		err := w.fillWorkspace(t.Context(), &e, &ci.Credentials{}, func(string) {})
 		first, firstErr := os.Stat(filepath.Join(e.Workspace.Dir, names[0]))
 		second, secondErr := os.Stat(filepath.Join(e.Workspace.Dir, names[1]))

@@ -31,15 +31,7 @@ func (w *worker) restoreInputs(ctx context.Context, a *wire.Assignment, dir stri
 	}
 	ctx, finish := preparation.Start(ctx, "inputs", "")
 	defer finish()
-	d := &w.sup.deps
-	switch {
-	case d.InputsWithin != nil:
-		w.restored, err = d.InputsWithin(ctx, inputTimeout(a), inputs, dir, logLine)
-	case d.Inputs != nil:
-		err = d.Inputs(ctx, inputs, dir, logLine)
-	default:
-		err = ci.Errorf(ci.Unsupported, "this agent cannot restore inputs")
-	}
+	w.restored, err = w.sup.deps.Store.Inputs(ctx, inputTimeout(a), inputs, dir, logLine)
 	if err != nil {
 		return withReason(fileErrorReason(err, ci.ReasonInfra), err)
 	}

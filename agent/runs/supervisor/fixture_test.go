@@ -177,9 +177,11 @@ func (s *fakeStore) PutStatus(ctx context.Context, at logpath.Path, st logpath.S
 	return s.w.call(ctx, "PutStatus", func() error { return s.Shipper.PutStatus(ctx, at, st) })
 }
 
-func (s *fakeStore) Artifacts(ctx context.Context, at logpath.Path, dir string, specs []ci.ArtifactSpec, warn func(string, ...any)) (found []ci.Artifact, err error) {
+func (s *fakeStore) Artifacts(
+	ctx context.Context, at logpath.Path, dir string, specs []ci.ArtifactSpec, mask func([]byte, bool) ([]byte, bool), warn func(string, ...any),
+) (found []ci.Artifact, err error) {
 	err = s.w.call(ctx, "Artifacts", func() error {
-		found, err = s.Shipper.Artifacts(ctx, at, dir, specs, warn)
+		found, err = s.Shipper.Artifacts(ctx, at, dir, specs, mask, warn)
 		s.w.mu.Lock()
 		defer s.w.mu.Unlock()
 		if s.w.failsLater {

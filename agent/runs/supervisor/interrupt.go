@@ -122,8 +122,8 @@ func (w *worker) interrupt(spawn func(string, func(context.Context)) bool, cause
 // beginStart reports whether the step may start, and limits the time that this may take.
 func (w *worker) beginStart() (done func(), ok bool) {
 	handle := w.entry.Handle
-	preventer := w.sup.ext.runtimeOf(&w.entry.Assignment).startPreventer
-	if !w.launch.begin(func() bool { return preventer != nil && preventer.PreventStart(handle) }) {
+	containers := w.containers(&w.entry.Assignment)
+	if !w.launch.begin(func() bool { return containers != nil && containers.PreventStart(handle) }) {
 		return nil, false
 	}
 	timer := time.AfterFunc(startTimeout, func() {

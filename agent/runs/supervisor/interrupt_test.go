@@ -16,18 +16,29 @@ import (
 
 // preventable is a runtime whose start can be aborted if its command has not run.
 type preventable struct {
-	*fakeRuntime
+	runtime.Containers
 	ran bool
 }
 
+func (preventable) PullAhead(_, _ context.Context, _ runtime.Spec) error { return nil }
+
 func (p preventable) PreventStart(runtime.Handle) bool { return !p.ran }
+
+// inContainer runs the fixture's step with the docker executor. ran is whether its command runs despite a hanging start.
+func (w *fixture) inContainer(ran bool) {
+	w.set[0].Step.Executor = ci.ExecutorDocker
+	w.adjust = func(d *Deps) {
+		d.Runtimes[ci.ExecutorDocker] = w.rt
+		d.Containers = preventable{ran: ran}
+	}
+}
 
 // uninterruptible simulates a disk on which a checkout blocks for an hour and ignores its context.
 type uninterruptible struct{ Workspaces }
 
-func (u uninterruptible) Prepare(ctx context.Context, a *wire.Assignment, logLine func(string)) (Workspace, error) {
+func (u uninterruptible) Prepare(ctx context.Context, a *wire.Assignment, git []ci.GitCredential, keyDir string, logLine func(string)) (Workspace, error) {
 	time.Sleep(time.Hour)
-	return u.Workspaces.Prepare(ctx, a, logLine)
+	return u.Workspaces.Prepare(ctx, a, git, keyDir, logLine)
 }
 
 type fakeHealth struct {
@@ -64,7 +75,7 @@ func TestFaultRejectsWhatHasNotStarted(t *testing.T) {
 		},
 		"in the start": func(w *fixture) {
 			w.rt.hangs = true
-			w.adjust = func(d *Deps) { d.Runtimes["fake"] = preventable{fakeRuntime: w.rt} }
+			w.inContainer(false)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -96,7 +107,7 @@ func TestFaultSparesWhatMayHaveStarted(t *testing.T) {
 				w := newFixture(t, func(p *proc) { p.sleep(time.Hour) })
 				w.set = []wire.Assignment{assignment()}
 				w.rt.hangs = startHangs
-				w.adjust = func(d *Deps) { d.Runtimes["fake"] = preventable{w.rt, startHangs} }
+				w.inContainer(startHangs)
 				w.faultAfter(time.Minute)
 				time.AfterFunc(2*startTimeout, func() { w.setWant(ci.WantCancel, ci.ReasonCanceledUser) })
 				w.runAgent()
@@ -115,7 +126,7 @@ func TestStartThatNeverReturnsIsRejected(t *testing.T) {
 		w := newFixture(t, func(*proc) { t.Error("user code ran") })
 		w.set = []wire.Assignment{assignment()}
 		w.rt.hangs = true
-		w.adjust = func(d *Deps) { d.Runtimes["fake"] = preventable{fakeRuntime: w.rt} }
+		w.inContainer(false)
 		w.runAgent()
 		w.checkClean()
 		if r := w.final(wire.PhaseRejected); r.Reason != ci.ReasonInfra {

@@ -66,7 +66,7 @@ type Entry struct {
 	Preparation []ci.PreparationPart `json:",omitempty"`
 	// These are set from StageShipped, after which the caches are not saved again.
 	CacheResults  []ci.CacheResult `json:",omitempty"`
-	UnsavedCaches []string         `json:",omitempty"`
+	UnsavedCaches []string         `json:",omitempty"` // retired
 	Images        []ci.ImageResult `json:",omitempty"`
 }
 

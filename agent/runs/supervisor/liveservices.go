@@ -35,7 +35,7 @@ func (s *Supervisor) ServiceLog(ctx context.Context, q logpath.ServiceLogQuery) 
 	s.mu.Lock()
 	w := s.workers[q.Attempt]
 	s.mu.Unlock()
-	runner := s.ext.runtimes[ci.ExecutorDocker].serviceFollower
+	runner := s.deps.Containers
 	if page.Total = q.From; w == nil || runner == nil || !w.secrets.isKnown() {
 		return page, nil
 	}

@@ -32,10 +32,6 @@ func (e *lateEngine) Remove(context.Context, runtime.Handle) error {
 	return nil
 }
 
-type noCaches struct{ Caches }
-
-func (noCaches) Release(ci.AttemptID, bool) {}
-
 // A resource that appears after the step has ended is removed without waiting for a sweep.
 func TestWhatAppearsLate(t *testing.T) {
 	t.Parallel()
@@ -44,7 +40,7 @@ func TestWhatAppearsLate(t *testing.T) {
 		engine := &lateEngine{from: began.Add(3 * time.Second)}
 		w := newWorker(&Supervisor{deps: Deps{
 			Log:   slog.New(slog.DiscardHandler),
-			Doors: unclosableEndpoints{}, Caches: noCaches{}, Runtimes: map[string]runtime.Runtime{ci.ExecutorDocker: engine},
+			Doors: unclosableEndpoints{}, Caches: (*fakeCaches)(newFixture(t, nil)), Runtimes: map[string]runtime.Runtime{ci.ExecutorDocker: engine},
 		}}, Entry{})
 		left := &Entry{Assignment: assignment(func(a *wire.Assignment) { a.Step.Executor, a.Step.Docker = ci.ExecutorDocker, ci.DockerHost })}
 		if err := w.remove(t.Context(), left, Outcome{}); err != nil || engine.left {

@@ -11,28 +11,11 @@ import (
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 
-// RemoteCaches are Caches that can keep a copy in the bucket.
-type RemoteCaches interface {
-	// Save uploads the attempt's remote caches and reports failures to say.
-	Save(ctx context.Context, attempt ci.AttemptID, logLine func(string))
-}
-
-// EarlyCaches are Caches that can offer an attempt's caches to later steps before Release.
-type EarlyCaches interface {
-	// MarkPassed lets restore prefixes match the attempt's caches.
-	MarkPassed(attempt ci.AttemptID)
-}
-
-// leftCaches is the part of a report that describes the caches.
-type leftCaches struct {
-	results []ci.CacheResult
-	unsaved []string
-}
-
-func (w *worker) leftCaches() leftCaches {
+// cacheResults returns the part of a report that describes the caches.
+func (w *worker) cacheResults() []ci.CacheResult {
 	left := w.left.Load()
 	if left == nil {
-		return leftCaches{w.entry.CacheResults, w.entry.UnsavedCaches}
+		return w.entry.CacheResults
 	}
 	return *left
 }
@@ -65,9 +48,8 @@ const (
 	removalWait = 2 * time.Second
 	// minCommitTime is granted even to a step that has ended just before its timeout.
 	minCommitTime = 15 * time.Second
-	// remoteCacheWait bounds how long the report of an outcome waits for its caches. It allows for the largest
-	// cache. An upload that makes no progress fails much sooner.
-	remoteCacheWait = 30 * time.Minute
+	// maxCommitTime bounds how long the report of an outcome waits for its caches. It allows for the largest cache.
+	maxCommitTime = 30 * time.Minute
 )
 
 // timeForCaches returns how long the outcome can be withheld. The coordinator gives up on an attempt that has
@@ -75,33 +57,28 @@ const (
 func (w *worker) timeForCaches(e *Entry) time.Duration {
 	timeout := e.Assignment.Step.Timeout
 	if timeout <= 0 {
-		return remoteCacheWait
+		return maxCommitTime
 	}
-	return min(remoteCacheWait, timeout-(w.sup.deps.Boottime()-e.StartedFor))
+	return min(maxCommitTime, timeout-(w.sup.deps.Boottime()-e.StartedFor))
 }
 
 // commitCaches stores what the step has left. It precedes the report of the outcome, which names the versions.
 func (w *worker) commitCaches(ctx context.Context, e *Entry, o *Outcome) {
-	early := w.sup.ext.earlyCaches
-	if early != nil && shouldKeepCaches(&e.Assignment.Step, o) {
-		early.MarkPassed(w.id)
-	}
-	versioned := w.sup.ext.versionedCaches
-	if versioned == nil || len(workspaces.CachesOf(&e.Assignment.Step)) == 0 {
+	if len(workspaces.CachesOf(&e.Assignment.Step)) == 0 {
 		return
 	}
 	if e.Stage == StageShipped { // an earlier process has committed them
-		versioned.Commit(ctx, w.id, endingOf(e, o), func(string) {})
+		w.sup.deps.Caches.Commit(ctx, w.id, endingOf(e, o), func(string) {})
 		return
 	}
 	removed := closedWithin(w.removed, removalWait)
 	limited, cancel := context.WithTimeout(ctx, max(w.timeForCaches(e), minCommitTime))
 	defer cancel()
-	results := versioned.Commit(limited, w.id, endingOf(e, o), w.say)
+	results := w.sup.deps.Caches.Commit(limited, w.id, endingOf(e, o), w.say)
 	describeCarried(e, results)
-	w.left.Store(&leftCaches{results, versioned.Unsaved(w.id)})
+	w.left.Store(&results)
 	if removed && ctx.Err() == nil { // the next step can then have the same copy
-		versioned.Unmount(w.id)
+		w.sup.deps.Caches.Unmount(w.id)
 	}
 }
 
@@ -113,33 +90,18 @@ func savesCaches(e *Entry, o *Outcome) bool {
 
 // releaseCaches uploads the committed caches of a step whose container is gone, and releases them.
 func (w *worker) releaseCaches(ctx context.Context, e *Entry, o *Outcome) {
-	versioned := w.sup.ext.versionedCaches
-	if versioned != nil {
-		versioned.Unmount(w.id)
-	}
-	remote := w.sup.ext.remoteCaches
-	if remote != nil && savesCaches(e, o) {
-		remote.Save(ctx, w.id, w.uploadLog(e))
-	}
-	left := w.left.Load()
-	if left != nil {
-		w.left.Store(&leftCaches{left.results, versioned.Unsaved(w.id)})
+	w.sup.deps.Caches.Unmount(w.id)
+	if savesCaches(e, o) {
+		w.sup.deps.Caches.Save(ctx, w.id, w.uploadLog(e))
 	}
 	close(w.cachesSaved)
-	if versioned != nil {
-		versioned.HandOver(ctx, w.id)
-	}
+	w.sup.deps.Caches.HandOver(ctx, w.id)
 	w.sup.deps.Caches.Release(w.id, shouldKeepCaches(&e.Assignment.Step, o))
-}
-
-// dependentsNeedArchive reports whether the step's dependents may be unable to ask this host for its versions.
-func dependentsNeedArchive(a *wire.Assignment) bool {
-	return a.Inheritance == nil || a.Inheritance.OlderAgents
 }
 
 // uploadsAfterLog reports whether the archives are uploaded after the final report, because dependents wait for it.
 func uploadsAfterLog(a *wire.Assignment) bool {
-	return !dependentsNeedArchive(a) && a.Inheritance.Followed && a.Step.DecidesAtFinal()
+	return a.Inheritance != nil && a.Inheritance.Followed && a.Step.DecidesAtFinal()
 }
 
 func (w *worker) uploadLog(e *Entry) func(string) {
@@ -162,17 +124,4 @@ func awaitClosed(ctx context.Context, done <-chan struct{}) error {
 	case <-ctx.Done():
 	}
 	return ctx.Err()
-}
-
-// holdOutcomeForCaches delays dependent steps that can get the step's caches only from their archives. The
-// coordinator gives up on an attempt that has no outcome after its timeout or a cancel, so both end the wait.
-func (w *worker) holdOutcomeForCaches(wantCtx context.Context) {
-	a := &w.entry.Assignment
-	mayDeploy := a.Step.OnDisconnect == ci.DisconnectStop // losing the host meanwhile would lose that outcome
-	if mayDeploy || !dependentsNeedArchive(a) {
-		return
-	}
-	ctx, cancel := context.WithTimeout(wantCtx, w.timeForCaches(&w.entry))
-	defer cancel()
-	w.awaitSavedCaches(ctx)
 }

@@ -19,49 +19,6 @@ type uploadingCaches struct {
 
 func (c uploadingCaches) Save(context.Context, ci.AttemptID, func(string)) { c.save() }
 
-func TestOutcomeWaitsForRemoteCaches(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		upload, timeout time.Duration
-		cancel, held    bool
-	}{
-		"ordinary upload":  {upload: remoteCacheWait - time.Second, timeout: time.Hour, held: true},
-		"slow upload":      {upload: remoteCacheWait + time.Second},
-		"near the timeout": {upload: 21 * time.Second, timeout: 20 * time.Second},
-		"canceled":         {upload: time.Second, cancel: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				w := newFixture(t, exits(0))
-				w.set = []wire.Assignment{assignment(func(a *wire.Assignment) {
-					a.Step.Caches[0].Remote = true
-					a.Step.Timeout = c.timeout
-				})}
-				var held bool
-				save := func() {
-					if c.cancel {
-						w.mu.Lock()
-						w.set[0].Want = ci.WantCancel
-						w.mu.Unlock()
-						w.send()
-					}
-					time.Sleep(c.upload)
-					w.mu.Lock()
-					defer w.mu.Unlock()
-					held = len(w.reports) == 0
-				}
-				w.adjust = func(d *Deps) { d.Caches = uploadingCaches{d.Caches, save} }
-				w.runAgent()
-				w.checkClean()
-				final := w.report("01attempt", wire.PhaseFinal)
-				if held != c.held || final == nil || final.Outcome != ci.AttemptSucceeded {
-					t.Errorf("held until the upload's end: %t; reports: %+v", held, w.reports)
-				}
-			})
-		})
-	}
-}
-
 // committingCaches leaves a version, and records how the attempt has ended.
 type committingCaches struct {
 	uploadingCaches
@@ -72,12 +29,6 @@ func (c committingCaches) Commit(_ context.Context, _ ci.AttemptID, how caches.E
 	*c.ending = how
 	return []ci.CacheResult{{Version: "v1"}}
 }
-
-func (committingCaches) Aliases(ci.AttemptID, string) ([]string, error) { return nil, nil }
-
-func (committingCaches) Unmount(ci.AttemptID)                   {}
-func (committingCaches) Unsaved(ci.AttemptID) []string          { return nil }
-func (committingCaches) HandOver(context.Context, ci.AttemptID) {}
 
 func TestReportsNameVersionsBeforeTheirUpload(t *testing.T) {
 	t.Parallel()

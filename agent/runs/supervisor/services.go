@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/runs/optional"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/network/hostnet"
@@ -51,8 +50,7 @@ func (w *worker) startServices(ctx, wantCtx context.Context) error {
 	if len(services) == 0 {
 		return nil
 	}
-	ext := w.sup.ext.runtimes[w.executor()]
-	runner := ext.serviceRunner
+	runner := w.containers(&w.entry.Assignment)
 	if runner == nil {
 		return ci.Errorf(ci.Unsupported, "the %s executor cannot run services", w.executor())
 	}
@@ -67,7 +65,7 @@ func (w *worker) startServices(ctx, wantCtx context.Context) error {
 			}
 			return err
 		}
-		if isUnchecked(wantCtx, ext.healthInspector, w.id, s.ID, s.Ready) {
+		if isUnchecked(wantCtx, runner, w.id, s.ID, s.Ready) {
 			w.log.Say("service %s has started, but its readiness was not checked; to wait for it, set ready: { tcp: PORT } or ready: { cmd: COMMAND }", s.ID)
 			continue
 		}
@@ -77,18 +75,18 @@ func (w *worker) startServices(ctx, wantCtx context.Context) error {
 }
 
 // isUnchecked reports whether neither the workflow nor the image has a readiness check for a started service.
-func isUnchecked(ctx context.Context, inspector optional.HealthInspector, attempt ci.AttemptID, id string, ready ci.Readiness) bool {
+func isUnchecked(ctx context.Context, runner runtime.Containers, attempt ci.AttemptID, id string, ready ci.Readiness) bool {
 	if len(ready.Command) > 0 || ready.TCP != 0 {
 		return false
 	}
-	return inspector != nil && inspector.ServiceLacksHealthCheck(ctx, attempt, id)
+	return runner.ServiceLacksHealthCheck(ctx, attempt, id)
 }
 
 // appendServiceLogs adds the end of each service's log to the attempt's log. The last lines of
 // the service named failed are repeated outside its group, where every reader sees them.
 func (w *worker) appendServiceLogs(ctx context.Context, failed string) {
 	services := w.entry.Assignment.Step.Services
-	runner := w.sup.ext.runtimes[w.executor()].serviceRunner
+	runner := w.containers(&w.entry.Assignment)
 	if len(services) == 0 || runner == nil {
 		return
 	}
@@ -120,7 +118,7 @@ func (w *worker) appendServiceLogs(ctx context.Context, failed string) {
 }
 
 // readServiceLog masks the complete log before it is cut, so that no cut splits a secret.
-func (w *worker) readServiceLog(ctx context.Context, runner runtime.ServiceRunner, id string, tail *lineTail) (exit string, err error) {
+func (w *worker) readServiceLog(ctx context.Context, runner runtime.Containers, id string, tail *lineTail) (exit string, err error) {
 	defer tail.flush()
 	masker, lost := w.secrets.current()
 	if lost != nil {

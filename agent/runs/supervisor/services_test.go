@@ -8,7 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-type inspectedServices struct{ runtime.ServiceRunner }
+type inspectedServices struct{ runtime.Containers }
 
 func (inspectedServices) ServiceLacksHealthCheck(_ context.Context, _ ci.AttemptID, id string) bool {
 	return id == "plain"

@@ -21,7 +21,7 @@ import (
 // ship moves the attempt from ended to shipped. It concurrently reports the outcome, so that dependent steps
 // can start, and uploads the results. It also starts the container's removal in the background. If the upload
 // is slow, it releases the workspace early.
-func (w *worker) ship(ctx, wantCtx context.Context) error {
+func (w *worker) ship(ctx context.Context) error {
 	w.releaseLease()
 	o := *w.entry.Outcome
 	w.startCleanup(o)
@@ -41,7 +41,7 @@ func (w *worker) ship(ctx, wantCtx context.Context) error {
 	}
 	w.awaitDetach(ctx)
 	shipped, exitReported := w.entry, false
-	shipped.CacheResults = w.leftCaches().results
+	shipped.CacheResults = w.cacheResults()
 	shipped.Images = w.imageResults()
 	uploaded, fast := make(chan struct{}), w.sup.uploads.isFast()
 	artifactsDone := make(chan Entry, 1)
@@ -52,7 +52,6 @@ func (w *worker) ship(ctx, wantCtx context.Context) error {
 			closedWithin(uploaded, rejectWait) // this is the last report, so the log should be readable by then
 			return w.report(gctx, wire.PhaseRejected, o)
 		}
-		w.holdOutcomeForCaches(wantCtx)
 		if savesToolCaches(&w.entry) {
 			closedWithin(w.endpointsClosed, toolCacheWait) // a dependent step on another host should find the entries
 		}
@@ -92,7 +91,6 @@ func (w *worker) ship(ctx, wantCtx context.Context) error {
 	if err != nil {
 		return err
 	}
-	shipped.UnsavedCaches = w.leftCaches().unsaved
 	return w.transition(StageShipped, func(e *Entry) {
 		*e = shipped
 		e.Stage, e.Told = StageShipped, exitReported

@@ -51,7 +51,6 @@ import (
 // Supervisor owns the attempts of a host. It is safe for concurrent use.
 type Supervisor struct {
 	deps     Deps
-	ext      extensions
 	journal  *Journal
 	leases   *leases
 	uploads  uploadLatency
@@ -100,7 +99,7 @@ func New(d Deps) (*Supervisor, error) {
 		return nil, err
 	}
 	s := &Supervisor{
-		deps: d, ext: extensionsOf(d), journal: journal, leases: newLeases(), seen: seen, workers: map[ci.AttemptID]*worker{},
+		deps: d, journal: journal, leases: newLeases(), seen: seen, workers: map[ci.AttemptID]*worker{},
 		finished: newRecentSet(4096), prevFinished: newRecentSet(1), idle: make(chan struct{}), pulse: make(chan struct{}), changed: make(chan struct{}, 1),
 	}
 	// A shipped attempt may already have released its workspace to another attempt. Adopt shipped attempts

@@ -94,10 +94,7 @@ func (s *Supervisor) sweepRuntime(ctx context.Context, name string, rt runtime.R
 		err = errors.Join(err, rt.Remove(removeCtx, h))
 		cancel()
 	}
-	if sweeper := s.ext.runtimes[name].sweeper; sweeper != nil {
-		err = errors.Join(err, sweeper.Sweep(ctx))
-	}
-	return err
+	return errors.Join(err, rt.Sweep(ctx))
 }
 
 // sweptPrefix marks an attempt directory that is being deleted.

@@ -81,6 +81,8 @@ func (l *listing) List(context.Context) (map[ci.AttemptID]runtime.Handle, error)
 	return l.found, nil
 }
 
+func (l *listing) Sweep(context.Context) error { return nil }
+
 func (l *listing) Remove(_ context.Context, h runtime.Handle) error {
 	l.removed = append(l.removed, h.Attempt)
 	return nil

@@ -110,7 +110,7 @@ func savesToolCaches(e *Entry) bool {
 // saveToolCaches sets w.toolUses, before w.endpointsClosed is closed. It returns false if the agent stops
 // meanwhile. The endpoints must then stay open, so that the gateway continues the uploads.
 func (w *worker) saveToolCaches(ctx context.Context, e *Entry, o *Outcome) bool {
-	endpoints := w.sup.ext.toolCacheEndpoints
+	endpoints := w.sup.deps.Doors
 	if endpoints == nil || !savesToolCaches(e) {
 		return true
 	}
@@ -125,9 +125,8 @@ func (w *worker) saveToolCaches(ctx context.Context, e *Entry, o *Outcome) bool 
 		w.log.Say("warning: %s", warning)
 	}
 	var notes []string
-	explainer := w.sup.ext.toolCacheExplainer
-	if explainer != nil && err == nil {
-		notes, _ = explainer.ToolCacheNotes(ctx, w.id) // the counts are enough
+	if err == nil {
+		notes, _ = endpoints.ToolCacheNotes(ctx, w.id) // the counts are enough
 	}
 	for _, u := range uses {
 		explained := slices.ContainsFunc(notes, func(note string) bool { return strings.HasPrefix(note, "tool cache "+u.Tool+":") })

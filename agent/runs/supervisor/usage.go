@@ -22,7 +22,7 @@ const (
 // meter tracks an attempt's resource usage.
 type meter struct {
 	w       *worker
-	sampler runtime.Sampler // nil if the runtime cannot measure usage
+	runtime runtime.Runtime // nil if the agent lacks the step's executor
 	handle  runtime.Handle
 
 	mu  sync.Mutex
@@ -30,7 +30,7 @@ type meter struct {
 }
 
 func newMeter(w *worker) *meter {
-	return &meter{w: w, sampler: w.sup.ext.runtimes[w.executor()].sampler, handle: w.entry.Handle, sum: w.entry.Usage}
+	return &meter{w: w, runtime: w.sup.deps.Runtimes[w.executor()], handle: w.entry.Handle, sum: w.entry.Usage}
 }
 
 // run measures until ctx ends, or there is nothing to measure.
@@ -50,10 +50,10 @@ func (m *meter) run(ctx context.Context) {
 
 // sample measures once, and reports whether sampling should continue.
 func (m *meter) sample(ctx context.Context) bool {
-	if m.sampler == nil {
+	if m.runtime == nil {
 		return false
 	}
-	u, err := m.sampler.Sample(ctx, m.handle)
+	u, err := m.runtime.Sample(ctx, m.handle)
 	if err != nil {
 		m.w.logger.Debug("cannot measure a step", "error", err)
 		return ci.KindOf(err) != ci.NotFound

@@ -43,7 +43,7 @@ type worker struct {
 	entry  Entry         // owned by the goroutine that calls run
 	grace  time.Duration // the time between the step's stop signal and SIGKILL
 
-	left            atomic.Pointer[leftCaches]       // nil until this process has committed the caches
+	left            atomic.Pointer[[]ci.CacheResult] // nil until this process has committed the caches
 	leftImages      atomic.Pointer[[]ci.ImageResult] // set before imagesCommitted is closed
 	imagesCommitted chan struct{}
 	ownImages       map[string]string // the IDs of the inherited images that the step's own containers run, by name
@@ -273,7 +273,7 @@ func (w *worker) advance(ctx, wantCtx context.Context) (finished bool, err error
 	case StageStopping:
 		return false, w.stopStep(ctx)
 	case StageEnded:
-		return false, w.ship(ctx, wantCtx)
+		return false, w.ship(ctx)
 	case StageShipped:
 		err := w.finalize(ctx)
 		return err == nil, err
@@ -456,13 +456,12 @@ func (w *worker) send(ctx context.Context, r wire.Report) error {
 
 func (w *worker) reportOf(phase string, o Outcome) wire.Report {
 	e := &w.entry
-	left := w.leftCaches()
 	r := wire.Report{
 		Attempt: w.id, Fence: e.Assignment.Fence, Phase: phase, Outcome: o.State,
 		Reason: o.Reason, Message: o.Message, Exited: o.Exited, ExitCode: o.ExitCode, Outputs: o.Outputs,
 		Log: e.Manifest, Artifacts: e.Artifacts, ToolCaches: e.ToolCaches, Preparation: e.Preparation,
 		StartedAt: e.StartedAt, FinishedAt: o.FinishedAt, ImageDigest: e.Handle.ImageDigest, Usage: e.Usage,
-		UnsavedCaches: left.unsaved, Caches: left.results, Images: w.imageResults(),
+		Caches: w.cacheResults(), Images: w.imageResults(),
 	}
 	if e.Handle.ServiceDigests != "" {
 		r.ServiceDigests = strings.Fields(e.Handle.ServiceDigests)

@@ -172,7 +172,7 @@ const followGrace = 10 * time.Second
 
 var (
 	_ runtime.Runtime = (*Runtime)(nil)
-	_ runtime.Sweeper = (*Runtime)(nil)
+	_ runtime.Runtime = (*Runtime)(nil)
 )
 
 // New returns a Runtime. It does not contact the engine.

@@ -99,3 +99,6 @@ func createReadOnlyMountPoints(mounts []mount.Mount) error {
 	}
 	return nil
 }
+
+// CanAlias implements runtime.Runtime. An alias is one more mount of the container.
+func (*Runtime) CanAlias() bool { return true }

@@ -23,7 +23,7 @@ import (
 // labelStepService holds the id of a step's service.
 const labelStepService = "io.slipway.step-service"
 
-var _ runtime.ServiceRunner = (*Runtime)(nil)
+var _ runtime.Containers = (*Runtime)(nil)
 
 func serviceName(attempt ci.AttemptID, id string) string { return containerName(attempt) + "-" + id }
 
@@ -110,7 +110,7 @@ func unready(format string, args ...any) error {
 	return &runtime.Problem{Reason: ci.ReasonServiceUnready, Err: fmt.Errorf(format, args...)}
 }
 
-// StartService implements runtime.ServiceRunner.
+// StartService implements runtime.Containers.
 func (r *Runtime) StartService(ctx context.Context, attempt ci.AttemptID, svc runtime.Service) error {
 	id := serviceName(attempt, svc.ID)
 	starting, cancel := r.withRequestTimeout(ctx)
@@ -172,12 +172,12 @@ func serviceExit(c container.InspectResponse) string {
 	return fmt.Sprintf("exited with code %d", c.State.ExitCode)
 }
 
-// ServiceLog implements runtime.ServiceRunner.
+// ServiceLog implements runtime.Containers.
 func (r *Runtime) ServiceLog(ctx context.Context, attempt ci.AttemptID, id string, sink runtime.Sink) (exit string, err error) {
 	return r.serviceLog(ctx, attempt, id, &logPosition{}, sink)
 }
 
-// ServiceLogAfter implements runtime.ServiceFollower.
+// ServiceLogAfter implements runtime.Containers.
 func (r *Runtime) ServiceLogAfter(ctx context.Context, attempt ci.AttemptID, id string, after runtime.Cursor, sink runtime.Sink) error {
 	at, err := parseCursor(after)
 	if err == nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-var _ runtime.Sampler = (*Runtime)(nil)
+var _ runtime.Runtime = (*Runtime)(nil)
 
 // Sample reads the container's cgroups directly, after one inspection to locate them. Each request
 // to the engine's statistics API would take a second.
@@ -42,7 +42,7 @@ func (r *Runtime) Sample(ctx context.Context, h runtime.Handle) (ci.Usage, error
 	return g.Usage()
 }
 
-var _ runtime.DiskMeter = (*Runtime)(nil)
+var _ runtime.Containers = (*Runtime)(nil)
 
 // Written sums up the writable layers of the step's container, its services, and the
 // containers that it has started through its Docker socket.

@@ -61,7 +61,7 @@ type Runtime struct {
 
 var (
 	_ runtime.Runtime = (*Runtime)(nil)
-	_ runtime.Sweeper = (*Runtime)(nil)
+	_ runtime.Runtime = (*Runtime)(nil)
 )
 
 // New returns a Runtime and creates its root directory.

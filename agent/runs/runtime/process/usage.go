@@ -11,7 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-var _ runtime.Sampler = (*Runtime)(nil)
+var _ runtime.Runtime = (*Runtime)(nil)
 
 // Sample sums the usage of the step's processes. It prefers the cgroup's memory figure, which
 // counts shared pages only once.

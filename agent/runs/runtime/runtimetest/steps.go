@@ -120,13 +120,9 @@ func testUsage(t *testing.T, b *bench) {
 	s := b.spec(`x=$(head -c 24000000 /dev/zero | tr '\0' x); while :; do :; done`)
 	s.Resources = ci.Resources{Memory: 256 << 20}
 	h := b.start(s)
-	sampler, ok := b.rt.(runtime.Sampler)
-	if !ok {
-		t.Fatal("the runtime cannot tell what a step uses")
-	}
 	var most ci.Usage
 	until(t, "20 MB and 200 ms of cpu in use", func() bool {
-		u, err := sampler.Sample(b.ctx(), h)
+		u, err := b.rt.Sample(b.ctx(), h)
 		if err != nil {
 			t.Fatalf("Sample: %v", err)
 		}
@@ -142,7 +138,7 @@ func testUsage(t *testing.T, b *bench) {
 	if err := b.rt.Stop(b.ctx(), h, "SIGKILL", 0); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := sampler.Sample(b.ctx(), h); ci.KindOf(err) != ci.NotFound {
+	if _, err := b.rt.Sample(b.ctx(), h); ci.KindOf(err) != ci.NotFound {
 		t.Errorf("Sample of what has ended: got %v, want not found", err)
 	}
 	t.Logf("seen: %s of cpu, %s", most.CPU, ci.Size(most.MaxMemory))

@@ -70,7 +70,7 @@ func (a *agent) start() {
 	line := &lineOf{}
 	sup, err := supervisor.New(supervisor.Deps{
 		Dir: a.dir, BootID: a.boot, Runtimes: map[string]runtime.Runtime{executor: a.engine},
-		Session: line, Workspaces: folders{a.dir}, Caches: noCaches{}, Logs: logsOf{ship}, Store: ship, Trouble: ship.Trouble,
+		Session: line, Workspaces: folders{dir: a.dir}, Caches: noCaches{}, Logs: logsOf{ship}, Store: ship, Trouble: ship.Trouble,
 		Boottime: a.boottime, Log: log,
 	})
 	if err != nil {
@@ -153,38 +153,19 @@ func (l *lineOf) Accept(ctx context.Context, attempt ci.AttemptID, fence uint64)
 }
 
 func (l *lineOf) Report(ctx context.Context, r wire.Report) (bool, error) {
-	return l.s.Report(ctx, wire.Report(r))
+	return l.s.Report(ctx, r)
 }
 
 type workOf struct {
-	s *supervisor.Supervisor
+	*supervisor.Supervisor
 	w *world
-}
-
-func (w workOf) Set(at wire.Index, full bool, assigned []wire.Assignment, removed []ci.AttemptID) {
-	all := make([]wire.Assignment, 0, len(assigned))
-	for _, a := range assigned {
-		all = append(all, wire.Assignment(a))
-	}
-	w.s.Set(wire.Index(at), full, all, removed)
 }
 
 func (w workOf) Fencing(after, grace time.Duration) {
 	if w.w.broken.unfenced {
 		after = 1000 * time.Hour
 	}
-	w.s.Fencing(after, grace)
-}
-
-func (w workOf) Acked(sent time.Duration) { w.s.Acked(sent) }
-func (w workOf) Seen() wire.Index         { return wire.Index(w.s.Seen()) }
-
-func (w workOf) Progress() []wire.Progress {
-	var all []wire.Progress
-	for _, p := range w.s.Progress() {
-		all = append(all, wire.Progress(p))
-	}
-	return all
+	w.Supervisor.Fencing(after, grace)
 }
 
 type logsOf struct{ s *logship.Shipper }
@@ -217,23 +198,36 @@ func (b bucketOf) Get(ctx context.Context, key string, off, n int64) (io.ReadClo
 	return b.a.w.bucket.Get(ctx, key, off, n)
 }
 
+func (b bucketOf) List(ctx context.Context, prefix, after string) ([]objectstore.Object, error) {
+	if err := b.a.gate.pass(); err != nil {
+		return nil, err
+	}
+	return b.a.w.bucket.List(ctx, prefix, after)
+}
+
 // folders are workspaces of steps that need none.
-type folders struct{ dir string }
+type folders struct {
+	supervisor.Workspaces // for the methods that only caches and carried workspaces need
+	dir                   string
+}
 
 func (folders) Date(context.Context, ci.AttemptID) error { return nil }
 
-func (f folders) Prepare(context.Context, *wire.Assignment, func(string)) (supervisor.Workspace, error) {
+func (f folders) Prepare(context.Context, *wire.Assignment, []ci.GitCredential, string, func(string)) (supervisor.Workspace, error) {
 	return supervisor.Workspace{Dir: filepath.Join(f.dir, "work")}, nil
 }
 
 func (folders) Adopt(ci.AttemptID, supervisor.Workspace) {}
 func (folders) Release(ci.AttemptID) error               { return nil }
 
-type noCaches struct{}
+// noCaches has the methods that the supervisor calls for a step without caches.
+type noCaches struct{ supervisor.Caches }
 
 func (noCaches) Acquire(context.Context, *wire.Assignment, string, func(string)) ([]supervisor.CacheLease, error) {
 	return nil, errors.New("the sim has no caches")
 }
 
 func (noCaches) Adopt(*wire.Assignment, []supervisor.CacheLease) {}
+func (noCaches) Unmount(ci.AttemptID)                            {}
+func (noCaches) HandOver(context.Context, ci.AttemptID)          {}
 func (noCaches) Release(ci.AttemptID, bool)                      {}

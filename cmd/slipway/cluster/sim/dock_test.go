@@ -322,3 +322,10 @@ func (e *dock) List(context.Context) (map[ci.AttemptID]runtime.Handle, error) {
 	}
 	return all, nil
 }
+
+func (*dock) Sweep(context.Context) error { return nil }
+func (*dock) CanAlias() bool              { return true }
+
+func (*dock) Sample(context.Context, runtime.Handle) (ci.Usage, error) {
+	return ci.Usage{}, ci.Errorf(ci.NotFound, "the sim measures nothing")
+}
