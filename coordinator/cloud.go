@@ -2,11 +2,8 @@ package coordinator
 
 import (
 	"context"
-	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/aws/cloud"
-	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 )
@@ -39,21 +36,4 @@ func (c *coordinator) agentSTSProblem() func() error {
 		return nil
 	}
 	return c.agentSTS.Problem
-}
-
-// recordCapabilities runs on the leader. With AgentSTS it raises the state format level, below which
-// the state cannot say which agents are too old for temporary credentials.
-func (c *coordinator) recordCapabilities(ctx context.Context) error {
-	for c.cfg.AgentSTS && c.store.View().Level() < state.CapabilityLevel {
-		// The op names no agent and changes nothing, but it needs the level.
-		if c.checkStarted() == nil {
-			if _, err := c.node.Propose(ctx, state.Command{Actor: ci.System, Op: &state.SetCapabilities{}}); err != nil {
-				c.cfg.Log.DebugContext(ctx, "cannot record the capabilities of agents yet", "error", err)
-			}
-		}
-		if !retry.Pause(ctx, time.Second) {
-			return nil
-		}
-	}
-	return nil
 }

@@ -37,7 +37,6 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("stacks", c.reconcileStacks)
 	g.Add("AWS checks", c.awsChecks.Run)
 	g.Add("certificates", c.orderCertificates)
-	g.Add("agent capabilities", c.recordCapabilities)
 	g.Add("liveness", c.dispatch.Liveness)
 	g.Add("events", c.events.Run)
 	g.Add("triggers", c.repos.triggers.Run)

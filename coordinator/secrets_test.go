@@ -15,7 +15,6 @@ func TestWrappingKeyReachesEveryCoordinator(t *testing.T) {
 	t.Parallel()
 	f := newTestCluster(t, func(*Config) {})
 	first := f.leader()
-	// The first secret raises the log level, which needs every member.
 	if _, err := first.wired().vault.Seal(t.Context(), "default", "warm-up", []byte("x")); err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -32,7 +31,7 @@ func (a *API) stsWarnings(ctx context.Context) []string {
 // oldAgentWarnings names the agents that cannot use temporary S3 credentials.
 func (a *API) oldAgentWarnings() (warnings []string) {
 	v := a.cfg.Store.View()
-	if a.cfg.AgentSTSProblem == nil || v.Level() < state.CapabilityLevel {
+	if a.cfg.AgentSTSProblem == nil {
 		return nil
 	}
 	var old []string

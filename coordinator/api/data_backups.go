@@ -188,7 +188,7 @@ func (b backupService) StartRestore(ctx context.Context, req *pb.StartRestoreReq
 	if err := b.a.claimKey(ctx, tenant, keysOfData); err != nil {
 		return nil, err
 	}
-	op := &state.StartRestore{ID: transferID("restore", ref, tenant, req.GetIdempotencyKey()), Volume: ref, Backup: backup.ID, At: at, Retain: true}
+	op := &state.StartRestore{ID: transferID("restore", ref, tenant, req.GetIdempotencyKey()), Volume: ref, Backup: backup.ID, At: at}
 	op.Using = req.GetUsing()
 	if !slices.Contains([]string{"", state.UsingBackup, state.UsingCurrent}, op.Using) {
 		return nil, ci.FieldErrorf(ci.Invalid, "using", "%q is neither backup nor current", ci.Cut(op.Using, maxName))

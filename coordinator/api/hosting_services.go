@@ -162,7 +162,6 @@ func (h hostingService) ScaleService(ctx context.Context, req *pb.ScaleServiceRe
 	if current := v.Deployment(s.Key, s.Current); req.Replicas == nil && current != nil {
 		op.Replicas = current.Config.Replicas
 	}
-	op.Pauses = op.Replicas == 0
 	if err := h.a.cfg.Pipelines.CheckOperation(ctx, s.Key, policy.OperationScale, h.a.cfg.Caller(ctx).owner()); err != nil {
 		return nil, err
 	}

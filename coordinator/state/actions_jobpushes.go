@@ -54,7 +54,7 @@ type RecordJobPush struct {
 	// Object is the ref's new value: zeros for a deletion, and empty for the tag of a release.
 	Object string `json:",omitempty"`
 	// Contributors are the logins of everyone who has influenced the run, one on each line.
-	Contributors string `json:",omitempty" level:"5" optional:"true"`
+	Contributors string `json:",omitempty"`
 }
 
 // Name returns "actions.push".

@@ -44,7 +44,7 @@ type ActionsSettings struct {
 	Allow   []string           `json:",omitempty"`
 	Runners []ci.ActionsRunner `json:",omitempty"`
 	// PublicToken is sent for the repositories that would otherwise be fetched anonymously from Host.
-	PublicToken *ci.Sealed `json:",omitempty" level:"8"`
+	PublicToken *ci.Sealed `json:",omitempty"`
 }
 
 // The table has at most one row, under the empty key.

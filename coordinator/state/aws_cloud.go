@@ -28,7 +28,7 @@ type RecordBucket struct {
 	Tenant      ci.TenantID
 	Environment string
 	Resource    string
-	Location    service.AWSLocation `json:",omitzero" level:"5"`
+	Location    service.AWSLocation `json:",omitzero"`
 }
 
 // Name returns "bucket.create".

@@ -61,7 +61,7 @@ type RecordImageChange struct {
 	Tenant        ci.TenantID
 	Action        string // image.push, image.move, image.delete, image.collect
 	Before, After string
-	Run           ci.RunID `json:",omitempty" level:"5" optional:"true"`
+	Run           ci.RunID `json:",omitempty"`
 }
 
 // Name returns "audit.image".

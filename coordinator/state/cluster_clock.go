@@ -7,8 +7,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// ClockLevel is the log level from which ops allow for a wall clock that has been wrong.
-const ClockLevel = 9
+// clockLevel is the log level from which ops allow for a wall clock that has been wrong.
+const clockLevel = 9
 
 // TrackClock makes the store record the steps of the log's wall time, for View.Clock. interval is the longest time
 // between two entries while there is a leader. Call it before the first entry is applied.
@@ -27,10 +27,10 @@ func (s *Store) observeClock(stamp Stamp) bool {
 	return step != 0
 }
 
-// invalid reports whether the stored time of a past event is in the future. It is false below ClockLevel, so
+// invalid reports whether the stored time of a past event is in the future. It is false below clockLevel, so
 // that ops can use it.
 func (v *View) invalid(t, now time.Time) bool {
-	return v.Level() >= ClockLevel && walltime.FutureOnAnyNode(t, now)
+	return v.Level() >= clockLevel && walltime.FutureOnAnyNode(t, now)
 }
 
 // sweepTime returns the wall time up to which expired rows are deleted, in the unit of sinceEpoch.

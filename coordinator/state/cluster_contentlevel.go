@@ -7,7 +7,7 @@ import (
 )
 
 // contentLevel returns the highest level among the stored fields that v uses.
-// A field states its level in a tag, `level:"3"`, and is omitted from the
+// A field states its level in a tag, `level:"10"`, and is omitted from the
 // encoding while it is empty, so older coordinators can read values that do
 // not use it.
 func contentLevel(v reflect.Value) int {

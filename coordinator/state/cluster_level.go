@@ -10,6 +10,10 @@ import (
 // snapshots. The first change to the stored schema after a release raises it.
 const Level = 9
 
+// BaseLevel is the previous release's Level. A cluster is raised to it before this binary proposes anything else, so only
+// the fields of later levels have a tag. Ops still apply at the lower levels, because old logs must replay unchanged.
+const BaseLevel = 9
+
 // levels maps an op's name to the level that introduced it. Ops of level 0 are omitted.
 var levels = map[string]int{
 	"agent.leave":    1,
@@ -49,6 +53,16 @@ func Needs(op Op) int {
 		return max(need, o.Level)
 	}
 	return need
+}
+
+// Prefers returns the level from which an op has all its events and effects, or 0 if that is the level that it needs.
+// The op is also valid below that level, so a cluster that cannot be raised applies it without them.
+func Prefers(op Op) int {
+	preferring, ok := op.(interface{ PreferredLevel() int })
+	if !ok {
+		return 0
+	}
+	return preferring.PreferredLevel()
 }
 
 // RaiseLevel raises the cluster's log level, which admits that level's ops and fields to the log. The level never

@@ -138,6 +138,9 @@ func TestStoredSchemaOnlyGrowsByOneLevel(t *testing.T) {
 		}
 	}
 	next := nextLevel(t)
+	if BaseLevel != next-1 && !recordsRelease() {
+		t.Errorf("BaseLevel is %d, want the released level %d", BaseLevel, next-1)
+	}
 	if Level != next-1 && Level != next {
 		t.Errorf("Level is %d, want the released level %d or the next one", Level, next-1)
 	}

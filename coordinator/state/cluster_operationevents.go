@@ -14,41 +14,6 @@ import (
 // operationEventLevel is the log level from which the changes to a service that are no deployment have events.
 const operationEventLevel = 6
 
-// Prefers returns the level from which an op has all its events and effects, or 0 if that is the level that it needs.
-// The op is also valid below that level, so a cluster that cannot be raised applies it without them.
-func Prefers(op Op) int {
-	switch o := op.(type) {
-	case *PutScaleGroup, *ChangeScaledHosts:
-		return evidenceLevel
-	case *RetryRun:
-		return retryLevel
-	case *PutEnvironment:
-		if !o.Create { // a new environment has no services
-			return operationEventLevel
-		}
-	case *AdvanceRepo:
-		if recordsMerge(o) {
-			return attributionLevel
-		}
-	case *DecidePromotion:
-		return attributionLevel
-	case *RecordHealth:
-		if o.Key.Resource() != "" {
-			return operationEventLevel
-		}
-	case *RetryNotification:
-		if strings.HasPrefix(o.ID, noticeMark) { // see readdress
-			return operationEventLevel
-		}
-	case *ScaleService, *ScaleProcess, *AutoscaleService, *ResumeAutoscaling, *StartJob, *CancelJob,
-		*RemoveService, *RetireService, *ReinstateService, *RemoveEnvironment,
-		*ApplyPolicy, *RemovePolicy, *ReserveDomain, *ReleaseDomain,
-		*DeleteVolume, *UndoVolume, *StartRestore, *StartMove, *DeployDatabase, *RotateDatabasePassword, *StartBackup:
-		return operationEventLevel
-	}
-	return 0
-}
-
 func (x *tx) hasOperationEvents() bool { return x.t.level.Level >= operationEventLevel }
 
 func (x *tx) announceOperation(e serviceEvent) {

@@ -175,9 +175,6 @@ func TestOperationEvents(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if Prefers(c.op) != operationEventLevel {
-				t.Errorf("%s does not raise the cluster to the level of its events", c.op.Name())
-			}
 			for level, want := range map[int]string{operationEventLevel: c.want, operationEventLevel - 1: ""} {
 				w := operatedWorld(t, level)
 				for _, op := range c.setUp {

@@ -6,10 +6,6 @@ import "reflect"
 // `optional:"true"` and a level above the given one. The system fills in such a field
 // during ordinary use, so it must not cause a refusal while the cluster has older members.
 func WithoutOptional(op Op, level int) Op {
-	_, isClaim := op.(*ClaimKey)
-	if isClaim && level < claimLevel {
-		return &Tick{} // all of it is optional
-	}
 	return withoutOptional(reflect.ValueOf(op), level).Interface().(Op)
 }
 

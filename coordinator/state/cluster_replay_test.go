@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,11 +15,12 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/version"
 )
 
-// releasedLogs has logs with what the last release made of each entry, as compressed CBOR.
-// Record it at a release, and only then, with SLIPWAY_RELEASE=1.
-const releasedLogs = "testdata/released-logs.zst"
+// releasedLogs has one file for each release, with logs and what that release made of each entry, as compressed CBOR.
+// That of 0.8.0 has logs at all levels up to its own. SLIPWAY_RELEASE=1 adds the file of version.Previous.
+const releasedLogs = "testdata/released-logs"
 
 // recordedLog is the log of one cluster.
 type recordedLog struct {
@@ -147,7 +149,7 @@ func (e entryEffect) compare(released entryEffect) error {
 		if got.Result != want.Result {
 			return fmt.Errorf("the result is %s, and the release's was %s (command %d)", got.Result, want.Result, i+1)
 		}
-		if got.Needs != want.Needs {
+		if max(got.Needs, BaseLevel) != max(want.Needs, BaseLevel) {
 			return fmt.Errorf("command %d needs level %d, and needed %d in the release", i+1, got.Needs, want.Needs)
 		}
 	}
@@ -260,7 +262,7 @@ func writeReleasedLogs(t *testing.T, logs []*recordedLog) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = os.WriteFile(releasedLogs, z.EncodeAll(encoded(logs), nil), 0o644)
+	err = os.WriteFile(filepath.Join(releasedLogs, version.Previous+".zst"), z.EncodeAll(encoded(logs), nil), 0o644)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -268,7 +270,19 @@ func writeReleasedLogs(t *testing.T, logs []*recordedLog) {
 
 func readReleasedLogs(t *testing.T) (logs []*recordedLog) {
 	t.Helper()
-	packed, err := os.ReadFile(releasedLogs)
+	files, err := os.ReadDir(releasedLogs)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		logs = append(logs, readLogFile(t, filepath.Join(releasedLogs, file.Name()))...)
+	}
+	return logs
+}
+
+func readLogFile(t *testing.T, name string) (logs []*recordedLog) {
+	t.Helper()
+	packed, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}

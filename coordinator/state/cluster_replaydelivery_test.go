@@ -128,7 +128,7 @@ func (g *logGenerator) build(v *View) {
 	if g.oneIn(8) {
 		run.Manual = slices.Repeat([]ci.ManualInput{{Kind: ci.InputParams, By: user, What: "set p"}}, oneOf(g, 1, maxManualInputs))
 	}
-	if g.level >= scalingLevel && g.oneIn(8) {
+	if g.oneIn(8) {
 		run.Debug = &ci.DebugRun{Run: "original", Lacks: []string{"secret key"}, Link: run.Trigger}
 		run.Trigger = nil
 		run.Trust = ci.TrustMember
@@ -140,16 +140,12 @@ func (g *logGenerator) build(v *View) {
 func (g *logGenerator) playRun(run ci.Run) {
 	step := def("s")
 	step.Secrets = []ci.SecretRef{{Name: "key", Env: "KEY"}}
-	if g.level >= retryLevel {
-		step.Secrets = append(step.Secrets, ci.SecretRef{Name: "absent", Env: "ABSENT", Optional: true})
-	}
+	step.Secrets = append(step.Secrets, ci.SecretRef{Name: "absent", Env: "ABSENT", Optional: true})
 	notify := ci.NotifyTarget{Kind: ci.NotifySlack, Address: "#ci", Secret: "s", Events: []ci.NotifyEvent{ci.NotifyRunFinished}}
 	run.ID = ci.RunID(g.newID())
 	run.WorkflowHash = g.putWorkflow(&ci.Workflow{Name: "ci", Steps: []ci.Step{step}, Notify: []ci.NotifyTarget{notify}})
-	if g.level >= claimLevel {
-		run.Labels = oneOf(g, nil, map[string]string{"ticket": "7"})
-	}
-	create := &CreateRun{Run: run, Numbered: g.level > hostingLevel, Request: g.commit()}
+	run.Labels = oneOf(g, nil, map[string]string{"ticket": "7"})
+	create := &CreateRun{Run: run, Numbered: true, Request: g.commit()}
 	g.proposeCommand(Command{Key: oneOf(g, "", g.newID()), Actor: oneOf(g, user, ci.System), Op: create})
 	end := &EndStep{Run: run.ID, Step: step.ID, Generation: 1, State: oneOf(g, ci.StepPassed, ci.StepSkipped, ci.StepFailed)}
 	if end.State == ci.StepPassed {
@@ -193,10 +189,7 @@ func (g *logGenerator) passAttempt(run ci.RunID, step string) ci.AttemptID {
 		item.ClearNote = g.oneIn(2)
 		g.propose(&Progress{Items: []ProgressItem{waiting, item}})
 	}
-	var caches []ci.ToolCacheUse
-	if g.level >= scalingLevel {
-		caches = []ci.ToolCacheUse{{Tool: "go", Hits: 2, Misses: 1}}
-	}
+	caches := []ci.ToolCacheUse{{Tool: "go", Hits: 2, Misses: 1}}
 	g.propose(&ReportAttempt{
 		Run: run, Step: step, Attempt: id, Fence: fence, Agent: agent.ID, Incarnation: agent.Incarnation,
 		Phase: PhaseFinal, Outcome: ci.AttemptSucceeded, Exited: true, ToolCaches: caches,

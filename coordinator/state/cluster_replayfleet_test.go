@@ -9,9 +9,6 @@ import (
 
 // This file has the simulated actions on scaling groups and on the health of hosts.
 
-// scalingLevel is the first level with scaling groups, withdrawals, tool caches and shells.
-const scalingLevel = 6
-
 // playFleet adds about n entries. Scaled hosts have logs of their own, because a host needs many commands.
 func (g *logGenerator) playFleet(n int) {
 	end := len(g.log.Entries) + n

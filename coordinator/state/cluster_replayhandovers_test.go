@@ -12,9 +12,6 @@ import (
 
 // This file has the simulated actions on renamed services, failing requests, workspaces and wrong clocks.
 
-// handoverLevel is the first level with handovers, failing requests, workspaces and corrections for wrong clocks.
-const handoverLevel = 9
-
 // playHandovers adds about n entries.
 func (g *logGenerator) playHandovers(n int) {
 	end := len(g.log.Entries) + n

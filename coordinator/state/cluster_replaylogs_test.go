@@ -14,75 +14,53 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// hostingLevel is the first level with services and linked repositories.
-const hostingLevel = 3
-
-// generateLogs creates the logs of releasedLogs. A mixed cluster can be at any level up to the release's, so each has some.
+// generateLogs creates a release's logs. A mixed cluster can be at any level from BaseLevel to the release's, so each has some.
 func generateLogs(t *testing.T) (logs []*recordedLog) {
 	add := func(name string, level int, play func(*logGenerator)) {
-		g := newLogGenerator(t, name, level)
+		g := newLogGenerator(t, fmt.Sprintf("%s at %d", name, level), level)
 		play(g)
 		logs = append(logs, g.record())
 	}
-	add("golden", 0, (*logGenerator).playGolden)
-	for level := range Level + 1 {
-		add(fmt.Sprintf("variations at %d", level), level, (*logGenerator).playVariations)
-		add(fmt.Sprintf("runs at %d", level), level, (*logGenerator).playRuns)
-		if level < hostingLevel {
-			continue
-		}
-		// The release's own level matters most, because a cluster is usually at it when the upgrade begins.
-		seeds := 3
-		if level == Level {
-			seeds = 4
-		}
-		for seed := range seeds {
-			add(fmt.Sprintf("platform %d at %d", seed, level), level, func(g *logGenerator) {
-				g.setUpPlatform()
-				g.playPlatform(1000)
-			})
-		}
-		add(fmt.Sprintf("restored at %d", level), level, func(g *logGenerator) {
+	addPlatform := func(name string, level int, play func(*logGenerator, int), entries int) {
+		add(name, level, func(g *logGenerator) {
 			g.setUpPlatform()
-			g.playPlatform(500)
-			for range 4 { // so that several services have a volume
-				g.rollBack(g.store.View())
-			}
-			g.restoreIntoNewCluster()
-			g.transferBeforeReports()
-			g.playPlatform(300)
+			play(g, entries)
 		})
-		if level >= scalingLevel {
-			add(fmt.Sprintf("fleet at %d", level), level, func(g *logGenerator) {
-				g.setUpPlatform()
-				g.playFleet(1500)
-			})
-			add(fmt.Sprintf("retries at %d", level), level, func(g *logGenerator) {
-				g.setUpPlatform()
-				g.playRetries(1200)
-			})
-		}
-		if level >= rotationLevel {
-			add(fmt.Sprintf("rotations at %d", level), level, func(g *logGenerator) {
-				g.setUpPlatform()
-				g.playRotations(1500)
-			})
-		}
-		if level >= handoverLevel {
-			add(fmt.Sprintf("handovers at %d", level), level, func(g *logGenerator) {
-				g.setUpPlatform()
-				g.playHandovers(2500)
-			})
-		}
 	}
-	add("rising", hostingLevel, func(g *logGenerator) {
-		g.setUpPlatform()
-		for level := hostingLevel; level <= Level; level++ {
-			g.raise(level)
-			g.playPlatform(500)
+	add("golden", 0, (*logGenerator).playGolden)
+	for level := BaseLevel; level <= Level; level++ {
+		add("variations", level, (*logGenerator).playVariations)
+		add("runs", level, (*logGenerator).playRuns)
+		for seed := range 4 {
+			addPlatform(fmt.Sprint("platform ", seed), level, (*logGenerator).playPlatform, 1000)
 		}
-	})
+		addPlatform("restored", level, (*logGenerator).playRestore, 500)
+		addPlatform("fleet", level, (*logGenerator).playFleet, 1500)
+		addPlatform("retries", level, (*logGenerator).playRetries, 1200)
+		addPlatform("rotations", level, (*logGenerator).playRotations, 1500)
+		addPlatform("handovers", level, (*logGenerator).playHandovers, 2500)
+	}
+	addPlatform("rising", BaseLevel, (*logGenerator).playRising, 500)
 	return logs
+}
+
+// playRestore adds about n entries, restores the state into a new cluster, and continues there.
+func (g *logGenerator) playRestore(n int) {
+	g.playPlatform(n)
+	for range 4 { // so that several services have a volume
+		g.rollBack(g.store.View())
+	}
+	g.restoreIntoNewCluster()
+	g.transferBeforeReports()
+	g.playPlatform(300)
+}
+
+// playRising adds about n entries at each level.
+func (g *logGenerator) playRising(n int) {
+	for level := BaseLevel; level <= Level; level++ {
+		g.raise(level)
+		g.playPlatform(n)
+	}
 }
 
 // logGenerator proposes commands as a leader does, to a cluster whose members allow no higher level.

@@ -105,7 +105,7 @@ func (g *logGenerator) registerHost(id ci.AgentID) {
 	if id != "old" {
 		agent.Capabilities = append(agent.Capabilities, ci.CapDataCare, ci.CapLivePassword)
 	}
-	if id == "west" && g.level >= PlatformLevel {
+	if id == "west" {
 		agent.Tags = map[string]string{ci.TagArch: "arm64"}
 	}
 	g.propose(&RegisterAgent{Agent: agent})
@@ -178,20 +178,19 @@ func (g *logGenerator) commit() string { return fmt.Sprint("commit", g.IntN(4)) 
 
 func (g *logGenerator) serviceConfig() service.Config {
 	c := service.Config{Replicas: 1, Port: 80}
-	hasData := g.level > hostingLevel
 	if g.oneIn(2) {
 		c.Resources = ci.Resources{MilliCPU: 100, Memory: 128 << 20}
 	}
 	if g.oneIn(2) {
 		c.Volumes = []service.Mount{{Name: "files", Path: "/files"}}
 	}
-	if hasData && len(c.Volumes) > 0 && g.oneIn(2) {
+	if len(c.Volumes) > 0 && g.oneIn(2) {
 		c.Backups = []service.BackupPolicy{{Name: "files", Schedule: "daily", Keep: 1 + g.IntN(3)}}
 	}
-	if hasData && g.oneIn(2) {
+	if g.oneIn(2) {
 		image := fmt.Sprintf("sha256:%064d", g.IntN(2))
 		c.Databases = []service.Database{{Name: "db", Type: service.Postgres, Image: image, Resources: ci.Resources{MilliCPU: 100, Memory: 512 << 20}}}
-		c.Backups = append(c.Backups, service.BackupPolicy{Name: "db", Database: true, Schedule: "daily", Keep: 1, Continuous: g.level >= dataLevel && g.oneIn(3)})
+		c.Backups = append(c.Backups, service.BackupPolicy{Name: "db", Database: true, Schedule: "daily", Keep: 1, Continuous: g.oneIn(3)})
 	}
 	if g.oneIn(2) {
 		c.Public = true
@@ -203,11 +202,9 @@ func (g *logGenerator) serviceConfig() service.Config {
 	if g.oneIn(3) {
 		c.Peers = []service.Peer{{Name: string(oneOf(g, simulatedLinks...))}}
 	}
-	if hasData && g.oneIn(4) {
+	if g.oneIn(4) {
 		c.Notify = []ci.NotifyTarget{{Kind: ci.NotifySlack, Address: "#ops", Secret: "s", Events: []ci.NotifyEvent{ci.NotifyDeploymentFailed, ci.NotifyBackupFailed}}}
-		if g.level >= rotationLevel {
-			c.Notify[0].ProductionEvents = []ci.NotifyEvent{ci.NotifyDeploymentSucceeded}
-		}
+		c.Notify[0].ProductionEvents = []ci.NotifyEvent{ci.NotifyDeploymentSucceeded}
 	}
 	if g.oneIn(12) {
 		c = service.Config{Workflow: "deploy"}
@@ -288,9 +285,7 @@ func (g *logGenerator) rollBack(*View) {
 	key := g.serviceKey()
 	for keep := range 2 {
 		c := service.Config{Replicas: 1, Volumes: []service.Mount{{Name: "files", Path: "/files"}}}
-		if g.level > hostingLevel {
-			c.Backups = []service.BackupPolicy{{Name: "files", Schedule: "daily", Keep: 1 + keep}}
-		}
+		c.Backups = []service.BackupPolicy{{Name: "files", Schedule: "daily", Keep: 1 + keep}}
 		g.deployConfig(tenantOfLink(ci.RepoID(key.Service)), key, c)
 		g.reconcile(key)
 	}

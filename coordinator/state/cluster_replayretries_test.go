@@ -23,10 +23,8 @@ func (g *logGenerator) createDiamond() ci.RunID {
 	steps := diamond()
 	ship := &steps[3]
 	ship.If = oneOf(g, "", "steps.unit.result == 'passed'")
-	if g.level >= retryLevel {
-		ship.Status = true
-		ship.AllowFailure = oneOf(g, nil, []string{"unit"})
-	}
+	ship.Status = true
+	ship.AllowFailure = oneOf(g, nil, []string{"unit"})
 	run := ci.Run{
 		ID: ci.RunID(g.newID()), Tenant: "shop", Trust: ci.TrustProtected,
 		Source:       ci.Source{Repo: g.store.View().Repo("api").URL, SHA: g.commit(), Ref: branchPrefix + "main", Branch: "main"},

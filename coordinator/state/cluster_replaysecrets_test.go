@@ -10,9 +10,6 @@ import (
 
 // This file simulates the rotation of secrets and database passwords, and the rollbacks that follow.
 
-// rotationLevel is the first level with revoked secrets, live rotations and verified rollbacks.
-const rotationLevel = 8
-
 // playRotations adds about n entries.
 func (g *logGenerator) playRotations(n int) {
 	end := len(g.log.Entries) + n

@@ -38,9 +38,7 @@ func (g *logGenerator) startTransfer(v *View) {
 		return
 	}
 	restore := &StartRestore{ID: start.ID, Volume: ref, Backup: backup.ID, Agent: oneOf(g, "", volume.Agent), Retain: true, Replay: backup.WAL != nil}
-	if g.level >= setupLevel {
-		restore.Using = oneOf(g, "", "", UsingBackup, UsingCurrent)
-	}
+	restore.Using = oneOf(g, "", "", UsingBackup, UsingCurrent)
 	g.propose(oneOf[Op](g, start, start, restore, restore,
 		&StartTrial{ID: start.ID, Backup: backup.ID},
 		&StartMove{ID: start.ID, Key: ref.Key, From: volume.Agent, Identity: simulatedKey},

@@ -123,44 +123,6 @@ func TestEveryTableIsRegistered(t *testing.T) {
 	}
 }
 
-func TestLevelFollowsContent(t *testing.T) {
-	t.Parallel()
-	plain := &ci.Workflow{Name: "w", Steps: []ci.Step{{ID: "a", Secrets: []ci.SecretRef{}}}}
-	secret := &ci.Workflow{Name: "w", Steps: []ci.Step{{ID: "a"}, {ID: "b", Secrets: []ci.SecretRef{{Name: "s", Env: "S"}}}}}
-	packed := func(w *ci.Workflow) Op {
-		_, parts, err := PackWorkflow(w)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return &parts[0]
-	}
-	restored := func(trust ci.Trust) Op {
-		ops, err := ReturnRun(&ci.Run{ID: "r", Workflow: plain, Steps: []*ci.StepRun{{Attempts: []*ci.Attempt{{Trust: trust}}}}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return ops[len(ops)-1]
-	}
-	for name, c := range map[string]struct {
-		op   Op
-		want int
-	}{
-		"plain run":              {&CreateRun{Run: ci.Run{ID: "r"}}, 0},
-		"protected run":          {&CreateRun{Run: ci.Run{Trust: ci.TrustProtected}}, 3},
-		"run without the cache":  {WithoutOptional(&CreateRun{Run: ci.Run{NoCache: true}}, 4), 5},
-		"restricted tenant":      {&CreateTenant{Tenant: ci.Tenant{Restricted: true}}, 3},
-		"plain workflow":         {packed(plain), 0},
-		"workflow with a secret": {packed(secret), 3},
-		"plain archived run":     {restored(ci.TrustMember), 1},
-		"protected archived run": {restored(ci.TrustProtected), 3},
-		"new op":                 {&PruneSecrets{}, 3},
-	} {
-		if got := Needs(c.op); got != c.want {
-			t.Errorf("%s needs level %d, want %d", name, got, c.want)
-		}
-	}
-}
-
 // A step field that is newer than the release must keep the step from agents
 // that would ignore it.
 func TestNewStepFieldsRequireACapability(t *testing.T) {

@@ -34,7 +34,7 @@ type Stamp struct {
 	Wall    time.Time // UTC; for display and cron schedules
 	Cluster ci.ClusterTime
 	// Unsettled is how far Wall has recently jumped forward. That time does not count towards a deletion.
-	Unsettled time.Duration `json:",omitempty" level:"9"`
+	Unsettled time.Duration `json:",omitempty"`
 }
 
 // Command is a request by Actor to apply Op.

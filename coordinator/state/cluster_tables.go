@@ -23,15 +23,15 @@ type meta struct {
 	// Upgrade is the latest rolling upgrade of agents.
 	Upgrade *ci.Upgrade `cbor:",omitempty"`
 	// AuditChain is the end of the audit log's hash chain, or nil before StartAuditChain.
-	AuditChain *ci.AuditLink `json:",omitempty" level:"3"`
+	AuditChain *ci.AuditLink `json:",omitempty"`
 	// Deliveries is the last ci.Delivery.Seq that was issued.
-	Deliveries uint64 `json:",omitempty" level:"3"`
+	Deliveries uint64 `json:",omitempty"`
 	// AuditSigningKey is nil before SetAuditSigningKey.
-	AuditSigningKey *AuditSigningKey `json:",omitempty" level:"4"`
+	AuditSigningKey *AuditSigningKey `json:",omitempty"`
 	// Exported is the last event whose trace has been exported.
-	Exported EventCursor `json:",omitzero" level:"5"`
+	Exported EventCursor `json:",omitzero"`
 	// RunIDLead is the greatest CreateRun.IDLead.
-	RunIDLead time.Duration `json:",omitempty" level:"9"`
+	RunIDLead time.Duration `json:",omitempty"`
 }
 
 // tables is the entire state. The fields under "derived" are computed from the others and are not stored in

@@ -22,9 +22,9 @@ type StartBackup struct {
 	// Scheduled records a backup that cannot start as failed, instead of refusing it.
 	Scheduled bool `json:",omitempty"`
 	// Last is that of service.Transfer.
-	Last bool `json:",omitempty" level:"5"`
+	Last bool `json:",omitempty"`
 	// Files copies the volume's files although it could be dumped.
-	Files bool `json:",omitempty" level:"6" optional:"true"`
+	Files bool `json:",omitempty"`
 }
 
 // Name returns "backup.start".
@@ -160,7 +160,7 @@ type SetBackupQuota struct {
 	Tenant ci.TenantID
 	Bytes  int64
 	// Retained sets the quota of retained volumes instead.
-	Retained bool `json:",omitempty" level:"6"`
+	Retained bool `json:",omitempty"`
 }
 
 // Name returns "backup.quota".

@@ -136,7 +136,7 @@ type RotateDatabasePassword struct {
 	Key      service.Key // of the companion
 	Password ci.Sealed
 	// Live changes the password of the running server instead of restarting it, if its agent can; see startLiveRotation.
-	Live bool `json:",omitempty" level:"8" optional:"true"`
+	Live bool `json:",omitempty"`
 }
 
 // Name returns "database.rotate_password".

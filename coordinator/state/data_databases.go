@@ -31,16 +31,16 @@ type Database struct {
 	// Attempt is the ID of the owner's deployment that caused the companion's latest one.
 	Attempt string
 	// Rotation is the ID of the companion's deployment that is trying NextPassword.
-	Rotation     string    `json:",omitempty" level:"6"`
-	NextPassword ci.Sealed `json:",omitzero" level:"6"`
+	Rotation     string    `json:",omitempty"`
+	NextPassword ci.Sealed `json:",omitzero"`
 	// LiveRotation is the ID of the owner's restart that waits for the running server to accept NextPassword.
-	LiveRotation string `json:",omitempty" level:"8"`
+	LiveRotation string `json:",omitempty"`
 	// PasswordID is the service.Assignment.PasswordID of Password. It is empty until the first live rotation has ended.
-	PasswordID string `json:",omitempty" level:"8"`
+	PasswordID string `json:",omitempty"`
 	// PreviousPassword returns if the owner's restart whose ID is PasswordID does not succeed. It is set until that restart ends.
-	PreviousPassword ci.Sealed `json:",omitzero" level:"8"`
+	PreviousPassword ci.Sealed `json:",omitzero"`
 	// Purpose is set after a handover, because the passwords stay sealed for the companion's first name.
-	Purpose string `json:",omitempty" level:"9"`
+	Purpose string `json:",omitempty"`
 }
 
 // PasswordPurpose returns the purpose for which the database's passwords are sealed.

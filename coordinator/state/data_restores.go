@@ -22,13 +22,13 @@ type StartRestore struct {
 	Backup string
 	Agent  ci.AgentID `json:",omitempty"` // default: see Data.restoreHost
 
-	// Retain raises the log to the level from which the replaced volume is retained.
-	Retain bool `json:",omitempty" level:"5" optional:"true"`
+	// Retain has no effect. Stored logs have it.
+	Retain bool `json:",omitempty"`
 	// Replay and At are those of service.Transfer.
-	Replay bool      `json:",omitempty" level:"5"`
-	At     time.Time `json:",omitzero" level:"5"`
+	Replay bool      `json:",omitempty"`
+	At     time.Time `json:",omitzero"`
 	// Using is UsingBackup or UsingCurrent, and overrides the choice of what reads the backup.
-	Using string `json:",omitempty" level:"6"`
+	Using string `json:",omitempty"`
 }
 
 // Name returns "restore.start".
@@ -163,7 +163,7 @@ func (d Data) pickHost(dep *service.Deployment, present, requested ci.AgentID, e
 	env := v.Environment(dep.Key.Environment)
 	free := func(a *ci.Agent) ci.Resources { return a.Capacity.Sub(v.Load(a.ID).Resources) }
 	var architectures Architectures
-	if v.Level() >= PlatformLevel {
+	if v.Level() >= platformLevel {
 		architectures = ArchitecturesOf(v, dep)
 	}
 	var best *ci.Agent

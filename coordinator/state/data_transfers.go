@@ -19,7 +19,7 @@ func init() {
 func (x *tx) startTransfer(t *service.Transfer) {
 	t.State, t.By, t.StartedAt, t.UpdatedAt = service.TransferPending, x.actor, x.stamp.Wall, x.stamp.Wall
 	earlier := DataOf(x.view()).Transfers(t.Volume)
-	if x.t.level.Level >= ClockLevel && len(earlier) > 0 && transferRank(earlier[0]).After(t.StartedAt) {
+	if x.t.level.Level >= clockLevel && len(earlier) > 0 && transferRank(earlier[0]).After(t.StartedAt) {
 		t.Rank = transferRank(earlier[0]).Add(time.Nanosecond)
 	}
 	x.t.transfers.put(t.ID, t)
@@ -110,14 +110,14 @@ type UpdateTransfer struct {
 	Progress service.TransferProgress `json:",omitzero"`
 	Error    string                   `json:",omitempty"`
 
-	Warning string              `json:",omitempty" level:"5" optional:"true"`
-	Amended bool                `json:",omitempty" level:"5"`
-	WAL     *service.WALArchive `json:",omitempty" level:"5"`
+	Warning string              `json:",omitempty"`
+	Amended bool                `json:",omitempty"`
+	WAL     *service.WALArchive `json:",omitempty"`
 	// Inconclusive says that the failure of a trial restore says nothing about its backup.
-	Inconclusive bool `json:",omitempty" level:"5"`
+	Inconclusive bool `json:",omitempty"`
 	// Pass begins the next pass of a move or an upgrade.
-	Pass  int  `json:",omitempty" level:"5"`
-	Final bool `json:",omitempty" level:"5"`
+	Pass  int  `json:",omitempty"`
+	Final bool `json:",omitempty"`
 }
 
 // Name returns "transfer.update".

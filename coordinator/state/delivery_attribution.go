@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -11,10 +10,6 @@ import (
 
 // attributionLevel is the log level from which merged pull requests keep their titles, and deployments their approvers.
 const attributionLevel = 9
-
-func recordsMerge(o *AdvanceRepo) bool {
-	return slices.ContainsFunc(o.Heads, func(h ci.Head) bool { return h.Pull != nil && h.Pull.MergeCommit != "" })
-}
 
 // noteTitle keeps the title and the author of a merged pull request, whose head expires after a week.
 func (x *tx) noteTitle(r *ci.Repo, h *ci.Head) {

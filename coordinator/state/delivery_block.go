@@ -22,7 +22,7 @@ type OpenStep struct {
 	Generation int
 	Message    string // the rendered prompt
 	// Environment opens a GitHub Actions job, which then waits for the gates of that environment.
-	Environment string `json:",omitempty" level:"5"`
+	Environment string `json:",omitempty"`
 }
 
 // Name returns "step.open".
@@ -65,7 +65,7 @@ type DecideStep struct {
 	Reject     bool
 	Note       string
 	Fields     map[string]string
-	Supplier   *Supplier `json:",omitempty" level:"4" optional:"true"`
+	Supplier   *Supplier `json:",omitempty"`
 }
 
 // Name returns "step.approve".
@@ -146,7 +146,7 @@ type SetChild struct {
 	Reason     ci.Reason
 	Message    string
 	// Gap counts only with a terminal State.
-	Gap ci.EvidenceGap `json:",omitzero" level:"6" optional:"true"`
+	Gap ci.EvidenceGap `json:",omitzero"`
 }
 
 // Name returns "step.child".

@@ -31,8 +31,8 @@ type Contribution struct {
 	Commits []string `json:",omitempty"`
 	Updated ci.ClusterTime
 	// Title and Author describe a merged pull request.
-	Title  string `json:",omitempty" level:"9"`
-	Author string `json:",omitempty" level:"9"`
+	Title  string `json:",omitempty"`
+	Author string `json:",omitempty"`
 }
 
 var contributionTable = register(tableSpec[string, *Contribution]{

@@ -45,7 +45,7 @@ type Dependency struct {
 	Pull    PullID `json:",omitzero"`
 	Problem string `json:",omitempty"`
 	// Warning is set if Problem is about text that only resembles a Depends-On line. It closes no gate.
-	Warning bool `json:",omitempty" level:"6"`
+	Warning bool `json:",omitempty"`
 }
 
 // DependentPull is a pull request whose description names others.
@@ -58,7 +58,7 @@ type DependentPull struct {
 	// Landings has one entry for each branch that the pull request has reached.
 	Landings []Landing `json:",omitempty"`
 	// Closed is set if the pull request was closed without a merge. A cherry-pick can still ship its commits.
-	Closed bool `json:",omitempty" level:"6"`
+	Closed bool `json:",omitempty"`
 }
 
 var dependencyTable = register(tableSpec[string, *DependentPull]{
@@ -86,7 +86,7 @@ type SetDependencies struct {
 	Number      int
 	On          []Dependency `json:",omitempty"`
 	MergeCommit string       `json:",omitempty"`
-	Closed      bool         `json:",omitempty" level:"6"`
+	Closed      bool         `json:",omitempty"`
 }
 
 // Name returns "pull_request.dependencies".

@@ -198,7 +198,7 @@ type RecordBuild struct {
 	Release string `json:",omitempty"`
 	Error   string `json:",omitempty"`
 	// NewCode lets Release enter the pipeline although a later run has finished first. The leader has compared their commits.
-	NewCode bool `json:",omitempty" level:"9" optional:"true"`
+	NewCode bool `json:",omitempty"`
 }
 
 // Name returns "release.build".

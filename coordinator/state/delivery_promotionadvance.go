@@ -39,12 +39,12 @@ type AdvancePromotion struct {
 	Restores int `json:",omitempty"`
 	// RunFailure, with To equal to From, says why the state's workflow cannot run.
 	RunFailure string `json:",omitempty"`
-	// Idle is View.Idle at a success. It raises the log to GatesLevel, from which the state records that.
-	Idle bool `json:",omitempty" level:"4" optional:"true"`
+	// Idle has no effect. Stored logs have it.
+	Idle bool `json:",omitempty"`
 	// Supersede turns the cancellation of a pending promotion into Superseded.
-	Supersede bool `json:",omitempty" level:"8" optional:"true"`
+	Supersede bool `json:",omitempty"`
 	// KeepWaiting is RequestPromotion.KeepWaiting for a start.
-	KeepWaiting bool `json:",omitempty" level:"8" optional:"true"`
+	KeepWaiting bool `json:",omitempty"`
 }
 
 // Name returns "promotion.advance".

@@ -84,7 +84,7 @@ type BlockRelease struct {
 	Reason  string `json:",omitempty"`
 	Unblock bool   `json:",omitempty"`
 	// Role is the actor's role in the tenant. A block replaces one of a lower role.
-	Role ci.Role `json:",omitempty" level:"4" optional:"true"`
+	Role ci.Role `json:",omitempty"`
 }
 
 // Name returns "release.block".

@@ -13,11 +13,11 @@ import (
 // A host resolves the image tag of a waiting promotion by preparing an instance that never
 // runs. The instance exists only in the host's assignments, so every released agent can do it.
 
-func init() { addOp[ResolveImage](GatesLevel) }
+func init() { addOp[ResolveImage](gatesLevel) }
 
-// GatesLevel is the log level from which the state resolves tags ahead of a rollout, audits
+// gatesLevel is the log level from which the state resolves tags ahead of a rollout, audits
 // digests, and tracks the health of verified releases.
-const GatesLevel = 4
+const gatesLevel = 4
 
 // resolverPrefix followed by a promotion's ID is the ID of the instance that resolves its image.
 const resolverPrefix = "resolve-"
@@ -88,7 +88,7 @@ type ResolveImage struct {
 	Digest    string `json:",omitempty"`
 	Failure   string `json:",omitempty"`
 	// Platforms is service.Status.Platforms.
-	Platforms string `json:",omitempty" level:"8" optional:"true"`
+	Platforms string `json:",omitempty"`
 }
 
 // Name returns "release.resolve".
@@ -120,7 +120,7 @@ func (x *tx) pin(r *service.Release, digest string, by *ci.Agent) {
 	for _, s := range keysUnder(x.t.promotions.indexes[promotionsByRelease], r.ID+sep) {
 		x.changes.touchService(x.view().Promotion(split(s)[1]).Key)
 	}
-	if x.t.level.Level >= GatesLevel {
+	if x.t.level.Level >= gatesLevel {
 		x.record(ci.AuditEntry{
 			Action: "release.resolve", Tenant: r.Tenant, SHA: r.Source.SHA, Run: r.Run, Before: r.Image,
 			After: fmt.Sprintf("%s %s %s", r.Service, r.Name(), digest), Reason: "resolved by agent " + by.Name,

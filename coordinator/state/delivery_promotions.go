@@ -36,12 +36,12 @@ type RequestPromotion struct {
 	// which becomes the requester's own and keeps its approvals.
 	TakeOver int `json:",omitempty"`
 	// Own makes a guarded service the owner of what the release asks for. Every new request sets it.
-	Own bool `json:",omitempty" level:"5" optional:"true"`
+	Own bool `json:",omitempty"`
 	// KeepWaiting leaves the key's pending promotions to the leader, which ends each with AdvancePromotion.Supersede.
 	// It also makes a takeover the key's latest decision. Every new request sets it.
-	KeepWaiting bool `json:",omitempty" level:"8" optional:"true"`
+	KeepWaiting bool `json:",omitempty"`
 	// Repeat makes the open promotion with the same ID the key's latest decision. It reads only Older and Note of the request.
-	Repeat bool `json:",omitempty" level:"9" optional:"true"`
+	Repeat bool `json:",omitempty"`
 }
 
 // Name returns "promotion.request".
@@ -295,7 +295,7 @@ type DecidePromotion struct {
 	Reject   bool   `json:",omitempty"`
 	Note     string `json:",omitempty"`
 	// Resumes is the hold that the approval also lifts.
-	Resumes string `json:",omitempty" level:"8" optional:"true"`
+	Resumes string `json:",omitempty"`
 }
 
 // Name returns "promotion.approve".

@@ -32,14 +32,14 @@ func (v *View) Idle(k service.Key) bool {
 
 // addVerified records the verification of the release that a key runs.
 func (x *tx) addVerified(k service.Key, s *promotion.Stage, release string) {
-	idle := x.t.level.Level >= GatesLevel && x.view().Idle(k)
+	idle := x.t.level.Level >= gatesLevel && x.view().Idle(k)
 	s.Verified = latest(historylimit.Rows(keptReleases), s.Verified, promotion.Verified{Release: release, At: x.stamp.Wall, Idle: idle})
 }
 
 // trackSoak pauses the soak time of a service's current release while it has no healthy
 // instance, and restarts it if an instance has crashed since old, which may be nil.
 func (x *tx) trackSoak(old, s *service.Service) {
-	if x.t.level.Level < GatesLevel || s == nil || s.Key.Sandbox != "" {
+	if x.t.level.Level < gatesLevel || s == nil || s.Key.Sandbox != "" {
 		return
 	}
 	v, now := x.view(), x.stamp.Wall
@@ -61,7 +61,7 @@ func (x *tx) trackSoak(old, s *service.Service) {
 	switch {
 	case restarts:
 		record.At, record.Crashed = now, true
-	case paused && v.Level() >= ClockLevel && record.Paused.After(now): // the length of the pause is unknown
+	case paused && v.Level() >= clockLevel && record.Paused.After(now): // the length of the pause is unknown
 		record.At = now
 	case paused:
 		record.At = record.At.Add(now.Sub(record.Paused))

@@ -45,7 +45,7 @@ type PutPull struct {
 	Link ci.RepoID
 	Pull policy.Pull
 	// PassesPause lets an urgent pull request merge while its queue is paused.
-	PassesPause bool `json:",omitempty" level:"9"`
+	PassesPause bool `json:",omitempty"`
 }
 
 // Name returns "merge.update".
@@ -170,7 +170,7 @@ type RequestMerge struct {
 	// Comment is the ID of the comment with the command, or 0. A comment takes effect once.
 	Comment int64
 	// Priority, if set, also does what PrioritizeMerge does.
-	Priority policy.Priority `json:",omitempty" level:"4"`
+	Priority policy.Priority `json:",omitempty"`
 }
 
 // Name returns "merge.request".

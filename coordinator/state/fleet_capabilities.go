@@ -6,12 +6,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// CapabilityLevel is the log level from which agents' capabilities are recorded.
-// Recording them never raises the level, so that upgrading an agent does not
-// prevent a rollback of the coordinators.
-const CapabilityLevel = 3
-
-func init() { addOp[SetCapabilities](CapabilityLevel) }
+func init() { addOp[SetCapabilities](3) }
 
 // SetCapabilities records what an agent's session can do. It is dropped when
 // the session has ended.

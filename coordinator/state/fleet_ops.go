@@ -66,9 +66,9 @@ type DrainAgent struct {
 	Note     string
 	Deadline time.Duration // time until running steps are canceled; 0 is never
 	Stop     bool          // the agent exits once it is idle
-	MoveData bool          `json:",omitempty" level:"5"`
+	MoveData bool          `json:",omitempty"`
 	// Amend keeps the note, deadline and moves of an existing drain where the op gives none.
-	Amend bool `json:",omitempty" level:"7" optional:"true"`
+	Amend bool `json:",omitempty"`
 }
 
 // ResumeAgent makes a drained or withdrawn agent schedulable again. It does nothing to other agents.
@@ -82,8 +82,8 @@ type AgentRefuses struct {
 	Why         string
 
 	// Failing and Stopping are the fields of ci.Agent.
-	Failing  bool `json:",omitempty" level:"6" optional:"true"`
-	Stopping bool `json:",omitempty" level:"6" optional:"true"`
+	Failing  bool `json:",omitempty"`
+	Stopping bool `json:",omitempty"`
 }
 
 // LeaveAgent deregisters an agent that has shut down permanently or has been silent for too long. The agent must hold

@@ -8,12 +8,12 @@ import (
 )
 
 func init() {
-	addOp[RejoinAgent](RejoinLevel)
-	addOp[ConfirmCertificate](RejoinLevel)
+	addOp[RejoinAgent](rejoinLevel)
+	addOp[ConfirmCertificate](rejoinLevel)
 }
 
-// RejoinLevel is the log level that RejoinAgent and ConfirmCertificate need.
-const RejoinLevel = 4
+// rejoinLevel is the log level that RejoinAgent and ConfirmCertificate need.
+const rejoinLevel = 4
 
 // RejoinAgent decides whether an agent's expired certificate may be replaced. The proposer has
 // verified the certificate's signature, and that the caller has its key.
@@ -95,7 +95,7 @@ func (o *ConfirmCertificate) apply(x *tx) error {
 // markRestoredNodes keeps the expired certificates of nodes that only the snapshot knows from
 // rejoining. Such a node may have been removed after the snapshot was taken.
 func (x *tx) markRestoredNodes(now *View) {
-	if x.t.level.Level < RejoinLevel {
+	if x.t.level.Level < rejoinLevel {
 		return
 	}
 	for _, saved := range rowsOf(x.t.nodes) {

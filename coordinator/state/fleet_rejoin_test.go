@@ -20,7 +20,7 @@ func rejoinOps() []Op {
 func joinedWorld(t *testing.T) (*world, RejoinAgent) {
 	t.Helper()
 	w := newWorld(t)
-	w.must(&RaiseLevel{Level: RejoinLevel})
+	w.must(&RaiseLevel{Level: rejoinLevel})
 	w.joinToken(ci.JoinToken{ID: "t1", Hash: "h1", Role: ci.NodeAgent, Uses: 1}, time.Hour)
 	w.must(admit("n1", "k1", "h1"))
 	w.must(&RegisterAgent{Agent: agentOf("n1", 1)})

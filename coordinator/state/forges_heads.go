@@ -48,7 +48,7 @@ type AdvanceRepo struct {
 	// Statuses are checks without a run, to report on the commit of Heads[0].
 	Statuses []ci.Check `json:",omitempty"`
 	// Pushers are the logins that the forge lists as having pushed to the pull request Heads[0].
-	Pushers []string `json:",omitempty" level:"4" optional:"true"`
+	Pushers []string `json:",omitempty"`
 	// Delivery finishes the pending delivery with its Seq. Without a Seq it is a new record.
 	Delivery   *ci.Delivery `json:",omitempty"`
 	Automation *Automation  `json:",omitempty"`
@@ -64,7 +64,7 @@ type AdvanceRepo struct {
 type Automation struct {
 	Schedules []ci.RepoSchedule
 	Listeners []ci.RepoListener
-	Workflows []ci.RepoWorkflow `json:",omitempty" level:"4" optional:"true"`
+	Workflows []ci.RepoWorkflow `json:",omitempty"`
 }
 
 // Name returns "repo.advance".

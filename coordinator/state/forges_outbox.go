@@ -34,9 +34,9 @@ type Report struct {
 	Version uint64 // index of the log entry of the latest change
 	Changed ci.ClusterTime
 	// Placement, with Commit and the name in Check, is the service and environment that the status shows.
-	Placement service.Key `json:",omitzero" level:"5"`
+	Placement service.Key `json:",omitzero"`
 	// Step, with Commit and Check, is the step of the check's run that the status shows.
-	Step string `json:",omitempty" level:"7"`
+	Step string `json:",omitempty"`
 }
 
 // Key identifies the status or comment among all reports.

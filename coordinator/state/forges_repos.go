@@ -187,7 +187,7 @@ type SetRepoError struct {
 	ID     ci.RepoID
 	Report bool
 	Text   string
-	Merges bool `json:",omitempty" level:"6"`
+	Merges bool `json:",omitempty"`
 }
 
 // Name returns "repo.error".

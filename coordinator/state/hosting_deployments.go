@@ -32,7 +32,7 @@ type StartDeployment struct {
 	// Restores is the deployment that KindRollback restores; 0 is View.RollbackTarget.
 	Restores int `json:",omitempty"`
 	// CurrentSecrets gives KindRollback the current secret versions instead of those of Restores.
-	CurrentSecrets bool `json:",omitempty" level:"8"`
+	CurrentSecrets bool `json:",omitempty"`
 	// Supersede cancels a rollout in progress, which is otherwise a conflict.
 	Supersede  bool          `json:",omitempty"`
 	KeepFailed time.Duration `json:",omitempty"`

@@ -26,7 +26,7 @@ type PutEnvironment struct {
 	Environment service.Environment
 	Create      bool
 	// LeaveBuckets allows a change of the AWS account or region although unused buckets stay behind.
-	LeaveBuckets bool `json:",omitempty" level:"5"`
+	LeaveBuckets bool `json:",omitempty"`
 }
 
 // Name returns "environment.put".

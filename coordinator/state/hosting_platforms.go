@@ -11,8 +11,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
-// PlatformLevel is the log level from which the state knows the platforms of releases and attempts.
-const PlatformLevel = 8
+// platformLevel is the log level from which the state knows the platforms of releases and attempts.
+const platformLevel = 8
 
 // Architectures is the rule for the hosts of a deployment's new instances and volumes. The zero value accepts every host.
 type Architectures struct {

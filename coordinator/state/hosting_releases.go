@@ -25,9 +25,9 @@ type CreateRelease struct {
 	Release service.Release
 	// Claim takes the name over if its owner has abandoned it, and keeps the peers and callers
 	// of existing deployments from passing to the new owner. Every new request sets it.
-	Claim bool `json:",omitempty" level:"4" optional:"true"`
-	// Announce raises the log to the level from which a release is an event. Every new request sets it.
-	Announce bool `json:",omitempty" level:"5" optional:"true"`
+	Claim bool `json:",omitempty"`
+	// Announce has no effect. Stored logs have it.
+	Announce bool `json:",omitempty"`
 }
 
 // Name returns "release.create".

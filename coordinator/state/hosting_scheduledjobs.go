@@ -164,7 +164,7 @@ type StartJob struct {
 	Deployment int      `json:",omitempty"`
 	Command    []string `json:",omitempty"`
 	Terminal   bool     `json:",omitempty"`
-	Volumes    bool     `json:",omitempty" level:"5"` // see service.JobRun
+	Volumes    bool     `json:",omitempty"` // see service.JobRun
 }
 
 // Name returns "job.start".

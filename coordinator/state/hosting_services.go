@@ -20,8 +20,8 @@ func init() {
 type ScaleService struct {
 	Key      service.Key
 	Replicas int
-	// Pauses is set if no replica remains. It raises the log to GatesLevel, from which the state pauses the soak time.
-	Pauses bool `json:",omitempty" level:"4" optional:"true"`
+	// Pauses has no effect. Stored logs have it.
+	Pauses bool `json:",omitempty"`
 }
 
 // Name returns "service.scale".
@@ -65,7 +65,7 @@ type RemoveService struct {
 	Key    service.Key
 	Reason string `json:",omitempty"`
 	// KeepOwned leaves what the service owns behind its gates. Every request of a user sets it.
-	KeepOwned bool `json:",omitempty" level:"5" optional:"true"`
+	KeepOwned bool `json:",omitempty"`
 }
 
 // Name returns "service.remove".
@@ -202,7 +202,7 @@ type ReconcileService struct {
 	Waiting string        `json:",omitempty"`
 	// Delete completes the removal of the service.
 	Delete bool        `json:",omitempty"`
-	Jobs   []JobUpdate `json:",omitempty" level:"4"`
+	Jobs   []JobUpdate `json:",omitempty"`
 }
 
 // Name returns "service.reconcile".

@@ -2,10 +2,10 @@ package state
 
 import "github.com/slipway-ci/slipway/shared/ci"
 
-func init() { addOp[StartAuditChain](AuditChainLevel) }
+func init() { addOp[StartAuditChain](auditChainLevel) }
 
-// AuditChainLevel is the log level that StartAuditChain needs.
-const AuditChainLevel = 3
+// auditChainLevel is the log level that StartAuditChain needs.
+const auditChainLevel = 3
 
 // StartAuditChain links the existing audit entries and has record link every later one. It is
 // an op of its own because released coordinators apply the same log and store no hashes.

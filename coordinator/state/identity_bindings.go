@@ -109,7 +109,7 @@ type SetRoleBinding struct {
 	// KeepAdmin refuses a change that would leave the tenant without an admin binding.
 	KeepAdmin bool
 	// EndGuests also removes the guests of a removed user from the tenant, since that user may be behind them.
-	EndGuests bool `json:",omitempty" level:"5" optional:"true"`
+	EndGuests bool `json:",omitempty"`
 }
 
 // Name returns "member.set".

@@ -151,7 +151,7 @@ type AcceptInvitation struct {
 	Link    *ci.Session
 	LinkTTL time.Duration
 	// Share limits the tenant to its share of the cluster's guests. Every new request sets it.
-	Share bool `json:",omitempty" level:"5" optional:"true"`
+	Share bool `json:",omitempty"`
 }
 
 // Name returns "invitation.accept".

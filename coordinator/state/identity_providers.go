@@ -31,7 +31,7 @@ type SetProvider struct {
 	Provider ci.Provider
 	// ExistingUsers says whether the provider's users at its previous issuer are the same people as those at
 	// the new one. PlanProvider sets it only if there are such users.
-	ExistingUsers string `json:",omitempty" level:"9"`
+	ExistingUsers string `json:",omitempty"`
 }
 
 // Name returns "provider.set".

@@ -53,9 +53,9 @@ type SetSecret struct {
 	// IfAbsent leaves a current version in place.
 	IfAbsent bool
 	// Repo names the link of a ci.LinkSecret for display.
-	Repo string `json:",omitempty" level:"5"`
+	Repo string `json:",omitempty"`
 	// Role is the IAM role of a registry credential.
-	Role string `json:",omitempty" level:"5"`
+	Role string `json:",omitempty"`
 }
 
 // Name returns "secret.set".

@@ -137,7 +137,7 @@ type SetLimits struct {
 	Tenant      ci.TenantID
 	Quota       ci.Quota
 	MaxQueued   int
-	MaxStepTime time.Duration `json:",omitempty" level:"8"`
+	MaxStepTime time.Duration `json:",omitempty"`
 }
 
 // Name returns "tenant.limits".

@@ -54,9 +54,9 @@ type ACME struct {
 	// WeeklyCertificates limits the certificates that one tenant gets in seven days, without renewals.
 	WeeklyCertificates int
 	// DomainCertificates limits the same for one registered domain, across all tenants. 0 selects the CA's default.
-	DomainCertificates int `json:",omitempty" level:"5"`
+	DomainCertificates int `json:",omitempty"`
 	// Profile is the CA's name for the kind of certificate to order.
-	Profile string `json:",omitempty" level:"5"`
+	Profile string `json:",omitempty"`
 }
 
 // orderLedger has the times of a tenant's recent orders and new certificates, oldest first.
@@ -64,7 +64,7 @@ type orderLedger struct {
 	Tenant         ci.TenantID
 	Orders, Issued []time.Time
 	// Domains has the registered domain of each new certificate.
-	Domains []domainIssue `json:",omitempty" level:"5"`
+	Domains []domainIssue `json:",omitempty"`
 }
 
 type domainIssue struct {
@@ -286,7 +286,7 @@ type FinishCertificateOrder struct {
 	// RetryAfter is how long the CA has asked to wait.
 	RetryAfter time.Duration `json:",omitempty"`
 	// Domain is the registered domain of the name. The leader computes it, because the list of public suffixes varies by version.
-	Domain string `json:",omitempty" level:"5" optional:"true"`
+	Domain string `json:",omitempty"`
 }
 
 // Name returns "certificate.finish".

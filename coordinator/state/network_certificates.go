@@ -94,7 +94,7 @@ type Certificate struct {
 	// Challenge is the key authorization of a running TLS-ALPN-01 challenge, which every coordinator answers.
 	Challenge string `json:",omitempty"`
 	// RenewEarly is when the CA wants Pair to be renewed, if that is before the usual time.
-	RenewEarly time.Time `json:",omitzero" level:"5"`
+	RenewEarly time.Time `json:",omitzero"`
 }
 
 var certificateTable = register(tableSpec[string, *Certificate]{

@@ -24,9 +24,9 @@ type AppendSteps struct {
 	From    string // hash of the workflow that To extends
 	To      string
 	// Role becomes the run's if it has none.
-	Role ci.Role `json:",omitempty" level:"4" optional:"true"`
+	Role ci.Role `json:",omitempty"`
 	// Warnings are added to the run's, until that has maxUploadWarnings. A slice would make the type incomparable.
-	Warnings *[]ci.Warning `json:",omitempty" level:"7" optional:"true"`
+	Warnings *[]ci.Warning `json:",omitempty"`
 }
 
 const maxUploadWarnings = 50

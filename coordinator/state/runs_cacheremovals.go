@@ -31,8 +31,8 @@ type RemoveCaches struct {
 	Prefix bool
 	Trust  string
 	// Repo names the repository of RepoIDs for the audit log.
-	Repo    string `json:",omitempty" level:"7"`
-	RepoIDs string `json:",omitempty" level:"7"`
+	Repo    string `json:",omitempty"`
+	RepoIDs string `json:",omitempty"`
 }
 
 // Name returns "cache.remove".

@@ -41,9 +41,9 @@ type keyRow struct {
 	At     ci.ClusterTime
 	Said   string `cbor:",omitempty"` // the request's fingerprint
 	// Retried has the IDs of the steps that a retry opened, joined by sep.
-	Retried string `json:",omitempty" level:"7"`
+	Retried string `json:",omitempty"`
 	// Request is set for a run that an API call has created.
-	Request *KeyedRequest `json:",omitempty" level:"8"`
+	Request *KeyedRequest `json:",omitempty"`
 }
 
 // maxKey bounds an idempotency key, in bytes.

@@ -28,7 +28,7 @@ func RequestOfKey(v *View, tenant ci.TenantID, key string) *KeyedRequest {
 }
 
 // ClaimKey binds an idempotency key to a request, for a call whose own ops cannot compare it. A key that is bound
-// to a different request is a ci.Conflict. The op is dropped while a member cannot read it; see WithoutOptional.
+// to a different request is a ci.Conflict.
 type ClaimKey struct {
 	Tenant ci.TenantID
 	// Scope names the calls that share their keys.

@@ -30,7 +30,4 @@ func TestClaimKey(t *testing.T) {
 			t.Errorf("%s: %v", name, errs)
 		}
 	}
-	if Needs(WithoutOptional(&first, claimLevel-1)) >= claimLevel {
-		t.Error("a keyed call fails while a member is old")
-	}
 }

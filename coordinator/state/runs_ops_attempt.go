@@ -17,10 +17,10 @@ type QueueAttempt struct {
 	PreferOther bool // prefer an agent that ran none of the earlier attempts
 
 	// Service and Sandbox are the rendered choices of a step with runs_in.
-	Service string `json:",omitempty" level:"3"`
-	Sandbox string `json:",omitempty" level:"3"`
+	Service string `json:",omitempty"`
+	Sandbox string `json:",omitempty"`
 	// Placement is set for a job of a GitHub Actions workflow.
-	Placement *ci.ActionsPlacement `json:",omitempty" level:"4"`
+	Placement *ci.ActionsPlacement `json:",omitempty"`
 }
 
 // AssignAttempt gives a queued attempt to an agent and raises the fence.
@@ -33,12 +33,12 @@ type AssignAttempt struct {
 	Resources ci.Resources
 
 	// AgentName and Zone are kept in the attempt, which outlives the agent's row.
-	AgentName string `json:",omitempty" level:"6" optional:"true"`
-	Zone      string `json:",omitempty" level:"6" optional:"true"`
+	AgentName string `json:",omitempty"`
+	Zone      string `json:",omitempty"`
 	// SecretVersions becomes that of the attempt.
-	SecretVersions string `json:",omitempty" level:"7" optional:"true"`
+	SecretVersions string `json:",omitempty"`
 	// Platform becomes that of the attempt.
-	Platform string `json:",omitempty" level:"8" optional:"true"`
+	Platform string `json:",omitempty"`
 }
 
 // AcceptAttempt records that the agent has accepted the attempt. User code may start only after it is committed.
@@ -70,7 +70,7 @@ type ProgressItem struct {
 	ImageDigest string
 	Usage       ci.Usage
 	// ClearNote makes an empty Note replace the attempt's. Without it, an empty Note changes nothing.
-	ClearNote bool `json:",omitempty" level:"8" optional:"true"`
+	ClearNote bool `json:",omitempty"`
 }
 
 // The phases of ReportAttempt.
@@ -103,12 +103,12 @@ type ReportAttempt struct {
 	ImageDigest string
 	Usage       ci.Usage
 	// ServiceDigests is ci.Attempt.ServiceDigests.
-	ServiceDigests []string             `json:",omitempty" level:"5"`
-	ToolCaches     []ci.ToolCacheUse    `json:",omitempty" level:"6"`
-	Preparation    []ci.PreparationPart `json:",omitempty" level:"7" optional:"true"`
-	UnsavedCaches  []string             `json:",omitempty" level:"7" optional:"true"`
-	Caches         []ci.CacheResult     `json:",omitempty" level:"8" optional:"true"`
-	Images         []ci.ImageResult     `json:",omitempty" level:"8" optional:"true"`
+	ServiceDigests []string             `json:",omitempty"`
+	ToolCaches     []ci.ToolCacheUse    `json:",omitempty"`
+	Preparation    []ci.PreparationPart `json:",omitempty"`
+	UnsavedCaches  []string             `json:",omitempty"`
+	Caches         []ci.CacheResult     `json:",omitempty"`
+	Images         []ci.ImageResult     `json:",omitempty"`
 }
 
 // WantAttempt sets an attempt's desired state, which tells its agent to stop it. An attempt that is not accepted yet

@@ -24,11 +24,11 @@ type PutWorkflow struct {
 type CreateRun struct {
 	Run ci.Run
 	// Numbered gives the run its workflow's next number. Every new request sets it.
-	Numbered bool `json:",omitempty" level:"4" optional:"true"`
+	Numbered bool `json:",omitempty"`
 	// Request is the digest of the API request, which the idempotency key records.
-	Request string `json:",omitempty" level:"8" optional:"true"`
+	Request string `json:",omitempty"`
 	// IDLead is how far the time in the run's ID is ahead, because it follows an ID from a clock that was fast.
-	IDLead time.Duration `json:",omitempty" level:"9" optional:"true"`
+	IDLead time.Duration `json:",omitempty"`
 }
 
 // CancelRun cancels a run; its finally steps still run unless Hard. An empty
@@ -60,9 +60,9 @@ type RetryRun struct {
 	Steps    []string
 	Params   map[string]string
 	Env      map[string]string
-	Supplier *Supplier `json:",omitempty" level:"4" optional:"true"`
+	Supplier *Supplier `json:",omitempty"`
 	// Clean makes the run give up the files of its earlier run, and also reopens the steps that may have used them.
-	Clean bool `json:",omitempty" level:"9"`
+	Clean bool `json:",omitempty"`
 }
 
 // SkipStep treats a waiting or failed step as passed, without outputs. A running one is canceled first. Note is
@@ -71,7 +71,7 @@ type SkipStep struct {
 	Run      ci.RunID
 	Step     string
 	Note     string
-	Supplier *Supplier `json:",omitempty" level:"4" optional:"true"`
+	Supplier *Supplier `json:",omitempty"`
 }
 
 // CancelStep cancels one step.

@@ -82,7 +82,7 @@ func TestRetryDoesNotTakeOverVariables(t *testing.T) {
 func TestRetryValuesReachWaitingSteps(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.must(&RaiseLevel{Level: Prefers(&RetryRun{}), Version: "v1"})
+	w.must(&RaiseLevel{Level: retryLevel, Version: "v1"})
 	w.create("r1", diamond()[:4]...) // without finally
 	w.pass("r1", "build")
 	w.must(retryWithValues("build"))

@@ -63,10 +63,10 @@ type ReusedResult struct {
 	// Split is the plan that the shards ran with, so that the retry of one repeats its share.
 	Split *ci.TestSplit `json:",omitempty"`
 	// MissingSecrets and SecretVersions are those of the attempt.
-	MissingSecrets []string `json:",omitempty" level:"7"`
-	SecretVersions string   `json:",omitempty" level:"7" optional:"true"`
+	MissingSecrets []string `json:",omitempty"`
+	SecretVersions string   `json:",omitempty"`
 	// TookShare is that of the attempt.
-	TookShare bool `json:",omitempty" level:"6" optional:"true"`
+	TookShare bool `json:",omitempty"`
 }
 
 // Generations returns a number that grows whenever a step of the run is opened again or added.

@@ -19,7 +19,7 @@ type OpenShell struct {
 	// Admin is set if the actor is an admin of the run's tenant.
 	Admin bool `json:",omitempty"`
 	// AuditRepeat makes the audit entry of a debug run say whether the step's command runs before this one.
-	AuditRepeat bool `json:",omitempty" level:"7" optional:"true"`
+	AuditRepeat bool `json:",omitempty"`
 }
 
 // Name returns "step.shell".

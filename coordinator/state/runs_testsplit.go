@@ -12,7 +12,7 @@ type SplitTests struct {
 	Attempt ci.AttemptID
 	Split   ci.TestSplit
 	// Take records that the attempt receives its share, if the plan that stays has the digest of Split.
-	Take bool `json:",omitempty" level:"6" optional:"true"`
+	Take bool `json:",omitempty"`
 }
 
 // Name returns "step.split".

@@ -34,8 +34,8 @@ type SetVariable struct {
 	Tenant     ci.TenantID
 	Key, Value string
 	// Link limits the variable to a linked repository, which Repo names for display.
-	Link ci.LinkKey `json:",omitempty" level:"5"`
-	Repo string     `json:",omitempty" level:"5"`
+	Link ci.LinkKey `json:",omitempty"`
+	Repo string     `json:",omitempty"`
 }
 
 // Name returns "variable.set".
@@ -87,7 +87,7 @@ func describeVariable(v *ci.Variable) string {
 type RemoveVariable struct {
 	Tenant ci.TenantID
 	Key    string
-	Link   ci.LinkKey `json:",omitempty" level:"5"`
+	Link   ci.LinkKey `json:",omitempty"`
 }
 
 // Name returns "variable.remove".

@@ -57,14 +57,14 @@ type ActionsJob struct {
 	// Permissions maps the scopes of GITHUB_TOKEN to read or write. It is nil if neither the job nor its file sets any.
 	Permissions map[string]string
 	// CacheMode is the cache-mode of the job or its file, if either sets one.
-	CacheMode string `json:",omitempty" level:"6"`
+	CacheMode string `json:",omitempty"`
 	// Features is as in ActionsStep.
-	Features []string `json:",omitempty" level:"6"`
+	Features []string `json:",omitempty"`
 
-	RunsOn          string `json:",omitempty"`           // JSON
-	Timeout         string `json:",omitempty"`           // template; minutes
-	ContinueOnError string `json:",omitempty"`           // template
-	Environment     string `json:",omitempty" level:"5"` // template
+	RunsOn          string `json:",omitempty"` // JSON
+	Timeout         string `json:",omitempty"` // template; minutes
+	ContinueOnError string `json:",omitempty"` // template
+	Environment     string `json:",omitempty"` // template
 	// Body is the JSON object with the job's env, defaults, container, services, steps and outputs.
 	Body    string   `json:",omitempty"`
 	Outputs []string `json:",omitempty"`
@@ -94,9 +94,9 @@ type ActionsStep struct {
 	// The run's trust level may allow less.
 	Permissions map[string]string `json:",omitempty"`
 	// CacheMode is what the job and its callers all allow: read, write, write-only or none. Empty means write.
-	CacheMode string `json:",omitempty" level:"6"`
+	CacheMode string `json:",omitempty"`
 	// Features names the syntax of the job that needs CapActionsSyntax.
-	Features []string `json:",omitempty" level:"6"`
+	Features []string `json:",omitempty"`
 	// Task is set in assignments only.
 	Task *ActionsTask `json:",omitempty"`
 }
@@ -125,7 +125,7 @@ type ActionsPlacement struct {
 	Timeout  time.Duration
 	SoftFail bool `json:",omitempty"`
 	// User is that of the job's runner.
-	User string `json:",omitempty" level:"8"`
+	User string `json:",omitempty"`
 }
 
 // ActionsTask is what an agent needs to execute one combination of a job. The coordinator has
@@ -165,11 +165,11 @@ type ActionsRun struct {
 	// Pins records the commit of each action and remote workflow on its first use. Later jobs and retries use the same.
 	Pins []ActionPin `json:",omitempty"`
 	// LeaveOutUnsupported is the setting of the run's link at the time the run was created.
-	LeaveOutUnsupported bool `json:",omitempty" level:"5"`
+	LeaveOutUnsupported bool `json:",omitempty"`
 	// LeaveOut is the same for Repo.LeaveOut.
-	LeaveOut []string `json:",omitempty" level:"7"`
+	LeaveOut []string `json:",omitempty"`
 	// ExcludeUnsupported means that the user who started the run has left out the jobs for other systems.
-	ExcludeUnsupported bool `json:",omitempty" level:"7"`
+	ExcludeUnsupported bool `json:",omitempty"`
 }
 
 // ActionPin is the commit that a run resolved OWNER/REPO@REF to.
@@ -186,7 +186,7 @@ type ActionsRunner struct {
 	Tags      map[string]string `json:",omitempty"`
 	Resources Resources         `json:",omitzero"`
 	// User is as in Step. Empty means the image's own.
-	User string `json:",omitempty" level:"8"`
+	User string `json:",omitempty"`
 }
 
 // DefaultActionsImage runs the jobs for ubuntu-* that no runner of the administrator matches.

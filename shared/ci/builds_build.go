@@ -39,13 +39,13 @@ type Build struct {
 	GeneratedIgnore     string `json:",omitempty"`
 	// Sources, if set, are the only files that the build sees, as patterns from the root of the workspace.
 	// The key `sources` of a service file sets them.
-	Sources []string `json:",omitempty" level:"5"`
+	Sources []string `json:",omitempty"`
 
 	// Platforms is the key platforms. The parser adds a step for each of them, which has Platform instead. The step
 	// of the file then builds nothing: it pushes an index of Images.
-	Platforms []string        `json:",omitempty" level:"8"`
-	Platform  string          `json:",omitempty" level:"8"`
-	Images    []PlatformImage `json:",omitempty" level:"8"`
+	Platforms []string        `json:",omitempty"`
+	Platform  string          `json:",omitempty"`
+	Images    []PlatformImage `json:",omitempty"`
 }
 
 // PlatformImage is one image of an index, and the step that builds it.

@@ -5,7 +5,7 @@ type FilteredStep struct {
 	// Definition is a hash of the step's definition. A pass counts only for the same one.
 	Definition string
 	// MissingSecrets are those of the attempt that passed, separated by spaces.
-	MissingSecrets string `json:",omitempty" level:"7"`
+	MissingSecrets string `json:",omitempty"`
 	// NoWork marks a trigger step whose pass did no work on the commit.
 	NoWork bool `json:",omitempty"`
 	// Unproven marks a step that runs although no changed file matches, because it has not passed with these files.

@@ -37,16 +37,16 @@ type Agent struct {
 	Drain       *Drain // set while the agent is drained
 
 	// Capabilities are recorded once the cluster has reached level 3.
-	Capabilities []Capability `json:",omitempty" level:"3"`
+	Capabilities []Capability `json:",omitempty"`
 	// Temporary marks a host that can be terminated at any time. It gets no new volume.
-	Temporary bool `json:",omitempty" level:"5"`
+	Temporary bool `json:",omitempty"`
 
 	// Withdrawal is set while the coordinators give the host no work.
-	Withdrawal *Withdrawal `json:",omitempty" level:"6"`
+	Withdrawal *Withdrawal `json:",omitempty"`
 	// Failing means that Refuses is a fault which the agent has found in its host.
-	Failing bool `json:",omitempty" level:"6"`
+	Failing bool `json:",omitempty"`
 	// Stopping means that the agent's process has announced its shutdown.
-	Stopping bool `json:",omitempty" level:"6"`
+	Stopping bool `json:",omitempty"`
 }
 
 // Drain stops the scheduling of new steps on an agent. Running steps continue.
@@ -58,7 +58,7 @@ type Drain struct {
 	Until    time.Time   // Deadline as wall time, for display
 	Stop     bool        // the agent exits once it is idle; its next start ends the drain
 	// MoveData moves the volumes of the host to other hosts.
-	MoveData bool `json:",omitempty" level:"5"`
+	MoveData bool `json:",omitempty"`
 }
 
 // Awake returns the state that the agent has while it is responsive: draining or ready.

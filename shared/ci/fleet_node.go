@@ -25,7 +25,7 @@ type JoinToken struct {
 	CreatedAt time.Time   // wall
 	Expires   ClusterTime // when the token stops admitting nodes
 	ExpiresAt time.Time   // Expires as wall time, for display
-	Owner     string      `json:",omitempty" level:"3"` // see Token.Owner
+	Owner     string      `json:",omitempty"` // see Token.Owner
 }
 
 // Node is a coordinator or agent that was admitted or permanently removed. Nodes that joined without a token, such as
@@ -44,12 +44,12 @@ type Node struct {
 	Left ClusterTime `cbor:",omitempty"`
 	// CertificateIssued is the issue time of the last certificate that the agent is known to
 	// have saved. An older certificate cannot rejoin.
-	CertificateIssued time.Time `json:",omitzero" level:"4"`
+	CertificateIssued time.Time `json:",omitzero"`
 	// RestoredAt is when a restore brought this row into a cluster that lacked it. An older
 	// certificate cannot rejoin.
-	RestoredAt time.Time `json:",omitzero" level:"4"`
+	RestoredAt time.Time `json:",omitzero"`
 	// Scaled marks the agent of a host that the scaler has stopped. Its removal is forgotten once its certificates have expired.
-	Scaled bool `json:",omitempty" level:"6"`
+	Scaled bool `json:",omitempty"`
 }
 
 // Removal records which actor revoked access, when and why.

@@ -10,7 +10,7 @@ type Pool struct {
 	Shared bool     // serves every tenant
 	// Isolated marks the pool of a self-service tenant. The cluster's operators do
 	// not control its hosts, so they receive neither the bucket's keys nor the gossip key.
-	Isolated bool `json:",omitempty" level:"3"`
+	Isolated bool `json:",omitempty"`
 }
 
 // Serves reports whether steps of the tenant may run in the pool. A pool that is neither shared nor owned serves no

@@ -46,7 +46,7 @@ type Upgrade struct {
 	By          Actor
 	At          time.Time // wall
 	// Binaries has those for other platforms than that of Program. They are in the bucket.
-	Binaries []Binary `json:",omitempty" level:"8"`
+	Binaries []Binary `json:",omitempty"`
 }
 
 // Binary is the program of an upgrade for one platform.
@@ -64,7 +64,7 @@ type AgentUpgrade struct {
 	Reason string      // why it failed or is skipped; if the agent is waiting, it will be skipped
 	Began  ClusterTime // when its turn came
 	// Program replaces that of the upgrade for an agent of another platform.
-	Program string `json:",omitempty" level:"8"`
+	Program string `json:",omitempty"`
 }
 
 // Count returns how many agents are in a state.

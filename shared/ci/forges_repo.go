@@ -54,25 +54,25 @@ type Repo struct {
 	// Schedules, Listeners and Workflows are copied from the workflows of the default branch.
 	Schedules []RepoSchedule
 	Listeners []RepoListener
-	Workflows []RepoWorkflow `json:",omitempty" level:"4"`
+	Workflows []RepoWorkflow `json:",omitempty"`
 	Comments  CommentCursor
 	// FormerNames are the names that the repository had while it was linked, oldest first.
 	// The policies that select one of them still apply.
-	FormerNames []string `json:",omitempty" level:"4"`
+	FormerNames []string `json:",omitempty"`
 	// Actions makes the link also run the GitHub Actions workflows of its directory.
-	Actions bool `json:",omitempty" level:"4"`
+	Actions bool `json:",omitempty"`
 	// LeaveOutUnsupported skips their jobs for other systems, so that the jobs that need those still run.
-	LeaveOutUnsupported bool `json:",omitempty" level:"5"`
+	LeaveOutUnsupported bool `json:",omitempty"`
 	// LeaveOut names the jobs to skip, each as JOB, FILE or FILE:JOB.
-	LeaveOut []string `json:",omitempty" level:"7"`
+	LeaveOut []string `json:",omitempty"`
 	// ToolCache is the Step.ToolCache of their jobs.
-	ToolCache []string `json:",omitempty" level:"6"`
+	ToolCache []string `json:",omitempty"`
 	// ReadError and ReportError are the current failures to read from and write to the forge.
 	ReadError, ReportError string
 	// MergesError is the current failure to record the Depends-On lines of merged pull requests.
-	MergesError string `json:",omitempty" level:"6"`
+	MergesError string `json:",omitempty"`
 	// OwnCaches is set in every new link. An older link may still have its caches under the bare names of its workflows.
-	OwnCaches bool `json:",omitempty" level:"5" optional:"true"`
+	OwnCaches bool `json:",omitempty"`
 }
 
 // String names the link for display.
@@ -105,7 +105,7 @@ type RepoListener struct {
 	On   WorkflowTrigger
 	// Local reports that the entry names a workflow of its own link. The runs of
 	// other links then cause no delivery.
-	Local bool `json:",omitempty" level:"4" optional:"true"`
+	Local bool `json:",omitempty"`
 }
 
 // RepoWorkflow is a valid workflow file of a link.
@@ -132,12 +132,12 @@ type Head struct {
 	Checks []Check     `json:",omitempty"`
 	Pull   *PullHead   `json:",omitempty"`
 	// Before is the commit that was processed before Commit. Of a pull request, only links with Actions record it.
-	Before string `json:",omitempty" level:"4" optional:"true"`
+	Before string `json:",omitempty"`
 	// MergesRead is the Unix time up to which the link had listed merged pull requests when it processed a push.
-	MergesRead int64 `json:",omitempty" level:"5" optional:"true"`
+	MergesRead int64 `json:",omitempty"`
 	// StartedBy is the login on whose behalf the commit runs: its pusher, or the maintainer who has allowed
 	// what Dependabot pushed. It is empty if that is unknown, and on forges other than GitHub.
-	StartedBy string `json:",omitempty" level:"9" optional:"true"`
+	StartedBy string `json:",omitempty"`
 }
 
 // Open reports whether the ref exists and, for a pull request, whether it is open.
@@ -172,7 +172,7 @@ type PullHead struct {
 	Draft      bool
 	Closed     bool
 	// BaseVersion is 1 for the first base branch and grows with each retarget. It is 0 if unknown.
-	BaseVersion int `json:",omitempty" level:"4" optional:"true"`
+	BaseVersion int `json:",omitempty"`
 	// ApprovedBy is the user who allowed this commit of a fork to run, or one of Dependabot to have secrets.
 	ApprovedBy string
 	// LastComment is the highest comment ID that existed after the commit was first
@@ -182,16 +182,16 @@ type PullHead struct {
 	Commented bool
 	Replies   []string // to the latest commands, oldest first
 	// Author is the login that opened the pull request, and MergeCommit what its merge produced.
-	Author      string `json:",omitempty" level:"4" optional:"true"`
-	MergeCommit string `json:",omitempty" level:"4" optional:"true"`
+	Author      string `json:",omitempty"`
+	MergeCommit string `json:",omitempty"`
 	// Details is recorded only by links with Actions.
-	Details PullDetails `json:",omitzero" level:"5" optional:"true"`
+	Details PullDetails `json:",omitzero"`
 	// Title is the title at the time of the last change that could start runs.
-	Title string `json:",omitempty" level:"4" optional:"true"`
+	Title string `json:",omitempty"`
 	// Unaffected says why the linked directory needs no checks: its sources are unchanged, or it was deleted.
-	Unaffected string `json:",omitempty" level:"5" optional:"true"`
+	Unaffected string `json:",omitempty"`
 	// NoSandbox says why this commit will get no sandbox. The sandbox of an earlier commit is then removed.
-	NoSandbox string `json:",omitempty" level:"6" optional:"true"`
+	NoSandbox string `json:",omitempty"`
 }
 
 // CheckState says what a workflow did about a commit.
@@ -216,7 +216,7 @@ type Check struct {
 	Message  string        `json:",omitempty"`
 	Problems []FileProblem `json:",omitempty"`
 	// Untested marks a pull request's skipped check whose sources have changed. It does not meet a required check.
-	Untested bool `json:",omitempty" level:"5" optional:"true"`
+	Untested bool `json:",omitempty"`
 }
 
 // FileProblem is an error in a workflow file, or a warning if the check is skipped.

@@ -66,8 +66,8 @@ type WorkflowTrigger struct {
 	Workflow string
 	States   []RunState
 	// Repo names the repository of the other workflow, and Path its linked directory.
-	Repo string `json:",omitempty" level:"4"`
-	Path string `json:",omitempty" level:"4"`
+	Repo string `json:",omitempty"`
+	Path string `json:",omitempty"`
 }
 
 // Trigger records why a run of a linked repository started. Only the server sets it.
@@ -89,13 +89,13 @@ type Trigger struct {
 	Promotion *PromotionRun `json:",omitempty"`
 	// ParallelTest marks a run of a merge queue that tests in parallel. It waits for a concurrency
 	// group whatever on_conflict says, and neither cancels other runs nor is canceled by them.
-	ParallelTest bool `json:",omitempty" level:"4"`
+	ParallelTest bool `json:",omitempty"`
 	// Login is the forge's account that pushed or changed the pull request, and otherwise the pull request's author.
-	Login string `json:",omitempty" level:"4" optional:"true"`
+	Login string `json:",omitempty"`
 	// From is the ref that brought the commit. Unlike Source.Ref, it is also set for a run that was started by hash.
-	From string `json:",omitempty" level:"5" optional:"true"`
+	From string `json:",omitempty"`
 	// PreviousSHA is the commit from which a push has moved its branch.
-	PreviousSHA string `json:",omitempty" level:"7" optional:"true"`
+	PreviousSHA string `json:",omitempty"`
 }
 
 // ParallelTest returns Trigger.ParallelTest.

@@ -88,6 +88,6 @@ type ServiceNotice struct {
 	// To is a copy, because the deployment that has it can be deleted before the delivery.
 	To NotifyTarget
 	// Event is the event that is sent, and Cursor is its position in the event stream.
-	Event  *Event `json:",omitempty" level:"5"`
-	Cursor string `json:",omitempty" level:"5"`
+	Event  *Event `json:",omitempty"`
+	Cursor string `json:",omitempty"`
 }

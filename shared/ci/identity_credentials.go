@@ -13,7 +13,7 @@ type SecretRef struct {
 	// File puts the value into a file, and the file's path into Env.
 	File bool
 	// Optional lets the step run without the secret. Agents never see it; see Step.WithoutSecrets.
-	Optional bool `json:",omitempty" level:"7"`
+	Optional bool `json:",omitempty"`
 }
 
 // WithoutSecrets returns the step as an attempt with these MissingSecrets has it: its other optional
@@ -56,7 +56,7 @@ type IDToken struct {
 	// File puts the token into a file, and the file's path into Env.
 	File bool
 	// RepoSubject makes the subject name the repository instead of the workflow.
-	RepoSubject bool `json:",omitempty" level:"4"`
+	RepoSubject bool `json:",omitempty"`
 }
 
 // Credentials are the plaintext values that an agent fetches for one attempt.

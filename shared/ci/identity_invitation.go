@@ -29,7 +29,7 @@ type Guest struct {
 	// Sponsors count as contributors wherever the guest does.
 	Sponsors []string
 	// Tenant is the tenant of the invitation, whose share of the cluster's guests this one takes.
-	Tenant TenantID `json:",omitempty" level:"5"`
+	Tenant TenantID `json:",omitempty"`
 }
 
 // CheckApprover returns why no approval or review by the user counts, or nil.

@@ -29,7 +29,7 @@ type TenantTemplate struct {
 	// OwnAgents lets the admins of a self-service tenant join agents to its pool.
 	OwnAgents bool
 	// ImageQuota becomes Tenant.ImageQuota.
-	ImageQuota int64 `json:",omitempty" level:"4"`
+	ImageQuota int64 `json:",omitempty"`
 	// MaxStepTime is the new tenant's Tenant.MaxStepTime.
-	MaxStepTime time.Duration `json:",omitempty" level:"8"`
+	MaxStepTime time.Duration `json:",omitempty"`
 }

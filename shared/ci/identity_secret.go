@@ -84,11 +84,11 @@ type Secret struct {
 	SetAt     time.Time
 	Retired   ClusterTime // when it was replaced or removed; 0 for the current version
 	// Repo names the link of a LinkSecret for display.
-	Repo string `json:",omitempty" level:"5"`
+	Repo string `json:",omitempty"`
 	// Role is the IAM role of a registry credential that has no password.
-	Role string `json:",omitempty" level:"5"`
+	Role string `json:",omitempty"`
 	// Revoked is set on a retired version that no new deployment may use.
-	Revoked bool `json:",omitempty" level:"8"`
+	Revoked bool `json:",omitempty"`
 }
 
 // Sealed is a value that coordinator/identity/secrets has encrypted.

@@ -9,18 +9,18 @@ type Tenant struct {
 	MaxQueued int // maximum number of waiting steps; 0 is the cluster's default
 	CreatedAt time.Time
 	// Restricted withholds GrantHostAccess, which tenants otherwise hold.
-	Restricted bool  `json:",omitempty" level:"3"`
-	Quota      Quota `json:",omitzero" level:"3"`
+	Restricted bool  `json:",omitempty"`
+	Quota      Quota `json:",omitzero"`
 	// CreatedBy names the user who created the tenant through self-service.
-	CreatedBy string `json:",omitempty" level:"3"`
+	CreatedBy string `json:",omitempty"`
 	// ImageQuota limits the bytes that the tenant keeps in the cluster's registry. Zero is the default.
-	ImageQuota int64 `json:",omitempty" level:"4"`
+	ImageQuota int64 `json:",omitempty"`
 	// BackupQuota limits the bytes of the tenant's backups in the bucket. Zero is the default.
-	BackupQuota int64 `json:",omitempty" level:"4"`
+	BackupQuota int64 `json:",omitempty"`
 	// RetainedQuota limits the bytes of the tenant's retained volumes. Zero is the default.
-	RetainedQuota int64 `json:",omitempty" level:"6"`
+	RetainedQuota int64 `json:",omitempty"`
 	// MaxStepTime limits each attempt of the tenant's steps. Zero is unlimited.
-	MaxStepTime time.Duration `json:",omitempty" level:"8"`
+	MaxStepTime time.Duration `json:",omitempty"`
 }
 
 // DefaultMaxQueued bounds the waiting steps of a tenant without a quota.
@@ -63,7 +63,7 @@ type Token struct {
 	ExpiresAt time.Time   // Expires as wall time, for display
 	// Owner names the user who created the token, directly or through other
 	// tokens. The token never has more rights than that user.
-	Owner string `json:",omitempty" level:"3"`
+	Owner string `json:",omitempty"`
 }
 
 // Expired reports whether the token has expired at now.
@@ -110,7 +110,7 @@ type AuditEntry struct {
 	After  string
 
 	// Seq, Prev and Hash place the entry in the hash chain. They are empty until the chain starts.
-	Seq  uint64 `json:",omitempty" level:"3"`
-	Prev string `json:",omitempty" level:"3"`
-	Hash string `json:",omitempty" level:"3"`
+	Seq  uint64 `json:",omitempty"`
+	Prev string `json:",omitempty"`
+	Hash string `json:",omitempty"`
 }

@@ -28,7 +28,7 @@ type User struct {
 	CreatedAt   time.Time
 	SignedInAt  time.Time
 	Removed     *Removal
-	Guest       *Guest `json:",omitempty" level:"4"`
+	Guest       *Guest `json:",omitempty"`
 }
 
 // GroupsAt returns the groups that still count at the given time.

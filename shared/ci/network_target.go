@@ -29,7 +29,7 @@ type Attachment struct {
 	Target Target
 	Peers  []string `json:",omitempty"` // names
 	// NeedsEgress forbids a start before the host has the route with the service's egress rules.
-	NeedsEgress bool `json:",omitempty" level:"5"`
+	NeedsEgress bool `json:",omitempty"`
 }
 
 // String describes the target, as in "service api in beta".

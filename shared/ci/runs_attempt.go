@@ -135,42 +135,42 @@ type Attempt struct {
 	Usage       Usage
 
 	// Trust is the run's trust level when the attempt was assigned.
-	Trust Trust `json:",omitempty" level:"3"`
+	Trust Trust `json:",omitempty"`
 	// MissingSecrets names the optional secrets that were unavailable when the attempt was assigned.
-	MissingSecrets []string `json:",omitempty" level:"7"`
+	MissingSecrets []string `json:",omitempty"`
 	// SecretVersions is a digest of the versions of its secrets at the assignment, and not of their values.
-	SecretVersions string `json:",omitempty" level:"7" optional:"true"`
+	SecretVersions string `json:",omitempty"`
 	// Target is the deployment that a step with RunsIn runs beside, fixed when it is queued.
-	Target *Target `json:",omitempty" level:"3"`
+	Target *Target `json:",omitempty"`
 	// IssuedAt is the Unix time of the attempt's ID tokens; zero without any.
-	IssuedAt int64 `json:",omitempty" level:"3"`
+	IssuedAt int64 `json:",omitempty"`
 	// Placement is set for a job of a GitHub Actions workflow.
-	Placement *ActionsPlacement `json:",omitempty" level:"4"`
+	Placement *ActionsPlacement `json:",omitempty"`
 	// Reused is set if the attempt ran on no agent, and has the result of another. Its log and artifacts are those of the other.
-	Reused *ReusedAttempt `json:",omitempty" level:"5"`
+	Reused *ReusedAttempt `json:",omitempty"`
 	// ServiceDigests has the digests of the images of the services that started, in order. Older agents report it only with SkipIfPassed.
-	ServiceDigests []string `json:",omitempty" level:"5"`
+	ServiceDigests []string `json:",omitempty"`
 	// ToolCaches comes with the final report.
-	ToolCaches []ToolCacheUse `json:",omitempty" level:"6"`
+	ToolCaches []ToolCacheUse `json:",omitempty"`
 	// Preparation comes with the report of the outcome.
-	Preparation []PreparationPart `json:",omitempty" level:"7" optional:"true"`
+	Preparation []PreparationPart `json:",omitempty"`
 	// UnsavedCaches identifies the attempt's changes to remote caches that it could not upload. Only agents interpret the IDs.
-	UnsavedCaches []string `json:",omitempty" level:"7" optional:"true"`
+	UnsavedCaches []string `json:",omitempty"`
 	// Caches comes with the report of the outcome.
-	Caches []CacheResult `json:",omitempty" level:"8" optional:"true"`
+	Caches []CacheResult `json:",omitempty"`
 	// Images has the image names that the attempt has left for its dependents.
-	Images []ImageResult `json:",omitempty" level:"8" optional:"true"`
+	Images []ImageResult `json:",omitempty"`
 	// AgentName and Zone describe the host at the time of the assignment. They are empty in older records.
-	AgentName string `json:",omitempty" level:"6"`
-	Zone      string `json:",omitempty" level:"6"`
+	AgentName string `json:",omitempty"`
+	Zone      string `json:",omitempty"`
 	// Platform is that of the host, unless it is DefaultPlatform. Read it with HostPlatform.
-	Platform string `json:",omitempty" level:"8" optional:"true"`
+	Platform string `json:",omitempty"`
 	// NewHost means that a pool started a host for the attempt.
-	NewHost bool `json:",omitempty" level:"7"`
+	NewHost bool `json:",omitempty"`
 	// TookShare is set once a shard has received its share of a plan that is Tracked.
-	TookShare bool `json:",omitempty" level:"6" optional:"true"`
+	TookShare bool `json:",omitempty"`
 	// Shell is set once a user has opened a shell in the attempt.
-	Shell bool `json:",omitempty" level:"6"`
+	Shell bool `json:",omitempty"`
 
 	NotBefore    ClusterTime // backoff: not assigned earlier
 	QueuedSince  ClusterTime

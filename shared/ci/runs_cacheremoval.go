@@ -10,5 +10,5 @@ type CacheRemoval struct {
 	// Generation is greater than that of the tenant's earlier removals.
 	Generation int64
 	// RepoIDs limits it to one repository. It has the IDs of that repository's caches, separated by spaces.
-	RepoIDs string `json:",omitempty" level:"7"`
+	RepoIDs string `json:",omitempty"`
 }

@@ -26,7 +26,7 @@ type CacheResult struct {
 	Version    string `json:",omitempty"`
 	Lost       string `json:",omitempty"` // why the version could not be stored
 	// Missing is the step whose version of a required cache the attempt could not get. Name is then that version's.
-	Missing string `json:",omitempty" level:"9" optional:"true"`
+	Missing string `json:",omitempty"`
 
 	// Changed means that the version has writes of this run.
 	Changed bool `json:",omitempty"`
@@ -39,7 +39,7 @@ type CacheResult struct {
 	// Immovable means that the version is too large for a transfer to another host.
 	Immovable bool `json:",omitempty"`
 	// Latest is set for a workspace. It is the host's time of the commit, or that of a slightly later file, in Unix nanoseconds.
-	Latest int64 `json:",omitempty" level:"9"`
+	Latest int64 `json:",omitempty"`
 }
 
 // LacksCacheResults reports whether an attempt of a step has used caches without naming their versions, as before 0.7.0.
@@ -65,7 +65,7 @@ type Inheritance struct {
 	// OlderAgents means that those steps may run on an agent without CapCacheVersions.
 	OlderAgents bool `json:",omitempty"`
 	// Workspace has the coordinator's decisions for a step whose workspace is not fresh.
-	Workspace []byte `json:",omitempty" level:"9"`
+	Workspace []byte `json:",omitempty"`
 }
 
 // InheritedCache is a version that an ancestor has left.

@@ -20,9 +20,9 @@ type DebugRun struct {
 	// Uploaders are the original's attempts whose artifacts a GitHub Actions job can download.
 	Uploaders []DebugUploader `json:",omitempty"`
 	// Inheritance is what the original attempt started with.
-	Inheritance *Inheritance `json:",omitempty" level:"8" optional:"true"`
+	Inheritance *Inheritance `json:",omitempty"`
 	// Platform is Attempt.Platform of the original attempt.
-	Platform string `json:",omitempty" level:"8" optional:"true"`
+	Platform string `json:",omitempty"`
 }
 
 // DebugUploader locates an attempt of the original of a debug run.
@@ -39,7 +39,7 @@ type DebugStep struct {
 	// Timeout limits that command; 0 is none.
 	Timeout time.Duration `json:",omitempty"`
 	// Completion judges that command, and is empty for CompletionAuto. No report ends the debug run itself.
-	Completion Completion `json:",omitempty" level:"7" agent:"-"`
+	Completion Completion `json:",omitempty" agent:"-"`
 }
 
 // ForReading returns the run whose link decides which secrets and caches r can read: r itself,

@@ -49,7 +49,7 @@ type Event struct {
 	Actor   string    `json:"actor,omitempty" cbor:",omitempty"`   // kind:name of the requester; empty for the system
 
 	// Service is set in the events that ServiceEvents lists. Object is then their subject.
-	Service *EventService `json:"service,omitempty" cbor:",omitempty" level:"5"`
+	Service *EventService `json:"service,omitempty" cbor:",omitempty"`
 }
 
 // MaxEventMessage bounds the message of an event, in bytes.

@@ -14,13 +14,13 @@ type ImageResult struct {
 	// Immovable means that the attempt's host cannot upload the image to the cluster's registry.
 	Immovable bool `json:",omitempty"`
 	// PushedBefore replaces Pushed if the name has got another image since its last push.
-	PushedBefore string `json:",omitempty" level:"9" optional:"true"`
+	PushedBefore string `json:",omitempty"`
 	// Lost means that the attempt has set the name to an image that is gone or unknown.
-	Lost bool `json:",omitempty" level:"9" optional:"true"`
+	Lost bool `json:",omitempty"`
 	// Platforms lists those that the image has, separated by commas. Attested means that it also has attestations
 	// that must not be lost.
-	Platforms string `json:",omitempty" level:"9" optional:"true"`
-	Attested  bool   `json:",omitempty" level:"9" optional:"true"`
+	Platforms string `json:",omitempty"`
+	Attested  bool   `json:",omitempty"`
 }
 
 // Built reports whether the run has chosen the name's image, as by a build, a tag or a load.

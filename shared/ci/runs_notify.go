@@ -33,7 +33,7 @@ type NotifyTarget struct {
 	Events []NotifyEvent
 	If     string `json:",omitempty"` // expression; empty is true
 	// ProductionEvents are sent in addition to Events, for environments of the production tier.
-	ProductionEvents []NotifyEvent `json:",omitempty" level:"8"`
+	ProductionEvents []NotifyEvent `json:",omitempty"`
 }
 
 // NotificationState is the progress of a delivery.
@@ -57,9 +57,9 @@ type Notification struct {
 	Event  NotifyEvent
 	At     time.Time
 	// Service is set instead of Run in a notification about a hosted service.
-	Service *ServiceNotice `json:",omitempty" level:"4"`
+	Service *ServiceNotice `json:",omitempty"`
 	// Merge is set instead of Run in a notification about a merge queue.
-	Merge *MergeNotice `json:",omitempty" level:"4"`
+	Merge *MergeNotice `json:",omitempty"`
 
 	// These fields record the run at the time of the event, since a retry changes it.
 	Trust     Trust `json:",omitempty"`

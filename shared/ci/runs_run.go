@@ -103,19 +103,19 @@ type Run struct {
 	Steps        []*StepRun // same order as Workflow.Steps
 
 	// Trust is set by the server, never by the caller.
-	Trust Trust `json:",omitempty" level:"3"`
+	Trust Trust `json:",omitempty"`
 	// RepoLogin holds the credentials that were part of the submitted repository URL.
-	RepoLogin *Sealed `json:",omitempty" level:"3"`
+	RepoLogin *Sealed `json:",omitempty"`
 	// Paused is since when the run timeout has been stopped for a block step.
-	Paused ClusterTime `json:",omitempty" level:"3"`
+	Paused ClusterTime `json:",omitempty"`
 
 	// Environment selects parameters and skipped steps. Any caller can choose it, so it
 	// must never grant access to anything.
-	Environment string `json:",omitempty" level:"3"`
+	Environment string `json:",omitempty"`
 	// Target is the deployed service that the run verifies. Only the server sets it.
-	Target *Target `json:",omitempty" level:"3"`
+	Target *Target `json:",omitempty"`
 	// Unchanged lists the steps whose if_changed matched no changed file.
-	Unchanged []string `json:",omitempty" level:"3"`
+	Unchanged []string `json:",omitempty"`
 
 	Created    ClusterTime // run timeout counts from Started
 	Started    ClusterTime
@@ -125,54 +125,54 @@ type Run struct {
 	Index      uint64    // of the log entry that changed the run last
 
 	// Trigger is set for a run whose workflow the server read from a linked repository.
-	Trigger *Trigger `json:",omitempty" level:"3"`
+	Trigger *Trigger `json:",omitempty"`
 	// Dir is the directory of a monorepo that a client has read the workflow from. Read it with Directory.
-	Dir string `json:",omitempty" level:"5" optional:"true"`
+	Dir string `json:",omitempty"`
 	// Group is the rendered concurrency group. While it is full the run is Held, and
 	// none of its steps start.
-	Group string `json:",omitempty" level:"3"`
-	Held  bool   `json:",omitempty" level:"3"`
+	Group string `json:",omitempty"`
+	Held  bool   `json:",omitempty"`
 
 	// Warnings are the likely mistakes that were found in the workflow file.
-	Warnings []Warning `json:",omitempty" level:"4" optional:"true"`
+	Warnings []Warning `json:",omitempty"`
 
 	// Manual is the append-only record of manual input. Read it with ManualInputs.
-	Manual []ManualInput `json:",omitempty" level:"4" optional:"true"`
+	Manual []ManualInput `json:",omitempty"`
 	// Role is the role that the run acts with beside a deployment: admin if an admin started it,
 	// and otherwise member. It is empty for a workflow that cannot get there, and in older runs.
-	Role Role `json:",omitempty" level:"4" optional:"true"`
+	Role Role `json:",omitempty"`
 
 	// Number counts the tenant's runs of this workflow name from 1. The state assigns it; it is 0 in older runs.
-	Number int `json:",omitempty" level:"4" optional:"true"`
+	Number int `json:",omitempty"`
 	// Change describes the commit. It is nil if nothing is known.
-	Change *Change `json:",omitempty" level:"4" optional:"true"`
+	Change *Change `json:",omitempty"`
 
 	// Vars has the values that the variables in Workflow.Vars had when the run was created, by upper-case name.
-	Vars map[string]string `json:",omitempty" level:"4"`
+	Vars map[string]string `json:",omitempty"`
 	// Actions is set for a run of a GitHub Actions workflow. Locks are its places in the concurrency groups of jobs.
-	Actions *ActionsRun `json:",omitempty" level:"4"`
-	Locks   []JobLock   `json:",omitempty" level:"4"`
+	Actions *ActionsRun `json:",omitempty"`
+	Locks   []JobLock   `json:",omitempty"`
 
 	// NoCache makes every build step skip the layer cache, in every attempt, and every step with SkipIfPassed execute.
-	NoCache bool `json:",omitempty" level:"5"`
+	NoCache bool `json:",omitempty"`
 
 	// Labels are the submitter's own keys and values, by which lists find the run.
-	Labels map[string]string `json:",omitempty" level:"8"`
+	Labels map[string]string `json:",omitempty"`
 
 	// Filtered describes the steps with if_changed, by id, in a run of a linked repository.
-	Filtered map[string]FilteredStep `json:",omitempty" level:"6" optional:"true"`
+	Filtered map[string]FilteredStep `json:",omitempty"`
 
 	// Debug is set for a debug run.
-	Debug *DebugRun `json:",omitempty" level:"6"`
+	Debug *DebugRun `json:",omitempty"`
 
 	// EarlierRun is the run whose files the incremental steps start with, and SourceTime is later than those files.
 	// The state chooses both. CleanRetry means that a retry has given up those files.
-	EarlierRun RunID     `json:",omitempty" level:"9"`
-	SourceTime time.Time `json:",omitzero" level:"9"`
-	CleanRetry bool      `json:",omitempty" level:"9"`
+	EarlierRun RunID     `json:",omitempty"`
+	SourceTime time.Time `json:",omitzero"`
+	CleanRetry bool      `json:",omitempty"`
 
 	// Try is set for a run of `slipway try`.
-	Try *Try `json:",omitempty" level:"9"`
+	Try *Try `json:",omitempty"`
 }
 
 // Warning is a likely mistake in a file. Line and Column are 0 if unknown.
@@ -237,24 +237,24 @@ type StepRun struct {
 	SkipNote   string            // why a user skipped it
 	SkippedBy  Actor
 	// Environment is the name that a GitHub Actions job has asked for. The job waits for its gates while Opened is set.
-	Environment string    `json:",omitempty" level:"5"`
+	Environment string    `json:",omitempty"`
 	StartedAt   time.Time // wall
 	FinishedAt  time.Time // wall
 
 	// Opened is when a block or trigger step began to wait, in this generation.
-	Opened    ClusterTime `json:",omitempty" level:"3"`
-	Approvals []Approval  `json:",omitempty" level:"3"`
-	Child     RunID       `json:",omitempty" level:"3"` // started by a trigger step
-	Promotion string      `json:",omitempty" level:"3"` // requested by a deploy step
+	Opened    ClusterTime `json:",omitempty"`
+	Approvals []Approval  `json:",omitempty"`
+	Child     RunID       `json:",omitempty"` // started by a trigger step
+	Promotion string      `json:",omitempty"` // requested by a deploy step
 	// ChildGap is set if Child is not full evidence for this run's commit.
-	ChildGap EvidenceGap `json:",omitzero" level:"6"`
+	ChildGap EvidenceGap `json:",omitzero"`
 
 	// Reuse is set once a step with SkipIfPassed is ready.
-	Reuse *Reuse `json:",omitempty" level:"5"`
+	Reuse *Reuse `json:",omitempty"`
 	// Split is the plan of all shards of the step, if this one asked first. Retries keep it.
-	Split *TestSplit `json:",omitempty" level:"5"`
+	Split *TestSplit `json:",omitempty"`
 	// CacheStarts has the versions that parallel steps start from, for the caches that this one used first. Retries keep them.
-	CacheStarts []InheritedCache `json:",omitempty" level:"8"`
+	CacheStarts []InheritedCache `json:",omitempty"`
 }
 
 // Last returns the latest attempt of the present generation, or nil.

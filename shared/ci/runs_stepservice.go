@@ -28,9 +28,9 @@ type StepService struct {
 	Resources  Resources         // CPU and memory only
 	Ready      Readiness
 	// If is the condition under which the service starts. It is empty in assignments.
-	If string `json:",omitempty" level:"4"`
+	If string `json:",omitempty"`
 	// Ports also answer on the step's localhost.
-	Ports []ServicePort `json:",omitempty" level:"8"`
+	Ports []ServicePort `json:",omitempty"`
 }
 
 // ServicePort forwards a TCP port of a step's localhost to a port of one of its services.

@@ -21,7 +21,7 @@ type TestSplit struct {
 	// Note says why no test had a duration.
 	Note string `json:",omitempty"`
 	// Tracked is set if the names were sent to the bucket and attempts record TookShare, so that the plan can be compared with its outcome.
-	Tracked bool `json:",omitempty" level:"6" optional:"true"`
+	Tracked bool `json:",omitempty"`
 }
 
 // splitsTests reports whether a shard's own script calls `slipway step split`. An agent without

@@ -19,16 +19,16 @@ type Workflow struct {
 	Dispatch     bool   // on.dispatch; true unless the file says false
 	Steps        []Step // in file order, then the steps of finally
 
-	On           *Triggers             `json:",omitempty" level:"3"` // nil: only a user starts a run
-	Concurrency  *Concurrency          `json:",omitempty" level:"3"`
-	Environments []WorkflowEnvironment `json:",omitempty" level:"3"`
+	On           *Triggers             `json:",omitempty"` // nil: only a user starts a run
+	Concurrency  *Concurrency          `json:",omitempty"`
+	Environments []WorkflowEnvironment `json:",omitempty"`
 
-	Notify []NotifyTarget `json:",omitempty" level:"3"`
+	Notify []NotifyTarget `json:",omitempty"`
 
 	// Vars names the stored variables that the workflow reads, in upper case, or is AllNames.
-	Vars []string `json:",omitempty" level:"4"`
+	Vars []string `json:",omitempty"`
 	// Actions is set for a GitHub Actions workflow.
-	Actions *ActionsWorkflow `json:",omitempty" level:"4"`
+	Actions *ActionsWorkflow `json:",omitempty"`
 }
 
 // Step returns the step with the given id, or nil.
@@ -105,86 +105,86 @@ type Step struct {
 
 	// Secrets, IDTokens and RegistryAuth hold names only, those of the workflow
 	// included. The agent fetches the values; see Credentials.
-	Secrets      []SecretRef `json:",omitempty" level:"3"`
-	IDTokens     []IDToken   `json:",omitempty" level:"3"`
-	RegistryAuth []string    `json:",omitempty" level:"3"`
+	Secrets      []SecretRef `json:",omitempty"`
+	IDTokens     []IDToken   `json:",omitempty"`
+	RegistryAuth []string    `json:",omitempty"`
 
 	// Variant is set for a step that a matrix or shards produced.
-	Variant *Variant `json:",omitempty" level:"3" agent:"-"`
+	Variant *Variant `json:",omitempty" agent:"-"`
 	// IfChanged skips the step if the run's changed files are known and none matches.
-	IfChanged Filter `json:",omitempty" level:"3" agent:"-"`
+	IfChanged Filter `json:",omitempty" agent:"-"`
 
 	// Inputs are the steps whose artifacts appear in this step's workspace.
-	Inputs []Input `json:",omitempty" level:"3"`
+	Inputs []Input `json:",omitempty"`
 	// Provides is set if the step is an input of another, which needs its artifact manifest.
-	Provides bool `json:",omitempty" level:"3"`
+	Provides bool `json:",omitempty"`
 
 	// Services are containers that run beside each attempt, in start order.
-	Services []StepService `json:",omitempty" level:"3"`
+	Services []StepService `json:",omitempty"`
 	// RunsIn places the step beside a deployed service. TargetService and TargetSandbox are
 	// templates that select it. Attachment is set in assignments only.
-	RunsIn        RunsIn      `json:",omitempty" level:"3"`
-	TargetService string      `json:",omitempty" level:"3" agent:"-"`
-	TargetSandbox string      `json:",omitempty" level:"3" agent:"-"`
-	Attachment    *Attachment `json:",omitempty" level:"3"`
+	RunsIn        RunsIn      `json:",omitempty"`
+	TargetService string      `json:",omitempty" agent:"-"`
+	TargetSandbox string      `json:",omitempty" agent:"-"`
+	Attachment    *Attachment `json:",omitempty"`
 
 	// A step with Block, Trigger or Deploy runs on no agent.
-	Block   *Block      `json:",omitempty" level:"3" agent:"-"`
-	Trigger *ChildRun   `json:",omitempty" level:"3" agent:"-"`
-	Deploy  *DeployStep `json:",omitempty" level:"3" agent:"-"`
+	Block   *Block      `json:",omitempty" agent:"-"`
+	Trigger *ChildRun   `json:",omitempty" agent:"-"`
+	Deploy  *DeployStep `json:",omitempty" agent:"-"`
 	// Priority orders the waiting steps of a tenant, highest first.
-	Priority int `json:",omitempty" level:"3" agent:"-"`
+	Priority int `json:",omitempty" agent:"-"`
 	// NoManualRetry is why the step may not be retried once it has run; empty allows it.
-	NoManualRetry string `json:",omitempty" level:"3" agent:"-"`
+	NoManualRetry string `json:",omitempty" agent:"-"`
 	// Upload is set once the step has added dynamic steps to its run.
-	Upload *Upload `json:",omitempty" level:"3" agent:"-"`
+	Upload *Upload `json:",omitempty" agent:"-"`
 
 	// Build replaces Image, Run and Command.
-	Build *Build `json:",omitempty" level:"4"`
+	Build *Build `json:",omitempty"`
 	// PrivateEngine repeats that Docker is DockerPrivate as a stored field, which keeps the step
 	// from coordinators that do not know the mode.
-	PrivateEngine bool `json:",omitempty" level:"4"`
+	PrivateEngine bool `json:",omitempty"`
 	// RunEngine is set in assignments only. The step's private engine belongs to its run alone.
-	RunEngine bool `json:",omitempty" level:"4"`
+	RunEngine bool `json:",omitempty"`
 	// Actions replaces Image, Run and Command.
-	Actions *ActionsStep `json:",omitempty" level:"4"`
+	Actions *ActionsStep `json:",omitempty"`
 	// Workdir is the template of the directory in which Run or Command starts, relative to the workspace.
-	Workdir string `json:",omitempty" level:"4"`
+	Workdir string `json:",omitempty"`
 
 	// Sources, if set, selects the only files of the repository that the workspace has. It then has no .git.
-	Sources Filter `json:",omitempty" level:"5"`
+	Sources Filter `json:",omitempty"`
 	// SkipIfPassed lets the step reuse the result of an earlier attempt with the same inputs. The workspace has no .git.
-	SkipIfPassed bool `json:",omitempty" level:"5"`
+	SkipIfPassed bool `json:",omitempty"`
 	// Withheld is set in assignments only. It names the variables that the step does not get, because its key leaves them out.
-	Withheld []string `json:",omitempty" level:"5"`
+	Withheld []string `json:",omitempty"`
 
 	// RequireResults fails a shard unless its JUnit reports have a result for each test of its share.
-	RequireResults bool `json:",omitempty" level:"6"`
+	RequireResults bool `json:",omitempty"`
 	// ToolCache names the tools whose caches the step shares with other hosts; see CacheTools.
-	ToolCache []string `json:",omitempty" level:"6"`
+	ToolCache []string `json:",omitempty"`
 
 	// Debug is set for the step of a debug run.
-	Debug *DebugStep `json:",omitempty" level:"6"`
+	Debug *DebugStep `json:",omitempty"`
 
 	// After runs when Run, Command or the entry point has ended. The key before has no field: it is the start of Run.
-	After *AfterScript `json:",omitempty" level:"7"`
+	After *AfterScript `json:",omitempty"`
 	// User replaces the user of Image, as USER or USER:GROUP.
-	User string `json:",omitempty" level:"7"`
+	User string `json:",omitempty"`
 	// SilenceTimeout stops an attempt that prints nothing for so long; 0 is none.
-	SilenceTimeout time.Duration `json:",omitempty" level:"7"`
+	SilenceTimeout time.Duration `json:",omitempty"`
 	// Annotates is set if the step's own text calls `slipway step annotate`. Other steps may call it too.
-	Annotates bool `json:",omitempty" level:"7"`
+	Annotates bool `json:",omitempty"`
 	// Status gives the step a commit status of its own.
-	Status bool `json:",omitempty" level:"7" agent:"-"`
+	Status bool `json:",omitempty" agent:"-"`
 	// AllowFailure lists those of Needs whose result does not hold the step back.
-	AllowFailure []string `json:",omitempty" level:"7" agent:"-"`
+	AllowFailure []string `json:",omitempty" agent:"-"`
 
 	// UsesPlatform is set for a step with AnyArch or with host.platform in a cache key. It keeps the step from
 	// coordinators that know neither.
-	UsesPlatform bool `json:",omitempty" level:"8" agent:"-"`
+	UsesPlatform bool `json:",omitempty" agent:"-"`
 
 	// Workspace is continue or incremental. It is empty for a fresh workspace.
-	Workspace string `json:",omitempty" level:"9"`
+	Workspace string `json:",omitempty"`
 }
 
 // AfterScript is the key after of a step.
@@ -364,14 +364,13 @@ type CacheSpec struct {
 	Mode    string // shared | exclusive | snapshot
 	MaxSize int64
 	TTL     time.Duration
-	// Home repeats InHome as a stored field. It raises the cluster to the level that records
-	// capabilities, without which no agent would qualify for the step.
-	Home bool `json:",omitempty" level:"3"`
+	// Home repeats InHome as a stored field. It is part of a workflow's hash.
+	Home bool `json:",omitempty"`
 	// Remote keeps a copy in the bucket, from which other hosts start.
-	Remote bool `json:",omitempty" level:"3"`
+	Remote bool `json:",omitempty"`
 	// Required means that the step does not start without the files that its ancestors have left here.
 	// The workflow asks for that by writing the mode snapshot or exclusive.
-	Required bool `json:",omitempty" level:"9"`
+	Required bool `json:",omitempty"`
 }
 
 // InHome reports whether Path starts with "~/", which the agent replaces with the home

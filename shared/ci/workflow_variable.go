@@ -26,8 +26,8 @@ type Variable struct {
 	SetBy  Actor
 	SetAt  time.Time
 	// Link limits the variable to the runs of a linked repository, which Repo names for display.
-	Link LinkKey `json:",omitempty" level:"5"`
-	Repo string  `json:",omitempty" level:"5"`
+	Link LinkKey `json:",omitempty"`
+	Repo string  `json:",omitempty"`
 }
 
 // VariableName returns a name as it is stored, in upper case, or an error if it is invalid.

@@ -10,7 +10,7 @@ type Variant struct {
 	// MaxParallel limits how many steps of the group are queued or running; 0 is no limit.
 	MaxParallel int `json:",omitempty"`
 	// FailFast cancels the group's other steps, running ones included, when one fails.
-	FailFast bool `json:",omitempty" level:"4"`
+	FailFast bool `json:",omitempty"`
 }
 
 // WaitMaxParallel is the wait code of a step whose matrix has reached max_parallel.

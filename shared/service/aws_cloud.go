@@ -30,7 +30,7 @@ type Bucket struct {
 	Environment string
 	Resource    string
 	CreatedAt   time.Time
-	Location    AWSLocation `json:",omitzero" level:"5"`
+	Location    AWSLocation `json:",omitzero"`
 }
 
 func digest(length int, parts ...string) string {
@@ -67,11 +67,11 @@ type CloudAccess struct {
 	Role    string   `json:",omitempty"` // bound by an administrator
 	Buckets []string `json:",omitempty"` // sorted names
 	// Grants are the policies of the service's stacks; see MergeGrants.
-	Grants []Grant `json:",omitempty" level:"4"`
+	Grants []Grant `json:",omitempty"`
 	// Account is the environment's account.
-	Account AWSAccount `json:",omitzero" level:"5"`
+	Account AWSAccount `json:",omitzero"`
 	// ExternalID is set if Role is the service's own.
-	ExternalID string `json:",omitempty" level:"5"`
+	ExternalID string `json:",omitempty"`
 }
 
 // Digest identifies the access in routes without revealing it. It is empty if there is none.

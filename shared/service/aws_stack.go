@@ -48,7 +48,7 @@ type ResourceType struct {
 	Tenants     []ci.TenantID `json:",omitempty"`
 	PublishedAt time.Time
 	// FixedIn replaces values of Fixed, by environment. IDs such as a security group's differ between accounts.
-	FixedIn map[string]map[string]string `json:",omitempty" level:"5"`
+	FixedIn map[string]map[string]string `json:",omitempty"`
 }
 
 // StackParam is a template parameter that a service file may set.
@@ -197,7 +197,7 @@ type Stack struct {
 	// FailedFor is the ID of the deployment whose change failed.
 	FailedFor string `json:",omitempty"`
 	UpdatedAt time.Time
-	Location  AWSLocation `json:",omitzero" level:"5"`
+	Location  AWSLocation `json:",omitzero"`
 }
 
 // StackChange is a creation or update in progress.

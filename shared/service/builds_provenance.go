@@ -40,7 +40,7 @@ type BuildInputs struct {
 	Secrets    []string          `json:",omitempty"` // names
 	Bases      []string          `json:",omitempty"` // images, as NAME@sha256:HEX
 	// Images has the builds behind an index.
-	Images []PlatformBuild `json:",omitempty" level:"8"`
+	Images []PlatformBuild `json:",omitempty"`
 }
 
 // PlatformBuild is the build of one image of an index.

@@ -27,7 +27,7 @@ type BackupPolicy struct {
 	Dump    []string `json:",omitempty"`
 	Restore []string `json:",omitempty"`
 	// Continuous takes base backups of PostgreSQL on the schedule, and archives the WAL between them.
-	Continuous bool `json:",omitempty" level:"5"`
+	Continuous bool `json:",omitempty"`
 }
 
 // Frequency returns the schedule as the service file states it.
@@ -147,43 +147,43 @@ type Transfer struct {
 	UpdatedAt  time.Time
 	FinishedAt time.Time `json:",omitzero"`
 
-	Kind TransferKind `json:",omitempty" level:"5"`
+	Kind TransferKind `json:",omitempty"`
 	// Revision is 1 if the transfer uses the methods of ci.CapDataCare, and 2 with those of ci.CapDataInventory.
 	// The restore of such a backup needs them too.
-	Revision int    `json:",omitempty" level:"5"`
-	Warning  string `json:",omitempty" level:"5"`
+	Revision int    `json:",omitempty"`
+	Warning  string `json:",omitempty"`
 
 	// Origin is that of the volume, and Image the digest that served, when the backup was taken.
-	Origin string `json:",omitempty" level:"5"`
-	Image  string `json:",omitempty" level:"5"`
+	Origin string `json:",omitempty"`
+	Image  string `json:",omitempty"`
 	// Amended says that later entries of a backup's archive replace earlier ones.
-	Amended bool `json:",omitempty" level:"5"`
+	Amended bool `json:",omitempty"`
 	// BeforeShrink says that the next backup was much smaller.
-	BeforeShrink bool        `json:",omitempty" level:"5"`
-	Trial        *Trial      `json:",omitempty" level:"5"`
-	WAL          *WALArchive `json:",omitempty" level:"5"`
+	BeforeShrink bool        `json:",omitempty"`
+	Trial        *Trial      `json:",omitempty"`
+	WAL          *WALArchive `json:",omitempty"`
 	// Cataloged is the ID of the wrapping key that opens the backup's record in the bucket.
-	Cataloged string `json:",omitempty" level:"5"`
+	Cataloged string `json:",omitempty"`
 
 	// Replay says that a restore applies the backup's WAL, up to At if that is set.
-	Replay bool      `json:",omitempty" level:"5"`
-	At     time.Time `json:",omitzero" level:"5"`
+	Replay bool      `json:",omitempty"`
+	At     time.Time `json:",omitzero"`
 	// Pinned says that a user chose Agent.
-	Pinned bool `json:",omitempty" level:"5"`
+	Pinned bool `json:",omitempty"`
 	// Last marks the backup that a host takes just before its termination.
-	Last bool `json:",omitempty" level:"5"`
+	Last bool `json:",omitempty"`
 
 	// Move and Pass describe a move. An upgrade has only Pass.
-	Move *Move        `json:",omitempty" level:"5"`
-	Pass TransferPass `json:",omitzero" level:"5"`
+	Move *Move        `json:",omitempty"`
+	Pass TransferPass `json:",omitzero"`
 
 	// History is that of the volume when the backup was taken.
-	History *VolumeHistory `json:",omitempty" level:"6"`
+	History *VolumeHistory `json:",omitempty"`
 	// Setup is what wrote a backup's data, unless that is plain files. A restore without a Deployment has its backup's.
-	Setup *VolumeSetup `json:",omitempty" level:"6"`
+	Setup *VolumeSetup `json:",omitempty"`
 
 	// Rank replaces StartedAt in the order of a volume's transfers, if an earlier one has a later time.
-	Rank time.Time `json:",omitzero" level:"9"`
+	Rank time.Time `json:",omitzero"`
 }
 
 // Trial is the result of a backup's last trial restore.

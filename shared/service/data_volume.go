@@ -24,18 +24,18 @@ type Volume struct {
 	CreatedAt time.Time
 
 	// Generation is the Unix time in nanoseconds at which the volume last entered or left service. The default is CreatedAt.
-	Generation int64 `json:",omitempty" level:"5"`
+	Generation int64 `json:",omitempty"`
 	// Origin is the ID of the empty volume from which the data descends. The default is ID.
-	Origin string `json:",omitempty" level:"5"`
+	Origin string `json:",omitempty"`
 	// Probation lasts until an instance is healthy on a volume that has replaced another.
-	Probation *Probation `json:",omitempty" level:"5"`
-	Retained  *Retention `json:",omitempty" level:"5"`
+	Probation *Probation `json:",omitempty"`
+	Retained  *Retention `json:",omitempty"`
 	// Superseded says that the volume was replaced after the cluster snapshot that describes it.
-	Superseded bool `json:",omitempty" level:"5"`
+	Superseded bool `json:",omitempty"`
 
-	History *VolumeHistory `json:",omitempty" level:"6"`
+	History *VolumeHistory `json:",omitempty"`
 	// Setup is the database that last used the volume. It is outdated while a deployment uses it.
-	Setup *VolumeSetup `json:",omitempty" level:"6"`
+	Setup *VolumeSetup `json:",omitempty"`
 }
 
 // VolumeSetup is the image, files and settings with which data was written. It holds copies, because
@@ -73,7 +73,7 @@ type Retention struct {
 	// Guarded says that a member could not read the data when it was replaced.
 	Guarded bool `json:",omitempty"`
 	// Bytes is the size of the copy's files, once its host has reported that.
-	Bytes int64 `json:",omitempty" level:"6"`
+	Bytes int64 `json:",omitempty"`
 }
 
 // VolumeMark is what a host stores about a volume, so that a cluster that is restored from

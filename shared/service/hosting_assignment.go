@@ -137,7 +137,7 @@ type Report struct {
 	// DeletedVolumes are the IDs in Desired.DeleteVolumes that no longer exist.
 	DeletedVolumes []string `json:",omitempty"`
 	// Blocked has what egress rules have recently blocked.
-	Blocked []BlockedReport `json:",omitempty" level:"5" optional:"true"`
+	Blocked []BlockedReport `json:",omitempty"`
 	// Partial marks a report that a coordinator has reduced to its changes.
 	Partial bool `json:",omitempty"`
 }
@@ -158,9 +158,9 @@ type VolumeReport struct {
 	Name   string
 	Tenant ci.TenantID
 
-	Mark VolumeMark `json:",omitzero" level:"5" optional:"true"`
+	Mark VolumeMark `json:",omitzero"`
 	// Copied says that a transfer created the volume. Without a Mark, it may be incomplete.
-	Copied bool `json:",omitempty" level:"5" optional:"true"`
+	Copied bool `json:",omitempty"`
 	// Bytes is the size of a retired volume's files.
-	Bytes int64 `json:",omitempty" level:"6" optional:"true"`
+	Bytes int64 `json:",omitempty"`
 }

@@ -30,14 +30,14 @@ type Environment struct {
 	Domain      string
 	Certificate *Certificate `json:",omitempty"`
 	// ExternalTLS says that a load balancer terminates TLS for all host names, with its own certificates.
-	ExternalTLS bool `json:",omitempty" level:"5"`
+	ExternalTLS bool `json:",omitempty"`
 	// Roles maps a tenant to the ARN of the IAM role that its instances may assume.
 	Roles     map[ci.TenantID]string `json:",omitempty"`
 	CreatedAt time.Time
 	// AWS is the account of its buckets, stacks and identities.
-	AWS AWSAccount `json:",omitzero" level:"5"`
+	AWS AWSAccount `json:",omitzero"`
 	// ServiceRoles maps a ServiceRoleKey to the ARN of that service's own IAM role.
-	ServiceRoles map[string]string `json:",omitempty" level:"5"`
+	ServiceRoles map[string]string `json:",omitempty"`
 }
 
 // Certificate is the TLS certificate of an environment's host names.
@@ -88,11 +88,11 @@ type Host struct {
 	// that report until this time.
 	AwaitedUntil ci.ClusterTime `json:",omitempty"`
 	// Leaving says that the host is about to be terminated, so its instances and volumes must move.
-	Leaving bool `json:",omitempty" level:"5" optional:"true"`
+	Leaving bool `json:",omitempty"`
 	// ShortNotice says that a move may not finish before the termination, so a backup comes first.
-	ShortNotice bool `json:",omitempty" level:"5" optional:"true"`
+	ShortNotice bool `json:",omitempty"`
 	// Closing says that the host waits for no more moves. Its remaining volumes get their last backup.
-	Closing bool `json:",omitempty" level:"5" optional:"true"`
+	Closing bool `json:",omitempty"`
 	// ClosingSince is when the state recorded Closing, in Unix nanoseconds. Agents do not set it.
-	ClosingSince int64 `json:",omitempty" level:"5" optional:"true"`
+	ClosingSince int64 `json:",omitempty"`
 }

@@ -28,13 +28,13 @@ type File struct {
 	Environments map[string]Settings `json:",omitempty"`
 	Pipeline     []string            `json:",omitempty"`
 	// Build is set by the key `build`. Release then names the workflow and the step that run it.
-	Build *ci.Build `json:",omitempty" level:"4"`
+	Build *ci.Build `json:",omitempty"`
 	// Contents has the files that Sources names. LoadContents fills it in before the file becomes a release.
-	Contents map[string][]byte `json:",omitempty" level:"4"`
+	Contents map[string][]byte `json:",omitempty"`
 	// SourcePaths is the key `sources`: patterns from the repository's root, beside the service's own directory.
 	// OnlySources is set if the file has the key, whose list may be empty.
-	SourcePaths []string `json:",omitempty" level:"5"`
-	OnlySources bool     `json:",omitempty" level:"5"`
+	SourcePaths []string `json:",omitempty"`
+	OnlySources bool     `json:",omitempty"`
 }
 
 // For returns the settings for an environment.
@@ -113,23 +113,23 @@ type Config struct {
 	Update    Update
 	Stop      Stop
 	// Shm is the size of /dev/shm in bytes. Zero is the engine's default.
-	Shm int64 `json:",omitempty" level:"4"`
+	Shm int64 `json:",omitempty"`
 	// Autoscale, if it is on, decides the replicas. Replicas is then its minimum.
-	Autoscale Autoscale `json:",omitzero" level:"4"`
+	Autoscale Autoscale `json:",omitzero"`
 	// AccessLog has the hosts record each HTTP request.
-	AccessLog bool `json:",omitempty" level:"4"`
+	AccessLog bool `json:",omitempty"`
 
 	// Args follow Command, or else the image's entrypoint.
-	Args    []string        `json:",omitempty" level:"4"`
-	Workdir string          `json:",omitempty" level:"4"`
-	Files   []ContainerFile `json:",omitempty" level:"4"`
+	Args    []string        `json:",omitempty"`
+	Workdir string          `json:",omitempty"`
+	Files   []ContainerFile `json:",omitempty"`
 	// Composed has the variables of `env` that have secrets inside.
-	Composed map[string]Value `json:",omitempty" level:"4"`
+	Composed map[string]Value `json:",omitempty"`
 	// Processes and Jobs are sorted by name. No name is in both.
-	Processes []Process `json:",omitempty" level:"4"`
-	Jobs      []Process `json:",omitempty" level:"4"`
+	Processes []Process `json:",omitempty"`
+	Jobs      []Process `json:",omitempty"`
 	// Notify lists the receivers of notifications about the service.
-	Notify []ci.NotifyTarget `json:",omitempty" level:"4"`
+	Notify []ci.NotifyTarget `json:",omitempty"`
 
 	Port     int      `json:",omitempty"`
 	Protocol Protocol `json:",omitempty"`
@@ -137,8 +137,8 @@ type Config struct {
 	Public bool     `json:",omitempty"`
 	Hosts  []string `json:",omitempty"`
 	// HostPatterns are the entries of `hosts` with a wildcard or a path.
-	HostPatterns []string `json:",omitempty" level:"4"`
-	TLS          *TLS     `json:",omitempty" level:"4"`
+	HostPatterns []string `json:",omitempty"`
+	TLS          *TLS     `json:",omitempty"`
 	// PublicPort publishes a TCP service on every host of the environment.
 	PublicPort int `json:",omitempty"`
 
@@ -146,22 +146,22 @@ type Config struct {
 	// PeersFrom is the environment in which a sandbox finds its peers.
 	PeersFrom string `json:",omitempty"`
 	// PeersInChange makes a sandbox prefer the sandboxes of its change to the peers in PeersFrom.
-	PeersInChange bool `json:",omitempty" level:"5"`
+	PeersInChange bool `json:",omitempty"`
 	// Allow lists the callers of other tenants or environments, as [TENANT/]SERVICE[@ENVIRONMENT].
 	Allow []string `json:",omitempty"`
 	// Egress limits outgoing connections. Nil leaves them to policies.
-	Egress *Egress `json:",omitempty" level:"5"`
+	Egress *Egress `json:",omitempty"`
 	// Buckets names the S3 buckets under `resources`.
 	Buckets []string `json:",omitempty"`
 	// Databases and Backups are sorted by name.
-	Databases []Database     `json:",omitempty" level:"4"`
-	Backups   []BackupPolicy `json:",omitempty" level:"4"`
+	Databases []Database     `json:",omitempty"`
+	Backups   []BackupPolicy `json:",omitempty"`
 	// DataFrom is the environment from whose backups a sandbox starts.
-	DataFrom string `json:",omitempty" level:"4"`
+	DataFrom string `json:",omitempty"`
 	// Runs is set in the configuration of a companion; see Database.
-	Runs DatabaseType `json:",omitempty" level:"4"`
+	Runs DatabaseType `json:",omitempty"`
 	// Stacks are the resources whose types an administrator has published.
-	Stacks []StackRequest `json:",omitempty" level:"4"`
+	Stacks []StackRequest `json:",omitempty"`
 }
 
 // HasBefore reports whether a command runs before each rollout.
@@ -209,9 +209,9 @@ type Peer struct {
 	Environment string `json:",omitempty"` // if not the caller's own
 	URL         string `json:",omitempty"` // of an external peer: http://, https:// or tcp://
 	// Tenant is set by TENANT/SERVICE. Only that tenant's service of the name is the peer.
-	Tenant ci.TenantID `json:",omitempty" level:"4"`
+	Tenant ci.TenantID `json:",omitempty"`
 	// Service is the peer's own name, if Name is an alias.
-	Service string `json:",omitempty" level:"4"`
+	Service string `json:",omitempty"`
 }
 
 // Spread says what replicas are distributed over.
@@ -237,14 +237,14 @@ type Health struct {
 	Deadline time.Duration
 
 	// Image runs the command of the image's HEALTHCHECK.
-	Image bool `json:",omitempty" level:"4"`
+	Image bool `json:",omitempty"`
 	// Port replaces Config.Port in an HTTP or TCP check.
-	Port int `json:",omitempty" level:"4"`
+	Port int `json:",omitempty"`
 	// Host is the Host header of an HTTP check. Without it, the agent tries the service's names.
-	Host    string            `json:",omitempty" level:"4"`
-	Headers map[string]string `json:",omitempty" level:"4"` // by canonical name
+	Host    string            `json:",omitempty"`
+	Headers map[string]string `json:",omitempty"` // by canonical name
 	// Status lists the HTTP statuses that pass. Without it, 2xx and 3xx do.
-	Status []StatusRange `json:",omitempty" level:"4"`
+	Status []StatusRange `json:",omitempty"`
 }
 
 // Checked reports whether an instance must do more than run to be healthy.
@@ -280,15 +280,15 @@ type Update struct {
 	// BeforeTimeout bounds Config.Before.
 	BeforeTimeout time.Duration
 	// BeforeArgs passes Config.Before to the image's entrypoint. If Config.Before is empty, the image's own command runs.
-	BeforeArgs bool `json:",omitempty" level:"6"`
+	BeforeArgs bool `json:",omitempty"`
 	// BeforeUser replaces Config.User for Config.Before.
-	BeforeUser string `json:",omitempty" level:"6"`
+	BeforeUser string `json:",omitempty"`
 	// BeforeVolumes gives Config.Before the volumes, for which the old instance stops first.
-	BeforeVolumes bool `json:",omitempty" level:"6"`
+	BeforeVolumes bool `json:",omitempty"`
 	// MaxErrorRate, if set, rolls back a canary with a higher share of errors.
-	MaxErrorRate Rate `json:",omitempty" level:"4"`
+	MaxErrorRate Rate `json:",omitempty"`
 	// ContinueIfUnknown lets a rollout continue when the canary's error rate is unknown.
-	ContinueIfUnknown bool `json:",omitempty" level:"4"`
+	ContinueIfUnknown bool `json:",omitempty"`
 }
 
 // Stop controls how an instance ends.

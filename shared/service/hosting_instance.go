@@ -77,19 +77,19 @@ type Status struct {
 
 	// Exits has the reasons for the latest restarts, newest first. Unused entries are zero.
 	// It is an array, and Warnings a string, because statuses are compared with ==.
-	Exits [MaxExits]Exit `json:",omitzero" level:"4" optional:"true"`
+	Exits [MaxExits]Exit `json:",omitzero"`
 	// Warnings has one line for each problem that does not fail the instance, within MaxMessage.
-	Warnings string `json:",omitempty" level:"4" optional:"true"`
+	Warnings string `json:",omitempty"`
 	// Killed says that the container outlasted the grace period of its last stop.
-	Killed bool `json:",omitempty" level:"4" optional:"true"`
+	Killed bool `json:",omitempty"`
 	// ExitCode and TimedOut say why a job or one-off command failed. Both are zero if its container never ran.
-	ExitCode int  `json:",omitempty" level:"4" optional:"true"`
-	TimedOut bool `json:",omitempty" level:"4" optional:"true"`
+	ExitCode int  `json:",omitempty"`
+	TimedOut bool `json:",omitempty"`
 	// PasswordID is the Assignment.PasswordID that the agent has applied. PasswordError says why that password does not work.
-	PasswordID    string `json:",omitempty" level:"8" optional:"true"`
-	PasswordError string `json:",omitempty" level:"8" optional:"true"`
+	PasswordID    string `json:",omitempty"`
+	PasswordError string `json:",omitempty"`
 	// Platforms has those of Digest, separated by commas, if the host has found them out.
-	Platforms string `json:",omitempty" level:"8" optional:"true"`
+	Platforms string `json:",omitempty"`
 }
 
 // Limits of Status.Exits.
@@ -117,7 +117,7 @@ type Instance struct {
 	Deployment int
 	Agent      ci.AgentID
 	// Process names an entry of Config.Processes or Config.Jobs, or is OneOff. It is empty for `deploy`.
-	Process string `json:",omitempty" level:"4"`
+	Process string `json:",omitempty"`
 	// Task marks a container that runs once: Config.Before, or with Process a job or a one-off command.
 	Task      bool `json:",omitempty"`
 	Resources ci.Resources

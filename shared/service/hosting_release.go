@@ -23,7 +23,7 @@ type Release struct {
 	// Digest, once.
 	Digest string `json:",omitempty"`
 	// Platforms has those of the image as OS/ARCH, sorted. For an image of another registry, the first host that pulls it sets them.
-	Platforms []string `json:",omitempty" level:"8" optional:"true"`
+	Platforms []string `json:",omitempty"`
 
 	// Artifacts locates the files of the build steps that File.Release names.
 	Artifacts []ci.Input `json:",omitempty"`
@@ -37,33 +37,33 @@ type Release struct {
 	CreatedAt time.Time
 
 	// Manual is the manual input that Run had when it built the release.
-	Manual []ci.ManualInput `json:",omitempty" level:"4" optional:"true"`
+	Manual []ci.ManualInput `json:",omitempty"`
 	// Provenance is set if a run built the release. It has no part in gates.
-	Provenance *Provenance `json:",omitempty" level:"4" optional:"true"`
+	Provenance *Provenance `json:",omitempty"`
 	// Change describes the commit, and RunName is the name of the run that built it. They have no part in gates.
-	Change  *ci.Change `json:",omitempty" level:"4" optional:"true"`
-	RunName string     `json:",omitempty" level:"4" optional:"true"`
+	Change  *ci.Change `json:",omitempty"`
+	RunName string     `json:",omitempty"`
 
 	// Link is the key of Repo, which keeps the link's secrets with the release after an unlinking.
-	Link ci.LinkKey `json:",omitempty" level:"5" optional:"true"`
+	Link ci.LinkKey `json:",omitempty"`
 	// Images are the images that the release was made from. It inherits their origins.
-	Images []ci.UsedImage `json:",omitempty" level:"5" optional:"true"`
+	Images []ci.UsedImage `json:",omitempty"`
 	// NotBuilt is set if Run has only named the image, and no run has built it.
-	NotBuilt bool `json:",omitempty" level:"5" optional:"true"`
+	NotBuilt bool `json:",omitempty"`
 
 	// OfJobs is set if the GitHub Actions jobs of Run deploy the release. It then has no image.
-	OfJobs bool `json:",omitempty" level:"5"`
+	OfJobs bool `json:",omitempty"`
 
 	// Lacks has the numbers of the earlier protected releases whose commits this protected release does not contain.
-	Lacks []int `json:",omitempty" level:"9" optional:"true"`
+	Lacks []int `json:",omitempty"`
 	// Outdated is set if one of those contains this release's commit, or if its ref no longer does.
-	Outdated bool `json:",omitempty" level:"9" optional:"true"`
+	Outdated bool `json:",omitempty"`
 	// Path is the service file that a deploy step has read, unless that is the usual one.
-	Path string `json:",omitempty" level:"9" optional:"true"`
+	Path string `json:",omitempty"`
 
 	// Deleted is set once a user has deleted the release. It then cannot be deployed, and keeps no
 	// image or artifacts. The record stays, because gates, histories and release numbers depend on it.
-	Deleted *Deletion `json:",omitempty" level:"5"`
+	Deleted *Deletion `json:",omitempty"`
 }
 
 // Deletion records who deleted a release.
@@ -128,7 +128,7 @@ type Deployment struct {
 	Note       string        `json:",omitempty"`
 	// Bound maps each bare name in Config.Peers and Config.Allow to the tenant whose service it
 	// means. A deployment from before level 4 gets an entry when the name changes its owner.
-	Bound map[string]ci.TenantID `json:",omitempty" level:"4"`
+	Bound map[string]ci.TenantID `json:",omitempty"`
 
 	// Process is set only in the results of For.
 	Process string `json:"-" cbor:"-"`
@@ -141,12 +141,12 @@ type Deployment struct {
 	// a restart inherits it, so show users OwnVerification instead.
 	Verification Verification `json:",omitempty"`
 	// Reverification is the outcome of verifying a rollback.
-	Reverification Verification `json:",omitempty" level:"8"`
+	Reverification Verification `json:",omitempty"`
 	// Canary is set once a canary with Update.MaxErrorRate has been judged.
-	Canary CanaryVerdict `json:",omitzero" level:"4"`
+	Canary CanaryVerdict `json:",omitzero"`
 
 	// ApprovedBy lists the users who approved its promotion, which is deleted before the deployment is.
-	ApprovedBy []string `json:",omitempty" level:"9"`
+	ApprovedBy []string `json:",omitempty"`
 
 	By         ci.Actor
 	StartedAt  time.Time

@@ -31,7 +31,7 @@ type Running struct {
 	Commit     string `json:",omitempty"`
 	Port       int
 	Protocol   Protocol
-	Process    string `json:",omitempty" level:"4"`
+	Process    string `json:",omitempty"`
 }
 
 // Running is zero for a task and for an instance that is not meant to serve.

@@ -90,7 +90,7 @@ type JobRun struct {
 	Command  []string `json:",omitempty"`
 	Terminal bool     `json:",omitempty"`
 	// Volumes gives a one-off command the service's volumes. The instance that has them stops meanwhile.
-	Volumes bool `json:",omitempty" level:"5"`
+	Volumes bool `json:",omitempty"`
 
 	// These are set when the run gets a host. A one-off command has its Deployment from the start.
 	Deployment int        `json:",omitempty"`

@@ -73,7 +73,7 @@ type Service struct {
 	// deployment changes that number.
 	Scale *int `json:",omitempty"`
 	// ProcessScale is Scale for the entries of `processes`. It is replaced, never edited.
-	ProcessScale map[string]ProcessScale `json:",omitempty" level:"4"`
+	ProcessScale map[string]ProcessScale `json:",omitempty"`
 	Instances    []Instance
 	// Waiting says why an instance cannot be placed or started.
 	Waiting string `json:",omitempty"`
@@ -82,17 +82,17 @@ type Service struct {
 	CreatedAt time.Time
 	Restore   *Restore `json:",omitempty"`
 	// Killed is the deployment of the instance that stopped last, if it outlasted its grace period.
-	Killed int `json:",omitempty" level:"4" optional:"true"`
+	Killed int `json:",omitempty"`
 	// Autoscaled is the autoscaler's state by process; "" is deploy. Scale overrides it.
-	Autoscaled map[string]Scaling `json:",omitempty" level:"4"`
+	Autoscaled map[string]Scaling `json:",omitempty"`
 	// Blocked has the latest destinations that egress rules have blocked, newest first. It is replaced, never edited.
-	Blocked []BlockedConnection `json:",omitempty" level:"5" optional:"true"`
+	Blocked []BlockedConnection `json:",omitempty"`
 	// Reported lags behind the instances, so that a short or repeated outage is not an event each time.
-	Reported ReportedHealth `json:",omitzero" level:"5"`
+	Reported ReportedHealth `json:",omitzero"`
 	// Failing is set while too many of the service's requests fail. It is replaced, never edited.
-	Failing *FailingRequests `json:",omitempty" level:"9"`
+	Failing *FailingRequests `json:",omitempty"`
 	// MissingDependencies lists what the service depends on and its environment no longer runs. It is replaced, never edited.
-	MissingDependencies []MissingDependency `json:",omitempty" level:"6"`
+	MissingDependencies []MissingDependency `json:",omitempty"`
 
 	// The state derives these from the current and target deployments.
 	Claims      []string `json:",omitempty"` // custom host names and public ports

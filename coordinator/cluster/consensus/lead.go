@@ -237,7 +237,7 @@ func (n *Node) commitLoop(t *term) {
 
 const beginRetry = 500 * time.Millisecond
 
-// establishLeadership applies all entries from earlier terms and initializes the cluster ID. It reports
+// establishLeadership applies all entries from earlier terms, initializes the cluster ID and raises the level. It reports
 // whether the term can begin. It retries temporary failures, such as an aborted transfer, while this node is
 // still Raft's leader, because Raft sends no further notification.
 func (n *Node) establishLeadership(t *term) bool {
@@ -246,7 +246,11 @@ func (n *Node) establishLeadership(t *term) bool {
 		if err == nil {
 			t.base, t.start = n.cfg.Store.View().Stamp().Cluster, time.Now()
 			id.Follow(state.NewestID(n.cfg.Store.View()))
-			if err = n.initCluster(t); err == nil {
+			err = n.initCluster(t)
+			if err == nil {
+				err = n.raiseAsLeader(t)
+			}
+			if err == nil {
 				return true
 			}
 			if ci.KindOf(err) != ci.Unavailable {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/version"
 )
 
 const (
@@ -21,7 +20,11 @@ const (
 // ensureLevel returns the commands in a form that every member can read, and raises the cluster's level if
 // they need or prefer that.
 func (n *Node) ensureLevel(ctx context.Context, cmds []state.Command) ([]state.Command, error) {
-	cmds, err := n.raiseRequired(ctx, cmds)
+	err := n.raiseAsFollower(ctx)
+	if err != nil {
+		return cmds, err
+	}
+	cmds, err = n.raiseRequired(ctx, cmds)
 	if err != nil {
 		return cmds, err
 	}
@@ -116,6 +119,5 @@ func (n *Node) membersSupport(ctx context.Context, level int) error {
 }
 
 func (n *Node) proposeLevel(ctx context.Context, level int) error {
-	_, err := n.Propose(ctx, state.Command{Actor: ci.System, Op: &state.RaiseLevel{Level: level, Version: version.Version}})
-	return err
+	return n.submit(ctx, []state.Command{raiseCommand(level)})[0].err
 }

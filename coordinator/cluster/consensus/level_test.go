@@ -12,7 +12,7 @@ import (
 // new level.
 func TestNewOpsWaitForAllMembers(t *testing.T) {
 	t.Parallel()
-	h := bootstrapped(t)
+	h := bootstrapped(t, withoutBaseLevel)
 	old, asked := h.follower(), h.all.leader(t)
 	old.node.fakeOldVersion.Store(true)
 	fresh := state.Command{Actor: ci.System, Op: &state.RotateKeys{What: state.KeyGossip, Old: []byte("old"), New: []byte("new"), Final: []byte("new")}}
@@ -36,18 +36,23 @@ func TestNewOpsWaitForAllMembers(t *testing.T) {
 	}
 }
 
+type opWithOptional struct {
+	state.Tick
+	Warnings []string `level:"4" optional:"true"`
+}
+
 // A field that the system fills in does not block ordinary work during an upgrade.
 func TestOptionalFieldsWaitForAllMembers(t *testing.T) {
 	t.Parallel()
-	h := bootstrapped(t)
+	h := bootstrapped(t, withoutBaseLevel)
 	old, leader := h.follower(), h.all.leader(t).node
-	cmds := []state.Command{{Actor: ci.System, Op: &state.CreateRun{Run: ci.Run{Warnings: []ci.Warning{{Message: "m"}}}}}}
+	cmds := []state.Command{{Actor: ci.System, Op: &opWithOptional{Warnings: []string{"m"}}}}
 	warnings := func() int {
 		allowed, err := leader.ensureLevel(soon(t), cmds)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return len(allowed[0].Op.(*state.CreateRun).Run.Warnings)
+		return len(allowed[0].Op.(*opWithOptional).Warnings)
 	}
 	old.node.fakeOldVersion.Store(true)
 	if n, level := warnings(), leader.cfg.Store.View().Level(); n != 0 || level != 0 {
@@ -58,4 +63,29 @@ func TestOptionalFieldsWaitForAllMembers(t *testing.T) {
 	if level := leader.cfg.Store.View().Level(); level != 4 {
 		t.Errorf("level %d", level)
 	}
+}
+
+type opWithPreference struct{ state.Tick }
+
+func (*opWithPreference) PreferredLevel() int { return 6 }
+
+// An op that only prefers a level raises it when it can, and is never refused.
+func TestPreferredLevelWaitsForAllMembers(t *testing.T) {
+	t.Parallel()
+	h := bootstrapped(t, withoutBaseLevel)
+	old, leader := h.follower(), h.all.leader(t)
+	levelAfterOp := func() int {
+		leader.node.preferredRetry.Store(nil)
+		_, err := leader.node.ensureLevel(soon(t), []state.Command{{Actor: ci.System, Op: &opWithPreference{}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return leader.level()
+	}
+	old.node.fakeOldVersion.Store(true)
+	if level := levelAfterOp(); level != 0 {
+		t.Fatalf("level %d with an old member", level)
+	}
+	old.node.fakeOldVersion.Store(false)
+	await(t, "the preferred level", func() bool { return levelAfterOp() == 6 })
 }

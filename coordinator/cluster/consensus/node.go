@@ -76,6 +76,7 @@ type Config struct {
 	tick              time.Duration
 	selfCheckInterval time.Duration
 	leaderWait        time.Duration
+	baseLevel         int
 }
 
 // idleTickInterval is how often an idle leader commits an empty entry to advance cluster time.
@@ -141,6 +142,9 @@ func Open(cfg Config) (*Node, error) {
 	if cfg.leaderWait == 0 {
 		cfg.leaderWait = max(minLeaderWait, 4*cfg.Profile.Election)
 	}
+	if cfg.baseLevel == 0 {
+		cfg.baseLevel = state.BaseLevel
+	}
 	if cfg.Dial == nil {
 		cfg.Dial = new(net.Dialer).DialContext
 	}
@@ -192,6 +196,7 @@ func Open(cfg Config) (*Node, error) {
 	n.tasks.Go("terms", n.watchTerms)
 	n.tasks.Go("elections", n.backOffElections)
 	n.tasks.Go("standing", n.watchRemoval)
+	n.tasks.Go("base level", n.awaitBaseLevel)
 	n.tasks.Go("sums", n.watchDivergence)
 	n.tasks.Go("snapshots", n.boundReplay)
 	if cfg.Seen != nil {
@@ -311,19 +316,7 @@ func (n *Node) initCluster(t *term) error {
 	}
 	seed := make([]byte, state.SeedSize)
 	_, _ = rand.Read(seed) // never fails: crypto/rand ends the process instead
-	packed, err := packAll([]state.Command{{Actor: ci.System, Op: &state.InitCluster{ID: n.cfg.ClusterID, Seed: seed}}})
-	if err != nil {
-		return err
-	}
-	cmds, err := unpackAll(packed)
-	if err != nil {
-		return err
-	}
-	_, errs, err := n.append(n.stamp(t), cmds)
-	if err == nil {
-		err = errs[0]
-	}
-	return err
+	return n.appendCommand(t, state.Command{Actor: ci.System, Op: &state.InitCluster{ID: n.cfg.ClusterID, Seed: seed}})
 }
 
 // fail makes Run return err. Only the first call has an effect.

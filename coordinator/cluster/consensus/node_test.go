@@ -214,7 +214,7 @@ func TestVerify(t *testing.T) {
 
 func TestProposeGivesUpWithItsContext(t *testing.T) {
 	t.Parallel()
-	n := &Node{queue: newQueue(), terms: newTerms(), ctx: t.Context()} // with a leader whose entry in flight never ends
+	n := &Node{cfg: Config{Store: state.New()}, queue: newQueue(), terms: newTerms(), ctx: t.Context()} // with a leader whose entry in flight never ends
 	n.queue.start(1)
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -14,10 +15,10 @@ import (
 )
 
 // bootstrapped returns a cluster of three coordinators, each in its own zone.
-func bootstrapped(t *testing.T) *testCluster {
+func bootstrapped(t *testing.T, alter ...func(*Config)) *testCluster {
 	t.Helper()
 	h := newTestCluster(t)
-	a, b, c := h.add(3, "1"), h.add(3, "2"), h.add(3, "3")
+	a, b, c := h.add(3, "1", alter...), h.add(3, "2", alter...), h.add(3, "3", alter...)
 	h.awaitSuffrage("three voters", map[*member]string{a: "v", b: "v", c: "v"})
 	h.all.leader(t).propose(t, "one")
 	h.all.settle(t)
@@ -204,25 +205,40 @@ func TestWarningsOfOddMembers(t *testing.T) {
 	}
 }
 
+// transfer asks a member for a transfer, and returns the leaders before and after it. Raft gives a transfer one
+// election timeout, which a busy machine can exceed, so it repeats the request while that is Unavailable.
+func (h *testCluster) transfer(asked *member, to string) (before, after string, err error) {
+	h.t.Helper()
+	await(h.t, "a transfer that does not time out", func() bool {
+		before, _ = asked.node.LeaderID()
+		after, err = asked.node.Transfer(soon(h.t), to)
+		return err == nil || ci.KindOf(err) != ci.Unavailable
+	})
+	return before, after, err
+}
+
 func TestTransferIsAskedOfAnyMember(t *testing.T) {
 	t.Parallel()
-	h := bootstrapped(t)
+	h := bootstrapped(t, func(c *Config) { c.Membership.DeadAfter = time.Hour })
 	asked := h.follower()
-	leader, err := asked.node.Transfer(soon(t), asked.cfg.ID[len(asked.cfg.ID)-8:])
+	_, leader, err := h.transfer(asked, asked.cfg.ID[len(asked.cfg.ID)-8:])
 	if err != nil || leader != asked.cfg.ID {
 		t.Fatalf("%s leads (%v), want %s", leader, err, asked.cfg.ID)
 	}
-	if leader, err = asked.node.Transfer(soon(t), ""); err != nil || leader == asked.cfg.ID {
-		t.Errorf("%s leads (%v), want another one than %s", leader, err, asked.cfg.ID)
+	before, leader, err := h.transfer(asked, "")
+	if err != nil || leader == before {
+		t.Errorf("%s leads (%v), want another one than %s", leader, err, before)
 	}
-	gone := h.all.without(h.all.leader(t))[0]
+	gone := h.follower()
 	h.kill(gone)
 	lead := h.all.leader(t)
-	if _, err := lead.node.Transfer(soon(t), gone.cfg.ID); ci.KindOf(err) != ci.Conflict {
-		t.Errorf("to one that is away: %v", err)
+	_, _, err = h.transfer(lead, gone.cfg.ID)
+	if ci.KindOf(err) != ci.Conflict {
+		t.Errorf("to a stopped member: %v", err)
 	}
-	if next, err := lead.node.Transfer(soon(t), ""); err != nil || next == gone.cfg.ID || next == lead.cfg.ID {
-		t.Errorf("with one away %s leads (%v)", next, err)
+	before, leader, err = h.transfer(lead, "")
+	if err != nil || leader == gone.cfg.ID || leader == before {
+		t.Errorf("with a stopped member, %s leads (%v)", leader, err)
 	}
 	asked = h.all[0]
 	if _, err := asked.node.Transfer(soon(t), "nobody"); ci.KindOf(err) != ci.NotFound {
@@ -249,7 +265,7 @@ func TestEntriesOfTheLog(t *testing.T) {
 			ops = append(ops, c.GetOp())
 		}
 	}
-	if got := strings.Join(ops, " "); got != "raft.members cluster.init tenant.create tenant.create tenant.create" {
+	if got := strings.Join(ops, " "); got != "raft.members cluster.init cluster.level tenant.create tenant.create tenant.create" {
 		t.Errorf("ops: %s", got)
 	}
 	last, err := m.node.Entries(0, 1)

@@ -33,7 +33,7 @@ func (n *Node) ProposeAll(ctx context.Context, cmds []state.Command) []error {
 	return errs
 }
 
-func (n *Node) proposeAll(ctx context.Context, cmds []state.Command) (outs []outcome) {
+func (n *Node) proposeAll(ctx context.Context, cmds []state.Command) []outcome {
 	if len(cmds) == 0 {
 		return nil
 	}
@@ -41,6 +41,11 @@ func (n *Node) proposeAll(ctx context.Context, cmds []state.Command) (outs []out
 	if err != nil {
 		return failAll(len(cmds), err)
 	}
+	return n.submit(ctx, cmds)
+}
+
+// submit commits commands that every member can read.
+func (n *Node) submit(ctx context.Context, cmds []state.Command) (outs []outcome) {
 	packed, refused := packAll(cmds)
 	if len(packed) > 0 {
 		n.Patiently(ctx, func() bool {
@@ -197,14 +202,10 @@ func (n *Node) notLeaderError() error {
 // commit appends the batch as one entry, waits until it is applied, and delivers each request's outcome. It
 // returns Raft's error.
 func (n *Node) commit(t *term, batch []*request) error {
-	var index uint64
-	var errs []error
-	stamp, err := n.checkedStamp(t)
-	if err == nil {
-		n.commits.Start()
-		index, errs, err = n.append(stamp, batch)
-		n.commits.Stop()
-	}
+	stamp := n.checkedStamp(t)
+	n.commits.Start()
+	index, errs, err := n.append(stamp, batch)
+	n.commits.Stop()
 	i := 0
 	for _, w := range batch {
 		out := outcome{index: index, err: err}
@@ -215,6 +216,23 @@ func (n *Node) commit(t *term, batch []*request) error {
 		w.done <- out
 	}
 	return err
+}
+
+// appendCommand commits one command of a term that is not published yet.
+func (n *Node) appendCommand(t *term, c state.Command) error {
+	packed, err := packAll([]state.Command{c})
+	if err != nil {
+		return err
+	}
+	cmds, err := unpackAll(packed)
+	if err != nil {
+		return err
+	}
+	_, errs, err := n.append(n.stamp(t), cmds)
+	if err != nil {
+		return err
+	}
+	return errs[0]
 }
 
 // append commits one entry, and returns its index and the state machine's error for each command.

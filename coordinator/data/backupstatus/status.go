@@ -81,12 +81,7 @@ func Of(v *state.View, owner service.Key) (list []Status) {
 		return nil
 	}
 	current := v.Deployment(owner, s.Current)
-	past := func(t time.Time) time.Time {
-		if v.Level() < state.ClockLevel { // a new backup would be listed behind the misdated one, and so be repeated
-			return t
-		}
-		return v.Clock().Past(t, v.Stamp().Wall)
-	}
+	past := func(t time.Time) time.Time { return v.Clock().Past(t, v.Stamp().Wall) }
 	for _, p := range current.Config.Backups {
 		status := Status{Volume: service.VolumeRef{Key: owner, Name: p.Name}, Policy: &p, Due: past(current.FinishedAt)}
 		if p.Database {

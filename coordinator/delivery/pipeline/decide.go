@@ -306,8 +306,8 @@ func (d decider) deployed(p *promotion.Promotion, deployment *service.Deployment
 // succeed ends a promotion, and says so if its release has not run.
 func (d decider) succeed(p *promotion.Promotion, message string) state.Op {
 	op := transition(p, promotion.Succeeded, "%s", message)
-	op.Idle = p.Key.Sandbox == "" && d.v.Idle(p.Key)
-	if op.Idle && p.Via != promotion.ViaRollback && !d.v.Pipeline(p.Key.Service).Stages[p.Key.Environment].Proven(p.Release) {
+	idle := p.Key.Sandbox == "" && d.v.Idle(p.Key)
+	if idle && p.Via != promotion.ViaRollback && !d.v.Pipeline(p.Key.Service).Stages[p.Key.Environment].Proven(p.Release) {
 		op.Message = "deployed; later environments accept the release once an instance of it has been healthy"
 	}
 	return op

@@ -19,11 +19,8 @@ import (
 const resolveWait = 15 * time.Second
 
 // unresolved reports whether a deployment has only a tag, which can still move.
-// A stored promotion keeps the released behaviour while older coordinators are members. A new
-// one raises the log level with its Decision.Resolve if it can.
-func unresolved(v *state.View, p *promotion.Promotion, r *service.Release, d *service.Deployment) bool {
-	supported := p.Version == 0 || v.Level() >= state.GatesLevel
-	return supported && r.Digest == "" && d.Config.Workflow == ""
+func unresolved(r *service.Release, d *service.Deployment) bool {
+	return r.Digest == "" && d.Config.Workflow == ""
 }
 
 // awaitDigest closes the digest gate of an unresolved release and asks a host to resolve it. It leaves out

@@ -46,7 +46,7 @@ func evaluate(v *state.View, p *promotion.Promotion, now time.Time, shipped chan
 		e.unguard(p)
 	}
 	e.Revision = revision(d, gates.EvaluatePromotion(e.facts).Policies, e.rules)
-	onlyTag := hasGates && unresolved(v, p, r, d)
+	onlyTag := hasGates && unresolved(r, d)
 	if onlyTag { // a release's digest is set once, so from then on its ID stands for it
 		e.Revision += "-tag"
 	}

@@ -267,7 +267,7 @@ func (s *Service) create(ctx context.Context, by ci.Actor, r service.Release) er
 			return err
 		}
 	}
-	return s.propose(ctx, by, &state.CreateRelease{Release: r, Claim: true, Announce: true})
+	return s.propose(ctx, by, &state.CreateRelease{Release: r, Claim: true})
 }
 
 // releaseBuilds turns the passing protected runs of a link into releases, oldest first.

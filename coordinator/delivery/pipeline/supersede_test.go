@@ -1,14 +1,11 @@
 package pipeline
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
-	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // The bed's clock starts at noon, so this window is closed for six hours.
@@ -62,30 +59,6 @@ func TestALaterDecisionEndsAWaitingRequest(t *testing.T) {
 			b.expect(prod, tt.runs, "r1 succeeded, r2 succeeded, "+tt.history)
 		})
 	}
-}
-
-func TestOlderMembersStillKeepAHotfix(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, plainFile)
-	b.cfg.Proposer = formatSeven{b.Proposer}
-	b.policy("promote: { auto: false, " + eveningWindow + " }\nbreak_glass: { users: [bob] }")
-	b.ship(nil)
-	b.ask("eve", Request{Key: prod, Via: promotion.ViaPromote})
-	b.ship(nil)
-	b.ask("bob", Request{Key: prod, Via: promotion.ViaPromote, BreakGlass: true, Note: "checkout is down"})
-	b.wait(7 * time.Hour)
-	b.expect(prod, "r2", "r1 canceled, r2 succeeded")
-}
-
-// formatSeven proposes as a leader does while a member is older.
-type formatSeven struct{ state.Proposer }
-
-func (p formatSeven) Propose(ctx context.Context, c state.Command) (uint64, error) {
-	c.Op = state.WithoutOptional(c.Op, 7)
-	if state.Needs(c.Op) > 7 {
-		return 0, ci.Errorf(ci.Invalid, "%s needs a newer format", c.Op.Name())
-	}
-	return p.Proposer.Propose(ctx, c)
 }
 
 func TestASoakedReleaseShipsBeforeANewerOne(t *testing.T) {

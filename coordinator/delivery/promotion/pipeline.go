@@ -20,7 +20,7 @@ type Pipeline struct {
 	Stages map[string]Stage `json:",omitempty"` // by environment
 	Blocks []Block          `json:",omitempty"`
 	// Source is the link that the service belongs to. Read it with state.View.SourceOf.
-	Source *Binding `json:",omitempty" level:"4"`
+	Source *Binding `json:",omitempty"`
 }
 
 // Rules is a service file that the server read from a protected ref.
@@ -44,10 +44,10 @@ type Stage struct {
 	// FailedAt is when the failure began that the environment has not recovered from.
 	FailedAt time.Time `json:",omitzero"`
 	// WorkflowSecrets names the environment's secrets that the service's deployment and verification workflows have used.
-	WorkflowSecrets []string `json:",omitempty" level:"4"`
+	WorkflowSecrets []string `json:",omitempty"`
 	// Unoffered has the numbers below Offered that the pipeline may still request, because the later releases lack their commits.
-	Unoffered []int    `json:",omitempty" level:"9"`
-	Handover  Handover `json:",omitzero" level:"9"`
+	Unoffered []int    `json:",omitempty"`
+	Handover  Handover `json:",omitzero"`
 }
 
 // Handover is the move of a renamed service's data and host names in one environment.
@@ -65,11 +65,11 @@ type Verified struct {
 	Until time.Time `json:",omitzero"`
 	// Idle is set until an instance of the release has been healthy. Such a release is a
 	// rollback target, but no later environment accepts it.
-	Idle bool `json:",omitempty" level:"4"`
+	Idle bool `json:",omitempty"`
 	// Paused is since when the release has had no healthy instance.
-	Paused time.Time `json:",omitzero" level:"4"`
+	Paused time.Time `json:",omitzero"`
 	// Crashed is set if a crash has restarted the soak time.
-	Crashed bool `json:",omitempty" level:"4"`
+	Crashed bool `json:",omitempty"`
 }
 
 // Awaits reports whether the pipeline may still request the release with a number.
@@ -100,7 +100,7 @@ type Block struct {
 	By      ci.Actor
 	At      time.Time
 	// Role is the role that By had, which lifting the block needs. Older blocks have none.
-	Role ci.Role `json:",omitempty" level:"4"`
+	Role ci.Role `json:",omitempty"`
 }
 
 // Build is a passing protected run that may produce a release. The row stays, with an

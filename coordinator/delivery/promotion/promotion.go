@@ -87,9 +87,9 @@ type Request struct {
 	Note       string  `json:",omitempty"`
 	Step       StepRef `json:",omitzero"`
 	// WaiveUnreadable is set if a tenant admin has accepted the conditions that are policy.Condition.Unreadable.
-	WaiveUnreadable bool `json:",omitempty" level:"6"`
+	WaiveUnreadable bool `json:",omitempty"`
 	// CurrentSecrets gives ViaRollback the current secret versions instead of those of Restores.
-	CurrentSecrets bool `json:",omitempty" level:"8"`
+	CurrentSecrets bool `json:",omitempty"`
 }
 
 // StepRef identifies one generation of a deploy step.
@@ -144,7 +144,7 @@ type Promotion struct {
 	FinishedAt time.Time      `json:",omitzero"`
 	Finished   ci.ClusterTime `json:",omitempty"`
 	// RepeatedAt is when a user last repeated the request.
-	RepeatedAt time.Time `json:",omitzero" level:"9"`
+	RepeatedAt time.Time `json:",omitzero"`
 }
 
 // ReleaseName returns the release's short name, such as r12.
@@ -193,11 +193,11 @@ type Decision struct {
 	AutoRollback bool          `json:",omitempty"`
 	ReviewWithin time.Duration `json:",omitempty"`
 	// Resolve is set while the promotion waits for the digest of its release's image.
-	Resolve *Resolve `json:",omitempty" level:"4" optional:"true"`
+	Resolve *Resolve `json:",omitempty"`
 	// Resumes is set if an approval has opened the hold gate. Success then lifts the hold.
-	Resumes bool `json:",omitempty" level:"8" optional:"true"`
+	Resumes bool `json:",omitempty"`
 	// Reverifies is set if Verify follows a rollback. Its outcome is recorded on the deployment, and changes nothing else.
-	Reverifies bool `json:",omitempty" level:"8" optional:"true"`
+	Reverifies bool `json:",omitempty"`
 }
 
 // Resolve asks a host for the digest of an image tag.
@@ -226,10 +226,10 @@ type Changes struct {
 	// CommitURL followed by a commit's ID is its page on the forge.
 	CommitURL string `json:",omitempty"`
 	// Removed lists the commits that the environment runs and the release lacks, newest first.
-	Removed     []Commit `json:",omitempty" level:"4" optional:"true"`
-	MoreRemoved bool     `json:",omitempty" level:"4" optional:"true"`
+	Removed     []Commit `json:",omitempty"`
+	MoreRemoved bool     `json:",omitempty"`
 	// Images lists the changed images that the release was made from.
-	Images []ImageChange `json:",omitempty" level:"5" optional:"true"`
+	Images []ImageChange `json:",omitempty"`
 }
 
 // ImageChange describes an image that a release was made from, and that the release before it was not.
@@ -254,7 +254,7 @@ type Approval struct {
 	Note     string `json:",omitempty"`
 	At       time.Time
 	// Resumes is the Stage.Hold that the promotion waited for when the user approved it.
-	Resumes string `json:",omitempty" level:"8"`
+	Resumes string `json:",omitempty"`
 }
 
 // Review is the review that a break-glass promotion needs afterwards.

@@ -24,9 +24,6 @@ func (s *Service) Register(ctx context.Context, req *pb.RegisterRequest) (*pb.Re
 	}
 	a := wire.RegisteredAgent(req)
 	a.ID = id
-	if s.cfg.Store.View().Level() < state.CapabilityLevel {
-		a.Capabilities = nil // a heartbeat records them once the level is raised
-	}
 	if a.Name == "" || a.BootID == "" || a.Slots < 1 {
 		return nil, ci.Errorf(ci.Invalid, "cannot register agent %s: it needs a name, a boot id and at least one slot", id)
 	}
@@ -133,9 +130,6 @@ func (s *Service) Report(ctx context.Context, req *pb.ReportRequest) (*pb.Report
 		UnsavedCaches: r.UnsavedCaches, Caches: r.Caches, Images: r.Images,
 	}
 	_, at := resolveAttempt(s.cfg.Store.View(), ref)
-	if v.Level() < 5 { // digests that only a debug run would use must not raise the level
-		op.ServiceDigests = nil
-	}
 	truncateReport(op, at)
 	handled, err := s.reportAndFinishRun(ctx, agentActor(a), op)
 	if !handled {

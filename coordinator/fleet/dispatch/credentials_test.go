@@ -53,8 +53,7 @@ func TestOnlyTheHolderFetchesCredentials(t *testing.T) {
 	refused("a lost attempt", fetch(holder, fence), ci.Conflict)
 }
 
-// Upgrading an agent must not raise the log level, which would prevent a rollback.
-func TestCapabilitiesWaitForTheLevel(t *testing.T) {
+func TestUnknownCapabilitiesAreNotRecorded(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	a := b.agent("a1")
@@ -70,10 +69,6 @@ func TestCapabilitiesWaitForTheLevel(t *testing.T) {
 		}
 		return b.store.View().Agent("a1").Capabilities
 	}
-	if got := beat(); len(got) > 0 {
-		t.Errorf("recorded %v at level 0", got)
-	}
-	b.do(&state.RaiseLevel{Level: state.CapabilityLevel})
 	if got := beat(); !slices.Equal(got, ci.Capabilities()) {
 		t.Errorf("recorded %v", got)
 	}

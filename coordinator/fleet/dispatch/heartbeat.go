@@ -108,7 +108,7 @@ func (s *Service) newProgress(v *state.View, a *ci.Agent, sent []*pb.AttemptProg
 			continue
 		}
 		newUsage := at.Usage.Max(p.Usage) != at.Usage && s.usageDue(a, at, now)
-		clearNote := p.Note == "" && at.Note != "" && v.Level() >= clearNoteLevel
+		clearNote := p.Note == "" && at.Note != ""
 		if alreadyRecorded(at, p) && !newUsage && !clearNote {
 			continue
 		}
@@ -121,9 +121,6 @@ func (s *Service) newProgress(v *state.View, a *ci.Agent, sent []*pb.AttemptProg
 	}
 	return out
 }
-
-// clearNoteLevel is the log level of ProgressItem.ClearNote. Below it, each heartbeat would propose in vain.
-const clearNoteLevel = 8
 
 // usageDue is true for an attempt's first figures, and at its agent's first checkpoint in each minute of the attempt.
 // That spreads the commits over time, and needs no record of the previous one.
@@ -216,7 +213,7 @@ func (s *Service) commitHeartbeats(ctx context.Context, batch []*heartbeat) (kno
 		if op := selfReport(a, b.req); op != nil {
 			ops = append(ops, op)
 		}
-		if has := wire.CapabilitiesFrom(b.req.GetCapabilities()); v.Level() >= state.CapabilityLevel && len(has) > 0 && !slices.Equal(has, a.Capabilities) {
+		if has := wire.CapabilitiesFrom(b.req.GetCapabilities()); len(has) > 0 && !slices.Equal(has, a.Capabilities) {
 			ops = append(ops, &state.SetCapabilities{ID: a.ID, Incarnation: a.Incarnation, Capabilities: has})
 		}
 		switch {

@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -134,12 +133,7 @@ func (s *Service) Reachable(id ci.AgentID) bool {
 // It never declares an attempt lost. The engine does that, after lost_after.
 func (s *Service) Liveness(ctx context.Context) error {
 	return lifecycle.Every(ctx, s.checkInterval(), func() {
-		ops := s.livenessOps(time.Now())
-		// Ops that need a newer state format can be refused while a member is unreachable or too old. Propose
-		// them separately, so that they do not block the others.
-		needsLevel := func(op state.Op) bool { return state.Needs(op) > 0 }
-		s.tryPropose(ctx, slices.DeleteFunc(slices.Clone(ops), needsLevel))
-		s.tryPropose(ctx, slices.DeleteFunc(ops, func(op state.Op) bool { return !needsLevel(op) }))
+		s.tryPropose(ctx, s.livenessOps(time.Now()))
 	})
 }
 

@@ -72,10 +72,6 @@ func (s rejoinService) ConfirmCertificate(ctx context.Context, _ *pb.ConfirmCert
 	if err := v.Removed(cert.NodeID); err != nil {
 		return nil, err
 	}
-	// A renewal must not raise the level, which would prevent a downgrade.
-	if v.Level() < state.RejoinLevel {
-		return &pb.ConfirmCertificateResponse{}, nil
-	}
 	return &pb.ConfirmCertificateResponse{}, s.propose(ctx, cert, &state.ConfirmCertificate{ID: cert.NodeID, Issued: cert.Issued})
 }
 

@@ -46,7 +46,7 @@ type Group struct {
 	Removing bool
 	Abandon  bool
 	// Recent has the latest hosts that have joined, oldest first. Below state level 7, Profile takes its place.
-	Recent  []Offer `json:",omitempty" level:"7"`
+	Recent  []Offer `json:",omitempty"`
 	Profile *Profile
 
 	// Round counts all failures, and Failures those since a host was last proven. Hosts that were
@@ -57,7 +57,7 @@ type Group struct {
 	// Paused is set by a failure. The group then tries one host at a time, with backoff, and other groups take its demand.
 	Paused bool
 	// Unfit is the latest Situation.Unfit.
-	Unfit string `json:",omitempty" level:"7"`
+	Unfit string `json:",omitempty"`
 	// DriverError is why the driver cannot list or stop hosts now.
 	DriverError string
 

@@ -30,18 +30,18 @@ type Host struct {
 	State   State
 	Since   time.Time // of the state
 	Reason  string    // for the state
-	Cause   Cause     `json:",omitempty" level:"8"` // read it with Has
+	Cause   Cause     `json:",omitempty"` // read it with Has
 	// Adopted marks a machine that the driver listed without a request.
 	Adopted bool
 	// Generation is the group's at the request. Round is the group's at the request or, later, at the join.
 	Generation   int
 	Round        int
-	RequestRound int            `json:",omitempty" level:"7"`
-	Joined       ci.ClusterTime `json:",omitempty" level:"7"`
+	RequestRound int            `json:",omitempty"`
+	Joined       ci.ClusterTime `json:",omitempty"`
 	// Unproven is set from the join until the host has finished a step, or has lasted for provenAfter.
-	Unproven bool `json:",omitempty" level:"7"`
+	Unproven bool `json:",omitempty"`
 	// Shortage is why a request still has no machine, while the driver keeps trying or its start has not returned.
-	Shortage string `json:",omitempty" level:"7"`
+	Shortage string `json:",omitempty"`
 
 	// Tokens has a join token for each call of the program's start. Only one of them can be used.
 	Tokens []ci.TokenID
@@ -115,7 +115,7 @@ type Change struct {
 	Host   string
 	From   State // empty for a new host
 	Reason string
-	Cause  Cause `json:",omitempty" level:"8" optional:"true"`
+	Cause  Cause `json:",omitempty"`
 	Failed bool  // the reason is a failure of the group
 
 	Machine   string     // for Attach

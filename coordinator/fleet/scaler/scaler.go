@@ -122,7 +122,7 @@ func (t *term) plan(ctx context.Context, _ struct{}) (reconcile.Result, error) {
 		t.checkInstances(v, situation)
 		changes := t.afterHandOver(ctx, v, situation, scale.Decide(situation))
 		t.notes.recordReplacement(situation, changes)
-		errs = append(errs, t.change(ctx, g.Key(), changes...), t.reportUnfit(ctx, v, situation))
+		errs = append(errs, t.change(ctx, g.Key(), changes...), t.reportUnfit(ctx, situation))
 		t.notes.cancelHung(situation)
 		t.wakeDrivers(g)
 		sample, due := sampleOf(v, situation)
@@ -134,16 +134,12 @@ func (t *term) plan(ctx context.Context, _ struct{}) (reconcile.Result, error) {
 	return reconcile.After(planEvery - planPause), errors.Join(errs...)
 }
 
-func (t *term) reportUnfit(ctx context.Context, v *state.View, s scale.Situation) error {
+func (t *term) reportUnfit(ctx context.Context, s scale.Situation) error {
 	problem := ci.Cut(s.Unfit(), scale.MaxText)
 	if problem == s.Group.Unfit {
 		return nil
 	}
-	op := &state.ReportUnfitHosts{Group: s.Group.Key(), Problem: problem}
-	if v.Level() < state.Needs(op) { // an older coordinator must not delay the plan
-		return nil
-	}
-	return t.propose(ctx, op)
+	return t.propose(ctx, &state.ReportUnfitHosts{Group: s.Group.Key(), Problem: problem})
 }
 
 // wakeDrivers queues the calls for a group's changes since the last plan.

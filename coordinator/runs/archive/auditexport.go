@@ -81,10 +81,9 @@ func (a *Archive) StartAuditChain(ctx context.Context, v *state.View) (*state.St
 	return op, err
 }
 
-// chainAudit starts the chain once the cluster has the level for it. It never raises the level,
-// because a cluster that uses no new feature must be able to roll back.
+// chainAudit starts the chain, unless it has started.
 func (k *Keeper) chainAudit(ctx context.Context, v *state.View) error {
-	if _, started := v.AuditHead(); started || v.Level() < state.AuditChainLevel {
+	if _, started := v.AuditHead(); started {
 		return nil
 	}
 	op, err := k.Archive.StartAuditChain(ctx, v)

@@ -61,7 +61,7 @@ func chainedBed(t *testing.T) *bed {
 	if _, started := b.s.View().AuditHead(); started {
 		t.Fatal("the chain has started below its level")
 	}
-	b.do(&state.RaiseLevel{Level: state.AuditChainLevel})
+	b.do(&state.RaiseLevel{Level: state.BaseLevel})
 	b.drain()
 	b.record(2000, "new")
 	return b

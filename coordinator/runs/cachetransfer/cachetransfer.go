@@ -97,9 +97,6 @@ func (s Service) start(ctx context.Context, agent ci.AgentID, proposal caches.Pr
 	}
 	op := &state.ChooseCacheStart{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Start: proposed}
 	_, err = s.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: op})
-	if err != nil && s.View().Level() < state.Needs(op) { // with an older coordinator, no versions are passed on or merged
-		return &ci.InheritedCache{Result: proposed}, nil
-	}
 	if err != nil {
 		return nil, err
 	}

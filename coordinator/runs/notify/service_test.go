@@ -85,13 +85,13 @@ func TestARetryGoesToTheCorrectedReceiver(t *testing.T) {
 		level        int
 		notify, want string
 	}{
-		"corrected":              {state.Level, "{webhook: 'URL/new'}, " + other, "/new"},
-		"corrected and moved":    {state.Level, other + ", {webhook: 'URL/new'}", "/new"},
-		"removed":                {state.Level, other, "/old"},
-		"kept beside a new one":  {state.Level, "{webhook: 'URL/new'}, {webhook: 'URL/old'}", "/old"},
-		"two candidates":         {state.Level, "{webhook: 'URL/a'}, {webhook: 'URL/b'}", "/old"},
-		"for other events":       {state.Level, "{webhook: 'URL/new', events: job.failed}", "/old"},
-		"beside an older member": {5, "{webhook: 'URL/new'}", "/old"},
+		"corrected":             {state.Level, "{webhook: 'URL/new'}, " + other, "/new"},
+		"corrected and moved":   {state.Level, other + ", {webhook: 'URL/new'}", "/new"},
+		"removed":               {state.Level, other, "/old"},
+		"kept beside a new one": {state.Level, "{webhook: 'URL/new'}, {webhook: 'URL/old'}", "/old"},
+		"two candidates":        {state.Level, "{webhook: 'URL/a'}, {webhook: 'URL/b'}", "/old"},
+		"for other events":      {state.Level, "{webhook: 'URL/new', events: job.failed}", "/old"},
+		"in a log of level 5":   {5, "{webhook: 'URL/new'}", "/old"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBed(t)
@@ -108,9 +108,6 @@ func TestARetryGoesToTheCorrectedReceiver(t *testing.T) {
 			release("b", tt.notify)
 			before := len(b.requests())
 			retry := &state.RetryNotification{ID: failed}
-			if state.Prefers(retry) < 6 {
-				t.Error("a cluster would stay at a level that keeps the old address")
-			}
 			b.must(retry)
 			b.pass(0)
 			got := b.requests()[before:]

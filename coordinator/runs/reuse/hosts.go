@@ -37,7 +37,7 @@ func (l *Loop) hostOf(v *state.View, r *ci.Run, def *ci.Step, at *ci.Attempt) (s
 		return stepenv.Host{Platform: at.Platform}, nil
 	}
 	platforms := l.Platforms(v, r, def)
-	if v.Level() >= state.PlatformLevel && slices.Contains(platforms, ci.DefaultPlatform) {
+	if slices.Contains(platforms, ci.DefaultPlatform) {
 		return stepenv.Host{Platform: ci.DefaultPlatform}, nil
 	}
 	if len(platforms) != 1 {

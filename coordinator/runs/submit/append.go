@@ -37,14 +37,11 @@ func (s *Submitter) Append(ctx context.Context, ref state.AttemptRef, fence uint
 		if try == 0 {
 			warnings = s.uploadWarnings(ctx, r, ref.Step, upload)
 		}
-		var hash string
-		err = orBestEffort(w, func(stored *ci.Workflow) (err error) {
-			hash, err = state.HashWorkflow(stored)
-			if err != nil {
-				return err
-			}
-			return s.storeWorkflow(ctx, Request{Actor: ci.System, Workflow: stored})
-		})
+		hash, err := state.HashWorkflow(w)
+		if err != nil {
+			return nil, err
+		}
+		err = s.storeWorkflow(ctx, Request{Actor: ci.System, Workflow: w})
 		if err != nil {
 			return nil, err
 		}

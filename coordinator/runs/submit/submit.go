@@ -125,16 +125,6 @@ func New(cfg Config) *Submitter { return &Submitter{cfg: cfg} }
 // contains the run. An error of kind ci.Exhausted means that the tenant's queue is
 // full and nothing was created.
 func (s *Submitter) Submit(ctx context.Context, req Request) (Result, error) {
-	var res Result
-	err := orBestEffort(req.Workflow, func(w *ci.Workflow) (err error) {
-		req.Workflow = w
-		res, err = s.submit(ctx, req)
-		return err
-	})
-	return res, err
-}
-
-func (s *Submitter) submit(ctx context.Context, req Request) (Result, error) {
 	run, err := s.draft(ctx, &req)
 	if err != nil {
 		return Result{}, err
@@ -294,7 +284,7 @@ func (s *Submitter) storeWorkflow(ctx context.Context, req Request) error {
 	}
 	for i := range parts {
 		if _, err := s.cfg.Proposer.Propose(ctx, state.Command{Actor: req.Actor, Op: &parts[i]}); err != nil {
-			return s.markLevelError(&parts[i], err)
+			return err
 		}
 	}
 	return nil

@@ -30,7 +30,7 @@ type Policy struct {
 	Promote     *Promote    `json:",omitempty"`
 	BreakGlass  *BreakGlass `json:",omitempty"`
 	// Egress bounds the outgoing connections of the services that the policy selects.
-	Egress *service.Egress `json:",omitempty" level:"5"`
+	Egress *service.Egress `json:",omitempty"`
 }
 
 // String names the policy and its version, as in "cluster policy production v3".
@@ -103,11 +103,11 @@ type Review struct {
 	// Method is MethodMerge, MethodSquash, MethodRebase or empty. The first applicable policy that sets it wins.
 	Method string `json:",omitempty"`
 	// Parallel is how many pull requests are tested concurrently. 0 means 1, and the lowest of the applicable policies wins.
-	Parallel int `json:",omitempty" level:"4"`
+	Parallel int `json:",omitempty"`
 	// Notify lists the receivers of the queue's events. One without events gets all of them.
-	Notify []ci.NotifyTarget `json:",omitempty" level:"4"`
-	// Rebase is set together with MethodRebase. It raises the log level, because an older leader would create a merge commit.
-	Rebase bool `json:",omitempty" level:"4"`
+	Notify []ci.NotifyTarget `json:",omitempty"`
+	// Rebase is set together with MethodRebase. Stored policies have it.
+	Rebase bool `json:",omitempty"`
 }
 
 // MergesAutomatically reports whether the rules set auto_merge to true. r may be nil.
@@ -142,9 +142,9 @@ type Promote struct {
 	// RollbackSkips lists the gates that a requested rollback does not wait for.
 	RollbackSkips []Gate `json:",omitempty"`
 	// Covers lists the operations that must pass the gates although they keep the release.
-	Covers []Operation `json:",omitempty" level:"4"`
+	Covers []Operation `json:",omitempty"`
 	// Callers extends the gates to whatever reaches the service over the network without being in its `allow`.
-	Callers bool `json:",omitempty" level:"5"`
+	Callers bool `json:",omitempty"`
 }
 
 // Operation is a change to a running service that is not a promotion.

@@ -62,9 +62,9 @@ type Pull struct {
 	QueuedAt time.Time `json:",omitzero"`
 	// Priority is PriorityHigh, PriorityUrgent or empty. Rank replaces QueuedAt in the order of the queue
 	// once the priority has moved the pull request, and Overtaken counts the times that another has passed it.
-	Priority  Priority  `json:",omitempty" level:"4"`
-	Rank      time.Time `json:",omitzero" level:"4"`
-	Overtaken int       `json:",omitempty" level:"4"`
+	Priority  Priority  `json:",omitempty"`
+	Rank      time.Time `json:",omitzero"`
+	Overtaken int       `json:",omitempty"`
 	Test      Test      `json:",omitzero"`
 	// MergeSince is when the first merge request for this test was sent.
 	MergeSince time.Time `json:",omitzero"`
@@ -72,7 +72,7 @@ type Pull struct {
 	Unsettled   time.Time `json:",omitzero"`
 	MergeCommit string    `json:",omitempty"`
 	// Mismatch is set if the queue merged the pull request and cannot confirm that the result is the tested tree.
-	Mismatch bool `json:",omitempty" level:"4" optional:"true"`
+	Mismatch bool `json:",omitempty"`
 
 	// Commented is set once the pull request has a comment about the queue.
 	Commented bool `json:",omitempty"`
@@ -101,16 +101,16 @@ type Test struct {
 	Runs    []TestRun `json:",omitempty"`
 
 	// Rebase is set if Commit has the tree of a rebase instead of a merge.
-	Rebase bool `json:",omitempty" level:"4"`
+	Rebase bool `json:",omitempty"`
 	// Parallel is set if the policies allowed other tests beside this one. Only then is Fork recorded.
-	Parallel bool `json:",omitempty" level:"4"`
-	Fork     bool `json:",omitempty" level:"4"`
+	Parallel bool `json:",omitempty"`
+	Fork     bool `json:",omitempty"`
 	// Ahead lists the unmerged pull requests that BaseCommit contained. A test that has any is speculative.
-	Ahead []int `json:",omitempty" level:"4"`
+	Ahead []int `json:",omitempty"`
 	// Confirmed is a commit of the base branch that has the tree of BaseCommit, and on which a merge gives the tree of Commit.
-	Confirmed string `json:",omitempty" level:"4"`
+	Confirmed string `json:",omitempty"`
 	// Failure says why a speculative test failed. It counts only once the pull requests ahead have merged.
-	Failure string `json:",omitempty" level:"4"`
+	Failure string `json:",omitempty"`
 }
 
 // Target returns the commit of the base branch for which the test's result holds.

@@ -66,16 +66,16 @@ type Condition struct {
 	// Changes is when the result changes without any action, or zero.
 	Changes time.Time `json:",omitzero"`
 	// Warning is set, with Met, if the condition does not hold the release but an approver should read it.
-	Warning bool `json:",omitempty" level:"6" optional:"true"`
+	Warning bool `json:",omitempty"`
 	// Unreadable is set if the gate is closed because its input cannot be read, and a tenant admin may waive that.
-	Unreadable bool `json:",omitempty" level:"6" optional:"true"`
+	Unreadable bool `json:",omitempty"`
 	// Of is the pull request with a Depends-On line, and On the one that it names.
-	Of Link `json:",omitzero" level:"6" optional:"true"`
-	On Link `json:",omitzero" level:"6" optional:"true"`
+	Of Link `json:",omitzero"`
+	On Link `json:",omitzero"`
 	// Awaited names the services that a Depends-On gate waits for, separated by spaces.
-	Awaited string `json:",omitempty" level:"6" optional:"true"`
+	Awaited string `json:",omitempty"`
 	// Upstream is the environment whose verification meets the condition.
-	Upstream string `json:",omitempty" level:"6" optional:"true"`
+	Upstream string `json:",omitempty"`
 }
 
 // Link is a name in the text of a condition, and the address of its page.
