@@ -4,8 +4,6 @@ import (
 	"maps"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/caches"
-	carried "github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 // describe returns the agent's registration details. Tags from the join token override the host's own,
@@ -26,13 +24,7 @@ func (a *agent) describe() ci.Agent {
 		ID: a.id(), Name: name, BootID: a.host.BootID, Version: a.cfg.Version, Queues: a.cfg.Queues,
 		Tags: tags, Capacity: capacity(a.host.Capacity, a.cfg.Capacity),
 		Slots: a.cfg.Slots, Executors: a.runtimes.offeredExecutors(a.cfg.Executors), Temporary: a.cfg.Temporary,
-		Capabilities: []ci.Capability{
-			ci.CapSecrets, ci.CapRegistryAuth, ci.CapGitCredentials, ci.CapRestricted, ci.CapCacheHome, ci.CapCacheRemote, ci.CapInputs,
-			ci.CapCacheRemoval, ci.CapToolCache, ci.CapStepOptions, ci.CapCacheVersions, caches.CapRequired, carried.Capability,
-			ci.CapEnvironment, ci.CapStepServices, ci.CapServicePorts, ci.CapRunsIn, ci.CapStoreCredentials, ci.CapServiceOptions, ci.CapServiceData,
-			ci.CapProcesses, ci.CapBeforeOptions, ci.CapHostCheck, ci.CapShardChecks, ci.CapShell,
-			ci.CapServiceMetrics, ci.CapSites, ci.CapTestSplit, ci.CapWorkdir, ci.CapEgress, ci.CapChanges, ci.CapSources,
-		},
+		Capabilities: ci.BaselineCapabilities(),
 	}
 	a.declareFeatures(&described)
 	a.declareHealth(&described)

@@ -87,7 +87,7 @@ func (f *fakeAgent) session(ctx context.Context, client slipwayv1connect.AgentSe
 	defer cancel()
 	res, err := client.Register(ctx, wire.RegisterRequest(f.tls.Identity().Cluster, &ci.Agent{
 		Name: "builder", BootID: "b1", Slots: 8, Queues: []string{"default"}, Executors: []string{ci.ExecutorProcess},
-		Capacity: ci.Resources{MilliCPU: 64_000, Memory: 64 << 30, Disk: 1 << 40, Pids: 10_000},
+		Capacity: ci.Resources{MilliCPU: 64_000, Memory: 64 << 30, Disk: 1 << 40, Pids: 10_000}, Capabilities: ci.BaselineCapabilities(),
 	}))
 	if err != nil {
 		return err

@@ -70,6 +70,7 @@ func register(t *testing.T, client slipwayv1connect.AgentServiceClient, cluster 
 	t.Helper()
 	res, err := client.Register(t.Context(), wire.RegisterRequest(cluster, &ci.Agent{
 		Name: "host", BootID: "b1", Slots: 1, Queues: []string{"default"}, Executors: []string{ci.ExecutorProcess}, Tags: map[string]string{"disk": "tape"},
+		Capabilities: ci.BaselineCapabilities(),
 	}))
 	if err != nil {
 		t.Fatal(err)

@@ -72,7 +72,6 @@ func (s clusterService) GetCluster(ctx context.Context, _ *pb.GetClusterRequest)
 	}
 	if s.a.cfg.Caller(ctx).Tenant == "" {
 		res.Warnings = append(res.Warnings, s.a.securityWarnings()...)
-		res.Warnings = append(res.Warnings, s.a.oldAgentWarnings()...)
 		res.Warnings = append(res.Warnings, s.a.cfg.Submitter.MemoryWarnings()...)
 		res.Warnings = append(res.Warnings, certificateWarnings(s.a.cfg.Store.View())...)
 		res.Warnings = append(res.Warnings, restoreWarnings(s.a.cfg.Store.View())...)

@@ -120,9 +120,6 @@ func (l *serviceLogs) newHosts(v *state.View, s *service.Service) (added []*logH
 	for _, h := range v.Hosts() {
 		agent, pool := v.Agent(h.Agent), v.Pool(v.Agent(h.Agent).Pool)
 		runs := slices.ContainsFunc(s.Instances, func(in service.Instance) bool { return in.Agent == h.Agent })
-		if l.query.Access && !slices.Contains(agent.Capabilities, ci.CapServiceMetrics) {
-			continue // it keeps no access log, and would answer with the instances' output
-		}
 		if l.hosts[h.Agent] == nil && (runs || env.HasPool(agent.Pool) && pool != nil && pool.Serves(s.Tenant) && !agent.Away()) {
 			l.hosts[h.Agent] = &logHost{agent: h.Agent, name: agent.Name, since: l.query.Since}
 			added = append(added, l.hosts[h.Agent])

@@ -9,7 +9,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/delivery/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/delivery/policy"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -182,10 +181,6 @@ func (w *serviceWarnings) instances(v *state.View, s *service.Service, d *servic
 				line = "process " + in.Process + ": " + line
 			}
 			w.add("instance", "%s", line)
-		}
-		if a := v.Agent(in.Agent); a != nil && len(d.Config.Volumes) > 0 && !slices.Contains(a.Capabilities, ci.CapServiceOptions) {
-			w.add("agent_outdated", "agent %s is too old to keep data below a VOLUME of the image on the service's volume; "+
-				"upgrade it before the instance is replaced", a.Name)
 		}
 	}
 	if killed := v.Deployment(d.Key, s.Killed); killed != nil {

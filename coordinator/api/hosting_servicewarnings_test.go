@@ -63,8 +63,6 @@ func TestVolumeWarnings(t *testing.T) {
 	b.rollOut("test", "volumes: 'old:/d'", 1)
 	volume := service.VolumeReport{ID: "vol", Key: testAPI, Name: "old", Tenant: ci.DefaultTenant}
 	b.do(&state.ReportHost{Agent: "a1", Incarnation: 1, Report: service.Report{Partial: true, Volumes: []service.VolumeReport{volume}}})
-	wantWarnings(t, "on an old agent", b.showAPI().GetWarnings(), "agent host is too old")
-	b.do(&state.SetCapabilities{ID: "a1", Incarnation: 1, Capabilities: ci.Capabilities()})
 	wantWarnings(t, "mounted", b.showAPI().GetWarnings())
 	b.rollOut("test", "volumes: 'old:/e'", 1)
 	wantWarnings(t, "moved", b.showAPI().GetWarnings(), "volume old has moved from /d to /e")

@@ -148,7 +148,7 @@ func (s certificateService) UploadCertificate(
 	if err != nil {
 		return nil, err
 	}
-	warnings := append(upload.Warnings, outdatedProxyWarnings(s.a.cfg.Store.View(), env)...)
+	warnings := upload.Warnings
 	return &pb.UploadCertificateResponse{Certificate: s.certificate(op.ID), Warnings: warnings, Changed: changed}, nil
 }
 
@@ -191,11 +191,6 @@ func (w *serviceWarnings) https(v *state.View, d *service.Deployment) {
 	for _, text := range certificates.Warnings(v, s, time.Now()) {
 		w.add("certificate", "%s", text)
 	}
-	if d.Config.TLS != nil || len(d.Config.HostPatterns) > 0 {
-		for _, text := range outdatedProxyWarnings(v, env) {
-			w.add("agent_outdated", "%s", text)
-		}
-	}
 }
 
 // hasOwnCertificate reports whether a host name does not depend on the certificate of its environment.
@@ -204,11 +199,4 @@ func hasOwnCertificate(v *state.View, d *service.Deployment, host string) bool {
 		return c.ID.Uploaded && c.ID.Environment == d.Key.Environment && service.Covers(c.Pair.Names, host)
 	}
 	return d.Config.TLS != nil || slices.ContainsFunc(state.HTTPSOf(v).Certificates(d.Tenant), uploaded)
-}
-
-func outdatedProxyWarnings(v *state.View, e *service.Environment) (warnings []string) {
-	for _, name := range state.OutdatedProxies(v, e) {
-		warnings = append(warnings, "agent "+name+" is too old for tenants' certificates, redirects, wildcards and paths; upgrade it")
-	}
-	return warnings
 }

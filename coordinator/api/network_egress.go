@@ -170,13 +170,6 @@ func egressWarnings(v *state.View, p *policy.Policy, file string) (warnings []*p
 		if d == nil || len(warnings) >= maxUnguardedWarnings || !p.Selects(s.Tenant, s.Key.Owner().Service, env.Name, string(env.Tier)) {
 			continue
 		}
-		onOldAgent := slices.ContainsFunc(s.Instances, func(in service.Instance) bool {
-			a := v.Agent(in.Agent)
-			return a != nil && !slices.Contains(a.Capabilities, ci.CapEgress)
-		})
-		if onOldAgent {
-			add("egress_agent_outdated", "upgrade the agents first", "%s runs on an agent that cannot enforce egress rules, and is stopped there", s.Key)
-		}
 		if len(d.Config.Buckets)+len(d.Config.Stacks) > 0 && state.EgressOf(v, s.Key) == nil {
 			add("egress_needs_restart", "run `slipway service restart`",
 				"the running instances of %s reach its cloud resources only if the policy allows their addresses", s.Key)

@@ -21,7 +21,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
-	"github.com/slipway-ci/slipway/shared/version"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -115,16 +114,7 @@ func (s *cacheSearch) ask(ctx context.Context, ag *ci.Agent, kind string, wait t
 	if problem == "" {
 		return nil
 	}
-	return &pb.CacheGap{Agent: ag.Name, Problem: problem, Deferred: appliesRemovals(ag)}
-}
-
-// appliesRemovals reports whether an agent reads the removals in its assignments. A new cluster has not
-// recorded any capabilities yet.
-func appliesRemovals(ag *ci.Agent) bool {
-	if len(ag.Capabilities) == 0 {
-		return ag.Version == version.Version
-	}
-	return slices.Contains(ag.Capabilities, ci.CapCacheRemoval)
+	return &pb.CacheGap{Agent: ag.Name, Problem: problem, Deferred: true}
 }
 
 func (s *cacheSearch) listHost(ctx context.Context, ag *ci.Agent) *pb.CacheGap {

@@ -106,15 +106,14 @@ func TestRemoveCaches(t *testing.T) {
 func TestRemoveCachesNamesTheHostsThatItMissed(t *testing.T) {
 	t.Parallel()
 	b, hosts := cacheBed(t)
-	hosts.broken = map[ci.AgentID]ci.Kind{"hung": ci.Unavailable, "old": ci.Unsupported}
-	b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "hung", Name: "hung", BootID: "b", Capabilities: []ci.Capability{ci.CapCacheRemoval}}})
-	b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "old", Name: "old", BootID: "b", Capabilities: []ci.Capability{ci.CapSecrets}}})
+	hosts.broken = map[ci.AgentID]ci.Kind{"hung": ci.Unavailable}
+	b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "hung", Name: "hung", BootID: "b"}})
 	res, err := b.fleet("sue").RemoveCaches(t.Context(), &pb.RemoveCachesRequest{Key: "only-there"})
 	var got []string
 	for _, gap := range res.GetGaps() {
 		got = append(got, fmt.Sprint(gap.GetAgent(), " ", gap.GetDeferred()))
 	}
-	if want := []string{"hung true", "old false"}; err != nil || !slices.Equal(got, want) {
+	if want := []string{"hung true"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("the gaps are %q, %v; want %q", got, err, want)
 	}
 	if len(state.CacheRemovalsOf(b.store.View(), "shop")) != 1 {

@@ -120,10 +120,6 @@ func (s shellService) OpenStepShell(ctx context.Context, req *pb.OpenStepShellRe
 	case at == nil || at.Agent == "" || at.Decided() != 0:
 		return &pb.OpenStepShellResponse{Waiting: s.waiting(ctx, v, r, step)}, nil
 	}
-	agent := v.Agent(at.Agent)
-	if agent != nil && !slices.Contains(agent.Capabilities, ci.CapShell) {
-		return nil, ci.Errorf(ci.Conflict, "agent %s is too old for shells; upgrade it, or wait until the step has finished to get a debug run", agent.Name)
-	}
 	// A step that cannot have a shell must not lose its value as evidence.
 	probe, err := s.ask(ctx, r, at, shellorder.Request{Probe: true})
 	if err != nil {

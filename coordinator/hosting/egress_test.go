@@ -1,39 +1,11 @@
 package hosting
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/delivery/policy"
 	"github.com/slipway-ci/slipway/shared/service"
 )
-
-func TestNoInstanceRunsWithoutItsEgressRules(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]service.Config{"stateless": config(1), "pinned by a volume": withVolume(config(1))} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			w := newWorld(t, "a")
-			w.deploy("v1", c)
-			stopped := func(after string) {
-				t.Helper()
-				w.settle()
-				if s := w.view().Service(api); len(s.Instances) > 0 || !strings.Contains(s.Waiting, "capability egress") {
-					t.Fatalf("after %s: %+v", after, s)
-				}
-			}
-			w.must(&state.ApplyPolicy{Policy: policy.Policy{Name: "net", Egress: &service.Egress{}}, Text: "net"})
-			stopped("a new policy")
-			w.must(&state.SetCapabilities{ID: "a0", Incarnation: 1, Capabilities: ci.Capabilities()})
-			w.settle()
-			w.wantServing("v1")
-			w.must(&state.SetCapabilities{ID: "a0", Incarnation: 1, Capabilities: []ci.Capability{ci.CapProcesses}})
-			stopped("a downgrade")
-		})
-	}
-}
 
 func TestRolloutKeepsTheRulesOfEachDeployment(t *testing.T) {
 	t.Parallel()
@@ -42,10 +14,6 @@ func TestRolloutKeepsTheRulesOfEachDeployment(t *testing.T) {
 	c := config(1)
 	c.Egress = &service.Egress{}
 	w.must(w.request(api, "hangs", service.Settings{Config: c}))
-	w.settle()
-	w.wantServing("v1") // on an agent that could not run the new release
-
-	w.must(&state.SetCapabilities{ID: "a0", Incarnation: 1, Capabilities: ci.Capabilities()})
 	w.settle()
 	limits := w.view().Entry(w.view().Agent("a0"), api, true).Route.Egress
 	if old, listed := limits.Earlier[1]; limits.Own.String() != "none" || !listed || old != nil {

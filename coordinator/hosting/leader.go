@@ -126,7 +126,7 @@ type standing struct {
 	state   ci.AgentState
 	pool    string
 	drained bool
-	egress  bool // it enforces egress rules
+	tooOld  bool
 	// leaving and closing are the stages of a termination.
 	leaving, closing bool
 }
@@ -136,7 +136,7 @@ func standingOf(v *state.View, id ci.AgentID) standing {
 	if a == nil {
 		return standing{}
 	}
-	s := standing{state: a.State, pool: a.Pool, drained: a.Drain != nil, egress: slices.Contains(a.Capabilities, ci.CapEgress)}
+	s := standing{state: a.State, pool: a.Pool, drained: a.Drain != nil, tooOld: a.TooOld()}
 	if h := v.Host(id); h != nil {
 		s.leaving = h.Leaving
 		s.closing = h.Closing

@@ -182,19 +182,15 @@ func (p *planner) hosts(d *service.Deployment, mounts []service.Mount) (hosts []
 
 // lacks returns why an agent cannot pull a deployment's image or would ignore a part of its configuration, or "".
 func (p *planner) lacks(a *ci.Agent, d *service.Deployment) string {
+	if a.TooOld() {
+		return "agent " + a.Name + " " + withheld.TooOld(a).String()
+	}
 	if r := p.View.Release(d.Release); r != nil && !slices.Contains(a.Capabilities, ci.CapRegistry) {
 		if _, _, inCluster := ci.ClusterImage(r.Image); inCluster {
 			return "a host cannot pull from the cluster's registry: " + withheld.Sentence(a, ci.CapRegistry)
 		}
 	}
-	need := d.Config.Requires()
-	if d.Process != "" {
-		need = append(need, ci.CapProcesses)
-	}
-	if p.ignoresEgress(a, d.Number) {
-		need = append(need, ci.CapEgress)
-	}
-	for _, c := range need {
+	for _, c := range d.Config.Requires() {
 		if !slices.Contains(a.Capabilities, c) {
 			return "a host lacks a feature of the service: " + withheld.Sentence(a, c)
 		}

@@ -9,16 +9,18 @@ import (
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
-func TestNewKeysWaitForACapableAgent(t *testing.T) {
+func TestTooOldAgentKeepsItsInstancesAndGetsNoMore(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]service.Config{"stateless": config(2), "pinned by a volume": withVolume(config(1))} {
 		w := newWorld(t, "a", "b")
 		w.deploy("old", c)
 		upgraded := w.view().Service(api).Instances[0].Agent
-		c.Shm = 1 << 30
+		for _, id := range []ci.AgentID{"a0", "a1"} {
+			w.must(&state.SetCapabilities{ID: id, Incarnation: 1, Capabilities: []ci.Capability{"processes", "cache_versions"}})
+		}
 		w.must(w.request(api, "new", service.Settings{Config: c}))
 		w.settle()
-		if s := w.view().Service(api); !strings.Contains(s.Waiting, "capability service_options") || strings.Contains(w.serving(), "new") {
+		if s := w.view().Service(api); !strings.Contains(s.Waiting, ci.UpgradeRemedy) || strings.Count(w.serving(), "old") != c.Replicas || strings.Contains(w.serving(), "new") {
 			t.Fatalf("%s: %+v", name, s)
 		}
 		w.must(&state.SetCapabilities{ID: upgraded, Incarnation: 1, Capabilities: ci.Capabilities()})
@@ -42,7 +44,7 @@ func TestClusterImageWaitsForAnAgentWithTheRegistry(t *testing.T) {
 	if s := w.view().Service(api); !strings.Contains(s.Waiting, "cannot pull from the cluster's registry") || len(s.Instances) != 1 {
 		t.Fatalf("%+v", s)
 	}
-	w.must(&state.SetCapabilities{ID: capable, Incarnation: 1, Capabilities: []ci.Capability{ci.CapRegistry}})
+	w.must(&state.SetCapabilities{ID: capable, Incarnation: 1, Capabilities: append(ci.BaselineCapabilities(), ci.CapRegistry)})
 	w.settle()
 	if serving := w.serving(); strings.Count(serving, ci.RegistryHost) != 2 {
 		t.Errorf("serving %s", serving)

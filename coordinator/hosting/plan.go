@@ -43,8 +43,7 @@ type planner struct {
 	instances, parked []*service.Instance
 	process           string
 	views             map[view]*service.Deployment
-	restricted        map[int]bool // caches state.RestrictsEgress by deployment
-	blocked           bool         // a job waits for a host or for quota
+	blocked           bool // a job waits for a host or for quota
 	op                state.ReconcileService
 	wake              ci.ClusterTime
 	vacated           ci.AgentID     // for Movable, the agent that is treated as drained
@@ -64,7 +63,6 @@ func newPlanner(in Input, s *service.Service) *planner {
 	key := s.Key
 	p := &planner{Input: in, env: in.View.Environment(key.Environment), service: s, op: state.ReconcileService{Key: key, Version: s.Version}}
 	p.views = map[view]*service.Deployment{}
-	p.restricted = map[int]bool{}
 	for _, instance := range s.Instances {
 		switch a := in.View.Agent(instance.Agent); {
 		case a == nil || a.State == ci.AgentGone || instance.Status.State == service.StateStopped:
@@ -82,7 +80,6 @@ func (p *planner) decide() Decision {
 	s := p.service
 	key := s.Key
 	p.expireKept()
-	p.stopUnrestricted()
 	current, target := in.View.Deployment(key, s.Current), in.View.Deployment(key, s.Target)
 	hold := state.DataOf(in.View).Hold(key)
 	switch {

@@ -59,7 +59,7 @@ func replacement(v *state.View, s *service.Service, in *service.Instance, moved 
 	p := &planner{
 		Input: Input{View: v, Now: v.Stamp().Cluster, LostAfter: maxLostAfter, NewID: func() string { return "" }},
 		env:   v.Environment(s.Key.Environment), service: s, process: in.Process, parked: moved, vacated: in.Agent,
-		views: map[view]*service.Deployment{}, restricted: map[int]bool{},
+		views: map[view]*service.Deployment{},
 	}
 	if !running(in) || in.IsJob() || p.env == nil {
 		return nil

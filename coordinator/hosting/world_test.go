@@ -45,7 +45,7 @@ func newWorld(t testing.TB, zones ...string) *world {
 		id := ci.AgentID(fmt.Sprint("a", i))
 		w.must(&state.RegisterAgent{Agent: ci.Agent{
 			ID: id, Name: string(id), Slots: 1, Executors: []string{ci.ExecutorDocker}, Tags: map[string]string{"zone": zone},
-			Capacity: ci.Resources{MilliCPU: 4000, Memory: 4 << 30}, Capabilities: []ci.Capability{ci.CapProcesses, ci.CapBeforeOptions},
+			Capacity: ci.Resources{MilliCPU: 4000, Memory: 4 << 30}, Capabilities: ci.BaselineCapabilities(),
 		}})
 		w.must(&state.ReportHost{Agent: id, Incarnation: 1, Report: service.Report{Host: &service.Host{Address: string(id)}}})
 	}

@@ -218,7 +218,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		{&RegisterAgent{Agent: ci.Agent{ID: "n1", Name: "host2", BootID: "b"}}, &LeaveAgent{ID: "n1", Incarnation: 1}},
 		{&DropWorkflows{Hashes: []string{"none"}}},
 		{
-			&SetCapabilities{ID: "agent", Incarnation: 1, Capabilities: []ci.Capability{ci.CapSecrets}},
+			&SetCapabilities{ID: "agent", Incarnation: 1, Capabilities: []ci.Capability{"secrets"}},
 			&SetGrant{Tenant: "shop", Grant: ci.GrantDockerRaw, Held: true},
 			&PutDataKeys{Keys: []ci.DataKey{{ID: "dk", Tenant: "shop", WrappedBy: "wk", Wrapped: []byte("w"), Retired: true}}, Rotated: "wk"},
 			&SetSecret{

@@ -86,7 +86,7 @@ func (g *logGenerator) bootHost(group *scale.Group, h *scale.Host) {
 	id := g.newID()
 	agent := agentOf(ci.AgentID(id), 1+g.IntN(4))
 	agent.Capacity = ci.Resources{MilliCPU: oneOf[int64](g, 2000, 8000), Memory: oneOf[int64](g, 4<<30, 16<<30)}
-	agent.Capabilities = []ci.Capability{ci.CapSecrets, oneOf(g, ci.CapSources, ci.CapPrivateEngine)}
+	agent.Capabilities = []ci.Capability{"secrets", oneOf(g, "sources", ci.CapPrivateEngine)}
 	if group.ASG != "" {
 		agent.Tags = map[string]string{scale.TagInstance: oneOf(g, h.Machine, id)}
 		g.propose(&RegisterAgent{Agent: agent})

@@ -101,7 +101,7 @@ func (g *logGenerator) setSecret(tenant ci.TenantID, environment, name string) {
 func (g *logGenerator) registerHost(id ci.AgentID) {
 	agent := agentOf(id, 100)
 	agent.Capacity = ci.Resources{MilliCPU: 64000, Memory: 64 << 30}
-	agent.Capabilities = []ci.Capability{ci.CapSecrets, ci.CapServiceData}
+	agent.Capabilities = []ci.Capability{"secrets", "service_data"}
 	if id != "old" {
 		agent.Capabilities = append(agent.Capabilities, ci.CapDataCare, ci.CapLivePassword)
 	}

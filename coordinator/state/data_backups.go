@@ -103,7 +103,7 @@ func (d Data) cannotTransfer(a *ci.Agent) string {
 		return "has left the cluster"
 	case a.Away():
 		return "is unreachable"
-	case !slices.Contains(a.Capabilities, ci.CapServiceData):
+	case !slices.Contains(a.Capabilities, capServiceData):
 		return "is too old for backups; upgrade it"
 	}
 	return ""

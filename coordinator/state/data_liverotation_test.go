@@ -14,7 +14,7 @@ func databaseWorld(t *testing.T, capabilities ...ci.Capability) *world {
 	db := apiKey.Companion("db")
 	config := service.Config{Replicas: 1, Databases: []service.Database{{Name: "db", Type: service.Postgres, Image: "postgres:17"}}}
 	volume := service.VolumeReport{ID: "v", Key: db, Name: service.DatabaseVolume, Tenant: "shop"}
-	capabilities = append(capabilities, ci.CapServiceData, ci.CapDataCare)
+	capabilities = append(capabilities, "service_data", ci.CapDataCare)
 	w.must(&RaiseLevel{Level: Level})
 	w.must(&CreateTenant{Tenant: ci.Tenant{ID: "shop"}})
 	w.must(&PutEnvironment{Create: true, Environment: service.Environment{Name: apiKey.Environment}})

@@ -23,7 +23,7 @@ func dataOps() []Op {
 	}
 	report := service.Report{Volumes: []service.VolumeReport{{ID: "stored", Key: key, Name: files.Name, Tenant: "shop"}}}
 	return []Op{
-		&RegisterAgent{Agent: ci.Agent{ID: "storage", Name: "storage", Slots: 1, Capabilities: []ci.Capability{ci.CapServiceData}}},
+		&RegisterAgent{Agent: ci.Agent{ID: "storage", Name: "storage", Slots: 1, Capabilities: []ci.Capability{"service_data"}}},
 		releaseOf("stored", "shop", "stored", config),
 		&StartDeployment{ID: "stored", Key: key, Kind: service.KindDeploy, Release: "stored"},
 		&DeployDatabase{ID: "stored-db", Owner: key, Deployment: 1, Resource: "db", Password: sealed},
@@ -59,7 +59,7 @@ func dataCareOps() []Op {
 	}
 	ops := []Op{&RaiseLevel{Level: dataLevel}, &CreateTenant{Tenant: ci.Tenant{ID: "keeper"}}}
 	for _, id := range []ci.AgentID{"east", "west"} {
-		agent := ci.Agent{ID: id, Name: string(id), Slots: 1, Capabilities: []ci.Capability{ci.CapServiceData, ci.CapDataCare}}
+		agent := ci.Agent{ID: id, Name: string(id), Slots: 1, Capabilities: []ci.Capability{"service_data", ci.CapDataCare}}
 		ops = append(ops, &RegisterAgent{Agent: agent}, &ReportHost{Agent: id, Incarnation: 1, Report: service.Report{Host: &service.Host{}}})
 	}
 	found := service.VolumeReport{ID: "kept", Key: db.Key, Name: db.Name, Tenant: "keeper", Mark: service.VolumeMark{Generation: 1}, Copied: true}

@@ -166,7 +166,7 @@ func (v *View) admitChange(d *service.Deployment) error {
 		return nil
 	}
 	for _, name := range []string{d.Key.Environment, d.Config.PeersFrom} {
-		old := hostsWithout(v, v.Environment(name), ci.CapChanges)
+		old := hostsWithout(v, v.Environment(name), capChanges)
 		if len(old) > 0 {
 			return ci.FieldErrorf(ci.Unsupported, "peers_from", "agent %s is too old to route calls between sandboxes; upgrade it first", old[0])
 		}

@@ -6,6 +6,14 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
+// Every supported agent has these capabilities. apply checks them, because an old log has agents that do not.
+const (
+	capChanges     ci.Capability = "changes"
+	capEgress      ci.Capability = "egress"
+	capServiceData ci.Capability = "service_data"
+	capSites       ci.Capability = "sites"
+)
+
 func init() { addOp[SetCapabilities](3) }
 
 // SetCapabilities records what an agent's session can do. It is dropped when
@@ -30,22 +38,6 @@ func (o *SetCapabilities) apply(x *tx) error {
 	x.t.agents.put(a.ID, &a)
 	x.changes.agents[a.ID] = struct{}{}
 	return nil
-}
-
-// Requires returns the capabilities that an agent needs to run a step of r,
-// apart from ci.CapRestricted, which depends on the agent's pool.
-func (v *View) Requires(r *ci.Run, s *ci.Step) []ci.Capability {
-	need := s.Requires()
-	if v.NeedsGitCredentials(r, s) {
-		need = append(need, ci.CapGitCredentials)
-	}
-	if r.Environment != "" {
-		need = append(need, ci.CapEnvironment)
-	}
-	if r.NoCache && s.Build != nil {
-		need = append(need, ci.CapNoCache)
-	}
-	return need
 }
 
 // NeedsGitCredentials reports whether a step's checkout uses credentials that

@@ -37,19 +37,6 @@ func EgressOf(v *View, k service.Key) *service.EgressLimits {
 	return limits
 }
 
-// RestrictsEgress reports whether a container of a deployment needs an agent with ci.CapEgress.
-func RestrictsEgress(v *View, k service.Key, deployment int) bool {
-	limits := EgressOf(v, k)
-	if limits == nil {
-		return false
-	}
-	own, differs := limits.Earlier[deployment]
-	if !differs {
-		own = limits.Own
-	}
-	return own != nil || len(limits.Bounds) > 0
-}
-
 func egressBounds(v *View, tenant ci.TenantID, k service.Key) (bounds []service.EgressBound) {
 	env := v.Environment(k.Environment)
 	if env == nil {
@@ -71,7 +58,7 @@ func admitEgress(v *View, d *service.Deployment) error {
 	for _, db := range DataOf(v).DatabasesOf(d.Key) {
 		for _, id := range DataOf(v).HostsOf(db.Key) {
 			a := v.Agent(id)
-			if a != nil && !slices.Contains(a.Capabilities, ci.CapEgress) { // the planner would stop the database
+			if a != nil && !slices.Contains(a.Capabilities, capEgress) {
 				return ci.FieldErrorf(ci.Conflict, "egress", "database %s is on agent %s, which cannot enforce egress rules; upgrade the agent", db.Key, a.Name)
 			}
 		}

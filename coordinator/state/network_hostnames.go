@@ -165,13 +165,8 @@ func missingGates(v *View, d *service.Deployment, other service.Key) string {
 	return ""
 }
 
-// OutdatedProxies names the responsive hosts of an environment whose proxies know only plain host names.
-// Every version that hosts services has capabilities. An agent without any has registered in a new
-// cluster, and its next heartbeat records them.
-func OutdatedProxies(v *View, e *service.Environment) []string {
-	return hostsWithout(v, e, ci.CapSites)
-}
-
+// hostsWithout names the responsive hosts of an environment that lack a capability. Every version that hosts services
+// has capabilities. An agent without any has registered in a new cluster, and its next heartbeat records them.
 func hostsWithout(v *View, e *service.Environment, capability ci.Capability) (names []string) {
 	for _, h := range v.Hosts() {
 		if a := v.Agent(h.Agent); e.HasPool(a.Pool) && !a.Away() && len(a.Capabilities) > 0 && !slices.Contains(a.Capabilities, capability) {
@@ -186,7 +181,7 @@ func admitPattern(v *View, d *service.Deployment, claim string) error {
 	if !slices.Contains(d.Config.HostPatterns, claim) || holdsClaim(v.Service(d.Key), claim) {
 		return nil
 	}
-	if old := OutdatedProxies(v, v.Environment(d.Key.Environment)); len(old) > 0 {
+	if old := hostsWithout(v, v.Environment(d.Key.Environment), capSites); len(old) > 0 {
 		return ci.FieldErrorf(ci.Unsupported, "hosts", "agent %s is too old to route %s; upgrade it first", old[0], claim)
 	}
 	return nil

@@ -138,7 +138,7 @@ func TestOlderProxiesDoNotGetASplitHost(t *testing.T) {
 	if err := w.ship("shop", "prod/first", hosted("*.first.test")); err != nil {
 		t.Errorf("before the agent's capabilities are recorded: %v", err)
 	}
-	w.must(&SetCapabilities{ID: "a1", Incarnation: incarnation, Capabilities: []ci.Capability{ci.CapEnvironment}})
+	w.must(&SetCapabilities{ID: "a1", Incarnation: incarnation, Capabilities: []ci.Capability{"environment"}})
 	if err := w.ship("shop", "prod/b", hosted("a.test/b")); ci.KindOf(err) != ci.Unsupported {
 		t.Errorf("with an old agent: %v", err)
 	}

@@ -2,7 +2,6 @@ package actions
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -14,14 +13,14 @@ func TestStepSyntax(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name, steps, problem string
-		needsNewAgent        bool
+		hasFeatures          bool
 	}{
 		{name: "older syntax", steps: "{run: '${{ toJSON(job) }}', background: false}"},
-		{name: "own action", steps: "uses: $/a", needsNewAgent: true},
-		{name: "background", steps: "{run: x, background: true}", needsNewAgent: true},
-		{name: "group", steps: "parallel: [run: x]", needsNewAgent: true},
-		{name: "bare wait-all", steps: "{wait-all: }", needsNewAgent: true},
-		{name: "identity", steps: "run: '${{ job.workflow_sha }}'", needsNewAgent: true},
+		{name: "own action", steps: "uses: $/a", hasFeatures: true},
+		{name: "background", steps: "{run: x, background: true}", hasFeatures: true},
+		{name: "group", steps: "parallel: [run: x]", hasFeatures: true},
+		{name: "bare wait-all", steps: "{wait-all: }", hasFeatures: true},
+		{name: "identity", steps: "run: '${{ job.workflow_sha }}'", hasFeatures: true},
 		{name: "own action with a ref", steps: "uses: $/a@v1", problem: "not a directory of the repository"},
 		{name: "wait for a later step", steps: "wait: a, {id: a, run: x, background: true}", problem: "no earlier step"},
 		{name: "empty wait", steps: "wait: []", problem: "needs the id"},
@@ -38,8 +37,8 @@ func TestStepSyntax(t *testing.T) {
 			if (len(problems) == 0) != (c.problem == "") || (c.problem != "" && !strings.Contains(problems[0].Msg, c.problem)) {
 				t.Fatalf("problems = %v, want %q", problems, c.problem)
 			}
-			if w != nil && slices.Contains(w.Steps[0].Requires(), ci.CapActionsSyntax) != c.needsNewAgent {
-				t.Errorf("the job requires %v", w.Steps[0].Requires())
+			if w != nil && (len(w.Steps[0].Actions.Features) > 0) != c.hasFeatures {
+				t.Errorf("the job has the features %v", w.Steps[0].Actions.Features)
 			}
 		})
 	}

@@ -2,151 +2,80 @@ package ci
 
 import "slices"
 
-// Capability is a feature that an agent declares and a step may require. The
-// scheduler never gives a step to an agent that would ignore a part of it.
+// Capability is a feature that an agent declares and a step or a service may require. The scheduler keeps such work
+// off the agents that lack it.
+//
+// To add one, declare its constant, list it in Capabilities, send it from the agent's describe, and return it from a
+// Requires method. Do not add it to the baseline.
 type Capability string
 
-// The capabilities.
+// The capabilities that depend on the agent's host. Package withheld groups them into features, whose capabilities
+// an agent declares together.
 const (
-	// CapSecrets: the agent delivers and masks secrets and ID tokens.
-	CapSecrets Capability = "secrets"
-	// CapRegistryAuth: the agent pulls and pushes with a tenant's registry logins.
-	CapRegistryAuth Capability = "registry_auth"
-	// CapGitCredentials: the agent checks out with a tenant's git credentials.
-	CapGitCredentials Capability = "git_credentials"
-	// CapRestricted: the agent can run a step without host access.
-	CapRestricted Capability = "restricted"
-	// CapCacheHome: the agent resolves ~ in the path of a cache.
-	CapCacheHome Capability = "cache_home"
-	// CapCacheRemote: the agent saves caches to the bucket and restores them from it.
-	CapCacheRemote Capability = "cache_remote"
-	// CapInputs: the agent writes artifact manifests and restores inputs.
-	CapInputs Capability = "inputs"
-	// CapEnvironment: the agent passes SLIPWAY_ENVIRONMENT on. Older agents set it to "".
-	CapEnvironment Capability = "environment"
-	// CapStepServices: the agent runs a step's services.
-	CapStepServices Capability = "step_services"
-	// CapServicePorts: the agent forwards ports of a step's localhost to its services.
-	CapServicePorts Capability = "service_ports"
-	// CapServiceOptions: the agent knows a hosted service's shm and the options of its health
-	// check, and keeps an image's VOLUME on the service's volume.
-	CapServiceOptions Capability = "service_options"
-	// CapSites: the agent's proxy routes by wildcard and path, redirects to HTTPS, and serves tenants' certificates.
-	CapSites Capability = "sites"
-	// CapEgress: the agent enforces the egress rules of services.
-	CapEgress Capability = "egress"
-	// CapRunsIn: the agent runs a step on the network of a deployed service.
-	CapRunsIn Capability = "runs_in"
-	// CapStoreCredentials: the agent can use temporary S3 credentials from the coordinators.
-	CapStoreCredentials Capability = "store_credentials"
-	// CapPrivateEngine: the agent can start a Docker engine for a tenant.
-	CapPrivateEngine Capability = "private_engine"
 	// CapRegistry: the agent's engine can pull from the cluster's registry.
 	CapRegistry Capability = "registry"
-	// CapServiceData: the agent runs the databases of services, keeps them private, and backs up volumes.
-	CapServiceData Capability = "service_data"
+	// CapPrivateEngine: the agent can start a Docker engine for a tenant.
+	CapPrivateEngine Capability = "private_engine"
+	// CapImageIndexes: the agent's engines can hold an image with several manifests.
+	CapImageIndexes Capability = "image_indexes"
+
 	// CapBuild: the agent runs build steps.
 	CapBuild Capability = "build"
-	// CapServiceMetrics: the agent keeps the metrics and access logs of hosted services.
-	CapServiceMetrics Capability = "service_metrics"
-	// CapProcesses: the agent runs a service's processes, jobs and one-off commands, and knows its args,
-	// workdir, files, secrets inside values and aliases of peers.
-	CapProcesses Capability = "processes"
 	// CapActions: the agent runs the jobs of GitHub Actions workflows.
 	CapActions Capability = "actions"
 	// CapActionsOnHost: the agent can run those jobs on the host's engine.
 	CapActionsOnHost Capability = "actions_on_host"
-	// CapActionsSyntax: the agent's runner knows uses: $/PATH, background and parallel steps, and job.workflow_*.
-	CapActionsSyntax Capability = "actions_syntax"
-	// CapTestSplit: the agent answers `slipway step split`.
-	CapTestSplit Capability = "test_split"
-	// CapShardChecks: the agent has `slipway step split --list` and `--glob`, and honors RequireResults.
-	CapShardChecks Capability = "shard_checks"
-	// CapWorkdir: the agent starts a step in its workdir.
-	CapWorkdir Capability = "workdir"
-	// CapBuildSources: the agent limits a build's context to its sources.
-	CapBuildSources Capability = "build_sources"
-	// CapNoCache: the agent can run a build step without the layer cache.
-	CapNoCache Capability = "no_cache"
+
 	// CapDataCare: the agent verifies backups, archives WAL, moves volumes, and repairs and upgrades databases.
 	CapDataCare Capability = "data_care"
 	// CapDataInventory: the agent compares a copy of PostgreSQL with its inventory, and archives settings with the WAL.
 	CapDataInventory Capability = "data_inventory"
 	// CapLivePassword: the agent changes the password of a database without restarting it.
 	CapLivePassword Capability = "live_password"
-	// CapBeforeOptions: the agent runs a service's `before` command with its args, user and volumes.
-	CapBeforeOptions Capability = "before_options"
-	// CapCacheRemoval: the agent lists its caches and applies a CacheRemoval.
-	CapCacheRemoval Capability = "cache_removal"
-	// CapToolCache: the agent serves the caches of build tools.
-	CapToolCache Capability = "tool_cache"
-	// CapChanges: the agent's proxy sends the requests of a change to its sandboxes.
-	CapChanges Capability = "changes"
-	// CapSources: the agent limits a step to its sources, withholds variables, and resolves image tags for lookups.
-	CapSources Capability = "sources"
-	// CapHostCheck: the agent tests its host when a coordinator asks.
-	CapHostCheck Capability = "host_check"
-	// CapShell: the agent opens shells in steps, and runs the steps of debug runs.
-	CapShell Capability = "shell"
-	// CapStepOptions: the agent knows a step's after, user and silence_timeout, and `slipway step annotate`.
-	CapStepOptions Capability = "step_options"
-	// CapCacheVersions: the agent knows snapshot caches, and passes versions of caches and images between the steps of a run.
-	CapCacheVersions Capability = "cache_versions"
-	// CapBuildPlatforms: the agent builds for a named platform, and pushes an index.
-	CapBuildPlatforms Capability = "build_platforms"
 )
 
-const capWorkspaces Capability = "workspaces" // workspaces.Capability
+// These accompany CapBuild. Only coordinators of 0.8.0 require them separately.
+const (
+	CapBuildSources   Capability = "build_sources"
+	CapBuildPlatforms Capability = "build_platforms"
+	CapNoCache        Capability = "no_cache"
+	CapActionsSyntax  Capability = "actions_syntax"
+)
 
-// Capabilities lists the capabilities that this version knows.
-func Capabilities() []Capability {
+// BaselineCapabilities lists what every supported agent declares, so no work needs to require it. Agents still send
+// these names, because coordinators of 0.8.0 require them, and because the state machine checks some in apply.
+func BaselineCapabilities() []Capability {
 	return []Capability{
-		CapSecrets, CapRegistryAuth, CapGitCredentials, CapRestricted, CapCacheHome, CapCacheRemote, CapInputs, CapEnvironment,
-		CapServicePorts, CapSites, CapBuildSources, CapEgress, CapChanges, CapSources, CapToolCache, CapStepOptions,
-		CapStepServices, CapRunsIn, CapStoreCredentials, CapServiceOptions, CapPrivateEngine, CapRegistry, CapBuild,
-		CapServiceData, CapCacheRemoval, CapActionsSyntax, CapDataInventory, CapBeforeOptions, CapLivePassword,
-		CapServiceMetrics, CapProcesses, CapActions, CapActionsOnHost, CapTestSplit, CapWorkdir, CapNoCache, CapDataCare,
-		CapHostCheck, CapShardChecks, CapShell, CapCacheVersions, CapBuildPlatforms,
-		capWorkspaces,
-		"image_indexes",   // runimage.CapIndexes
-		"required_caches", // caches.CapRequired
+		"secrets", "registry_auth", "git_credentials", "restricted", "cache_home", "cache_remote", "inputs", "environment",
+		"service_ports", "sites", "egress", "changes", "sources", "tool_cache", "step_options", "step_services", "runs_in",
+		"store_credentials", "service_options", "service_data", "cache_removal", "before_options", "service_metrics",
+		"processes", "test_split", "workdir", "host_check", "shard_checks", "shell", "cache_versions", "workspaces",
+		"required_caches",
 	}
 }
 
-// Requires returns the capabilities that the step's own definition requires. For a step with an
-// EngineFallback, FallsBackToHost decides whether it also needs CapPrivateEngine.
+// Capabilities lists the capabilities that this version knows.
+func Capabilities() []Capability {
+	return append(BaselineCapabilities(),
+		CapRegistry, CapPrivateEngine, CapImageIndexes, CapDataCare, CapDataInventory, CapLivePassword,
+		CapBuild, CapActions, CapActionsOnHost, CapBuildSources, CapBuildPlatforms, CapNoCache, CapActionsSyntax,
+	)
+}
+
+// TooOld reports whether an agent lacks the baseline, and so is older than 0.8.0. Its Version cannot tell, because
+// a build may have any. A coordinator refuses such an agent, and a stored one gets no step or instance.
+func (a *Agent) TooOld() bool {
+	// 0.8.0 added these two to the baseline. The scheduler calls this too often to check the rest.
+	return !slices.Contains(a.Capabilities, "workspaces") || !slices.Contains(a.Capabilities, "required_caches")
+}
+
+// UpgradeRemedy ends every refusal of a node that is older than 0.8.0.
+const UpgradeRemedy = "stop all nodes and upgrade them together, or upgrade to 0.8.0 first"
+
+// Requires returns the capabilities that an agent needs to run the step. For a step with an EngineFallback,
+// FallsBackToHost decides whether it also needs CapPrivateEngine.
 func (s *Step) Requires() []Capability {
 	var need []Capability
-	if len(s.AllSecrets()) > 0 || len(s.IDTokens) > 0 {
-		need = append(need, CapSecrets)
-	}
-	if len(s.RegistryAuth) > 0 {
-		need = append(need, CapRegistryAuth)
-	}
-	if slices.ContainsFunc(s.Caches, CacheSpec.InHome) {
-		need = append(need, CapCacheHome)
-	}
-	if slices.ContainsFunc(s.Caches, func(c CacheSpec) bool { return c.Remote }) {
-		need = append(need, CapCacheRemote)
-	}
-	if len(s.ToolCache) > 0 {
-		need = append(need, CapToolCache)
-	}
-	if len(s.Inputs) > 0 || s.Provides {
-		need = append(need, CapInputs)
-	}
-	if len(s.Services) > 0 {
-		need = append(need, CapStepServices)
-	}
-	if slices.ContainsFunc(s.Services, func(svc StepService) bool { return len(svc.Ports) > 0 }) {
-		need = append(need, CapServicePorts)
-	}
-	if s.RunsIn != "" || s.Attachment != nil {
-		need = append(need, CapRunsIn)
-	}
-	if s.Attachment != nil && s.Attachment.NeedsEgress {
-		need = append(need, CapEgress)
-	}
 	private := s.Docker == DockerPrivate || s.PrivateEngine || s.RunEngine
 	if private && s.EngineFallback() == "" {
 		need = append(need, CapPrivateEngine)
@@ -154,38 +83,8 @@ func (s *Step) Requires() []Capability {
 	if s.Build != nil {
 		need = append(need, CapBuild)
 	}
-	if s.Build != nil && len(s.Build.Sources) > 0 {
-		need = append(need, CapBuildSources)
-	}
-	if s.Build != nil && (s.Build.Platform != "" || len(s.Build.Platforms)+len(s.Build.Images) > 0) {
-		need = append(need, CapBuildPlatforms)
-	}
 	if s.Actions != nil {
 		need = append(need, CapActions)
-	}
-	if s.Actions != nil && len(s.Actions.Features) > 0 {
-		need = append(need, CapActionsSyntax)
-	}
-	if s.splitsTests() {
-		need = append(need, CapTestSplit)
-	}
-	if s.RequireResults || s.usesNewSplitFlags() {
-		need = append(need, CapShardChecks)
-	}
-	if s.Workdir != "" {
-		need = append(need, CapWorkdir)
-	}
-	if len(s.Sources) > 0 || s.SkipIfPassed || len(s.Withheld) > 0 {
-		need = append(need, CapSources)
-	}
-	if s.Debug != nil {
-		need = append(need, CapShell)
-	}
-	if s.After != nil || s.User != "" || s.SilenceTimeout > 0 || s.Annotates {
-		need = append(need, CapStepOptions)
-	}
-	if s.Workspace != "" {
-		need = append(need, capWorkspaces)
 	}
 	if s.usesClusterImage() {
 		need = append(need, CapRegistry)

@@ -62,7 +62,7 @@ type Inheritance struct {
 	Followed bool `json:",omitempty"`
 	// Merged means that one of them combines this step's changes with those of a parallel step.
 	Merged bool `json:",omitempty"`
-	// OlderAgents means that those steps may run on an agent without CapCacheVersions.
+	// OlderAgents means that those steps may run on an agent older than 0.7.0.
 	OlderAgents bool `json:",omitempty"`
 	// Workspace has the coordinator's decisions for a step whose workspace is not fresh.
 	Workspace []byte `json:",omitempty"`
@@ -70,7 +70,7 @@ type Inheritance struct {
 
 // InheritedCache is a version that an ancestor has left.
 type InheritedCache struct {
-	// Result has only a Path if the step ran on an agent without CapCacheVersions.
+	// Result has only a Path if the step ran on an agent older than 0.7.0.
 	Result CacheResult
 	Step   string
 	Host   string `json:",omitempty"`

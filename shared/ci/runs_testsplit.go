@@ -1,10 +1,5 @@
 package ci
 
-import (
-	"slices"
-	"strings"
-)
-
 // TestSplit is the plan by which the shards of a step divide a list of tests. It identifies the
 // list by a digest, so that a retry needs nothing but the run and its own copy of the list.
 type TestSplit struct {
@@ -22,27 +17,4 @@ type TestSplit struct {
 	Note string `json:",omitempty"`
 	// Tracked is set if the names were sent to the bucket and attempts record TookShare, so that the plan can be compared with its outcome.
 	Tracked bool `json:",omitempty"`
-}
-
-// splitsTests reports whether a shard's own script calls `slipway step split`. An agent without
-// the command would leave a pipeline with no tests to run, which passes.
-func (s *Step) splitsTests() bool {
-	if s.Variant == nil || s.Variant.Shards == 0 {
-		return false
-	}
-	calls := func(text string) bool { return strings.Contains(text, "step split") }
-	return calls(s.Run) || slices.ContainsFunc(s.Command, calls)
-}
-
-// usesNewSplitFlags reports whether the step's own script calls `slipway step split` with --list or --glob.
-func (s *Step) usesNewSplitFlags() bool {
-	script := strings.ReplaceAll(s.Run+strings.Join(s.Command, " "), "\\\n", " ")
-	for line := range strings.Lines(script) {
-		_, arguments, _ := strings.Cut(line, "step split")
-		arguments, _, _ = strings.Cut(arguments, "|")
-		if strings.Contains(arguments, " --list") || strings.Contains(arguments, " --glob") {
-			return true
-		}
-	}
-	return false
 }

@@ -62,11 +62,6 @@ func (c *Config) Database(name string) *Database {
 	return nil
 }
 
-// usesData reports whether an agent must know companions or backups to run the configuration.
-func (c *Config) usesData() bool {
-	return len(c.Databases)+len(c.Backups) > 0 || c.DataFrom != "" || c.Runs != ""
-}
-
 // DefaultImage returns the image of a resource that names none. Existing data
 // directories depend on its major version, so it must not change.
 func (t DatabaseType) DefaultImage() string {

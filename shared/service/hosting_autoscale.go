@@ -1,7 +1,6 @@
 package service
 
 import (
-	"slices"
 	"strconv"
 	"time"
 
@@ -80,10 +79,4 @@ func (d *Deployment) CanaryRejected() bool {
 // AwaitsVerdict reports whether the rollout must not pass its canary phase yet.
 func (d *Deployment) AwaitsVerdict() bool {
 	return d.Config.Update.MaxErrorRate > 0 && d.Canary.Result == ""
-}
-
-// NeedsMetrics reports whether the configuration depends on a host that collects metrics.
-func (c *Config) NeedsMetrics() bool {
-	return c.Autoscale.On() || c.AccessLog || c.Update.MaxErrorRate > 0 ||
-		slices.ContainsFunc(c.Processes, func(p Process) bool { return p.Autoscale.On() })
 }

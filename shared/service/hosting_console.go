@@ -47,7 +47,7 @@ type LogQuery struct {
 	Until   time.Time `json:",omitzero"`  // inclusive
 	Search  string    `json:",omitempty"` // a text that the line contains, in any case
 	Process string    `json:",omitempty"` // a process or job, or MainProcess
-	// Access selects the access log instead of the instances' output. It needs ci.CapServiceMetrics.
+	// Access selects the access log instead of the instances' output.
 	Access bool `json:",omitempty"`
 }
 

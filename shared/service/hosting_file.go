@@ -172,32 +172,10 @@ func (c *Config) Exclusive() bool { return c.Update.StopFirst || len(c.Volumes) 
 
 // Requires returns the capabilities that an agent needs to run an instance.
 func (c *Config) Requires() []ci.Capability {
-	var need []ci.Capability
-	if h := &c.Health; c.Shm != 0 || h.Image || h.Host != "" || len(h.Headers) > 0 || h.Port != 0 || len(h.Status) > 0 {
-		need = append(need, ci.CapServiceOptions)
-	}
-	if c.NeedsMetrics() {
-		need = append(need, ci.CapServiceMetrics)
-	}
-	if c.usesData() {
-		need = append(need, ci.CapServiceData)
-	}
 	if slices.ContainsFunc(c.Backups, func(p BackupPolicy) bool { return p.Continuous }) {
-		need = append(need, ci.CapDataCare)
+		return []ci.Capability{ci.CapDataCare}
 	}
-	if c.Update.BeforeArgs || c.Update.BeforeVolumes || c.Update.BeforeUser != "" {
-		need = append(need, ci.CapBeforeOptions)
-	}
-	if c.usesProcessKeys() {
-		need = append(need, ci.CapProcesses)
-	}
-	if len(c.HostPatterns) > 0 || c.TLS != nil {
-		need = append(need, ci.CapSites)
-	}
-	if c.Egress != nil {
-		need = append(need, ci.CapEgress)
-	}
-	return need
+	return nil
 }
 
 // Mount places a named volume in an instance.

@@ -123,12 +123,6 @@ func (c *Config) LargestJob() (most ci.Resources) {
 	return most
 }
 
-// usesProcessKeys reports whether an agent needs ci.CapProcesses.
-func (c *Config) usesProcessKeys() bool {
-	return len(c.Processes)+len(c.Jobs)+len(c.Args)+len(c.Files)+len(c.Composed) > 0 || c.Workdir != "" ||
-		slices.ContainsFunc(c.Peers, func(p Peer) bool { return p.Service != "" })
-}
-
 // For returns the deployment as one of its processes or jobs sees it. The result must not be stored.
 func (d *Deployment) For(process string) *Deployment {
 	if d == nil || process == "" {

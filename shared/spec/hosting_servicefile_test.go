@@ -197,23 +197,6 @@ var serviceErrors = map[string]string{
 	"\n" + withRelease + "environments: { e: { from: pull_request } }\npipeline: e":    "not promoted",
 }
 
-func TestServiceOptionsNeedACapability(t *testing.T) {
-	t.Parallel()
-	for keys, want := range map[string]bool{
-		"port: 80, health: /up, volumes: 'a:/d'":           false,
-		"shm: 1Gi":                                         true,
-		"health: image":                                    true,
-		"health: { port: 81 }":                             true,
-		"port: 80, health: { http: /, host: a }":           true,
-		"port: 80, health: { http: /, status: 200 }":       true,
-		"port: 80, health: { http: /, headers: { a: b } }": true,
-	} {
-		if got := mustParseService(t, serviceWith(keys)).Default.Config.Requires(); len(got) > 0 != want {
-			t.Errorf("%s requires %v", keys, got)
-		}
-	}
-}
-
 func TestServiceErrors(t *testing.T) {
 	t.Parallel()
 	for keys, want := range serviceErrors {

@@ -30,8 +30,8 @@ finally:
 `)
 	for i := range w.Steps {
 		s := &w.Steps[i]
-		if want := i < 3; s.SkipIfPassed != want || slices.Contains(s.Requires(), ci.CapSources) != want {
-			t.Errorf("step %s has SkipIfPassed %v and requires %v", s.ID, s.SkipIfPassed, s.Requires())
+		if want := i < 3; s.SkipIfPassed != want {
+			t.Errorf("step %s has SkipIfPassed %v", s.ID, s.SkipIfPassed)
 		}
 	}
 	if got := w.Steps[1].Sources; !slices.Equal(got, ci.Filter{"services/api/**", "!**/*.md"}) {

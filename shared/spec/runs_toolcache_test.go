@@ -2,11 +2,8 @@ package spec
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
-
-	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 func TestToolCacheOfAWorkflow(t *testing.T) {
@@ -23,8 +20,8 @@ steps:
 `)
 	want := map[string]string{"inherits": "go turbo", "replaces": "nx"}
 	for _, s := range w.Steps {
-		if strings.Join(s.ToolCache, " ") != want[s.ID] || slices.Contains(s.Requires(), ci.CapToolCache) != (want[s.ID] != "") {
-			t.Errorf("step %s has %v and requires %v", s.ID, s.ToolCache, s.Requires())
+		if strings.Join(s.ToolCache, " ") != want[s.ID] {
+			t.Errorf("step %s has %v", s.ID, s.ToolCache)
 		}
 	}
 }

@@ -87,8 +87,8 @@ steps:
   - { id: param, run: x, workdir: "${{ params.dir }}" }
 `)
 	for i, want := range []string{"app", "", "services/api", "", "", "", "", "${{ params.dir }}"} {
-		if s := &w.Steps[i]; s.Workdir != want || slices.Contains(s.Requires(), ci.CapWorkdir) != (want != "") {
-			t.Errorf("step %s has workdir %q and requires %v", s.ID, s.Workdir, s.Requires())
+		if s := &w.Steps[i]; s.Workdir != want {
+			t.Errorf("step %s has workdir %q", s.ID, s.Workdir)
 		}
 	}
 	for dir, want := range map[string]string{"web/": "web", "": "", "..": "error", "a/../../b": "error", "/etc": "error"} {

@@ -2,11 +2,8 @@ package spec
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
-
-	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 const providersFile = `
@@ -37,8 +34,8 @@ func TestInputs(t *testing.T) {
 		if got := fmt.Sprint(inputs, use.Needs); got != want {
 			t.Errorf("%s: inputs and needs are %s, want %s", step, got, want)
 		}
-		if !slices.Contains(use.Requires(), ci.CapInputs) || !slices.Contains(w.Step("build").Requires(), ci.CapInputs) || len(w.Step("test").Requires()) > 0 {
-			t.Errorf("%s: the wrong steps require the capability", step)
+		if !w.Step("build").Provides || w.Step("test").Provides {
+			t.Errorf("%s: the wrong steps are marked as inputs", step)
 		}
 	}
 }

@@ -2,11 +2,8 @@ package spec
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
-
-	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // scriptWarns checks the warning of a step with keys and a script, in a repository with some files.
@@ -189,8 +186,8 @@ steps:
 `)
 	for i := range w.Steps {
 		s := &w.Steps[i]
-		if s.RequireResults != (i == 0) || slices.Contains(s.Requires(), ci.CapShardChecks) != (i < 2) {
-			t.Errorf("step %s has RequireResults %v and requires %v", s.ID, s.RequireResults, s.Requires())
+		if s.RequireResults != (i == 0) {
+			t.Errorf("step %s has RequireResults %v", s.ID, s.RequireResults)
 		}
 	}
 	for keys, want := range map[string]string{

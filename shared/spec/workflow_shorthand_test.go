@@ -1,13 +1,10 @@
 package spec
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 const preamble = "timeout: 1h\ndefaults: { image: 'a:1' }\n"
@@ -87,8 +84,8 @@ func TestPastedTextNamesItsCause(t *testing.T) {
 func TestExtensionKeysHoldAnchors(t *testing.T) {
 	t.Parallel()
 	s := parse(t, "x-npm: &npm { cache: { path: ~/.npm, key: npm } }\n"+oneStep("<<: *npm")).Steps[0]
-	if s.Caches[0].Path != "~/.npm" || !slices.Contains(s.Requires(), ci.CapCacheHome) {
-		t.Errorf("caches %v require %v", s.Caches, s.Requires())
+	if s.Caches[0].Path != "~/.npm" || !s.Caches[0].InHome() {
+		t.Errorf("caches %v", s.Caches)
 	}
 }
 

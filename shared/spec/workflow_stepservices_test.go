@@ -61,9 +61,6 @@ steps:
 	if got := w.Steps[0].Services; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v\nwant %+v", got, want)
 	}
-	if got := w.Steps[0].Requires(); !reflect.DeepEqual(got, []ci.Capability{ci.CapSecrets, ci.CapStepServices}) {
-		t.Errorf("requires %v", got)
-	}
 	for _, s := range w.Steps[1:] {
 		if (len(s.Services) == 1) != (s.ID == "inherits") {
 			t.Errorf("step %s has services %+v", s.ID, s.Services)

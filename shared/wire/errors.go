@@ -104,6 +104,9 @@ func ToConnect(err error) *connect.Error {
 	if derr == nil {
 		out.AddDetail(detail)
 	}
+	if replaced, ok := errors.AsType[*ReplacedError](err); ok {
+		out.Meta().Set(headerSuccessorBoot, replaced.BootID)
+	}
 	return out
 }
 
@@ -160,6 +163,9 @@ func FromConnect(err error) error {
 			out.Kind = k
 		}
 		out.Field = detail.GetField()
+		if boot := ce.Meta().Get(headerSuccessorBoot); boot != "" {
+			return &ReplacedError{Err: out, BootID: boot}
+		}
 		return WithProblems(out, detail.GetProblems())
 	}
 	return out

@@ -2,7 +2,6 @@ package session
 
 import (
 	"context"
-	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
 
@@ -25,7 +24,6 @@ type batcher struct {
 	single   slipwayv1connect.AgentServiceClient
 	combined slipwayv1connect.AgentBatchServiceClient
 	sender   batch.Sender[*pb.AgentCall, callResult]
-	refused  atomic.Bool // the coordinator is too old for batches
 }
 
 // callResult has neither a response nor an error if the call must be repeated alone.
@@ -40,11 +38,9 @@ func (b *batcher) start(tasks *lifecycle.Tasks) {
 }
 
 func (b *batcher) do(ctx context.Context, call *pb.AgentCall) (*pb.AgentCallResult, error) {
-	if !b.refused.Load() {
-		got, err := b.sender.Do(ctx, call, max(proto.Size(call), maxBatchBytes/maxBatchCalls))
-		if err == nil && (got.err != nil || got.res.GetResponse() != nil) {
-			return got.res, got.err
-		}
+	got, err := b.sender.Do(ctx, call, max(proto.Size(call), maxBatchBytes/maxBatchCalls))
+	if err == nil && (got.err != nil || got.res.GetResponse() != nil) {
+		return got.res, got.err
 	}
 	return b.sendAlone(ctx, call)
 }
@@ -61,10 +57,7 @@ func (b *batcher) send(connected context.Context, calls []*pb.AgentCall) []callR
 		results[0] = callResult{res, err}
 		return results
 	}
-	res, err := b.combined.CallBatch(ctx, &pb.CallBatchRequest{Calls: calls})
-	if kind := ci.KindOf(err); kind == ci.Forbidden || kind == ci.NotFound || kind == ci.Unsupported {
-		b.refused.Store(true) // released versions return these for an unknown path; other errors may be transient
-	}
+	res, _ := b.combined.CallBatch(ctx, &pb.CallBatchRequest{Calls: calls}) // after an error, each call is repeated alone
 	if len(res.GetResults()) == len(calls) {
 		for i, r := range res.GetResults() {
 			results[i].res = r

@@ -50,12 +50,9 @@ func (p *batchPeer) CallBatch(_ context.Context, req *pb.CallBatchRequest) (*pb.
 func TestConcurrentCallsShareARequest(t *testing.T) {
 	for batchErr, want := range map[error]string{
 		nil: "4 alone, 2 batches",
-		// Only a coordinator that is too old turns batches off.
-		ci.Errorf(ci.Forbidden, "the agent is no coordinator"): "8 alone, 1 batches",
-		ci.Errorf(ci.Unsupported, "404 Not Found"):             "8 alone, 1 batches",
-		ci.Errorf(ci.Unavailable, "deadline exceeded"):         "8 alone, 2 batches",
-		ci.Errorf(ci.Canceled, "context canceled"):             "8 alone, 2 batches",
-		ci.Errorf(ci.Internal, "stream error"):                 "8 alone, 2 batches",
+		ci.Errorf(ci.Unavailable, "deadline exceeded"): "8 alone, 2 batches",
+		ci.Errorf(ci.Canceled, "context canceled"):     "8 alone, 2 batches",
+		ci.Errorf(ci.Internal, "stream error"):         "8 alone, 2 batches",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			peer := &batchPeer{batchErr: batchErr}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // Values of ci.Error.Field in a coordinator's errors about the session.
@@ -39,6 +40,7 @@ func (e *End) Unwrap() error { return e.err }
 // fatalError converts a coordinator's error to an End, or returns nil if it is not fatal.
 func (s *Session) fatalError(err error) *End {
 	field := fieldOf(err)
+	sameBoot := successorSharesBoot(err, s.cfg.Agent.BootID)
 	var cause *ci.Error
 	if errors.As(err, &cause) {
 		err = cause // drop the prefix that names the failed task
@@ -47,8 +49,7 @@ func (s *Session) fatalError(err error) *End {
 	case fieldIncarnation:
 		// A successor with the same boot ID has adopted the steps. Otherwise they were declared lost when the
 		// successor registered.
-		gone := !strings.Contains(err.Error(), s.cfg.Agent.BootID)
-		return &End{Gone: gone, err: ci.Errorf(ci.Conflict,
+		return &End{Gone: !sameBoot, err: ci.Errorf(ci.Conflict,
 			"another process has taken over the identity of this agent: %w; an identity is for one data directory on one host: stop one of the two, and give its host a new identity with an empty data directory and `slipway agent join`", err)}
 	case fieldIdentity, fieldName:
 		return &End{err: err}
@@ -57,6 +58,14 @@ func (s *Session) fatalError(err error) *End {
 	default:
 		return nil
 	}
+}
+
+// successorSharesBoot reports whether the process that has taken the session runs in the given boot of this host.
+func successorSharesBoot(err error, bootID string) bool {
+	if replaced, ok := errors.AsType[*wire.ReplacedError](err); ok {
+		return replaced.BootID == bootID
+	}
+	return strings.Contains(fmt.Sprint(err), bootID) // a coordinator of 0.8.0 has it only in the text
 }
 
 // isSessionInvalid reports whether err means that the session is invalid, at least temporarily.

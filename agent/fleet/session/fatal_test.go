@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 // end waits for Run to return an End.
@@ -47,6 +48,26 @@ func TestReplacedSessionEnds(t *testing.T) {
 	}
 	if len(c.registers) != 0 {
 		t.Error("it registers again")
+	}
+}
+
+func TestStepsStayWithASuccessorOfTheSameBoot(t *testing.T) {
+	t.Parallel()
+	replaced := func(text string) error { return ci.FieldErrorf(ci.Conflict, fieldIncarnation, "%s", text) }
+	for name, c := range map[string]struct {
+		err  error
+		gone bool
+	}{
+		"same boot":              {&wire.ReplacedError{Err: replaced("replaced"), BootID: "b1"}, false},
+		"another boot":           {&wire.ReplacedError{Err: replaced("replaced on host b1-twin"), BootID: "b2"}, true},
+		"same boot, by 0.8.0":    {replaced("on host h (boot b1)"), false},
+		"another boot, by 0.8.0": {replaced("on host h (boot b2)"), true},
+	} {
+		received := wire.FromConnect(wire.ToConnect(c.err))
+		end := New(Config{Agent: ci.Agent{BootID: "b1"}}).fatalError(received)
+		if end == nil || end.Gone != c.gone {
+			t.Errorf("%s: got %+v", name, end)
+		}
 	}
 }
 

@@ -186,6 +186,7 @@ type coordinator struct {
 	incarnation uint64
 	instance    string
 	refusal     error // if set, rejects every session call
+	tooOld      bool  // it answers unknown paths as releases before 0.8.0 do
 	window      time.Duration
 	selfFence   time.Duration
 }
@@ -210,6 +211,7 @@ func (b *fixture) coordinator() *coordinator {
 	c.addr = listener.Addr().String()
 	mux := http.NewServeMux()
 	mux.Handle(slipwayv1connect.NewAgentServiceHandler(c, connect.WithInterceptors(wire.ServerErrors(slog.New(slog.DiscardHandler)))))
+	mux.HandleFunc("/", c.serveUnknown)
 	server := &http.Server{
 		Handler: mux, TLSConfig: b.identity(pki.RoleCoordinator, "c1").ServerConfig(pki.NodeRules()...),
 		ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError), ReadHeaderTimeout: testTimeout,
@@ -225,6 +227,16 @@ func (b *fixture) coordinator() *coordinator {
 	}
 	b.t.Cleanup(c.stop)
 	return c
+}
+
+func (c *coordinator) serveUnknown(w http.ResponseWriter, r *http.Request) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.tooOld {
+		http.NotFound(w, r)
+		return
+	}
+	_ = connect.NewErrorWriter().Write(w, r, wire.ToConnect(ci.Errorf(ci.Forbidden, "agent1 is not a coordinator")))
 }
 
 func (c *coordinator) current(n uint64) error {

@@ -14,13 +14,8 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-const (
-	// reportInterval is how often an unchanged report is repeated.
-	reportInterval = 5 * time.Second
-	// unsupportedPause is how long the agent waits after a coordinator has refused to
-	// stream instances, as one does that predates hosting.
-	unsupportedPause = time.Minute
-)
+// reportInterval is how often an unchanged report is repeated.
+const reportInterval = 5 * time.Second
 
 // Instances runs the host's service instances. No method may block.
 type Instances interface {
@@ -44,12 +39,8 @@ func (s *Session) watchInstances(ctx context.Context, conn *connection) error {
 		if received {
 			backoff.Reset()
 		}
-		pause := backoff.Next()
-		if kind := ci.KindOf(err); !received && (kind == ci.Unsupported || kind == ci.Forbidden || kind == ci.NotFound) {
-			pause = unsupportedPause
-		}
 		s.cfg.Log.Debug("no stream of service instances", "coordinator", conn.addr, "error", conn.checkError(err))
-		if !retry.Pause(ctx, pause) {
+		if !retry.Pause(ctx, backoff.Next()) {
 			return nil
 		}
 	}

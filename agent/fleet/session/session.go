@@ -160,6 +160,7 @@ type Session struct {
 	instancesSeen wire.Index
 	leaving       atomic.Bool
 	stopping      func() bool // see AnnounceStop
+	supported     sync.Map    // the addresses of the coordinators that have passed checkRelease
 }
 
 // New returns a disconnected session. Call Run to connect it.
@@ -267,6 +268,7 @@ func (s *Session) runConnection(ctx context.Context, addr string) error {
 		g.Add("instances", func(ctx context.Context) error { return s.watchInstances(ctx, conn) })
 		g.Add("instance reports", func(ctx context.Context) error { return s.reportInstances(ctx, conn) })
 	}
+	g.Add("release", func(ctx context.Context) error { return s.watchRelease(ctx, conn) })
 	g.Add("fate", conn.watch)
 	err := s.resetIfUnknown(g.Run(ctx))
 	switch {
@@ -345,6 +347,10 @@ func (s *Session) register(ctx context.Context, conn *connection) error {
 	}
 	callCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	err := s.checkRelease(callCtx, conn)
+	if err != nil {
+		return fmt.Errorf("cannot register with %s: %w%s", conn.addr, err, certHint(err))
+	}
 	req := s.registerRequest()
 	req.Started = !s.registered // only Run's goroutine accesses the field
 	sent := s.cfg.Boottime()
@@ -383,16 +389,6 @@ func (s *Session) registerRequest() *pb.RegisterRequest {
 // Offer replaces the agent's executors. The session and its attempts are unaffected.
 func (s *Session) Offer(ctx context.Context, executors []string) error {
 	return s.update(ctx, func() { s.executors = executors })
-}
-
-// Declare replaces the agent's capabilities and tags. The session and its attempts are unaffected.
-//
-// Deprecated: The agent no longer calls it. It remains for programs that use a released version.
-func (s *Session) Declare(ctx context.Context, capabilities []ci.Capability, tags map[string]string) error {
-	return s.update(ctx, func() {
-		s.cfg.Agent.Capabilities = capabilities
-		s.cfg.Agent.Tags = tags
-	})
 }
 
 // Describe replaces the agent's executors, capabilities and tags with those that describe

@@ -44,6 +44,6 @@ func (s *Session) SplitTests(ctx context.Context, attempt ci.AttemptID, request 
 	case res.StatusCode >= http.StatusInternalServerError:
 		return answer, ci.Errorf(ci.Unavailable, "coordinator %s answered %s: %s", conn.addr, res.Status, ci.Cut(string(body), 300))
 	}
-	answer.Error = "coordinator " + conn.addr + " cannot split tests (" + res.Status + "): upgrade it"
+	answer.Error = "coordinator " + conn.addr + " refuses to split tests (" + res.Status + "): " + ci.Cut(string(bytes.TrimSpace(body)), 300)
 	return answer, nil
 }

@@ -67,30 +67,20 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 		}
 	}
 	agent := v.Agent(at.Agent)
-	def.Caches = cachesFor(agent, def.Caches)
-	def.Upload = uploadToRepeat(r.Workflow.Step(step), at, agent)
+	def.Upload = uploadToRepeat(r.Workflow.Step(step), at)
 	restricted := !v.Tenant(r.Tenant).HasHostAccess(at.Trust, pool(v, agent))
 	if def.Docker == ci.DockerRaw && at.State < ci.AttemptAccepted && !v.Tenant(r.Tenant).Granted(ci.GrantDockerRaw) {
 		return nil, ci.Errorf(ci.Forbidden, "tenant %s no longer holds the grant %s", r.Tenant, ci.GrantDockerRaw)
 	}
-	requires := v.Requires(r, &def)
-	if def.Actions != nil && !slices.Contains(agent.Capabilities, def.EngineFallback()) {
-		requires = append(requires, ci.CapPrivateEngine) // this agent does not choose the job's engine
-	}
 	if restricted {
-		requires = append(requires, ci.CapRestricted)
 		limitProcesses(&def)
 	}
+	requires := def.Requires()
 	for _, c := range requires {
-		// The agent may have been downgraded, or the grant revoked, since the placement.
+		// The agent may have lost the capability since the placement.
 		if at.State < ci.AttemptAccepted && !slices.Contains(agent.Capabilities, c) {
 			return nil, ci.Errorf(ci.Unsupported, "the step needs a capability that its agent lacks: %s", withheld.Sentence(agent, c))
 		}
-	}
-	// Only the coordinator reads RepoSubject, and an older agent refuses a field that it does not know.
-	def.IDTokens = slices.Clone(def.IDTokens)
-	for i := range def.IDTokens {
-		def.IDTokens[i].RepoSubject = false
 	}
 	workflowKey, partition := cacheNames(v, r.ForReading(), at.Trust)
 	var removals []ci.CacheRemoval
@@ -110,8 +100,8 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 		CacheSeed: cacheSeed(v.Cluster().Seed, r.Tenant, cacheScope(r, at.Trust)),
 		Want:      at.Want, WantReason: at.WantReason, State: at.State,
 		Trust: at.Trust, Fork: at.Trust == ci.TrustUntrusted, Restricted: restricted, Requires: requires,
-		Credentials: def.ReceivesSecrets() || r.JobEnvironment(step) != "" || slices.Contains(requires, ci.CapGitCredentials),
-		NoCache:     slices.Contains(requires, ci.CapNoCache),
+		Credentials: def.ReceivesSecrets() || r.JobEnvironment(step) != "" || v.NeedsGitCredentials(r, &def),
+		NoCache:     r.NoCache && def.Build != nil,
 	})
 }
 

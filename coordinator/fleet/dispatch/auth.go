@@ -3,10 +3,12 @@ package dispatch
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/pki"
+	"github.com/slipway-ci/slipway/shared/wire"
 )
 
 type peerKey struct{}
@@ -65,10 +67,16 @@ func checkSession(v *state.View, id ci.AgentID, incarnation uint64) (*ci.Agent, 
 		return nil, ci.FieldErrorf(ci.Conflict, FieldSession, "session %d of agent %s (%s) is unknown to this coordinator, whose latest session is %d", incarnation, id, a.Name, a.Incarnation)
 	}
 	if a.Incarnation > incarnation {
-		return nil, ci.FieldErrorf(ci.Conflict, FieldIncarnation,
-			"session %d of agent %s (%s) has been replaced: session %d was opened after it, on host %s", incarnation, id, a.Name, a.Incarnation, state.HostOf(a))
+		return nil, replacedBy(a, fmt.Sprintf("session %d of agent %s (%s) has been replaced: session %d was opened after it", incarnation, id, a.Name, a.Incarnation))
 	}
 	return a, nil
+}
+
+// replacedBy returns the error for a process whose session a successor has taken. The text must name the successor's
+// host, because an agent of 0.8.0 searches it for its own boot ID.
+func replacedBy(successor *ci.Agent, what string) error {
+	err := ci.FieldErrorf(ci.Conflict, FieldIncarnation, "%s, on host %s", what, state.HostOf(successor))
+	return &wire.ReplacedError{Err: err, BootID: successor.BootID}
 }
 
 // session authenticates the caller and checks its session. If the session is unknown, it catches up with the

@@ -8,7 +8,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/runs/workspaceplan"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/fleet/platform"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 
@@ -17,8 +16,6 @@ import (
 
 // versionsLevel is the state format that stores the versions which attempts have left.
 const versionsLevel = 8
-
-func knowsVersions(a *ci.Agent) bool { return slices.Contains(a.Capabilities, ci.CapCacheVersions) }
 
 // inheritance returns what the ancestors of an attempt have left for it.
 func inheritance(v *state.View, r *ci.Run, def *ci.Step, at *ci.Attempt) *ci.Inheritance {
@@ -37,33 +34,17 @@ func inheritance(v *state.View, r *ci.Run, def *ci.Step, at *ci.Attempt) *ci.Inh
 	left.KnowsImages = v.Level() >= versionsLevel
 	hasRemote := slices.ContainsFunc(def.Caches, func(c ci.CacheSpec) bool { return c.Remote })
 	if hasRemote && r.Debug == nil {
-		isOlder := func(a *ci.Agent) bool { return !a.Away() && !knowsVersions(a) }
+		isOlder := func(a *ci.Agent) bool { return !a.Away() && a.TooOld() }
 		left.OlderAgents = v.Level() < versionsLevel || slices.ContainsFunc(v.Agents(), isOlder)
 	}
 	return left
-}
-
-// cachesFor returns a step's caches in the modes that an agent knows. An older one would share a snapshot,
-// and would use the archives of another platform.
-func cachesFor(agent *ci.Agent, specs []ci.CacheSpec) []ci.CacheSpec {
-	specs = slices.Clone(specs)
-	for i := range specs {
-		specs[i].Required = specs[i].Required && slices.Contains(agent.Capabilities, caches.CapRequired)
-		if specs[i].OwnCopy() && !knowsVersions(agent) && platform.UnlessDefault(agent) != "" {
-			specs[i].Remote = false
-		}
-		if specs[i].Mode == ci.CacheSnapshot && !knowsVersions(agent) {
-			specs[i].Mode = ci.CacheExclusive
-		}
-	}
-	return specs
 }
 
 // drainOrders returns the order to upload needed versions, once for each drain of the stream's agent.
 func (st *stream) drainOrders(agent *ci.Agent) []*pb.AgentOrder {
 	wasDraining := st.draining
 	st.draining = agent != nil && agent.Drain != nil
-	if wasDraining || !st.draining || !knowsVersions(agent) {
+	if wasDraining || !st.draining {
 		return nil
 	}
 	return []*pb.AgentOrder{{Kind: caches.HandOverOrder}}

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -30,6 +31,9 @@ func (s *Service) Register(ctx context.Context, req *pb.RegisterRequest) (*pb.Re
 	if err := checkRegistrationSize(&a); err != nil {
 		return nil, err
 	}
+	if a.TooOld() {
+		return nil, s.refuseTooOld(ctx, &a)
+	}
 	if !s.registrations.allow(id, time.Now()) {
 		return nil, ci.Errorf(ci.Exhausted, "agent %s (%s) registers too often: check its log for crashes or lost connections; it may try again in %s", id, a.Name, sessionInterval)
 	}
@@ -47,7 +51,7 @@ func (s *Service) Register(ctx context.Context, req *pb.RegisterRequest) (*pb.Re
 		return nil, ci.Errorf(ci.Unavailable, "agent %s is registered, but this coordinator has not applied that yet: try again", id)
 	}
 	if got.Instance != a.Instance {
-		return nil, ci.FieldErrorf(ci.Conflict, FieldIncarnation, "agent %s registered, but another process immediately replaced its session, on host %s", id, state.HostOf(got))
+		return nil, replacedBy(got, fmt.Sprintf("agent %s registered, but another process immediately replaced its session", id))
 	}
 	s.cfg.Log.InfoContext(ctx, "agent registered", "agent", id, "name", got.Name, "session", got.Incarnation)
 	return &pb.RegisterResponse{

@@ -86,7 +86,8 @@ type Service struct {
 	orders        *orderTable
 	liveness      *livenessTracker
 	heartbeats    chan *heartbeat
-	conflicts     conflictLimiter
+	conflicts     reportLimiter
+	refusals      reportLimiter
 	registrations sessionLimiter
 
 	cloudAudits cloudAudits

@@ -32,9 +32,8 @@ func (s *Service) checkDuplicate(ctx context.Context, a *ci.Agent, started bool)
 	if !started || old == nil || old.Instance == a.Instance {
 		return nil
 	}
-	// An error from the agent also proves that it is alive: older agents reject unknown orders.
 	_, err := s.Order(ctx, a.ID, &pb.AgentOrder{Kind: "probe"}, probeTimeout)
-	if k := ci.KindOf(err); err != nil && (k == ci.Unavailable || k == ci.Canceled || k == ci.Internal) {
+	if err != nil {
 		return ctx.Err()
 	}
 	refusal := ci.FieldErrorf(ci.Conflict, FieldIdentity,
@@ -70,19 +69,19 @@ func (s *Service) recordNameConflict(ctx context.Context, a *ci.Agent, err error
 // process in a loop.
 const conflictInterval = time.Minute
 
-// conflictLimiter tracks when this coordinator last recorded a conflict for each agent.
-type conflictLimiter struct {
+// reportLimiter tracks when this coordinator last reported a recurring problem of each agent.
+type reportLimiter struct {
 	mu sync.Mutex
 	at map[ci.AgentID]time.Time
 }
 
-func (t *conflictLimiter) allow(id ci.AgentID) bool {
+func (t *reportLimiter) allow(id ci.AgentID, interval time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.at == nil {
 		t.at = map[ci.AgentID]time.Time{}
 	}
-	if last, ok := t.at[id]; ok && time.Since(last) < conflictInterval {
+	if last, ok := t.at[id]; ok && time.Since(last) < interval {
 		return false
 	}
 	t.at[id] = time.Now()
@@ -93,7 +92,7 @@ func (t *conflictLimiter) allow(id ci.AgentID) bool {
 // operators.
 func (s *Service) recordConflict(ctx context.Context, id ci.AgentID, text string) {
 	s.cfg.Log.WarnContext(ctx, "two processes claim the same agent identity", "agent", id, "problem", text)
-	if s.conflicts.allow(id) {
+	if s.conflicts.allow(id, conflictInterval) {
 		s.tryPropose(ctx, []state.Op{&state.AgentClash{ID: id, Message: text}})
 	}
 }

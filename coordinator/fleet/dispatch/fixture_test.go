@@ -206,7 +206,7 @@ func (b *fixture) registered(name string) *agent {
 func (a *agent) registerRequest() *pb.RegisterRequest {
 	return wire.RegisterRequest("c1", &ci.Agent{
 		Name: "host-" + a.id, BootID: "b1", Slots: 4, Capacity: ci.Resources{MilliCPU: 4000, Memory: 8 << 30},
-		Executors: []string{ci.ExecutorProcess},
+		Executors: []string{ci.ExecutorProcess}, Capabilities: ci.BaselineCapabilities(),
 	})
 }
 

@@ -50,6 +50,10 @@ func (s *Service) Heartbeat(ctx context.Context, req *pb.HeartbeatRequest) (*pb.
 	if err != nil {
 		return nil, err
 	}
+	err = checkResumed(a, req)
+	if err != nil {
+		return nil, err
+	}
 	if req.GetSentAt() != nil && s.cfg.OnClock != nil {
 		s.cfg.OnClock(a.ID, req.GetSentAt().AsTime())
 	}

@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/fleet/hosthealth"
@@ -23,15 +22,12 @@ func (s *Service) HostHealth(ctx context.Context) error {
 
 // checkHost makes an agent test its host, and returns the problem that it finds. If the state still
 // has the attempt, which must be one of that agent's, the agent also repeats its preparation.
-// The error is ci.Unsupported if the agent is too old, and ci.Unavailable if it does not answer.
+// The error is ci.Unsupported if the agent cannot read the order, and ci.Unavailable if it does not answer.
 func (s *Service) checkHost(ctx context.Context, agent ci.AgentID, attempt state.AttemptRef, reason ci.Reason) (problem string, err error) {
 	v := s.cfg.Store.View()
 	a := v.Agent(agent)
 	if a == nil {
 		return "", ci.Errorf(ci.NotFound, "there is no agent %s", agent)
-	}
-	if !slices.Contains(a.Capabilities, ci.CapHostCheck) {
-		return "", ci.Errorf(ci.Unsupported, "agent %s cannot check its host: upgrade it", a.Name)
 	}
 	order := &pb.AgentOrder{Kind: "check", Reason: string(reason)}
 	r := v.Run(attempt.Run)

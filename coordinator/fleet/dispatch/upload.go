@@ -3,7 +3,6 @@ package dispatch
 import (
 	"context"
 	"net/http"
-	"slices"
 
 	"connectrpc.com/connect"
 
@@ -49,12 +48,8 @@ func (u uploadService) UploadSteps(ctx context.Context, req *pb.UploadStepsReque
 
 // uploadToRepeat returns the upload without which a retry must not succeed, or nil.
 // Only the agent can see that an attempt has uploaded nothing.
-func uploadToRepeat(def *ci.Step, at *ci.Attempt, agent *ci.Agent) *ci.Upload {
+func uploadToRepeat(def *ci.Step, at *ci.Attempt) *ci.Upload {
 	if at.Number == 1 || def.Upload == nil || len(def.Upload.Steps) == 0 {
-		return nil
-	}
-	// Agents refuse unknown fields, and this capability is newer than Step.Upload.
-	if !slices.Contains(agent.Capabilities, ci.CapStepOptions) {
 		return nil
 	}
 	return &ci.Upload{Digest: def.Upload.Digest}

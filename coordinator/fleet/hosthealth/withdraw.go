@@ -97,7 +97,7 @@ func (t *term) judgeSymptom(ctx context.Context, v *state.View, a *ci.Agent, n *
 		reason = ci.ReasonExitCode
 	}
 	controls := slices.DeleteFunc(v.Agents(), func(other *ci.Agent) bool {
-		checkable := other.Pool == a.Pool && other.TakesWork() && slices.Contains(other.Capabilities, ci.CapHostCheck)
+		checkable := other.Pool == a.Pool && other.TakesWork()
 		if reason == ci.ReasonLogUpload {
 			return !checkable || slow[other.ID]
 		}

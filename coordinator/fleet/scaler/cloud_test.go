@@ -90,6 +90,7 @@ func (c *cloud) join(m *machine, token string) {
 	a := ci.Agent{
 		ID: ci.AgentID(name), Name: name, BootID: "b", Queues: []string{"default"}, Executors: []string{ci.ExecutorProcess},
 		Slots: 4, Capacity: ci.Resources{MilliCPU: 16_000, Memory: 15 << 30}, Tags: map[string]string{scale.TagInstance: m.name},
+		Capabilities: ci.BaselineCapabilities(),
 	}
 	if m.off || !c.try(&state.AdmitNode{Node: ci.Node{ID: name, Role: ci.NodeAgent, Key: name}, Hash: token}) {
 		return

@@ -10,7 +10,7 @@ import (
 )
 
 // accessRules refuse a matching host on which the step is not allowed, or which cannot isolate it.
-var accessRules = []rule{protectedPoolRule{}, hostAccessRule{}, capabilityRule{}}
+var accessRules = []rule{protectedPoolRule{}, hostAccessRule{}, releaseRule{}, capabilityRule{}}
 
 // tenantRule requires a pool that serves the step's tenant. It is checked first, so that no other rule names
 // another tenant's agent.
@@ -84,6 +84,16 @@ func (h *Host) restricts(n *Need) bool {
 	return n.Untrusted || n.Restricted && h.Pool.Tenant != n.Tenant
 }
 
+// releaseRule refuses the stored row of an agent that is too old to register.
+type releaseRule struct{ keyless }
+
+func (releaseRule) refuses(_ *Fleet, _ *Need, h *Host) bool { return h.Agent.TooOld() }
+
+func (releaseRule) explain(_ *survey, h *Host) WhyNot {
+	reason := withheld.TooOld(h.Agent)
+	return WhyNot{Code: ci.WaitUpgrade, Message: "agent " + h.Agent.Name + " " + reason.Cause, Detail: reason.Remedy}
+}
+
 // capabilityRule requires an agent that supports every feature of the step.
 type capabilityRule struct{}
 
@@ -123,9 +133,6 @@ func (h *Host) missingCapability(n *Need) ci.Capability {
 			return c
 		}
 	}
-	if h.restricts(n) && !slices.Contains(h.Agent.Capabilities, ci.CapRestricted) {
-		return ci.CapRestricted
-	}
 	needsPrivate := n.fallback() != "" && !ci.FallsBackToHost(n.fallback(), h.Agent.Capabilities, h.restricts(n))
 	if needsPrivate && !h.privateEngines() {
 		return ci.CapPrivateEngine
@@ -139,15 +146,11 @@ func (h *Host) privateEngines() bool {
 
 // explainNoFallback adds why a build or an Actions job cannot use the host's engine instead.
 func (h *Host) explainNoFallback(n *Need, why WhyNot) WhyNot {
-	switch {
-	case n.Untrusted:
+	if n.Untrusted {
 		why.Message += "; pull requests from forks never use the host's engine"
-	case h.restricts(n):
-		why.Message += fmt.Sprintf("; tenant %s has no access to the host's engine", n.Tenant)
-		why.Detail += fmt.Sprintf(", or ask an administrator to run `slipway tenant grant %s %s`", n.Tenant, ci.GrantHostAccess)
-	default:
-		why.Message += "; that agent is too old to use the host's engine instead"
-		why.Detail += ", or upgrade the agent with `slipway agent upgrade`"
+		return why
 	}
+	why.Message += fmt.Sprintf("; tenant %s has no access to the host's engine", n.Tenant)
+	why.Detail += fmt.Sprintf(", or ask an administrator to run `slipway tenant grant %s %s`", n.Tenant, ci.GrantHostAccess)
 	return why
 }

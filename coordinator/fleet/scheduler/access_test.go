@@ -12,21 +12,25 @@ func TestPlaceByCapabilityAndHostAccess(t *testing.T) {
 	t.Parallel()
 	current := func(h *Host) { h.Agent.Capabilities = ci.Capabilities() }
 	own := func(h *Host) { h.Pool = ci.Pool{Name: "p", Tenant: "t"} }
-	secrets := []ci.Capability{ci.CapSecrets}
+	withoutCapabilities := func(h *Host) { h.Agent.Capabilities = nil }
+	release7 := func(h *Host) { h.Agent.Capabilities = []ci.Capability{"secrets", "restricted", "cache_versions"} }
+	later := []ci.Capability{"of_a_later_release"}
+	hasLater := func(h *Host) { h.Agent.Capabilities = declaring(later...) }
 	for name, c := range map[string]struct {
 		need  Need
 		hosts []*Host
 		agent ci.AgentID
 		code  ci.WaitCode
 	}{
-		"old agent":                {Need{Requires: secrets}, []*Host{host("a", nil)}, "", ci.WaitUpgrade},
-		"old and current agent":    {Need{Requires: secrets}, []*Host{host("a", nil), host("b", current)}, "b", ""},
-		"restricted, old agent":    {Need{Restricted: true}, []*Host{host("a", nil)}, "", ci.WaitUpgrade},
-		"restricted container":     {Need{Restricted: true}, []*Host{host("a", current)}, "a", ""},
-		"restricted host step":     {Need{Restricted: true, Host: true}, []*Host{host("a", current)}, "", ci.WaitHostAccess},
-		"restricted, own pool":     {Need{Restricted: true, Host: true}, []*Host{host("a", current), host("b", own)}, "b", ""},
-		"fork host step, own pool": {Need{Untrusted: true, Host: true}, []*Host{host("a", own)}, "", ci.WaitHostAccess},
-		"fork, own old agent":      {Need{Untrusted: true}, []*Host{host("a", own)}, "", ci.WaitUpgrade},
+		"row of 0.1.0":              {Need{}, []*Host{host("a", withoutCapabilities)}, "", ci.WaitUpgrade},
+		"row of 0.7.0":              {Need{}, []*Host{host("a", release7)}, "", ci.WaitUpgrade},
+		"old and current agent":     {Need{}, []*Host{host("a", release7), host("b", current)}, "b", ""},
+		"later capability, missing": {Need{Requires: later}, []*Host{host("a", current)}, "", ci.WaitUpgrade},
+		"later capability":          {Need{Requires: later}, []*Host{host("a", current), host("b", hasLater)}, "b", ""},
+		"restricted container":      {Need{Restricted: true}, []*Host{host("a", current)}, "a", ""},
+		"restricted host step":      {Need{Restricted: true, Host: true}, []*Host{host("a", current)}, "", ci.WaitHostAccess},
+		"restricted, own pool":      {Need{Restricted: true, Host: true}, []*Host{host("a", current), host("b", own)}, "b", ""},
+		"fork host step, own pool":  {Need{Untrusted: true, Host: true}, []*Host{host("a", own)}, "", ci.WaitHostAccess},
 	} {
 		c.need.Tenant, c.need.Executor, c.need.Queue = "t", "docker", "default"
 		if agent, why := place(c.need, &Fleet{hosts: c.hosts}); agent != c.agent || why.Code != c.code {

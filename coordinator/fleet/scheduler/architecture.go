@@ -168,7 +168,7 @@ func Platforms(v *state.View, r *ci.Run, def *ci.Step) (platforms []string) {
 	}
 	rendered = expr.RenderImages(r, rendered)
 	attempt := &ci.Attempt{}
-	n := needOf(v, r, def, &rendered, attempt)
+	n := needOf(r, def, &rendered, attempt)
 	n.preferredArch = preferredArch(r, &rendered, holdersOf(r, &rendered, attempt))
 	n.applyTenant(&quotas{view: v}, def, rendered.Reservation(rendered.Resources))
 	f := NewFleet(v, v.Stamp().Cluster)

@@ -14,7 +14,8 @@ import (
 // hostOn registers an agent with one slot, named after its architecture.
 func (b *fixture) hostOn(arch string, edit func(*ci.Agent)) {
 	a := ci.Agent{
-		ID: ci.AgentID(arch), Name: arch, BootID: "b", Queues: []string{"default"}, Executors: []string{"process", "docker"}, Slots: 1,
+		Capabilities: declaring(),
+		ID:           ci.AgentID(arch), Name: arch, BootID: "b", Queues: []string{"default"}, Executors: []string{"process", "docker"}, Slots: 1,
 		Tags: map[string]string{"os": "linux", "arch": arch},
 	}
 	if edit != nil {
@@ -151,6 +152,6 @@ func BenchmarkPlaceMixed(b *testing.B) {
 		f.hosts = append(f.hosts, h)
 	}
 	for b.Loop() {
-		Place(Need{Tenant: "t", Executor: "docker", Queue: "default"}, f)
+		take(Need{Tenant: "t", Executor: "docker", Queue: "default"}, f)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/fleet/withheld"
 )
@@ -14,13 +13,12 @@ func TestPlaceByPrivateEngine(t *testing.T) {
 	with := host("with", func(h *Host) { h.Agent.Capabilities = ci.Capabilities() })
 	without := func(problem string) *Host {
 		return host("without", func(h *Host) {
-			h.Agent.Capabilities = []ci.Capability{ci.CapRestricted, ci.CapBuild}
+			h.Agent.Capabilities = declaring(ci.CapBuild)
 			h.Agent.Tags, h.Slots = map[string]string{ci.TagPrivateEngines: problem}, 100
 		})
 	}
 	unprivileged := without("needs-root")
 	unprivileged.Agent.Capabilities = append(unprivileged.Agent.Capabilities, ci.CapActionsOnHost)
-	released := host("released", func(h *Host) { h.Agent.Capabilities = []ci.Capability{ci.CapPrivateEngine} })
 	const job = ci.CapActionsOnHost
 	private := []ci.Capability{ci.CapPrivateEngine}
 	for name, c := range map[string]struct {
@@ -35,15 +33,12 @@ func TestPlaceByPrivateEngine(t *testing.T) {
 		"a fork's build":                   {Need{Build: true, Untrusted: true}, []*Host{without("off")}, "", "turned off"},
 		"a fork's private step":            {Need{Requires: private, Untrusted: true}, []*Host{without("off"), with}, "with", ""},
 		"failing engines":                  {Need{Requires: private}, []*Host{without(ci.PrivateEnginesFailing + "no docker-init")}, "", "keep failing: no docker-init"},
-		"an old agent":                     {Need{Requires: private}, []*Host{host("old", nil)}, "", "upgrade"},
 		"a restricted docker: host":        {Need{Docker: true, Host: true, Restricted: true}, []*Host{with}, "", "docker: private"},
 
-		"a job prefers a private engine":   {Need{Fallback: job}, []*Host{unprivileged, with}, "with", ""},
-		"a job with host access":           {Need{Fallback: job}, []*Host{unprivileged}, "without", ""},
-		"a restricted job":                 {Need{Fallback: job, Restricted: true}, []*Host{unprivileged}, "", "tenant t has no access"},
-		"a fork's job":                     {Need{Fallback: job, Untrusted: true}, []*Host{unprivileged}, "", "forks never use"},
-		"a job, old agent with engines":    {Need{Fallback: job}, []*Host{released}, "released", ""},
-		"a job, old agent without engines": {Need{Fallback: job}, []*Host{without("needs-root")}, "", "too old"},
+		"a job prefers a private engine": {Need{Fallback: job}, []*Host{unprivileged, with}, "with", ""},
+		"a job with host access":         {Need{Fallback: job}, []*Host{unprivileged}, "without", ""},
+		"a restricted job":               {Need{Fallback: job, Restricted: true}, []*Host{unprivileged}, "", "tenant t has no access"},
+		"a fork's job":                   {Need{Fallback: job, Untrusted: true}, []*Host{unprivileged}, "", "forks never use"},
 	} {
 		c.need.Tenant, c.need.Executor, c.need.Queue = "t", "docker", "default"
 		with.Slots = 4
@@ -59,13 +54,10 @@ func TestWithheldCapabilityIsExplained(t *testing.T) {
 	agent := func(registry, builds *withheld.Reason) *Host {
 		return host("a", func(h *Host) {
 			h.Agent.Tags = map[string]string{}
-			h.Agent.Capabilities = []ci.Capability{ci.CapCacheVersions}
+			h.Agent.Capabilities = declaring()
 			withheld.Registry.Declare(h.Agent, registry)
 			withheld.Builds.Declare(h.Agent, builds)
 		})
-	}
-	with := func(capabilities ...ci.Capability) *Host {
-		return host("a", func(h *Host) { h.Agent.Capabilities = capabilities })
 	}
 	for name, c := range map[string]struct {
 		requires        ci.Capability
@@ -76,10 +68,7 @@ func TestWithheldCapabilityIsExplained(t *testing.T) {
 		"a build on a rootless engine":  {ci.CapBuild, agent(rootless, nil), "builds and Actions jobs, and agent a uses a rootless", "use another"},
 		"a job on a rootless engine":    {ci.CapActions, agent(rootless, nil), "agent a uses a rootless", "use another"},
 		"a cause with a semicolon":      {ci.CapNoCache, agent(nil, &withheld.Reason{Cause: "says: a; b", Remedy: "c"}), "agent a says: a; b", "c"},
-		"an agent that gives no reason": {ci.CapBuild, with(ci.CapCacheVersions), "does not offer that", "rootless"},
-		"an agent without a newer part": {ci.CapNoCache, with(ci.CapCacheVersions, ci.CapBuild), "upgrade the agents", ""},
-		"an agent from before builds":   {ci.CapBuild, with(ci.CapSecrets), "upgrade the agents", ""},
-		"a reason for something else":   {ci.CapShell, agent(rootless, nil), "upgrade the agents", ""},
+		"a reason for something else":   {"of_a_later_release", agent(rootless, nil), "upgrade the agents", ""},
 	} {
 		need := Need{Tenant: "t", Executor: "docker", Queue: "default", Requires: []ci.Capability{c.requires}}
 		_, why := place(need, &Fleet{hosts: []*Host{c.host}})
@@ -114,28 +103,6 @@ func TestStepsFollowTheirEngine(t *testing.T) {
 	} {
 		if got := index.scores(c.uses)["a"] > 0; got != c.want {
 			t.Errorf("%s: prefers the agent: %v, want %v", name, got, c.want)
-		}
-	}
-}
-
-func TestBuildWithoutCacheWaitsForAnUpgrade(t *testing.T) {
-	t.Parallel()
-	old := host("old", func(h *Host) { h.Agent.Capabilities = []ci.Capability{ci.CapBuild} })
-	for name, c := range map[string]struct {
-		noCache bool
-		step    ci.Step
-		waits   bool
-	}{
-		"a build without the cache": {true, ci.Step{Build: &ci.Build{}}, true},
-		"a script of the same run":  {true, ci.Step{}, false},
-		"a cached build":            {false, ci.Step{Build: &ci.Build{}}, false},
-	} {
-		requires := state.New().View().Requires(&ci.Run{NoCache: c.noCache}, &c.step)
-		agent, why := place(Need{Tenant: "t", Executor: "docker", Queue: "default", Requires: requires}, &Fleet{hosts: []*Host{old}})
-		placed := agent != ""
-		asksForUpgrade := why.Code == ci.WaitUpgrade
-		if placed == c.waits || asksForUpgrade != c.waits {
-			t.Errorf("%s: got %q, %+v", name, agent, why)
 		}
 	}
 }

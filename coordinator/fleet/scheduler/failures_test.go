@@ -151,6 +151,7 @@ func TestImageGoesToItsPlatform(t *testing.T) {
 		for id, arch := range map[ci.AgentID]string{"amd1": "amd64", "amd2": "amd64", "arm": "arm64"} {
 			b.must(&state.RegisterAgent{Agent: ci.Agent{
 				ID: id, Name: string(id), Queues: []string{"default"}, Executors: []string{"process"}, Slots: 1, Tags: map[string]string{"os": "linux", "arch": arch},
+				Capabilities: declaring(),
 			}})
 		}
 		image := func(s *ci.Step) { s.Image = "arm-only" }

@@ -77,6 +77,9 @@ func (f *Fleet) readGroups(v *state.View) {
 
 func (f *Fleet) emptyHost(g *group, offer scale.Offer) Host {
 	a := g.AgentOf(offer)
+	if a.TooOld() { // the offer predates an upgrade, and a new host installs the coordinators' binary
+		a.Capabilities = append(ci.BaselineCapabilities(), a.Capabilities...)
+	}
 	return Host{Agent: a, arch: platform.Arch(a), Pool: g.pool, Free: a.Capacity, Slots: a.Slots, hosting: f.hosted[g.Pool], proxy: !offer.ProxyDown}
 }
 

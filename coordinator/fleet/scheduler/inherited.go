@@ -10,7 +10,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/fleet/platform"
-	"github.com/slipway-ci/slipway/shared/runs/caches"
 	"github.com/slipway-ci/slipway/shared/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
@@ -19,15 +18,11 @@ import (
 type holders struct {
 	versions map[ci.AgentID]int // how many each has; nil if the step inherits none
 	// only has an agent with a version or an image that cannot move, if there is one.
-	only ci.AgentID
-	// mustFetch means that a host needs CapCacheVersions, because it would use another run's files otherwise.
-	mustFetch bool
-	// required means that a host without caches.CapRequired would start the step even if a version were lost.
-	required bool
-	awaited  awaited
+	only    ci.AgentID
+	awaited awaited
 	// images has the agent of each inherited image that the run has built. Another one needs CapRegistry.
 	images []ci.AgentID
-	// hasIndex means that a host without runimage.CapIndexes could not push one of those images.
+	// hasIndex means that a host without ci.CapImageIndexes could not push one of those images.
 	hasIndex bool
 	// arch is that of the last ancestor whose cache, artifacts or image can hold machine code, if there is one.
 	arch string
@@ -64,7 +59,6 @@ func holdersOf(r *ci.Run, step *ci.Step, a *ci.Attempt) (h holders) {
 		if !image.Result.Built() {
 			continue
 		}
-		h.mustFetch = true
 		h.hasIndex = h.hasIndex || (step.PassesImages() && runimage.NeedsIndex(image.Result))
 		h.arch = archOfStep(r, image.Step)
 		if !slices.Contains(h.images, image.Agent) {
@@ -79,13 +73,11 @@ func holdersOf(r *ci.Run, step *ci.Step, a *ci.Attempt) (h holders) {
 		for _, agent := range c.Agents {
 			h.versions[agent]++
 		}
-		h.required = h.required || inherit.Requires(step, c)
 		// Only an agent can resolve a key, but a wait is too costly for a cache that the step may not use.
 		i := slices.IndexFunc(specs, func(spec ci.CacheSpec) bool { return spec.Path == c.Result.Path })
 		if i < 0 {
 			continue
 		}
-		h.mustFetch = h.mustFetch || (specs[i].OwnCopy() && c.Result.Version != "")
 		if specs[i].OwnCopy() {
 			h.arch = platform.ArchOf(c.Platform)
 		}
@@ -129,25 +121,11 @@ func (h holders) serves(host *Host) bool {
 	if lacksImage && !slices.Contains(host.Agent.Capabilities, ci.CapRegistry) {
 		return false
 	}
-	if h.hasIndex && !slices.Contains(host.Agent.Capabilities, runimage.CapIndexes) {
-		return false
-	}
-	return !h.mustFetch || slices.Contains(host.Agent.Capabilities, ci.CapCacheVersions)
+	return !h.hasIndex || slices.Contains(host.Agent.Capabilities, ci.CapImageIndexes)
 }
 
-// guards reports whether a host that serves the step would also refuse to start it without its required versions.
-func (h holders) guards(host *Host) bool {
-	return h.serves(host) && (!h.required || slices.Contains(host.Agent.Capabilities, caches.CapRequired))
-}
-
-// rate ranks a host by the versions that it has. One that cannot fetch the others comes last.
-func (h holders) rate(host *Host) int {
-	has := h.versions[host.Agent.ID]
-	if has == 0 && !slices.Contains(host.Agent.Capabilities, ci.CapCacheVersions) {
-		return -1
-	}
-	return has
-}
+// rate ranks a host by the versions that it has.
+func (h holders) rate(host *Host) int { return h.versions[host.Agent.ID] }
 
 // holderRecheck is how soon a step stops waiting for a holder that has become unavailable.
 const holderRecheck = 5 * time.Second
@@ -157,44 +135,33 @@ type holderRule struct{}
 
 func (holderRule) key(n *Need) string {
 	h := &n.holders
-	if h.mustFetch || h.required || h.awaited.step != "" {
-		return fmt.Sprint("fetch ", h.only, h.images, h.hasIndex, h.required, h.awaited)
+	if len(h.images) > 0 || h.awaited.step != "" {
+		return fmt.Sprint("fetch ", h.only, h.images, h.hasIndex, h.awaited)
 	}
 	return string(h.only)
 }
 
 func (holderRule) refuses(f *Fleet, n *Need, h *Host) bool {
-	if n.holders.guards(h) {
+	if n.holders.serves(h) {
 		return false
 	}
 	f.wakeAt(f.now.Add(holderRecheck))
-	isBetter := n.holders.serves
-	if n.holders.serves(h) {
-		isBetter = n.holders.guards
-	}
-	return slices.ContainsFunc(f.hosts, func(other *Host) bool { return isBetter(other) && f.couldTake(n, other) })
+	return slices.ContainsFunc(f.hosts, func(other *Host) bool { return n.holders.serves(other) && f.couldTake(n, other) })
 }
 
-func (holderRule) explain(s *survey, h *Host) WhyNot {
-	if s.need.holders.serves(h) {
-		return WhyNot{
-			Code:    ci.WaitCache,
-			Message: "the free agents would start it even without the files that an earlier step has left",
-			Detail:  "it starts when an agent has capacity that is of 0.8.0 or later",
-		}
-	}
+func (holderRule) explain(s *survey, _ *Host) WhyNot {
 	if s.need.holders.only == "" && s.need.holders.hasIndex {
 		return WhyNot{
 			Code:    ci.WaitCache,
 			Message: "the free agents cannot hold all platforms and attestations of an image that an earlier step has left",
-			Detail:  "it starts when an agent has capacity that is of 0.8.0 or later, uses the containerd image store and reaches the cluster's registry",
+			Detail:  "it starts when an agent has capacity that uses the containerd image store and reaches the cluster's registry",
 		}
 	}
 	if s.need.holders.only == "" {
 		return WhyNot{
 			Code:    ci.WaitCache,
-			Message: "the free agents cannot fetch the cache or image that an earlier step has left",
-			Detail:  "it starts when an agent has capacity that is of 0.7.0 or later and, for an image, reaches the cluster's registry",
+			Message: "the free agents cannot fetch the image that an earlier step has left",
+			Detail:  "it starts when an agent has capacity that reaches the cluster's registry",
 		}
 	}
 	return WhyNot{
@@ -205,5 +172,5 @@ func (holderRule) explain(s *survey, h *Host) WhyNot {
 }
 
 func (holderRule) unchanged(_, next *request) bool {
-	return next.holders.only == "" && !next.holders.mustFetch && !next.holders.required
+	return next.holders.only == "" && len(next.holders.images) == 0 && next.holders.awaited.step == ""
 }

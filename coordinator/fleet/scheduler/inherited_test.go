@@ -7,8 +7,6 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/caches"
-	"github.com/slipway-ci/slipway/shared/runs/runimage"
 )
 
 // install runs the first step of run r on the only agent. Two steps depend on it, under a key that
@@ -42,7 +40,7 @@ func TestDependentsPreferTheHolder(t *testing.T) {
 	}{
 		"another host fetches the version": {overflow: "large"},
 		"the version is too large":         {immovable: true},
-		"the other agent is too old":       {mode: ci.CacheSnapshot},
+		"another host fetches a snapshot":  {mode: ci.CacheSnapshot, overflow: "large"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -57,7 +55,7 @@ func TestDependentsPreferTheHolder(t *testing.T) {
 				}
 				b.must(&state.RegisterAgent{Agent: ci.Agent{
 					ID: "holder", Name: "holder", BootID: "b", Queues: []string{"default"}, Executors: []string{"process"}, Slots: 1,
-					Capacity: ci.Resources{MilliCPU: 8000, Memory: 8 << 30}, State: ci.AgentReady, Capabilities: []ci.Capability{ci.CapCacheVersions},
+					Capacity: ci.Resources{MilliCPU: 8000, Memory: 8 << 30}, State: ci.AgentReady, Capabilities: declaring(),
 				}})
 				b.schedule(func(*Scheduler) {
 					b.install(c.mode, ci.CacheResult{Path: "deps", Name: "deps", Version: "v", Immovable: c.immovable})
@@ -74,37 +72,9 @@ func TestDependentsPreferTheHolder(t *testing.T) {
 	}
 }
 
-func TestRequiredFilesPreferAnAgentThatChecksThem(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newFixture(t)
-		register := func(id string, capabilities ...ci.Capability) {
-			b.must(&state.RegisterAgent{Agent: ci.Agent{
-				ID: ci.AgentID(id), Name: id, BootID: "b", Queues: []string{"default"}, Executors: []string{"process"}, Slots: 8,
-				Capacity: ci.Resources{MilliCPU: 8000, Memory: 8 << 30}, State: ci.AgentReady, Capabilities: capabilities,
-			}})
-		}
-		expect := func(step string, want ci.AgentID) {
-			t.Helper()
-			b.must(&state.QueueAttempt{Run: "r", Step: step, Attempt: ci.AttemptID(step)})
-			synctest.Wait()
-			got := b.store.View().Run("r").Step(step).Last().Agent
-			if got != want {
-				t.Errorf("step %s is on %q, want %q", step, got, want)
-			}
-		}
-		register("older", ci.CapCacheVersions)
-		b.schedule(func(*Scheduler) {
-			b.install(ci.CacheSnapshot, ci.CacheResult{Path: "deps", Name: "deps", Version: "v"})
-			expect("lint", "older")
-			register("current", ci.CapCacheVersions, caches.CapRequired)
-			expect("test", "current")
-		})
-	})
-}
-
 func TestAnIndexNeedsTheContainerdStore(t *testing.T) {
-	classic := &Host{Agent: &ci.Agent{ID: "classic", Capabilities: []ci.Capability{ci.CapCacheVersions, ci.CapRegistry}}}
-	containerd := &Host{Agent: &ci.Agent{ID: "containerd", Capabilities: []ci.Capability{ci.CapCacheVersions, ci.CapRegistry, runimage.CapIndexes}}}
+	classic := &Host{Agent: &ci.Agent{ID: "classic", Capabilities: []ci.Capability{ci.CapRegistry}}}
+	containerd := &Host{Agent: &ci.Agent{ID: "containerd", Capabilities: []ci.Capability{ci.CapRegistry, ci.CapImageIndexes}}}
 	for name, c := range map[string]struct {
 		left      ci.ImageResult
 		onClassic bool

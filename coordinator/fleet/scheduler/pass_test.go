@@ -105,7 +105,7 @@ func (b *fixture) randomChange(random *rand.Rand, run string) {
 		tags["arch"] = arch
 		try(&state.RegisterAgent{Agent: ci.Agent{
 			ID: agent, Name: string(agent), BootID: "b", Queues: []string{"default"}, Executors: []string{"process"}, Tags: tags,
-			Slots: 1 + random.IntN(4), Capacity: ci.Resources{MilliCPU: 4000, Memory: 8 << 30},
+			Slots: 1 + random.IntN(4), Capacity: ci.Resources{MilliCPU: 4000, Memory: 8 << 30}, Capabilities: declaring(),
 		}})
 	case n < 16:
 		try([]state.Op{&state.DrainAgent{ID: agent}, &state.AgentSilent{ID: agent}, &state.LeaveAgent{ID: agent}, &state.WithdrawAgent{ID: agent}}[random.IntN(4)])

@@ -14,28 +14,16 @@ type WhyNot struct {
 	Detail  string
 }
 
-// Place chooses an agent for a step and subtracts the step from the agent's free capacity. It returns false
-// if no agent can take the step. In order of priority, it prefers an agent that:
+// choose returns the best of the candidates that take a step, or nil. In order of priority, it prefers an agent that:
 //   - is reachable
 //   - is not in n.Avoid, or else is early in it
 //   - runs no step that may hold this step's exclusive caches
 //   - has private engines, for a build or an Actions job
-//   - has the cache versions that the step inherits, or else can fetch them
+//   - has the cache versions that the step inherits
 //   - has the step's caches and engine
 //   - lets scaled hosts become idle; see comparePacking
 //   - ran the step last
 //   - has the most free slots, then the most free memory
-func Place(n Need, f *Fleet) (agent ci.AgentID, ok bool) {
-	f.resolve(&n)
-	h := f.choose(&n, f.hosts)
-	if h == nil {
-		return "", false
-	}
-	f.charge(&n, h)
-	return h.Agent.ID, true
-}
-
-// choose returns the best of the candidates that take a step, or nil.
 func (f *Fleet) choose(n *Need, candidates []*Host) *Host {
 	var best *Host
 	for _, h := range candidates {

@@ -13,7 +13,7 @@ func host(id string, edit func(*Host)) *Host {
 	h := &Host{Pool: ci.Pool{Name: ci.DefaultPool, Shared: true}, Agent: &ci.Agent{
 		ID: ci.AgentID(id), Name: id, State: ci.AgentReady, Queues: []string{"default"}, Slots: 4,
 		Executors: []string{"docker", "process"}, Tags: map[string]string{"os": "linux"},
-		Capacity: ci.Resources{MilliCPU: 4000, Memory: 8 << 30},
+		Capacity: ci.Resources{MilliCPU: 4000, Memory: 8 << 30}, Capabilities: declaring(),
 	}}
 	h.Free, h.Slots = h.Agent.Capacity, h.Agent.Slots
 	if edit != nil {
@@ -22,13 +22,28 @@ func host(id string, edit func(*Host)) *Host {
 	return h
 }
 
-// place calls Place, and returns the explanation if no agent takes the step.
+// declaring returns the capabilities of a current agent whose host provides the given ones.
+func declaring(host ...ci.Capability) []ci.Capability {
+	return append(ci.BaselineCapabilities(), host...)
+}
+
+// take chooses a host for a step and charges it, as a pass does. It returns nil if no host takes the step.
+func take(n Need, f *Fleet) *Host {
+	f.resolve(&n)
+	h := f.choose(&n, f.hosts)
+	if h != nil {
+		f.charge(&n, h)
+	}
+	return h
+}
+
+// place calls take, and returns the explanation if no agent takes the step.
 func place(n Need, f *Fleet) (ci.AgentID, WhyNot) {
-	agent, ok := Place(n, f)
-	if !ok {
+	h := take(n, f)
+	if h == nil {
 		return "", f.explain(n)
 	}
-	return agent, WhyNot{}
+	return h.Agent.ID, WhyNot{}
 }
 
 func TestPlace(t *testing.T) {
@@ -115,7 +130,7 @@ func BenchmarkPass(b *testing.B) {
 		id := fmt.Sprintf("a%04d", i)
 		cmds = append(cmds, state.Command{Op: &state.RegisterAgent{Agent: ci.Agent{
 			ID: ci.AgentID(id), Name: id, BootID: "b", Queues: []string{"default"}, Executors: []string{"process"}, Tags: map[string]string{"os": "linux"},
-			Slots: i % 2, Capacity: ci.Resources{MilliCPU: 8000, Memory: 8 << 30},
+			Slots: i % 2, Capacity: ci.Resources{MilliCPU: 8000, Memory: 8 << 30}, Capabilities: declaring(),
 		}}})
 	}
 	for i, err := range store.Apply(1, state.Entry{Commands: cmds}) {
@@ -157,7 +172,7 @@ func BenchmarkPlace(b *testing.B) {
 				f.hosts = append(f.hosts, h)
 			}
 			for b.Loop() {
-				Place(Need{Tenant: "t", Executor: "docker", Queue: "default"}, f)
+				take(Need{Tenant: "t", Executor: "docker", Queue: "default"}, f)
 			}
 		})
 	}

@@ -270,7 +270,7 @@ func (t *planner) addWaiting(v *state.View, r *ci.Run, i int) {
 		return // the engine renders before it queues; it ends the step
 	}
 	rendered = expr.RenderImages(r, rendered) // an image of the cluster's registry needs a capability
-	n := needOf(v, r, def, &rendered, a)
+	n := needOf(r, def, &rendered, a)
 	n.Passes = agentBackoffs(s, t.session)
 	for _, p := range n.Passes {
 		t.log.Warn("a connected agent does not respond to a step's assignment; skipping it temporarily", "agent", p.Agent, "run", r.ID, "step", s.ID)

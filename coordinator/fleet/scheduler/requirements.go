@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/fleet/platform"
 )
@@ -52,18 +51,15 @@ type Need struct {
 }
 
 // needOf returns the requirements of a step's queued attempt.
-func needOf(v *state.View, r *ci.Run, def, rendered *ci.Step, a *ci.Attempt) Need {
+func needOf(r *ci.Run, def, rendered *ci.Step, a *ci.Attempt) Need {
 	n := Need{
 		Tenant: r.Tenant, Executor: rendered.Executor, Queue: rendered.Queue, Tags: rendered.Tags,
 		Docker: def.Docker.Reaches() || def.Docker == ci.DockerPrivate, Build: def.Build != nil, Resources: a.Resources,
-		Requires: v.Requires(r, rendered), Host: rendered.NeedsHost(), Untrusted: r.Trust == ci.TrustUntrusted,
+		Requires: rendered.Requires(), Host: rendered.NeedsHost(), Untrusted: r.Trust == ci.TrustUntrusted,
 		Fallback: def.EngineFallback(),
 	}
 	if a.Target != nil {
 		n.Environment = a.Target.Environment
-		if state.EgressOf(v, state.TargetKey(a.Target)) != nil {
-			n.Requires = append(n.Requires, ci.CapEgress)
-		}
 	}
 	return n
 }
@@ -131,8 +127,7 @@ func (environmentRule) refuses(_ *Fleet, n *Need, h *Host) bool {
 	if n.Environment == "" {
 		return false
 	}
-	proxyDown := !h.proxy && slices.Contains(h.Agent.Capabilities, ci.CapRunsIn) // an older agent needs an upgrade instead
-	return proxyDown || !h.hosts(n.Environment)
+	return !h.proxy || !h.hosts(n.Environment)
 }
 
 func (environmentRule) explain(s *survey, h *Host) WhyNot {

@@ -29,10 +29,9 @@ func TestPlaceInEnvironment(t *testing.T) {
 		"no host":        {"", []*Host{host("a", nil), in("b", "prod", nil)}, "", "environment beta has no host"},
 		"own queue":      {"default", []*Host{in("a", "beta", nil)}, "", "it serves queue edge"},
 		"no proxy":       {"", []*Host{in("a", "beta", func(h *Host) { h.proxy = false })}, "", "proxy does not run"},
-		"old agent":      {"", []*Host{in("a", "beta", func(h *Host) { h.proxy, h.Agent.Capabilities = false, nil })}, "", "upgrade the agents"},
 		"another's pool": {"", []*Host{in("a", "beta", func(h *Host) { h.Pool = ci.Pool{Name: "p", Tenant: "other"} })}, "", "serves tenant t"},
 	} {
-		need := Need{Tenant: "t", Executor: "docker", Queue: c.queue, Environment: "beta", Requires: []ci.Capability{ci.CapRunsIn}}
+		need := Need{Tenant: "t", Executor: "docker", Queue: c.queue, Environment: "beta"}
 		if agent, why := place(need, &Fleet{hosts: c.hosts}); agent != c.agent || !strings.Contains(why.Message, c.why) {
 			t.Errorf("%s: got %q, %+v; want %q, %q", name, agent, why, c.agent, c.why)
 		}

@@ -46,7 +46,7 @@ func (b *fixture) must(op state.Op) {
 func (b *fixture) agent(id string, slots int) {
 	b.must(&state.RegisterAgent{Agent: ci.Agent{
 		ID: ci.AgentID(id), Name: id, BootID: "b", Queues: []string{"default"}, Executors: []string{"process"},
-		Slots: slots, Capacity: ci.Resources{MilliCPU: 8000, Memory: 8 << 30}, State: ci.AgentReady,
+		Slots: slots, Capacity: ci.Resources{MilliCPU: 8000, Memory: 8 << 30}, Capabilities: declaring(), State: ci.AgentReady,
 	}})
 }
 
@@ -136,7 +136,7 @@ func TestAgentOffersMore(t *testing.T) {
 		offer := func(executors ...string) {
 			b.must(&state.RegisterAgent{Agent: ci.Agent{
 				ID: "a", Name: "a", BootID: "b", Instance: "i", Queues: []string{"default"}, Executors: executors,
-				Slots: 2, Capacity: ci.Resources{MilliCPU: 8000, Memory: 8 << 30}, State: ci.AgentReady,
+				Slots: 2, Capacity: ci.Resources{MilliCPU: 8000, Memory: 8 << 30}, Capabilities: declaring(), State: ci.AgentReady,
 			}})
 			synctest.Wait()
 		}

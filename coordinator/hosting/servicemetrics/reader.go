@@ -61,11 +61,8 @@ func ask(ctx context.Context, orders Orders, v *state.View, id ci.AgentID, q tel
 	missing := func(cause string) Reply {
 		return Reply{Agent: id, Missing: fmt.Sprintf("the metrics of agent %s are missing: %s", agent.Name, cause)}
 	}
-	switch {
-	case agent.Away():
+	if agent.Away() {
 		return missing("it is unreachable")
-	case !slices.Contains(agent.Capabilities, ci.CapServiceMetrics):
-		return missing("it is too old to collect them")
 	}
 	data, _ := json.Marshal(q) // plain data
 	answer, err := orders.Order(ctx, id, &pb.AgentOrder{Kind: telemetry.Order, Console: data}, answerTimeout)

@@ -224,7 +224,7 @@ func attemptOn(r *ci.Run, agent ci.AgentID) (latest *ci.Attempt) {
 // HandOver has an agent upload the versions that steps still need. It returns an error until the agent can be
 // stopped without a loss, or is out of reach anyway. The agent may be nil.
 func HandOver(ctx context.Context, orders Orders, agent *ci.Agent) error {
-	if agent == nil || agent.Away() || !slices.Contains(agent.Capabilities, ci.CapCacheVersions) {
+	if agent == nil || agent.Away() {
 		return nil
 	}
 	_, err := orders.Order(ctx, agent.ID, &pb.AgentOrder{Kind: caches.HandOverOrder}, handOverWait)

@@ -64,9 +64,6 @@ func TestRepeatsWhatTheAttemptGot(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if !slices.Contains(s.Requires(), ci.CapShell) {
-		t.Error("an older agent could get the step")
-	}
 }
 
 func TestGetsNoMoreThanABranch(t *testing.T) {

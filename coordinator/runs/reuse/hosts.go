@@ -18,7 +18,7 @@ func suits(v *state.View, tenant ci.TenantID, a *ci.Agent, step *ci.Step) bool {
 		}
 	}
 	pool := v.Pool(a.Pool)
-	able := a.Has(ci.ExecutorDocker) && slices.Contains(a.Capabilities, ci.CapSources) && slices.Contains(a.Queues, step.Queue)
+	able := a.Has(ci.ExecutorDocker) && !a.TooOld() && slices.Contains(a.Queues, step.Queue)
 	return able && pool != nil && pool.Serves(tenant)
 }
 

@@ -18,7 +18,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/testsplit"
-	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
 
 // trial is one run of TestEveryTestRunsExactlyOnce.
@@ -343,21 +342,5 @@ func TestHandler(t *testing.T) {
 	_, a := post("agent", b.start(b.submit("name: n", ci.Run{}), 0), list)
 	if a.Count != 1 || !slices.Equal(a.Shards, []int{0, 0}) {
 		t.Errorf("without shards: %+v", a)
-	}
-}
-
-func TestShardsThatSplitAvoidOlderAgents(t *testing.T) {
-	t.Parallel()
-	b := newBed(t)
-	run := b.submit("shards: 2", ci.Run{})
-	r := b.view().Run(run)
-	for script, want := range map[string]bool{"ls | slipway step split | xargs -r pytest": true, "pytest": false} {
-		def := r.Workflow.Steps[0]
-		def.Run = script
-		placed, err := expr.RenderPlace(r, &def)
-		b.check(err)
-		if slices.Contains(b.view().Requires(r, &placed), ci.CapTestSplit) != want {
-			t.Errorf("%q: want the capability to be required: %t", script, want)
-		}
 	}
 }

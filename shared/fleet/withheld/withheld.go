@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/runimage"
 )
 
 // Reason says why an agent withholds a feature.
@@ -49,7 +48,7 @@ var (
 	PrivateEngines = &Feature{
 		Name: "a private Docker engine", Tag: ci.TagPrivateEngines, Capabilities: []ci.Capability{ci.CapPrivateEngine}, decode: decodePrivateEngines,
 	}
-	Indexes = &Feature{Name: "support for images with several manifests", Tag: "without_image_indexes", Capabilities: []ci.Capability{runimage.CapIndexes}}
+	Indexes = &Feature{Name: "support for images with several manifests", Tag: "without_image_indexes", Capabilities: []ci.Capability{ci.CapImageIndexes}}
 
 	Features = []*Feature{Registry, Builds, DataCare, PrivateEngines, Indexes}
 )
@@ -81,13 +80,15 @@ func Explain(a *ci.Agent, c ci.Capability) (*Feature, Reason) {
 			return feature, f.read(text)
 		}
 	}
-	// An agent of 0.7.0 knows all features but Indexes, and reports a reason only for private engines.
-	// One that has a part of a feature lacks the rest by age.
-	hasPart := slices.ContainsFunc(feature.Capabilities, func(part ci.Capability) bool { return slices.Contains(a.Capabilities, part) })
-	if !hasPart && feature != Indexes && slices.Contains(a.Capabilities, ci.CapCacheVersions) {
-		return feature, Reason{Cause: "does not offer that on its host", Remedy: "check that it has a local Docker engine that is not rootless, and read its log"}
-	}
 	return nil, Reason{}
+}
+
+// TooOld explains an agent for which ci.Agent.TooOld is true.
+func TooOld(a *ci.Agent) Reason {
+	return Reason{
+		Cause:  "runs slipway " + a.Version + ", which is older than 0.8.0",
+		Remedy: ci.UpgradeRemedy + ". If only this agent is behind, installing the current binary on its host is enough",
+	}
 }
 
 // Sentence explains a capability that an agent lacks, with the remedy.

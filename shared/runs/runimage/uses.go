@@ -8,10 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// CapIndexes is the capability of an agent whose engines can hold an image with several manifests.
-const CapIndexes ci.Capability = "image_indexes"
-
-// NeedsIndex reports whether only an agent with CapIndexes can hold all of an image.
+// NeedsIndex reports whether only an agent with ci.CapImageIndexes can hold all of an image.
 func NeedsIndex(r ci.ImageResult) bool { return r.Attested || strings.Contains(r.Platforms, ",") }
 
 // Leaves reports whether later steps start with the image names that a step sets or pushes.

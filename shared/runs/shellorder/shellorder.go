@@ -6,7 +6,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
-// Kind is the kind of the order. It needs ci.CapShell.
+// Kind is the kind of the order.
 const Kind = "shell"
 
 // Request is a console request about an attempt instead of a service.

@@ -15,9 +15,6 @@ const (
 	CachePath     = ci.WorkspaceCachePath
 )
 
-// Capability means that an agent knows the key.
-const Capability ci.Capability = "workspaces"
-
 // CacheScope is the scope of the cache that holds a workspace. No workflow can give a cache this scope.
 const CacheScope = "workspace"
 

@@ -81,7 +81,7 @@ func (a *agent) start() {
 		Agent: ci.Agent{
 			Name: a.host, BootID: a.boot, Version: "sim", Queues: []string{"default"}, Slots: slots,
 			Capacity: ci.Resources{MilliCPU: 8000, Memory: 16 << 30}, Executors: []string{executor},
-			Capabilities: []ci.Capability{ci.CapHostCheck},
+			Capabilities: ci.BaselineCapabilities(),
 		},
 		Orders:  checks{a},
 		Cluster: a.w.authority.Cluster(), Coordinators: func() []session.Coordinator { return a.w.addresses(a.zone) }, Dial: a.w.net.dial(a.host),
