@@ -81,11 +81,6 @@ func readJSON[T any](path string) (value T) {
 	return value
 }
 
-func writeJSON(path string, value any) error {
-	data, _ := json.Marshal(value) // strings always encode
-	return atomicfile.WriteUnsynced(path, data, 0o600)
-}
-
 // keepNames records the names that later attempts may find in a private engine, and which images were used last.
 func (m *Mover) keepNames(ctx context.Context, e engine, r *imagenames.Record) error {
 	listed, err := e.Images(ctx, "", "")
@@ -102,7 +97,7 @@ func (m *Mover) keepNames(ctx context.Context, e engine, r *imagenames.Record) e
 		}
 	}
 	recent := byUse(listed, readJSON[[]string](m.recentPath(r.Engine)), r)
-	return errors.Join(writeJSON(m.cfg.Private.KeptNames(r.Engine), kept), writeJSON(m.recentPath(r.Engine), recent))
+	return errors.Join(atomicfile.WriteJSONUnsynced(m.cfg.Private.KeptNames(r.Engine), kept, 0o600), atomicfile.WriteJSONUnsynced(m.recentPath(r.Engine), recent, 0o600))
 }
 
 // hasBeenPulled is false on the containerd store, which derives a digest from any name, also that of a canceled build.

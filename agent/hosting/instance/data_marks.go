@@ -4,6 +4,7 @@ import (
 	"maps"
 	"sync"
 
+	"github.com/slipway-ci/slipway/shared/base/atomicfile"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -53,7 +54,7 @@ func (m *marks) save() error {
 	if !unsaved {
 		return nil
 	}
-	err := writeJSON(m.path, saved)
+	err := atomicfile.WriteJSON(m.path, saved, 0o600)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.unsaved = err != nil || !maps.Equal(saved, m.byID)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slipway-ci/slipway/shared/base/atomicfile"
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/base/testkit"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -142,10 +143,10 @@ func (h *host) olderInstance(a service.Assignment) {
 	h.docker(append(args, "-v", volumeName(a.Volumes[0].ID)+":/data", a.Image, "sleep", "600")...)
 	anonymous := h.docker("inspect", "-f", `{{range .Mounts}}{{if eq .Destination "/data/db"}}{{.Name}}{{end}}{{end}}`, containerName(a.ID))
 	h.t.Cleanup(func() { h.docker("volume", "rm", anonymous) })
-	err := writeJSON(filepath.Join(h.cfg.Dir, "instances", fileName(a.ID)), map[string]any{
+	err := atomicfile.WriteJSON(filepath.Join(h.cfg.Dir, "instances", fileName(a.ID)), map[string]any{
 		"Assignment": a, "Status": map[string]any{"State": "healthy", "Restarts": 1}, "Secrets": map[string][]byte{"token": []byte(secret)},
 		"Resolved": a.Image, "ImageID": a.Image, "Created": true, "Started": true, "WasHealthy": true,
-	})
+	}, 0o600)
 	if err != nil {
 		h.t.Fatal(err)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/volume"
 
+	"github.com/slipway-ci/slipway/shared/base/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -170,7 +171,7 @@ func (v *volumes) create(ctx context.Context, r service.VolumeReport, mustExist 
 		if err := os.MkdirAll(data, 0o755); err != nil {
 			return err
 		}
-		if err := writeJSON(filepath.Join(v.path(r.ID), "volume.json"), r); err != nil {
+		if err := atomicfile.WriteJSON(filepath.Join(v.path(r.ID), "volume.json"), r, 0o600); err != nil {
 			return err
 		}
 		opts.DriverOpts = map[string]string{"type": "none", "o": "bind", "device": data}

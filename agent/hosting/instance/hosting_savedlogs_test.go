@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/shared/base/atomicfile"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -28,7 +29,7 @@ func saveLines(t *testing.T, a logArchive, key service.Key, id service.InstanceI
 func TestSavedLogsAreSearched(t *testing.T) {
 	a, now := logArchive{t.TempDir()}, time.Now()
 	older := []service.LogLine{{At: now.Add(-5 * time.Hour), Instance: "old", Text: "order 1"}}
-	if err := writeJSON(filepath.Join(a.dir, logName(apiKey, "shop")+"-old.json"), older); err != nil {
+	if err := atomicfile.WriteJSON(filepath.Join(a.dir, logName(apiKey, "shop")+"-old.json"), older, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	saveLines(t, a, apiKey, "web", "", now.Add(-3*time.Hour), "Order 2", "ping", "ORDER 4")

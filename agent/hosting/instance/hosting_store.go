@@ -80,14 +80,6 @@ func shortHash(text string) string {
 	return fmt.Sprintf("%x", sum[:6])
 }
 
-func writeJSON(path string, v any) error {
-	data, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(path, data, 0o600)
-}
-
 func readJSON(path string, v any) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -124,7 +116,7 @@ func (s *store) routing() (r service.Routing) {
 }
 
 func (s *store) saveRouting(r service.Routing) error {
-	return writeJSON(filepath.Join(s.dir, "routing.json"), r)
+	return atomicfile.WriteJSON(filepath.Join(s.dir, "routing.json"), r, 0o600)
 }
 
 func (s *store) records() (all []record) {
@@ -140,7 +132,7 @@ func (s *store) records() (all []record) {
 func fileName(id service.InstanceID) string { return url.PathEscape(string(id)) + ".json" }
 
 func (s *store) save(rec *record) error {
-	if err := writeJSON(filepath.Join(s.dir, "instances", fileName(rec.Assignment.ID)), rec); err != nil {
+	if err := atomicfile.WriteJSON(filepath.Join(s.dir, "instances", fileName(rec.Assignment.ID)), rec, 0o600); err != nil {
 		return fmt.Errorf("cannot store the instance's record: %w", err)
 	}
 	return nil

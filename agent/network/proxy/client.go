@@ -236,7 +236,7 @@ func (c *Client) start(ctx context.Context) (st *status, err error) {
 	if err := os.MkdirAll(c.dir, 0o700); err != nil {
 		return nil, err
 	}
-	if err := writeJSON(c.dir, setupFile, c.setup); err != nil {
+	if err := atomicfile.WriteJSON(filepath.Join(c.dir, setupFile), c.setup, 0o600); err != nil {
 		return nil, err
 	}
 	if s := c.setup.Settings; len(s.TrustedProxies) > 0 && len(s.TrustedHeaders) == 0 {

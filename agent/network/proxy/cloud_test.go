@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials/endpointcreds"
 
 	"github.com/slipway-ci/slipway/agent/network/proxy/table"
+	"github.com/slipway-ci/slipway/shared/base/atomicfile"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -106,7 +107,7 @@ func TestStaleCredentialsAreNotServed(t *testing.T) {
 	c.apply()
 	for _, stale := range []service.CloudCredentials{{Access: "current", Expiration: time.Now()}, {Access: "old", Expiration: time.Now().Add(time.Hour)}} {
 		entries := map[string]cloudEntry{r.Key.String(): {Credentials: &stale, Problem: "STS is down"}}
-		if err := errors.Join(writeJSON(n.dir, cloudFile, entries), n.reloadCredentials()); err != nil {
+		if err := errors.Join(atomicfile.WriteJSON(filepath.Join(n.dir, cloudFile), entries, 0o600), n.reloadCredentials()); err != nil {
 			t.Fatal(err)
 		}
 		wantPrefix(t, get(n.from("api"), credentialsURL), `503 {"code":"CredentialsUnavailable","message":"beta/api has no valid cloud credentials: STS is down"}`)

@@ -12,12 +12,14 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/network/proxy/table"
+	"github.com/slipway-ci/slipway/shared/base/atomicfile"
 	"github.com/slipway-ci/slipway/shared/base/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -82,7 +84,7 @@ func newCluster(t testing.TB, size int, configure ...func(*Settings)) *cluster {
 		for _, f := range configure {
 			f(&settings)
 		}
-		if err := writeJSON(dir, setupFile, setup{Agent: n.agent, Settings: settings}); err != nil {
+		if err := atomicfile.WriteJSON(filepath.Join(dir, setupFile), setup{Agent: n.agent, Settings: settings}, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		n.server = must(newServer(t.Context(), dir, slog.New(slog.NewTextHandler(t.Output(), nil))))
@@ -198,7 +200,7 @@ func (c *cluster) apply(nodes ...*node) {
 		routing.Routes = append(routing.Routes, *r)
 	}
 	for _, n := range nodes {
-		if err := writeJSON(n.dir, tableFile, table.Table{Routing: routing, Networks: n.networks, Instances: n.instances}); err != nil {
+		if err := atomicfile.WriteJSON(filepath.Join(n.dir, tableFile), table.Table{Routing: routing, Networks: n.networks, Instances: n.instances}, 0o600); err != nil {
 			c.t.Fatal(err)
 		}
 		if err := n.reload(c.t.Context()); err != nil {

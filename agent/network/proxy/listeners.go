@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"path/filepath"
 	"strconv"
 	"sync"
 	"syscall"
@@ -16,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/slipway-ci/slipway/shared/base/atomicfile"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 )
 
@@ -138,7 +140,7 @@ func (s *server) listenFixed(ctx context.Context) error {
 	if s.ports == before {
 		return nil
 	}
-	return writeJSON(s.dir, portsFile, s.ports)
+	return atomicfile.WriteJSON(filepath.Join(s.dir, portsFile), s.ports, 0o600)
 }
 
 // syncListeners opens and closes the listeners that depend on the table. The caller holds s.mu.

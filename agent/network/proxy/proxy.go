@@ -13,7 +13,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/slipway-ci/slipway/shared/base/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -71,14 +70,6 @@ func readJSON(dir, name string, v any) error {
 		return fmt.Errorf("cannot parse %s: %w", filepath.Join(dir, name), err)
 	}
 	return nil
-}
-
-func writeJSON(dir, name string, v any) error {
-	data, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(filepath.Join(dir, name), data, 0o600)
 }
 
 func contains(prefixes []netip.Prefix, ip netip.Addr) bool {

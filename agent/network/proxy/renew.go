@@ -5,10 +5,12 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"path/filepath"
 	"sync"
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/network/proxy/table"
+	"github.com/slipway-ci/slipway/shared/base/atomicfile"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -135,7 +137,7 @@ func (r *renewer) update(ctx context.Context, change func(map[string]cloudEntry)
 		return
 	}
 	r.entries = next
-	err := writeJSON(r.dir, cloudFile, next)
+	err := atomicfile.WriteJSON(filepath.Join(r.dir, cloudFile), next, 0o600)
 	if err == nil {
 		ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 		defer cancel()

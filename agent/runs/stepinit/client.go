@@ -179,7 +179,7 @@ func Stop(ctx context.Context, dir string, o Order) error {
 		if err := WriteExit(dir, e); err != nil {
 			return err
 		}
-	} else if err := writeJSON(dir, stopFile, o); err != nil {
+	} else if err := write(dir, stopFile, o, 0o600); err != nil {
 		return err
 	}
 	for signaled := false; ; {

@@ -95,7 +95,7 @@ func (r *Reader) GiveBack(before int64) error {
 	if err != nil {
 		return err
 	}
-	err = discardBefore(f, before, func() error { return writeJSON(r.dir, readFile, cut{before}) })
+	err = discardBefore(f, before, func() error { return write(r.dir, readFile, cut{before}, 0o600) })
 	return errors.Join(err, f.Close())
 }
 

@@ -115,7 +115,7 @@ type Exit struct {
 	Error   string // why the command could not be started
 	Lost    int64  // bytes of output that could not be written
 	Untold  int64  // the part of Lost that the log does not report, because the disk stayed full
-	Log     int64  // length of the log; 0 where there is none, or an older init wrote it
+	Log     int64  // length of the log; 0 where there is none
 	At      time.Time
 
 	// Total usage of the step's reaped processes (rusage.go).
@@ -129,7 +129,7 @@ func WriteSpec(dir string, s Spec) error {
 	if err := unix.Mkfifo(filepath.Join(dir, aliveFile), 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("cannot create the FIFO of %s: %w", dir, err)
 	}
-	return writeJSON(dir, SpecFile, s)
+	return write(dir, SpecFile, s, 0o600)
 }
 
 // Claim reports whether the caller is the first to claim the step. Only that caller may run it, or
@@ -211,18 +211,12 @@ func BootID() (string, error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-// writeJSON writes a file that only this user may read.
-func writeJSON(dir, name string, v any) error { return write(dir, name, v, 0o600) }
-
 // writeShared writes a file that all may read.
 func writeShared(dir, name string, v any) error { return write(dir, name, v, 0o644) }
 
 func write(dir, name string, v any, mode os.FileMode) error {
-	b, err := json.Marshal(v)
+	err := atomicfile.WriteJSONUnsynced(filepath.Join(dir, name), v, mode)
 	if err != nil {
-		return fmt.Errorf("cannot encode %s: %w", name, err)
-	}
-	if err := atomicfile.WriteUnsynced(filepath.Join(dir, name), b, mode); err != nil {
 		return fmt.Errorf("cannot write %s in %s: %w", name, dir, err)
 	}
 	return nil

@@ -3,7 +3,9 @@
 package atomicfile
 
 import (
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -25,6 +27,24 @@ func WriteFunc(path string, mode os.FileMode, fill func(io.Writer) error) error 
 // power loss.
 func WriteUnsynced(path string, data []byte, mode os.FileMode) error {
 	return replace(path, mode, false, writeAll(data))
+}
+
+// WriteJSON is Write for the JSON encoding of value.
+func WriteJSON(path string, value any, mode os.FileMode) error {
+	return replaceJSON(path, value, mode, true)
+}
+
+// WriteJSONUnsynced is WriteUnsynced for the JSON encoding of value.
+func WriteJSONUnsynced(path string, value any, mode os.FileMode) error {
+	return replaceJSON(path, value, mode, false)
+}
+
+func replaceJSON(path string, value any, mode os.FileMode, sync bool) error {
+	data, err := json.Marshal(value)
+	if err != nil {
+		return fmt.Errorf("cannot encode %s: %w", path, err)
+	}
+	return replace(path, mode, sync, writeAll(data))
 }
 
 func writeAll(data []byte) func(io.Writer) error {

@@ -33,6 +33,18 @@ func TestReplace(t *testing.T) {
 		t.Fatal(err)
 	}
 	check("", 0o600)
+	for _, write := range []func(string, any, os.FileMode) error{WriteJSON, WriteJSONUnsynced} {
+		if err := write(path, []int{1}, 0o640); err != nil {
+			t.Fatal(err)
+		}
+		if write(path, func() {}, 0o600) == nil {
+			t.Error("a value without an encoding was written")
+		}
+		check("[1]", 0o640)
+		if err := WriteUnsynced(path, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
 
 	broken := errors.New("broken")
 	err := WriteFunc(path, 0o644, func(w io.Writer) error {
