@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"path/filepath"
 	"strings"
 	"time"
@@ -129,19 +128,10 @@ func engineKey(a *wire.Assignment) engines.Key {
 }
 
 // socket describes the Docker socket that leads an attempt to its engine.
-func (p *privateEngines) socket(a *wire.Assignment, want *supervisor.PrivateSocket, d *gateway.Docker) {
+func (p *privateEngines) socket(a *wire.Assignment, d *gateway.Docker) {
 	at := p.manager.Endpoint(engineKey(a), a.Attempt)
 	d.Engine, d.Cgroup = "unix://"+at.Socket, at.Cgroup
-	d.Private = &dockerproxy.Private{Control: at.Control, PortsPath: at.PortsPath, Paths: map[string]string{}}
-	maps.Copy(d.Private.Paths, want.Paths)
-	for _, c := range want.Caches {
-		// These paths serve the steps and gateways from before 0.7.0, which lack gateway.Docker.Paths.
-		if dir, ok := ci.HomePath(c.Target); ok {
-			d.Private.Paths[filepath.Join("~", dir)] = c.Source
-		} else if filepath.IsAbs(c.Target) {
-			d.Private.Paths[filepath.Clean(c.Target)] = c.Source
-		}
-	}
+	d.Private = &dockerproxy.Private{Control: at.Control, PortsPath: at.PortsPath}
 }
 
 func (p *privateEngines) Available() bool { return p.problem == "" && p.health.Err() == nil }

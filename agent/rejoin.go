@@ -95,7 +95,7 @@ func (a *agent) confirm(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	err := askCoordinators(a.knownCoordinators(), func(address string) error { return join.Confirm(ctx, address, a.cfg.Identity) })
-	if err != nil && ci.KindOf(err) != ci.Unsupported {
+	if err != nil {
 		a.cfg.Log.Info("cannot confirm the new certificate; the previous one can rejoin until the next renewal", "error", err)
 	}
 }

@@ -68,7 +68,7 @@ func (d stepEndpoints) Open(ctx context.Context, a *wire.Assignment, e superviso
 	if e.S3.AccessKey != "" {
 		want.S3 = &gateway.S3{AccessKey: e.S3.AccessKey, SecretKey: e.S3.SecretKey, Bucket: e.Path.Bucket(), Prefix: e.Path.Prefix()}
 	}
-	if e.Docker || e.Private != nil {
+	if e.Docker || e.Private {
 		var parent string
 		if d.engine != nil {
 			// For a process step, this cgroup sets no limits and only identifies the containers' owner.
@@ -83,13 +83,13 @@ func (d stepEndpoints) Open(ctx context.Context, a *wire.Assignment, e superviso
 			want.Docker.Paths = &dockerproxy.Paths{Mounts: e.Paths.Mounts, Links: e.Paths.Links, Container: docker.ContainerName(a.Attempt)}
 		}
 	}
-	if e.Private != nil {
-		d.private.socket(a, e.Private, want.Docker)
+	if e.Private {
+		d.private.socket(a, want.Docker)
 		want.Docker.Private.HostLoopback = e.Executor != ci.ExecutorDocker
 	}
 	if e.Job != nil {
 		want.Docker.Job = &dockerproxy.Job{
-			Container: docker.ContainerName(a.Attempt), Network: runtime.AttemptNetwork(a.Attempt), PortsSocket: e.Job.PortsSocket, Paths: e.Job.Paths,
+			Container: docker.ContainerName(a.Attempt), Network: runtime.AttemptNetwork(a.Attempt), PortsSocket: e.Job.PortsSocket,
 		}
 	}
 	if len(a.ToolCaches) > 0 {
@@ -100,9 +100,6 @@ func (d stepEndpoints) Open(ctx context.Context, a *wire.Assignment, e superviso
 	got, err := d.link.Open(ctx, want)
 	if err != nil {
 		return supervisor.Opened{}, err
-	}
-	if e.Private != nil && !got.Private {
-		return supervisor.Opened{}, ci.Errorf(ci.Unavailable, "the running step gateway is too old for private engines")
 	}
 	if a.Restricted && d.engine != nil {
 		// Record the images that other steps have built before this step resolves its image.

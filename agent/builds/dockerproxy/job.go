@@ -24,8 +24,6 @@ type Job struct {
 	Network   string `json:"network"`
 	// PortsSocket is the path on the host of actionsjob.HostEngine.PortsSocket.
 	PortsSocket string `json:"ports_socket"`
-	// Paths maps directories of the job to their paths on the host. Config.Paths overrides it.
-	Paths map[string]string `json:"paths"`
 }
 
 var (

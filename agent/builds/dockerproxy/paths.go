@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"path"
-	"regexp"
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -20,23 +19,6 @@ type Paths struct {
 	Container string `json:"container,omitempty"`
 }
 
-// usualHome matches the home directory of a step whose container is unknown.
-var usualHome = regexp.MustCompile(`^(/root|/home/[^/]+)(/|$)`)
-
-// configuredPaths falls back to the fields that agents before 0.7.0 send.
-func (c *Config) configuredPaths() Paths {
-	switch {
-	case c.Paths != nil:
-		return *c.Paths
-	case c.Private != nil:
-		return Paths{Mounts: c.Private.Paths}
-	case c.Job != nil:
-		return Paths{Mounts: c.Job.Paths}
-	default:
-		return Paths{}
-	}
-}
-
 // stepPaths returns the step's paths with ~ expanded. That must wait for a request, because the home directory
 // depends on the step's image, and the socket opens before the step's container exists.
 func (p *Proxy) stepPaths(ctx context.Context) (*Paths, error) {
@@ -44,7 +26,10 @@ func (p *Proxy) stepPaths(ctx context.Context) (*Paths, error) {
 	if known != nil {
 		return known, nil
 	}
-	paths := p.cfg.configuredPaths()
+	var paths Paths
+	if p.cfg.Paths != nil {
+		paths = *p.cfg.Paths
+	}
 	err := paths.expandHome(ctx, p.cfg.StepHost)
 	if err != nil {
 		return nil, ci.Errorf(ci.Unavailable, "slipway: cannot determine the step's home directory: %w", err)
@@ -90,12 +75,10 @@ func (s *Paths) translate(source string) (string, bool) {
 		return source, false
 	}
 	clean := path.Clean(source)
-	for _, name := range []string{clean, usualHome.ReplaceAllString(clean, "~$2")} {
-		for dir := name; dir != "/" && dir != "."; dir = path.Dir(dir) {
-			mapped, ok := s.Mounts[dir]
-			if ok {
-				return mapped + name[len(dir):], true
-			}
+	for dir := clean; dir != "/"; dir = path.Dir(dir) {
+		mapped, ok := s.Mounts[dir]
+		if ok {
+			return mapped + clean[len(dir):], true
 		}
 	}
 	return source, false

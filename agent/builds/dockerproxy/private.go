@@ -24,8 +24,6 @@ type Private struct {
 	PublishAddr string `json:"publish_addr"`
 	// HostLoopback means that the step's localhost is the host's, which other steps use too.
 	HostLoopback bool `json:"host_loopback,omitempty"`
-	// Paths maps directories of the step to their paths in the engine. A key may begin with ~/. Config.Paths overrides it.
-	Paths map[string]string `json:"paths,omitempty"`
 }
 
 // statePath matches the requests that change which containers run.

@@ -10,11 +10,11 @@ import (
 
 func TestPatchForPrivateEngine(t *testing.T) {
 	t.Parallel()
-	b, f := faked(t, Config{Private: &Private{PublishAddr: "127.9.9.9", Paths: map[string]string{"/cache": "/data/1", "~/.npm": "/data/2"}}})
+	b, f := faked(t, Config{Private: &Private{PublishAddr: "127.9.9.9"}, Paths: &Paths{Mounts: map[string]string{"/cache": "/data/1"}}})
 	for name, tt := range map[string]struct{ asked, want string }{
 		"caches": {
-			`"Binds":["/cache/go:/a:ro","/cached:/b","/root/.npm:/c","/home/u/.npm/:/d","/run/docker.sock:/e"]`,
-			`"Binds":["/data/1/go:/a:ro","/cached:/b","/data/2:/c","/data/2:/d","$S:/e"]`,
+			`"Binds":["/cache/go:/a:ro","/cached:/b","/run/docker.sock:/e"]`,
+			`"Binds":["/data/1/go:/a:ro","/cached:/b","$S:/e"]`,
 		},
 		"long form": {
 			`"Mounts":[{"Type":"bind","Source":"/cache","Target":"/a"}]`,

@@ -27,15 +27,15 @@ func disableTimeWait() error {
 }
 
 // Anchor starts a container of the host's engine in the network of an exclusive attempt's engine, and returns
-// its ID. Detach removes it. The ID is empty if the keeper is of an older version, or the host's engine
-// cannot do that. The keeper then forwards the attempt's published ports.
+// its ID. Detach removes it. The ID is empty if the host's engine cannot do that.
+// The keeper then forwards the attempt's published ports.
 func (m *Manager) Anchor(ctx context.Context, key Key, id ci.AttemptID) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
 	p := m.pathsOf(key, id)
 	var s status
 	err := call(ctx, p.control(), http.MethodGet, "/status", nil, &s)
-	if err != nil || s.Network == "" {
+	if err != nil {
 		return "", err
 	}
 	namespace, err := os.Open(s.Network)

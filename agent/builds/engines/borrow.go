@@ -72,7 +72,7 @@ func (m *Manager) borrow(ctx context.Context, p paths, start func() error) (rele
 			err = ask()
 		}
 	}
-	if err != nil && !engineapi.HasStatus(err, http.StatusNotFound) { // a keeper from before 0.7.0 has no loans
+	if err != nil {
 		release()
 		return nil, err
 	}

@@ -145,15 +145,10 @@ func (m *Manager) paths(name string) paths {
 	return paths{ID: id, Dir: dir, Run: filepath.Join(m.cfg.RuntimeDir, "e"+id)}
 }
 
-// pathsOf locates an attempt's engine, which is an obsolete one if an older agent attached the attempt.
-// Such an agent has not reserved an engine for every attempt.
+// pathsOf locates an attempt's engine.
 func (m *Manager) pathsOf(key Key, id ci.AttemptID) paths {
 	if name, err := os.Readlink(m.reservation(id)); err == nil {
 		return m.paths(name)
-	}
-	old := m.paths(key.obsoleteName())
-	if slices.Contains(claims(old), id) {
-		return old
 	}
 	return m.paths(key.name())
 }

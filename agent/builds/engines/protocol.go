@@ -82,8 +82,6 @@ type Pressure struct {
 	Memory bool
 	// Pids is set if the attempt's containers reached its process limit.
 	Pids bool
-	// Shared is set if another attempt used the engine concurrently, as before 0.7.0.
-	Shared bool
 	// Warnings has a line for each image that the engine has used although it may be out of date.
 	Warnings string
 }

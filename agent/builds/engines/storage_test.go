@@ -64,7 +64,7 @@ func TestDataOfAnotherDriverIsDeleted(t *testing.T) {
 	}
 }
 
-func TestObsoleteEngineServesOnlyItsAttempts(t *testing.T) {
+func TestObsoleteEngineIsDeletedOnceUnused(t *testing.T) {
 	t.Parallel()
 	m := New(Config{Dir: t.TempDir(), RuntimeDir: t.TempDir()})
 	key := Key{Tenant: "t"}
@@ -77,8 +77,8 @@ func TestObsoleteEngineServesOnlyItsAttempts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m.Endpoint(key, "running").Control != old.control() || m.Endpoint(key, "new").Control == old.control() {
-		t.Error("an attempt has the wrong engine")
+	if m.Endpoint(key, "new").Control == old.control() {
+		t.Error("a new attempt has the obsolete engine")
 	}
 	live := func(ci.AttemptID) bool { return true }
 	err = m.Sweep(t.Context(), live)

@@ -14,7 +14,6 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/image"
 
-	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/hosting/releaseimage"
 )
 
@@ -83,9 +82,7 @@ func (m *Manager) keepImageNames(ctx context.Context) error {
 	var problem lastError
 	for {
 		err := m.names.check(ctx)
-		if ci.KindOf(err) != ci.Unsupported { // an older coordinator releases nothing
-			problem.log(ctx, m.cfg.Log, "cannot update the names that keep the images of releases; retrying", err)
-		}
+		problem.log(ctx, m.cfg.Log, "cannot update the names that keep the images of releases; retrying", err)
 		select {
 		case <-ctx.Done():
 			return nil

@@ -71,18 +71,9 @@ func (c *Client) Keep(ctx context.Context, attempts []ci.AttemptID) error {
 	return err
 }
 
-// Puts implements Control. Older gateways return only the report names.
+// Puts implements Control.
 func (c *Client) Puts(ctx context.Context, attempt ci.AttemptID) (map[string][]byte, error) {
-	puts, err := call[map[string][]byte](ctx, c, "reports", attempt)
-	if err == nil || errors.Is(err, errNoResponse) {
-		return puts, err
-	}
-	names, err := call[[]string](ctx, c, "puts", attempt)
-	puts = map[string][]byte{}
-	for _, name := range names {
-		puts[name] = nil
-	}
-	return puts, err
+	return call[map[string][]byte](ctx, c, "reports", attempt)
 }
 
 // Images implements Control.
@@ -90,7 +81,7 @@ func (c *Client) Images(ctx context.Context) (map[ci.AttemptID]dockerproxy.Image
 	return call[map[ci.AttemptID]dockerproxy.Images](ctx, c, "images", struct{}{})
 }
 
-// EngineLost implements Control. Older gateways do not support this call.
+// EngineLost implements Control.
 func (c *Client) EngineLost(ctx context.Context, attempt ci.AttemptID) (bool, error) {
 	return call[bool](ctx, c, "engine-lost", attempt)
 }

@@ -208,11 +208,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 // startGateway starts a gateway process that is killed when the test ends.
 func (p *fixture) startGateway(t *testing.T) (*Client, *process) {
 	t.Helper()
-	return p.startGatewayAt(t, p.socket())
-}
-
-func (p *fixture) startGatewayAt(t *testing.T, socket string) (*Client, *process) {
-	t.Helper()
+	socket := p.socket()
 	child, err := launch(command(t, p.Build), p.Dir, socket)
 	if err != nil {
 		t.Fatal(err)

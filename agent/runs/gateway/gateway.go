@@ -9,6 +9,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/builds/dockerproxy"
 	"github.com/slipway-ci/slipway/agent/runs/gateway/stepapi"
+	"github.com/slipway-ci/slipway/agent/runs/toolserver"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 )
@@ -43,6 +44,11 @@ type Control interface {
 	Hints(ctx context.Context, since Mark) (Hints, error)
 	// Stop stops the gateway. It returns a ci.Conflict error if any attempt is open.
 	Stop(ctx context.Context) error
+
+	// namedImages returns Proxy.NamedImages for each attempt that has a socket to the host's engine.
+	namedImages(ctx context.Context) ([]dockerproxy.Images, error)
+	// finishToolCaches returns nil while the attempt's uploads continue.
+	finishToolCaches(ctx context.Context, req finishRequest) (*toolserver.Result, error)
 }
 
 // Hello identifies a gateway.
@@ -94,7 +100,7 @@ type Docker struct {
 	// Engine is the address of a private engine, which Private describes. Both are empty for the host's.
 	Engine  string               `json:"engine,omitempty"`
 	Private *dockerproxy.Private `json:"private,omitempty"`
-	// Paths translates the sources of bind mounts. A gateway before 0.7.0 uses those in Private and Job instead.
+	// Paths translates the sources of bind mounts.
 	Paths *dockerproxy.Paths `json:"paths,omitempty"`
 	// Names locates what image names mean to the step.
 	Names *dockerproxy.Names `json:"names,omitempty"`
@@ -109,7 +115,7 @@ type Opened struct {
 	Folder   string `json:"folder"`             // directory that holds api.sock
 	Endpoint string `json:"endpoint,omitempty"` // URL of the S3 endpoint; empty where the step cannot reach one
 	Docker   string `json:"docker,omitempty"`   // path of the Docker socket
-	// Private confirms that the socket leads to a private engine. An older gateway would ignore the request.
+	// Private confirms that the socket leads to a private engine. An agent of 0.8.0 requires it.
 	Private bool `json:"private,omitempty"`
 }
 
@@ -123,8 +129,8 @@ type Mark struct {
 type Hint struct {
 	Attempt ci.AttemptID `json:"attempt"`
 	Name    string       `json:"name"`
-	// Body is the report's content. It is nil if the report was too large, was a multipart upload or a copy,
-	// or went through an older gateway. The report must then be read from the store.
+	// Body is the report's content. It is nil if the report was too large, or was a multipart upload or a copy.
+	// The report must then be read from the store.
 	Body []byte `json:"body"`
 }
 

@@ -3,9 +3,7 @@ package gateway
 import (
 	"context"
 	"encoding/json"
-	"maps"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
@@ -40,10 +38,6 @@ func newHandler(s *Server) *handler {
 	route(h.mux, "close", func(ctx context.Context, id ci.AttemptID) (struct{}, error) { return struct{}{}, s.Close(ctx, id) })
 	route(h.mux, "keep", func(ctx context.Context, ids []ci.AttemptID) (struct{}, error) { return struct{}{}, s.Keep(ctx, ids) })
 	route(h.mux, "reports", s.Puts)
-	route(h.mux, "puts", func(ctx context.Context, id ci.AttemptID) ([]string, error) { // for agents of older builds
-		puts, err := s.Puts(ctx, id)
-		return slices.Sorted(maps.Keys(puts)), err
-	})
 	route(h.mux, "images", func(ctx context.Context, _ struct{}) (map[ci.AttemptID]dockerproxy.Images, error) {
 		return s.Images(ctx)
 	})

@@ -76,9 +76,6 @@ func (f layout) socket() string { return filepath.Join(f.home, socketName) }
 // lockPath returns the gateway's lock file. It is in the agent's data directory, because the home is deleted
 // before the gateway exits.
 func (f layout) lockPath() string {
-	if f.isLegacy() {
-		return filepath.Join(f.owner, socketName+".lock")
-	}
 	return filepath.Join(f.owner, "gate-"+filepath.Base(f.home)+".lock")
 }
 
@@ -89,15 +86,8 @@ func (f layout) undoPath() string {
 
 // endpointsPath returns the file that stores the S3 endpoint's addresses.
 func (f layout) endpointsPath() string {
-	if f.isLegacy() {
-		return filepath.Join(f.owner, endpointsFile)
-	}
 	return filepath.Join(f.home, endpointsFile)
 }
-
-// isLegacy reports whether the home is the one that older versions shared between builds. They kept the lock
-// and endpoint files in the agent's data directory.
-func (f layout) isLegacy() bool { return filepath.Base(f.home) == shortHash(f.owner) }
 
 func (f layout) recordPath(name string) string { return filepath.Join(f.home, recordsDir, name) }
 
@@ -169,8 +159,7 @@ func (f layout) removeHome() {
 // sweepOrphans removes the files of dead gateways whose agent data directory no longer exists.
 func (f layout) sweepOrphans(log *slog.Logger) {
 	for _, other := range findLayouts(f.runtime) {
-		// A gateway of an older build truncates its owner file while it starts, before its socket answers.
-		if other.home == f.home || other.owner == "" || !missing(other.owner) || isListening(other.socket()) {
+		if other.home == f.home || !missing(other.owner) || isListening(other.socket()) {
 			continue
 		}
 		if err := other.removeExcept(nil); err != nil {
@@ -194,10 +183,7 @@ func (f layout) loadEndpoints() (map[string]string, error) {
 }
 
 func (f layout) saveEndpoints(addrs map[string]string) error {
-	data, err := json.Marshal(addrs)
-	if err == nil {
-		err = atomicfile.WriteUnsynced(f.endpointsPath(), data, 0o600)
-	}
+	err := atomicfile.WriteJSONUnsynced(f.endpointsPath(), addrs, 0o600)
 	if err != nil {
 		return fmt.Errorf("cannot save the addresses of the S3 endpoint for steps: %w", err)
 	}

@@ -38,7 +38,7 @@ func TestSweepRemovesOnlyOrphans(t *testing.T) {
 	for name, c := range map[string]struct {
 		owner string
 		stays bool
-	}{"alive": {top, true}, "truncated by an older build": {"", true}, "orphan": {filepath.Join(top, "gone"), false}} {
+	}{"alive": {top, true}, "orphan": {filepath.Join(top, "gone"), false}} {
 		f := layout{run, filepath.Join(run, name), c.owner}
 		if err := f.open(); err != nil {
 			t.Fatal(err)

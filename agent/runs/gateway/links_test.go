@@ -1,13 +1,9 @@
 package gateway
 
 import (
-	"errors"
 	"io"
 	"maps"
-	"net"
 	"net/http"
-	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -112,93 +108,6 @@ func TestLinksAfterACrashAndAnUpgrade(t *testing.T) {
 		t.Error(err)
 	}
 	eventually(t, "nothing of it is left", func() bool { return missing(oldHome) && missing(o.Folder) })
-}
-
-// The earliest versions shared one home between builds and kept more files in the agent's data directory.
-func TestLinksAfterAnUpgradeFromTheFirstPrograms(t *testing.T) {
-	t.Parallel()
-	p := newFixture(t)
-	home := filepath.Join(p.RuntimeDir, shortHash(p.Dir))
-	c, child := p.startGatewayAt(t, filepath.Join(home, "control.sock"))
-	mustConfigure(t, p, c)
-	a, b := p.attempt(t, "a"), p.attempt(t, "b")
-	o := mustOpen(t, c, a)
-	files := []string{filepath.Join(p.Dir, "control.sock.lock"), filepath.Join(p.Dir, "s3-endpoints.json")}
-	for _, name := range files {
-		if _, err := os.Stat(name); err != nil {
-			t.Errorf("it does not do as they did: %v", err)
-		}
-	}
-	p.Build = "two"
-	l, _ := p.startLinks(t, command(t, "two"), "a")
-	if diff := cmp.Diff(o, mustOpenLink(t, l, a)); diff != "" {
-		t.Errorf("after the upgrade: %s", diff)
-	}
-	mustOpenLink(t, l, b)
-	if now := p.hello(t); !slices.Equal(now.Attempts, []ci.AttemptID{"b"}) || child.exited() {
-		t.Errorf("the new gateway has %q", now.Attempts)
-	}
-	if err := child.os.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "its step has the API again", func() bool { return child.exited() && callStepAPI(t, o, "token-a") == 200 })
-	if err := p.put(t, a, o, "x", "after"); err != nil {
-		t.Errorf("at the same address: %v", err)
-	}
-	for _, id := range []ci.AttemptID{"a", "b"} {
-		if err := l.Close(t.Context(), id); err != nil {
-			t.Error(err)
-		}
-	}
-	eventually(t, "nothing of it is left", func() bool { return missing(home) && missing(files[0]) && missing(files[1]) })
-}
-
-// An older gateway returns only report names and does not support Images. That error must not bring the link
-// down.
-func TestOlderGateways(t *testing.T) {
-	t.Parallel()
-	p := newFixture(t)
-	l, err := net.Listen("unix", filepath.Join(p.RuntimeDir, "old.sock"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	mux := http.NewServeMux()
-	mux.HandleFunc("POST /v1/puts", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `["complete"]`) })
-	mux.HandleFunc("POST /v1/hints", func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, `{"new":[{"attempt":"a","name":"complete"}],"mark":{"epoch":"e","seq":1}}`)
-	})
-	old := &httptest.Server{Listener: l, Config: &http.Server{Handler: mux}}
-	old.Start()
-	defer old.Close()
-	c := NewClient(l.Addr().String())
-	defer c.Disconnect()
-	if puts, err := c.Puts(t.Context(), "a"); err != nil || !cmp.Equal(puts, map[string][]byte{"complete": nil}) {
-		t.Errorf("reports %q, %v", puts, err)
-	}
-	if hints, err := c.Hints(t.Context(), Mark{}); err != nil || !cmp.Equal(hints.New, []Hint{{"a", "complete", nil}}) {
-		t.Errorf("hints %+v, %v", hints, err)
-	}
-	if images, err := c.Images(t.Context()); err == nil || errors.Is(err, errNoResponse) {
-		t.Errorf("images %v, %v", images, err)
-	}
-}
-
-// A downgraded agent requests only the report names.
-func TestOlderAgents(t *testing.T) {
-	t.Parallel()
-	p := newFixture(t)
-	c, _ := p.startGateway(t)
-	mustConfigure(t, p, c)
-	a := p.attempt(t, "a")
-	if err := p.put(t, a, mustOpen(t, c, a), "complete", "SUCCESS"); err != nil {
-		t.Fatal(err)
-	}
-	if names, err := call[[]string](t.Context(), c, "puts", "a"); err != nil || !slices.Equal(names, []string{"complete"}) {
-		t.Errorf("%q, %v", names, err)
-	}
-	if err := c.Close(t.Context(), "a"); err != nil {
-		t.Error(err)
-	}
 }
 
 // LiveImages combines all gateways. After a gateway crash, the list is incomplete until that gateway's steps

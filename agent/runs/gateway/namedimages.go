@@ -6,13 +6,7 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/agent/builds/dockerproxy"
-	"github.com/slipway-ci/slipway/shared/ci"
 )
-
-// imageNamer extends Control with a call that older gateways lack.
-type imageNamer interface {
-	namedImages(ctx context.Context) ([]dockerproxy.Images, error)
-}
 
 func (s *Server) namedImages(context.Context) ([]dockerproxy.Images, error) {
 	s.mu.Lock()
@@ -27,11 +21,7 @@ func (s *Server) namedImages(context.Context) ([]dockerproxy.Images, error) {
 }
 
 func (c *Client) namedImages(ctx context.Context) ([]dockerproxy.Images, error) {
-	all, err := call[[]dockerproxy.Images](ctx, c, "named-images", struct{}{})
-	if !errors.Is(err, errNoResponse) && ci.KindOf(err) == ci.Internal {
-		err = nil // a gateway of an older build
-	}
-	return all, err
+	return call[[]dockerproxy.Images](ctx, c, "named-images", struct{}{})
 }
 
 // NamedImages returns Proxy.NamedImages for each attempt that has a Docker socket. On error it also returns
@@ -44,10 +34,7 @@ func (l *Links) NamedImages(ctx context.Context) (all []dockerproxy.Images, err 
 			continue
 		}
 		named, linkErr := withGateway(ctx, link, func(c Control) ([]dockerproxy.Images, error) {
-			if namer, ok := c.(imageNamer); ok {
-				return namer.namedImages(ctx)
-			}
-			return nil, nil
+			return c.namedImages(ctx)
 		})
 		all, err = append(all, named...), errors.Join(err, linkErr)
 	}

@@ -59,11 +59,6 @@ type finishRequest struct {
 	Passed  bool         `json:"passed"`
 }
 
-// toolFinisher extends Control. Its result is nil while the uploads continue.
-type toolFinisher interface {
-	finishToolCaches(ctx context.Context, req finishRequest) (*toolserver.Result, error)
-}
-
 func (s *Server) finishToolCaches(ctx context.Context, req finishRequest) (*toolserver.Result, error) {
 	var tools *toolserver.Server
 	s.mu.Lock()
@@ -99,11 +94,7 @@ func (l *Links) ToolCacheNotes(ctx context.Context, attempt ci.AttemptID) ([]str
 func (l *Links) awaitToolCaches(ctx context.Context, attempt ci.AttemptID, passed bool) (toolserver.Result, error) {
 	for ctx.Err() == nil {
 		result, err := withGateway(ctx, l.linkFor(attempt), func(c Control) (*toolserver.Result, error) {
-			finisher, ok := c.(toolFinisher)
-			if !ok {
-				return &toolserver.Result{}, nil
-			}
-			return finisher.finishToolCaches(ctx, finishRequest{attempt, passed})
+			return c.finishToolCaches(ctx, finishRequest{attempt, passed})
 		})
 		if err != nil {
 			return toolserver.Result{}, err

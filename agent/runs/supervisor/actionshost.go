@@ -24,7 +24,7 @@ func (w *worker) jobSocket(e *Entry) *JobSocket {
 	if e.Assignment.Step.Actions == nil || !UsesHostEngine(&e.Assignment) {
 		return nil
 	}
-	return &JobSocket{PortsSocket: filepath.Join(w.portsDir(), portsSocket), Paths: w.actionsPaths(e)}
+	return &JobSocket{PortsSocket: filepath.Join(w.portsDir(), portsSocket)}
 }
 
 // prepareHostEngine adds to spec what a job needs on the host's engine, and describes it for the

@@ -28,16 +28,10 @@ const (
 	actionsWork = actionsHome + "/work"
 )
 
-// actionsPaths returns the paths that a GitHub Actions job's Docker socket translates, and nil for other steps.
+// actionsPaths returns the paths that a GitHub Actions job's Docker socket translates.
 func (w *worker) actionsPaths(e *Entry) map[string]string {
-	if e.Assignment.Step.Actions == nil {
-		return nil
-	}
 	dir := e.Workspace.Dir
 	work := filepath.Join(dir, actionsWork)
-	if _, err := os.Lstat(filepath.Join(dir, "_runner")); err == nil {
-		work = dir // the previous release started the job, whose runner created that directory
-	}
 	return map[string]string{
 		actionsWorkTarget: work, actionsjob.ContainerDir: work,
 		"/tmp": filepath.Join(dir, actionsTemp), "~": filepath.Join(dir, actionsHome),

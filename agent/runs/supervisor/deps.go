@@ -178,7 +178,7 @@ type Entrance struct {
 	// Paths, if set, lists what the step can mount through either Docker socket.
 	Paths *DockerPaths
 	// Private is set if the step gets a socket to its private engine.
-	Private *PrivateSocket
+	Private bool
 	// Job is set, with Docker, for a GitHub Actions job on the host's engine.
 	Job *JobSocket
 	// ToolHits is the directory for the files of Go's cache hits, and ToolToken authorizes the other tools.
@@ -191,15 +191,6 @@ type Entrance struct {
 type JobSocket struct {
 	// PortsSocket is where the job's runner takes requests to forward published ports.
 	PortsSocket string
-	// Paths maps directories of the job to their paths on the host.
-	Paths map[string]string
-}
-
-// PrivateSocket describes a Docker socket that leads to a private engine.
-type PrivateSocket struct {
-	Caches []CacheLease // which the step's containers may mount
-	// Paths maps further directories of the step to their paths in the engine.
-	Paths map[string]string
 }
 
 // Opened holds the addresses of a step's open endpoints.

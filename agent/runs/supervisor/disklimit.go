@@ -42,7 +42,7 @@ func (m *monitor) limitDisk() {
 		for wait := diskPoll; retry.Pause(ctx, wait); {
 			began := time.Now()
 			if used := m.diskUsed(ctx, &assignment, handle, dirs, skipped); used > limit {
-				m.overDisk <- diskLimitOutcome(used, limit, w.enginePressure(ctx, &assignment).Shared)
+				m.overDisk <- diskLimitOutcome(used, limit)
 				return
 			}
 			wait = max(diskPoll, diskIdleFactor*time.Since(began))
@@ -50,15 +50,10 @@ func (m *monitor) limitDisk() {
 	})
 }
 
-// diskLimitOutcome returns the outcome of an attempt that exceeds its disk limit. The data of a shared engine
-// has no single owner.
-func diskLimitOutcome(used, limit int64, shared bool) Outcome {
-	subject, caveat := "the step's files", ""
-	if shared {
-		subject, caveat = "the step's files and new Docker data", sharedEngine
-	}
+// diskLimitOutcome returns the outcome of an attempt that exceeds its disk limit.
+func diskLimitOutcome(used, limit int64) Outcome {
 	return Outcome{State: ci.AttemptFailed, Reason: ci.ReasonQuota, Message: fmt.Sprintf(
-		"stopped: %s take %s, and its resources.disk is %s%s; raise the limit or write less", subject, ci.Size(used), ci.Size(limit), caveat)}
+		"stopped: the step's files take %s, and its resources.disk is %s; raise the limit or write less", ci.Size(used), ci.Size(limit))}
 }
 
 // diskUsed returns the step's disk usage. Parts that cannot be measured are skipped until the next poll.

@@ -35,7 +35,6 @@ type Engines interface {
 type EnginePressure struct {
 	Memory bool // the kernel killed a process
 	Pids   bool
-	Shared bool // with a concurrent attempt, which may be the cause
 	// Warnings has a line for each image that the engine has used although it may be out of date.
 	Warnings string
 }

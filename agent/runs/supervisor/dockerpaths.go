@@ -65,15 +65,14 @@ func (w *worker) useTempDir(a *wire.Assignment, spec *runtime.Spec) {
 	}
 }
 
-// dockerPaths returns the paths that the step's Docker socket translates. It returns nil for a step without a
-// tempDir, including one that an agent before 0.7.0 has prepared: its private engine lacks some of the directories.
+// dockerPaths returns the paths that the step's Docker socket translates. It returns nil for a step
+// that needs no tempDir, other than a GitHub Actions job.
 func (w *worker) dockerPaths(e *Entry) *DockerPaths {
 	if e.Assignment.Step.Actions != nil {
 		return &DockerPaths{Mounts: w.actionsPaths(e)}
 	}
 	temp := w.tempDir(&e.Assignment)
-	_, err := os.Stat(temp)
-	if err != nil {
+	if temp == "" {
 		return nil
 	}
 	paths := &DockerPaths{

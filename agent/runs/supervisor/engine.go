@@ -42,9 +42,6 @@ func (w *worker) countResult(o *Outcome) {
 // engineMemory begins the message for an OOM kill in the engine, which the step's own usage does not show.
 const engineMemory = "the private Docker engine reached the step's memory limit of "
 
-// sharedEngine qualifies a message about a limit that a concurrent step may have reached.
-const sharedEngine = " (the private Docker engine is shared with concurrent steps, which may be the cause)"
-
 // enginePressure returns the limits that the attempt is known to have reached in its private engine.
 func (w *worker) enginePressure(ctx context.Context, a *wire.Assignment) EnginePressure {
 	engines := w.engines(a)
@@ -78,9 +75,6 @@ func (p EnginePressure) explain(o *Outcome, limits ci.Resources) (note string) {
 	switch {
 	case memory:
 		note = engineMemory + ci.Size(limits.Memory) + ", and a process was killed"
-		if p.Shared {
-			note += sharedEngine
-		}
 	case p.Pids:
 		note = fmt.Sprintf("the step's containers reached its limit of %d processes and threads (resources.pids)", limits.Pids)
 	default:

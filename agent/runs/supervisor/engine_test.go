@@ -1,7 +1,6 @@
 package supervisor
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -16,10 +15,9 @@ func TestEnginePressureExplainsOutcome(t *testing.T) {
 		before, after ci.Reason
 		message, note string
 	}{
-		"nothing":   {EnginePressure{Shared: true}, ci.ReasonExitCode, ci.ReasonExitCode, "cause", ""},
+		"nothing":   {EnginePressure{}, ci.ReasonExitCode, ci.ReasonExitCode, "cause", ""},
 		"container": {EnginePressure{Memory: true}, ci.ReasonExitCode, ci.ReasonOOM, memory + "; cause", ""},
 		"build":     {EnginePressure{Memory: true}, ci.ReasonReportedFailure, ci.ReasonOOM, memory + "; cause", ""},
-		"shared":    {EnginePressure{Memory: true, Shared: true}, ci.ReasonExitCode, ci.ReasonOOM, memory + sharedEngine + "; cause", ""},
 		"processes": {EnginePressure{Pids: true}, ci.ReasonExitCode, ci.ReasonExitCode, pids + "; cause", ""},
 		"own event": {EnginePressure{Memory: true}, ci.ReasonOOM, ci.ReasonOOM, memory + "; exit code 137", ""},
 		"passed":    {EnginePressure{Memory: true}, ci.ReasonNone, ci.ReasonNone, "cause", memory},
@@ -32,15 +30,6 @@ func TestEnginePressureExplainsOutcome(t *testing.T) {
 		note := c.pressure.explain(&o, ci.Resources{Memory: 256 << 20, Pids: 50})
 		if o.Reason != c.after || o.Message != c.message || note != c.note {
 			t.Errorf("%s: got %+v and the note %q", name, o, note)
-		}
-	}
-}
-
-func TestDiskLimitNamesSharedEngine(t *testing.T) {
-	t.Parallel()
-	for _, shared := range []bool{false, true} {
-		if o := diskLimitOutcome(2<<20, 1<<20, shared); strings.Contains(o.Message, "shared with concurrent steps") != shared {
-			t.Errorf("shared is %t: %s", shared, o.Message)
 		}
 	}
 }

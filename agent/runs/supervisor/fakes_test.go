@@ -229,8 +229,8 @@ func (s *fakeEndpoints) Puts(context.Context, ci.AttemptID) (map[string][]byte, 
 }
 
 func (s *fakeEndpoints) EngineLost(context.Context, ci.AttemptID) (bool, error) {
-	if s.oldGateway {
-		return false, errors.New("it does not know the question")
+	if s.muteGateway {
+		return false, errors.New("the step gateway does not respond")
 	}
 	return s.engineLost, nil
 }

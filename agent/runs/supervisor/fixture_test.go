@@ -52,7 +52,7 @@ type fixture struct {
 	accepted    map[ci.AttemptID]bool
 	reports     []wire.Report
 	puts        map[string][]byte       // reports that the step has put through S3
-	oldGateway  bool                    // the gateway is an older version that returns no report bodies
+	muteGateway bool                    // the gateway has no report bodies, and fails EngineLost
 	offered     bool                    // the caches were marked as passed before any report
 	held        map[string]bool         // workspaces, caches, endpoints
 	gatewayUpAt time.Time               // Open blocks until this time

@@ -199,7 +199,7 @@ func TestReportThatTheStoreGivesLate(t *testing.T) {
 			time.AfterFunc(10*time.Second, func() { p.rt.w.bucket.Down(false) })
 			p.end(runtime.Exit{})
 		})
-		w.oldGateway = true
+		w.muteGateway = true
 		w.set = []wire.Assignment{assignment(func(a *wire.Assignment) { a.Step.Completion = ci.CompletionReport })}
 		w.runAgent()
 		w.checkClean()

@@ -282,9 +282,7 @@ func (w *worker) openEndpoints(ctx context.Context, e *Entry) (Opened, error) {
 		Docker: dockerMode(&e.Assignment) == ci.DockerHost, Job: w.jobSocket(e), Paths: w.dockerPaths(e),
 		ToolHits: w.toolHitsDir(), ToolToken: toolToken(e), ToolContext: toolContext(e, w.network(&e.Assignment)),
 	}
-	if w.engines(&e.Assignment) != nil {
-		want.Private = &PrivateSocket{Caches: e.Caches, Paths: w.actionsPaths(e)}
-	}
+	want.Private = w.engines(&e.Assignment) != nil
 	if reachesS3(step) {
 		want.S3 = e.S3
 	}

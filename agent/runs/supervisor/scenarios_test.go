@@ -133,7 +133,7 @@ var scenarios = []scenario{
 		step: dockerHost, setup: loseEngine, want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonReportedFailure, Exited: true, ExitCode: 1}, within: time.Second,
 	},
 	{
-		name: "fails, with doors of an older build to its engine", program: exits(1), step: dockerHost, setup: func(w *fixture) { w.oldGateway = true },
+		name: "fails, and the gateway does not say whether its engine was lost", program: exits(1), step: dockerHost, setup: func(w *fixture) { w.muteGateway = true },
 		want: Outcome{State: ci.AttemptFailed, Reason: ci.ReasonExitCode, Exited: true, ExitCode: 1}, within: 2 * time.Second,
 	},
 	{
@@ -275,11 +275,11 @@ var scenarios = []scenario{
 		p.rt.w.put("complete", "SUCCESS")
 		p.sleep(1000 * time.Hour)
 	}, setup: func(w *fixture) { w.storeHangs = true }, want: Outcome{State: ci.AttemptSucceeded, Exited: true, ExitCode: 137}, within: 3 * time.Second},
-	{name: "report through S3 and doors of an older build", program: func(p *proc) {
+	{name: "report through S3 whose body the gateway lacks", program: func(p *proc) {
 		p.sleep(time.Second)
 		p.rt.w.put("complete", "SUCCESS")
 		p.sleep(1000 * time.Hour)
-	}, setup: func(w *fixture) { w.oldGateway = true }, want: Outcome{State: ci.AttemptSucceeded, Exited: true, ExitCode: 137}, within: 3 * time.Second},
+	}, setup: func(w *fixture) { w.muteGateway = true }, want: Outcome{State: ci.AttemptSucceeded, Exited: true, ExitCode: 137}, within: 3 * time.Second},
 	{
 		name: "on a network of another host", program: withoutKeys, setup: func(w *fixture) { w.remote = true },
 		want: Outcome{State: ci.AttemptSucceeded, Exited: true}, within: time.Second, text: "no S3 endpoint",
@@ -330,7 +330,7 @@ func (w *fixture) putWithoutHint(name, text string) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.puts[name] = []byte(text); w.oldGateway {
+	if w.puts[name] = []byte(text); w.muteGateway {
 		w.puts[name] = nil
 	}
 }

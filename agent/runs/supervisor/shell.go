@@ -85,7 +85,7 @@ func (s *Supervisor) probeShell(ctx context.Context, attempt ci.AttemptID) (shel
 		}
 		if w != nil && time.Since(use.started) > listenWait {
 			return shellorder.Response{}, ci.Errorf(ci.Conflict,
-				"step %s accepts no shells: it runs without slipway-init, or an older agent started it", w.assigned.Step.ID)
+				"step %s accepts no shells: it runs without slipway-init", w.assigned.Step.ID)
 		}
 		return shellorder.Response{}, nil
 	}

@@ -22,7 +22,7 @@ type Needs struct {
 }
 
 // AskNeeds asks a coordinator about producers, which may repeat. leaving means that the host is about to lose their
-// items, as a draining host is too. With a coordinator that does not know the call, every need is caches.Unknown.
+// items, as a draining host is too.
 func AskNeeds(ctx context.Context, ask Ask, producers []caches.Producer, leaving bool) (Needs, error) {
 	needs := Needs{verdicts: map[caches.Producer]caches.Verdict{}}
 	var distinct []caches.Producer
@@ -40,7 +40,7 @@ func AskNeeds(ctx context.Context, ask Ask, producers []caches.Producer, leaving
 	defer cancel()
 	var answer caches.Needs
 	err := ask(ctx, caches.NeedsPath, distinct, &answer)
-	if err != nil && ci.KindOf(err) != ci.Unsupported {
+	if err != nil {
 		return Needs{}, err
 	}
 	for i := range min(len(distinct), len(answer.Verdicts)) {

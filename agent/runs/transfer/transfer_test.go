@@ -193,20 +193,12 @@ func TestApply(t *testing.T) {
 	}
 }
 
-func TestOnlyAnOldCoordinatorLetsHoldsExpireUnanswered(t *testing.T) {
+func TestHoldsDoNotExpireUnanswered(t *testing.T) {
 	t.Parallel()
-	producer := caches.Producer{Run: "r"}
-	failing := func(kind ci.Kind) Ask {
-		return func(context.Context, string, any, any) error { return ci.Errorf(kind, "no answer") }
-	}
-	_, err := AskNeeds(t.Context(), failing(ci.Unavailable), []caches.Producer{producer}, false)
+	failing := func(context.Context, string, any, any) error { return ci.Errorf(ci.Unavailable, "no answer") }
+	_, err := AskNeeds(t.Context(), failing, []caches.Producer{{Run: "r"}}, false)
 	if err == nil {
 		t.Error("an outage counts as an answer")
-	}
-	needs, err := AskNeeds(t.Context(), failing(ci.Unsupported), []caches.Producer{producer}, false)
-	need := needs.Apply(Hold{}, time.Now(), producer).Need
-	if err != nil || need != caches.ForRetry {
-		t.Errorf("with an old coordinator, the need is %q: %v", need, err)
 	}
 }
 
