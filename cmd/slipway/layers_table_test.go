@@ -26,7 +26,7 @@ type lib struct {
 
 var libs = []lib{
 	{"charm.land/lipgloss", []string{"cmd/*"}, "how things look is the command line's alone"},
-	{"connectrpc.com/connect", []string{"client", "shared/wire", "shared/fleet/join", "coordinator/fleet/dispatch", "coordinator/fleet/join", "coordinator/api", "coordinator/identity/auth", "coordinator/cluster/consensus", "coordinator/identity/secrets", "agent/builds/builder", "agent/fleet/session", "proto/*", "cmd/*"}, "only edges speak RPC; what decides must not know of a wire"},
+	{"connectrpc.com/connect", []string{"client", "shared/wire", "shared/fleet/join", "coordinator/fleet/dispatch", "coordinator/fleet/join", "coordinator/api", "coordinator/identity/auth", "coordinator/cluster/consensus", "coordinator/identity/secrets", "agent/builds/builder", "agent/builds/engines", "agent/builds/grpcclient", "agent/builds/layerguard", "agent/fleet/session", "proto/*", "cmd/*"}, "only edges speak RPC; what decides must not know of a wire"},
 	{"connectrpc.com/grpcreflect", []string{"coordinator/api"}, "one place mounts the API"},
 	{"filippo.io/age", []string{"agent/runs/cache", "agent/data/backupstream", "coordinator/data/backups"}, "encrypts and authenticates backups and the transfers of caches as a stream"},
 	{"github.com/zeebo/xxh3", []string{"agent/runs/versionstore", "agent/runs/workspacefiles"}, "a checksum of cached files that costs far less than copying them"},
@@ -99,7 +99,7 @@ var libs = []lib{
 	{"github.com/prometheus/client_golang", []string{"shared/base/metric"}, "metrics are counted through one small package"},
 	{"go.opentelemetry.io/otel", []string{"agent/hosting/logexport", "coordinator/runs/traces"}, "the official SDK, for the two exporters"},
 	{"go.opentelemetry.io/proto/otlp", []string{"shared/runs/otlp", "agent/hosting/logexport"}, "the messages that the exporters post"},
-	{"google.golang.org/protobuf", []string{"client", "shared/runs/otlp", "shared/cluster/paging", "coordinator/actions/actionspb", "agent/builds/buildkitpb", "shared/cluster/rpc", "proto/*", "shared/wire", "shared/fleet/join", "coordinator/fleet/dispatch", "coordinator/fleet/join", "coordinator/api", "coordinator/cluster/consensus", "coordinator/actions/jobstorage", "agent/fleet/session", "agent/builds/builder", "agent/builds/dockerproxy", "agent/builds/grpccall", "cmd/*"}, "the domain is Go; proto is only the wire (dockerproxy reads that of BuildKit, and jobstorage that of GitHub's cache)"},
+	{"google.golang.org/protobuf", []string{"client", "shared/runs/otlp", "shared/cluster/paging", "coordinator/actions/actionspb", "agent/builds/buildkitpb", "shared/cluster/rpc", "proto/*", "shared/wire", "shared/fleet/join", "coordinator/fleet/dispatch", "coordinator/fleet/join", "coordinator/api", "coordinator/cluster/consensus", "coordinator/actions/jobstorage", "agent/fleet/session", "agent/builds/builder", "agent/builds/dockerproxy", "agent/builds/containerdpb", "agent/builds/layerguard", "cmd/*"}, "the domain is Go; proto is only the wire (dockerproxy reads that of BuildKit, and jobstorage that of GitHub's cache)"},
 	{"mvdan.cc/sh", []string{"shared/actions", "shared/spec"}, "finds the failures that a script hides, and the programs that it needs; agents run scripts with a real shell"},
 	{"pgregory.net/rapid", nil, "property tests"},
 }

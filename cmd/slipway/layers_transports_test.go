@@ -11,7 +11,7 @@ import (
 // sameHost lists the code whose transports reach only their own host, or have pings of their own.
 var sameHost = []string{
 	"agent/builds/dockerproxy/*", "agent/runs/gateway/*", "agent/hosting/instance/hosting_httpcheck.go", "agent/builds/engineapi/*", "agent/builds/engines/*",
-	"agent/builds/grpccall/*", "agent/network/proxy/instance.go", "agent/runs/runtime/docker/mirror.go", "cmd/bench/*",
+	"agent/builds/grpcclient/*", "agent/network/proxy/instance.go", "agent/runs/runtime/docker/mirror.go", "cmd/bench/*",
 	"cmd/slipway/fleet/doctor/host.go", "cmd/slipway/base/cli/devuser.go", "agent/builds/builder/registry.go",
 	"agent/builds/dockerclient/*", "cmd/slipway/onboarding/demo/*", "shared/actions/jobendpoint/*",
 	"shared/base/needs/*",

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: buildkitpb/buildkit.proto
 
-// The progress and session messages of BuildKit, whose Go module is too large to import.
+// The progress, history and session messages of BuildKit, whose Go module is too large to import.
 
 package buildkitpb
 
@@ -349,6 +349,226 @@ func (x *VertexWarning) GetShort() string {
 	return ""
 }
 
+type BuildHistoryRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	EarlyExit     bool                   `protobuf:"varint,3,opt,name=early_exit,json=earlyExit" json:"early_exit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BuildHistoryRequest) Reset() {
+	*x = BuildHistoryRequest{}
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BuildHistoryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BuildHistoryRequest) ProtoMessage() {}
+
+func (x *BuildHistoryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BuildHistoryRequest.ProtoReflect.Descriptor instead.
+func (*BuildHistoryRequest) Descriptor() ([]byte, []int) {
+	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *BuildHistoryRequest) GetEarlyExit() bool {
+	if x != nil {
+		return x.EarlyExit
+	}
+	return false
+}
+
+type BuildHistoryEvent struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Record        *BuildHistoryRecord    `protobuf:"bytes,2,opt,name=record" json:"record,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BuildHistoryEvent) Reset() {
+	*x = BuildHistoryEvent{}
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BuildHistoryEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BuildHistoryEvent) ProtoMessage() {}
+
+func (x *BuildHistoryEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BuildHistoryEvent.ProtoReflect.Descriptor instead.
+func (*BuildHistoryEvent) Descriptor() ([]byte, []int) {
+	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *BuildHistoryEvent) GetRecord() *BuildHistoryRecord {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+type BuildHistoryRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ref           string                 `protobuf:"bytes,1,opt,name=ref" json:"ref,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BuildHistoryRecord) Reset() {
+	*x = BuildHistoryRecord{}
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BuildHistoryRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BuildHistoryRecord) ProtoMessage() {}
+
+func (x *BuildHistoryRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BuildHistoryRecord.ProtoReflect.Descriptor instead.
+func (*BuildHistoryRecord) Descriptor() ([]byte, []int) {
+	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *BuildHistoryRecord) GetRef() string {
+	if x != nil {
+		return x.Ref
+	}
+	return ""
+}
+
+type UpdateBuildHistoryRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ref           string                 `protobuf:"bytes,1,opt,name=ref" json:"ref,omitempty"`
+	Delete        bool                   `protobuf:"varint,3,opt,name=delete" json:"delete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateBuildHistoryRequest) Reset() {
+	*x = UpdateBuildHistoryRequest{}
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateBuildHistoryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateBuildHistoryRequest) ProtoMessage() {}
+
+func (x *UpdateBuildHistoryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateBuildHistoryRequest.ProtoReflect.Descriptor instead.
+func (*UpdateBuildHistoryRequest) Descriptor() ([]byte, []int) {
+	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *UpdateBuildHistoryRequest) GetRef() string {
+	if x != nil {
+		return x.Ref
+	}
+	return ""
+}
+
+func (x *UpdateBuildHistoryRequest) GetDelete() bool {
+	if x != nil {
+		return x.Delete
+	}
+	return false
+}
+
+type UpdateBuildHistoryResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateBuildHistoryResponse) Reset() {
+	*x = UpdateBuildHistoryResponse{}
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateBuildHistoryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateBuildHistoryResponse) ProtoMessage() {}
+
+func (x *UpdateBuildHistoryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateBuildHistoryResponse.ProtoReflect.Descriptor instead.
+func (*UpdateBuildHistoryResponse) Descriptor() ([]byte, []int) {
+	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{9}
+}
+
 // From moby.filesync.v1.
 type CredentialsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -359,7 +579,7 @@ type CredentialsRequest struct {
 
 func (x *CredentialsRequest) Reset() {
 	*x = CredentialsRequest{}
-	mi := &file_buildkitpb_buildkit_proto_msgTypes[5]
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -371,7 +591,7 @@ func (x *CredentialsRequest) String() string {
 func (*CredentialsRequest) ProtoMessage() {}
 
 func (x *CredentialsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_buildkitpb_buildkit_proto_msgTypes[5]
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -384,7 +604,7 @@ func (x *CredentialsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CredentialsRequest.ProtoReflect.Descriptor instead.
 func (*CredentialsRequest) Descriptor() ([]byte, []int) {
-	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{5}
+	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CredentialsRequest) GetHost() string {
@@ -404,7 +624,7 @@ type CredentialsResponse struct {
 
 func (x *CredentialsResponse) Reset() {
 	*x = CredentialsResponse{}
-	mi := &file_buildkitpb_buildkit_proto_msgTypes[6]
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -416,7 +636,7 @@ func (x *CredentialsResponse) String() string {
 func (*CredentialsResponse) ProtoMessage() {}
 
 func (x *CredentialsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_buildkitpb_buildkit_proto_msgTypes[6]
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -429,7 +649,7 @@ func (x *CredentialsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CredentialsResponse.ProtoReflect.Descriptor instead.
 func (*CredentialsResponse) Descriptor() ([]byte, []int) {
-	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{6}
+	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CredentialsResponse) GetUsername() string {
@@ -456,7 +676,7 @@ type GetSecretRequest struct {
 
 func (x *GetSecretRequest) Reset() {
 	*x = GetSecretRequest{}
-	mi := &file_buildkitpb_buildkit_proto_msgTypes[7]
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -468,7 +688,7 @@ func (x *GetSecretRequest) String() string {
 func (*GetSecretRequest) ProtoMessage() {}
 
 func (x *GetSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_buildkitpb_buildkit_proto_msgTypes[7]
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -481,7 +701,7 @@ func (x *GetSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretRequest.ProtoReflect.Descriptor instead.
 func (*GetSecretRequest) Descriptor() ([]byte, []int) {
-	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{7}
+	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetSecretRequest) GetId() string {
@@ -500,7 +720,7 @@ type GetSecretResponse struct {
 
 func (x *GetSecretResponse) Reset() {
 	*x = GetSecretResponse{}
-	mi := &file_buildkitpb_buildkit_proto_msgTypes[8]
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -512,7 +732,7 @@ func (x *GetSecretResponse) String() string {
 func (*GetSecretResponse) ProtoMessage() {}
 
 func (x *GetSecretResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_buildkitpb_buildkit_proto_msgTypes[8]
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -525,7 +745,7 @@ func (x *GetSecretResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSecretResponse.ProtoReflect.Descriptor instead.
 func (*GetSecretResponse) Descriptor() ([]byte, []int) {
-	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{8}
+	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetSecretResponse) GetData() []byte {
@@ -544,7 +764,7 @@ type HealthCheckRequest struct {
 
 func (x *HealthCheckRequest) Reset() {
 	*x = HealthCheckRequest{}
-	mi := &file_buildkitpb_buildkit_proto_msgTypes[9]
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -556,7 +776,7 @@ func (x *HealthCheckRequest) String() string {
 func (*HealthCheckRequest) ProtoMessage() {}
 
 func (x *HealthCheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_buildkitpb_buildkit_proto_msgTypes[9]
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -569,7 +789,7 @@ func (x *HealthCheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthCheckRequest.ProtoReflect.Descriptor instead.
 func (*HealthCheckRequest) Descriptor() ([]byte, []int) {
-	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{9}
+	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{14}
 }
 
 type HealthCheckResponse struct {
@@ -581,7 +801,7 @@ type HealthCheckResponse struct {
 
 func (x *HealthCheckResponse) Reset() {
 	*x = HealthCheckResponse{}
-	mi := &file_buildkitpb_buildkit_proto_msgTypes[10]
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -593,7 +813,7 @@ func (x *HealthCheckResponse) String() string {
 func (*HealthCheckResponse) ProtoMessage() {}
 
 func (x *HealthCheckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_buildkitpb_buildkit_proto_msgTypes[10]
+	mi := &file_buildkitpb_buildkit_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -606,7 +826,7 @@ func (x *HealthCheckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthCheckResponse.ProtoReflect.Descriptor instead.
 func (*HealthCheckResponse) Descriptor() ([]byte, []int) {
-	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{10}
+	return file_buildkitpb_buildkit_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HealthCheckResponse) GetStatus() int32 {
@@ -644,7 +864,18 @@ const file_buildkitpb_buildkit_proto_rawDesc = "" +
 	"\x06vertex\x18\x01 \x01(\tR\x06vertex\x12\x10\n" +
 	"\x03msg\x18\x04 \x01(\tR\x03msg\"%\n" +
 	"\rVertexWarning\x12\x14\n" +
-	"\x05short\x18\x03 \x01(\tR\x05short\"(\n" +
+	"\x05short\x18\x03 \x01(\tR\x05short\"4\n" +
+	"\x13BuildHistoryRequest\x12\x1d\n" +
+	"\n" +
+	"early_exit\x18\x03 \x01(\bR\tearlyExit\"K\n" +
+	"\x11BuildHistoryEvent\x126\n" +
+	"\x06record\x18\x02 \x01(\v2\x1e.buildkitpb.BuildHistoryRecordR\x06record\"&\n" +
+	"\x12BuildHistoryRecord\x12\x10\n" +
+	"\x03ref\x18\x01 \x01(\tR\x03ref\"E\n" +
+	"\x19UpdateBuildHistoryRequest\x12\x10\n" +
+	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x16\n" +
+	"\x06delete\x18\x03 \x01(\bR\x06delete\"\x1c\n" +
+	"\x1aUpdateBuildHistoryResponse\"(\n" +
 	"\x12CredentialsRequest\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\"I\n" +
 	"\x13CredentialsResponse\x12\x1a\n" +
@@ -670,34 +901,40 @@ func file_buildkitpb_buildkit_proto_rawDescGZIP() []byte {
 	return file_buildkitpb_buildkit_proto_rawDescData
 }
 
-var file_buildkitpb_buildkit_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_buildkitpb_buildkit_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_buildkitpb_buildkit_proto_goTypes = []any{
-	(*StatusResponse)(nil),        // 0: buildkitpb.StatusResponse
-	(*Vertex)(nil),                // 1: buildkitpb.Vertex
-	(*VertexStatus)(nil),          // 2: buildkitpb.VertexStatus
-	(*VertexLog)(nil),             // 3: buildkitpb.VertexLog
-	(*VertexWarning)(nil),         // 4: buildkitpb.VertexWarning
-	(*CredentialsRequest)(nil),    // 5: buildkitpb.CredentialsRequest
-	(*CredentialsResponse)(nil),   // 6: buildkitpb.CredentialsResponse
-	(*GetSecretRequest)(nil),      // 7: buildkitpb.GetSecretRequest
-	(*GetSecretResponse)(nil),     // 8: buildkitpb.GetSecretResponse
-	(*HealthCheckRequest)(nil),    // 9: buildkitpb.HealthCheckRequest
-	(*HealthCheckResponse)(nil),   // 10: buildkitpb.HealthCheckResponse
-	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
+	(*StatusResponse)(nil),             // 0: buildkitpb.StatusResponse
+	(*Vertex)(nil),                     // 1: buildkitpb.Vertex
+	(*VertexStatus)(nil),               // 2: buildkitpb.VertexStatus
+	(*VertexLog)(nil),                  // 3: buildkitpb.VertexLog
+	(*VertexWarning)(nil),              // 4: buildkitpb.VertexWarning
+	(*BuildHistoryRequest)(nil),        // 5: buildkitpb.BuildHistoryRequest
+	(*BuildHistoryEvent)(nil),          // 6: buildkitpb.BuildHistoryEvent
+	(*BuildHistoryRecord)(nil),         // 7: buildkitpb.BuildHistoryRecord
+	(*UpdateBuildHistoryRequest)(nil),  // 8: buildkitpb.UpdateBuildHistoryRequest
+	(*UpdateBuildHistoryResponse)(nil), // 9: buildkitpb.UpdateBuildHistoryResponse
+	(*CredentialsRequest)(nil),         // 10: buildkitpb.CredentialsRequest
+	(*CredentialsResponse)(nil),        // 11: buildkitpb.CredentialsResponse
+	(*GetSecretRequest)(nil),           // 12: buildkitpb.GetSecretRequest
+	(*GetSecretResponse)(nil),          // 13: buildkitpb.GetSecretResponse
+	(*HealthCheckRequest)(nil),         // 14: buildkitpb.HealthCheckRequest
+	(*HealthCheckResponse)(nil),        // 15: buildkitpb.HealthCheckResponse
+	(*timestamppb.Timestamp)(nil),      // 16: google.protobuf.Timestamp
 }
 var file_buildkitpb_buildkit_proto_depIdxs = []int32{
 	1,  // 0: buildkitpb.StatusResponse.vertexes:type_name -> buildkitpb.Vertex
 	2,  // 1: buildkitpb.StatusResponse.statuses:type_name -> buildkitpb.VertexStatus
 	3,  // 2: buildkitpb.StatusResponse.logs:type_name -> buildkitpb.VertexLog
 	4,  // 3: buildkitpb.StatusResponse.warnings:type_name -> buildkitpb.VertexWarning
-	11, // 4: buildkitpb.Vertex.started:type_name -> google.protobuf.Timestamp
-	11, // 5: buildkitpb.Vertex.completed:type_name -> google.protobuf.Timestamp
-	11, // 6: buildkitpb.VertexStatus.completed:type_name -> google.protobuf.Timestamp
-	7,  // [7:7] is the sub-list for method output_type
-	7,  // [7:7] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	16, // 4: buildkitpb.Vertex.started:type_name -> google.protobuf.Timestamp
+	16, // 5: buildkitpb.Vertex.completed:type_name -> google.protobuf.Timestamp
+	16, // 6: buildkitpb.VertexStatus.completed:type_name -> google.protobuf.Timestamp
+	7,  // 7: buildkitpb.BuildHistoryEvent.record:type_name -> buildkitpb.BuildHistoryRecord
+	8,  // [8:8] is the sub-list for method output_type
+	8,  // [8:8] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_buildkitpb_buildkit_proto_init() }
@@ -711,7 +948,7 @@ func file_buildkitpb_buildkit_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_buildkitpb_buildkit_proto_rawDesc), len(file_buildkitpb_buildkit_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

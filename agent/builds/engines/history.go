@@ -8,11 +8,13 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"slices"
 	"time"
 
+	"connectrpc.com/connect"
+
+	"github.com/slipway-ci/slipway/agent/builds/buildkitpb"
 	"github.com/slipway-ci/slipway/agent/builds/engineapi"
-	"github.com/slipway-ci/slipway/agent/builds/grpccall"
+	"github.com/slipway-ci/slipway/agent/builds/grpcclient"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 )
 
@@ -22,10 +24,8 @@ const (
 	listHistoryMethod   = "/moby.buildkit.v1.Control/ListenBuildHistory"
 	updateHistoryMethod = "/moby.buildkit.v1.Control/UpdateBuildHistory"
 
-	earlyExitField = 3 // of BuildHistoryRequest
-	recordField    = 2 // of BuildHistoryEvent
-	refField       = 1 // of BuildHistoryRecord and UpdateBuildHistoryRequest
-	deleteField    = 3
+	// maxListedBytes bounds the references of one listing. A tenant controls what its engine answers.
+	maxListedBytes = 1 << 20
 )
 
 // forgetBuilds deletes the records of earlier attempts' builds, unless that is done. The caller holds k.changing.
@@ -56,17 +56,19 @@ func (k *keeper) forgetBuildsSoon(life context.Context) {
 }
 
 // deleteHistory repeats until it finds no record, because that of a canceled build cannot be deleted before the build has ended.
-func deleteHistory(ctx context.Context, dial grpccall.Dial) error {
+func deleteHistory(ctx context.Context, dial grpcclient.Dial) error {
+	update := grpcclient.New[buildkitpb.UpdateBuildHistoryRequest, buildkitpb.UpdateBuildHistoryResponse](ctx, dial, updateHistoryMethod)
 	for {
-		events, err := grpccall.Call(ctx, dial, listHistoryMethod, nil, grpccall.True(earlyExitField))
-		if errors.Is(err, grpccall.ErrUnimplemented) {
+		refs, err := listHistory(ctx, dial)
+		if grpcclient.HasStatus(err, connect.CodeUnimplemented) {
 			return nil
 		}
-		if err != nil || len(events) == 0 {
+		if err != nil || len(refs) == 0 {
 			return err
 		}
-		for _, event := range events {
-			err = errors.Join(err, deleteRecord(ctx, dial, event))
+		for _, ref := range refs {
+			_, failure := update.CallUnary(ctx, connect.NewRequest(&buildkitpb.UpdateBuildHistoryRequest{Ref: ref, Delete: true}))
+			err = errors.Join(err, failure)
 		}
 		if err != nil && !retry.Pause(ctx, 100*time.Millisecond) {
 			return err
@@ -74,14 +76,20 @@ func deleteHistory(ctx context.Context, dial grpccall.Dial) error {
 	}
 }
 
-func deleteRecord(ctx context.Context, dial grpccall.Dial, event grpccall.Message) error {
-	record, err := grpccall.Decode(event.Get(recordField))
+// listHistory returns the references of the records, or as many as fit into maxListedBytes.
+func listHistory(ctx context.Context, dial grpcclient.Dial) (refs []string, _ error) {
+	client := grpcclient.New[buildkitpb.BuildHistoryRequest, buildkitpb.BuildHistoryEvent](ctx, dial, listHistoryMethod)
+	events, err := client.CallServerStream(ctx, connect.NewRequest(&buildkitpb.BuildHistoryRequest{EarlyExit: true}))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	request := slices.Concat(grpccall.String(refField, record.Get(refField)), grpccall.True(deleteField))
-	_, err = grpccall.Call(ctx, dial, updateHistoryMethod, nil, request)
-	return err
+	defer events.Close()
+	for size := 0; size < maxListedBytes && events.Receive(); {
+		ref := events.Msg().GetRecord().GetRef()
+		refs = append(refs, ref)
+		size += len(ref) + 1 // an empty reference counts too
+	}
+	return refs, events.Err()
 }
 
 // dialBuildKit upgrades a connection to the engine, as Buildx does.

@@ -2,19 +2,24 @@ package layerguard
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"connectrpc.com/connect"
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 	"golang.org/x/sys/unix"
 
-	"github.com/slipway-ci/slipway/agent/builds/grpccall"
+	"github.com/slipway-ci/slipway/agent/builds/containerdpb"
 )
 
 func TestOnlyOverwritesLoseTheirFraction(t *testing.T) {
@@ -69,7 +74,7 @@ func TestOnlyOverwritesLoseTheirFraction(t *testing.T) {
 
 func TestRequestIsHeldUntilItIsChecked(t *testing.T) {
 	t.Parallel()
-	body := grpccall.Body(grpccall.String(commitKeyField, "key"))
+	body := bodyOf("\x1a\x03key")
 	connection := bytes.NewBufferString(http2.ClientPreface)
 	framer := http2.NewFramer(connection, nil)
 	var block bytes.Buffer
@@ -107,6 +112,60 @@ func TestRequestIsHeldUntilItIsChecked(t *testing.T) {
 		}
 		if !slices.Equal(checked, []string{commitMethod, "moby", string(body)}) {
 			t.Errorf("%s: checked %q", name, checked)
+		}
+	}
+}
+
+// bodyOf returns the body of a request with a short encoded message.
+func bodyOf(message string) []byte {
+	return append([]byte{0, 0, 0, 0, byte(len(message))}, message...)
+}
+
+// The requests are encoded as containerd's client does, with fields that the guard does not know.
+func TestMountsOfARequest(t *testing.T) {
+	t.Parallel()
+	socket := filepath.Join(t.TempDir(), "s")
+	listener, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	mountsOf := func(_ context.Context, req *connect.Request[containerdpb.MountsRequest]) (*connect.Response[containerdpb.MountsResponse], error) {
+		switch req.Msg.GetKey() {
+		case "gone":
+			return nil, connect.NewError(connect.CodeNotFound, nil)
+		case "fail":
+			return nil, errors.New("the disk has failed")
+		}
+		options := []string{req.Header().Get(namespaceHeader), req.Msg.GetSnapshotter(), req.Msg.GetKey()}
+		return connect.NewResponse(&containerdpb.MountsResponse{Mounts: []*containerdpb.Mount{{Options: options}}}), nil
+	}
+	server := &http.Server{Handler: connect.NewUnaryHandler(mountsMethod, mountsOf), Protocols: new(http.Protocols)}
+	server.Protocols.SetUnencryptedHTTP2(true)
+	containerd := &httptest.Server{Listener: listener, Config: server}
+	containerd.Start()
+	defer containerd.Close()
+
+	for name, c := range map[string]struct {
+		method string
+		body   []byte
+		want   []string
+		fails  bool
+	}{
+		"diff":             {method: diffMethod, body: bodyOf("\x0a\x03\x22\x01l\x12\x03\x22\x01r"), want: []string{"r"}},
+		"commit":           {method: commitMethod, body: bodyOf("\x0a\x02fs\x12\x01n\x1a\x03key"), want: []string{"moby", "fs", "key"}},
+		"unpacked layer":   {method: commitMethod, body: bodyOf("\x1a\x09extract-1")},
+		"missing snapshot": {method: commitMethod, body: bodyOf("\x1a\x04gone")},
+		"failed lookup":    {method: commitMethod, body: bodyOf("\x1a\x04fail"), fails: true},
+		"malformed":        {method: diffMethod, body: bodyOf("\x12\x05"), fails: true},
+		"compressed":       {method: diffMethod, body: []byte{1, 0, 0, 0, 0}, fails: true},
+	} {
+		mounts, err := request{method: c.method, namespace: "moby", body: c.body}.mounts(t.Context(), socket)
+		var options []string
+		for _, mount := range mounts {
+			options = append(options, mount.GetOptions()...)
+		}
+		if (err != nil) != c.fails || !slices.Equal(options, c.want) {
+			t.Errorf("%s: options %q, %v", name, options, err)
 		}
 	}
 }

@@ -12,8 +12,6 @@ import (
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
-
-	"github.com/slipway-ci/slipway/agent/builds/grpccall"
 )
 
 // headerTableSize is HTTP/2's default, which containerd keeps.
@@ -94,8 +92,8 @@ func readAlong(open map[uint32]*request, frame http2.Frame) *request {
 			return nil
 		}
 		r.body = append(r.body, f.Data()...)
-		messages, err := grpccall.Messages(r.body)
-		if err != nil || len(messages) > 0 { // the guard reports the error
+		_, complete := r.message()
+		if complete {
 			delete(open, stream)
 			return r
 		}

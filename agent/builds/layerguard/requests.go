@@ -2,13 +2,17 @@ package layerguard
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
+	"fmt"
 	"net"
-	"net/http"
-	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/agent/builds/grpccall"
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/slipway-ci/slipway/agent/builds/containerdpb"
+	"github.com/slipway-ci/slipway/agent/builds/grpcclient"
 )
 
 // The parts of containerd's gRPC API that the guard uses. BuildKit compares a snapshot after its commit.
@@ -21,12 +25,8 @@ const (
 	// unpackKeyPrefix starts the key of a snapshot that is filled from a layer, and so is never compared.
 	unpackKeyPrefix = "extract-"
 
-	snapshotterField  = 1 // of CommitSnapshotRequest and MountsRequest
-	commitKeyField    = 3
-	mountsKeyField    = 2
-	mountsField       = 1 // of MountsResponse
-	diffRightField    = 2
-	mountOptionsField = 4
+	// prefixSize is the size of the compression flag and the length that precede a gRPC message.
+	prefixSize = 5
 )
 
 // request is a unary gRPC call.
@@ -37,24 +37,36 @@ type request struct {
 
 func isGuarded(method string) bool { return method == commitMethod || method == diffMethod }
 
-// guard prepares the snapshot of a request for its comparison.
+// message returns the request's encoded message, once all of it has arrived.
+func (r request) message() (encoded []byte, complete bool) {
+	if len(r.body) < prefixSize {
+		return nil, false
+	}
+	size := uint64(binary.BigEndian.Uint32(r.body[1:]))
+	rest := r.body[prefixSize:]
+	if uint64(len(rest)) < size {
+		return nil, false
+	}
+	return rest[:size], true
+}
+
+// decode takes a complete request.
+func (r request) decode(into proto.Message) error {
+	if r.body[0] != 0 {
+		return errors.New("the gRPC message is compressed")
+	}
+	encoded, _ := r.message()
+	return proto.Unmarshal(encoded, into)
+}
+
+// guard prepares the snapshot of a complete request for its comparison.
 func (r request) guard(ctx context.Context, socket string) error {
-	messages, err := grpccall.Messages(r.body)
-	if err != nil || len(messages) == 0 {
-		return err // containerd refuses a request without a message
-	}
-	mounts := messages[0][diffRightField]
-	if r.method == commitMethod {
-		mounts, err = r.mountsOf(ctx, socket, messages[0])
-	}
+	mounts, err := r.mounts(ctx, socket)
 	if err != nil {
 		return err
 	}
-	for _, encoded := range mounts {
-		mount, err := grpccall.Decode(encoded)
-		if err == nil {
-			err = revealOverwrites(mount[mountOptionsField])
-		}
+	for _, mount := range mounts {
+		err = revealOverwrites(mount.GetOptions())
 		if err != nil {
 			return err
 		}
@@ -62,20 +74,28 @@ func (r request) guard(ctx context.Context, socket string) error {
 	return nil
 }
 
-// mountsOf returns the encoded mounts of the snapshot that is about to be committed, or none if it needs no check.
-func (r request) mountsOf(ctx context.Context, socket string, commit grpccall.Message) (mounts []string, _ error) {
-	key := commit.Get(commitKeyField)
-	if strings.HasPrefix(key, unpackKeyPrefix) {
-		return nil, nil
+// mounts returns those of the snapshot that is about to be compared or committed, or none if it needs no check.
+func (r request) mounts(ctx context.Context, socket string) ([]*containerdpb.Mount, error) {
+	if r.method == diffMethod {
+		var diff containerdpb.DiffRequest
+		err := r.decode(&diff)
+		return diff.GetRight(), err
+	}
+	var commit containerdpb.CommitSnapshotRequest
+	err := r.decode(&commit)
+	if err != nil || strings.HasPrefix(commit.GetKey(), unpackKeyPrefix) {
+		return nil, err
 	}
 	dial := func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "unix", socket) }
-	question := slices.Concat(grpccall.String(snapshotterField, commit.Get(snapshotterField)), grpccall.String(mountsKeyField, key))
-	answers, err := grpccall.Call(ctx, dial, mountsMethod, http.Header{namespaceHeader: {r.namespace}}, question)
-	if errors.Is(err, grpccall.ErrNotFound) {
+	client := grpcclient.New[containerdpb.MountsRequest, containerdpb.MountsResponse](ctx, dial, mountsMethod)
+	question := connect.NewRequest(&containerdpb.MountsRequest{Snapshotter: commit.GetSnapshotter(), Key: commit.GetKey()})
+	question.Header().Set(namespaceHeader, r.namespace)
+	answer, err := client.CallUnary(ctx, question)
+	if grpcclient.HasStatus(err, connect.CodeNotFound) {
 		return nil, nil // the commit fails too
 	}
-	for _, answer := range answers {
-		mounts = append(mounts, answer[mountsField]...)
+	if err != nil {
+		return nil, fmt.Errorf("cannot get the mounts of snapshot %s: %w", commit.GetKey(), err)
 	}
-	return mounts, err
+	return answer.Msg.GetMounts(), nil
 }
