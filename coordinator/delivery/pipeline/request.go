@@ -148,23 +148,44 @@ func (d decider) resolve(req Request) (*Plan, error) {
 	if req.Via == promotion.ViaStep || req.Via == promotion.ViaSandbox {
 		return plan, nil
 	}
-	active := v.ActivePromotion(k)
 	for _, p := range v.Promotions(k) {
-		sameTarget := p.Release == plan.Release.ID && p.Restores == plan.request.Restores && p.CurrentSecrets == plan.request.CurrentSecrets
-		// A user's request from before the active promotion is about to be superseded.
-		outdated := active != nil && p.State.Pending() && p.Via != promotion.ViaPipeline && p.Seq < active.Seq && p.Release != active.Release
-		// Only the pipeline's promotion can be taken over. Any other cannot serve a user who needs a different result from it.
-		keptByStep := !plan.request.Automatic && ((p.Automatic && !d.changesNoOrder(plan, p)) || closes(p.Decision.Verdict, policy.GateHistory))
-		keptByRename := req.Via == promotion.ViaDeploy && closes(p.Decision.Verdict, policy.GateRename)
-		differs := p.State.Pending() && p.Via != promotion.ViaPipeline && (keptByStep || keptByRename)
-		same := sameTarget && !outdated && !differs && p.State != promotion.RollingBack
-		// Only the pipeline's request can be taken over, so a waiver for a user's is a new one.
-		lacksWaiver := req.WaiveUnreadable && !p.WaiveUnreadable && p.State.Pending() && p.Via != promotion.ViaPipeline
-		if same && !lacksWaiver && !p.State.Final() && (!req.BreakGlass || p.State.Active() || p.Via == promotion.ViaPipeline || p.BreakGlass && p.Requester == req.User) {
+		if d.repeats(plan, p) {
 			plan.Open = p
 		}
 	}
 	return plan, nil
+}
+
+// repeats reports whether an existing promotion serves the request of a plan, so that no new one is needed.
+func (d decider) repeats(plan *Plan, p *promotion.Promotion) bool {
+	req := plan.request
+	sameTarget := p.Release == req.Release && p.Restores == req.Restores && p.CurrentSecrets == req.CurrentSecrets
+	switch {
+	case !sameTarget, p.State.Final(), p.State == promotion.RollingBack:
+		return false
+	case p.State.Active():
+		return true
+	case p.Via == promotion.ViaPipeline: // a user can take it over
+		return true
+	}
+
+	// No other pending promotion can be taken over, so it cannot serve a user who needs a different result from it.
+	active := d.v.ActivePromotion(req.Key)
+	var (
+		aboutToBeSuperseded = active != nil && p.Seq < active.Seq && p.Release != active.Release
+		byUser              = !req.Automatic
+		needsUsersOrder     = byUser && p.Automatic && !d.changesNoOrder(plan, p)
+		heldByHistory       = byUser && closes(p.Decision.Verdict, policy.GateHistory)
+		heldByRename        = req.Via == promotion.ViaDeploy && closes(p.Decision.Verdict, policy.GateRename)
+		lacksWaiver         = req.WaiveUnreadable && !p.WaiveUnreadable
+		hasOwnBreakGlass    = p.BreakGlass && p.Requester == req.Requester
+		lacksBreakGlass     = req.BreakGlass && !hasOwnBreakGlass
+	)
+	switch {
+	case aboutToBeSuperseded, needsUsersOrder, heldByHistory, heldByRename, lacksWaiver, lacksBreakGlass:
+		return false
+	}
+	return true
 }
 
 // newestReady returns the newest release that is verified in the environments before a key.
