@@ -2,6 +2,7 @@ package checkout
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -14,18 +15,11 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/klauspost/compress/zstd"
-
 	"github.com/slipway-ci/slipway/agent/runs/filetimes"
 	"github.com/slipway-ci/slipway/agent/runs/preparation"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
-)
-
-// These limits bound the cost of a malicious source archive.
-const (
-	maxArchiveBytes = 8 << 30
-	maxArchiveFiles = 1_000_000
+	"github.com/slipway-ci/slipway/shared/runs/sourcearchive"
 )
 
 // archived is the suffix of a cached source archive. It is stored and evicted like a mirror.
@@ -131,12 +125,12 @@ func save(name string, in io.Reader, want string) error {
 	}
 	defer out.Close()
 	sum := sha256.New()
-	n, err := io.Copy(io.MultiWriter(out, sum), io.LimitReader(in, maxArchiveBytes+1))
+	n, err := io.Copy(io.MultiWriter(out, sum), io.LimitReader(in, sourcearchive.MaxBytes+1))
 	if err != nil {
 		return err
 	}
-	if n > maxArchiveBytes {
-		return ci.Errorf(ci.Invalid, "the source archive has more than %d bytes: add large files to .gitignore", int64(maxArchiveBytes))
+	if n > sourcearchive.MaxBytes {
+		return ci.Errorf(ci.Invalid, "the source archive has more than %d bytes: add large files to .gitignore", int64(sourcearchive.MaxBytes))
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != want {
 		return ci.Errorf(ci.Invalid, "the source archive has sha256 %s, not %s: send it again", got, want)
@@ -144,35 +138,26 @@ func save(name string, in io.Reader, want string) error {
 	return out.Sync()
 }
 
-func extract(ctx context.Context, root *os.Root, r io.Reader, wanted func(*tar.Header) bool) (int, error) {
-	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(256<<20))
+func extract(ctx context.Context, root *os.Root, packed io.Reader, wanted func(*tar.Header) bool) (files int, _ error) {
+	archive, err := sourcearchive.NewReader(packed, sourcearchive.Limits{})
 	if err != nil {
 		return 0, err
 	}
-	defer z.Close()
-	in := tar.NewReader(z)
-	left := int64(maxArchiveBytes)
-	for n := 0; ; n++ {
-		h, err := in.Next()
-		if errors.Is(err, io.EOF) {
-			return n, nil
+	defer archive.Close()
+	for h, err := range archive.All() {
+		err = cmp.Or(err, ctx.Err())
+		if err != nil {
+			return files, err
+		}
+		if wanted(h) {
+			err = extractOne(root, archive, h)
 		}
 		if err != nil {
-			return n, err
+			return files, fmt.Errorf("%s: %w", h.Name, err)
 		}
-		if left -= h.Size; left < 0 || n >= maxArchiveFiles {
-			return n, fmt.Errorf("it holds more than %d bytes or %d files", int64(maxArchiveBytes), maxArchiveFiles)
-		}
-		if err := ctx.Err(); err != nil {
-			return n, err
-		}
-		if !wanted(h) {
-			continue
-		}
-		if err := extractOne(root, in, h); err != nil {
-			return n, fmt.Errorf("%s: %w", h.Name, err)
-		}
+		files++
 	}
+	return files, nil
 }
 
 func extractOne(root *os.Root, in io.Reader, h *tar.Header) error {

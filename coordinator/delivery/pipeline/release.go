@@ -7,14 +7,11 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"path"
 	"slices"
 	"strings"
-
-	"github.com/klauspost/compress/zstd"
 
 	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/builds/provenance"
@@ -26,6 +23,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/runs/sourcearchive"
 	"github.com/slipway-ci/slipway/shared/service"
 	"github.com/slipway-ci/slipway/shared/spec"
 	"github.com/slipway-ci/slipway/shared/workflow/expr"
@@ -118,24 +116,26 @@ func (s *Service) readArchive(ctx context.Context, key string, names ...string) 
 		return nil, err
 	}
 	defer func() { _ = body.Close() }()
-	z, err := zstd.NewReader(body, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(256<<20))
+	archive, err := sourcearchive.NewReader(body, sourcearchive.Limits{Unpacked: maxArchiveScan})
 	if err != nil {
 		return nil, err
 	}
-	defer z.Close()
+	defer archive.Close()
+	const limit = max(service.MaxFileSize, service.MaxContentSize) + 1 // the caller reports the excess
 	files := map[string][]byte{}
-	for in := tar.NewReader(io.LimitReader(z, maxArchiveScan)); len(files) < len(names); {
-		h, err := in.Next()
-		switch {
-		case errors.Is(err, io.EOF):
-			return files, nil
-		case err != nil:
+	for h, err := range archive.All() {
+		if err != nil {
 			return nil, err
-		case h.Typeflag == tar.TypeReg && slices.Contains(names, path.Clean(h.Name)):
-			limit := int64(max(service.MaxFileSize, service.MaxContentSize)) + 1 // the caller reports the excess
-			if files[path.Clean(h.Name)], err = io.ReadAll(io.LimitReader(in, limit)); err != nil {
+		}
+		name := path.Clean(h.Name)
+		if h.Typeflag == tar.TypeReg && slices.Contains(names, name) {
+			files[name], err = io.ReadAll(io.LimitReader(archive, limit))
+			if err != nil {
 				return nil, err
 			}
+		}
+		if len(files) == len(names) {
+			break
 		}
 	}
 	return files, nil

@@ -25,7 +25,7 @@ type Copier interface {
 	// Mirror returns a copy of a repository's branches and tags, and of commit unless that is empty.
 	// It contacts the server only if it has no copy or refresh is set.
 	Mirror(ctx context.Context, repo, commit string, refresh bool) (Copy, error)
-	// Import returns a repository in which ref names a commit with the files of a tar archive, and its history if it has one. It calls
+	// Import returns a repository in which ref names a commit with the files of a source archive, and its history if it has one. It calls
 	// open only for a key and ref that it has not seen. The same archive gives the same commit on every host.
 	Import(ctx context.Context, key, ref string, open func() (io.ReadCloser, error)) (Copy, error)
 	// ForCopy returns a client that reads the commits of a copy, whichever repository a call names.

@@ -5,15 +5,11 @@ import (
 	"context"
 	"io"
 
-	"github.com/klauspost/compress/zstd"
-
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
-
-const maxDecoderMemory = 256 << 20
 
 // Source has the uploads below Root, and the plain git driver that copies them.
 type Source struct {
@@ -38,33 +34,9 @@ func (s Source) Open(ctx context.Context, tenant ci.TenantID, src ci.Source) (fo
 		return nil, nil, err
 	}
 	key := logpath.Source(s.Root, tenant, src.Archive)
-	local, err := git.Import(ctx, key, Ref(src), func() (io.ReadCloser, error) { return s.unpack(ctx, key) })
+	local, err := git.Import(ctx, key, Ref(src), func() (io.ReadCloser, error) { return s.Bucket.Get(ctx, key, 0, -1) })
 	if err != nil {
 		return nil, nil, err
 	}
 	return local, git.ForCopy(local), nil
-}
-
-func (s Source) unpack(ctx context.Context, key string) (io.ReadCloser, error) {
-	object, err := s.Bucket.Get(ctx, key, 0, -1)
-	if err != nil {
-		return nil, err
-	}
-	z, err := zstd.NewReader(object, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxDecoderMemory))
-	if err != nil {
-		object.Close()
-		return nil, err
-	}
-	return unpacked{z, object}, nil
-}
-
-type unpacked struct {
-	*zstd.Decoder
-	object io.Closer
-}
-
-// Close implements io.Closer.
-func (u unpacked) Close() error {
-	u.Decoder.Close()
-	return u.object.Close()
 }

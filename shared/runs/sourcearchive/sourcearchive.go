@@ -1,4 +1,4 @@
-// Package sourcearchive defines how an uploaded work tree carries its repository.
+// Package sourcearchive reads an uploaded work tree within limits, and defines how it carries its repository.
 package sourcearchive
 
 // CommitRecord is a PAX record of an archive's first entry, the directory .git. It names the commit that has

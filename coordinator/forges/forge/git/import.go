@@ -19,8 +19,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/runs/sourcearchive"
 )
 
-const maxImportFiles = 1_000_000
-
 func (c *client) Import(ctx context.Context, key, ref string, open func() (io.ReadCloser, error)) (forge.Copy, error) {
 	if !forge.IsRef(ref) {
 		return nil, fmt.Errorf("%w: %q is not a full ref name", forge.ErrInvalid, ref)
@@ -31,10 +29,14 @@ func (c *client) Import(ctx context.Context, key, ref string, open func() (io.Re
 			return err
 		}
 		defer archive.Close()
-		entries := tar.NewReader(archive)
+		entries, err := sourcearchive.NewReader(archive, sourcearchive.Limits{})
+		if err != nil {
+			return unreadable(err)
+		}
+		defer entries.Close()
 		first, err := entries.Next()
 		if err != nil && !errors.Is(err, io.EOF) {
-			return fmt.Errorf("cannot read the archive: %w", err)
+			return unreadable(err)
 		}
 		commit := cmp.Or(first, &tar.Header{}).PAXRecords[sourcearchive.CommitRecord]
 		if commit != "" && !forge.IsCommit(commit) {
@@ -55,8 +57,16 @@ func (c *client) Import(ctx context.Context, key, ref string, open func() (io.Re
 	})
 }
 
+// unreadable explains an error of the archive's reader.
+func unreadable(err error) error {
+	if errors.Is(err, sourcearchive.ErrTooLarge) {
+		return fmt.Errorf("the archive is %w: %w", forge.ErrTooLarge, err)
+	}
+	return fmt.Errorf("cannot read the archive: %w", err)
+}
+
 // importFiles makes one commit of the files of an archive without a history. first is its current entry, or nil.
-func (dir localCopy) importFiles(ctx context.Context, archive *tar.Reader, first *tar.Header, ref string) error {
+func (dir localCopy) importFiles(ctx context.Context, archive *sourcearchive.Reader, first *tar.Header, ref string) error {
 	var g errgroup.Group
 	commands, w := io.Pipe()
 	g.Go(func() error {
@@ -73,7 +83,7 @@ func (dir localCopy) importFiles(ctx context.Context, archive *tar.Reader, first
 }
 
 // writeImport turns an archive into the input of git fast-import.
-func writeImport(w io.Writer, archive *tar.Reader, first *tar.Header, ref string) error {
+func writeImport(w io.Writer, archive *sourcearchive.Reader, first *tar.Header, ref string) error {
 	const message = "Uploaded work tree\n"
 	out, left := bufio.NewWriter(w), int64(maxCopySize)
 	fmt.Fprintf(out, "commit %s\ncommitter Slipway <slipway@localhost> 946684800 +0000\ndata %d\n%s", ref, len(message), message)
@@ -88,10 +98,10 @@ func writeImport(w io.Writer, archive *tar.Reader, first *tar.Header, ref string
 			return out.Flush()
 		}
 		if err != nil {
-			return fmt.Errorf("cannot read the archive: %w", err)
+			return unreadable(err)
 		}
-		if left -= h.Size; left < 0 || files > maxImportFiles {
-			return fmt.Errorf("the archive is %w: the maximum is %d MiB in %d files", forge.ErrTooLarge, maxCopySize>>20, maxImportFiles)
+		if left -= h.Size; left < 0 {
+			return fmt.Errorf("the archive is %w: the maximum is %d MiB", forge.ErrTooLarge, maxCopySize>>20)
 		}
 		name, mode, size, content := path.Clean(h.Name), "100644", h.Size, io.Reader(archive)
 		switch {

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
+	"github.com/slipway-ci/slipway/shared/runs/sourcearchive"
 )
 
 // maxRefsSize limits the files packed-refs and shallow of an archive.
@@ -21,12 +22,12 @@ const maxRefsSize = 32 << 20
 
 // importHistory reads the directory .git at the start of an archive, and points ref at commit. It takes only objects,
 // refs and the limits of a shallow clone: a configuration or a hook would run the uploader's commands here.
-func (dir localCopy) importHistory(ctx context.Context, archive *tar.Reader, ref, commit string) error {
+func (dir localCopy) importHistory(ctx context.Context, archive *sourcearchive.Reader, ref, commit string) error {
 	var packedRefs, shallow string
 	for left := int64(maxCopySize); ; {
 		h, err := archive.Next()
 		if err != nil && !errors.Is(err, io.EOF) {
-			return fmt.Errorf("cannot read the archive: %w", err)
+			return unreadable(err)
 		}
 		if err != nil || !strings.HasPrefix(h.Name, ".git/") {
 			break
@@ -55,7 +56,7 @@ func (dir localCopy) importHistory(ctx context.Context, archive *tar.Reader, ref
 	return err
 }
 
-func readRefsFile(archive *tar.Reader, h *tar.Header) (string, error) {
+func readRefsFile(archive *sourcearchive.Reader, h *tar.Header) (string, error) {
 	if h.Size > maxRefsSize {
 		return "", fmt.Errorf("%s is %w: the maximum is %d MiB", h.Name, forge.ErrTooLarge, maxRefsSize>>20)
 	}

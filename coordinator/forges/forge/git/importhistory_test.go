@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klauspost/compress/zstd"
+
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/shared/runs/sourcearchive"
 )
@@ -38,14 +40,18 @@ func TestImportRefusesAWrongHistory(t *testing.T) {
 		"shallow has other text":  {commit, ".git/shallow", "--help"},
 	} {
 		var archive bytes.Buffer
-		w := tar.NewWriter(&archive)
-		err := errors.Join(
+		z, err := zstd.NewWriter(&archive)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w := tar.NewWriter(z)
+		err = errors.Join(
 			w.WriteHeader(&tar.Header{Name: ".git", Typeflag: tar.TypeDir, PAXRecords: map[string]string{sourcearchive.CommitRecord: c.commit}}),
 			w.WriteHeader(&tar.Header{Name: c.file, Size: int64(len(c.text))}))
 		_, failure := io.WriteString(w, c.text)
 		cache := t.TempDir()
 		client, invalid := New(forge.Config{CacheDir: cache})
-		err = errors.Join(err, failure, invalid, w.Close())
+		err = errors.Join(err, failure, invalid, w.Close(), z.Close())
 		if err != nil {
 			t.Fatal(err)
 		}
