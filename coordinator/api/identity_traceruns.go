@@ -11,6 +11,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/runs/results"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/testreport"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -73,7 +74,7 @@ func (a *API) testEvents(ctx context.Context, runs []*ci.Run) (events []*pb.Trac
 		if !slices.ContainsFunc(r.Def.Artifacts, func(a ci.ArtifactSpec) bool { return a.Report() == ci.ReportJUnit }) {
 			continue
 		}
-		list := testList{req: &pb.ListTestsRequest{Result: results.Failed}, res: &pb.ListTestsResponse{}, flaky: flaky}
+		list := testList{req: &pb.ListTestsRequest{Result: testreport.Failed}, res: &pb.ListTestsResponse{}, flaky: flaky}
 		list.add(r, a.cfg.Caller(ctx).hidesReport(r))
 		var failed []string
 		for _, item := range list.failed {

@@ -16,6 +16,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/lazyregexp"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/paging"
+	"github.com/slipway-ci/slipway/shared/runs/testreport"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -53,7 +54,7 @@ func (s resultService) ListTests(ctx context.Context, req *pb.ListTestsRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Contains([]string{"", results.Passed, results.Failed, results.Skipped, resultFlaky, shardplan.Missing}, req.GetResult()) {
+	if !slices.Contains([]string{"", testreport.Passed, testreport.Failed, testreport.Skipped, resultFlaky, shardplan.Missing}, req.GetResult()) {
 		return nil, ci.FieldErrorf(ci.Invalid, "result", "there is no test result %q; use passed, failed, skipped, flaky or missing", req.GetResult())
 	}
 	res := &pb.ListTestsResponse{}
@@ -161,7 +162,7 @@ func (s resultService) testAttempt(ctx context.Context, r *results.Report) *pb.T
 type testList struct {
 	req   *pb.ListTestsRequest
 	res   *pb.ListTestsResponse
-	flaky func(*results.Report, *results.Test) bool
+	flaky func(*results.Report, *testreport.Test) bool
 	name  string
 
 	reports                  []*results.Report
@@ -170,7 +171,7 @@ type testList struct {
 
 type listedTest struct {
 	report *results.Report
-	test   *results.Test
+	test   *testreport.Test
 }
 
 // count sets the totals of the added reports.
@@ -196,7 +197,7 @@ func (l *testList) add(r *results.Report, hidden bool) {
 		if flaky {
 			group = &l.unstable
 		}
-		if t.Result == results.Failed {
+		if t.Result == testreport.Failed {
 			group = &l.failed
 		}
 		if (want == "" || want == t.Result || want == resultFlaky && flaky) && (l.name == "" || strings.Contains(strings.ToLower(t.Suite+" "+t.Name), l.name)) {

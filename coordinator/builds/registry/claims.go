@@ -86,12 +86,13 @@ func (p repository) pin(ctx context.Context, d digest.Digest) error {
 	if err := p.awaitSweeps(ctx, d); err != nil {
 		return err
 	}
-	p.pinned.put(p.prefix+key, true, 0)
+	p.pinned.Put(p.prefix+key, struct{}{}, cacheEntryBytes+len(p.prefix)+len(key))
 	return nil
 }
 
 func (p repository) isPinned(d digest.Digest) bool {
-	return p.pinned.get(p.prefix+p.markKey(dirPins, d)) != nil
+	_, pinned := p.pinned.Get(p.prefix + p.markKey(dirPins, d))
+	return pinned
 }
 
 // announcement is the content of a claim or a sweep.

@@ -146,12 +146,13 @@ func loadCached[T any](ctx context.Context, s space, dir string, load func(conte
 	}
 	return readAll(ctx, objects, func(ctx context.Context, o objectstore.Object) (T, error) {
 		version := s.prefix + o.Key + o.ETag
-		if value, ok := s.records.get(version).(T); ok {
+		cached, _ := s.records.Get(version)
+		if value, ok := cached.(T); ok {
 			return value, nil
 		}
 		value, size, err := load(ctx, o.Key)
 		if err == nil && o.ETag != "" {
-			s.records.put(version, value, size)
+			s.records.Offer(version, value, cacheEntryBytes+len(version)+size)
 		}
 		return value, err
 	})

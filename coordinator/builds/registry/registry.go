@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/memcache"
 	"github.com/slipway-ci/slipway/coordinator/cluster/historylimit"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/metric"
@@ -70,9 +71,9 @@ type Registry struct {
 	cfg     Config
 	metrics *metrics
 	// records caches parsed objects for listings and garbage collection.
-	records cache
+	records *memcache.Cache[string, any]
 	// pinned remembers the pins that this coordinator has written.
-	pinned cache
+	pinned *memcache.Cache[string, struct{}]
 
 	mu       sync.Mutex
 	accounts map[string]*account // by prefix
@@ -82,7 +83,11 @@ type Registry struct {
 func New(cfg Config) *Registry {
 	cfg.Quota = cmp.Or(cfg.Quota, DefaultQuota)
 	cfg.Retention = cmp.Or(cfg.Retention, DefaultRetention)
-	g := &Registry{cfg: cfg, accounts: map[string]*account{}}
+	g := &Registry{
+		cfg: cfg, accounts: map[string]*account{},
+		records: memcache.New[string, any](historylimit.Bytes(maxCacheBytes)),
+		pinned:  memcache.New[string, struct{}](historylimit.Bytes(maxCacheBytes)),
+	}
 	g.metrics = newMetrics(g)
 	return g
 }
@@ -110,28 +115,9 @@ func detached(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 }
 
-// maxCacheBytes bounds each cache.
-const maxCacheBytes = 32 << 20
-
-// cache holds values that never change. It starts again when it is full.
-type cache struct {
-	mu     sync.Mutex
-	values map[string]any
-	bytes  int
-}
-
-func (c *cache) get(key string) any {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.values[key]
-}
-
-func (c *cache) put(key string, value any, size int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.values == nil || c.bytes > historylimit.Bytes(maxCacheBytes) {
-		c.values, c.bytes = map[string]any{}, 0
-	}
-	c.values[key] = value
-	c.bytes += len(key) + size
-}
+const (
+	// maxCacheBytes bounds each cache.
+	maxCacheBytes = 32 << 20
+	// cacheEntryBytes is what a cache needs for an entry besides its key and value.
+	cacheEntryBytes = 128
+)

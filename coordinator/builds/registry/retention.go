@@ -28,7 +28,7 @@ func (s space) endRetention(ctx context.Context, inv *inventory, roots []image, 
 		keys = append(keys, rule.pins(inv, root)...)
 	}
 	for _, key := range keys {
-		s.pinned.put(s.prefix+key, nil, 0)
+		s.pinned.Delete(s.prefix + key)
 	}
 	s.account(s).allowReclaim()
 	return s.delete(ctx, keys...)

@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/runs/shardplan"
 	"github.com/slipway-ci/slipway/coordinator/runs/testcount"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/testreport"
 )
 
 const (
@@ -67,7 +68,7 @@ func (g *gatherer) findings(ctx context.Context, r *ci.Run, workflowFile string)
 // digest collects the entries of a run's findings.
 type digest struct {
 	workflowFile string
-	flaky        func(*results.Report, *results.Test) bool
+	flaky        func(*results.Report, *testreport.Test) bool
 
 	counts                                       testcount.Totals
 	failed, unstable, lint, notes, problems, hid list
@@ -124,11 +125,11 @@ func (d *digest) tests(r *results.Report) {
 		if flaky {
 			label = " (flaky)"
 		}
-		if r.MayHoldSecrets() || !flaky && t.Result != results.Failed {
+		if r.MayHoldSecrets() || !flaky && t.Result != testreport.Failed {
 			continue
 		}
 		name := strings.TrimSpace(t.Suite + " " + t.Name)
-		if t.Result != results.Failed {
+		if t.Result != testreport.Failed {
 			d.unstable.add(func() string { return fmt.Sprintf("- %s in %s\n", code(name), code(r.Step.ID)) })
 			continue
 		}
@@ -171,7 +172,7 @@ func (d *digest) annotation(step string, a *results.Annotation) {
 		return fmt.Sprintf("- %s: %s\n", a.Level, code(fmt.Sprintf("%s:%d: %s", a.File, a.Line, message)))
 	})
 	if inRepo(a.File) {
-		d.mark(forge.Annotation{Path: a.File, Line: a.Line, Column: a.Column, Message: cmp.Or(message, a.Level), Warning: a.Level != results.LevelError})
+		d.mark(forge.Annotation{Path: a.File, Line: a.Line, Column: a.Column, Message: cmp.Or(message, a.Level), Warning: a.Level != testreport.LevelError})
 	}
 }
 

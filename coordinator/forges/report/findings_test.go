@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/runs/shardplan"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/testreport"
 )
 
 // reported renders a failed run whose only step has one attempt for each content.
@@ -30,13 +31,13 @@ func reported(def ci.Step, contents ...results.Content) forge.Status {
 }
 
 var someFindings = results.Content{
-	Tests: []results.Test{
-		{Suite: "cart", Name: "@team adds", Result: results.Failed, Message: "hush", Details: "```\n<img src=x>"},
-		{Name: "located", Result: results.Failed, File: "a_test.py", Line: 9},
-		{Name: "racy", Result: results.Passed},
+	Tests: []testreport.Test{
+		{Suite: "cart", Name: "@team adds", Result: testreport.Failed, Message: "hush", Details: "```\n<img src=x>"},
+		{Name: "located", Result: testreport.Failed, File: "a_test.py", Line: 9},
+		{Name: "racy", Result: testreport.Passed},
 	},
 	Annotations: []results.Annotation{
-		{Format: ci.ReportCheckstyle, Level: results.LevelWarning, File: "a.go", Line: 3, Message: "hush", Rule: "vet"},
+		{Format: ci.ReportCheckstyle, Level: testreport.LevelWarning, File: "a.go", Line: 3, Message: "hush", Rule: "vet"},
 		{Format: ci.ReportMarkdown, File: "note.md", Message: "# hush"},
 	},
 	Problems: []results.Problem{{Message: "no file matches x.xml"}},
@@ -44,7 +45,7 @@ var someFindings = results.Content{
 
 func TestFindings(t *testing.T) {
 	t.Parallel()
-	s := reported(ci.Step{ID: "unit", Line: 4}, results.Content{Tests: []results.Test{{Name: "racy", Result: results.Failed}}}, someFindings)
+	s := reported(ci.Step{ID: "unit", Line: 4}, results.Content{Tests: []testreport.Test{{Name: "racy", Result: testreport.Failed}}}, someFindings)
 	for _, want := range []string{
 		"**Tests:** 2 failed, 1 passed, 1 flaky", "`cart @team adds` in `unit`\n\n````text\nhush\n```\n<img src=x>\n````\n", "this time**\n\n- `racy`",
 		"- warning: `a.go:3: hush (vet)`", "```text\n# hush\n```", "no file matches x.xml",
@@ -74,7 +75,7 @@ func TestFindingsAreLimited(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("x", 8<<10)
 	s := reported(ci.Step{ID: "unit"}, results.Content{
-		Tests:       slices.Repeat([]results.Test{{Name: "a", Result: results.Failed, Details: long}}, 100),
+		Tests:       slices.Repeat([]testreport.Test{{Name: "a", Result: testreport.Failed, Details: long}}, 100),
 		Annotations: slices.Repeat([]results.Annotation{{Format: ci.ReportText, Message: long}}, 100),
 	})
 	if len(s.Summary) > maxFindings+1<<10 || len(s.Annotations) != maxMarks || !strings.Contains(s.Summary, "90 more") {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/memcache"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
@@ -45,7 +46,7 @@ func TestFollowWithoutTheBucket(t *testing.T) {
 		b.want(Query{Limit: 100}, "0-19 next 20 end false")
 
 		b.put(b.log.Path.Chunk(1), []byte("no zstd"))
-		b.reader.chunks = chunkCache{}
+		b.reader.chunks = memcache.New[string, *chunk](cacheBytes)
 		if p, err := b.reader.Read(t.Context(), b.log, Query{Limit: 100}); err == nil {
 			t.Errorf("the bucket answers, with a chunk that is broken: got %+v", p)
 		}

@@ -26,11 +26,15 @@ func cachedAfterReading(t *testing.T, chunks, recordsPerChunk int, indexed bool)
 	if page.Next != int64(len(b.all)) {
 		t.Fatalf("read %d records, want %d", page.Next, len(b.all))
 	}
-	retained := 0
-	for _, c := range b.reader.chunks.byKey {
-		retained += cap(c.text)
+	retained, counted := 0, 0
+	for n := range chunks + 1 {
+		c, ok := b.reader.chunks.Get(b.log.Path.Chunk(n))
+		if ok {
+			retained += cap(c.text)
+			counted += c.size()
+		}
 	}
-	if counted := b.reader.chunks.bytes; counted < retained {
+	if counted < retained {
 		t.Errorf("the cache counts %d bytes, but retains %d", counted, retained)
 	}
 	return retained

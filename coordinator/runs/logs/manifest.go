@@ -2,8 +2,6 @@ package logs
 
 import (
 	"context"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
@@ -12,29 +10,16 @@ import (
 // Every page of a directory download needs the manifest, so the latest few are cached.
 const maxManifests = 4
 
-type manifestCache struct {
-	mu      sync.Mutex
-	entries []cachedManifest // oldest first
-}
-
-type cachedManifest struct {
-	key, digest string
-	manifest    *logpath.Manifest
-}
+type manifestKey struct{ object, digest string }
 
 // Manifest returns the manifest of an attempt's artifacts, verified against digest. The caller
 // must not modify it. The error is ci.NotFound if the attempt has none.
 func (r *Reader) Manifest(ctx context.Context, p logpath.Path, digest string) (*logpath.Manifest, error) {
-	c, key := &r.manifests, p.Manifest()
-	c.mu.Lock()
-	cached := c.entries
-	c.mu.Unlock()
-	for _, e := range cached {
-		if e.key == key && e.digest == digest {
-			return e.manifest, nil
-		}
+	key := manifestKey{p.Manifest(), digest}
+	if m, ok := r.manifests.Get(key); ok {
+		return m, nil
 	}
-	body, err := r.cfg.Bucket.Get(ctx, key, 0, -1)
+	body, err := r.cfg.Bucket.Get(ctx, key.object, 0, -1)
 	if err != nil {
 		return nil, err
 	}
@@ -43,9 +28,7 @@ func (r *Reader) Manifest(ctx context.Context, p logpath.Path, digest string) (*
 	if err != nil {
 		return nil, err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.entries = slices.Concat(c.entries[max(0, len(c.entries)+1-maxManifests):], []cachedManifest{{key, digest, m}})
+	r.manifests.Put(key, m, 1)
 	return m, nil
 }
 

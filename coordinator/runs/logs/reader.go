@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/memcache"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
@@ -47,16 +48,22 @@ type Config struct {
 
 // Reader reads logs. It is safe for concurrent use.
 type Reader struct {
-	cfg       Config
-	chunks    chunkCache
-	manifests manifestCache
+	cfg Config
+	// chunks are by key. A chunk changes once at most: an agent that is killed before
+	// it has noted one puts it again, with what came since.
+	chunks    *memcache.Cache[string, *chunk]
+	manifests *memcache.Cache[manifestKey, *logpath.Manifest]
 	unpackers sync.Pool
 	reads     chan struct{}
 }
 
 // New returns a reader.
 func New(cfg Config) *Reader {
-	return &Reader{cfg: cfg, unpackers: sync.Pool{New: newUnpacker}, reads: make(chan struct{}, maxReads)}
+	return &Reader{
+		cfg: cfg, unpackers: sync.Pool{New: newUnpacker}, reads: make(chan struct{}, maxReads),
+		chunks:    memcache.New[string, *chunk](cacheBytes),
+		manifests: memcache.New[manifestKey, *logpath.Manifest](maxManifests),
+	}
 }
 
 // Log names one attempt's log.

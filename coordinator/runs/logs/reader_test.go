@@ -14,6 +14,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/slipway-ci/slipway/coordinator/base/memcache"
 	"github.com/slipway-ci/slipway/shared/base/needs"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
@@ -330,9 +331,9 @@ func TestReaderOfALongLogCachesOneChunk(t *testing.T) {
 	var page Page
 	for !page.End {
 		page = b.read(Query{From: page.Next, Limit: 2})
-		cached := b.reader.chunks.order
-		if len(cached) > 1 {
-			t.Fatalf("after record %d the cache has %v, want at most one chunk", page.Next, cached)
+		cached := b.reader.chunks.Len()
+		if cached > 1 {
+			t.Fatalf("after record %d the cache has %d chunks, want at most one", page.Next, cached)
 		}
 	}
 	if page.Next != chunks*recordsPerChunk {
@@ -360,7 +361,7 @@ func TestOddObjects(t *testing.T) {
 		if _, err := b.reader.Read(t.Context(), b.log, Query{Limit: 1}); err == nil {
 			t.Errorf("%s: no error", name)
 		}
-		b.reader.chunks = chunkCache{}
+		b.reader.chunks = memcache.New[string, *chunk](cacheBytes)
 	}
 	for _, data := range []string{"{", `{"chunks":[` + strings.Repeat("{},", maxValues+1) + `{}]}`} {
 		b.put(b.log.Path.Index(), []byte(data))
@@ -395,22 +396,22 @@ func TestStatusAndArtifact(t *testing.T) {
 
 func TestChunkCacheStaysSmall(t *testing.T) {
 	t.Parallel()
-	var c chunkCache
+	c := New(Config{}).chunks
 	big := bytes.Repeat([]byte("x\n"), cacheBytes/8)
 	for i := range 4 {
 		ch, err := newChunk(big)
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.put(fmt.Sprint(i), ch)
-		if c.bytes > cacheBytes || len(c.order) != len(c.byKey) {
-			t.Fatalf("%d bytes in %d of %d", c.bytes, len(c.order), len(c.byKey))
+		c.Put(fmt.Sprint(i), ch, ch.size())
+		if c.Len()*ch.size() > cacheBytes {
+			t.Fatalf("the cache has %d chunks of %d bytes", c.Len(), ch.size())
 		}
-		if c.get(fmt.Sprint(i)) == nil {
+		if _, ok := c.Get(fmt.Sprint(i)); !ok {
 			t.Fatalf("chunk %d was dropped at once", i)
 		}
 	}
-	if c.get("0") != nil {
+	if _, ok := c.Get("0"); ok {
 		t.Error("the oldest chunk was kept")
 	}
 }

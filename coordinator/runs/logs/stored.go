@@ -80,7 +80,7 @@ func (r *Reader) stored(ctx context.Context, p logpath.Path, whole ci.LogManifes
 		}
 		before := textSize(logpath.Chunk{Bytes: index.Chunks[i].Byte, Lines: index.Chunks[i].Line})
 		if before+int64(c.size()) > maxPassedBytes && i+1 < len(index.Chunks) {
-			r.chunks.forget(p.Chunk(index.Chunks[i].N))
+			r.chunks.Delete(p.Chunk(index.Chunks[i].N))
 		}
 	}
 	n, line := 1, int64(0)
@@ -90,7 +90,7 @@ func (r *Reader) stored(ctx context.Context, p logpath.Path, whole ci.LogManifes
 	for ; !index.Complete; n++ {
 		c, err := r.chunk(ctx, p, n, 1<<20)
 		if ci.KindOf(err) == ci.NotFound && n > whole.Chunks {
-			r.chunks.forget(p.Chunk(n - 1)) // the last one may be put again
+			r.chunks.Delete(p.Chunk(n - 1)) // the last one may be put again
 			break
 		}
 		if ci.KindOf(err) == ci.NotFound {
@@ -186,7 +186,7 @@ func (r *Reader) indexed(ctx context.Context, p logpath.Path, want logpath.Chunk
 	if err != nil || int64(c.len()) == want.Lines {
 		return c, err
 	}
-	r.chunks.forget(p.Chunk(want.N))
+	r.chunks.Delete(p.Chunk(want.N))
 	return r.chunk(ctx, p, want.N, textSize(want))
 }
 
@@ -194,7 +194,7 @@ func (r *Reader) indexed(ctx context.Context, p logpath.Path, want logpath.Chunk
 // ci.NotFound when there is none.
 func (r *Reader) chunk(ctx context.Context, p logpath.Path, n int, size int64) (*chunk, error) {
 	key := p.Chunk(n)
-	if c := r.chunks.get(key); c != nil {
+	if c, ok := r.chunks.Get(key); ok {
 		return c, nil
 	}
 	body, err := r.cfg.Bucket.Get(ctx, key, 0, -1)
@@ -205,7 +205,8 @@ func (r *Reader) chunk(ctx context.Context, p logpath.Path, n int, size int64) (
 	z := r.unpackers.Get().(*zstd.Decoder)
 	defer r.unpackers.Put(z)
 	defer func() { _ = z.Reset(nil) }() // lets go of the body
-	r.chunks.reserve(int(size))
+	// Evicting afterwards would keep one chunk more in memory, which the garbage collector doubles.
+	r.chunks.Reserve(int(size))
 	text, err := unpack(z, body, size)
 	if err != nil {
 		// Unavailable when the bucket broke off, but not when the chunk itself is broken.
@@ -218,7 +219,7 @@ func (r *Reader) chunk(ctx context.Context, p logpath.Path, n int, size int64) (
 	if err != nil {
 		return nil, ci.Errorf(ci.Internal, "cannot use %s: %w", key, err)
 	}
-	r.chunks.put(key, c)
+	r.chunks.Put(key, c, c.size())
 	return c, nil
 }
 

@@ -1,15 +1,18 @@
 package results
 
-import "github.com/slipway-ci/slipway/shared/ci"
+import (
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/testreport"
+)
 
 // testName is all that identifies a test between reports. The order of tests that share it can change, and so can their shards.
 type testName struct{ suite, name string }
 
-func (t *Test) name() testName { return testName{t.Suite, t.Name} }
+func nameOf(t *testreport.Test) testName { return testName{t.Suite, t.Name} }
 
 // Flakes finds the tests that failed in one attempt and passed in another with the same
 // code, step and parameters, in any shard. A test that fails in only one matrix combination is not flaky.
-func Flakes(reports []*Report) func(*Report, *Test) bool {
+func Flakes(reports []*Report) func(*Report, *testreport.Test) bool {
 	groups := map[string][]*Report{}
 	for _, r := range reports {
 		key := r.setup()
@@ -22,8 +25,8 @@ func Flakes(reports []*Report) func(*Report, *Test) bool {
 			flaky[r] = names
 		}
 	}
-	return func(r *Report, t *Test) bool {
-		return t.Flaky || (t.Result != Skipped && flaky[r][t.name()])
+	return func(r *Report, t *testreport.Test) bool {
+		return t.Flaky || (t.Result != testreport.Skipped && flaky[r][nameOf(t)])
 	}
 }
 
@@ -34,8 +37,8 @@ func flakyNames(group []*Report) map[testName]bool {
 	for _, r := range group {
 		runs[r.Run.ID] = append(runs[r.Run.ID], r)
 		for i := range r.Tests {
-			if r.Tests[i].Result == Failed {
-				failed[r.Tests[i].name()] = true
+			if r.Tests[i].Result == testreport.Failed {
+				failed[nameOf(&r.Tests[i])] = true
 			}
 		}
 	}
@@ -84,8 +87,8 @@ func tallyAttempt(r *Report, wanted map[testName]bool) tallies {
 	hasFailed := map[testID]bool{}
 	for i := range r.Tests {
 		t := &r.Tests[i]
-		if t.Result != Skipped && wanted[t.name()] {
-			hasFailed[t.id()] = hasFailed[t.id()] || t.Result == Failed
+		if t.Result != testreport.Skipped && wanted[nameOf(t)] {
+			hasFailed[idOf(t)] = hasFailed[idOf(t)] || t.Result == testreport.Failed
 		}
 	}
 	counts := tallies{}

@@ -76,7 +76,7 @@ func TestNamesakesAreNotReruns(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			xml := fmt.Sprintf(`<testsuites name=%q><testsuite name=%q>%s</testsuite></testsuites>`, c.root, c.suite, c.cases)
 			tests := parsed(ci.ReportJUnit, xml).Tests
-			if len(tests) != 2 || slices.ContainsFunc(tests, func(x Test) bool { return x.Flaky != c.flaky }) {
+			if len(tests) != 2 || slices.ContainsFunc(tests, func(x testreport.Test) bool { return x.Flaky != c.flaky }) {
 				t.Errorf("got %+v", tests)
 			}
 		})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/runs/testreport"
 )
 
 // hasNotes reports whether an attempt may have notes of `slipway step annotate`.
@@ -19,8 +20,8 @@ func hasNotes(def *ci.Step, a *ci.Attempt) bool {
 // note returns the annotation of a Markdown or text file. One in ci.NotesDir has its style in its name.
 func note(file, text string) Annotation {
 	name, styled := strings.CutPrefix(file, ci.NotesDir+"/")
-	a := Annotation{Level: LevelNotice, File: name, Message: text}
-	for _, level := range []string{LevelWarning, LevelError} {
+	a := Annotation{Level: testreport.LevelNotice, File: name, Message: text}
+	for _, level := range []string{testreport.LevelWarning, testreport.LevelError} {
 		if styled && strings.HasSuffix(name, "-"+level+".md") {
 			a.Level = level
 		}

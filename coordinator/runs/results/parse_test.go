@@ -1,7 +1,6 @@
 package results
 
 import (
-	"container/list"
 	"fmt"
 	"runtime"
 	"strings"
@@ -67,7 +66,7 @@ func TestParseJUnit(t *testing.T) {
 	t.Parallel()
 	for name, c := range junitCases {
 		var got []string
-		_, err := parseJUnit([]byte(c.xml), func(x Test) error {
+		_, err := testreport.ParseJUnit([]byte(c.xml), func(x testreport.Test) error {
 			line := fmt.Sprintln(x.Suite, x.Name, x.Result, x.Seconds, x.Message, x.Details)
 			if x.File != "" {
 				line += fmt.Sprintf("%s:%d", x.File, x.Line)
@@ -117,7 +116,7 @@ func TestFlakes(t *testing.T) {
 	report := func(result string, edit func(*Report)) *Report {
 		r := &Report{
 			Run: &ci.Run{ID: ci.RunID(result), Workflow: &ci.Workflow{}, Source: ci.Source{SHA: "a"}}, Def: &ci.Step{}, Step: &ci.StepRun{}, Attempt: &ci.Attempt{},
-			Content: &Content{Tests: []Test{{Name: "t", Result: result}}},
+			Content: &Content{Tests: []testreport.Test{{Name: "t", Result: result}}},
 		}
 		edit(r)
 		return r
@@ -142,9 +141,9 @@ func TestFlakes(t *testing.T) {
 			r.Run.Steps = []*ci.StepRun{{ID: "build", State: ci.StepPassed, Override: ci.Override{Env: map[string]string{"a": "b"}}}}
 		},
 		"suite":  func(r *Report) { r.Tests[0].Suite = "other" },
-		"result": func(r *Report) { r.Tests[0].Result = Skipped },
+		"result": func(r *Report) { r.Tests[0].Result = testreport.Skipped },
 	} {
-		all := []*Report{report(Failed, func(*Report) {}), report(Passed, edit)}
+		all := []*Report{report(testreport.Failed, func(*Report) {}), report(testreport.Passed, edit)}
 		for _, r := range all {
 			if got := Flakes(all)(r, &r.Tests[0]); got != (name == "") {
 				t.Errorf("with another %q: flaky is %v", name, got)
@@ -206,18 +205,6 @@ func TestManyAttributesTakeLittleMemory(t *testing.T) {
 	runtime.ReadMemStats(&after)
 	if used := after.TotalAlloc - before.TotalAlloc; used > 8*uint64(len(data)) || len(c.Problems) != 1 {
 		t.Errorf("%d bytes of XML took %d bytes; problems: %v", len(data), used, c.Problems)
-	}
-}
-
-func TestCacheDropsTheLeastRecentlyUsed(t *testing.T) {
-	t.Parallel()
-	c := cache{limit: 10, entries: map[string]*list.Element{}}
-	c.put("a", &Content{weight: 4})
-	c.put("b", &Content{weight: 4})
-	c.get("a")
-	c.put("c", &Content{weight: 4})
-	if c.get("a") == nil || c.get("b") != nil || c.get("c") == nil || c.weight != 8 {
-		t.Errorf("the cache has %v", c.entries)
 	}
 }
 

@@ -1,7 +1,6 @@
 package results
 
 import (
-	"container/list"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -14,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/slipway-ci/slipway/coordinator/base/memcache"
 	"github.com/slipway-ci/slipway/shared/base/glob"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
@@ -46,7 +46,7 @@ type Bucket interface {
 type Reader struct {
 	bucket  Bucket
 	root    string
-	cache   cache
+	cache   *memcache.Cache[string, *Content]
 	parsing *semaphore.Weighted // bytes of the files in memory
 }
 
@@ -54,7 +54,7 @@ type Reader struct {
 func New(bucket Bucket, root string) *Reader {
 	return &Reader{
 		bucket: bucket, root: root, parsing: semaphore.NewWeighted(maxAttemptSize),
-		cache: cache{limit: cacheWeight, entries: map[string]*list.Element{}},
+		cache: memcache.New[string, *Content](cacheWeight),
 	}
 }
 
@@ -182,14 +182,14 @@ func reportFiles(r *Report, kept []ci.Artifact) (files []*file, total int64) {
 func (rd *Reader) content(ctx context.Context, r *Report, files []*file, size int64) (*Content, error) {
 	at := logpath.Of(rd.root, r.Run, r.Step.ID, r.Attempt)
 	key := at.String() + " " + string(r.Attempt.ID)
-	if c := rd.cache.get(key); c != nil {
+	if c, ok := rd.cache.Get(key); ok {
 		return c, nil
 	}
 	if err := rd.parsing.Acquire(ctx, size); err != nil {
 		return nil, err
 	}
 	defer rd.parsing.Release(size)
-	if c := rd.cache.get(key); c != nil { // another query has read it in the meantime
+	if c, ok := rd.cache.Get(key); ok { // another query has read it in the meantime
 		return c, nil
 	}
 	masked := len(files) == 0
@@ -218,7 +218,7 @@ func (rd *Reader) content(ctx context.Context, r *Report, files []*file, size in
 		c.parse(f, r)
 		f.data = nil
 	}
-	rd.cache.put(key, c)
+	rd.cache.Put(key, c, c.weight)
 	return c, nil
 }
 
@@ -300,7 +300,7 @@ func (c *Content) parse(f *file, r *Report) {
 	switch before := len(c.Tests); f.format {
 	case ci.ReportJUnit:
 		var empty []string
-		empty, err = parseJUnit(f.data, func(t Test) error {
+		empty, err = testreport.ParseJUnit(f.data, func(t testreport.Test) error {
 			t.File, t.SuiteFile = r.repoPath(t.File), r.repoPath(t.SuiteFile)
 			c.Tests = append(c.Tests, t)
 			return charge(t.Suite, t.Name, t.Message, t.Details, t.File, t.SuiteFile)
@@ -311,7 +311,11 @@ func (c *Content) parse(f *file, r *Report) {
 		}
 		markReruns(c.Tests[before:])
 	case ci.ReportCheckstyle:
-		err = parseCheckstyle(f.data, annotate)
+		err = testreport.ParseCheckstyle(f.data, func(found testreport.Finding) error {
+			return annotate(Annotation{
+				Level: found.Level, File: found.File, Line: found.Line, Column: found.Column, Rule: found.Rule, Message: found.Message,
+			})
+		})
 	default:
 		if text := testreport.Clip(string(testreport.DecodeText(f.data)), maxNote); text != "" {
 			err = annotate(note(f.name, text))

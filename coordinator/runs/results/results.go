@@ -13,37 +13,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
 
-// The results of a test. A JUnit error counts as a failure.
-const (
-	Passed  = testreport.Passed
-	Failed  = testreport.Failed
-	Skipped = testreport.Skipped
-)
-
-// The levels of an annotation.
-const (
-	LevelError   = testreport.LevelError
-	LevelWarning = testreport.LevelWarning
-	LevelNotice  = testreport.LevelNotice
-)
-
-// Test is one execution of a test case.
-type Test struct {
-	Suite, Name      string
-	Result           string
-	Seconds          float64
-	Message, Details string
-	File             string
-	Line             int
-	// SuiteFile is the file attribute of the latest suite that had one. Cypress names the file only
-	// on an empty suite before those with the tests.
-	SuiteFile string
-	// Flaky reports that one report shows both a failure and a pass. See also Flakes.
-	Flaky bool
-
-	occurrence int // counts the different tests with this suite and name before it
-}
-
 // Annotation is a linter's finding or, in the formats Markdown and text, a note.
 type Annotation struct {
 	Format       ci.ReportFormat
@@ -59,7 +28,7 @@ func (a *Annotation) Rank() int {
 	if a.Format != ci.ReportCheckstyle {
 		return -1
 	}
-	return slices.Index([]string{LevelError, LevelWarning, LevelNotice}, a.Level)
+	return slices.Index([]string{testreport.LevelError, testreport.LevelWarning, testreport.LevelNotice}, a.Level)
 }
 
 // Problem explains why results are missing.
@@ -79,7 +48,7 @@ func (p Problem) String() string {
 
 // Content is what the reports of one attempt hold. It is shared and must not be modified.
 type Content struct {
-	Tests       []Test
+	Tests       []testreport.Test
 	Annotations []Annotation
 	Problems    []Problem
 	// EmptySuites names the suites without a test case.
@@ -161,23 +130,23 @@ type testID struct {
 	occurrence  int
 }
 
-func (t *Test) id() testID { return testID{t.Suite, t.Name, t.occurrence} }
+func idOf(t *testreport.Test) testID { return testID{t.Suite, t.Name, t.Occurrence} }
 
 // markReruns flags the tests that one file lists as both failed and passed, as runners do
 // that repeat failed tests.
-func markReruns(tests []Test) {
+func markReruns(tests []testreport.Test) {
 	failed, flaky := map[testID]bool{}, map[testID]bool{}
 	for _, t := range tests {
-		if t.Result == Failed {
-			failed[t.id()] = true
+		if t.Result == testreport.Failed {
+			failed[idOf(&t)] = true
 		}
 	}
 	for _, t := range tests {
-		if id := t.id(); t.Result == Passed && failed[id] {
+		if id := idOf(&t); t.Result == testreport.Passed && failed[id] {
 			flaky[id] = true
 		}
 	}
 	for i, t := range tests {
-		tests[i].Flaky = t.Flaky || flaky[t.id()]
+		tests[i].Flaky = t.Flaky || flaky[idOf(&t)]
 	}
 }

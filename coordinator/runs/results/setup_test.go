@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/testreport"
 )
 
 func TestRetriesWithInputAreNotCompared(t *testing.T) {
@@ -31,7 +32,7 @@ func TestRetriesWithInputAreNotCompared(t *testing.T) {
 			}
 			attempt := &ci.Attempt{Generation: step.Generation, QueuedAt: retried.Add(time.Second)}
 			step.Attempts = append(step.Attempts, attempt)
-			reports = append(reports, &Report{Run: run, Def: &ci.Step{}, Step: step, Attempt: attempt, Content: &Content{Tests: []Test{{Result: result}}}})
+			reports = append(reports, &Report{Run: run, Def: &ci.Step{}, Step: step, Attempt: attempt, Content: &Content{Tests: []testreport.Test{{Result: result}}}})
 		}
 		got := Flakes(reports)(reports[0], &reports[0].Tests[0])
 		if got != want {

@@ -14,8 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
@@ -86,7 +84,7 @@ func (l *Loop) Run(ctx context.Context) error {
 	w := l.Store.Watch()
 	defer w.Close()
 	t := &term{
-		Loop: l, trees: &trees{loop: l, turns: map[ci.TenantID]*semaphore.Weighted{}},
+		Loop: l, trees: newTrees(l),
 		saving: map[ci.RunID]*ci.Run{}, agents: map[scope]ci.AgentID{},
 	}
 	t.saves = reconcile.New(reconcile.Config[ci.RunID]{

@@ -1,7 +1,6 @@
 package reuse
 
 import (
-	"archive/tar"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -13,12 +12,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/slipway-ci/slipway/coordinator/base/memcache"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
+	"github.com/slipway-ci/slipway/shared/runs/sourcearchive"
 )
 
 const (
@@ -29,22 +29,20 @@ const (
 	// maxCachedFiles bounds the cache of listings, and the listing of an uploaded work tree.
 	maxCachedFiles = 500_000
 	maxCachedTrees = 256
-	maxUploadBytes = 8 << 30
 )
 
 // trees lists the files of runs, once for all of their steps.
 type trees struct {
 	loop    *Loop
 	flights singleflight.Group
+	cached  *memcache.Cache[string, []File]
 
-	mu     sync.Mutex
-	turns  map[ci.TenantID]*semaphore.Weighted
-	cached []cachedTree // oldest first
+	mu    sync.Mutex
+	turns map[ci.TenantID]*semaphore.Weighted
 }
 
-type cachedTree struct {
-	key   string
-	files []File
+func newTrees(loop *Loop) *trees {
+	return &trees{loop: loop, cached: memcache.New[string, []File](maxCachedFiles), turns: map[ci.TenantID]*semaphore.Weighted{}}
 }
 
 // of returns the files of a run's source, sorted by path. The caller must not change them.
@@ -55,10 +53,11 @@ func (t *trees) of(ctx context.Context, r *ci.Run) ([]File, error) {
 	// The trust level decides which credentials read the repository.
 	key := fmt.Sprintf("%q", []string{string(r.Tenant), string(r.Trust), r.Source.Repo, r.Source.SHA, r.Source.Archive})
 	value, err, _ := t.flights.Do(key, func() (any, error) {
-		files, turns := t.find(key, r.Tenant)
-		if files != nil {
+		files, ok := t.cached.Get(key)
+		if ok {
 			return files, nil
 		}
+		turns := t.turnsOf(r.Tenant)
 		ctx, cancel := context.WithTimeout(ctx, treeTimeout)
 		defer cancel()
 		err := turns.Acquire(ctx, 1)
@@ -78,34 +77,19 @@ func (t *trees) of(ctx context.Context, r *ci.Run) ([]File, error) {
 	return files, err
 }
 
-func (t *trees) find(key string, tenant ci.TenantID) ([]File, *semaphore.Weighted) {
+func (t *trees) turnsOf(tenant ci.TenantID) *semaphore.Weighted {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, c := range t.cached {
-		if c.key == key {
-			return c.files, nil
-		}
-	}
 	if t.turns[tenant] == nil {
 		t.turns[tenant] = semaphore.NewWeighted(treesPerTenant)
 	}
-	return nil, t.turns[tenant]
+	return t.turns[tenant]
 }
 
+// keep caches a listing. The smallest weight limits the number of listings, and the largest lets any listing fit alone.
 func (t *trees) keep(key string, files []File) {
-	if len(files) == 0 {
-		return
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.cached = append(t.cached, cachedTree{key, files})
-	total := 0
-	for _, c := range t.cached {
-		total += len(c.files)
-	}
-	for len(t.cached) > 1 && (total > maxCachedFiles || len(t.cached) > maxCachedTrees) {
-		total -= len(t.cached[0].files)
-		t.cached = slices.Delete(t.cached, 0, 1)
+	if len(files) > 0 {
+		t.cached.Put(key, files, min(max(len(files), maxCachedFiles/maxCachedTrees), maxCachedFiles))
 	}
 }
 
@@ -131,23 +115,14 @@ func (t *trees) listUpload(ctx context.Context, r *ci.Run) (files []File, _ erro
 	defer func() { _ = object.Close() }()
 	whole := sha256.New()
 	packed := io.TeeReader(object, whole)
-	unpacked, err := zstd.NewReader(packed, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(256<<20))
+	archive, err := sourcearchive.NewReader(packed, sourcearchive.Limits{Files: maxCachedFiles, Unpacked: sourcearchive.MaxBytes})
 	if err != nil {
 		return nil, err
 	}
-	defer unpacked.Close()
-	archive := tar.NewReader(io.LimitReader(unpacked, maxUploadBytes))
-	for size := int64(0); ; {
-		h, err := archive.Next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
+	defer archive.Close()
+	for h, err := range archive.All() {
 		if err != nil {
 			return nil, err
-		}
-		size += h.Size + int64(len(h.Name))
-		if len(files) == maxCachedFiles || size > maxUploadBytes || len(h.Name) > 4096 {
-			return nil, fmt.Errorf("the work tree has more than %d files or %d GiB", maxCachedFiles, maxUploadBytes>>30)
 		}
 		data := sha256.New()
 		_, _ = io.WriteString(data, h.Linkname+h.PAXRecords[ci.SubmoduleRecord]) // never fails

@@ -8,6 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/shardcheck"
+	"github.com/slipway-ci/slipway/shared/runs/testreport"
 )
 
 // The outcomes of a share.
@@ -156,6 +157,6 @@ func reportsOf(content *results.Content) shardcheck.Reports {
 	return reports
 }
 
-func caseOf(t *results.Test) shardcheck.Case {
+func caseOf(t *testreport.Test) shardcheck.Case {
 	return shardcheck.Case{File: t.File, Suite: t.Suite, SuiteFile: t.SuiteFile, Name: t.Name}
 }

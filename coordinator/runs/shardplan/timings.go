@@ -8,6 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/runs/results"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/shardcheck"
+	"github.com/slipway-ci/slipway/shared/runs/testreport"
 )
 
 // maxSeconds bounds a duration, so that a wrong report cannot overflow a sum.
@@ -45,7 +46,7 @@ func (t *timings) add(run ci.RunID, reports []*results.Report) {
 			}
 			for _, name := range names {
 				seconds[name] += own[i] / float64(len(names))
-				failed[name] = failed[name] || c.Result == results.Failed
+				failed[name] = failed[name] || c.Result == testreport.Failed
 			}
 		}
 	}
@@ -65,7 +66,7 @@ func (t *timings) add(run ci.RunID, reports []*results.Report) {
 
 // ownSeconds returns the duration of each case without its subtests, which Go reports as
 // TestCart/empty and also includes in TestCart.
-func ownSeconds(tests []results.Test) []float64 {
+func ownSeconds(tests []testreport.Test) []float64 {
 	type id struct{ suite, name string }
 	own, index := make([]float64, len(tests)), make(map[id]int, len(tests))
 	for i, c := range tests {

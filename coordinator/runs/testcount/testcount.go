@@ -4,6 +4,7 @@ package testcount
 import (
 	"github.com/slipway-ci/slipway/coordinator/runs/results"
 	"github.com/slipway-ci/slipway/coordinator/runs/shardplan"
+	"github.com/slipway-ci/slipway/shared/runs/testreport"
 )
 
 // Totals counts executions. A flaky one also counts as passed or failed.
@@ -11,7 +12,7 @@ type Totals struct{ Passed, Failed, Skipped, Flaky, Missing int32 }
 
 // Of counts the tests of reports, and those that shards have left without a result.
 // latest is the result of a run: it leaves out the attempts that a later one has replaced.
-func Of(reports []*results.Report, flaky func(*results.Report, *results.Test) bool, shares []shardplan.Share) (latest, all Totals) {
+func Of(reports []*results.Report, flaky func(*results.Report, *testreport.Test) bool, shares []shardplan.Share) (latest, all Totals) {
 	for _, share := range shares {
 		if share.Outcome == shardplan.Missing {
 			latest.Missing += int32(len(share.Absent))
@@ -31,14 +32,14 @@ func Of(reports []*results.Report, flaky func(*results.Report, *results.Test) bo
 	return latest, all
 }
 
-func (t *Totals) add(test *results.Test, flaky bool) {
+func (t *Totals) add(test *testreport.Test, flaky bool) {
 	if flaky {
 		t.Flaky++
 	}
 	switch test.Result {
-	case results.Failed:
+	case testreport.Failed:
 		t.Failed++
-	case results.Skipped:
+	case testreport.Skipped:
 		t.Skipped++
 	default:
 		t.Passed++

@@ -7,6 +7,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/runs/results"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/testreport"
 )
 
 const (
@@ -136,7 +137,7 @@ func (w *writer) sameCode(r *ci.Run, others []*ci.Run) []*ci.Run {
 }
 
 // withResults returns the entries of a run. A flake counts for the run in which the test failed.
-func withResults(r *ci.Run, reports []*results.Report, flaky func(*results.Report, *results.Test) bool) table[testedStep] {
+func withResults(r *ci.Run, reports []*results.Report, flaky func(*results.Report, *testreport.Test) bool) table[testedStep] {
 	steps := testedSteps(r)
 	for _, report := range reports {
 		if report.Run != r || !ranTests(report.Def, report.Attempt) {
@@ -147,7 +148,7 @@ func withResults(r *ci.Run, reports []*results.Report, flaky func(*results.Repor
 		step.Incomplete = step.Incomplete || (report.Unread && !lost)
 		for i := range report.Tests {
 			test := &report.Tests[i]
-			failedHere := test.Flaky || test.Result == results.Failed
+			failedHere := test.Flaky || test.Result == testreport.Failed
 			switch {
 			case !failedHere || !flaky(report, test):
 			case len(step.Flaky) == maxFlakes:

@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/memcache"
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
@@ -51,7 +51,7 @@ type store struct {
 	bucket objectstore.Bucket
 	tenant ci.TenantID
 	dir    string
-	cache  *cache
+	cache  *memcache.Cache[string, cachedSummary] // by directory and day
 }
 
 func (s *store) place(name, part string) string { return string(s.tenant) + "/" + name + "#" + part }
@@ -212,59 +212,35 @@ func (s *store) summary(ctx context.Context, day string, objects []object) (dayS
 }
 
 func (s *store) head(ctx context.Context, o object) (summary, error) {
-	sum := s.cache.get(s.dir+o.day, o)
-	if sum != nil {
-		return sum, nil
+	cached, ok := s.cache.Get(s.dir + o.day)
+	if ok && cached.object == o {
+		return cached.summary, nil
 	}
 	data, err := s.get(ctx, o.name, o.head)
 	if err != nil {
 		return nil, err
 	}
+	var sum summary
 	err = s.open(s.place(o.name, "summary"), data, &sum)
 	if err != nil {
 		return nil, err
 	}
-	s.cache.put(s.dir+o.day, o, sum)
+	cached = cachedSummary{object: o, summary: sum}
+	s.cache.Offer(s.dir+o.day, cached, cached.weight()) // not Put, because queries scan their period
 	return sum, nil
 }
 
-// cache keeps the latest summary of each tenant and day. It evicts at random, because queries scan their period.
-type cache struct {
-	mu    sync.Mutex
-	days  map[string]cached
-	bytes int
-}
-
-type cached struct {
+// cachedSummary is the summary of a tenant's day, and the object that it is from.
+type cachedSummary struct {
 	object  object
 	summary summary
-	bytes   int
 }
 
-func (c *cache) get(key string, o object) summary {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.days[key].object != o {
-		return nil
+// weight estimates the memory that a cached summary takes.
+func (c cachedSummary) weight() int {
+	bytes := 1024
+	for _, rows := range c.summary {
+		bytes += len(rows)
 	}
-	return c.days[key].summary
-}
-
-func (c *cache) put(key string, o object, s summary) {
-	const overhead = 1024
-	entry := cached{object: o, summary: s, bytes: overhead}
-	for _, rows := range s {
-		entry.bytes += len(rows)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.bytes += entry.bytes - c.days[key].bytes
-	c.days[key] = entry
-	for other, old := range c.days {
-		if c.bytes <= cacheBytes {
-			break
-		}
-		c.bytes -= old.bytes
-		delete(c.days, other)
-	}
+	return bytes
 }

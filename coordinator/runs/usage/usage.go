@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slipway-ci/slipway/coordinator/base/memcache"
 	"github.com/slipway-ci/slipway/coordinator/runs/results"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -49,7 +50,7 @@ type Config struct {
 type History struct {
 	cfg   Config
 	codec codec
-	cache cache
+	cache *memcache.Cache[string, cachedSummary]
 	wake  chan struct{}
 	// writingLarge is the lock of a writer that loads more than largeWrite entries.
 	writingLarge chan struct{}
@@ -65,7 +66,7 @@ type History struct {
 func New(cfg Config) *History {
 	return &History{
 		cfg: cfg, codec: newCodec(func() []byte { return cfg.View().Cluster().Seed }),
-		cache: cache{days: map[string]cached{}}, wake: make(chan struct{}, 1), tenants: map[ci.TenantID]*tenant{},
+		cache: memcache.New[string, cachedSummary](cacheBytes), wake: make(chan struct{}, 1), tenants: map[ci.TenantID]*tenant{},
 		writingLarge: make(chan struct{}, 1),
 	}
 }
@@ -83,7 +84,7 @@ func (h *History) tenant(name ci.TenantID) *tenant {
 		// Without "t-", the tenant "doctor" would match the wildcard */doctor/* of the agents' IAM policy.
 		dir := h.cfg.Prefix + "t-" + string(name) + "/"
 		h.tenants[name] = &tenant{
-			store: store{codec: h.codec, bucket: h.cfg.Bucket, tenant: name, dir: dir, cache: &h.cache},
+			store: store{codec: h.codec, bucket: h.cfg.Bucket, tenant: name, dir: dir, cache: h.cache},
 			cfg:   &h.cfg, writing: make(chan struct{}, 1), writingLarge: h.writingLarge, recorded: map[ci.RunID]uint64{},
 		}
 	}

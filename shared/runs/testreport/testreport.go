@@ -37,9 +37,11 @@ type Test struct {
 	Message, Details string
 	File             string
 	Line             int
-	// SuiteFile is the file attribute of the latest suite that had one.
+	// SuiteFile is the file attribute of the latest suite that had one. Cypress names the file only
+	// on an empty suite before those with the tests.
 	SuiteFile string
-	// Flaky is set if the runner says that the test passed on a rerun.
+	// Flaky is set if the runner says that the test passed on a rerun. The coordinator
+	// also sets it if one report shows both a failure and a pass.
 	Flaky bool
 	// Occurrence counts the different tests with this suite and name before it.
 	Occurrence int

@@ -22,7 +22,7 @@ type client struct {
 	url     string
 	token   string
 	network http.RoundTripper
-	objects hosted.Objects
+	objects *hosted.Objects
 	commits hosted.Cache[forge.Commit]
 	locks   hosted.Locks
 	self    atomic.Pointer[forge.User]
@@ -42,7 +42,8 @@ func New(cfg forge.Config) (forge.Hosted, error) {
 		return nil, err
 	}
 	c := &client{api: newAPI(base.String(), network, cfg.Token), url: base.String(), token: cfg.Token, network: network}
-	c.objects.Tree, c.objects.Blob = c.tree, c.blob
+	c.commits = hosted.NewCache[forge.Commit]()
+	c.objects = hosted.NewObjects(c.tree, c.blob)
 	return c, nil
 }
 

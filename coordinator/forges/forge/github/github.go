@@ -40,7 +40,7 @@ type client struct {
 	api    *gh.Client
 	limits *ratelimit.Limiter
 
-	objects hosted.Objects
+	objects *hosted.Objects
 	locks   hosted.Locks
 	self    atomic.Pointer[forge.User]
 }
@@ -60,7 +60,7 @@ func newOn(network http.RoundTripper, cfg forge.Config) (forge.Hosted, error) {
 		return nil, err
 	}
 	c := &client{webURL: web.String(), endpoint: endpoint{apiURL(web), network}, pageSize: maxPageSize, token: cfg.Token}
-	c.objects.Tree, c.objects.Blob = c.tree, c.blob
+	c.objects = hosted.NewObjects(c.tree, c.blob)
 	switch {
 	case cfg.Token == "" && cfg.AppID > 0 && cfg.AppKey != "":
 		c.app, err = newApp(c.endpoint, cfg.AppID, cfg.AppKey)

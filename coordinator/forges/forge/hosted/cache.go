@@ -1,52 +1,25 @@
 package hosted
 
-import "sync"
-
-// Cache is a map that forgets its least recently used entries, so that it holds
-// about cacheSize bytes at most. The zero value is ready for concurrent use.
-type Cache[V any] struct {
-	mu sync.Mutex
-	// Entries move to recent when they are used. When recent is full, it replaces old.
-	recent, old map[string]cached[V]
-	size        int
-}
-
-type cached[V any] struct {
-	value V
-	size  int
-}
+import "github.com/slipway-ci/slipway/coordinator/base/memcache"
 
 const (
 	cacheSize     = 8 << 20
 	entryOverhead = 128
 )
 
+// Cache holds about cacheSize bytes of git objects at most. It is safe for concurrent use.
+type Cache[V any] struct{ objects *memcache.Cache[string, V] }
+
+// NewCache returns an empty cache.
+func NewCache[V any]() Cache[V] { return Cache[V]{memcache.New[string, V](cacheSize)} }
+
 // Get returns the value for key, if the cache still has it.
-func (c *Cache[V]) Get(key string) (V, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	entry, ok := c.recent[key]
-	if !ok {
-		if entry, ok = c.old[key]; ok {
-			c.add(key, entry)
-		}
-	}
-	return entry.value, ok
-}
+func (c Cache[V]) Get(key string) (V, bool) { return c.objects.Get(key) }
 
-// Put stores a value that takes size bytes.
-func (c *Cache[V]) Put(key string, value V, size int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if size += len(key) + entryOverhead; size <= cacheSize/2 {
-		c.add(key, cached[V]{value, size})
+// Put stores a value that takes size bytes, unless it would displace most others.
+func (c Cache[V]) Put(key string, value V, size int) {
+	size += len(key) + entryOverhead
+	if size <= cacheSize/2 {
+		c.objects.Put(key, value, size)
 	}
-}
-
-func (c *Cache[V]) add(key string, entry cached[V]) {
-	c.size += entry.size - c.recent[key].size
-	if c.recent == nil || c.size > cacheSize/2 {
-		c.old, c.recent, c.size = c.recent, map[string]cached[V]{}, entry.size
-	}
-	c.recent[key] = entry
 }

@@ -124,7 +124,7 @@ func TestRedirects(t *testing.T) {
 }
 
 func TestCacheKeepsWhatIsUsed(t *testing.T) {
-	var cache Cache[int]
+	cache := NewCache[int]()
 	cache.Put("used", 7, 1)
 	for i := range 100 {
 		cache.Put(fmt.Sprint(i), i, cacheSize/16)
@@ -132,7 +132,7 @@ func TestCacheKeepsWhatIsUsed(t *testing.T) {
 			t.Fatalf("entry in use was dropped after %d others", i)
 		}
 	}
-	if n := len(cache.recent) + len(cache.old); n > 18 {
+	if n := cache.objects.Len(); n > 18 {
 		t.Errorf("cache holds %d entries of a sixteenth of its size", n)
 	}
 }
@@ -141,9 +141,9 @@ func TestEndlessListsEnd(t *testing.T) {
 	if items, err := Pages(func(page int) ([]int, bool, error) { return []int{page}, true, nil }); !errors.Is(err, forge.ErrTooLarge) || len(items) != maxPages {
 		t.Errorf("Pages = %d items, %v", len(items), err)
 	}
-	objects := Objects{Tree: func(_ context.Context, _, sha string) ([]Entry, error) {
+	objects := NewObjects(func(_ context.Context, _, sha string) ([]Entry, error) {
 		return []Entry{{Name: "deeper", Type: "tree", SHA: sha + "0"}}, nil
-	}}
+	}, nil)
 	if changes, err := objects.Diff(t.Context(), "a/b", strings.Repeat("a", 40), strings.Repeat("b", 40)); err != nil || !changes.Incomplete {
 		t.Errorf("Diff = %+v, %v", changes, err)
 	}

@@ -25,14 +25,24 @@ type Entry struct {
 // change, so a commit that leaves the workflows alone costs one request. Unlike the
 // contents API, trees also show a size before the download, and hide no symbolic link.
 type Objects struct {
-	// Tree lists a tree, or the root tree of a commit.
-	Tree func(ctx context.Context, repo, sha string) ([]Entry, error)
-	Blob func(ctx context.Context, repo, sha string) ([]byte, error)
+	readTree TreeFunc
+	readBlob BlobFunc
 
 	// The keys include the repository, so that knowing an object's name in one
 	// repository gives no access to it through another.
 	trees Cache[[]Entry]
 	blobs Cache[[]byte]
+}
+
+// TreeFunc lists a tree, or the root tree of a commit.
+type TreeFunc func(ctx context.Context, repo, sha string) ([]Entry, error)
+
+// BlobFunc reads a blob.
+type BlobFunc func(ctx context.Context, repo, sha string) ([]byte, error)
+
+// NewObjects returns a reader with empty caches.
+func NewObjects(tree TreeFunc, blob BlobFunc) *Objects {
+	return &Objects{readTree: tree, readBlob: blob, trees: NewCache[[]Entry](), blobs: NewCache[[]byte]()}
 }
 
 // ListFiles implements forge.Forge.
@@ -72,7 +82,7 @@ func (o *Objects) ReadFile(ctx context.Context, repo, commit, file string, limit
 	key := repo + " " + entry.SHA
 	content, ok := o.blobs.Get(key)
 	if !ok {
-		if content, err = o.Blob(ctx, repo, entry.SHA); err != nil {
+		if content, err = o.readBlob(ctx, repo, entry.SHA); err != nil {
 			return nil, err
 		}
 		if int64(len(content)) != entry.Size {
@@ -174,7 +184,7 @@ func (o *Objects) tree(ctx context.Context, repo, sha string) ([]Entry, error) {
 	if ok || sha == "" {
 		return entries, nil
 	}
-	entries, err := o.Tree(ctx, repo, sha)
+	entries, err := o.readTree(ctx, repo, sha)
 	if err != nil {
 		return nil, err
 	}
