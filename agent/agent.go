@@ -288,7 +288,7 @@ func (a *agent) wire(ctx context.Context) error {
 		Again: a.previous.hasRegistered, Keys: keys, Store: func(mark string) { a.observeStore(mark); a.refresher.connected() },
 		TLS:  func() *tls.Config { return cfg.Identity.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
 		Work: a.sup, News: a.sup.Changed(), Tail: ship, Instances: a.instances,
-		DiskFree: a.health.disk.Free, Boottime: host.Boottime, Refuses: a.refusalReason, Orders: orders{a}, Log: cfg.Log,
+		DiskFree: a.health.disk.Free, Boottime: host.Boottime, Refuses: a.refusalReason, Orders: orderHandler{a}.handlers(), Log: cfg.Log,
 	})
 	adapter.s = a.session
 	a.refresher = newRefresher(cfg, a.session.StoreCredentials, ship.Refused, a.disk.Relieve)

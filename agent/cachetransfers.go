@@ -3,20 +3,20 @@ package agent
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"path/filepath"
 	"sync"
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/builds/imagemover"
-	"github.com/slipway-ci/slipway/agent/fleet/session"
 	"github.com/slipway-ci/slipway/agent/runs/cache"
 	"github.com/slipway-ci/slipway/agent/runs/transfer"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
@@ -93,27 +93,22 @@ func (t *cacheTransfers) beforeExit(ctx context.Context) {
 	t.warn(ctx, transfer.Retry(ctx, exitRetryTime, func() error { return t.settleAll(ctx, true) }))
 }
 
-func (t *cacheTransfers) export(ctx context.Context, order session.Order) (session.Answer, error) {
-	var ordered caches.Transfer
-	err := json.Unmarshal(order.Console, &ordered)
-	if err != nil {
-		return session.Answer{}, ci.Errorf(ci.Invalid, "cannot decode the transfer: %w", err)
-	}
-	location, err := t.poll(ctx, string(order.Console), exportPoll, func(ctx context.Context) (caches.Location, error) {
+// export returns the zero location while the upload runs.
+func (t *cacheTransfers) export(ctx context.Context, ordered caches.Transfer) (caches.Location, error) {
+	location, err := t.poll(ctx, fmt.Sprintf("%#v", ordered), exportPoll, func(ctx context.Context) (caches.Location, error) {
 		if ordered.Image != "" {
 			return t.images.Export(ctx, ordered.Run, ordered.Image)
 		}
 		return t.caches.Export(ctx, ordered)
 	})
-	if err != nil && !errors.Is(err, errUploading) {
-		return session.Answer{}, err
+	if errors.Is(err, errUploading) {
+		return location, nil
 	}
-	data, err := json.Marshal(location)
-	return session.Answer{Console: data}, err
+	return location, err
 }
 
 func (t *cacheTransfers) handOver(ctx context.Context) error {
-	_, err := t.poll(ctx, caches.HandOverOrder, handOverPoll, func(ctx context.Context) (caches.Location, error) {
+	_, err := t.poll(ctx, orders.HandOverCaches.Name(), handOverPoll, func(ctx context.Context) (caches.Location, error) {
 		return caches.Location{}, t.settleAll(ctx, true)
 	})
 	if err == nil && t.caches.Busy() { // an attempt may be uploading after its final report

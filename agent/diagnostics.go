@@ -2,12 +2,11 @@ package agent
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/fleet/session"
 	"github.com/slipway-ci/slipway/shared/base/metric"
 	"github.com/slipway-ci/slipway/shared/cluster/diagnostics"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/network/hostnet"
 )
 
@@ -17,15 +16,12 @@ func (a *agent) hideCredentials() {
 	a.diagnostics.Hide(hostnet.Current().Secrets()...)
 }
 
-// report answers a diagnostics.Order.
-func (o orders) report(ctx context.Context) (session.Answer, error) {
-	report := o.diagnostics.Collect(ctx, diagnostics.Sources{Status: o.status, Metrics: metric.New().Handler()})
-	encoded, err := json.Marshal(report)
-	return session.Answer{Console: encoded}, err
+func (o orderHandler) report(ctx context.Context, _ orders.None) (diagnostics.Report, error) {
+	return o.diagnostics.Collect(ctx, diagnostics.Sources{Status: o.status, Metrics: metric.New().Handler()}), nil
 }
 
 // status names each field of an attempt, because others, such as its note, come from the step.
-func (o orders) status(context.Context) (any, error) {
+func (o orderHandler) status(context.Context) (any, error) {
 	attempts := []map[string]any{}
 	for _, p := range o.sup.Progress() {
 		attempts = append(attempts, map[string]any{"id": p.Attempt, "fence": p.Fence, "state": p.State.String(), "started_at": p.StartedAt})

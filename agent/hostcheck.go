@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 
 	"github.com/slipway-ci/slipway/agent/fleet/hostprobe"
-	"github.com/slipway-ci/slipway/agent/fleet/session"
 	"github.com/slipway-ci/slipway/agent/runs/checkout"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/agent/runs/supervisor"
@@ -15,14 +14,25 @@ import (
 	"github.com/slipway-ci/slipway/shared/fleet/bucketprobe"
 	"github.com/slipway-ci/slipway/shared/fleet/hostfault"
 	"github.com/slipway-ci/slipway/shared/fleet/join"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 
-// checkHost answers the order "check". It tests what every step needs, and what the order's
-// assignment needed when this host rejected it. It uses no credentials of the tenant.
-func (a *agent) checkHost(ctx context.Context, order session.Order) error {
-	rejected := (*wire.Assignment)(order.Assignment)
-	reason := ci.Reason(order.Reason)
+// checkHost tests what every step needs, and what the request's assignment needed when this host rejected it.
+// It uses no credentials of the tenant.
+func (o orderHandler) checkHost(ctx context.Context, req orders.CheckRequest) (orders.None, error) {
+	if req.Assignment == nil {
+		return orders.None{}, o.runProbes(ctx, nil, req.Reason)
+	}
+	rejected, err := wire.AssignmentFrom(req.Assignment)
+	if err != nil {
+		return orders.None{}, ci.Errorf(ci.Unsupported, "cannot read the order's assignment: %w", err)
+	}
+	return orders.None{}, o.runProbes(ctx, rejected, req.Reason)
+}
+
+// runProbes returns the host's first problem. rejected may be nil.
+func (a *agent) runProbes(ctx context.Context, rejected *wire.Assignment, reason ci.Reason) error {
 	probes := directoryProbes(a.cfg)
 	probes = append(probes, a.engineProbes(rejected)...)
 	if rejected != nil {

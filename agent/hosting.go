@@ -3,14 +3,12 @@ package agent
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/fleet/session"
 	"github.com/slipway-ci/slipway/agent/hosting/instance"
 	"github.com/slipway-ci/slipway/agent/hosting/logexport"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
@@ -100,20 +98,6 @@ func (a *agent) pullForInstance(ctx context.Context, in *service.Assignment, log
 func (a *agent) liveImages(ctx context.Context) ([]string, error) {
 	names, err := a.link.LiveImages(ctx)
 	return append(names, a.instances.Images()...), err
-}
-
-// console answers an order about the logs of a service or a command in an instance.
-func (a *agent) console(ctx context.Context, order session.Order) (session.Answer, error) {
-	var req service.ConsoleRequest
-	if err := json.Unmarshal(order.Console, &req); err != nil {
-		return session.Answer{}, ci.Errorf(ci.Invalid, "cannot decode the console request: %w", err)
-	}
-	res, err := a.instances.Console(ctx, &req)
-	if err != nil {
-		return session.Answer{}, err
-	}
-	data, err := json.Marshal(res)
-	return session.Answer{Console: data}, err
 }
 
 // awaitMoves gives the coordinators time to replace the instances of a stopping agent.

@@ -1,7 +1,7 @@
 package agent
 
 import (
-	"encoding/json"
+	"context"
 	"fmt"
 	"os"
 	"strconv"
@@ -9,30 +9,22 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/fleet/session"
-	"github.com/slipway-ci/slipway/shared/fleet/hostusage"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 )
 
 // cpuSample is the time over which CPU use is measured.
 const cpuSample = 250 * time.Millisecond
 
-// hostUsage answers a hostusage.Order. Concurrent orders share one measurement,
-// so a hung disk blocks one thread.
-func (o orders) hostUsage() (session.Answer, error) {
-	encoded, err, _ := o.measuring.Do("", func() (any, error) {
-		usage, err := measureHost(o.cfg.Dir)
-		if err != nil {
-			return nil, fmt.Errorf("cannot measure the host: %w", err)
-		}
-		return json.Marshal(usage)
-	})
+// hostUsage measures the host. Concurrent orders share one measurement, so a hung disk blocks one thread.
+func (o orderHandler) hostUsage(context.Context, orders.None) (orders.HostUsage, error) {
+	usage, err, _ := o.measuring.Do("", func() (any, error) { return measureHost(o.cfg.Dir) })
 	if err != nil {
-		return session.Answer{}, err
+		return orders.HostUsage{}, fmt.Errorf("cannot measure the host: %w", err)
 	}
-	return session.Answer{Console: encoded.([]byte)}, nil
+	return *usage.(*orders.HostUsage), nil
 }
 
-func measureHost(dir string) (*hostusage.Usage, error) {
+func measureHost(dir string) (*orders.HostUsage, error) {
 	before, err := os.ReadFile("/proc/stat")
 	if err != nil {
 		return nil, err
@@ -58,8 +50,8 @@ func measureHost(dir string) (*hostusage.Usage, error) {
 }
 
 // usageOf computes CPU and memory use from two readings of /proc/stat and one of /proc/meminfo.
-func usageOf(before, after, meminfo string) *hostusage.Usage {
-	usage := &hostusage.Usage{CPUs: float64(strings.Count(after, "\ncpu")), Memory: meminfoBytes(meminfo, "MemTotal")}
+func usageOf(before, after, meminfo string) *orders.HostUsage {
+	usage := &orders.HostUsage{CPUs: float64(strings.Count(after, "\ncpu")), Memory: meminfoBytes(meminfo, "MemTotal")}
 	usage.MemoryUsed = usage.Memory - meminfoBytes(meminfo, "MemAvailable")
 	busyBefore, totalBefore := cpuTicks(before)
 	busyAfter, totalAfter := cpuTicks(after)

@@ -3,7 +3,7 @@ package agent
 import (
 	"testing"
 
-	"github.com/slipway-ci/slipway/shared/fleet/hostusage"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 )
 
 func TestUsageOf(t *testing.T) {
@@ -11,7 +11,7 @@ func TestUsageOf(t *testing.T) {
 	const cores = "\ncpu0 1\ncpu1 1\ncpu2 1\ncpu3 1\nintr 5\n"
 	got := usageOf("cpu  100 0 100 1000 50 0 0 0 90 0"+cores, "cpu  120 0 105 1070 55 0 0 0 110 0"+cores,
 		"MemTotal:    4096 kB\nMemFree:  512 kB\nMemAvailable:   3072 kB\n")
-	want := hostusage.Usage{CPUs: 4, CPUsUsed: 1, Memory: 4 << 20, MemoryUsed: 1 << 20}
+	want := orders.HostUsage{CPUs: 4, CPUsUsed: 1, Memory: 4 << 20, MemoryUsed: 1 << 20}
 	if *got != want {
 		t.Errorf("got %+v, want %+v", *got, want)
 	}

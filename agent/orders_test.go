@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/fleet/session"
 	"github.com/slipway-ci/slipway/agent/fleet/upgrade"
 	"github.com/slipway-ci/slipway/agent/runs/supervisor"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 
@@ -26,11 +26,11 @@ func TestStopByForce(t *testing.T) {
 		ctx, quit := context.WithCancel(t.Context())
 		defer quit()
 		a := &agent{cfg: Config{Log: log}, sup: sup, quit: quit, upgrade: upgrade.New(upgrade.Config{})}
-		answer, err := orders{a}.Do(ctx, session.Order{Kind: "stop", Force: true})
+		answer, err := orderHandler{a}.stop(ctx, orders.StopRequest{Force: true})
 		if err != nil || ctx.Err() != nil {
 			t.Fatalf("before the answer: %v, %v", err, ctx.Err())
 		}
-		answer.Then()
+		answer.Exit()
 		if ctx.Err() == nil {
 			t.Fatal("the agent goes on")
 		}

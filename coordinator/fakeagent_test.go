@@ -25,8 +25,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 	"github.com/slipway-ci/slipway/shared/cluster/pki"
-	"github.com/slipway-ci/slipway/shared/fleet/hostusage"
-	"github.com/slipway-ci/slipway/shared/runs/caches"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 	"github.com/slipway-ci/slipway/shared/wire"
 
@@ -343,9 +342,9 @@ func order(o *pb.AgentOrder) *pb.AnswerRequest {
 	switch o.GetKind() {
 	case "stop":
 		answer.Problem, answer.ProblemKind = "press Ctrl-C there", "conflict"
-	case hostusage.Order:
+	case orders.Usage.Name():
 		answer.Console = []byte(`{"CPUs":64}`)
-	case caches.ListOrder:
+	case orders.ListCaches.Name():
 		answer.Console = []byte(`{}`)
 	}
 	return answer

@@ -33,6 +33,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/diagnostics"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 	"github.com/slipway-ci/slipway/shared/wire"
 
@@ -101,12 +102,6 @@ type Explainer interface {
 	Pending(r *ci.Run) func(step string) []string
 }
 
-// Orders sends requests to agents over their sessions.
-type Orders interface {
-	// Order returns the agent's answer, or its refusal as an error.
-	Order(ctx context.Context, agent ci.AgentID, o *pb.AgentOrder, wait time.Duration) (*pb.AnswerRequest, error)
-}
-
 // OldEvents reads the events that were moved from the state to the bucket.
 type OldEvents interface {
 	// Behind returns one or more events after a cursor, or ci.NotFound.
@@ -131,7 +126,7 @@ type Config struct {
 	Logs      Logs
 	Uploads   Uploads
 	Explainer Explainer
-	Orders    Orders
+	Orders    orders.Sender
 	Joins     Joins // nil disables joining
 	Vault     Vault
 	Results   *results.Reader

@@ -2,9 +2,9 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/service"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -12,13 +12,11 @@ import (
 
 var errStopping = ci.Errorf(ci.Unavailable, "this coordinator is stopping")
 
-// relay sends a request about a session to an agent, through whichever coordinator holds its stream, and decodes
-// the answer into res. read is set if the request waits for output, which ends when this coordinator stops.
-func (a *API) relay(ctx context.Context, agent ci.AgentID, kind string, read *service.ConsoleRead, req, res any) error {
-	data, err := json.Marshal(req)
-	if err != nil {
-		return err
-	}
+// relay sends a request about a session to an agent, through whichever coordinator holds its stream. read is set if
+// the request waits for output, which ends when this coordinator stops.
+func relay[Request, Answer any](
+	ctx context.Context, a *API, agent ci.AgentID, kind orders.Kind[Request, Answer], read *service.ConsoleRead, req Request,
+) (*Answer, error) {
 	call, wait := ctx, consoleGrace
 	if read != nil {
 		open, done := a.changes.whileOpen(ctx)
@@ -26,18 +24,14 @@ func (a *API) relay(ctx context.Context, agent ci.AgentID, kind string, read *se
 		call = open
 		wait += read.Wait
 	}
-	answer, err := a.cfg.Orders.Order(call, agent, &pb.AgentOrder{Kind: kind, Console: data}, wait)
+	answer, err := kind.Send(call, a.cfg.Orders, agent, req, wait)
 	if err != nil && call.Err() != nil && ctx.Err() == nil {
-		return errStopping
+		return nil, errStopping
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	err = json.Unmarshal(answer.GetConsole(), res)
-	if err != nil {
-		return ci.Errorf(ci.Internal, "cannot decode the answer of agent %s: %w", agent, err)
-	}
-	return nil
+	return &answer, nil
 }
 
 func execOutput(got *service.ConsoleResponse) *pb.ReadExecResponse {

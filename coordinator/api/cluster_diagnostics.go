@@ -19,6 +19,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/diagnostics"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/wire"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -152,11 +153,9 @@ func explainOlderPeer(next connect.UnaryFunc) connect.UnaryFunc {
 
 func (s diagnosticsService) askAgent(ctx context.Context, agent ci.AgentID) (*pb.GetNodeDiagnosticsResponse, error) {
 	for began := time.Now(); ; {
-		answer, err := s.a.cfg.Orders.Order(ctx, agent, &pb.AgentOrder{Kind: diagnostics.Order}, reportTimeout)
+		report, err := orders.Diagnostics.Send(ctx, s.a.cfg.Orders, agent, orders.None{}, reportTimeout)
 		if err == nil {
-			var report diagnostics.Report
-			err = json.Unmarshal(answer.GetConsole(), &report)
-			return reportMessage(report), err
+			return reportMessage(report), nil
 		}
 		_, _, noLeader := s.a.remoteLeader()
 		if noLeader == nil || ci.KindOf(err) != ci.Unavailable {

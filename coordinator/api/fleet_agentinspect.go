@@ -2,14 +2,13 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/fleet/hostusage"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/service"
 	"github.com/slipway-ci/slipway/shared/wire"
 
@@ -118,8 +117,7 @@ func (s fleetService) GetAgentUsage(ctx context.Context, req *pb.GetAgentUsageRe
 	if err != nil {
 		return nil, err
 	}
-	var usage hostusage.Usage
-	problem := s.a.askAgent(ctx, ag, &pb.AgentOrder{Kind: hostusage.Order}, usageWait, &usage)
+	usage, problem := askAgent(ctx, s.a, ag, orders.Usage, orders.None{}, usageWait)
 	if problem != "" {
 		return &pb.GetAgentUsageResponse{Problem: problem}, nil
 	}
@@ -128,27 +126,23 @@ func (s fleetService) GetAgentUsage(ctx context.Context, req *pb.GetAgentUsageRe
 	}}, nil
 }
 
-// askAgent sends an order and decodes its JSON answer into answer, unless that is nil. It returns
-// why there is no answer, or "".
-func (a *API) askAgent(ctx context.Context, ag *ci.Agent, order *pb.AgentOrder, wait time.Duration, answer any) (problem string) {
+// askAgent sends an order, and returns the answer or why there is none.
+func askAgent[Request, Answer any](
+	ctx context.Context, a *API, ag *ci.Agent, kind orders.Kind[Request, Answer], req Request, wait time.Duration,
+) (answer Answer, problem string) {
 	if ag.Away() {
-		return "the agent is offline"
+		return answer, "the agent is offline"
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait) // the search for the agent's coordinator counts too
 	defer cancel()
-	got, err := a.cfg.Orders.Order(ctx, ag.ID, order, wait)
-	if err == nil && answer != nil {
-		err = json.Unmarshal(got.GetConsole(), answer)
-	}
+	answer, err := kind.Send(ctx, a.cfg.Orders, ag.ID, req, wait)
 	switch {
 	case err == nil:
-		return ""
-	case ci.KindOf(err) == ci.Unsupported:
-		return "the agent is too old; upgrade it with `slipway agent upgrade`"
+		return answer, ""
 	case ci.KindOf(err) == ci.Unavailable || ctx.Err() != nil:
-		return "the agent does not answer"
+		return answer, "the agent does not answer"
 	default:
-		return err.Error()
+		return answer, err.Error()
 	}
 }
 

@@ -91,7 +91,6 @@ func TestAgentUsageExplainsAMissingAnswer(t *testing.T) {
 		problem string
 	}{
 		"an answer":    {&fakeOrders{answer: &pb.AnswerRequest{Console: []byte(`{"Memory":8}`)}}, ""},
-		"an old agent": {&fakeOrders{err: ci.Errorf(ci.Unsupported, "unknown order")}, "too old"},
 		"a hung agent": {&fakeOrders{err: ci.Errorf(ci.Unavailable, "late")}, "does not answer"},
 	} {
 		b := newFixture(t)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -16,13 +17,6 @@ const (
 	// measureWait replaces orderWait for orders that walk directories or delete files.
 	measureWait = 5 * time.Minute
 	maxDrain    = 365 * 24 * time.Hour
-)
-
-// The kinds of orders.
-const (
-	orderDisk    = "disk"
-	orderCollect = "collect"
-	orderStop    = "stop"
 )
 
 // findAgent returns the agent of that id or name among those that the caller knows.
@@ -140,9 +134,9 @@ func (a *API) StopAgent(ctx context.Context, req *pb.StopAgentRequest) (*pb.Stop
 	if err != nil {
 		return nil, err
 	}
-	order := &pb.AgentOrder{Kind: orderStop, Force: req.GetForce(), Reason: note}
-	if _, err := a.order(ctx, ag, order, orderWait); err != nil {
-		return nil, err
+	_, err = orders.Stop.Send(ctx, a.cfg.Orders, ag.ID, orders.StopRequest{Force: req.GetForce(), Reason: note}, orderWait)
+	if err != nil {
+		return nil, orderFailed(ag, err)
 	}
 	m, err := a.changeAgent(ctx, req.GetIdempotencyKey(), ag.ID, &state.DrainAgent{ID: ag.ID, Note: note, Stop: true, Amend: ag.Drain != nil})
 	return &pb.StopAgentResponse{Agent: m}, err
@@ -154,8 +148,11 @@ func (a *API) GetAgentDisk(ctx context.Context, req *pb.GetAgentDiskRequest) (*p
 	if err != nil {
 		return nil, err
 	}
-	got, err := a.order(ctx, ag, &pb.AgentOrder{Kind: orderDisk}, measureWait)
-	return &pb.GetAgentDiskResponse{Agent: ag.Name, Disk: got.GetDisk()}, err
+	report, err := orders.Disk.Send(ctx, a.cfg.Orders, ag.ID, orders.None{}, measureWait)
+	if err != nil {
+		return nil, orderFailed(ag, err)
+	}
+	return &pb.GetAgentDiskResponse{Agent: ag.Name, Disk: report}, nil
 }
 
 // CollectAgent asks an agent to free disk space.
@@ -164,15 +161,15 @@ func (a *API) CollectAgent(ctx context.Context, req *pb.CollectAgentRequest) (*p
 	if err != nil {
 		return nil, err
 	}
-	got, err := a.order(ctx, ag, &pb.AgentOrder{Kind: orderCollect, DryRun: req.GetDryRun(), All: req.GetAll(), Kinds: req.GetKinds()}, measureWait)
-	return &pb.CollectAgentResponse{Agent: ag.Name, Evicted: got.GetEvicted(), Disk: got.GetDisk()}, err
+	what := orders.CollectRequest{DryRun: req.GetDryRun(), All: req.GetAll(), Kinds: req.GetKinds()}
+	got, err := orders.Collect.Send(ctx, a.cfg.Orders, ag.ID, what, measureWait)
+	if err != nil {
+		return nil, orderFailed(ag, err)
+	}
+	return &pb.CollectAgentResponse{Agent: ag.Name, Evicted: got.Evicted, Disk: got.Disk}, nil
 }
 
-// order sends a request to an agent, and adds the agent's name to any error.
-func (a *API) order(ctx context.Context, ag *ci.Agent, o *pb.AgentOrder, wait time.Duration) (*pb.AnswerRequest, error) {
-	got, err := a.cfg.Orders.Order(ctx, ag.ID, o, wait)
-	if err != nil {
-		return nil, ci.Errorf(ci.KindOf(err), "cannot query agent %s: %w", ag.Name, err)
-	}
-	return got, nil
+// orderFailed adds the agent's name to the error of an order.
+func orderFailed(ag *ci.Agent, err error) error {
+	return ci.Errorf(ci.KindOf(err), "cannot query agent %s: %w", ag.Name, err)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/service"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -26,12 +27,7 @@ type consoleService struct{ a *API }
 
 // ask sends a request to an agent, through whichever coordinator holds its stream.
 func (c consoleService) ask(ctx context.Context, agent ci.AgentID, req *service.ConsoleRequest) (*service.ConsoleResponse, error) {
-	res := &service.ConsoleResponse{}
-	err := c.a.relay(ctx, agent, "console", req.Read, req, res)
-	if err != nil {
-		return nil, err
-	}
-	return res, nil
+	return relay(ctx, c.a, agent, orders.Console, req.Read, *req)
 }
 
 // request returns the part that all of a caller's requests about a service share.

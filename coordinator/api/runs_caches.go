@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"path"
@@ -19,6 +18,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/actions/jobendpoint"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 
@@ -38,7 +38,7 @@ const (
 // cacheSearch collects the matching copies of a tenant's caches.
 type cacheSearch struct {
 	a     *API
-	query caches.Query
+	query orders.CacheQuery
 	hosts []*ci.Agent // that can have the tenant's caches
 
 	mu      sync.Mutex
@@ -67,7 +67,7 @@ func (a *API) searchCaches(ctx context.Context, tenantName, repo string, match c
 		return nil, ci.FieldErrorf(ci.Invalid, "repo", "the repository's name has %d bytes, the limit is %d", len(repo), maxCacheKey)
 	}
 	v := a.cfg.Store.View()
-	s := &cacheSearch{a: a, query: caches.Query{Tenant: tenant.ID, Removals: state.CacheRemovalsOf(v, tenant.ID), Match: match}}
+	s := &cacheSearch{a: a, query: orders.CacheQuery{Tenant: tenant.ID, Removals: state.CacheRemovalsOf(v, tenant.ID), Match: match}}
 	s.repos = newCacheRepos(v, tenant.ID, repo)
 	s.tools = map[string]*pb.CacheCopy{}
 	for _, ag := range v.Agents() {
@@ -104,13 +104,9 @@ func (s *cacheSearch) everywhere(ctx context.Context, bucket func(context.Contex
 	slices.SortStableFunc(s.gaps, func(x, y *pb.CacheGap) int { return cmp.Compare(x.GetAgent(), y.GetAgent()) })
 }
 
-// ask sends the query to a host, and returns nil if the host has answered.
-func (s *cacheSearch) ask(ctx context.Context, ag *ci.Agent, kind string, wait time.Duration, answer any) *pb.CacheGap {
-	query, err := json.Marshal(s.query)
-	if err != nil {
-		return &pb.CacheGap{Agent: ag.Name, Problem: err.Error()}
-	}
-	problem := s.a.askAgent(ctx, ag, &pb.AgentOrder{Kind: kind, Console: query}, wait, answer)
+// hostGap returns the gap for a host that has not answered, or nil without a problem. The host applies the removals
+// in its next assignment.
+func hostGap(ag *ci.Agent, problem string) *pb.CacheGap {
 	if problem == "" {
 		return nil
 	}
@@ -118,10 +114,9 @@ func (s *cacheSearch) ask(ctx context.Context, ag *ci.Agent, kind string, wait t
 }
 
 func (s *cacheSearch) listHost(ctx context.Context, ag *ci.Agent) *pb.CacheGap {
-	var listing caches.Listing
-	gap := s.ask(ctx, ag, caches.ListOrder, cacheListWait, &listing)
-	if gap != nil {
-		return gap
+	listing, problem := askAgent(ctx, s.a, ag, orders.ListCaches, s.query, cacheListWait)
+	if problem != "" {
+		return hostGap(ag, problem)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,7 +135,7 @@ func (s *cacheSearch) listHost(ctx context.Context, ag *ci.Agent) *pb.CacheGap {
 		s.copies = append(s.copies, m)
 	}
 	if listing.More {
-		return &pb.CacheGap{Agent: ag.Name, Problem: fmt.Sprintf("only its %d most recently used caches are listed", caches.MaxListed), Deferred: true}
+		return &pb.CacheGap{Agent: ag.Name, Problem: fmt.Sprintf("only its %d most recently used caches are listed", orders.MaxListedCaches), Deferred: true}
 	}
 	return nil
 }
@@ -308,7 +303,8 @@ func (s *cacheSearch) deleteCopies(ctx context.Context) {
 		if unreached[ag.Name] != nil {
 			wait = cacheListWait
 		}
-		return s.ask(ctx, ag, caches.RemoveOrder, wait, nil)
+		_, problem := askAgent(ctx, s.a, ag, orders.RemoveCaches, s.query, wait)
+		return hostGap(ag, problem)
 	}
 	s.everywhere(ctx, fromBucket, fromHost)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -29,18 +30,18 @@ func (h *cacheHosts) Order(_ context.Context, agent ci.AgentID, order *pb.AgentO
 	if kind, found := h.broken[agent]; found {
 		return nil, ci.Errorf(kind, "broken")
 	}
-	var q caches.Query
+	var q orders.CacheQuery
 	if err := json.Unmarshal(order.GetConsole(), &q); err != nil {
 		return nil, err
 	}
-	if order.GetKind() == caches.RemoveOrder {
+	if order.GetKind() == orders.RemoveCaches.Name() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		h.removed = append(h.removed, fmt.Sprintf("%s %s %s", agent, q.Tenant, q.Removals[0].Key))
 	}
-	var listing caches.Listing
+	var listing orders.CacheListing
 	if caches.Covers(q.Match, "k", "member") {
-		listing.Copies = []caches.Copy{{ID: "1", Key: "k", Trust: "member"}}
+		listing.Copies = []orders.CacheCopy{{ID: "1", Key: "k", Trust: "member"}}
 	}
 	answer, err := json.Marshal(listing)
 	return &pb.AnswerRequest{Console: answer}, err

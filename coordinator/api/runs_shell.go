@@ -11,7 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/shellorder"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/service"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -95,13 +95,12 @@ func (s shellService) find(ctx context.Context, v *state.View, req shellRequest)
 }
 
 // ask sends a request to an attempt's agent. A session belongs to one caller and attempt, which the agent checks.
-func (s shellService) ask(ctx context.Context, r *ci.Run, at *ci.Attempt, req shellorder.Request) (*shellorder.Response, error) {
+func (s shellService) ask(ctx context.Context, r *ci.Run, at *ci.Attempt, req orders.ShellRequest) (*orders.ShellResponse, error) {
 	caller := s.a.cfg.Caller(ctx)
 	req.Attempt = at.ID
 	req.Tenant = r.Tenant
 	req.Caller = string(at.ID) + "/" + caller.owner() + "/" + caller.Actor.Name
-	res := &shellorder.Response{}
-	return res, s.a.relay(ctx, at.Agent, shellorder.Kind, req.Read, req, res)
+	return relay(ctx, s.a, at.Agent, orders.Shell, req.Read, req)
 }
 
 // OpenStepShell commits the audit entry and the manual input, and then starts the command.
@@ -121,7 +120,7 @@ func (s shellService) OpenStepShell(ctx context.Context, req *pb.OpenStepShellRe
 		return &pb.OpenStepShellResponse{Waiting: s.waiting(ctx, v, r, step)}, nil
 	}
 	// A step that cannot have a shell must not lose its value as evidence.
-	probe, err := s.ask(ctx, r, at, shellorder.Request{Probe: true})
+	probe, err := s.ask(ctx, r, at, orders.ShellRequest{Probe: true})
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +139,7 @@ func (s shellService) OpenStepShell(ctx context.Context, req *pb.OpenStepShellRe
 	if err != nil {
 		return nil, err
 	}
-	var open shellorder.Request
+	var open orders.ShellRequest
 	open.Session = id.Hash(string(at.ID) + " " + caller.Actor.String() + " " + cmp.Or(req.GetIdempotencyKey(), id.New()))
 	open.Exec = &service.ExecCommand{Command: req.GetCommand(), Terminal: terminalSize(req.GetTerminal())}
 	_, err = s.ask(ctx, r, at, open)
@@ -158,7 +157,7 @@ func (s shellService) waiting(ctx context.Context, v *state.View, r *ci.Run, ste
 }
 
 // use authorizes and sends a request about a session.
-func (s shellService) use(ctx context.Context, req shellRequest, session string, ask service.ConsoleRequest) (*shellorder.Response, error) {
+func (s shellService) use(ctx context.Context, req shellRequest, session string, ask service.ConsoleRequest) (*orders.ShellResponse, error) {
 	r, step, err := s.find(ctx, s.a.cfg.Store.View(), req)
 	if err != nil {
 		return nil, err
@@ -172,7 +171,7 @@ func (s shellService) use(ctx context.Context, req shellRequest, session string,
 		return nil, ci.Errorf(ci.Unavailable, "this coordinator does not know the step's host yet")
 	}
 	ask.Session = name
-	return s.ask(ctx, r, at, shellorder.Request{ConsoleRequest: ask})
+	return s.ask(ctx, r, at, orders.ShellRequest{ConsoleRequest: ask})
 }
 
 // ReadStepShell returns a command's next output.

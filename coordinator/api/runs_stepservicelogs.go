@@ -2,10 +2,10 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -42,17 +42,10 @@ func (s stepLogService) ReadStepServiceLog(ctx context.Context, req *pb.ReadStep
 	if res.Attempt, res.Done = int32(at.Number), at.State.Terminal(); res.GetDone() || at.Fence == 0 {
 		return res, nil
 	}
-	query, err := json.Marshal(logpath.ServiceLogQuery{Attempt: at.ID, Service: req.GetService(), From: int(res.GetNext())})
+	query := logpath.ServiceLogQuery{Attempt: at.ID, Service: req.GetService(), From: int(res.GetNext())}
+	page, err := orders.StepServiceLog.Send(ctx, s.a.cfg.Orders, at.Agent, query, consoleGrace)
 	if err != nil {
 		return nil, err
-	}
-	answer, err := s.a.cfg.Orders.Order(ctx, at.Agent, &pb.AgentOrder{Kind: logpath.ServiceLogOrder, Console: query}, consoleGrace)
-	if err != nil {
-		return nil, err
-	}
-	var page logpath.ServiceLogPage
-	if err := json.Unmarshal(answer.GetConsole(), &page); err != nil {
-		return nil, ci.Errorf(ci.Internal, "cannot decode the answer of agent %s: %w", at.Agent, err)
 	}
 	retried := req.GetAttempt() == 0 && len(step.Attempts) > 1
 	if retried && page.Total < int(res.GetNext()) {

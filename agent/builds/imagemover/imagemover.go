@@ -14,6 +14,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/builds/imagenames"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/runimage"
 )
 
@@ -26,7 +27,7 @@ type Config struct {
 	// Registry returns the access to a run's transfers. It is nil if the host's engine cannot reach the cluster's registry.
 	Registry func(ci.RunID) Registry
 	// Ask calls a coordinator.
-	Ask func(ctx context.Context, path string, request, response any) error
+	Ask orders.Ask
 	// Live reports whether the agent still has an attempt.
 	Live func(ci.AttemptID) bool
 	// Arrived learns of an image that the Mover has added to the host's engine.

@@ -13,6 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/builds/imagenames"
 	"github.com/slipway-ci/slipway/agent/runs/transfer"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
@@ -32,7 +33,7 @@ func (emptyRegistry) Open(context.Context, string) (io.ReadCloser, string, error
 }
 
 // prunedHost returns a host on which a step has left prunedID, and whose engine has no image any more.
-func prunedHost(t *testing.T, agent ci.AgentID, ask transfer.Ask) *Mover {
+func prunedHost(t *testing.T, agent ci.AgentID, ask orders.Ask) *Mover {
 	t.Helper()
 	empty := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(empty.Close)

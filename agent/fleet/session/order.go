@@ -2,52 +2,42 @@ package session
 
 import (
 	"context"
+	"time"
 
-	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/shellorder"
-	"github.com/slipway-ci/slipway/shared/wire"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
+// askTimeout includes the time in which a coordinator waits for other agents.
+const askTimeout = time.Minute
+
+// answerProbe needs nothing but the session, so every agent has it.
+var answerProbe = orders.Probe.Handle(func(context.Context, orders.None) (orders.None, error) { return orders.None{}, nil })
+
 // handleOrder executes an order and sends the answer.
 func (s *Session) handleOrder(ctx context.Context, conn *connection, o *pb.AgentOrder) {
-	answer := &pb.AnswerRequest{Id: o.GetId()}
-	got, err := s.executeOrder(ctx, o)
-	if got.Then != nil {
-		defer got.Then()
-	}
-	if err != nil {
-		answer.Problem, answer.ProblemKind = err.Error(), ci.KindOf(err).String()
-	} else {
-		answer.Disk, answer.Evicted, answer.Program = wire.DiskReport(got.Disk), wire.DiskEvictions(got.Evicted), got.Program
-		answer.Console = got.Console
+	handlers := append(orders.Handlers{answerProbe}, s.cfg.Orders...)
+	reply := handlers.Execute(ctx, o)
+	if reply.Then != nil {
+		defer reply.Then()
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	longPoll := o.GetKind() == "console" || o.GetKind() == shellorder.Kind // these are retried
-	if _, err := conn.client.Answer(ctx, answer); err != nil && !longPoll {
+	_, err := conn.client.Answer(ctx, reply.AnswerRequest)
+	longPoll := o.GetKind() == orders.Console.Name() || o.GetKind() == orders.Shell.Name() // these are retried
+	if err != nil && !longPoll {
 		s.cfg.Log.Warn("cannot respond to a coordinator's request", "order", o.GetKind(), "error", err)
 	}
 }
 
-func (s *Session) executeOrder(ctx context.Context, o *pb.AgentOrder) (Answer, error) {
-	if o.GetKind() == "probe" {
-		return Answer{}, nil // a probe only needs a response
+// Ask implements orders.Ask. It waits for a coordinator.
+func (s *Session) Ask(ctx context.Context, path string, request, response any) error {
+	conn, err := s.awaitConnection(ctx)
+	if err != nil {
+		return err
 	}
-	if s.cfg.Orders == nil {
-		return Answer{}, ci.Errorf(ci.Unsupported, "this agent does not accept requests from coordinators")
-	}
-	var assignment *wire.Assignment
-	if o.GetAssignment() != nil {
-		var err error
-		assignment, err = wire.AssignmentFrom(o.GetAssignment())
-		if err != nil {
-			return Answer{}, ci.Errorf(ci.Unsupported, "cannot read the order's assignment: %w", err)
-		}
-	}
-	return s.cfg.Orders.Do(ctx, Order{
-		Kind: o.GetKind(), DryRun: o.GetDryRun(), All: o.GetAll(), Kinds: o.GetKinds(), Force: o.GetForce(), Reason: o.GetReason(),
-		Upgrade: o.GetUpgrade(), Program: o.GetProgram(), Console: o.GetConsole(), Assignment: assignment,
-	})
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	return orders.Post(ctx, conn.http, "https://"+conn.addr+path, request, response)
 }

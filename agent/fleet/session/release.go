@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/hosting/releaseimage"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 )
 
 // checkRelease returns a ci.Unsupported error if a coordinator is older than 0.8.0, and a ci.Unavailable one if it does
@@ -18,7 +18,7 @@ func (s *Session) checkRelease(ctx context.Context, conn *connection) error {
 	if _, ok := s.supported.Load(conn.addr); ok {
 		return nil
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+conn.addr+releaseimage.Path, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+conn.addr+orders.LocalImages.Path(), nil)
 	if err != nil {
 		return err
 	}

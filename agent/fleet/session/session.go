@@ -18,6 +18,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/fleet/join"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 	"github.com/slipway-ci/slipway/shared/wire"
 
@@ -44,35 +45,6 @@ type Work interface {
 // the first one. A negative from counts back from the end.
 type Tailer interface {
 	Tail(ctx context.Context, attempt ci.AttemptID, from int64, limit int, wait time.Duration) (records []logpath.Record, next int64, end bool, err error)
-}
-
-// Order is a coordinator's request to the agent itself, as opposed to an assignment.
-type Order struct {
-	Kind        string // for example disk, collect, stop, upgrade or console
-	DryRun, All bool
-	Kinds       []string
-	Force       bool
-	Reason      string
-	Upgrade     string // upgrade ID
-	Program     string // hex SHA-256 of the binary to run
-	Console     []byte // a service.ConsoleRequest in JSON
-	// Assignment is the rejected attempt that a check is about; nil without one.
-	Assignment *wire.Assignment
-}
-
-// Answer is the result of an order.
-type Answer struct {
-	Disk    *ci.DiskReport
-	Evicted []ci.DiskEviction
-	Program string // hex SHA-256 of the running binary
-	Console []byte // a service.ConsoleResponse in JSON
-	// Then, if set, is called after the answer is sent, even if sending fails.
-	Then func()
-}
-
-// Orders executes orders. Errors are returned to the requester.
-type Orders interface {
-	Do(ctx context.Context, o Order) (Answer, error)
 }
 
 // Config configures a Session.
@@ -108,8 +80,8 @@ type Config struct {
 	Boottime func() time.Duration
 	// Refuses, if set, returns why the agent refuses new steps, or "".
 	Refuses func() string
-	// Orders executes orders. If it is nil, they are refused.
-	Orders Orders
+	// Orders executes the coordinators' orders, apart from orders.Probe.
+	Orders orders.Handlers
 	// Instances runs service instances; nil is allowed.
 	Instances Instances
 	Log       *slog.Logger

@@ -14,6 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/image"
 
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/hosting/releaseimage"
 )
 
@@ -27,9 +28,9 @@ const (
 // in no registry keeps the name for as long as one of its releases can be deployed. The names are the only state.
 type imageNames struct {
 	engine *engine
-	ask    func(ctx context.Context, path string, request, response any) error // nil turns the names off
-	inUse  func() []string                                                     // see Manager.Images
-	unused chan struct{}                                                       // signals that an image may have lost its last user
+	ask    orders.Ask      // nil turns the names off
+	inUse  func() []string // see Manager.Images
+	unused chan struct{}   // signals that an image may have lost its last user
 
 	mu    sync.Mutex // also serializes the changes of names
 	holds map[string]int
@@ -134,11 +135,10 @@ func (n *imageNames) list(ctx context.Context) (named map[string]bool, _ error) 
 	return named, err
 }
 
-func (n *imageNames) askLocal(ctx context.Context) (local []releaseimage.Local, _ error) {
+func (n *imageNames) askLocal(ctx context.Context) ([]releaseimage.Local, error) {
 	ctx, cancel := context.WithTimeout(ctx, imageAskTimeout)
 	defer cancel()
-	err := n.ask(ctx, releaseimage.Path, struct{}{}, &local)
-	return local, err
+	return orders.LocalImages.Do(ctx, n.ask, orders.None{})
 }
 
 // add ignores an image that has just been deleted.

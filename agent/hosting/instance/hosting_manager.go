@@ -19,6 +19,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -55,7 +56,7 @@ type Config struct {
 	// Pull puts an assignment's image on the host.
 	Pull func(context.Context, *service.Assignment, []ci.RegistryLogin) (Image, error)
 	// Ask calls a coordinator. Without it, images get no names of their own, because nothing would release those. Optional.
-	Ask func(ctx context.Context, path string, request, response any) error
+	Ask orders.Ask
 	// Credentials fetches an instance's secrets. It may wait for a coordinator.
 	Credentials func(context.Context, service.Key, service.InstanceID) (*ci.Credentials, error)
 	// Store follows the presigned links of backups. Optional.

@@ -18,6 +18,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
@@ -35,8 +36,8 @@ type Config struct {
 
 	Host   string // the agent's name, for logs of later steps
 	BootID string
-	// Ask makes one of the calls in package caches to a coordinator. It is required for requests with an Inheritance.
-	Ask func(ctx context.Context, path string, request, response any) error
+	// Ask calls a coordinator. It is required for requests with an Inheritance.
+	Ask orders.Ask
 }
 
 // Manager owns the cache volumes of a host.

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/slipway-ci/slipway/shared/base/dirsize"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
@@ -76,7 +77,7 @@ func (s *sizes) keep(volumes []found) {
 }
 
 // List returns the tenant's volumes that the query matches, except those that have been removed.
-func (m *Manager) List(ctx context.Context, q caches.Query) caches.Listing {
+func (m *Manager) List(ctx context.Context, q orders.CacheQuery) orders.CacheListing {
 	all := m.volumes()
 	m.sizes.keep(all)
 	var matches []found
@@ -86,8 +87,8 @@ func (m *Manager) List(ctx context.Context, q caches.Query) caches.Listing {
 			matches = append(matches, v)
 		}
 	}
-	listing := caches.Listing{More: len(matches) > caches.MaxListed}
-	matches = matches[:min(len(matches), caches.MaxListed)]
+	listing := orders.CacheListing{More: len(matches) > orders.MaxListedCaches}
+	matches = matches[:min(len(matches), orders.MaxListedCaches)]
 	done := m.sizes.measuring.DoChan(string(q.Tenant), func() (any, error) {
 		m.sizes.measure(matches)
 		return true, nil
@@ -99,7 +100,7 @@ func (m *Manager) List(ctx context.Context, q caches.Query) caches.Listing {
 	}
 	for _, v := range matches {
 		trust, scope := splitScope(v.Scope)
-		listing.Copies = append(listing.Copies, caches.Copy{
+		listing.Copies = append(listing.Copies, orders.CacheCopy{
 			ID: filepath.Base(v.dir), Key: v.Key, Trust: trust, Scope: scope, Bytes: m.sizes.of(v), Used: v.Used, InUse: m.inUse(v.dir),
 		})
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore/objectstoretest"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
@@ -104,7 +105,7 @@ func TestRemoveAndListKeepToTheirTenantAndTrustLevel(t *testing.T) {
 			t.Errorf("case %d: the removed cache exists: %t; the other exists: %t", i, exists(removed[i]), exists(kept[i]))
 		}
 	}
-	copies := m.List(t.Context(), caches.Query{Tenant: "a", Match: ci.CacheRemoval{Prefix: true}}).Copies
+	copies := m.List(t.Context(), orders.CacheQuery{Tenant: "a", Match: ci.CacheRemoval{Prefix: true}}).Copies
 	if len(copies) != 1 || copies[0].Trust != "protected" || copies[0].Scope != "workflow/w" {
 		t.Errorf("the list is %+v", copies)
 	}

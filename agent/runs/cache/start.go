@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/transfer"
 	"github.com/slipway-ci/slipway/agent/runs/versionstore"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
@@ -55,8 +56,9 @@ func (p *preparer) propose(ctx context.Context, id string) (start ci.InheritedCa
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	err = transfer.Retry(ctx, proposeTimeout, func() error {
-		return p.m.cfg.Ask(ctx, caches.StartPath, caches.Proposal{Attempt: p.Attempt, Start: held.Result}, &start)
+	err = transfer.Retry(ctx, proposeTimeout, func() (err error) {
+		start, err = orders.ProposeCacheStart.Do(ctx, p.m.cfg.Ask, caches.Proposal{Attempt: p.Attempt, Start: held.Result})
+		return err
 	})
 	if err != nil || start.Result.Version == id {
 		return start, err

@@ -2,7 +2,6 @@ package supervisor
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"time"
 
@@ -11,7 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/shellorder"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -35,26 +34,19 @@ func (w *worker) shellConfig(e *Entry) stepshell.Config {
 	return cfg
 }
 
-// Shell answers a coordinator's encoded request about a shell in a step.
-func (s *Supervisor) Shell(ctx context.Context, request []byte) ([]byte, error) {
-	var req shellorder.Request
-	err := json.Unmarshal(request, &req)
-	if err != nil {
-		return nil, ci.Errorf(ci.Invalid, "cannot decode the shell request: %w", err)
-	}
-	var res any = shellorder.Response{}
+// Shell answers a coordinator's request about a shell in a step.
+func (s *Supervisor) Shell(ctx context.Context, req orders.ShellRequest) (orders.ShellResponse, error) {
 	switch {
 	case req.Probe:
-		res, err = s.probeShell(ctx, req.Attempt)
+		return s.probeShell(ctx, req.Attempt)
 	case req.Exec != nil:
-		err = s.openShell(&req)
-	default:
-		res, err = s.sessions.Serve(ctx, &req.ConsoleRequest)
+		return orders.ShellResponse{}, s.openShell(&req)
 	}
+	res, err := s.sessions.Serve(ctx, &req.ConsoleRequest)
 	if err != nil {
-		return nil, err
+		return orders.ShellResponse{}, err
 	}
-	return json.Marshal(res)
+	return orders.ShellResponse{ConsoleResponse: *res}, nil
 }
 
 // runningWorker returns the worker of an attempt whose step runs, and the step's shells. Otherwise both are nil.
@@ -72,27 +64,27 @@ func (s *Supervisor) runningWorker(attempt ci.AttemptID) (*worker, *shellUse) {
 	return w, use
 }
 
-func (s *Supervisor) probeShell(ctx context.Context, attempt ci.AttemptID) (shellorder.Response, error) {
+func (s *Supervisor) probeShell(ctx context.Context, attempt ci.AttemptID) (orders.ShellResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeWait)
 	defer cancel()
 	for {
 		w, use := s.runningWorker(attempt)
 		if w != nil && use.server.Ping() == nil {
-			return shellorder.Response{Ready: true, ImageDigest: w.progress().ImageDigest}, nil
+			return orders.ShellResponse{Ready: true, ImageDigest: w.progress().ImageDigest}, nil
 		}
 		if retry.Pause(ctx, probeInterval) {
 			continue
 		}
 		if w != nil && time.Since(use.started) > listenWait {
-			return shellorder.Response{}, ci.Errorf(ci.Conflict,
+			return orders.ShellResponse{}, ci.Errorf(ci.Conflict,
 				"step %s accepts no shells: it runs without slipway-init", w.assigned.Step.ID)
 		}
-		return shellorder.Response{}, nil
+		return orders.ShellResponse{}, nil
 	}
 }
 
 // openShell starts a command, once per session. The session outlives the attempt, so that its last output can be read.
-func (s *Supervisor) openShell(req *shellorder.Request) error {
+func (s *Supervisor) openShell(req *orders.ShellRequest) error {
 	w, use := s.runningWorker(req.Attempt)
 	if w == nil {
 		return ci.Errorf(ci.Conflict, "the step has ended")

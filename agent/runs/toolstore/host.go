@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
@@ -24,7 +25,7 @@ type Host struct{ Dir string }
 
 // Copy is a scope on the host.
 type Copy struct {
-	caches.Copy
+	orders.CacheCopy
 	Tenant     ci.TenantID
 	generation int64
 }
@@ -37,14 +38,14 @@ func (c Copy) outdatedBy(removals []ci.CacheRemoval) bool {
 func (h Host) Copies() (all []Copy) {
 	dirs, _ := os.ReadDir(h.Dir) // none before the first session
 	for _, d := range dirs {
-		c := Copy{Copy: caches.Copy{ID: d.Name()}}
+		c := Copy{CacheCopy: orders.CacheCopy{ID: d.Name()}}
 		path := filepath.Join(h.Dir, c.ID, labelFile)
 		var l label
 		data, _ := os.ReadFile(path) // Unmarshal then fails
 		info, err := os.Stat(path)
 		err = errors.Join(err, json.Unmarshal(data, &l))
 		if err == nil && filepath.Ext(c.ID) != evictedSuffix {
-			c = Copy{caches.Copy{ID: c.ID, Key: caches.ToolKey(l.Tool), Trust: l.Trust, Scope: l.Owner, Repo: l.Repo, Used: info.ModTime()}, l.Tenant, l.Generation}
+			c = Copy{orders.CacheCopy{ID: c.ID, Key: caches.ToolKey(l.Tool), Trust: l.Trust, Scope: l.Owner, Repo: l.Repo, Used: info.ModTime()}, l.Tenant, l.Generation}
 		}
 		lock, err := lockDir(filepath.Join(h.Dir, c.ID), unix.LOCK_EX|unix.LOCK_NB)
 		if err == nil {
@@ -63,14 +64,14 @@ func (h Host) Size(id string) (bytes int64) {
 }
 
 // List returns the scopes that a query matches, except empty and removed ones.
-func (h Host) List(q caches.Query) (matches []caches.Copy) {
+func (h Host) List(q orders.CacheQuery) (matches []orders.CacheCopy) {
 	for _, c := range h.Copies() {
 		if c.Tenant != q.Tenant || !caches.Covers(q.Match, c.Key, c.Trust) || c.outdatedBy(q.Removals) {
 			continue
 		}
 		c.Bytes = new(h.Size(c.ID))
 		if *c.Bytes > 0 {
-			matches = append(matches, c.Copy)
+			matches = append(matches, c.CacheCopy)
 		}
 	}
 	return matches

@@ -23,7 +23,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore/objectstoretest"
-	"github.com/slipway-ci/slipway/shared/runs/caches"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 )
 
 var levels = []string{"untrusted", "member", "protected"}
@@ -288,8 +288,8 @@ func TestRemovalWaitsForTheStep(t *testing.T) {
 	f.put(s, 1, "x")
 	all := ci.CacheRemoval{Prefix: true, Generation: 1}
 	_ = h.Remove("bank", []ci.CacheRemoval{all})
-	listed := h.List(caches.Query{Tenant: "shop", Match: all})
-	if len(listed) != 1 || !listed[0].InUse || len(h.List(caches.Query{Tenant: "bank", Match: all})) > 0 {
+	listed := h.List(orders.CacheQuery{Tenant: "shop", Match: all})
+	if len(listed) != 1 || !listed[0].InUse || len(h.List(orders.CacheQuery{Tenant: "bank", Match: all})) > 0 {
 		t.Errorf("listed %+v", listed)
 	}
 	err := errors.Join(h.Remove("shop", []ci.CacheRemoval{all}), h.Trim(t.Context(), time.Now()))

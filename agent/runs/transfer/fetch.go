@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
@@ -15,15 +16,12 @@ const (
 	maxReplacements = 3
 )
 
-// Ask calls a coordinator.
-type Ask func(ctx context.Context, path string, request, response any) error
-
 // ErrReplaced means that an object has ceased to have the item. That is no outage, because the item's host can upload it again.
 var ErrReplaced = errors.New("another run has replaced its archive")
 
 // Fetch gets one item from another host.
 type Fetch struct {
-	Ask    Ask
+	Ask    orders.Ask
 	Wanted caches.Wanted
 	// MaxOutage is the limit of Retry. With zero, the first outage ends the fetch.
 	MaxOutage time.Duration
@@ -78,8 +76,7 @@ func (f *fetching) await(ctx context.Context) (caches.Location, error) {
 	ctx, cancel := context.WithDeadline(ctx, f.deadline)
 	defer cancel()
 	for ctx.Err() == nil {
-		var at caches.Location
-		err := f.Ask(ctx, caches.LocatePath, f.Wanted, &at)
+		at, err := orders.LocateCache.Do(ctx, f.Ask, f.Wanted)
 		switch {
 		case at.Lost != "":
 			return at, Lost(at.Lost)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
@@ -23,7 +24,7 @@ type Needs struct {
 
 // AskNeeds asks a coordinator about producers, which may repeat. leaving means that the host is about to lose their
 // items, as a draining host is too.
-func AskNeeds(ctx context.Context, ask Ask, producers []caches.Producer, leaving bool) (Needs, error) {
+func AskNeeds(ctx context.Context, ask orders.Ask, producers []caches.Producer, leaving bool) (Needs, error) {
 	needs := Needs{verdicts: map[caches.Producer]caches.Verdict{}}
 	var distinct []caches.Producer
 	for _, p := range producers {
@@ -38,8 +39,7 @@ func AskNeeds(ctx context.Context, ask Ask, producers []caches.Producer, leaving
 	}
 	ctx, cancel := context.WithTimeout(ctx, needsTimeout)
 	defer cancel()
-	var answer caches.Needs
-	err := ask(ctx, caches.NeedsPath, distinct, &answer)
+	answer, err := orders.CacheNeeds.Do(ctx, ask, distinct)
 	if err != nil {
 		return Needs{}, err
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/runs/workspaceplan"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/caches"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -47,5 +47,5 @@ func (st *stream) drainOrders(agent *ci.Agent) []*pb.AgentOrder {
 	if wasDraining || !st.draining {
 		return nil
 	}
-	return []*pb.AgentOrder{{Kind: caches.HandOverOrder}}
+	return []*pb.AgentOrder{{Kind: orders.HandOverCaches.Name()}}
 }

@@ -7,8 +7,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-
-	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 )
 
 // Two processes can share an agent identity if a host image or a data directory was copied. Exactly one must
@@ -32,7 +31,7 @@ func (s *Service) checkDuplicate(ctx context.Context, a *ci.Agent, started bool)
 	if !started || old == nil || old.Instance == a.Instance {
 		return nil
 	}
-	_, err := s.Order(ctx, a.ID, &pb.AgentOrder{Kind: "probe"}, probeTimeout)
+	_, err := orders.Probe.Send(ctx, s, a.ID, orders.None{}, probeTimeout)
 	if err != nil {
 		return ctx.Err()
 	}

@@ -7,8 +7,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/fleet/hosthealth"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-
-	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 )
 
 // hostCheckTimeout is how long an agent may take for a check. The agent's own timeout is shorter.
@@ -29,14 +28,19 @@ func (s *Service) checkHost(ctx context.Context, agent ci.AgentID, attempt state
 	if a == nil {
 		return "", ci.Errorf(ci.NotFound, "there is no agent %s", agent)
 	}
-	order := &pb.AgentOrder{Kind: "check", Reason: string(reason)}
+	request := orders.CheckRequest{Reason: reason}
 	r := v.Run(attempt.Run)
 	if at := attemptOf(r, attempt); at != nil && at.Agent == agent {
-		order.Assignment, err = s.assignment(v, r, attempt.Step, at)
+		request.Assignment, err = s.assignment(v, r, attempt.Step, at)
 		if err != nil {
 			s.cfg.Log.Info("a host is checked without the step that it failed", "agent", a.Name, "run", r.ID, "step", attempt.Step, "error", err)
 		}
 	}
+	order, err := orders.Check.Message(request)
+	if err != nil {
+		return "", err
+	}
+	// Order would turn the host's problem into an error, which looks like that of an agent that does not answer.
 	answer, err := s.routeOrder(ctx, agent, order, hostCheckTimeout)
 	if err != nil {
 		return "", err

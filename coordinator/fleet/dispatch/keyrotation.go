@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -50,7 +51,7 @@ func (s *Service) RenewKits(ctx context.Context, revision uint64) {
 	g.SetLimit(maxConcurrentRenewals)
 	for _, st := range s.hub.withOlderKeys(revision) {
 		g.Go(func() error {
-			if _, err := s.orderLocal(ctx, st, &pb.AgentOrder{Kind: "renew"}, renewalTimeout); err != nil {
+			if _, err := s.orderLocal(ctx, st, &pb.AgentOrder{Kind: orders.Renew.Name()}, renewalTimeout); err != nil {
 				if ci.KindOf(err) != ci.Canceled {
 					s.cfg.Log.WarnContext(ctx, "an agent did not get its new keys; trying again", "agent", st.agent, "error", err)
 				}

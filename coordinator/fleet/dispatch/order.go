@@ -7,6 +7,7 @@ import (
 
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -22,7 +23,7 @@ type pendingOrder struct {
 	response chan *pb.AnswerRequest // buffered
 }
 
-// Order sends an order, which is a coordinator's request to an agent, and returns the response. The error is
+// Order implements orders.Sender. It sends an order, which is a coordinator's request to an agent, and returns the response. The error is
 // ci.Unavailable if the agent is not connected to any member, disconnects or does not respond within wait. An
 // error that the agent reports keeps its kind.
 func (s *Service) Order(ctx context.Context, agent ci.AgentID, o *pb.AgentOrder, wait time.Duration) (*pb.AnswerRequest, error) {
@@ -97,6 +98,5 @@ const upgradeOrderTimeout = 5 * time.Second
 // AskProgram orders an agent to upgrade to the binary whose SHA-256 is program. It returns the SHA-256 of the
 // binary that the agent currently runs.
 func (s *Service) AskProgram(ctx context.Context, agent ci.AgentID, upgrade, program string) (runs string, err error) {
-	m, err := s.Order(ctx, agent, &pb.AgentOrder{Kind: "upgrade", Upgrade: upgrade, Program: program}, upgradeOrderTimeout)
-	return m.GetProgram(), err
+	return orders.Upgrade.Send(ctx, s, agent, orders.UpgradeRequest{ID: upgrade, Binary: program}, upgradeOrderTimeout)
 }

@@ -3,7 +3,6 @@ package localimages
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"net/http"
 	"slices"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/hosting/releaseimage"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -24,24 +24,14 @@ type Service struct {
 }
 
 // Mount adds the service to the node port.
-func (s Service) Mount(mux *http.ServeMux) { mux.HandleFunc("POST "+releaseimage.Path, s.serve) }
+func (s Service) Mount(mux *http.ServeMux) { orders.LocalImages.Mount(mux, s.AgentOf, s.list) }
 
-func (s Service) serve(w http.ResponseWriter, r *http.Request) {
-	agent, err := s.AgentOf(r)
+func (s Service) list(ctx context.Context, agent ci.AgentID, _ orders.None) ([]releaseimage.Local, error) {
+	err := s.CatchUp(ctx)
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusForbidden)
-		return
+		return nil, err
 	}
-	var images []releaseimage.Local
-	err = s.CatchUp(r.Context())
-	if err == nil {
-		images, err = For(s.View(), agent)
-	}
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		return
-	}
-	_ = json.NewEncoder(w).Encode(images) // the agent asks again
+	return For(s.View(), agent)
 }
 
 // For returns the images of the tenants that an agent serves. It refuses in a new cluster that has not admitted the

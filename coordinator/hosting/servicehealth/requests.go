@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/hosting/telemetry"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -20,7 +21,7 @@ const pollEvery = 10 * time.Second
 type Requests struct {
 	Store    *state.Store
 	Proposer state.Proposer
-	Orders   servicemetrics.Orders
+	Orders   orders.Sender
 	Now      func() ci.ClusterTime
 	Log      *slog.Logger
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/hosting/servicemetrics/decide"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/hosting/telemetry"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -29,7 +30,7 @@ type Proposer interface {
 type Controller struct {
 	Source   Source
 	Proposer Proposer
-	Orders   Orders
+	Orders   orders.Sender
 	Now      func() ci.ClusterTime
 	Log      *slog.Logger
 }

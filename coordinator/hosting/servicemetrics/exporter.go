@@ -10,6 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/base/metric"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/hosting/telemetry"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -40,7 +41,7 @@ var (
 // Exporter adds up the hosts' samples for Prometheus. Only the leader exports them, from zero in each term.
 type Exporter struct {
 	source Source
-	orders Orders
+	agents orders.Sender
 
 	mu               sync.Mutex
 	series           map[telemetry.Series]*exported // without deployment and instance; nil unless this node leads
@@ -54,8 +55,8 @@ type exported struct {
 }
 
 // NewExporter adds the metrics of services to a set.
-func NewExporter(set *metric.Set, source Source, orders Orders) *Exporter {
-	e := &Exporter{source: source, orders: orders}
+func NewExporter(set *metric.Set, source Source, agents orders.Sender) *Exporter {
+	e := &Exporter{source: source, agents: agents}
 	set.Collect(e.collect)
 	return e
 }
@@ -73,18 +74,18 @@ func (e *Exporter) Run(ctx context.Context) error {
 
 func (e *Exporter) poll(ctx context.Context, cursors map[ci.AgentID]int64) map[ci.AgentID]int64 {
 	v := e.source.View()
-	replies, next := Since(ctx, e.orders, v, cursors)
+	replies, next := Since(ctx, e.agents, v, cursors)
 	e.add(v, replies, time.Now())
 	return next
 }
 
 // Since reads what each host has stored since its cursor, which is a time by the host's clock, and returns the next cursors.
-func Since(ctx context.Context, orders Orders, v *state.View, cursors map[ci.AgentID]int64) ([]Reply, map[ci.AgentID]int64) {
+func Since(ctx context.Context, agents orders.Sender, v *state.View, cursors map[ci.AgentID]int64) ([]Reply, map[ci.AgentID]int64) {
 	var hosts []ci.AgentID
 	for _, h := range v.Hosts() {
 		hosts = append(hosts, h.Agent)
 	}
-	replies := Ask(ctx, orders, v, hosts, func(id ci.AgentID) telemetry.Query {
+	replies := Ask(ctx, agents, v, hosts, func(id ci.AgentID) telemetry.Query {
 		if cursors[id] == 0 {
 			return telemetry.Query{Last: exportEvery, Instances: true}
 		}

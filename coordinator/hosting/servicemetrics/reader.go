@@ -4,7 +4,6 @@ package servicemetrics
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -13,21 +12,15 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/hosting/telemetry"
 	"github.com/slipway-ci/slipway/shared/service"
-
-	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
 const (
 	answerTimeout = 5 * time.Second
 	maxCalls      = 64 // concurrent, of one query
 )
-
-// Orders reaches an agent through whichever coordinator holds its stream.
-type Orders interface {
-	Order(ctx context.Context, agent ci.AgentID, o *pb.AgentOrder, wait time.Duration) (*pb.AnswerRequest, error)
-}
 
 // Reply is one host's answer, or why there is none.
 type Reply struct {
@@ -38,14 +31,14 @@ type Reply struct {
 }
 
 // Ask sends a query to each host concurrently.
-func Ask(ctx context.Context, orders Orders, v *state.View, hosts []ci.AgentID, query func(ci.AgentID) telemetry.Query) []Reply {
+func Ask(ctx context.Context, via orders.Sender, v *state.View, hosts []ci.AgentID, query func(ci.AgentID) telemetry.Query) []Reply {
 	replies := make([]Reply, len(hosts))
 	var g errgroup.Group
 	g.SetLimit(maxCalls)
 	for i, id := range hosts {
 		q := query(id)
 		g.Go(func() error {
-			replies[i] = ask(ctx, orders, v, id, q)
+			replies[i] = ask(ctx, via, v, id, q)
 			return nil
 		})
 	}
@@ -53,7 +46,7 @@ func Ask(ctx context.Context, orders Orders, v *state.View, hosts []ci.AgentID, 
 	return replies
 }
 
-func ask(ctx context.Context, orders Orders, v *state.View, id ci.AgentID, q telemetry.Query) Reply {
+func ask(ctx context.Context, via orders.Sender, v *state.View, id ci.AgentID, q telemetry.Query) Reply {
 	agent := v.Agent(id)
 	if agent == nil {
 		return Reply{Agent: id, Missing: "the metrics of an agent that has left the cluster are missing"}
@@ -64,19 +57,14 @@ func ask(ctx context.Context, orders Orders, v *state.View, id ci.AgentID, q tel
 	if agent.Away() {
 		return missing("it is unreachable")
 	}
-	data, _ := json.Marshal(q) // plain data
-	answer, err := orders.Order(ctx, id, &pb.AgentOrder{Kind: telemetry.Order, Console: data}, answerTimeout)
-	reply := Reply{Agent: id}
-	if err == nil {
-		err = json.Unmarshal(answer.GetConsole(), &reply.Answer)
-	}
+	answer, err := orders.Metrics.Send(ctx, via, id, q, answerTimeout)
 	switch {
 	case ci.KindOf(err) == ci.Unavailable:
 		return missing("it is unreachable")
 	case err != nil:
 		return missing(ci.Cut(err.Error(), service.MaxExitReason))
 	}
-	return reply
+	return Reply{Agent: id, Answer: answer}
 }
 
 // HostsOf returns the hosts that may have metrics of a service. Any host of the environment

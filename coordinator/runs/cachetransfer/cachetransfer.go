@@ -4,7 +4,6 @@ package cachetransfer
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"slices"
 	"time"
@@ -13,29 +12,22 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/runs/workspaceplan"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 	"github.com/slipway-ci/slipway/shared/runs/workspaces"
-
-	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
 const (
-	maxRequest = 4 << 20
 	// These exceed the times after which an agent answers that it is still uploading.
 	exportWait   = 15 * time.Second
 	handOverWait = time.Second
 )
 
-// Orders sends requests to agents.
-type Orders interface {
-	Order(ctx context.Context, agent ci.AgentID, o *pb.AgentOrder, wait time.Duration) (*pb.AnswerRequest, error)
-}
-
 // Service answers agents.
 type Service struct {
 	View     func() *state.View
 	Proposer state.Proposer
-	Orders   Orders
+	Orders   orders.Sender
 	AgentOf  func(*http.Request) (ci.AgentID, error)
 	Seed     func(*state.View, *ci.Run, ci.Trust) []byte
 	Root     string
@@ -43,31 +35,9 @@ type Service struct {
 
 // Mount adds the service to the node port.
 func (s Service) Mount(mux *http.ServeMux) {
-	mux.Handle("POST "+caches.LocatePath, handler(s, s.locate))
-	mux.Handle("POST "+caches.StartPath, handler(s, s.start))
-	mux.Handle("POST "+caches.NeedsPath, handler(s, s.needs))
-}
-
-func handler[Request, Response any](s Service, call func(context.Context, ci.AgentID, Request) (Response, error)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		agent, err := s.AgentOf(r)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusForbidden)
-			return
-		}
-		var request Request
-		err = json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&request)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusBadRequest)
-			return
-		}
-		response, err := call(r.Context(), agent, request)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		_ = json.NewEncoder(w).Encode(response) // the agent asks again
-	}
+	orders.LocateCache.Mount(mux, s.AgentOf, s.locate)
+	orders.ProposeCacheStart.Mount(mux, s.AgentOf, s.start)
+	orders.CacheNeeds.Mount(mux, s.AgentOf, s.needs)
 }
 
 func (s Service) access(v *state.View, r *ci.Run, trust ci.Trust) caches.Access {
@@ -84,27 +54,27 @@ func heldAttempt(v *state.View, agent ci.AgentID, attempt ci.AttemptID) (state.A
 }
 
 // start returns the version that the parallel steps of an attempt's run start from.
-func (s Service) start(ctx context.Context, agent ci.AgentID, proposal caches.Proposal) (*ci.InheritedCache, error) {
+func (s Service) start(ctx context.Context, agent ci.AgentID, proposal caches.Proposal) (ci.InheritedCache, error) {
 	v := s.View()
 	ref, err := heldAttempt(v, agent, proposal.Attempt)
 	if err != nil {
-		return nil, err
+		return ci.InheritedCache{}, err
 	}
 	proposed := caches.WithinLimits([]ci.CacheResult{proposal.Start})[0]
 	chosen := caches.StartOf(v.Run(ref.Run), proposed)
 	if chosen != nil {
-		return chosen, nil
+		return *chosen, nil
 	}
 	op := &state.ChooseCacheStart{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Start: proposed}
 	_, err = s.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: op})
 	if err != nil {
-		return nil, err
+		return ci.InheritedCache{}, err
 	}
 	r := s.View().Run(ref.Run)
 	if r == nil || caches.StartOf(r, proposed) == nil {
-		return nil, ci.Errorf(ci.Unavailable, "run %s does not have the version yet; try again", ref.Run)
+		return ci.InheritedCache{}, ci.Errorf(ci.Unavailable, "run %s does not have the version yet; try again", ref.Run)
 	}
-	return caches.StartOf(r, proposed), nil
+	return *caches.StartOf(r, proposed), nil
 }
 
 // locate has another host upload a version or an image that one of the agent's attempts starts from.
@@ -150,7 +120,6 @@ func (s Service) locate(ctx context.Context, agent ci.AgentID, wanted caches.Wan
 
 // export asks the agents in turn. It returns an error if one that may have the version cannot upload it now.
 func (s Service) export(ctx context.Context, v *state.View, agents []ci.AgentID, transfer caches.Transfer) (caches.Location, error) {
-	data, _ := json.Marshal(transfer) // plain data
 	lost := caches.Location{Lost: "its host has left the fleet"}
 	var failure error
 	for _, id := range agents {
@@ -158,11 +127,7 @@ func (s Service) export(ctx context.Context, v *state.View, agents []ci.AgentID,
 		if holder == nil || holder.State == ci.AgentGone {
 			continue
 		}
-		var location caches.Location
-		answer, err := s.Orders.Order(ctx, id, &pb.AgentOrder{Kind: caches.ExportOrder, Console: data}, exportWait)
-		if err == nil {
-			err = json.Unmarshal(answer.GetConsole(), &location)
-		}
+		location, err := orders.ExportCache.Send(ctx, s.Orders, id, transfer, exportWait)
 		switch {
 		case err != nil:
 			failure = err
@@ -223,10 +188,10 @@ func attemptOn(r *ci.Run, agent ci.AgentID) (latest *ci.Attempt) {
 
 // HandOver has an agent upload the versions that steps still need. It returns an error until the agent can be
 // stopped without a loss, or is out of reach anyway. The agent may be nil.
-func HandOver(ctx context.Context, orders Orders, agent *ci.Agent) error {
+func HandOver(ctx context.Context, via orders.Sender, agent *ci.Agent) error {
 	if agent == nil || agent.Away() {
 		return nil
 	}
-	_, err := orders.Order(ctx, agent.ID, &pb.AgentOrder{Kind: caches.HandOverOrder}, handOverWait)
+	_, err := orders.HandOverCaches.Send(ctx, via, agent.ID, orders.None{}, handOverWait)
 	return err
 }

@@ -12,10 +12,8 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/imagequery"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/stepenv"
-
-	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
 const (
@@ -129,10 +127,9 @@ func (r *resolver) ask(ctx context.Context, agent *ci.Agent, step *ci.Step, imag
 		return "", err
 	}
 	tenant := r.view.Tenant(r.run.Tenant)
-	query := imagequery.Query{
+	query := orders.ImageQuery{
 		Tenant: r.run.Tenant, Image: image, Pull: pull, Registries: logins, Fork: r.run.Trust == ci.TrustUntrusted,
 		Restricted: tenant == nil || !tenant.HasHostAccess(r.run.Trust, *r.view.Pool(agent.Pool)),
 	}
-	answer, err := r.Order(ctx, agent.ID, &pb.AgentOrder{Kind: imagequery.Order, Console: encode(query)}, imageTimeout)
-	return string(answer.GetConsole()), err
+	return orders.ResolveImage.Send(ctx, r.Order, agent.ID, query, imageTimeout)
 }

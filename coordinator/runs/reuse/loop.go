@@ -20,8 +20,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
-
-	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 )
 
 const (
@@ -65,7 +64,7 @@ type Loop struct {
 	// Platforms returns the platforms on which the scheduler may place a step.
 	Platforms func(*state.View, *ci.Run, *ci.Step) []string
 	// Order sends an order to an agent.
-	Order func(context.Context, ci.AgentID, *pb.AgentOrder, time.Duration) (*pb.AnswerRequest, error)
+	Order orders.SenderFunc
 }
 
 // term is what the loop knows during one term of leadership.

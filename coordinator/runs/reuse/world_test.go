@@ -22,7 +22,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore/objectstoretest"
-	"github.com/slipway-ci/slipway/shared/runs/imagequery"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 	"github.com/slipway-ci/slipway/shared/spec"
 	"github.com/slipway-ci/slipway/shared/workflow/expr"
@@ -100,7 +100,7 @@ func (w *world) lead() {
 			return w.images[image], nil
 		},
 		Order: func(_ context.Context, _ ci.AgentID, o *pb.AgentOrder, _ time.Duration) (*pb.AnswerRequest, error) {
-			var q imagequery.Query
+			var q orders.ImageQuery
 			err := json.Unmarshal(o.GetConsole(), &q)
 			return &pb.AnswerRequest{Console: []byte(w.images[q.Image])}, err
 		},

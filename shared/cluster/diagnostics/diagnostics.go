@@ -21,9 +21,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/version"
 )
 
-// Order is the kind of the agent order. The answer is a Report in JSON.
-const Order = "diagnostics"
-
 const (
 	// PartTimeout is how long Collect waits for a part, which may need a lock that a hung goroutine holds.
 	PartTimeout = 6 * time.Second

@@ -12,9 +12,6 @@ func IsName(name string) bool {
 	return strings.HasPrefix(name, Repository+":") || strings.HasPrefix(name, Repository+"@")
 }
 
-// Path takes no arguments from an agent, and is answered with a list of Local, in JSON.
-const Path = "/releases/images"
-
 // Local is an image that is in no registry, and that a release or a database's data still needs.
 type Local struct {
 	ID string

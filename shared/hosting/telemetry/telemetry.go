@@ -21,8 +21,6 @@ const (
 	writeDelay = 2 * time.Second
 	// WarmUp is how long after it has become healthy an instance's CPU still counts as start-up.
 	WarmUp = 30 * time.Second
-	// Order is the kind of the order that carries a Query to an agent.
-	Order = "metrics"
 )
 
 // Settled returns the end of the last interval whose samples are stored.

@@ -8,20 +8,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// The calls with which hosts pass versions to each other, through the bucket. All messages are JSON.
-const (
-	// LocatePath takes a Wanted from an agent, and is answered with a Location.
-	LocatePath = "/caches/locate"
-	// StartPath takes a Proposal from an agent, and is answered with the first one of the run, as a ci.InheritedCache.
-	StartPath = "/caches/start"
-	// NeedsPath takes a list of Producer from an agent, and is answered with Needs.
-	NeedsPath = "/caches/needs"
-	// ExportOrder takes a Transfer, and is answered with a Location.
-	ExportOrder = "export_cache"
-	// HandOverOrder makes an agent upload all versions that steps may need. It fails until they are uploaded.
-	HandOverOrder = "hand_over_caches"
-)
-
 // Wanted is a version or an image that an attempt inherits.
 type Wanted struct {
 	Attempt       ci.AttemptID

@@ -6,9 +6,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// ServiceLogOrder is the kind of order with which a coordinator sends a ServiceLogQuery, as JSON.
-const ServiceLogOrder = "step_service_log"
-
 // ServiceLogQuery asks an agent for the output of a running attempt's service, after From lines.
 type ServiceLogQuery struct {
 	Attempt ci.AttemptID

@@ -19,6 +19,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 	"github.com/slipway-ci/slipway/shared/cluster/pki"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
@@ -83,7 +84,7 @@ func (a *agent) start() {
 			Capacity: ci.Resources{MilliCPU: 8000, Memory: 16 << 30}, Executors: []string{executor},
 			Capabilities: ci.BaselineCapabilities(),
 		},
-		Orders:  checks{a},
+		Orders:  orders.Handlers{orders.Check.Handle(a.check)},
 		Cluster: a.w.authority.Cluster(), Coordinators: func() []session.Coordinator { return a.w.addresses(a.zone) }, Dial: a.w.net.dial(a.host),
 		TLS:  func() *tls.Config { return a.tls.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
 		Work: workOf{sup, a.w}, News: sup.Changed(), Tail: ship, Boottime: a.boottime, Log: log,

@@ -8,11 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/agent/fleet/session"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
@@ -66,15 +66,13 @@ func (e *dock) lacksBucket() bool {
 	return d != nil && d.reason == ci.ReasonLogUpload
 }
 
-// checks answers the coordinators' checks of a host.
-type checks struct{ a *agent }
-
-func (c checks) Do(context.Context, session.Order) (session.Answer, error) {
-	d := c.a.engine.defect.Load()
+// check answers the coordinators' checks of a host.
+func (a *agent) check(context.Context, orders.CheckRequest) (orders.None, error) {
+	d := a.engine.defect.Load()
 	if d == nil || d.hidden {
-		return session.Answer{}, nil
+		return orders.None{}, nil
 	}
-	return session.Answer{}, errors.New("the host has a fault: " + d.name)
+	return orders.None{}, errors.New("the host has a fault: " + d.name)
 }
 
 // TestBadHostFailsNoBuild breaks one of three hosts in every way, and then all of them, while the
