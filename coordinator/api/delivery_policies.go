@@ -45,7 +45,7 @@ func (s policyService) parse(ctx context.Context, req *pb.ApplyPolicyRequest) (*
 		return nil, nil, err
 	}
 	names := selectableNames(s.api.cfg.Store.View(), owner)
-	p, problems := spec.ParsePolicyWith([]byte(req.GetText()), ci.Cut(cmp.Or(req.GetFile(), "policy.yaml"), spec.MaxName), &names)
+	p, problems := spec.ParsePolicy([]byte(req.GetText()), ci.Cut(cmp.Or(req.GetFile(), "policy.yaml"), spec.MaxName), &names)
 	if p == nil {
 		errs := problems.Errors()
 		return nil, nil, wire.WithProblems(ci.Errorf(ci.Invalid, "cannot use this policy:\n%s", ci.Cut(errs.Error(), maxText)), messages(problems))

@@ -130,7 +130,7 @@ func (s overviewService) PlanRollback(ctx context.Context, req *pb.PlanRollbackR
 		return nil, err
 	}
 	res := &pb.PlanRollbackResponse{Refusal: s.a.requestRefusal(ctx, request), CanBreakGlass: s.a.canBreakGlass(ctx, request)}
-	if d := pipeline.RollbackTargetWith(v, svc.Key, secrets); d != nil {
+	if d := pipeline.RollbackTarget(v, svc.Key, secrets); d != nil {
 		res.Recommended = int32(d.Number)
 	}
 	for _, o := range pipeline.RollbackOptions(v, svc.Key, request.Restores) {

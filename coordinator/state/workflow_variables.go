@@ -135,13 +135,9 @@ func (s Variables) List(tenant ci.TenantID) (list []*ci.Variable) {
 	return list
 }
 
-// Values returns ci.Run.Vars for the names of ci.Workflow.Vars. It omits those that the tenant does not have.
-func (s Variables) Values(tenant ci.TenantID, names []string) (values map[string]string) {
-	return s.ValuesFor(tenant, "", names)
-}
-
-// ValuesFor is Values for a run of a link, whose own variables hide the tenant's.
-func (s Variables) ValuesFor(tenant ci.TenantID, link ci.LinkKey, names []string) (values map[string]string) {
+// Values returns ci.Run.Vars for the names of ci.Workflow.Vars. It omits those that are not set.
+// The variables of the run's link, if it has one, hide the tenant's.
+func (s Variables) Values(tenant ci.TenantID, link ci.LinkKey, names []string) (values map[string]string) {
 	if len(names) == 0 {
 		return nil
 	}

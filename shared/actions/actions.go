@@ -71,11 +71,11 @@ func Parse(src []byte, opt spec.Options, read Reader) (*ci.Workflow, spec.Proble
 
 // FromIncludes returns a Reader that reads local files like a native workflow's includes, and others with remote.
 // Both may be nil.
-func FromIncludes(local spec.IncludeReader, remote Reader) Reader {
+func FromIncludes(local spec.IncludeFunc, remote Reader) Reader {
 	return func(ref Ref) ([]byte, string, error) {
 		switch {
 		case ref.Repo == "" && local != nil:
-			text, err := local.ReadInclude(spec.Include{File: "/" + ref.Path})
+			text, err := local(spec.Include{File: "/" + ref.Path})
 			return text, "", err
 		case ref.Repo != "" && remote != nil:
 			return remote(ref)

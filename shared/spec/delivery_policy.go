@@ -36,16 +36,12 @@ var (
 	policyName = lazyregexp.New(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 )
 
-// ParsePolicy reads a policy file. The policy is nil exactly when a problem is an error. It never panics.
-func ParsePolicy(src []byte, file string) (*policy.Policy, Problems) {
-	return ParsePolicyWith(src, file, nil)
-}
-
 // IsPolicy reports whether a file is a policy rather than a workflow.
 func IsPolicy(src []byte) bool { return topLevelValue(src, "policy") != "" }
 
-// ParsePolicyWith is ParsePolicy that also warns of selectors that match none of names, unless that is nil.
-func ParsePolicyWith(src []byte, file string, names *Names) (*policy.Policy, Problems) {
+// ParsePolicy reads a policy file. The policy is nil exactly when a problem is an error. It never panics.
+// It warns of selectors that match none of names, unless that is nil.
+func ParsePolicy(src []byte, file string, names *Names) (*policy.Policy, Problems) {
 	if len(src) > policy.MaxBytes {
 		p := newParser(nil, Options{File: file})
 		p.errorAt(0, 0, codeLimit, "split it into several policies", "the file has %d KiB; the limit is %d KiB", len(src)>>10, policy.MaxBytes>>10)

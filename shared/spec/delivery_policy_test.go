@@ -41,7 +41,7 @@ break_glass: { groups: [sso:oncall], second_person: true, reason: required, revi
 
 func TestParsePolicy(t *testing.T) {
 	t.Parallel()
-	got, problems := ParsePolicy([]byte(fullPolicy), "p.yaml")
+	got, problems := ParsePolicy([]byte(fullPolicy), "p.yaml", nil)
 	want := &policy.Policy{
 		Name: "production", Applies: policy.Scope{Tiers: []string{"production"}},
 		Review: &policy.Review{Approvals: 2, CodeOwners: true, LatestCommit: true, NotAuthor: true, NoChangeRequests: true, Checks: []string{"test", "lint"}},
@@ -76,7 +76,7 @@ func TestPolicyExamples(t *testing.T) {
 	schema := compiler.MustCompile("policy.json")
 	for _, src := range slices.Concat(docExamples(t, "delivery/policy.md"), docExamples(t, "delivery/merge-queue.md"), []string{fullPolicy}) {
 		var file any
-		_, problems := ParsePolicy([]byte(src), "p.yaml")
+		_, problems := ParsePolicy([]byte(src), "p.yaml", nil)
 		if err := yaml.Load([]byte(src), &file); err != nil || len(problems) > 0 {
 			t.Fatalf("%s\n%v %v", src, err, problems)
 		}
@@ -125,7 +125,7 @@ var badPolicies = map[string]string{
 func TestParsePolicyErrors(t *testing.T) {
 	t.Parallel()
 	for text, want := range badPolicies {
-		p, problems := ParsePolicy([]byte("policy: p\n"+text), "p.yaml")
+		p, problems := ParsePolicy([]byte("policy: p\n"+text), "p.yaml", nil)
 		errs := problems.Errors()
 		if p != nil || len(errs) != 1 {
 			t.Errorf("%q: want one error, got %v", text, errs)
@@ -141,7 +141,7 @@ func TestParsePolicyErrors(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"", "review: {}", fullPolicy + strings.Repeat("#", policy.MaxBytes)} {
-		if p, problems := ParsePolicy([]byte(text), "p.yaml"); p != nil || strings.Contains(problems.Error(), "steps") {
+		if p, problems := ParsePolicy([]byte(text), "p.yaml", nil); p != nil || strings.Contains(problems.Error(), "steps") {
 			t.Errorf("%.20q: %v", text, problems)
 		}
 	}
@@ -153,7 +153,7 @@ func FuzzParsePolicy(f *testing.F) {
 		f.Add([]byte("policy: p\n" + text))
 	}
 	f.Fuzz(func(t *testing.T, src []byte) {
-		p, problems := ParsePolicy(src, "p.yaml")
+		p, problems := ParsePolicy(src, "p.yaml", nil)
 		if (p == nil) != problems.failed() || p != nil && !policyName.MatchString(p.Name) {
 			t.Fatalf("policy %+v with problems %v", p, problems)
 		}

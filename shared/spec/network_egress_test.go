@@ -77,14 +77,14 @@ func TestEgressErrors(t *testing.T) {
 
 func TestPolicyEgress(t *testing.T) {
 	t.Parallel()
-	p, problems := ParsePolicy([]byte("policy: net\napplies: { tier: production }\negress: [internet:443]"), "p.yaml")
+	p, problems := ParsePolicy([]byte("policy: net\napplies: { tier: production }\negress: [internet:443]"), "p.yaml", nil)
 	if len(problems) > 0 || p.Egress.String() != "internet:443" {
 		t.Fatalf("%+v: %v", p, problems)
 	}
 	if p.Governs("shop", "api", "prod", "production") {
 		t.Error("a policy without gates guards a service")
 	}
-	p, problems = ParsePolicy([]byte("policy: net\negress: any"), "p.yaml")
+	p, problems = ParsePolicy([]byte("policy: net\negress: any"), "p.yaml", nil)
 	if p != nil || !strings.Contains(problems.Error(), "bounds nothing") {
 		t.Errorf("egress: any: %v", problems)
 	}

@@ -322,10 +322,10 @@ func TestWarningsOfPolicies(t *testing.T) {
 		deny(`any(release.files, # == "a") && any(release.files, #=="b")`): "",
 		deny(`(now.hour >= 22 || now.hour < 6) && now.date > "2027-01"`):   "",
 	} {
-		_, problems := ParsePolicyWith([]byte("policy: p\n"+src), "p.yaml", &serverNames)
+		_, problems := ParsePolicy([]byte("policy: p\n"+src), "p.yaml", &serverNames)
 		oneWarning(t, src, problems, want)
 	}
-	_, problems := ParsePolicy([]byte("policy: p\napplies: {tenant: any}\n"+deny(`service == "any"`)), "p.yaml")
+	_, problems := ParsePolicy([]byte("policy: p\napplies: {tenant: any}\n"+deny(`service == "any"`)), "p.yaml", nil)
 	oneWarning(t, "without a server", problems, "")
 }
 

@@ -35,17 +35,9 @@ type Include struct {
 	File string
 }
 
-// IncludeReader reads the files that a workflow includes.
-type IncludeReader interface {
-	// ReadInclude returns the content of a file. Its error is shown at the include entry.
-	ReadInclude(Include) ([]byte, error)
-}
-
-// IncludeFunc adapts a function to IncludeReader.
+// IncludeFunc reads a file that a workflow includes.
+// It returns the content of a file. Its error is shown at the include entry.
 type IncludeFunc func(Include) ([]byte, error)
-
-// ReadInclude calls f.
-func (f IncludeFunc) ReadInclude(file Include) ([]byte, error) { return f(file) }
 
 // String returns FILE or REPO@REF:FILE. It is the file's name in problems and in the API.
 func (i Include) String() string {
@@ -84,7 +76,7 @@ func (i Include) Path(dir string) string {
 
 // inclusion is the parser's state for included files.
 type inclusion struct {
-	includeReader IncludeReader
+	includeReader IncludeFunc
 	included      map[Include]bool
 	chain         []Include // the files being read, outermost first
 	includedBytes int
@@ -207,7 +199,7 @@ func (p *parser) fetch(file Include) ([]byte, error) {
 		return nil, fmt.Errorf("a workflow includes at most %d files", MaxIncludes)
 	}
 	if p.includedBytes <= MaxBytes && p.includedNodes <= MaxNodes {
-		src, err := p.includeReader.ReadInclude(file)
+		src, err := p.includeReader(file)
 		if err != nil {
 			return nil, err
 		}

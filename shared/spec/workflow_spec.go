@@ -40,8 +40,7 @@ type Options struct {
 	// a fleet that has none configured.
 	Fencing ci.Fencing
 	// Include reads included files. If it is nil, include is an error.
-	// It is an interface, not a function, so that Options stays comparable.
-	Include IncludeReader
+	Include IncludeFunc
 	// Files, if set, lets Parse warn of a path filter that matches no file.
 	Files FileLister
 }

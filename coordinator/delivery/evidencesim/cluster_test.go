@@ -84,7 +84,7 @@ func newCluster(t *testing.T, dir string, files tree) *cluster {
 	c.link, err = c.links.Link(t.Context(), links.LinkRequest{Tenant: "shop", ClusterAdmin: true, URL: "https://forge.test/" + repo, Dir: dir})
 	c.check(err)
 	const text = "{policy: review, review: {checks: [test], auto_merge: true}}"
-	review, problems := spec.ParsePolicy([]byte(text), "review.yaml")
+	review, problems := spec.ParsePolicy([]byte(text), "review.yaml", nil)
 	c.check(problems.Err())
 	c.must(&state.ApplyPolicy{Policy: *review, Text: text})
 	c.wait(time.Second)

@@ -197,7 +197,7 @@ func (b *bed) start(rules string) {
 func (b *bed) policy(rules string) {
 	b.Helper()
 	text := "policy: review\nreview: {" + rules + "}"
-	p, problems := spec.ParsePolicy([]byte(text), "review.yaml")
+	p, problems := spec.ParsePolicy([]byte(text), "review.yaml", nil)
 	if p == nil {
 		b.Fatal(problems)
 	}

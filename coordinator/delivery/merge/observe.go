@@ -201,7 +201,7 @@ func (w *pull) readOwners(ctx context.Context, in *evaluate.PullRequest, pr forg
 		}
 		f := w.view().Forge(w.link.Forge)
 		giteaSyntax := i >= 2 && f != nil && forge.Kind(f.Kind) == forge.Gitea
-		if in.Ownership, in.SkippedOwners, err = evaluate.ReadCodeOwners(string(text), paths, giteaSyntax); err != nil {
+		if in.Ownership, in.SkippedOwners, err = evaluate.CodeOwners(string(text), paths, giteaSyntax); err != nil {
 			return fmt.Errorf("%s in %s: %w", file, pr.BaseBranch, err)
 		}
 		return w.readTeams(ctx, in)

@@ -88,7 +88,7 @@ func (all Results) Attend(v *state.View, k service.Key, now time.Time) (list []A
 
 // RollbackAction returns the action that restores the last good deployment of a key.
 func RollbackAction(v *state.View, k service.Key, recommended bool) Action {
-	d := RollbackTarget(v, k)
+	d := RollbackTarget(v, k, SecretsPrevious)
 	if d == nil {
 		return Action{Kind: ActionRollback}
 	}

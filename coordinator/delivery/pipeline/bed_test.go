@@ -194,7 +194,7 @@ func (b *bed) revokeSecret() {
 func (b *bed) policy(rules string) {
 	b.Helper()
 	text := "policy: production\napplies: { tier: production }\n" + rules
-	p, problems := spec.ParsePolicy([]byte(text), "policy.yaml")
+	p, problems := spec.ParsePolicy([]byte(text), "policy.yaml", nil)
 	b.check(problems.Err())
 	b.must(&state.ApplyPolicy{Policy: *p, Text: text})
 }

@@ -274,7 +274,7 @@ func TestPolicyCoversOperations(t *testing.T) {
 	b.check(try(prod, policy.OperationScale))
 	b.policy("promote: { covers: [scale, restart], approvals: 1 }")
 	b.refuses(try(prod, policy.OperationRestart), "slipway promote prod --service api --release r1")
-	_, problems := spec.ParsePolicy([]byte("policy: p\npromote: { covers: [exec] }"), "policy.yaml")
+	_, problems := spec.ParsePolicy([]byte("policy: p\npromote: { covers: [exec] }"), "policy.yaml", nil)
 	b.refuses(problems.Err(), "policy.yaml:2:21")
 }
 

@@ -217,7 +217,7 @@ func TestGatesFollowTheSecret(t *testing.T) {
 			b := currentBed(t, c.file)
 			b.setSecret(ci.EnvironmentSecret("prod"), "db", false)
 			if c.policy != "" {
-				p, problems := spec.ParsePolicy([]byte("policy: p\n"+c.policy), "p.yaml")
+				p, problems := spec.ParsePolicy([]byte("policy: p\n"+c.policy), "p.yaml", nil)
 				b.check(problems.Err())
 				b.must(&state.ApplyPolicy{Policy: *p, Text: c.policy})
 			}

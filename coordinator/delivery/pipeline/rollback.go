@@ -10,12 +10,7 @@ import (
 )
 
 // RollbackTarget returns the deployment that a user's rollback restores by default, or nil.
-func RollbackTarget(v *state.View, k service.Key) *service.Deployment {
-	return RollbackTargetWith(v, k, SecretsPrevious)
-}
-
-// RollbackTargetWith is RollbackTarget for a choice of secret versions.
-func RollbackTargetWith(v *state.View, k service.Key, secrets Secrets) *service.Deployment {
+func RollbackTarget(v *state.View, k service.Key, secrets Secrets) *service.Deployment {
 	return pickRollback(v, k, false, secrets)
 }
 

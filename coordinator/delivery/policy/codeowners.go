@@ -38,17 +38,11 @@ type ownerRule struct {
 	owners   []string
 }
 
-// CodeOwners is ReadCodeOwners without the skipped lines.
-func CodeOwners(file string, paths []string, giteaSyntax bool) ([]Ownership, error) {
-	list, _, err := ReadCodeOwners(file, paths, giteaSyntax)
-	return list, err
-}
-
-// ReadCodeOwners groups changed paths by their owners in a CODEOWNERS file with GitHub's syntax.
+// CodeOwners groups changed paths by their owners in a CODEOWNERS file with GitHub's syntax.
 // Like GitHub it skips invalid lines, which it describes in skipped. If giteaSyntax says that the
 // file may have been written for Gitea, a pattern that looks like a regular expression is an
 // error: as a glob it would silently match nothing.
-func ReadCodeOwners(file string, paths []string, giteaSyntax bool) (list []Ownership, skipped []string, _ error) {
+func CodeOwners(file string, paths []string, giteaSyntax bool) (list []Ownership, skipped []string, _ error) {
 	var rules []ownerRule
 	for i, line := range strings.Split(strings.TrimPrefix(file, "\uFEFF"), "\n") {
 		fields := ownerField.FindAllString(strings.TrimSuffix(line, "\r"), -1)

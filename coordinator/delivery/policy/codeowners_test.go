@@ -33,7 +33,7 @@ func TestCodeOwnersPatterns(t *testing.T) {
 	for pattern, paths := range ownerPatterns {
 		for path := range strings.SplitSeq(paths, "|") {
 			path, differs := strings.CutPrefix(path, "!")
-			list, skipped, err := ReadCodeOwners(" "+pattern+"\t@a a@example.com # why\r\n", []string{path}, false)
+			list, skipped, err := CodeOwners(" "+pattern+"\t@a a@example.com # why\r\n", []string{path}, false)
 			if err != nil || skipped != nil || (len(list) == 0) != differs {
 				t.Errorf("%s on %s: %v, skipped %v, %v", pattern, path, list, skipped, err)
 			}
@@ -44,7 +44,7 @@ func TestCodeOwnersPatterns(t *testing.T) {
 func TestCodeOwnersSkipsInvalidLines(t *testing.T) {
 	t.Parallel()
 	file := "#" + strings.Repeat("x", 70_000) + "\n* @all\n!a @b\n\\#a @b\na*** @b\na @b c\na\\\n/b @b"
-	list, skipped, err := ReadCodeOwners(file, []string{"a", "b"}, false)
+	list, skipped, err := CodeOwners(file, []string{"a", "b"}, false)
 	if err != nil || fmt.Sprint(list) != "[{[@all] [a]} {[@b] [b]}]" {
 		t.Errorf("got %v, %v", list, err)
 	}
@@ -64,10 +64,10 @@ func FuzzCodeOwners(f *testing.F) {
 	}
 	f.Add(strings.Repeat("**/a/", 50)+"b @a\n\\\r\n[ @", strings.Repeat("a/", 100))
 	f.Fuzz(func(t *testing.T, file, path string) {
-		if _, _, err := ReadCodeOwners(file, []string{path}, false); err != nil {
+		if _, _, err := CodeOwners(file, []string{path}, false); err != nil {
 			t.Fatal(err)
 		}
-		list, _, err := ReadCodeOwners(file+"\n* @last", []string{path}, false)
+		list, _, err := CodeOwners(file+"\n* @last", []string{path}, false)
 		if err != nil || len(list) != 1 || !slices.Equal(list[0].Owners, []string{"@last"}) {
 			t.Errorf("got %v, %v", list, err)
 		}

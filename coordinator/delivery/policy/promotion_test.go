@@ -17,7 +17,7 @@ var monday = time.Date(2027, 3, 22, 12, 0, 0, 0, time.UTC)
 
 func parse(t *testing.T, text string) *policy.Policy {
 	t.Helper()
-	p, problems := spec.ParsePolicy([]byte("policy: p\n"+text), "p.yaml")
+	p, problems := spec.ParsePolicy([]byte("policy: p\n"+text), "p.yaml", nil)
 	if p == nil {
 		t.Fatal(problems)
 	}

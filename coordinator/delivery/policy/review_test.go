@@ -83,7 +83,7 @@ func TestReviewScope(t *testing.T) {
 func TestCodeOwners(t *testing.T) {
 	t.Parallel()
 	file := "\uFEFF# owners\r\n* @Lead\r\n/db/ @acme/db @j.doe # the schema\r\n/db/README.md\r\n"
-	got, err := CodeOwners(file, []string{"db/1.sql", "db/README.md", "main.go", "web/db/x"}, true)
+	got, _, err := CodeOwners(file, []string{"db/1.sql", "db/README.md", "main.go", "web/db/x"}, true)
 	if want := "[{[@acme/db @j.doe] [db/1.sql]} {[@lead] [main.go web/db/x]}]"; err != nil || fmt.Sprint(got) != want {
 		t.Errorf("got %v, %v", got, err)
 	}
@@ -91,7 +91,7 @@ func TestCodeOwners(t *testing.T) {
 		"docs/.* @a": "regular expression",
 		`.*\.go @a`:  "regular expression",
 	} {
-		if _, err := CodeOwners(file, []string{"a"}, true); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := CodeOwners(file, []string{"a"}, true); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.20q: %v", file, err)
 		}
 	}

@@ -47,12 +47,6 @@ type Binaries interface {
 // Installer also installs the binaries of Others, which may be nil.
 type Installer struct{ Others Binaries }
 
-// Script is Installer.Script without other binaries.
-func Script() (text, sum string, err error) { return Installer{}.Script() }
-
-// Handler is Installer.Handler without other binaries.
-func Handler(log *slog.Logger) http.Handler { return Installer{}.Handler(log) }
-
 // Script returns the install script, without a newline at its end, and the hex
 // sha256 of that: a shell's $(...) gives exactly this.
 func (in Installer) Script() (text, sum string, err error) {

@@ -116,15 +116,9 @@ func (f *Fair) Charge(item Item) {
 	f.clocks[item.Tenant] = start + max(item.Cost, 1)
 }
 
-// Pass offers items in fair order: take says whether an item found a place.
-// After a refusal the rest of its lane is not offered in this pass, for it asks
-// the same.
-func (f *Fair) Pass(take func(Item) bool) {
-	f.PassWhile(func() bool { return true }, take)
-}
-
-// PassWhile is Pass, but stops once more returns false. It reports whether it has finished every lane.
-func (f *Fair) PassWhile(more func() bool, take func(Item) bool) bool {
+// Pass offers items in fair order while more returns true: take says whether an item found a place. After a refusal
+// the rest of its lane is not offered in this pass, for it asks the same. Pass reports whether it has finished every lane.
+func (f *Fair) Pass(more func() bool, take func(Item) bool) bool {
 	if !more() {
 		return len(f.lanes) == 0
 	}
@@ -166,7 +160,7 @@ func (f *Fair) Preview(take func(Item) bool) {
 		copied.lanes[key] = l.Copy()
 		copied.clocks[key.tenant] = f.clocks[key.tenant]
 	}
-	copied.Pass(func(item Item) bool {
+	copied.Pass(always, func(item Item) bool {
 		copied.items[item.Attempt] = &item
 		return take(item)
 	})
@@ -218,3 +212,5 @@ func (f *Fair) Ahead(id ci.AttemptID) int {
 	})
 	return n
 }
+
+func always() bool { return true }

@@ -15,7 +15,7 @@ func item(tenant string, n int) Item {
 // drain takes up to n items in order.
 func drain(f *Fair, n int) []ci.AttemptID {
 	var got []ci.AttemptID
-	f.Pass(func(i Item) bool {
+	f.Pass(always, func(i Item) bool {
 		if len(got) == n {
 			return false
 		}
@@ -81,7 +81,7 @@ func TestRefusalShutsOnlyItsLane(t *testing.T) {
 	f.Add(small)
 	f.Add(item("b", 3))
 	offered := 0
-	f.Pass(func(i Item) bool { offered++; return i.Class != "big" })
+	f.Pass(always, func(i Item) bool { offered++; return i.Class != "big" })
 	if offered != 3 || f.Len() != 1 || !f.Has("a001") {
 		t.Errorf("%d offered, %d left", offered, f.Len())
 	}
@@ -112,7 +112,7 @@ func TestPriorityOrdersATenantAndGainsNoTurns(t *testing.T) {
 		f.Add(item)
 	}
 	order := ""
-	f.Pass(func(item Item) bool { order += " " + string(item.Attempt); return true })
+	f.Pass(always, func(item Item) bool { order += " " + string(item.Attempt); return true })
 	if order != " higher b high old low" {
 		t.Errorf("order:%s", order)
 	}

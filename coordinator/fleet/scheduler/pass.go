@@ -102,7 +102,7 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 		t.unindex(w)
 		return true
 	}
-	order.run(func() { t.skippedLanes = !t.fair.PassWhile(more, take) })
+	order.run(func() { t.skippedLanes = !t.fair.Pass(more, take) })
 	if search {
 		t.nextSearch = now.Add(reservationSearchInterval)
 	}

@@ -16,7 +16,7 @@ func TestMergeNotifications(t *testing.T) {
 	b.cfg.PullURL = func(link ci.RepoID, number int) string { return fmt.Sprintf("https://ci.test/%s/%d", link, number) }
 	text := "policy: review\nreview: {notify: [{ webhook: '" + b.url + "', events: [merge.completed, merge.mismatch, merge.paused] }," +
 		" { slack: '#ci', events: merge.failed }]}"
-	rules, problems := spec.ParsePolicy([]byte(text), "review.yaml")
+	rules, problems := spec.ParsePolicy([]byte(text), "review.yaml", nil)
 	if rules == nil {
 		t.Fatal(problems)
 	}

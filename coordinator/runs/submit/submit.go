@@ -152,7 +152,7 @@ func (s *Submitter) draft(ctx context.Context, req *Request) (ci.Run, error) {
 	}
 	run.Trigger, run.Warnings, run.Change, run.Try = req.Trigger, req.Warnings, req.Change, req.Try
 	link := state.LinkOf(s.cfg.Store.View(), &run)
-	run.Vars = state.VariablesOf(s.cfg.Store.View()).ValuesFor(run.Tenant, link.Key(), req.Workflow.Vars)
+	run.Vars = state.VariablesOf(s.cfg.Store.View()).Values(run.Tenant, link.Key(), req.Workflow.Vars)
 	recordInput(s.cfg.Store.View(), *req, &run)
 	warnOfUnusedNoCache(*req, &run, link)
 	if req.Workflow.Actions != nil {

@@ -71,7 +71,7 @@ all tenants. Otherwise the policy belongs to the tenant.`,
 			return fmt.Errorf("cannot read the policy: %w", err)
 		}
 		if !utf8.Valid(text) || len(text) > spec.MaxBytes { // a request cannot carry it
-			_, problems := spec.ParsePolicy(text, req.GetFile())
+			_, problems := spec.ParsePolicy(text, req.GetFile(), nil)
 			return cli.Usagef("cannot use this policy: %s", cmp.Or(problems.Errors().Error(), "save the file as UTF-8"))
 		}
 		policies, err := service(env)

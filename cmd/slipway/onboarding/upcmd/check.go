@@ -59,7 +59,7 @@ func (d *deployer) checkProvenance(ctx context.Context, p *plan) error {
 		return err
 	}
 	for _, stored := range list.GetPolicies() {
-		policy, _ := spec.ParsePolicy([]byte(stored.GetText()), stored.GetName())
+		policy, _ := spec.ParsePolicy([]byte(stored.GetText()), stored.GetName(), nil)
 		if policy == nil || policy.Promote == nil { // the server judges a policy that is too new for this client
 			continue
 		}

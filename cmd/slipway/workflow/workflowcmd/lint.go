@@ -204,7 +204,7 @@ func (r *lintReport) checkText(ctx context.Context, env *cli.Env, file string, t
 		return append(problems, spec.CheckServiceNames(text, file, spec.Names{})...)
 	}
 	if !isActions && spec.IsPolicy(text) {
-		_, problems := spec.ParsePolicy(text, file)
+		_, problems := spec.ParsePolicy(text, file, nil)
 		return problems
 	}
 	in := worktree.IncludesOfFile(ctx, file)
