@@ -55,6 +55,12 @@ func (p policy) holds(m mark, lifetime time.Duration) bool {
 	return p.now.Sub(m.at) < max(lifetime, gracePeriod)
 }
 
+// holdsNormally is holds for a collection that is not early.
+func (p policy) holdsNormally(m mark, lifetime time.Duration) bool {
+	p.early = false
+	return p.holds(m, lifetime)
+}
+
 // garbage is what a collection deletes.
 type garbage struct {
 	digests []digest.Digest // for the sweep
@@ -63,72 +69,159 @@ type garbage struct {
 	bytes                                 int64
 }
 
-// plan returns the garbage of an inventory. It is a pure function.
-func plan(inv *inventory, p policy) (g garbage) {
-	needed := map[digest.Digest]bool{}
-	expire := func(marks []mark, lifetime time.Duration) {
-		patient := p
-		patient.early = false
-		for _, m := range marks {
-			if p.holds(m, lifetime) {
-				needed[m.digest] = true
-			} else if !patient.holds(m, lifetime) {
-				g.rest = append(g.rest, m.key)
-			}
-		}
-	}
-	expire(inv.pins, p.retention)
-	expire(inv.uses, pushPeriod)
-	keep := func(d digest.Digest) bool { return needed[d] || inv.claimed[d] || p.only != nil && !p.only[d] }
+// planner collects the garbage of an inventory.
+type planner struct {
+	inv    *inventory
+	policy policy
+	// marked has the digests that a pin or a use holds.
+	marked map[digest.Digest]bool
+	// live has the manifests that are kept.
+	live    map[image]bool
+	garbage garbage
+}
 
-	live, referenced := liveImages(inv, p, keep), map[digest.Digest]bool{}
-	for i, e := range inv.manifests {
+// plan returns the garbage of an inventory. It is a pure function.
+func plan(inv *inventory, p policy) garbage {
+	pl := planner{inv: inv, policy: p, marked: map[digest.Digest]bool{}}
+	pl.expireMarks(inv.pins, p.retention)
+	pl.expireMarks(inv.uses, pushPeriod)
+	pl.live = liveImages(inv, p, pl.keeps)
+
+	pl.addManifests()
+	pl.addTags()
+	pl.addReferrers()
+	pl.addBlobs()
+	pl.addAbandonedUploads()
+	pl.garbage.rest = append(pl.garbage.rest, inv.stale...)
+	return pl.garbage
+}
+
+// expireMarks notes the digests that marks hold, and adds the expired marks. An early collection
+// ignores some marks that have not expired, but does not delete them.
+func (pl *planner) expireMarks(marks []mark, lifetime time.Duration) {
+	for _, m := range marks {
 		switch {
-		case live[i]:
-			for _, b := range e.doc.blobs {
-				referenced[b.digest] = true
-			}
+		case pl.policy.holds(m, lifetime):
+			pl.marked[m.digest] = true
+		case !pl.policy.holdsNormally(m, lifetime):
+			pl.garbage.rest = append(pl.garbage.rest, m.key)
+		}
+	}
+}
+
+// keeps reports whether a digest is kept even if nothing refers to it.
+func (pl *planner) keeps(d digest.Digest) bool {
+	outOfScope := pl.policy.only != nil && !pl.policy.only[d]
+	return pl.marked[d] || pl.inv.claimed[d] || outOfScope
+}
+
+// addManifests adds the manifests and indexes that are not live.
+func (pl *planner) addManifests() {
+	g := &pl.garbage
+	for i, e := range pl.inv.manifests {
+		if pl.live[i] {
 			continue
-		case isIndex(e.origin.MediaType):
-			g.indexes = append(g.indexes, manifestKey(i.repo, i.digest))
-		default:
-			g.manifests = append(g.manifests, manifestKey(i.repo, i.digest))
 		}
-		g.digests, g.bytes = append(g.digests, i.digest), g.bytes+e.size
+		key := manifestKey(i.repo, i.digest)
+		if isIndex(e.origin.MediaType) {
+			g.indexes = append(g.indexes, key)
+		} else {
+			g.manifests = append(g.manifests, key)
+		}
+		g.digests = append(g.digests, i.digest)
+		g.bytes += e.size
 	}
-	for _, t := range inv.tags {
-		if p.transient && !live[image{t.repo, t.digest}] && !keep(t.digest) {
-			g.digests = append(g.digests, t.digest)
-			g.tags = append(g.tags, t.key())
+}
+
+// addTags adds the transient tags of images that are not kept.
+func (pl *planner) addTags() {
+	if !pl.policy.transient {
+		return
+	}
+	g := &pl.garbage
+	for _, t := range pl.inv.tags {
+		if pl.live[image{t.repo, t.digest}] || pl.keeps(t.digest) {
+			continue
+		}
+		g.digests = append(g.digests, t.digest)
+		g.tags = append(g.tags, t.key())
+	}
+}
+
+// addReferrers adds the entries that list a manifest that is not kept as a referrer.
+func (pl *planner) addReferrers() {
+	g := &pl.garbage
+	for _, o := range pl.inv.referrers {
+		subjectDir := path.Dir(o.Key)
+		repoDir := path.Dir(subjectDir)
+		referrer := image{repoOf(path.Base(repoDir)), digestOf(path.Base(o.Key))}
+		if pl.live[referrer] || pl.keeps(referrer.digest) {
+			continue
+		}
+		g.digests = append(g.digests, referrer.digest)
+		g.rest = append(g.rest, o.Key)
+	}
+}
+
+// addBlobs adds the blobs that no live manifest refers to, with their content.
+func (pl *planner) addBlobs() {
+	referenced := map[digest.Digest]bool{}
+	for i := range pl.live {
+		for _, b := range pl.inv.manifests[i].doc.blobs {
+			referenced[b.digest] = true
 		}
 	}
-	for _, o := range inv.referrers {
-		i := image{repoOf(path.Base(path.Dir(path.Dir(o.Key)))), digestOf(path.Base(o.Key))}
-		if !live[i] && !keep(i.digest) {
-			g.digests, g.rest = append(g.digests, i.digest), append(g.rest, o.Key)
+	g := &pl.garbage
+	for _, b := range pl.inv.blobs {
+		if referenced[b.digest] || pl.keeps(b.digest) {
+			continue
 		}
+		g.digests = append(g.digests, b.digest)
+		g.blobs = append(g.blobs, dirBlobs+digestKey(b.digest))
+		g.rest = append(g.rest, b.content.keys()...)
+		g.bytes += b.content.Size
 	}
+}
+
+// addAbandonedUploads adds the objects of idle uploads that belong to no blob.
+func (pl *planner) addAbandonedUploads() {
 	committed := map[string]bool{}
-	for _, b := range inv.blobs {
-		keys := b.content.keys()
-		for _, key := range keys {
+	for _, b := range pl.inv.blobs {
+		for _, key := range b.content.keys() {
 			committed[key] = true
 		}
-		if !referenced[b.digest] && !keep(b.digest) {
-			g.digests, g.blobs = append(g.digests, b.digest), append(g.blobs, dirBlobs+digestKey(b.digest))
-			g.rest, g.bytes = append(g.rest, keys...), g.bytes+b.content.Size
+	}
+	active := map[string]bool{}
+	for _, o := range pl.inv.uploads {
+		if pl.policy.now.Sub(o.ModTime) < gracePeriod {
+			active[uploadOf(o.Key)] = true
 		}
 	}
-	g.addAbandoned(inv, committed, p.now)
-	g.rest = append(g.rest, inv.stale...)
-	return g
+	g := &pl.garbage
+	for _, o := range pl.inv.uploads {
+		if committed[o.Key] || active[uploadOf(o.Key)] {
+			continue
+		}
+		g.rest = append(g.rest, o.Key)
+		if strings.HasPrefix(o.Key, dirData) {
+			g.bytes += o.Size
+		}
+	}
+}
+
+// uploadOf returns the upload that an object belongs to.
+func uploadOf(key string) string {
+	upload, _, _ := strings.Cut(path.Base(key), "_")
+	return upload
 }
 
 // liveImages returns the manifests that are kept, with their children and referrers.
 func liveImages(inv *inventory, p policy, keep func(digest.Digest) bool) map[image]bool {
 	var queue []image
 	for i, e := range inv.manifests {
-		if keep(i.digest) || len(p.releases.of(i)) > 0 || p.runners[i] || e.origin.At.Before(p.restored) {
+		released := len(p.releases.of(i)) > 0
+		predatesRestore := e.origin.At.Before(p.restored)
+		if keep(i.digest) || released || p.runners[i] || predatesRestore {
 			queue = append(queue, i)
 		}
 	}
@@ -153,35 +246,15 @@ func reachable(inv *inventory, queue []image) map[image]bool {
 	for len(queue) > 0 {
 		i := queue[0]
 		queue = queue[1:]
-		if e := inv.manifests[i]; e != nil && !live[i] {
-			live[i] = true
-			queue = append(queue, referrers[i]...)
-			for _, child := range e.doc.children {
-				queue = append(queue, image{i.repo, child.digest})
-			}
+		e := inv.manifests[i]
+		if e == nil || live[i] {
+			continue
+		}
+		live[i] = true
+		queue = append(queue, referrers[i]...)
+		for _, child := range e.doc.children {
+			queue = append(queue, image{i.repo, child.digest})
 		}
 	}
 	return live
-}
-
-// addAbandoned adds the objects of idle uploads that belong to no blob.
-func (g *garbage) addAbandoned(inv *inventory, committed map[string]bool, now time.Time) {
-	uploadOf := func(key string) string {
-		upload, _, _ := strings.Cut(path.Base(key), "_")
-		return upload
-	}
-	active := map[string]bool{}
-	for _, o := range inv.uploads {
-		if now.Sub(o.ModTime) < gracePeriod {
-			active[uploadOf(o.Key)] = true
-		}
-	}
-	for _, o := range inv.uploads {
-		if !committed[o.Key] && !active[uploadOf(o.Key)] {
-			g.rest = append(g.rest, o.Key)
-			if strings.HasPrefix(o.Key, dirData) {
-				g.bytes += o.Size
-			}
-		}
-	}
 }

@@ -36,13 +36,39 @@ type pieceRef struct {
 // archivedAudit calls fn for each archived entry of a view after a key, from the oldest, until
 // it returns false. It skips a damaged piece, which must not make the others unreadable.
 func (a *Archive) archivedAudit(ctx context.Context, v *state.View, after state.AuditKey, fn func(auditLine) bool) (damaged []string, _ error) {
-	end := state.AuditKey{Index: v.Index() + 1}
-	v.AuditAsc(func(k state.AuditKey, _ *ci.AuditEntry) bool { end = k; return false })
-	if _, gone := v.AuditEntries(); gone == 0 {
+	pieces, err := a.currentPieces(ctx, v, after)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range pieces {
+		lines, err := a.readAudit(ctx, p.key)
+		if err != nil {
+			kind := ci.KindOf(err)
+			isDamage := kind == ci.Internal || kind == ci.NotFound
+			if !isDamage || ctx.Err() != nil {
+				return nil, err
+			}
+			damaged = append(damaged, err.Error())
+		}
+		for _, line := range lines {
+			wanted := after.Before(line.Key) && line.Key.Before(p.end)
+			if wanted && !fn(line) {
+				return damaged, nil
+			}
+		}
+	}
+	return damaged, nil
+}
+
+// currentPieces returns the pieces that have a view's archived entries after a key, from the oldest.
+func (a *Archive) currentPieces(ctx context.Context, v *state.View, after state.AuditKey) ([]pieceRef, error) {
+	_, archived := v.AuditEntries()
+	if archived == 0 {
 		return nil, nil
 	}
 	// As in AuditDesc, each epoch's first piece hides what earlier epochs have from there on.
 	var pieces []pieceRef
+	end := firstUnarchived(v)
 	for epoch := v.Cluster().Epoch; epoch > 0 && after.Before(end); epoch-- {
 		firsts, err := a.auditPieces(ctx, epoch)
 		if err != nil {
@@ -50,24 +76,23 @@ func (a *Archive) archivedAudit(ctx context.Context, v *state.View, after state.
 		}
 		for _, first := range slices.Backward(firsts) {
 			if first.Before(end) && after.Before(end) {
-				pieces, end = append(pieces, pieceRef{a.auditPiece(epoch, first), end}), first
+				pieces = append(pieces, pieceRef{key: a.auditPiece(epoch, first), end: end})
+				end = first
 			}
 		}
 	}
-	for _, p := range slices.Backward(pieces) {
-		lines, err := a.readAudit(ctx, p.key)
-		if kind := ci.KindOf(err); err != nil && ctx.Err() == nil && (kind == ci.Internal || kind == ci.NotFound) {
-			damaged = append(damaged, err.Error())
-		} else if err != nil {
-			return nil, err
-		}
-		for _, line := range lines {
-			if after.Before(line.Key) && line.Key.Before(p.end) && !fn(line) {
-				return damaged, nil
-			}
-		}
-	}
-	return damaged, nil
+	slices.Reverse(pieces)
+	return pieces, nil
+}
+
+// firstUnarchived returns the key of the oldest entry in the state or, without one, a key after the view's index.
+func firstUnarchived(v *state.View) state.AuditKey {
+	first := state.AuditKey{Index: v.Index() + 1}
+	v.AuditAsc(func(k state.AuditKey, _ *ci.AuditEntry) bool {
+		first = k
+		return false
+	})
+	return first
 }
 
 // StartAuditChain returns the op that starts the chain with the entries that are in the bucket.
@@ -107,64 +132,97 @@ func (c exportCursor) String() string {
 	return fmt.Sprintf(cursorFormat, c.epoch, c.until, c.after.Index, c.after.N, c.link.Seq, c.link.Hash)
 }
 
+// resumeExport parses a cursor, and checks that the export can continue from it on a view.
+func resumeExport(v *state.View, text string) (exportCursor, error) {
+	var c exportCursor
+	_, err := fmt.Sscanf(text, cursorFormat, &c.epoch, &c.until, &c.after.Index, &c.after.N, &c.link.Seq, &c.link.Hash)
+	if err != nil {
+		return c, ci.FieldErrorf(ci.Invalid, "cursor", "the cursor must be the value of next from the previous response")
+	}
+	key, _ := state.AuditSigningKeyOf(v)
+	switch {
+	case c.epoch != v.Cluster().Epoch:
+		return c, ci.Errorf(ci.Conflict, "the cluster was restored during the export; start it again")
+	case c.until > v.Index():
+		return c, ci.Errorf(ci.Unavailable, "this coordinator has not caught up with the start of the export")
+	case key != nil && key.Index > c.until:
+		return c, ci.Errorf(ci.Conflict, "the signing key was rotated during the export; start it again")
+	}
+	return c, nil
+}
+
 // ExportAudit returns one page of the export of a view whose chain has started. The first page
 // has an empty cursor and begins with the header. After the last page, next is empty.
 func (a *Archive) ExportAudit(ctx context.Context, v *state.View, cursor string) (text, next string, warnings []string, err error) {
-	var page strings.Builder
-	add := func(line string) { page.WriteString(line + "\n") }
 	signer, err := auditkey.Signer(ctx, v, a.Vault)
 	if err != nil {
 		return "", "", nil, err
 	}
-	c := exportCursor{epoch: v.Cluster().Epoch, until: v.Index()}
+	page := &pageWriter{view: v}
 	if cursor == "" {
+		page.cursor = exportCursor{epoch: v.Cluster().Epoch, until: v.Index()}
 		head, _ := v.AuditHead()
-		add(signer.Header(head, time.Now()))
-	} else if _, err := fmt.Sscanf(cursor, cursorFormat, &c.epoch, &c.until, &c.after.Index, &c.after.N, &c.link.Seq, &c.link.Hash); err != nil {
-		return "", "", nil, ci.FieldErrorf(ci.Invalid, "cursor", "the cursor must be the value of next from the previous response")
-	}
-	if c.epoch != v.Cluster().Epoch {
-		return "", "", nil, ci.Errorf(ci.Conflict, "the cluster was restored during the export; start it again")
-	}
-	if c.until > v.Index() {
-		return "", "", nil, ci.Errorf(ci.Unavailable, "this coordinator has not caught up with the start of the export")
-	}
-	if key, _ := state.AuditSigningKeyOf(v); key != nil && key.Index > c.until {
-		return "", "", nil, ci.Errorf(ci.Conflict, "the signing key was rotated during the export; start it again")
-	}
-	more := true
-	write := func(line auditLine) bool {
-		if page.Len() >= exportPage {
-			next = c.String()
+		page.writeLine(signer.Header(head, time.Now()))
+	} else {
+		page.cursor, err = resumeExport(v, cursor)
+		if err != nil {
+			return "", "", nil, err
 		}
-		if more = next == "" && line.Key.Index <= c.until; !more {
-			return false
-		}
-		e := *line.Entry
-		if e.Hash == "" { // archived before the chain started
-			c.link.Append(&e)
-		}
-		c.after, c.link = line.Key, ci.AuditLink{Seq: e.Seq, Hash: e.Hash}
-		add(auditlog.EntryLine(&e))
-		// A retired key's checkpoint is not signed again, because the bucket is not trusted.
-		if line.Checkpoint != nil && !auditkey.Retired(v, line.Checkpoint) {
-			add(auditlog.CheckpointLine(line.Checkpoint))
-		}
-		return true
 	}
-	if warnings, err = a.archivedAudit(ctx, v, c.after, write); err != nil {
+
+	warnings, err = a.archivedAudit(ctx, v, page.cursor.after, page.add)
+	if err != nil {
 		return "", "", nil, err
 	}
-	after := c.after
-	v.AuditAsc(func(k state.AuditKey, e *ci.AuditEntry) bool {
-		if !more || !after.Before(k) {
-			return more
-		}
-		line := auditLine{AuditRow: state.AuditRow{Key: k, Entry: e}}
-		if e.Seq%checkpointEvery == 0 {
-			line.Checkpoint = signer.Checkpoint(e)
-		}
-		return write(line)
-	})
-	return page.String(), next, warnings, nil
+	if !page.ended {
+		written := page.cursor.after
+		v.AuditAsc(func(k state.AuditKey, e *ci.AuditEntry) bool {
+			if !written.Before(k) {
+				return true
+			}
+			line := auditLine{AuditRow: state.AuditRow{Key: k, Entry: e}}
+			if e.Seq%checkpointEvery == 0 {
+				line.Checkpoint = signer.Checkpoint(e)
+			}
+			return page.add(line)
+		})
+	}
+	return page.text.String(), page.next, warnings, nil
+}
+
+// pageWriter builds one page of an export.
+type pageWriter struct {
+	view *state.View
+	text strings.Builder
+	// cursor follows the last entry of the page.
+	cursor exportCursor
+	// ended is set once add has refused an entry. next is then the cursor of the following page, if there is one.
+	ended bool
+	next  string
+}
+
+func (p *pageWriter) writeLine(line string) { p.text.WriteString(line + "\n") }
+
+// add writes an entry with its checkpoint. It returns false instead if the page is full, or the entry is newer than the header.
+func (p *pageWriter) add(line auditLine) bool {
+	full := p.text.Len() >= exportPage
+	if full {
+		p.next = p.cursor.String()
+	}
+	if full || line.Key.Index > p.cursor.until {
+		p.ended = true
+		return false
+	}
+	e := *line.Entry
+	if e.Hash == "" { // archived before the chain started
+		p.cursor.link.Append(&e)
+	}
+	p.cursor.after = line.Key
+	p.cursor.link = ci.AuditLink{Seq: e.Seq, Hash: e.Hash}
+	p.writeLine(auditlog.EntryLine(&e))
+	// A retired key's checkpoint is not signed again, because the bucket is not trusted.
+	if line.Checkpoint != nil && !auditkey.Retired(p.view, line.Checkpoint) {
+		p.writeLine(auditlog.CheckpointLine(line.Checkpoint))
+	}
+	return true
 }

@@ -31,7 +31,9 @@ const (
 	// settleTimeout is the wait for a vote, beyond membership.stabilise. Zones may rule out a promotion.
 	settleTimeout = 45 * time.Second
 	pollInterval  = 250 * time.Millisecond
-	defaultVoters = 5
+	// pollsPerProgress gives a progress message about every ten seconds.
+	pollsPerProgress = 40
+	defaultVoters    = 5
 )
 
 // finish starts the coordinator whose files exist, and gathers the result.
@@ -42,8 +44,14 @@ func (in *installation) finish(ctx context.Context) (*result, error) {
 		return nil, err
 	}
 	res := &result{
-		Cluster: in.secret.Authority.Cluster(), Zone: in.settings.Zone, URL: in.localURL(), Bucket: in.bucketURL(),
-		Config: h.configFile, DataDir: in.settings.DataDir, Running: in.running(ctx), portable: h.portable,
+		Cluster:  in.secret.Authority.Cluster(),
+		Zone:     in.settings.Zone,
+		URL:      in.localURL(),
+		Bucket:   in.bucketURL(),
+		Config:   h.configFile,
+		DataDir:  in.settings.DataDir,
+		Running:  in.running(ctx),
+		portable: h.portable,
 	}
 	if !res.Running && !h.serviceActive(ctx) {
 		err = checkPorts(in.settings, h.systemd)
@@ -51,31 +59,23 @@ func (in *installation) finish(ctx context.Context) (*result, error) {
 			return nil, err
 		}
 	}
-	needsTokens := in.o.join == "" && in.settings.BootstrapExpect == 1 && !exists(in.dataFile(tokensFile))
-	var exited monitor
-	switch {
-	case h.systemd:
-		exited, err = in.startService(ctx, res.Running)
-		res.Running = true
-	case res.Running:
-		exited = func(context.Context) error { return nil }
-	case needsTokens:
-		// Only a cluster's first coordinator runs temporarily. A further one could become a voter, and then be missed.
-		in.progress("creating the cluster")
-		var stop func()
-		exited, stop, err = h.startTemporary(ctx)
-		if err == nil {
-			defer stop()
-		}
-	}
+
+	createsCluster := in.o.join == "" && in.settings.BootstrapExpect == 1
+	needsTokens := createsCluster && !exists(in.dataFile(tokensFile))
+	exited, stop, err := in.start(ctx, res.Running, needsTokens)
 	if err != nil {
 		return nil, err
 	}
-	if !h.systemd {
+	defer stop()
+	if h.systemd {
+		res.Running = true
+	} else {
 		res.StartCommand = h.startCommand()
 	}
+
+	started := exited != nil
 	var client *slipway.Client
-	if exited != nil {
+	if started {
 		client, err = in.connect(ctx, exited, res)
 		if err != nil {
 			return nil, err
@@ -88,16 +88,37 @@ func (in *installation) finish(ctx context.Context) (*result, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A coordinator that has not started yet has no admin token either.
-	if client != nil || exited == nil {
+
+	// A coordinator that has not started has no admin token yet, but will create one.
+	lacksAdminToken := started && client == nil
+	if !lacksAdminToken {
 		err = in.saveContext(res)
-	}
-	if err != nil { // the lines matter more
-		in.warnings = append(in.warnings, "no context was saved: "+err.Error())
+		if err != nil { // the join lines matter more
+			in.warnings = append(in.warnings, "no context was saved: "+err.Error())
+		}
 	}
 	res.Changed = h.changed
 	res.Warnings = append([]string{}, in.warnings...)
 	return res, nil
+}
+
+// start starts the coordinator if this command is responsible for that. exited is nil if the coordinator
+// is left for the user to start. stop ends one that runs only for this command.
+func (in *installation) start(ctx context.Context, running, needsTokens bool) (exited monitor, stop func(), err error) {
+	leaveRunning := func() {}
+	switch {
+	case in.host.systemd:
+		exited, err = in.startService(ctx, running)
+		return exited, leaveRunning, err
+	case running:
+		neverExits := func(context.Context) error { return nil }
+		return neverExits, leaveRunning, nil
+	case needsTokens:
+		// Only a cluster's first coordinator runs temporarily. A further one could become a voter, and then be missed.
+		in.progress("creating the cluster")
+		return in.host.startTemporary(ctx)
+	}
+	return nil, leaveRunning, nil
 }
 
 func (in *installation) startService(ctx context.Context, running bool) (monitor, error) {
@@ -165,23 +186,28 @@ func (in *installation) connect(ctx context.Context, exited monitor, res *result
 		return nil, err
 	}
 	token, err := cli.ReadToken(in.dataFile("token"))
-	if err == nil {
-		var client *slipway.Client
-		client, err = cli.Dial(cli.Endpoint{Servers: []string{in.localURL()}, Token: token, CAFile: in.caFile(), Origin: in.host.configFile})
-		if err != nil {
-			return nil, err
-		}
-		err = in.awaitSettled(ctx, client, res)
-		if err == nil {
-			return client, nil
-		}
-		client.Close()
+	if err != nil {
+		return nil, in.tolerateMissingToken(err)
 	}
-	if ci.KindOf(err) != ci.Unauthenticated {
+	client, err := cli.Dial(cli.Endpoint{Servers: []string{in.localURL()}, Token: token, CAFile: in.caFile(), Origin: in.host.configFile})
+	if err != nil {
 		return nil, err
 	}
+	err = in.awaitSettled(ctx, client, res)
+	if err != nil {
+		client.Close()
+		return nil, in.tolerateMissingToken(err)
+	}
+	return client, nil
+}
+
+// tolerateMissingToken turns a missing or refused admin token into a warning, and returns any other error.
+func (in *installation) tolerateMissingToken(err error) error {
+	if ci.KindOf(err) != ci.Unauthenticated {
+		return err
+	}
 	in.warnings = append(in.warnings, "this coordinator has no valid admin token, so no context was saved: use `slipway login` or `slipway context add`")
-	return nil, nil
+	return nil
 }
 
 func (in *installation) awaitReady(ctx context.Context, exited monitor) error {
@@ -198,7 +224,7 @@ func (in *installation) awaitReady(ctx context.Context, exited monitor) error {
 		if time.Now().After(deadline) {
 			return ci.Errorf(ci.Unavailable, "the coordinator is not ready after %s: %w; check its log, and repeat the command", readyTimeout, notReady)
 		}
-		if try%40 == 0 {
+		if try%pollsPerProgress == 0 {
 			in.progress("waiting for the coordinator: %v", notReady)
 		}
 		if !retry.Pause(ctx, pollInterval) {
@@ -237,14 +263,16 @@ func (in *installation) checkReady(ctx context.Context) error {
 func (in *installation) awaitSettled(ctx context.Context, client *slipway.Client, res *result) error {
 	clusters := slipway.Service(client, slipwayv1connect.NewClusterServiceClient)
 	deadline := time.Now().Add(settleTimeout + in.settings.Membership.Stabilise)
-	for reported := ""; ; {
+	maxVoters := cmp.Or(in.settings.Membership.Voters, defaultVoters)
+	reported := ""
+	for {
 		status, err := clusters.GetCluster(ctx, &pb.GetClusterRequest{})
 		if err != nil {
 			return err
 		}
 		res.Members = &members{Coordinators: len(status.GetMembers()), Voters: voters(status), Tolerates: int(status.GetTolerates())}
 		res.memberURLs = memberURLs(status)
-		waiting := unsettled(status, cmp.Or(in.settings.Membership.Voters, defaultVoters))
+		waiting := unsettled(status, maxVoters)
 		if waiting == "" {
 			return nil
 		}
@@ -265,8 +293,10 @@ func (in *installation) awaitSettled(ctx context.Context, client *slipway.Client
 // unsettled describes what the cluster is waiting for, or returns "".
 func unsettled(status *pb.GetClusterResponse, maxVoters int) string {
 	lacksKey := fmt.Sprintf("coordinator %s lacks the wrapping key", status.GetAnsweredBy())
-	if slices.ContainsFunc(status.GetWarnings(), func(warning string) bool { return strings.HasPrefix(warning, lacksKey) }) {
-		return "this coordinator to receive the key of secrets"
+	for _, warning := range status.GetWarnings() {
+		if strings.HasPrefix(warning, lacksKey) {
+			return "this coordinator to receive the key of secrets"
+		}
 	}
 	want := min(len(status.GetMembers()), maxVoters)
 	if want%2 == 0 {
