@@ -51,7 +51,7 @@ func (n *Node) raiseAsFollower(ctx context.Context) error {
 // awaitBaseLevel calls raiseAsFollower once there is a leader, so that a node which proposes nothing also refuses old members.
 func (n *Node) awaitBaseLevel(ctx context.Context) {
 	for n.belowBaseLevel() && retry.Pause(ctx, baseLevelRetry) {
-		_, err := n.remoteLeader()
+		err := n.reachLeadersIndex(ctx)
 		if err == nil {
 			err = n.raiseAsFollower(ctx)
 		}
@@ -59,6 +59,19 @@ func (n *Node) awaitBaseLevel(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// reachLeadersIndex waits until this follower has replayed what the leader has applied. Unlike Verify, it writes nothing.
+func (n *Node) reachLeadersIndex(ctx context.Context) error {
+	leader, err := n.remoteLeader()
+	if err != nil {
+		return err
+	}
+	hello, err := n.Hello(ctx, leader)
+	if err != nil {
+		return err
+	}
+	return n.WaitApplied(ctx, hello.GetStateIndex())
 }
 
 // refuseOldMembers stops this node if a member is older than the previous release. Raising the level would halt that

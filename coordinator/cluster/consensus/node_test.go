@@ -88,7 +88,7 @@ func TestProposeAnswersEachCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := m.node.Stats()
-	if s.Commands != 201 || s.Entries >= s.Commands { // cluster.init is one too
+	if s.Commands != 202 || s.Entries >= s.Commands { // with cluster.init and cluster.level
 		t.Errorf("%d commands in %d entries: nothing was batched", s.Commands, s.Entries)
 	}
 	if s.State != "leader" || s.Members != 1 || s.Applied == 0 || s.LastIndex < s.Applied || s.Term == 0 {

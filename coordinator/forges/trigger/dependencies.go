@@ -2,7 +2,6 @@ package trigger
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
@@ -38,27 +37,12 @@ func (w *worker) syncDependencies(ctx context.Context, d *ci.Delivery, p forge.P
 	if action == forge.ActionEdited || action == forge.ActionOpened {
 		by = w.actor(d.Sender)
 	}
-	err := w.recordDependencies(ctx, by, op)
+	_, err := w.cfg.Proposer.Propose(ctx, state.Command{Actor: by, Op: op})
 	if err == nil || reconcile.Temporary(err) {
 		return err
 	}
 	d.Outcome = append(d.Outcome, "cannot record the Depends-On lines: "+err.Error())
 	return nil
-}
-
-// recordDependencies stores a record. While an older coordinator is a member, it stores the part that closes gates.
-func (w *worker) recordDependencies(ctx context.Context, by ci.Actor, op *state.SetDependencies) error {
-	err := w.proposeDependencies(ctx, by, op)
-	if ci.KindOf(err) != ci.Unsupported {
-		return err
-	}
-	older := *op
-	older.Closed = false
-	older.On = slices.DeleteFunc(slices.Clone(op.On), func(d state.Dependency) bool { return d.Warning })
-	if !older.Differs(w.view(), w.repo()) {
-		return nil
-	}
-	return w.proposeDependencies(ctx, by, &older)
 }
 
 // needsComment reports whether a pull request has Depends-On lines to report, and no workflow that gives it a comment.
@@ -105,14 +89,4 @@ func holdsPromotion(v *state.View, pull string) bool {
 		}
 	}
 	return false
-}
-
-// proposeDependencies changes the record of a pull request. A cluster with an older coordinator
-// refuses that as unavailable until its upgrade. The error is then not temporary, so that runs still start.
-func (w *worker) proposeDependencies(ctx context.Context, by ci.Actor, op state.Op) error {
-	_, err := w.cfg.Proposer.Propose(ctx, state.Command{Actor: by, Op: op})
-	if ci.KindOf(err) == ci.Unavailable && w.view().Level() < state.Needs(op) {
-		return ci.Errorf(ci.Unsupported, "%s", err.Error())
-	}
-	return err
 }

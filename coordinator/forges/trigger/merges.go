@@ -47,10 +47,7 @@ func (w *worker) setMergesError(ctx context.Context, text string) error {
 	if w.repo().MergesError == text {
 		return nil
 	}
-	err := w.proposeDependencies(ctx, ci.System, &state.SetRepoError{ID: w.id, Merges: true, Text: text})
-	if ci.KindOf(err) == ci.Unsupported { // an older coordinator is a member
-		return nil
-	}
+	_, err := w.cfg.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: &state.SetRepoError{ID: w.id, Merges: true, Text: text}})
 	return err
 }
 
@@ -87,7 +84,7 @@ func (w *worker) readMerges(ctx context.Context, since time.Time) error {
 	for _, p := range merged {
 		op := w.dependencies(p)
 		if op != nil {
-			err = w.recordDependencies(ctx, ci.System, op)
+			_, err = w.cfg.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: op})
 			if err != nil {
 				return err
 			}
@@ -128,7 +125,7 @@ func (w *worker) land(ctx context.Context, d *state.DependentPull, p forge.PullR
 	if !d.Lacks(op.Landing) {
 		return false, nil
 	}
-	err := w.proposeDependencies(ctx, ci.System, op)
+	_, err := w.cfg.Proposer.Propose(ctx, state.Command{Actor: ci.System, Op: op})
 	return err == nil, err
 }
 
