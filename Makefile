@@ -38,7 +38,7 @@ STAMP   := github.com/slipway-ci/slipway/shared/version
 LDFLAGS := -s -w $(if $(VERSION),-X $(STAMP).Version=$(VERSION)) $(if $(filter-out -dirty,$(COMMIT)),-X $(STAMP).Commit=$(COMMIT))
 # No -trimpath here: tests need their paths, and the build shares its cache with
 # them. The project's own workflow builds reproducibly, with it.
-GOBUILD := .ci/go-build -ldflags '$(LDFLAGS)'
+GOBUILD := .ci/lib/go-build -ldflags '$(LDFLAGS)'
 
 # slipway embeds the init that is pid 1 of every step; git ignores the file.
 EMBED := agent/runs/stepinit/embedded/bin/slipway-init
@@ -58,7 +58,7 @@ demo: build ## take the example service from git push to production on a tempora
 demo-pr: build ## take a pull request on a real Gitea through sandbox, merge queue, beta and production
 	@deploy/docker-engine.sh
 	@deploy/test-images.sh
-	@.ci/forges
+	@.ci/install/forges
 	@echo "compiling the scenario"
 	@cd cmd/slipway/e2e && SLIPWAY_E2E_NARRATE=1 SLIPWAY_NO_SKIP=1 SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^TestE2EPullRequestStoryGitea$$'
 
@@ -93,7 +93,7 @@ endif
 .PHONY: $(EMBED)
 $(EMBED):
 	@mkdir -p bin
-	@$(INITENV) .ci/go-build $(INITFLAGS) -ldflags '-s -w -funcalign=4' -o bin/slipway-init ./cmd/slipway-init
+	@$(INITENV) .ci/lib/go-build $(INITFLAGS) -ldflags '-s -w -funcalign=4' -o bin/slipway-init ./cmd/slipway-init
 	@cmp -s bin/slipway-init $@ || install -m 755 bin/slipway-init $@
 
 # The architecture of packages. Their builds are reproducible.
@@ -157,7 +157,7 @@ proto: $(TOOLS)/buf $(TOOLS)/protoc-gens ## generate Go from the .proto files, t
 
 .PHONY: proto-check
 proto-check: $(TOOLS)/buf $(TOOLS)/protoc-gens ## fail if generated code is out of date
-	PATH="$(TOOLS):$$PATH" .ci/proto-check $(PROTO_MODULES)
+	PATH="$(TOOLS):$$PATH" .ci/checks/proto-check $(PROTO_MODULES)
 
 # The web UI needs Node.js only when it changes: its build output is committed.
 UI := coordinator/web/ui
@@ -168,7 +168,7 @@ ui: $(TOOLS)/buf $(UI)/node_modules ## regenerate the web UI's API bindings and 
 
 .PHONY: ui-check
 ui-check: $(TOOLS)/buf $(UI)/node_modules ## run tsc, ESLint and Prettier on the web UI; fail if its API bindings or coordinator/web/dist are out of date
-	PATH="$(TOOLS):$$PATH" .ci/ui-check
+	PATH="$(TOOLS):$$PATH" .ci/checks/ui-check
 
 $(UI)/node_modules: $(UI)/package-lock.json
 	cd $(UI) && npm ci --ignore-scripts --loglevel=error
@@ -178,7 +178,7 @@ $(UI)/node_modules: $(UI)/package-lock.json
 
 .PHONY: ui-test
 ui-test: build $(UI)/node_modules ## test the web UI in Chromium against the real binary (ARGS="-g NAME" narrows it)
-	@.ci/forges
+	@.ci/install/forges
 	cd $(UI) && $(CURDIR)/.ci/test-host npm run --silent test -- $(ARGS)
 
 # The two parts of ui-test, which CI selects separately.
@@ -189,7 +189,7 @@ ui-test-pages ui-test-services: ui-test
 
 # RUN=REGEX and PKG=./DIR/... narrow a suite, SEED=N sets the seed of randomized tests, V=1 prints the tests' output,
 # and ARGS has flags for the test binaries. docs/develop/testing.md describes the suites.
-# ENGINE=containerd|classic|20.10|machine selects the Docker engine of the tests; see .ci/with-docker.
+# ENGINE=containerd|classic|20.10|machine selects the Docker engine of the tests; see .ci/lib/with-docker.
 export SLIPWAY_ENGINE = $(or $(ENGINE),containerd)
 
 .PHONY: test
@@ -240,33 +240,33 @@ e2e-setup: bin/testrun test-images e2e-tools e2e-binaries packager
 
 # Without an engine, the tests that need one skip.
 test-images:
-	@.ci/actions-clients
-	@deploy/docker-engine.sh || exit 0; deploy/test-images.sh; deploy/test-databases.sh; .ci/docker-clients; .ci/actions-image; \
-		if ((EUID == 0)) && [[ $$SLIPWAY_ENGINE != machine ]]; then .ci/docker-programs sid; .ci/docker-programs bookworm; fi >/dev/null
+	@.ci/install/actions-clients
+	@deploy/docker-engine.sh || exit 0; deploy/test-images.sh; deploy/test-databases.sh; .ci/install/docker-clients; .ci/install/actions-image; \
+		if ((EUID == 0)) && [[ $$SLIPWAY_ENGINE != machine ]]; then .ci/install/docker-programs sid; .ci/install/docker-programs bookworm; fi >/dev/null
 
 e2e-tools:
-	@for tool in forges providers registry-tools moto pebble openapi-client turbo; do .ci/$$tool; done
+	@for tool in forges providers registry-tools moto pebble openapi-client turbo; do .ci/install/$$tool; done
 	@cd deploy/examples/shop && go mod download
 
 e2e-binaries: build
 	@$(GOBUILD) -tags failpoint -o bin/slipway-failpoint ./cmd/slipway
-	@.ci/go-build -ldflags '-s -w -X $(STAMP).Version=v0.0.1' -o bin/slipway-old ./cmd/slipway
+	@.ci/lib/go-build -ldflags '-s -w -X $(STAMP).Version=v0.0.1' -o bin/slipway-old ./cmd/slipway
 
 release-binary:
-	@RELEASES=latest .ci/compat binaries
+	@RELEASES=latest .ci/checks/compat binaries
 
 packager:
 	@$(MAKE) -s $(TOOLS)/nfpm
 
 guest-%: build test-images packager
-	@.ci/guest $* >/dev/null
+	@.ci/install/guest $* >/dev/null
 
 .PHONY: release-binaries toolchains
 release-binaries: e2e-setup
-	@.ci/compat binaries
+	@.ci/checks/compat binaries
 
 toolchains: build test-images
-	@.ci/toolchains >/dev/null
+	@.ci/install/toolchains >/dev/null
 
 .PHONY: sim
 sim: bin/testrun ## simulate a cluster in virtual time with faults (HOURS=1; RUNS=5 tries random seeds)
@@ -298,20 +298,20 @@ scaler-model: ## check the safety, progress and cost of pools that scale, with f
 
 .PHONY: github-day
 github-day: ## simulate a working day of 200 repositories against GitHub's rate limits, with webhooks and polling
-	@.ci/forges
+	@.ci/install/forges
 	SLIPWAY_NO_SKIP=1 $(GOTEST) -count=1 -timeout 40m -v -tags e2e -run '^TestE2EGitHubWorkingDay$$' ./coordinator/forges/forge/github -day.length 8h -day.repos 200
 
 .PHONY: bin/slipway-clock
 bin/slipway-clock: $(EMBED)
-	@.ci/clock-binary $@
+	@.ci/install/clock-binary $@
 
 .PHONY: recipes
 recipes: build bin/testrun test-images ## build and serve one application for each generated Dockerfile, and a Compose project (root; npm)
-	@archive=$$(.ci/toolchains) && SLIPWAY_TOOLCHAINS=$$archive $(E2ERUN) -jobs 1 recipes $(ARGS)
+	@archive=$$(.ci/install/toolchains) && SLIPWAY_TOOLCHAINS=$$archive $(E2ERUN) -jobs 1 recipes $(ARGS)
 
 .PHONY: tool-caches
 tool-caches: build bin/testrun test-images $(TOOLS)/golangci-lint ## check that all six cached tools hit on another host, and give the results of --no-cache (root; npm, micromamba)
-	@.ci/build-tools && .ci/turbo
+	@.ci/install/build-tools && .ci/install/turbo
 	@PATH="$(TOOLS):$$PATH" $(E2ERUN) tool-caches $(ARGS)
 
 .PHONY: chaos drills load
@@ -329,7 +329,7 @@ scale: e2e-setup ## test large databases, merge queues, sandboxes and gossip clu
 .PHONY: soak
 soak: bin/testrun test-images ## run pushes, builds, promotions and traffic under random faults (DURATION=30m SEED=N)
 	@$(GOBUILD) -tags shorthistory -o bin/shorthistory/slipway ./cmd/slipway
-	@.ci/forges
+	@.ci/install/forges
 	@SLIPWAY_NO_SKIP=1 SLIPWAY_BIN=$(CURDIR)/bin/shorthistory/slipway $(TESTRUN) -v soak -soak.duration $(or $(DURATION),30m) -soak.logs $(CURDIR)/bin/soak $(ARGS)
 
 .PHONY: hosts
@@ -341,50 +341,50 @@ arm: arm-setup ## join the arm64 binary, in a virtual machine, to an x86 fleet; 
 	@SLIPWAY_NO_SKIP=1 SLIPWAY_ARM_BINARIES=$(CURDIR)/bin/arm64 $(E2ERUN) -v -jobs 1 arm $(ARGS)
 
 arm-setup: build bin/testrun test-images arm-binaries
-	@.ci/arm-guest >/dev/null
+	@.ci/install/arm-guest >/dev/null
 
 # The overlay embeds the init for arm64, and leaves this machine's in place.
 arm-binaries: export GOARCH := arm64
 arm-binaries:
-	@$(INITENV) .ci/go-build -ldflags '-s -w' -o bin/arm64/slipway-init ./cmd/slipway-init
+	@$(INITENV) .ci/lib/go-build -ldflags '-s -w' -o bin/arm64/slipway-init ./cmd/slipway-init
 	@echo '{"Replace": {"$(EMBED)": "bin/arm64/slipway-init"}}' >bin/arm64/overlay.json
 	@$(GOBUILD) -overlay bin/arm64/overlay.json -o bin/arm64/slipway ./cmd/slipway
-	@.ci/go-build -overlay bin/arm64/overlay.json -ldflags '-s -w -X $(STAMP).Version=v0.0.1' -o bin/arm64/slipway-old ./cmd/slipway
+	@.ci/lib/go-build -overlay bin/arm64/overlay.json -ldflags '-s -w -X $(STAMP).Version=v0.0.1' -o bin/arm64/slipway-old ./cmd/slipway
 
 .PHONY: aws-module
 aws-module: bin/testrun ## apply deploy/terraform/aws to moto, and boot its user data in a virtual machine (root)
-	@.ci/terraform install && .ci/moto
+	@.ci/checks/terraform install && .ci/install/moto
 	@SLIPWAY_NO_SKIP=1 $(TESTRUN) -v -jobs 1 aws-module $(ARGS)
 
 .PHONY: stores
 stores: e2e-setup ## test a fleet and all of its S3 requests on MinIO, SeaweedFS and Garage
-	@.ci/stores env $(E2ERUN) stores $(ARGS)
+	@.ci/checks/stores env $(E2ERUN) stores $(ARGS)
 
 APIDIFF := $(TOOLS)/apidiff-$(APIDIFF_VERSION)
 
 .PHONY: compat-api
-compat-api: $(EMBED) $(TOOLS)/buf $(APIDIFF)/apidiff ## compare the protobuf definitions and the Go API with each release (RELEASES=latest)
-	PATH="$(APIDIFF):$$PATH" .ci/compat-test
-	PATH="$(TOOLS):$(APIDIFF):$$PATH" .ci/compat proto api
+compat-api: $(TOOLS)/buf $(APIDIFF)/apidiff ## compare the protobuf definitions and the public Go API with each release (RELEASES=latest)
+	PATH="$(APIDIFF):$$PATH" .ci/checks/compat-test
+	PATH="$(TOOLS):$(APIDIFF):$$PATH" .ci/checks/compat proto api
 
 .PHONY: compat
-compat: compat-api release-binaries ## run compat-api, and a rolling upgrade from each release
+compat: compat-api release-binaries ## run compat-api, a rolling upgrade from the previous release, and open each release's data
 	@$(E2ERUN) compat $(ARGS)
 
 .PHONY: actions-proof
 actions-proof: e2e-setup ## run act's test workflows and real actions on a fleet, and GitHub's test data for expressions (root; CLONES=DIR with OWNER/REPO)
-	@test -d "$(CLONES)" || { echo "pass CLONES=DIR after .ci/actions-clones DIR" >&2; exit 2; }
-	@.ci/actions-proof-image
+	@test -d "$(CLONES)" || { echo "pass CLONES=DIR after .ci/install/actions-clones DIR" >&2; exit 2; }
+	@.ci/install/actions-proof-image
 	@SLIPWAY_CLONES=$(abspath $(CLONES)) SLIPWAY_EXPRESSION_DATA=$(abspath $(CLONES))/actions/languageservices/expressions/testdata \
 		$(E2ERUN) -v -jobs 1 actions-proof $(ARGS)
 
 .PHONY: cgroup2
 cgroup2: $(EMBED) test-images ## test process steps in a virtual machine that has only cgroup v2 (root)
-	.ci/cgroup2
+	.ci/checks/cgroup2
 
 .PHONY: fuzz
 fuzz: ## run every fuzz target for FUZZTIME (default 20s; RUN=REGEX selects by directory or name)
-	.ci/fuzz $(or $(FUZZTIME),20s) '$(value RUN)' '$(SHARD)'
+	.ci/checks/fuzz $(or $(FUZZTIME),20s) '$(value RUN)' '$(SHARD)'
 
 ##@ Measure
 
@@ -398,16 +398,16 @@ bench-fleet: build ## measure coordinators with 200 and 2,000 simulated agents, 
 
 .PHONY: bench-api
 bench-api: build ## measure reads and submits of 64 clients on a follower, against version 0.6.0
-	@RELEASES=be6f643e .ci/compat baselines
+	@RELEASES=be6f643e .ci/checks/compat baselines
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkFollower$$' -benchtime 1x ./cmd/slipway/e2e
 
 .PHONY: bench-proxy
 bench-proxy: build ## compare the service proxy's throughput with Caddy and nginx, also across hosts (ARGS="-rounds 5 -duration 3s")
-	.ci/bench-proxy $(ARGS)
+	.ci/checks/bench-proxy $(ARGS)
 
 .PHONY: bench-merge
 bench-merge: build ## measure the time to merge ten pull requests on Gitea, also when the third fails, against the time for one
-	.ci/forges
+	.ci/install/forges
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e,bench -count=1 -v -run '^TestE2EMergeQueueThroughput$$' ./cmd/slipway/e2e
 
 .PHONY: bench-backup
@@ -443,7 +443,7 @@ bench-new-host: build test-images $(UI)/node_modules ## measure this repository'
 
 .PHONY: bench-push
 bench-push: build test-images ## measure a build and a test after a one-line change, against a warm directory (root; mmdebstrap, micromamba, zstd; RUN='c|go' ARGS="-push.base /PATH/slipway")
-	@.ci/push-bench-image
+	@.ci/install/push-bench-image
 	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkPush$$/^($(or $(value RUN),.*))$$' -benchtime 1x -timeout 2h $(ARGS)
 
 .PHONY: bench-caches
@@ -475,14 +475,14 @@ observability: ## check the alerts and the dashboard with Prometheus's and Grafa
 
 .PHONY: terraform
 terraform: ## run Terraform's validation and tests of deploy/terraform
-	.ci/terraform
+	.ci/checks/terraform
 
 .PHONY: provider-lint provider-test provider-check
 provider-lint: $(TOOLS)/golangci-lint
 	cd $(PROVIDER) && GOGC=$${GOGC:-400} $(TOOLS)/golangci-lint run
 
 provider-test: build provider ## the provider under OpenTofu against real clusters (ARGS=-short RUN=REGEX)
-	tofu=$$(.ci/opentofu) && cd $(PROVIDER) && SLIPWAY_TOFU=$$tofu SLIPWAY_BIN=$(CURDIR)/bin/slipway SLIPWAY_MIRROR=$(abspath $(MIRROR)) \
+	tofu=$$(.ci/install/opentofu) && cd $(PROVIDER) && SLIPWAY_TOFU=$$tofu SLIPWAY_BIN=$(CURDIR)/bin/slipway SLIPWAY_MIRROR=$(abspath $(MIRROR)) \
 		$(GOTEST) -tags e2e -count=1 -timeout 30m -run '$(value RUN)' ./... $(ARGS)
 
 provider-check: override ARGS := -short
@@ -518,7 +518,7 @@ $(TOOLS)/golangci-lint:
 	@GOBIN=$(TOOLS) GOGC=400 go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
 
 $(TOOLS)/buf:
-	@.ci/install-buf $(BUF_VERSION) $(TOOLS)
+	@.ci/install/buf $(BUF_VERSION) $(TOOLS)
 
 $(APIDIFF)/apidiff:
 	@echo "building apidiff $(APIDIFF_VERSION), once"

@@ -34,7 +34,7 @@ jobs:
             --volume "$PWD:/src" --volume "$RUNNER_TEMP/micromamba:/usr/local/bin/micromamba" \
             --volume /var/lib/docker --volume /var/tmp --volume /tmp \
             golang:1.27-bookworm \
-            sh -ec 'git config --system safe.directory "*"; .ci/actions-clones /clones; make release-check CLONES=/clones'
+            sh -ec 'git config --system safe.directory "*"; .ci/install/actions-clones /clones; make release-check CLONES=/clones'
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

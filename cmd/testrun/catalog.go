@@ -47,7 +47,7 @@ var browsers = []string{os.Getenv("CHROMIUM"), "chromium", "chromium-browser", "
 
 // The two browser targets write to one directory. Their shares keep them from running concurrently.
 var targets = []target{
-	{name: "ui-check", share: 0.5, inputs: []string{"coordinator/web", "proto", ".ci/ui-check"}, core: true, programs: []string{"npm"}},
+	{name: "ui-check", share: 0.5, inputs: []string{"coordinator/web", "proto", ".ci/checks/ui-check"}, core: true, programs: []string{"npm"}},
 	{
 		name: "ui-test-pages", share: 0.75, specs: uiDir + "/tests/pages/*", programs: browsers, setups: []string{e2eTools, e2eBinaries},
 		inputs: []string{uiDir + "/src", uiDir + "/tests/pages", uiDir + "/tests/unit", uiDir + "/tests/support", uiDir + "/*"},
@@ -58,7 +58,7 @@ var targets = []target{
 	},
 	{
 		name: "terraform", share: 0.5, features: []string{"aws"}, programs: []string{"micromamba", "terraform"},
-		inputs: []string{"deploy/terraform", ".ci/terraform"},
+		inputs: []string{"deploy/terraform", ".ci/checks/terraform"},
 	},
 	{name: "observability", share: 0.5, features: []string{"cluster"}, inputs: []string{"deploy/observability"}},
 	{name: "cross-check", share: 0.5, features: []string{"base", "onboarding"}, inputs: []string{"go.mod", "cmd/slipway/commands_other.go"}},

@@ -48,7 +48,7 @@ func compileTogether(ctx context.Context, root string, jobs []*job, out io.Write
 	for _, dir := range slices.Sorted(maps.Keys(batches)) {
 		// `make lint` runs vet. Here, it would analyze every dependency again.
 		cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-s", "-tags="+strings.Join(tags, ","), "-o", dir+"/")
-		// The compiler and the linker spend less time collecting garbage; see .ci/go-build.
+		// The compiler and the linker spend less time collecting garbage; see .ci/lib/go-build.
 		cmd.Env = append(os.Environ(), "GOGC=400", "GOMEMLIMIT=2GiB")
 		if batches[dir][0].race {
 			cmd.Args = append(cmd.Args, "-race")

@@ -44,7 +44,7 @@ func startHost(root string) (*host, error) {
 	}
 	pid := strings.TrimSpace(line)
 	if pid != "" {
-		path := "PATH=/usr/local/sbin:" + os.Getenv("PATH") // as .ci/with-docker sets it
+		path := "PATH=/usr/local/sbin:" + os.Getenv("PATH") // as .ci/lib/with-docker sets it
 		h.enter = []string{"nsenter", "--target", pid, "--net", "--mount", "env", "-u", "DOCKER_HOST", path}
 	}
 	return h, nil

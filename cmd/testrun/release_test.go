@@ -24,7 +24,7 @@ func readProjectFile(t *testing.T, name string) string {
 
 func TestReleasePartsRunEveryCheckOnce(t *testing.T) {
 	shards := map[string][]shard{}
-	rows := regexp.MustCompile(`(?m)^[a-z]\S* +\S+ +(.*)`).FindAllStringSubmatch(readProjectFile(t, ".ci/release-parts"), -1)
+	rows := regexp.MustCompile(`(?m)^[a-z]\S* +\S+ +(.*)`).FindAllStringSubmatch(readProjectFile(t, ".ci/lib/release-parts"), -1)
 	for _, row := range rows {
 		goals, part, _ := strings.Cut(row[1], " SHARD=")
 		var s shard
@@ -67,11 +67,11 @@ func TestReleaseCheckResumes(t *testing.T) {
 	testkit.Integration(t)
 	files := map[string]string{
 		".ci/run":           "#!/bin/sh\n",
-		".ci/release-parts": "a - a\nb-1 - b SHARD=1/2\nb-2 - b SHARD=2/2\nc prepare c\n",
+		".ci/lib/release-parts": "a - a\nb-1 - b SHARD=1/2\nb-2 - b SHARD=2/2\nc prepare c\n",
 		".gitignore":        "bin\n",
 		"Makefile":          "a b c prepare:\n\t@echo $@$(SHARD)$(RUN) >>bin/ran; test $@ != \"$$FAIL\" && $${DURING:-true}\n",
 	}
-	for _, name := range []string{".ci/release-check", ".ci/sections", ".ci/shard"} {
+	for _, name := range []string{".ci/release-check", ".ci/lib/sections", ".ci/lib/shard"} {
 		files[name] = readProjectFile(t, name)
 	}
 	root := writeModule(t, files)

@@ -29,7 +29,7 @@ type schemaType struct {
 
 func readGitHubs(t *testing.T, name string, out any) {
 	t.Helper()
-	data, err := os.ReadFile(needs.Cached(t, "actions-clients-1/"+name, ".ci/actions-clients"))
+	data, err := os.ReadFile(needs.Cached(t, "actions-clients-1/"+name, ".ci/install/actions-clients"))
 	if err == nil {
 		err = json.Unmarshal(data, out)
 	}

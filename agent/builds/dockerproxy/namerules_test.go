@@ -34,7 +34,7 @@ fails() { text=$1; shift; if "$@" >out 2>&1; then echo "$* has passed"; exit 1; 
 func TestNameRules(t *testing.T) {
 	testkit.Integration(t)
 	t.Parallel()
-	buildx := needs.Cached(t, "docker-cli-29.5.2/bin/docker-buildx", ".ci/docker-clients")
+	buildx := needs.Cached(t, "docker-cli-29.5.2/bin/docker-buildx", ".ci/install/docker-clients")
 	server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
 	t.Cleanup(server.Close)
 	const (

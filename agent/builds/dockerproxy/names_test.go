@@ -156,7 +156,7 @@ func TestReadersRestoreANameTogether(t *testing.T) {
 func TestBuildxWaitsForAName(t *testing.T) {
 	testkit.Integration(t)
 	t.Parallel()
-	buildx := needs.Cached(t, "docker-cli-29.5.2/bin/docker-buildx", ".ci/docker-clients")
+	buildx := needs.Cached(t, "docker-cli-29.5.2/bin/docker-buildx", ".ci/install/docker-clients")
 	mine, _, records, app := namedSteps(t)
 	mine.buildSaying(app, "mine")
 	other := &claim{owner: "other", writes: []string{app + ":latest"}}

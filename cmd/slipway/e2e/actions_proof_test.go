@@ -23,10 +23,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// actCommand returns a command line of act, which .ci/act installs, that uses only local images and no public host.
+// actCommand returns a command line of act, which .ci/install/act installs, that uses only local images and no public host.
 func actCommand(t testing.TB, dir string, args ...string) *exec.Cmd {
 	t.Helper()
-	program, err := exec.Command("../../../.ci/act").Output()
+	program, err := exec.Command("../../../.ci/install/act").Output()
 	if err != nil {
 		t.Fatalf("cannot install act: %v", err)
 	}
@@ -73,7 +73,7 @@ var (
 //
 //test:suite actions-proof
 func TestE2EActionsProofTestdata(t *testing.T) {
-	module, err := exec.Command("../../../.ci/act", "--source").Output()
+	module, err := exec.Command("../../../.ci/install/act", "--source").Output()
 	if err != nil {
 		t.Fatal(err)
 	}

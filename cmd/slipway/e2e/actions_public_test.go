@@ -21,7 +21,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
-// proofImage is built by .ci/actions-proof-image.
+// proofImage is built by .ci/install/actions-proof-image.
 const proofImage = "slipway-test/actions-proof:large"
 
 // publicCode serves clones of public repositories from a local Gitea.

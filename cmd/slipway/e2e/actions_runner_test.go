@@ -74,9 +74,9 @@ func TestE2ERunnerBuild(t *testing.T) {
 	}
 }
 
-// runnerBase returns the image of the archive that .ci/runner-base builds.
+// runnerBase returns the image of the archive that .ci/install/runner-base builds.
 func runnerBase(t *testing.T) v1.Image {
-	script := exec.CommandContext(t.Context(), "../../../.ci/runner-base")
+	script := exec.CommandContext(t.Context(), "../../../.ci/install/runner-base")
 	script.Stderr = t.Output()
 	archive, err := script.Output()
 	if err != nil {

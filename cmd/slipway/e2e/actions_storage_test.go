@@ -99,7 +99,7 @@ const storageJobs = `
 
 // publishToolkit publishes toolkitMain as acme/toolkit@v1.
 func (f *actionsFleet) publishToolkit(t *testing.T) {
-	clients, err := os.ReadFile(needs.Cached(t, "actions-clients-1/clients.js", ".ci/actions-clients"))
+	clients, err := os.ReadFile(needs.Cached(t, "actions-clients-1/clients.js", ".ci/install/actions-clients"))
 	if err != nil {
 		t.Fatal(err)
 	}

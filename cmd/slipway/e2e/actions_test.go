@@ -18,7 +18,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// actionsImage is built by .ci/actions-image.
+// actionsImage is built by .ci/install/actions-image.
 const actionsImage = "slipway-test/actions:latest"
 
 // actionsFleet runs GitHub Actions workflows in actionsImage, and takes their actions from a git server on loopback.

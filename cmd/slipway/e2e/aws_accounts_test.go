@@ -68,7 +68,7 @@ type accountsTest struct {
 //
 //test:long
 func TestE2EAWSAccounts(t *testing.T) {
-	moto := needs.Cached(t, "moto-5.1.22/bin/moto_server", ".ci/moto")
+	moto := needs.Cached(t, "moto-5.1.22/bin/moto_server", ".ci/install/moto")
 	if !inOwnNetwork(t) {
 		return
 	}

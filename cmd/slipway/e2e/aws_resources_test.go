@@ -61,7 +61,7 @@ wget -qO- http://169.254.170.3/ --header "X-Amz-Target: AmazonSQS.$1" --header "
 
 // TestE2EResourcesForwardAndLogSearch runs a service with resources from moto's CloudFormation through two releases.
 func TestE2EResourcesForwardAndLogSearch(t *testing.T) {
-	moto := needs.Cached(t, "moto-5.1.22/bin/moto_server", ".ci/moto")
+	moto := needs.Cached(t, "moto-5.1.22/bin/moto_server", ".ci/install/moto")
 	if !inOwnNetwork(t) {
 		return
 	}

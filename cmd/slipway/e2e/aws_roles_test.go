@@ -74,7 +74,7 @@ func (w *awsWorld) read(path string) []byte {
 
 // recordRoles applies the inline policies in roleFiles, and what they depend on, to moto.
 func (w *awsWorld) recordRoles(hash string) {
-	terraform := needs.Cached(w.t, "terraform/bin/terraform", ".ci/terraform")
+	terraform := needs.Cached(w.t, "terraform/bin/terraform", ".ci/checks/terraform")
 	dir := w.t.TempDir()
 	w.check(os.CopyFS(dir, os.DirFS("testdata/aws")))
 	w.check(os.CopyFS(filepath.Join(dir, "aws"), os.DirFS(awsModule)))

@@ -100,7 +100,7 @@ func TestE2EAutoScalingGroup(t *testing.T) {
 func startASG(t *testing.T) *asgTest {
 	a := &asgTest{awsWorld: &awsWorld{t: t}, moto: free(t), adminKey: "admin", region: asgRegion, hosts: map[string]*host{}}
 	ip, port, _ := strings.Cut(a.moto, ":")
-	cmd := exec.Command(needs.Cached(t, "moto-5.1.22/bin/moto_server", ".ci/moto"), "-H", ip, "-p", port)
+	cmd := exec.Command(needs.Cached(t, "moto-5.1.22/bin/moto_server", ".ci/install/moto"), "-H", ip, "-p", port)
 	cmd.Env = []string{noMetadata}
 	t.Cleanup(startProcess(t, cmd, t.TempDir()+"/moto.log").Kill)
 	poll(t, "moto listens", func() bool {

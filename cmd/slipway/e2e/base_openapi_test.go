@@ -15,7 +15,7 @@ func TestE2EGeneratedClient(t *testing.T) {
 	t.Parallel()
 	needs.Program(t, "curl")
 	needs.Program(t, "node")
-	modules := needs.Cached(t, "openapi-client-1/node_modules", ".ci/openapi-client")
+	modules := needs.Cached(t, "openapi-client-1/node_modules", ".ci/install/openapi-client")
 	script, err := filepath.Abs("testdata/openapi/run.sh")
 	if err != nil {
 		t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
-// dockerClients is built by .ci/docker-clients.
+// dockerClients is built by .ci/install/docker-clients.
 const dockerClients = "slipway-test/docker-clients:latest"
 
 // refusedFunc defines a shell function that ends the script unless a command exists and fails.

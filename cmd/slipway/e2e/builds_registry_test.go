@@ -26,7 +26,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
-const registryTools = ".ci/registry-tools"
+const registryTools = ".ci/install/registry-tools"
 
 func (f *fleet) apiHost() string { return strings.TrimPrefix(f.URL, "http://") }
 

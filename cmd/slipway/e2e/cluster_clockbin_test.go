@@ -29,7 +29,7 @@ func clockBinary(t testing.TB) string {
 	t.Helper()
 	bin := os.Getenv("SLIPWAY_CLOCK_BIN")
 	if bin == "" {
-		t.Fatal("SLIPWAY_CLOCK_BIN must name the output of .ci/clock-binary; run make chaos")
+		t.Fatal("SLIPWAY_CLOCK_BIN must name the output of .ci/install/clock-binary; run make chaos")
 	}
 	return bin
 }

@@ -26,13 +26,13 @@ const armTimeout = 8 * time.Minute
 // armGuest is an arm64 machine under QEMU's software emulation, with its own kernel and Docker engine.
 type armGuest struct {
 	t     *testing.T
-	image string   // the directory of .ci/arm-guest
+	image string   // the directory of .ci/install/arm-guest
 	ssh   []string // the arguments of ssh, up to the command
 }
 
 func startArmGuest(t *testing.T) *armGuest {
 	t.Helper()
-	image := filepath.Dir(needs.Cached(t, "guests/arm64/disk", ".ci/arm-guest"))
+	image := filepath.Dir(needs.Cached(t, "guests/arm64/disk", ".ci/install/arm-guest"))
 	addresses, err := freeport.Reserve(1)
 	if err != nil {
 		t.Fatal(err)

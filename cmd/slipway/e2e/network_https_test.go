@@ -205,7 +205,7 @@ func (f *httpsFleet) upload(t *testing.T) {
 // TestE2EHTTPSOfCoordinators has a follower answer the challenge of the leader's order.
 func TestE2EHTTPSOfCoordinators(t *testing.T) {
 	t.Parallel()
-	needs.Cached(t, "pebble-v2.10.3/pebble", ".ci/pebble")
+	needs.Cached(t, "pebble-v2.10.3/pebble", ".ci/install/pebble")
 	c := newCouncil(t)
 	cert, key := selfSigned(t, "localhost")
 	c.more = fmt.Sprintf("tls: { cert_file: %s, key_file: %s }\n", cert, key)

@@ -44,7 +44,7 @@ type pebble struct {
 // startPebble starts a CA that calls the given ports, and whose certificates last for life.
 func startPebble(t *testing.T, httpPort, tlsPort int, life time.Duration) *pebble {
 	t.Helper()
-	bin, dir, address, management := needs.Cached(t, "pebble-v2.10.3/pebble", ".ci/pebble"), t.TempDir(), free(t), free(t)
+	bin, dir, address, management := needs.Cached(t, "pebble-v2.10.3/pebble", ".ci/install/pebble"), t.TempDir(), free(t), free(t)
 	p := &pebble{directory: "https://" + address + "/dir", keyFile: filepath.Join(dir, "eab"), log: filepath.Join(dir, "log")}
 	var key string
 	p.caFile, key = selfSigned(t, "localhost")

@@ -152,7 +152,7 @@ func useLocalImages(t *testing.T, dir string) {
 	}
 }
 
-// toolchainsImage returns the image of the archive that .ci/toolchains has built. pip finds Debian's packages already installed.
+// toolchainsImage returns the image of the archive that .ci/install/toolchains has built. pip finds Debian's packages already installed.
 func toolchainsImage(t *testing.T) v1.Image {
 	layer, err := tarball.LayerFromFile(os.Getenv("SLIPWAY_TOOLCHAINS"), tarball.WithCompressionLevel(gzip.NoCompression))
 	if err != nil {

@@ -23,7 +23,7 @@ var (
 )
 
 const (
-	// pushImage is built by .ci/push-bench-image.
+	// pushImage is built by .ci/install/push-bench-image.
 	pushImage = "slipway-test/push-bench:large"
 	// pushFileSize is the mean size of a generated file, in bytes.
 	pushFileSize = 8 << 10

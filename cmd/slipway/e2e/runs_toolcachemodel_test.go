@@ -312,13 +312,13 @@ func TestE2EToolCacheMatchesNoCacheGo(t *testing.T) {
 //test:suite e2e tool-caches
 func TestE2EToolCacheMatchesNoCacheTurbo(t *testing.T) {
 	t.Parallel()
-	checkToolModel(t, turboModel, needs.Cached(t, "turbo-2.11.14", ".ci/turbo"), toolModelRounds())
+	checkToolModel(t, turboModel, needs.Cached(t, "turbo-2.11.14", ".ci/install/turbo"), toolModelRounds())
 }
 
 //test:suite tool-caches
 //test:long
 func TestE2EToolCacheMatchesNoCacheOthers(t *testing.T) {
-	tools := needs.Cached(t, "build-tools-2", ".ci/build-tools")
+	tools := needs.Cached(t, "build-tools-2", ".ci/install/build-tools")
 	for _, tool := range longModels() {
 		t.Run(tool.name, func(t *testing.T) { checkToolModel(t, tool, tools, 1) })
 	}

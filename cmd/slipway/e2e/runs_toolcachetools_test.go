@@ -89,7 +89,7 @@ type toolProject struct {
 }
 
 func startToolProject(t *testing.T, tool tinyProject) *toolProject {
-	p := &toolProject{tinyProject: tool, tools: needs.Cached(t, "build-tools-2", ".ci/build-tools")}
+	p := &toolProject{tinyProject: tool, tools: needs.Cached(t, "build-tools-2", ".ci/install/build-tools")}
 	p.fleet = startFleet(t, noDocker())
 	p.code = p.newRepo(tool.files)
 	p.code.commit(map[string]string{"input": "b\na\n", ".gitignore": "out\nnode_modules\n.nx\n.turbo\n"})

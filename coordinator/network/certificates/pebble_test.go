@@ -26,7 +26,7 @@ import (
 // startPebble starts a CA that accepts every challenge, and returns its settings and its log.
 func startPebble(t *testing.T) (_ state.ACME, log func() string) {
 	t.Helper()
-	bin := needs.Cached(t, "pebble-v2.10.3/pebble", ".ci/pebble")
+	bin := needs.Cached(t, "pebble-v2.10.3/pebble", ".ci/install/pebble")
 	address := must(freeport.Reserve(1))[0]
 	server := issue(nil, "ca.test", func(c *x509.Certificate) { c.IPAddresses = []net.IP{{127, 0, 0, 1}} })
 	chain := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Raw}))

@@ -69,7 +69,7 @@ func sampleScope(t testing.TB) Scope {
 //test:norace // without goroutines
 func TestAgainstGitHubsEvaluator(t *testing.T) {
 	testkit.Integration(t)
-	library := needs.Cached(t, "actions-clients-1/expressions.js", ".ci/actions-clients")
+	library := needs.Cached(t, "actions-clients-1/expressions.js", ".ci/install/actions-clients")
 	r := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 	sources := make([]string, 20_000)
 	for i := range sources {

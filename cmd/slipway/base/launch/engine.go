@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// Engine is a kind of Docker engine that .ci/with-docker provides.
+// Engine is a kind of Docker engine that .ci/lib/with-docker provides.
 type Engine string
 
 // The kinds of engine. All but SuiteEngine need root, and the downloads of `make test-images`.
@@ -25,7 +25,7 @@ func (e Engine) Wrap(cmd *exec.Cmd) {
 	if e == SuiteEngine {
 		return
 	}
-	script, err := findScript(".ci/with-docker")
+	script, err := findScript(".ci/lib/with-docker")
 	cmd.Err = errors.Join(cmd.Err, err)
 	// The script looks for the program itself, unless it is a path. The test's HOME has the downloads.
 	cmd.Args = slices.Concat([]string{script, string(e)}, cmd.Args)

@@ -56,7 +56,7 @@ func startMoto(t *testing.T) *moto {
 		t.Fatal(err)
 	}
 	host, port, _ := strings.Cut(addresses[0], ":")
-	cmd := exec.Command(needs.Cached(t, "moto-5.1.22/bin/moto_server", ".ci/moto"), "-H", host, "-p", port)
+	cmd := exec.Command(needs.Cached(t, "moto-5.1.22/bin/moto_server", ".ci/install/moto"), "-H", host, "-p", port)
 	cmd.Env = []string{"AWS_EC2_METADATA_DISABLED=true", "MOTO_AMIS_PATH=testdata/aws/images.json"}
 	background(t, cmd)
 	m := &moto{url: "http://" + addresses[0]}

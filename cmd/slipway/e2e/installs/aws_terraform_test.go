@@ -52,7 +52,7 @@ func writeFile(t *testing.T, dir, name, content string) {
 
 func (tf *terraform) command(args ...string) *exec.Cmd {
 	tf.t.Helper()
-	cmd := exec.CommandContext(tf.t.Context(), needs.Cached(tf.t, "terraform/bin/terraform", ".ci/terraform"), args...)
+	cmd := exec.CommandContext(tf.t.Context(), needs.Cached(tf.t, "terraform/bin/terraform", ".ci/checks/terraform"), args...)
 	cmd.Dir = tf.dir
 	cmd.Env = tf.env
 	return cmd
@@ -85,7 +85,7 @@ func (tf *terraform) run(args ...string) []byte {
 
 func (tf *terraform) init() {
 	tf.t.Helper()
-	tf.run("init", "-plugin-dir="+needs.Cached(tf.t, "terraform/plugins", ".ci/terraform"))
+	tf.run("init", "-plugin-dir="+needs.Cached(tf.t, "terraform/plugins", ".ci/checks/terraform"))
 }
 
 func (tf *terraform) apply() {

@@ -26,11 +26,11 @@ type guest struct {
 	console string   // the file with the kernel's and QEMU's messages
 }
 
-// startGuest boots a disk of .ci/guest. Its disk survives a reboot, and is discarded with the test.
+// startGuest boots a disk of .ci/install/guest. Its disk survives a reboot, and is discarded with the test.
 // devices are further arguments of QEMU.
 func startGuest(t *testing.T, name string, devices ...string) *guest {
 	t.Helper()
-	image := strings.TrimSpace(sh(t, ".ci/guest "+name))
+	image := strings.TrimSpace(sh(t, ".ci/install/guest "+name))
 	dir := t.TempDir()
 	addresses, err := freeport.Reserve(1)
 	if err != nil {

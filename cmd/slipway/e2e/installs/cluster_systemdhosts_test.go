@@ -40,8 +40,8 @@ func TestE2ESystemdHosts(t *testing.T) {
 	packageDir := t.TempDir()
 	sh(t, "make packages TRIMPATH= KINDS=deb TO="+packageDir)
 	if slices.Contains(checks, "mirror") {
-		sh(t, ".ci/docker-registry")
-		sh(t, "cp "+needs.Cached(t, "docker-registry/usr/bin/docker-registry", ".ci/docker-registry")+" "+packageDir)
+		sh(t, ".ci/install/docker-registry")
+		sh(t, "cp "+needs.Cached(t, "docker-registry/usr/bin/docker-registry", ".ci/install/docker-registry")+" "+packageDir)
 	}
 	if slices.Contains(checks, "company") {
 		companyPrograms(t, packageDir)

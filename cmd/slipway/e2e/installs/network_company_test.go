@@ -16,8 +16,8 @@ func companyPrograms(t *testing.T, dir string) {
 	t.Helper()
 	needs.Program(t, "tinyproxy")
 	needs.Program(t, "git-lfs")
-	sh(t, ".ci/docker-registry")
-	registry := needs.Cached(t, "docker-registry/usr/bin/docker-registry", ".ci/docker-registry")
+	sh(t, ".ci/install/docker-registry")
+	registry := needs.Cached(t, "docker-registry/usr/bin/docker-registry", ".ci/install/docker-registry")
 	sh(t, fmt.Sprintf("cp $(command -v tinyproxy git-lfs) %s %s", registry, dir))
 	sh(t, "CGO_ENABLED=0 go build -o "+dir+" ./cmd/slipway/e2e/installs/testdata/company")
 }

@@ -71,7 +71,7 @@ func TestE2EImageMirror(t *testing.T) {
 // startMirrorOrigin starts the origin, and an engine in each zone.
 func startMirrorOrigin(t *testing.T, name string, zones ...string) *mirrorFleet {
 	t.Helper()
-	server := needs.Cached(t, "docker-registry/usr/bin/docker-registry", ".ci/docker-registry")
+	server := needs.Cached(t, "docker-registry/usr/bin/docker-registry", ".ci/install/docker-registry")
 	f := &mirrorFleet{buildFleet: &buildFleet{hostingFleet: startEnginesIn(t, name, localStepImage, zones...)}}
 	f.project = f.home + "/git/project"
 	f.serveDNS(t)

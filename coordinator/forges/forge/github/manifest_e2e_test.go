@@ -25,7 +25,7 @@ func TestE2EConvertManifest(t *testing.T) {
 		}
 	}
 	text, err := os.ReadFile(needs.Cached(t, "octokit-24.0.0-7.6.1/node_modules/@octokit/openapi/generated/api.github.com.json",
-		".ci/forges"))
+		".ci/install/forges"))
 	if err = errors.Join(err, json.Unmarshal(text, &description)); err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,7 @@ var script []byte
 func StartOIDC(t testing.TB, redirectURIs ...string) Provider {
 	t.Helper()
 	node := needs.Program(t, "node")
-	lock := needs.Cached(t, "oidc-provider-9.17.0/package-lock.json", ".ci/providers")
+	lock := needs.Cached(t, "oidc-provider-9.17.0/package-lock.json", ".ci/install/providers")
 	file := filepath.Join(t.TempDir(), "oidc-provider.mjs")
 	must(t, os.WriteFile(file, script, 0o600))
 	var log bytes.Buffer

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Generates a TypeScript client from $URL/openapi.json, type-checks client.mts against it, and runs it.
-# It writes to the current directory. $1 is the node_modules that .ci/openapi-client has installed.
+# It writes to the current directory. $1 is the node_modules that .ci/install/openapi-client has installed.
 set -eu
 ln -s "$1" node_modules
 cp "$(dirname "$0")/client.mts" .

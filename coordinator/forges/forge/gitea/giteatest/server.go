@@ -1,4 +1,4 @@
-// Package giteatest runs a real Gitea on loopback for a test. The script .ci/forges
+// Package giteatest runs a real Gitea on loopback for a test. The script .ci/install/forges
 // installs the binary.
 package giteatest
 
@@ -97,7 +97,7 @@ func Start(t testing.TB, opts Options) *Server {
 	needs.Program(t, "git")
 	binary, err := exec.LookPath("gitea")
 	if err != nil {
-		binary = needs.Cached(t, "gitea-1.25.5/bin/gitea", ".ci/forges")
+		binary = needs.Cached(t, "gitea-1.25.5/bin/gitea", ".ci/install/forges")
 	}
 	// Not t.TempDir: an unprivileged user cannot enter its parent.
 	dir, err := os.MkdirTemp("", "giteatest")

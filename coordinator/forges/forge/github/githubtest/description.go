@@ -29,8 +29,8 @@ var published struct {
 
 func load(t testing.TB) {
 	t.Helper()
-	description := needs.Cached(t, packages+"openapi/generated/api.github.com.json", ".ci/forges")
-	examples := needs.Cached(t, packages+"webhooks-examples/api.github.com/index.json", ".ci/forges")
+	description := needs.Cached(t, packages+"openapi/generated/api.github.com.json", ".ci/install/forges")
+	examples := needs.Cached(t, packages+"webhooks-examples/api.github.com/index.json", ".ci/install/forges")
 	published.once.Do(func() {
 		if published.description, published.err = loadDescription(description); published.err != nil {
 			return

@@ -3,7 +3,7 @@
 //
 // Each API request and response is validated against GitHub's OpenAPI description,
 // and each webhook is one of GitHub's published payloads with other values. A
-// mismatch fails the test. The script .ci/forges installs both from npm. Behavior
+// mismatch fails the test. The script .ci/install/forges installs both from npm. Behavior
 // that they do not describe is modeled on GitHub's documentation.
 package githubtest
 

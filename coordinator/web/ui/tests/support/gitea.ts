@@ -45,7 +45,7 @@ export class Gitea {
   async start(): Promise<void> {
     const installed =
       findProgram("gitea") ?? join(process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache"), "slipway/gitea-1.25.5/bin/gitea");
-    if (!existsSync(installed)) throw new Error("Gitea is not installed; run .ci/forges");
+    if (!existsSync(installed)) throw new Error("Gitea is not installed; run .ci/install/forges");
     const port = await freePort();
     this.url = `http://127.0.0.1:${port}`;
     const [binary, ini] = [join(this.directory, "gitea"), join(this.directory, "app.ini")];
