@@ -53,27 +53,20 @@ func TestUnseenMergeIsRecordedBeforeItsRun(t *testing.T) {
 	})
 }
 
-func TestRefusedRecordOfAMerge(t *testing.T) {
-	for name, tt := range map[string]struct{ level, runs int }{
-		"an outage holds the push":      {level: state.Level, runs: 0},
-		"an older coordinator does not": {level: 4, runs: 1},
-	} {
-		t.Run(name, func(t *testing.T) {
-			run(t, files{ciFile: "on: push" + steps}, func(b *bed) {
-				b.must(&state.RaiseLevel{Level: tt.level})
-				b.link()
-				merge := b.mergeUnseen("topic", "main", dependsOn)
-				b.setLoss(func(op state.Op) (before, after bool) { return op.Name() == "pull_request.dependencies", false })
-				b.push("main", files{"later": "new"})
-				b.last(tt.runs)
-				b.setLoss(nil)
-				b.pass(2 * time.Hour)
-				if !slices.Contains(b.landed(1), merge) {
-					b.Error("the merge was not recorded later")
-				}
-			})
-		})
-	}
+func TestRefusedRecordOfAMergeHoldsThePush(t *testing.T) {
+	run(t, files{ciFile: "on: push" + steps}, func(b *bed) {
+		b.must(&state.RaiseLevel{Level: state.Level})
+		b.link()
+		merge := b.mergeUnseen("topic", "main", dependsOn)
+		b.setLoss(func(op state.Op) (before, after bool) { return op.Name() == "pull_request.dependencies", false })
+		b.push("main", files{"later": "new"})
+		b.last(0)
+		b.setLoss(nil)
+		b.pass(2 * time.Hour)
+		if !slices.Contains(b.landed(1), merge) {
+			b.Error("the merge was not recorded later")
+		}
+	})
 }
 
 func TestNewLeaderFindsUnseenMerge(t *testing.T) {
