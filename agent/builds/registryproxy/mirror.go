@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/shared/base/failpoint"
 	"github.com/slipway-ci/slipway/shared/builds/mirrorref"
 )
 
@@ -56,7 +57,7 @@ func (e *Endpoint) mirrorHandler(log *slog.Logger) http.Handler {
 		case http.MethodGet:
 			proxy.ServeHTTP(w, r)
 		case http.MethodHead:
-			ctx, cancel := context.WithTimeout(r.Context(), mirrorCheckTimeout)
+			ctx, cancel := context.WithTimeout(r.Context(), failpoint.Timeout(mirrorCheckTimeout))
 			defer cancel()
 			ofHub := strings.HasPrefix(r.URL.Path, mirrorPrefix+mirrorref.Hub+"/")
 			if ofHub && e.hasHubMirror != nil && e.hasHubMirror(ctx) {

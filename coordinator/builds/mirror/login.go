@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/authn"
+
+	"github.com/slipway-ci/slipway/shared/base/failpoint"
 )
 
 // loginTimeout bounds a confirmation with the cluster's login. With checkTimeout, it is below the time that an agent waits.
@@ -22,7 +24,7 @@ func (m *Mirror) confirm(ctx context.Context, from source, of object) (descripto
 	if statusOf(anonymousErr) != http.StatusTooManyRequests || of.Kind != manifests || from.settings.Password == nil {
 		return d, anonymousErr
 	}
-	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
+	ctx, cancel := context.WithTimeout(ctx, failpoint.Timeout(loginTimeout))
 	defer cancel()
 	proofs, err := m.cfg.Bucket.List(ctx, m.proofDir(from.endpoint, of.Repository), "")
 	if err != nil || len(proofs) == 0 {

@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/base/failpoint"
 )
 
 const (
@@ -231,7 +232,7 @@ func (o *origin) check(ctx context.Context, of object, auth authn.Authenticator)
 	if err != nil {
 		return descriptor{}, err
 	}
-	brief, cancel := context.WithTimeout(ctx, checkTimeout)
+	brief, cancel := context.WithTimeout(ctx, failpoint.Timeout(checkTimeout))
 	defer cancel()
 	d, err := o.describe(brief, of, auth)
 	switch {

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/authn"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/base/failpoint"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -48,7 +49,7 @@ func (m *Mirror) resolveDirectly(ctx context.Context, of object, auth authn.Auth
 	if listed && strings.HasSuffix(r.Endpoint(), "://"+o.host) {
 		o = m.originOf(r)
 	}
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	ctx, cancel := context.WithTimeout(ctx, failpoint.Timeout(checkTimeout))
 	defer cancel()
 	d, err := o.describe(ctx, of, auth)
 	switch {

@@ -87,7 +87,10 @@ func startMirrorOrigin(t *testing.T, name string, zones ...string) *mirrorFleet 
 func newMirrorFleet(t *testing.T) *mirrorFleet {
 	t.Helper()
 	f := startMirrorOrigin(t, "mirror", "a", "b", "c")
-	f.raftMultiplier = 5 // twenty pulls must not cause an election: a new leader repeats the downloads
+	// Twenty pulls must cause neither an election nor a timeout of the mirror: both repeat the downloads.
+	f.raftMultiplier = 5
+	f.bin = failpointBinary(t)
+	f.env = append(f.env, "SLIPWAY_TEST_FALLBACK_TIMEOUT=2m")
 	f.foundCoordinators(t, "m", "membership: { stabilise: 1s, dead_after: 10m }\n")
 	_, err := f.try("secret", "image", "mirror", "add", "docker.io", "--endpoint", "http://"+hubRegistry, "--username", "ci", "--password-file", "-")
 	noError(t, err)

@@ -393,3 +393,14 @@ func text(r *client.Run) string {
 	raw, _ := json.MarshalIndent(r, "", " ") // for people
 	return string(raw)
 }
+
+// failpointBinary is like binary, for the build that takes the settings of package failpoint.
+func failpointBinary(t testing.TB) string {
+	t.Helper()
+	if bin := os.Getenv("SLIPWAY_FAILPOINT_BIN"); bin != "" {
+		return bin
+	}
+	bin := os.Getenv("SLIPWAY_ZONES_HOME") + "/slipway-failpoint"
+	run(t, "go", "build", "-tags", "failpoint", "-o", bin, "github.com/slipway-ci/slipway/cmd/slipway")
+	return bin
+}
