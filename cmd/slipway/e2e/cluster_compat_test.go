@@ -28,11 +28,11 @@ type upgrade struct {
 	agents           map[string]*host
 }
 
-// newUpgrade starts three coordinators of the release.
-func newUpgrade(t *testing.T) *upgrade {
+// newUpgrade starts three coordinators of a release.
+func newUpgrade(t *testing.T, commit string) *upgrade {
 	t.Helper()
 	c := newCouncil(t)
-	u := &upgrade{t: t, release: releaseBinary(t, "bb321c4"), current: c.bin, c: c, agents: map[string]*host{}}
+	u := &upgrade{t: t, release: releaseBinary(t, commit), current: c.bin, c: c, agents: map[string]*host{}}
 	c.bin, c.more = u.release, fmt.Sprintf("retention: { max_runs: %d }\n", keptRuns)
 	secret := filepath.Join(c.home, "secret")
 	if err := os.Remove(secret); err != nil { // the current binary wrote it
@@ -109,6 +109,34 @@ func (u *upgrade) launch(s *seat, bin string) {
 	u.healthy()
 }
 
+// stopAndUpgrade stops all nodes, and then starts the current binary on each. Steps and services keep running.
+func (u *upgrade) stopAndUpgrade(agents ...*host) {
+	u.t.Helper()
+	for _, h := range agents {
+		if code := h.end(syscall.SIGTERM); code != 0 {
+			u.t.Fatalf("agent %s exited with %d", h.name, code)
+		}
+	}
+	for _, s := range u.c.seats {
+		if code := s.end(syscall.SIGTERM); code != 0 {
+			u.t.Fatalf("coordinator %s exited with %d", s.Node, code)
+		}
+	}
+	u.c.bin = u.current
+	for _, s := range u.c.seats {
+		s.start()
+	}
+	u.c.bin = u.release
+	for _, s := range u.c.seats {
+		s.ready()
+	}
+	u.healthy()
+	for _, h := range agents {
+		h.bin = u.current
+		h.start(true)
+	}
+}
+
 // lead makes a coordinator the leader.
 func (u *upgrade) lead(s *seat) {
 	u.t.Helper()
@@ -147,13 +175,13 @@ func (u *upgrade) works(bin string, s *seat, agent string) {
 	}
 }
 
-// TestE2ECompatRollingUpgrade writes data with the release, upgrades node by node while
-// steps run, and compares the data at every stage.
+// TestE2ECompatRelease1 writes data with bb321c4, stops all nodes while steps run, and compares the data
+// after the upgrade and after a restore.
 //
 //test:suite compat
 //test:once
-func TestE2ECompatRollingUpgrade(t *testing.T) {
-	u := newUpgrade(t)
+func TestE2ECompatRelease1(t *testing.T) {
+	u := newUpgrade(t, "bb321c4")
 	seats := u.c.seats
 	u.join("h1", "default", seats[0])
 	u.join("h2", "default", seats[1])
@@ -165,51 +193,14 @@ func TestE2ECompatRollingUpgrade(t *testing.T) {
 		hold(u.cli(u.release, seats[0]), "executor: process, tags: { host: h2 }", ""),
 	}
 
-	// One new coordinator, first as a follower and then as the leader.
-	u.restart(seats[0], u.current)
-	data.verify(u, seats[0])
-	u.lead(seats[1])
-	u.works(u.current, seats[0], "h1")
-	u.refusesNewFeatures()
-	u.lead(seats[0])
-	u.refusesNewFeatures()
-	u.works(u.release, seats[1], "h2")
-	u.works(u.current, seats[0], "h1")
-
-	// The release can still read what the new leader wrote.
-	u.restart(seats[0], u.release)
-	u.works(u.release, seats[0], "h1")
-	u.restart(seats[0], u.current)
-
-	// Two new coordinators and a new agent beside the last old coordinator.
-	u.restart(seats[1], u.current)
-	data.verify(u, seats[1])
-	u.lead(seats[1])
-	h1 := u.agents["h1"]
-	if code := h1.end(syscall.SIGTERM); code != 0 {
-		t.Fatalf("agent h1 exited with %d", code)
+	u.stopAndUpgrade(u.agents["h1"], u.agents["h2"])
+	for _, s := range seats {
+		data.verify(u, s)
 	}
-	h1.bin = u.current
-	h1.start(true)
-	u.works(u.current, seats[1], "h1")
-
-	// Only new coordinators, with the old CLI and old agents.
-	u.restart(seats[2], u.current)
-	data.verify(u, seats[2])
-	u.cli(u.release, seats[2]).must("pool", "create", "late", "--shared")
-	u.join("h3", "late", seats[2])
-	u.works(u.release, seats[2], "h3")
-	u.works(u.release, seats[0], "h2")
-	u.control(u.cli(u.release, seats[0]))
-
-	// An old agent replaces its own binary, and then gets the step that waited for that.
 	f := u.cli(u.current, seats[0])
-	waiting := u.needsNewAgent(f, "h1", "h2")
-	f.must("agent", "upgrade", "h2", "--wait")
-	f.wait(waiting).ends(t, 0, "s=passed")
-	if h1, h2, h3 := f.named("h1"), f.named("h2"), f.named("h3"); h2.Version != h1.Version || h2.Version == h3.Version {
-		t.Errorf("h2 runs %s after its upgrade; the new agent runs %s and the old one %s", h2.Version, h1.Version, h3.Version)
-	}
+	u.works(u.current, seats[0], "h1")
+	u.works(u.release, seats[1], "h2")
+	u.control(u.cli(u.release, seats[0]), "h2")
 	for _, step := range running {
 		step.finish(f)
 	}
@@ -221,9 +212,9 @@ func TestE2ECompatRollingUpgrade(t *testing.T) {
 }
 
 // control exercises the commands that change runs, agents and tokens.
-func (u *upgrade) control(f *fleet) {
+func (u *upgrade) control(f *fleet, agent string) {
 	u.t.Helper()
-	r := f.run(head + "steps: [{ id: check, tags: { host: h3 }, run: 'test \"$OK\" = yes' }, { id: next, tags: { host: h3 }, run: 'exit 3' }]")
+	r := f.run(head + `steps: [{ id: check, run: 'test "$OK" = yes' }, { id: next, run: 'exit 3' }]`)
 	r.ends(u.t, 1, "check=failed(exit_code) next=not_run(dependency_failed)")
 	f.must("step", "retry", r.ID+"/check", "--env", "OK=yes")
 	f.wait(r.ID).ends(u.t, 1, "check=passed next=failed(exit_code)")
@@ -232,18 +223,18 @@ func (u *upgrade) control(f *fleet) {
 		u.t.Errorf("run %s is %s after a skip", r.ID, r.State)
 	}
 
-	f.must("agent", "drain", "h3", "--wait")
-	r = f.submit(on("h3", "echo started; exec sleep 300"))
+	f.must("agent", "drain", agent, "--wait")
+	r = f.submit(on(agent, "echo started; exec sleep 300"))
 	f.eventually("the step waits for the drained agent", func() bool {
 		return strings.Contains(f.must("step", "why", r.ID+"/s").stdout, "drain")
 	})
-	f.must("agent", "resume", "h3")
+	f.must("agent", "resume", agent)
 	f.awaitLog(r.ID+"/s", "started")
 	f.must("runs", "cancel", r.ID)
 	if r = f.wait(r.ID); r.ExitCode != 3 {
 		u.t.Errorf("a canceled run has exit code %d", r.ExitCode)
 	}
-	f.must("agent", "df", "h3")
+	f.must("agent", "df", agent)
 	f.code(5, nil, "runs", "show", "0000000000")
 	f.code(7, nil, "run", "-f", f.workflow("steps: [{ rnu: make }]"))
 }

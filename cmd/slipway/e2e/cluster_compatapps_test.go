@@ -21,7 +21,7 @@ type appsUpgrade struct {
 	auditKey, auditExport      string
 }
 
-// TestE2ECompatApps upgrades a cluster of ccff5bdd node by node, under traffic and under a running
+// TestE2ECompatApps stops and upgrades a cluster of ccff5bdd, under traffic and under a running
 // GitHub Actions job. It then uses everything that the release has stored.
 //
 //test:suite compat
@@ -46,23 +46,7 @@ func TestE2ECompatApps(t *testing.T) {
 	containers := u.servingContainers()
 	stopTraffic := d.startTraffic("shop")
 
-	// One new coordinator, as a follower and as the leader. It stores nothing that the release cannot read.
-	d.f.bin = nodes.current
-	nodes.restart(seats[0], nodes.current)
-	nodes.lead(seats[1])
-	u.refusesLevel5()
-	nodes.lead(seats[0])
-	u.refusesLevel5()
-	u.awaitTick()
-	nodes.restart(seats[0], release)
-	u.verify(seats[0])
-
-	for _, s := range seats {
-		nodes.restart(s, nodes.current)
-	}
-	u.verify(seats[2])
-	d.f.passes(actionsWorkflow(" { job: { runs-on: ubuntu-latest, steps: [run: docker version] } }")) // on the old agent
-	d.f.must("agent", "upgrade", "--wait")
+	u.upgradeAll()
 
 	// The release's job still holds the tenant's engine during the first build.
 	u.buildsCorrectly()
@@ -86,26 +70,6 @@ func TestE2ECompatApps(t *testing.T) {
 
 // deleteFirstRelease deletes a release that no deployment needs.
 var deleteFirstRelease = []string{"release", "rm", "r1", "--service", "spare", "--yes"}
-
-// refusesLevel5 checks that a new and an old coordinator refuse what the old one cannot store, and that none halts.
-func (u *appsUpgrade) refusesLevel5() {
-	u.t.Helper()
-	runs := u.f.must("runs", "ls", "-o", "name").stdout
-	for i, s := range u.c.seats[:2] {
-		f := u.nodes.cli(u.nodes.current, s)
-		for _, args := range [][]string{{"run", "--local", "--no-cache"}, deleteFirstRelease} {
-			res := f.in(u.code.dir, args...)
-			if res.code == 0 || !refusal.MatchString(res.stderr) {
-				u.t.Errorf("coordinator %d gives no clear refusal: %s", i, res)
-			}
-		}
-	}
-	u.nodes.healthy()
-	now := u.f.must("runs", "ls", "-o", "name").stdout
-	if now != runs {
-		u.t.Errorf("a refused request changed the runs from %q to %q", runs, now)
-	}
-}
 
 func (u *appsUpgrade) usesLevel5() {
 	u.t.Helper()

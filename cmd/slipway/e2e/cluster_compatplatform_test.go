@@ -7,7 +7,6 @@ import (
 	"log"
 	"net/http/httptest"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -24,7 +23,7 @@ type platformUpgrade struct {
 	answers []answer
 }
 
-// TestE2ECompatPlatform upgrades a cluster of 5f8258f node by node under traffic. It has
+// TestE2ECompatPlatform stops a cluster of 5f8258f under traffic, and upgrades it. It has
 // services, a volume, secrets, a link, a policy and a waiting promotion.
 //
 //test:suite compat
@@ -39,41 +38,12 @@ func TestE2ECompatPlatform(t *testing.T) {
 
 	d.f.bin = release
 	waiting := u.populate()
-	d.f.must("env", "create", "lab") // for a service that the recorded answers do not count
 	containers := d.containers("")
 	step := hold(d.f, "executor: process", "")
 	stopTraffic := d.startTraffic("stateless", "stateful", "web")
 
-	// One new coordinator leads. Ordinary use stores nothing that the release cannot read.
-	nodes.restart(seats[0], nodes.current)
-	nodes.lead(seats[0])
-	u.verify(seats[0])
-	d.f.bin = nodes.current
-	if kept := u.pushWithWarning("mixed"); kept {
-		t.Error("a run has a warning while old coordinators are members")
-	}
-	if r := u.deployWithShm("--timeout", "20s"); r.code == 0 || !refusal.MatchString(r.stderr) {
-		t.Errorf("a new service key gets no clear refusal: %s", r)
-	}
-	nodes.restart(seats[0], release)
-	u.verify(seats[0])
-
-	for _, s := range seats {
-		nodes.restart(s, nodes.current)
-		u.verify(s)
-	}
-
-	// The old agent keeps its instances, and gets none that it would run wrongly.
-	if r := u.deployWithShm(); r.code != 0 {
-		t.Fatal(r)
-	}
-	d.awaitOutput("upgrade", "service", "show", "lab", "--service", "shared")
+	u.upgradeAll()
 	d.wantContainers("", containers)
-	d.f.must("agent", "upgrade", "--wait")
-	d.awaitOutput(`"healthy":1`, "service", "show", "lab", "--service", "shared", "-o", "jsonl")
-	if now := d.containers(""); len(now) != len(containers)+1 || slices.ContainsFunc(containers, func(id string) bool { return !slices.Contains(now, id) }) {
-		t.Errorf("the upgrade changed the containers from %q to %q", containers, now)
-	}
 	step.finish(d.f)
 	stopTraffic()
 
@@ -97,6 +67,16 @@ func TestE2ECompatPlatform(t *testing.T) {
 		}
 	}
 	d.f.must("audit", "verify", d.f.path("export"), "--key", d.f.path("key"))
+}
+
+// upgradeAll stops all nodes, starts the current binary on them, and compares the recorded answers.
+func (u *platformUpgrade) upgradeAll() {
+	u.t.Helper()
+	u.nodes.stopAndUpgrade(u.agent)
+	u.f.bin = u.nodes.current
+	for _, s := range u.c.seats {
+		u.verify(s)
+	}
 }
 
 // publishedBusybox returns a copy of busybox that a registry serves. On the containerd image store,
@@ -160,14 +140,4 @@ func (u *platformUpgrade) pushWithWarning(branch string) bool {
 	var run struct{ Warnings []struct{ Message string } }
 	u.f.must("runs", "show", u.onlyRun(commit).ID, "-o", "json").decode(u.t, &run)
 	return len(run.Warnings) > 0
-}
-
-// deployWithShm deploys a service with a key that the release does not know.
-func (u *platformUpgrade) deployWithShm(flags ...string) result {
-	u.t.Helper()
-	file := u.f.path("shared.yaml")
-	if err := os.WriteFile(file, []byte("service: shared\n"+platformServer+"  env: { PAGE: shared }\n  shm: 128MiB\n"), 0o644); err != nil {
-		u.t.Fatal(err)
-	}
-	return u.f.do(append([]string{"deploy", "lab", "--file", file, "--image", u.image}, flags...)...)
 }

@@ -30,7 +30,7 @@ type release4Upgrade struct {
 	ordersReleased string   // the commit whose promotion waits
 }
 
-// TestE2ECompatRelease4 upgrades a cluster of f59b9327 node by node, under traffic and under a running
+// TestE2ECompatRelease4 stops and upgrades a cluster of f59b9327, under traffic and under a running
 // GitHub Actions job. It then uses everything that the release has stored.
 //
 //test:suite compat
@@ -46,7 +46,6 @@ func TestE2ECompatRelease4(t *testing.T) {
 		appsUpgrade: &appsUpgrade{platformUpgrade: &platformUpgrade{platform: d, nodes: nodes}},
 		gitea:       giteatest.Start(t, giteatest.Options{}),
 	}
-	seats := d.c.seats
 
 	d.f.bin = release
 	job := u.startCountingJob()
@@ -60,19 +59,7 @@ func TestE2ECompatRelease4(t *testing.T) {
 	containers := u.servingContainers()
 	stopTraffic := d.startTraffic("shop")
 
-	// One new coordinator leads. It stores nothing that the release cannot read.
-	d.f.bin = nodes.current
-	nodes.restart(seats[0], nodes.current)
-	nodes.lead(seats[0])
-	u.reusesResult("mixed")
-	nodes.restart(seats[0], release)
-	u.verify(seats[0])
-
-	for _, s := range seats {
-		nodes.restart(s, nodes.current)
-	}
-	u.verify(seats[2])
-	d.f.must("agent", "upgrade", "--wait")
+	u.upgradeAll()
 	u.finishCountingJob(job)
 	stopTraffic()
 	now := u.servingContainers()

@@ -31,8 +31,8 @@ type release5Upgrade struct {
 	usage       map[string]any // of that run
 }
 
-// TestE2ECompatRelease5 upgrades a cluster of be7fe087 node by node, under traffic and under a step on a
-// scaled host. It then uses everything that the release has stored.
+// TestE2ECompatRelease5 stops a cluster of be7fe087 under traffic, and upgrades it.
+// It then uses everything that the release has stored.
 //
 //test:suite compat
 //test:once
@@ -42,7 +42,6 @@ func TestE2ECompatRelease5(t *testing.T) {
 	d := startPlatform(t, release, 3, "retention: { max_runs: 2 }\n")
 	nodes := &upgrade{t: t, release: release, current: d.f.bin, c: d.c, token: d.f.token}
 	u := &release5Upgrade{appsUpgrade: &appsUpgrade{platformUpgrade: &platformUpgrade{platform: d, nodes: nodes}}}
-	seats := d.c.seats
 
 	d.f.bin = release
 	u.recordUsage()
@@ -50,33 +49,20 @@ func TestE2ECompatRelease5(t *testing.T) {
 	u.fillToolCache()
 	u.mirrorImage()
 	u.scalePool()
-	held := hold(d.f, "executor: process, queue: burst", "")
+	u.checkScaling()
 	u.expireRun()
 	u.record("service history beta --service shop -o json")
 	containers := u.servingContainers()
 	stopTraffic := d.startTraffic("shop")
 
-	// One new coordinator leads. It stores nothing that the release cannot read.
-	d.f.bin = nodes.current
-	nodes.restart(seats[0], nodes.current)
-	nodes.lead(seats[0])
-	u.checkUsage()
-	u.checkMirroredImage()
-	nodes.restart(seats[0], release)
-	u.verify(seats[0])
-
-	for _, s := range seats {
-		nodes.restart(s, nodes.current)
-	}
-	u.verify(seats[2])
-	d.f.must("agent", "upgrade", "h1", "--wait")
+	u.upgradeAll()
 	stopTraffic()
 	now := u.servingContainers()
 	if len(now) == 0 || !slices.Equal(now, containers) {
 		t.Errorf("the upgrade changed the containers from %q to %q", containers, now)
 	}
 
-	u.checkScaling(held)
+	u.checkScaling()
 	u.checkToolCache()
 	u.checkMirroredImage()
 	u.checkUsage()
@@ -97,15 +83,10 @@ func (u *release5Upgrade) scalePool() {
 	u.f.must("pool", "scale", "burst", "--command", "local", "--max", "2", "--slots", "1", "--queue", "burst", "--idle", "2s")
 }
 
-// checkScaling needs a second host beside the one that the release has started, and waits until both have stopped.
-func (u *release5Upgrade) checkScaling(held *heldStep) {
+// checkScaling runs a step on a new host of the pool, and waits until that host has stopped.
+func (u *release5Upgrade) checkScaling() {
 	u.t.Helper()
-	hosts := localHosts(u.driver)
-	if hosts != 1 {
-		u.t.Errorf("the pool has %d hosts for one step", hosts)
-	}
 	u.f.passes(burst(1, "true"))
-	held.finish(u.f)
 	u.f.eventually("the idle hosts have stopped", func() bool { return localHosts(u.driver) == 0 })
 }
 

@@ -16,7 +16,7 @@ type release6Upgrade struct {
 	retriedRun string // has failed again in a retry with a parameter
 }
 
-// TestE2ECompatRelease6 upgrades a cluster of be6f643e node by node, under traffic and under steps that
+// TestE2ECompatRelease6 stops and upgrades a cluster of be6f643e, under traffic and under steps that
 // hold caches. It then uses everything that the release has stored.
 //
 //test:suite compat
@@ -28,35 +28,21 @@ func TestE2ECompatRelease6(t *testing.T) {
 	nodes := &upgrade{t: t, release: release, current: d.f.bin, c: d.c, token: d.f.token}
 	apps := &appsUpgrade{platformUpgrade: &platformUpgrade{platform: d, nodes: nodes}}
 	u := &release6Upgrade{release5Upgrade: &release5Upgrade{appsUpgrade: apps}}
-	seats := d.c.seats
 
 	d.f.bin = release
 	u.deploy("shop", "open", volumeConfig)
 	u.fillToolCache()
-	u.useCaches("h1", "v1", "", "")
+	u.fillCaches()
 	u.failRetry()
 	u.scalePool()
 	d.f.must("pool", "refresh", "burst")
-	held := hold(d.f, "executor: process, queue: burst", "")
+	u.checkScaling()
 	u.record("service history beta --service shop -o json")
 	spanning := u.startSpanningRun()
 	containers := u.servingContainers()
 	stopTraffic := d.startTraffic("shop")
 
-	// One new coordinator leads. It stores nothing that the release cannot read.
-	d.f.bin = nodes.current
-	nodes.restart(seats[0], nodes.current)
-	nodes.lead(seats[0])
-	u.useCaches("h1", "v1", "h1", "h1")
-	nodes.restart(seats[0], release)
-	u.verify(seats[0])
-
-	for _, s := range seats {
-		nodes.restart(s, nodes.current)
-	}
-	u.verify(seats[2])
-	u.useCaches("h1", "v1", "h1 h1", "h1 h1") // on the release's agent
-	d.f.must("agent", "upgrade", "h1", "--wait")
+	u.upgradeAll()
 	stopTraffic()
 	now := u.servingContainers()
 	if len(now) == 0 || !slices.Equal(now, containers) {
@@ -64,7 +50,7 @@ func TestE2ECompatRelease6(t *testing.T) {
 	}
 
 	u.finishSpanningRun(spanning)
-	u.checkScaling(held)
+	u.checkScaling()
 	u.checkRetry()
 	u.checkToolCache() // adds the host "new"
 	u.checkCaches()
@@ -106,6 +92,14 @@ func (u *release6Upgrade) useCaches(host, version, local, remote string) {
 	got := u.f.rawLog(r.ID + "/s")
 	if got != want.String() {
 		u.t.Errorf("with the keys of %s, a step on %s sees\n%swant\n%s%s", version, host, got, &want, u.f.allLogs(r))
+	}
+}
+
+// fillCaches leaves what checkCaches expects.
+func (u *release6Upgrade) fillCaches() {
+	u.t.Helper()
+	for _, earlier := range []string{"", "h1", "h1 h1"} {
+		u.useCaches("h1", "v1", earlier, earlier)
 	}
 }
 

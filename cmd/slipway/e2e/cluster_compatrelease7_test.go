@@ -21,10 +21,10 @@ type release7Upgrade struct {
 	heldMark   string // the content of both
 }
 
-// TestE2ECompatRelease7 upgrades a cluster of 718252d1 node by node, under traffic and under runs that
+// TestE2ECompatRelease7 stops and upgrades a cluster of 718252d1, under traffic and under runs that
 // hold an image and cache versions. It then uses everything that the release has stored.
 //
-//test:suite e2e core compat
+//test:suite compat
 //test:once
 //test:long
 func TestE2ECompatRelease7(t *testing.T) {
@@ -35,11 +35,10 @@ func TestE2ECompatRelease7(t *testing.T) {
 	nodes := &upgrade{t: t, release: release, current: d.f.bin, c: d.c, token: d.f.token}
 	apps := &appsUpgrade{platformUpgrade: &platformUpgrade{platform: d, nodes: nodes}}
 	u := &release7Upgrade{release6Upgrade: &release6Upgrade{release5Upgrade: &release5Upgrade{appsUpgrade: apps}}}
-	seats := d.c.seats
 
 	d.f.bin = release
 	u.deployRotatedShop()
-	u.useCaches("h1", "v1", "", "")
+	u.fillCaches()
 	d.f.must("tenant", "quota", "default", "--max-step-time", "1h")
 	u.labeledRun = u.submitLabeled().ID
 	u.startHeldRun()
@@ -48,22 +47,9 @@ func TestE2ECompatRelease7(t *testing.T) {
 	containers := u.servingContainers()
 	stopTraffic := d.startTraffic("shop")
 
-	// One new coordinator leads. It stores nothing that the release cannot read.
-	d.f.bin = nodes.current
-	nodes.restart(seats[0], nodes.current)
-	nodes.lead(seats[0])
-	u.useCaches("h1", "v1", "h1", "h1")
-	nodes.restart(seats[0], release)
-	u.verify(seats[0])
-
-	for _, s := range seats {
-		nodes.restart(s, nodes.current)
-	}
-	u.verify(seats[2])
-	u.useCaches("h1", "v1", "h1 h1", "h1 h1") // on the release's agent
-	d.f.joined("new", seats[0].NodeAddr)
-	u.continueHeldRun("mixed", "moved") // a new agent fetches from the release's
-	d.f.must("agent", "upgrade", "h1", "--wait")
+	u.upgradeAll()
+	d.f.joined("new", d.c.seats[0].NodeAddr)
+	u.continueHeldRun("mixed", "moved")
 	stopTraffic()
 	now := u.servingContainers()
 	if len(now) == 0 || !slices.Equal(now, containers) {

@@ -1,0 +1,91 @@
+//go:build e2e && compat
+
+package e2e
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/slipway-ci/slipway/shared/base/needs"
+)
+
+// TestE2ECompatRelease8 upgrades a cluster of 0c288064 node by node, under traffic and under runs that
+// hold an image and cache versions. It uses what the release has stored, including a workspace, at every stage.
+//
+//test:suite e2e core compat
+//test:once
+//test:long
+func TestE2ECompatRelease8(t *testing.T) {
+	release := releaseBinary(t, previousRelease)
+	needs.Image(t, dockerClients)
+	needs.Image(t, stepPostgres)
+	d := startPlatform(t, release, 3)
+	nodes := &upgrade{t: t, release: release, current: d.f.bin, c: d.c, token: d.f.token}
+	apps := &appsUpgrade{platformUpgrade: &platformUpgrade{platform: d, nodes: nodes}}
+	u := &release7Upgrade{release6Upgrade: &release6Upgrade{release5Upgrade: &release5Upgrade{appsUpgrade: apps}}}
+	seats := d.c.seats
+
+	d.f.bin = release
+	u.deployRotatedShop()
+	u.useCaches("h1", "v1", "", "")
+	d.f.must("tenant", "quota", "default", "--max-step-time", "1h")
+	u.labeledRun = u.submitLabeled().ID
+	u.startHeldRun()
+	project := d.f.newRepo(map[string]string{".gitignore": "out\n"})
+	u.buildIncrementally(project, "h1", 1)
+	u.record("service history beta --service shop -o json", "runs ls --label order=7 -o name")
+	spanning := u.startSpanningRun()
+	containers := u.servingContainers()
+	stopTraffic := d.startTraffic("shop")
+
+	// One new coordinator leads. It stores nothing that the release cannot read.
+	d.f.bin = nodes.current
+	nodes.restart(seats[0], nodes.current)
+	nodes.lead(seats[0])
+	u.useCaches("h1", "v1", "h1", "h1")
+	u.buildIncrementally(project, "h1", 2)
+	nodes.restart(seats[0], release)
+	u.verify(seats[0])
+
+	for _, s := range seats {
+		nodes.restart(s, nodes.current)
+	}
+	u.verify(seats[2])
+	u.useCaches("h1", "v1", "h1 h1", "h1 h1") // on the release's agent
+	d.f.joined("new", seats[0].NodeAddr)
+	u.continueHeldRun("mixed", "moved") // a new agent fetches from the release's
+	u.buildIncrementally(project, "new", 3)
+	d.f.must("agent", "upgrade", "h1", "--wait")
+	stopTraffic()
+	now := u.servingContainers()
+	if len(now) == 0 || !slices.Equal(now, containers) {
+		t.Errorf("the upgrade changed the containers from %q to %q", containers, now)
+	}
+
+	u.finishSpanningRun(spanning)
+	u.continueHeldRun("upgraded", "kept")
+	u.buildIncrementally(project, "h1", 4)
+	u.checkCaches()
+	u.checkKeyAndLimit()
+	u.checkRotations()
+}
+
+// buildIncrementally adds a line to an ignored file, and expects a second step to find one line for each build so far.
+func (u *release7Upgrade) buildIncrementally(project *repo, host string, builds int) {
+	u.t.Helper()
+	run := u.f.startIn(project, fmt.Sprintf(`
+name: incremental
+workspace: incremental
+defaults: { executor: process, timeout: 5m, retry: [], tags: { host: %s } }
+steps:
+  - { id: build, run: echo built >>out }
+  - { id: count, run: wc -l <out }
+`, host))
+	u.f.awaitPass(run)
+	got := strings.TrimSpace(u.f.rawLog(run + "/count"))
+	if got != fmt.Sprint(builds) {
+		u.t.Errorf("the workspace has the output of %s builds, want %d:\n%s", got, builds, u.f.allLogs(u.f.show(run)))
+	}
+}
