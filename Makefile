@@ -246,6 +246,7 @@ test-images:
 
 e2e-tools:
 	@for tool in forges providers registry-tools moto pebble openapi-client turbo; do .ci/install/$$tool; done
+	@if ((EUID == 0)) && command -v mmdebstrap && command -v micromamba; then .ci/install/runner-base offline; fi >/dev/null
 	@cd deploy/examples/shop && go mod download
 
 e2e-binaries: build

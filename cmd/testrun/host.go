@@ -45,7 +45,7 @@ func startHost(root string) (*host, error) {
 	pid := strings.TrimSpace(line)
 	if pid != "" {
 		path := "PATH=/usr/local/sbin:" + os.Getenv("PATH") // as .ci/lib/with-docker sets it
-		h.enter = []string{"nsenter", "--target", pid, "--net", "--mount", "env", "-u", "DOCKER_HOST", path}
+		h.enter = []string{"nsenter", "--target", pid, "--net", "--mount", "env", "-u", "DOCKER_HOST", path, "SLIPWAY_TEST_HOST=" + pid}
 	}
 	return h, nil
 }

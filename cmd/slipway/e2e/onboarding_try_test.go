@@ -270,6 +270,14 @@ func (f *fleet) leaveToTry() {
 	}
 }
 
+// tryAsUser returns a command that runs a script in the project as the user of withoutRoot, who has no cluster.
+func (r *repo) tryAsUser(script string) *exec.Cmd {
+	f := r.f
+	cmd := exec.Command("sh", "-ec", "chown -R 65534:65534 .; exec "+asUser+`sh -ec "$0"`, "git init -q -b main; exec "+script)
+	cmd.Dir, cmd.Env = r.dir, f.environ(append(f.env, "PATH="+f.path("bin")+":"+os.Getenv("PATH"), "NO_COLOR=1")...)
+	return cmd
+}
+
 // TestE2ETryWithoutCluster runs the README's first command as an ordinary user, on a machine without a fleet.
 func TestE2ETryWithoutCluster(t *testing.T) {
 	t.Parallel()
@@ -278,11 +286,7 @@ func TestE2ETryWithoutCluster(t *testing.T) {
 	f := startFleet(t, withoutRoot)
 	f.leaveToTry()
 	project := &repo{f, f.path("my-project")}
-	try := func(script string) *exec.Cmd {
-		cmd := exec.Command("sh", "-ec", "chown -R 65534:65534 .; exec "+asUser+`sh -ec "$0"`, "git init -q -b main; exec "+script)
-		cmd.Dir, cmd.Env = project.dir, f.environ(append(f.env, "PATH="+f.path("bin")+":"+os.Getenv("PATH"), "NO_COLOR=1")...)
-		return cmd
-	}
+	try := project.tryAsUser
 	nothingRuns := func() {
 		t.Helper()
 		f.eventually("no process or container is left", func() bool { return len(f.allProcesses())+len(f.containers()) == 0 })

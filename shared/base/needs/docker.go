@@ -95,3 +95,11 @@ func parseHost(host string) (network, address string, err error) {
 		return "", "", fmt.Errorf("cannot use DOCKER_HOST %q: want unix:// or tcp://", host)
 	}
 }
+
+// OwnEngine requires a Docker engine that no other test and no user shares, as .ci/test-host provides.
+func OwnEngine(t testing.TB) {
+	t.Helper()
+	if os.Getenv("SLIPWAY_TEST_HOST") == "" {
+		missing(t, "a Docker engine of its own", "run the test as root, with make or .ci/test-host")
+	}
+}

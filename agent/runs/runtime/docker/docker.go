@@ -137,6 +137,7 @@ type Runtime struct {
 	attempts map[ci.AttemptID]*attemptState
 
 	accounts  sync.Map // of accountKey to account
+	paths     sync.Map // of imagePath to pathInfo
 	originals sync.Map // of originalKey to a small tar archive
 
 	lastUsers sync.Map // shared directory to the image user that last used it

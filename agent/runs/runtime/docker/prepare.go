@@ -113,7 +113,7 @@ func (r *Runtime) prepareWith(ctx context.Context, s runtime.Spec, img localImag
 	}
 	r.stateOf(s.Attempt).account.Store(&user)
 	r.stateOf(s.Attempt).spec.Store(&s)
-	created, cfg, err := r.createStepContainer(ctx, s, img, gateway)
+	created, cfg, err := r.createStepContainer(ctx, s, img, user, gateway)
 	for errdefs.IsConflict(err) {
 		if h, err := r.adopt(ctx, s, cfg.Env, err); !errors.Is(err, errOutdated) {
 			if err == nil && len(s.Replaced)+len(user.parents) > 0 && !r.hasStarted(ctx, h.ID) {
@@ -126,7 +126,7 @@ func (r *Runtime) prepareWith(ctx context.Context, s runtime.Spec, img localImag
 			h.ServiceDigests = serviceDigests
 			return h, err
 		}
-		created, cfg, err = r.createStepContainer(ctx, s, img, gateway)
+		created, cfg, err = r.createStepContainer(ctx, s, img, user, gateway)
 	}
 	if err != nil {
 		return runtime.Handle{}, infra(err, "create the container of step %s", s.Step)
@@ -162,12 +162,19 @@ func (r *Runtime) withRequestTimeout(ctx context.Context) (context.Context, cont
 // createStepContainer creates a step's container, in an idle sandbox if possible. It retries
 // without the init or the sandbox if the engine cannot find them. It also returns the configuration
 // on a name conflict, for adopt.
-func (r *Runtime) createStepContainer(ctx context.Context, s runtime.Spec, img localImage, gateway string) (container.CreateResponse, *container.Config, error) {
+func (r *Runtime) createStepContainer(ctx context.Context, s runtime.Spec, img localImage, user account, gateway string) (container.CreateResponse, *container.Config, error) {
 	ulimits := r.Ulimits(ctx)
 	defer r.markBusy()()
 	m, sandbox := r.stateOf(s.Attempt), ""
 	if s.Network != ci.NetworkNone && !s.HostNetwork && !mayInspectSelf(s) && !s.OwnNetwork && len(s.Services)+len(s.ExtraHosts) == 0 && s.Join == nil {
 		sandbox = r.claimSandbox(m, s.Tenant)
+	}
+	if receivesFiles(s, user) {
+		var err error
+		s.Mounts, err = r.resolveTargets(ctx, img.id, s.Mounts)
+		if err != nil {
+			return container.CreateResponse{}, nil, fmt.Errorf("cannot follow the links of image %s: %w", s.Image, err)
+		}
 	}
 	for {
 		cfg, host := r.containerConfig(s, img, gateway, sandbox)
