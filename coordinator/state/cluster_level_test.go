@@ -110,7 +110,7 @@ func TestStoredSchemaOnlyGrowsInOps(t *testing.T) {
 const releasedLevel = "testdata/released-level.txt"
 
 // recordsRelease reports whether the tests must record this commit as the last release.
-func recordsRelease() bool { return os.Getenv("SLIPWAY_RELEASE") == "1" }
+func recordsRelease() bool { return os.Getenv("SLIPWAY_RELEASE") != "" }
 
 // nextLevel returns the level of all additions since the last release.
 func nextLevel(t *testing.T) int {

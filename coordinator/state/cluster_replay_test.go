@@ -15,11 +15,10 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/version"
 )
 
 // releasedLogs has one file for each release, with logs and what that release made of each entry, as compressed CBOR.
-// That of 0.8.0 has logs at all levels up to its own. SLIPWAY_RELEASE=1 adds the file of version.Previous.
+// That of 0.8.0 has logs at all levels up to its own. SLIPWAY_RELEASE=VERSION adds a file.
 const releasedLogs = "testdata/released-logs"
 
 // recordedLog is the log of one cluster.
@@ -262,7 +261,7 @@ func writeReleasedLogs(t *testing.T, logs []*recordedLog) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = os.WriteFile(filepath.Join(releasedLogs, version.Previous+".zst"), z.EncodeAll(encoded(logs), nil), 0o644)
+	err = os.WriteFile(filepath.Join(releasedLogs, os.Getenv("SLIPWAY_RELEASE")+".zst"), z.EncodeAll(encoded(logs), nil), 0o644)
 	if err != nil {
 		t.Fatal(err)
 	}

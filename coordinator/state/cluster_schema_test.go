@@ -10,7 +10,7 @@ import (
 )
 
 // releasedSchema lists the stored fields of the last release, one "Type.Field
-// type" a line. Regenerate it at a release, and only then, with SLIPWAY_RELEASE=1.
+// type" a line. Regenerate it at a release, and only then, with SLIPWAY_RELEASE=VERSION.
 const releasedSchema = "testdata/released-schema.txt"
 
 type storedField struct {

@@ -12,15 +12,6 @@ import (
 // next is the release that this source leads to. The Makefile reads this line.
 const next = "v0.9.0"
 
-// Previous is the oldest release that can run in one cluster with this source.
-const Previous = "0.8.0"
-
-// TooOld explains the refusal of a node that runs a version before Previous. The node's name precedes it.
-func TooOld(running string) string {
-	return fmt.Sprintf("runs slipway %s, which cannot be in one cluster with %s: stop all nodes and upgrade them together, or upgrade to %s first",
-		running, Version, Previous)
-}
-
 // pseudoVersion matches the time and the commit in the version that Go gives to an untagged commit.
 var pseudoVersion = regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{12})(\+dirty)?$`)
 

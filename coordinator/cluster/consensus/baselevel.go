@@ -85,7 +85,8 @@ func (n *Node) refuseOldMembers(ctx context.Context) error {
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
 		hello := answers[id]
 		if int(hello.GetLevel()) < n.cfg.baseLevel {
-			refusals = append(refusals, ci.Errorf(ci.Unsupported, "coordinator %s %s", id, version.TooOld(hello.GetVersion())))
+			refusals = append(refusals, ci.Errorf(ci.Unsupported, "coordinator %s runs slipway %s, which is too old for a rolling upgrade to %s: %s",
+				id, hello.GetVersion(), version.Version, ci.UpgradeRemedy))
 		}
 	}
 	err := errors.Join(refusals...)

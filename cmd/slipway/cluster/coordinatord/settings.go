@@ -189,8 +189,7 @@ type Settings struct {
 		// Maximum number of audit entries in memory.
 		// Default: `100000`
 		MaxAudit int `key:"max_audit"`
-		// Events kept in memory, at most 100,000. Older ones are read from the bucket. A lower value needs all coordinators
-		// upgraded. See docs/reference/compatibility.md#mixed-versions.
+		// Events kept in memory, at most 100,000. Older ones are read from the bucket.
 		// Default: `100000`
 		MaxEvents int `key:"max_events"`
 		// Maximum age of a remote cache, at least 10m. See docs/ci/caches.md#retention.
