@@ -96,7 +96,7 @@ func (i interceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 		undo := setIdempotencyKey(req.Any())
 		defer undo()
-		res, err := i.c.callWithRetry(ctx, req, i.c.sender(req.Any(), next))
+		res, err := i.c.callWithRetry(ctx, req, next)
 		if err == nil && i.c.cfg.OnResponse != nil {
 			i.c.cfg.OnResponse(res.Any(), isStale(res))
 		}
@@ -344,7 +344,7 @@ func (c *Client) convert(server string, err error) error {
 	return ci.Errorf(ci.Unavailable, "%s", converted.Error())
 }
 
-// leaderRefusal matches the errors of a member that could not pass a call to a leader. Released coordinators
+// leaderRefusal matches the errors of a member that could not pass a call to a leader. Coordinators
 // mark them only by their text. A wrapped one does not match, because part of that call may have taken effect.
 var leaderRefusal = regexp.MustCompile(
 	`^(the cluster has no leader|this coordinator is not the leader|cannot reach the leader)[^;]*; nothing was changed, try again`)

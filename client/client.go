@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -49,6 +50,7 @@ type Client struct {
 	transport *http.Transport
 	members   *members
 	seen      seen
+	probes    sync.Map // of *probeResult, by server and procedure
 	runs      slipwayv1connect.RunServiceClient
 	admin     slipwayv1connect.AdminServiceClient
 	events    slipwayv1connect.EventServiceClient
@@ -179,11 +181,12 @@ func (r router) Do(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	req.URL.Scheme, req.URL.Host, req.Host = to.Scheme, to.Host, to.Host
-	req.URL.Path = strings.TrimRight(to.Path, "/") + req.URL.Path
+	procedure := req.URL.Path
+	req.URL.Path = strings.TrimRight(to.Path, "/") + procedure
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	res, err := r.c.transport.RoundTrip(req.WithContext(httptrace.WithClientTrace(req.Context(), trace)))
-	if err == nil || req.Context().Err() != nil {
+	res, err := r.c.roundTripIfSupported(server, req.WithContext(httptrace.WithClientTrace(req.Context(), trace)), procedure)
+	if err == nil || connect.IsWireError(err) || req.Context().Err() != nil {
 		return res, err
 	}
 	if !connected.Load() {

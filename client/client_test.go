@@ -55,6 +55,10 @@ func newMember(t *testing.T) *member {
 	mux.Handle(slipwayv1connect.NewAdminServiceHandler(m, opts))
 	mux.Handle(slipwayv1connect.NewEventServiceHandler(m, opts))
 	m.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == memberProbe || r.URL.Path == leaderProbe {
+			w.WriteHeader(http.StatusUnsupportedMediaType)
+			return
+		}
 		m.mu.Lock()
 		m.headers = append(m.headers, r.Header.Clone())
 		lose := m.lose && !strings.HasSuffix(r.URL.Path, "GetRun")

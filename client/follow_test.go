@@ -86,9 +86,9 @@ func TestLogsOfRetries(t *testing.T) {
 		retries bool
 		want    string
 	}{
-		"following retries":    {"09", true, "first retry:2 second"},
-		"one attempt":          {"09", false, "first"},
-		"an older coordinator": {"9", true, "first"},
+		"following retries": {"09", true, "first retry:2 second"},
+		"one attempt":       {"09", false, "first"},
+		"a bare cursor":     {"9", true, "first"},
 	} {
 		m := newMember(t)
 		m.log = func(r *pb.ReadLogRequest) (*pb.ReadLogResponse, error) {

@@ -81,7 +81,7 @@ func (c *Client) Logs(ctx context.Context, l Log, emit func(*LogRecord) error) e
 }
 
 // namesAttempt reports whether a cursor has the leading zeros that name its attempt.
-// The cursors of older coordinators have none.
+// A read that names its attempt in the request may get a cursor without them.
 func namesAttempt(cursor string) bool { return len(cursor) > 1 && cursor[0] == '0' }
 
 // missingLinesError returns the error for a log with missing lines, or nil if there are none.

@@ -1,10 +1,11 @@
 package client
 
 import (
-	"io"
 	"net/http"
 	"net/http/httptest"
+	"path"
 	"strings"
+	"sync"
 	"testing"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -22,48 +23,62 @@ func TestServiceOfALaterRelease(t *testing.T) {
 	}
 }
 
-func TestNoCacheIsNeverIgnored(t *testing.T) {
-	t.Parallel()
-	// The server accepts any binary request, and refuses the field in JSON.
-	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
+// release answers the probes as a coordinator does. It records the other requests, and accepts them.
+type release struct {
+	member, leader int // the status of each probe
+
+	mu       sync.Mutex
+	requests []string
+}
+
+func (s *release) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.requests = append(s.requests, path.Base(r.URL.Path))
+	w.Header().Set(headerIndex, "1.1")
+	switch r.URL.Path {
+	case memberProbe:
+		w.WriteHeader(s.member)
+	case leaderProbe:
+		w.WriteHeader(s.leader)
+	default:
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
-		if strings.Contains(string(body), `"noCache"`) {
-			w.WriteHeader(http.StatusBadRequest)
-			_, _ = io.WriteString(w, `{"code":"invalid_argument","message":"unknown field \"noCache\""}`)
-		}
-	}))
-	t.Cleanup(old.Close)
-	c := newClient(t, old.URL)
-	errs := map[string]error{}
-	_, errs["SubmitRun"] = c.Runs().SubmitRun(t.Context(), &pb.SubmitRunRequest{NoCache: true})
-	_, errs["RunRepo"] = Service(c, slipwayv1connect.NewRepoServiceClient).RunRepo(t.Context(), &pb.RunRepoRequest{NoCache: true})
-	_, errs["RepeatRun"] = Service(c, slipwayv1connect.NewWorkflowServiceClient).RepeatRun(t.Context(), &pb.RepeatRunRequest{NoCache: new(true)})
-	for method, err := range errs {
-		if ci.KindOf(err) != ci.Unsupported {
-			t.Errorf("%s: got %v", method, err)
-		}
 	}
 }
 
-func TestOlderServerStartsALabeledRun(t *testing.T) {
+func TestNoCallReachesATooOldCoordinator(t *testing.T) {
 	t.Parallel()
-	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
-		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
-		for _, field := range []string{"parentSha", "checkTriggers"} {
-			if strings.Contains(string(body), field) {
-				w.WriteHeader(http.StatusBadRequest)
-				_, _ = io.WriteString(w, `{"code":"invalid_argument","message":"unknown field \"`+field+`\""}`)
-				return
+	const knows, lacks = http.StatusUnsupportedMediaType, http.StatusNotFound
+	for name, c := range map[string]struct {
+		server                  *release
+		refusesRead, refusesRun bool
+		requests                string
+	}{
+		"current":    {&release{member: knows, leader: knows}, false, false, "GetDiagnosticsIndex ListRuns PlanChanges SubmitRun ListRuns SubmitRun"},
+		"old leader": {&release{member: knows, leader: lacks}, false, true, "GetDiagnosticsIndex ListRuns PlanChanges ListRuns PlanChanges"},
+		"old":        {&release{member: lacks, leader: lacks}, true, true, "GetDiagnosticsIndex PlanChanges GetDiagnosticsIndex PlanChanges"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := httptest.NewServer(c.server)
+			defer server.Close()
+			check := func(call string, err error, refused bool) {
+				isRefusal := ci.KindOf(err) == ci.Unsupported && strings.HasSuffix(err.Error(), ci.UpgradeRemedy)
+				if (err != nil) != refused || isRefusal != refused {
+					t.Errorf("%s: got %v", call, err)
+				}
 			}
-		}
-		_, _ = io.WriteString(w, `{"run":`+string(body)+`}`)
-	}))
-	t.Cleanup(old.Close)
-	req := &pb.SubmitRunRequest{Labels: map[string]string{"order": "1"}, ParentSha: "abc", CheckTriggers: true}
-	res, err := newClient(t, old.URL).Runs().SubmitRun(t.Context(), req)
-	if err != nil || res.GetRun().GetLabels()["order"] != "1" {
-		t.Errorf("got %v, %v", res, err)
+			runs := newClient(t, server.URL).Runs()
+			for range 2 {
+				_, err := runs.ListRuns(t.Context(), &pb.ListRunsRequest{Agent: "a"})
+				check("ListRuns", err, c.refusesRead)
+				_, err = runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{NoCache: true})
+				check("SubmitRun", err, c.refusesRun)
+			}
+			server.Close()
+			if got := strings.Join(c.server.requests, " "); got != c.requests {
+				t.Errorf("the server got %s, want %s", got, c.requests)
+			}
+		})
 	}
 }

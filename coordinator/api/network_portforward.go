@@ -49,9 +49,6 @@ func (f forwardService) StartForward(ctx context.Context, req *pb.StartForwardRe
 	ask.Session = id.Hash(ask.Caller + " " + cmp.Or(req.GetIdempotencyKey(), id.New()))
 	ask.Forward = &service.ForwardPort{Instance: in.ID, Port: uint16(port)}
 	if _, err := f.ask(ctx, in.Agent, ask); err != nil {
-		if ci.KindOf(err) == ci.NotFound && strings.Contains(err.Error(), "the session has ended") { // it ignored Forward
-			err = ci.Errorf(ci.Unsupported, "the agent of instance %s is too old to forward ports; upgrade it", in.ID)
-		}
 		return nil, err
 	}
 	res.Session = string(in.Agent) + "." + ask.Session

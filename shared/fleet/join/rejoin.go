@@ -35,7 +35,7 @@ func Rejoin(ctx context.Context, address string, identity *pki.Source) (*Kit, er
 		return nil, ci.Errorf(ci.Unavailable,
 			"%w; if the cluster's CA was replaced while this agent was offline, join it with `slipway agent join` and a new token", err)
 	case ci.KindOf(err) == ci.Unsupported:
-		return nil, ci.Errorf(ci.Unsupported, "the coordinator at %s is too old to replace an expired certificate: upgrade it", address)
+		return nil, ci.Errorf(ci.Unsupported, "the coordinator at %s is older than 0.8.0, and cannot replace an expired certificate; %s", address, ci.UpgradeRemedy)
 	case err != nil:
 		return nil, err
 	}

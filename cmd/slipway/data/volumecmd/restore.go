@@ -77,12 +77,6 @@ func restore(ctx context.Context, env *cli.Env, req *pb.StartRestoreRequest, det
 	if err != nil {
 		return err
 	}
-	if req.GetUsing() != "" {
-		err = checkUsing(ctx, env, backups, req.GetVolume())
-		if err != nil {
-			return err
-		}
-	}
 	source := "that of " + req.GetAt().AsTime().Format(time.RFC3339Nano)
 	if req.GetAt() == nil {
 		backup, err := chooseBackup(ctx, env, backups, req.GetVolume(), req.GetBackup())
@@ -113,20 +107,7 @@ func restore(ctx context.Context, env *cli.Env, req *pb.StartRestoreRequest, det
 	return report(ctx, env, backups, res.GetRestore(), detach)
 }
 
-// checkUsing keeps the request from an older server, which would ignore the flag. Such a server has no quota of retained volumes.
-func checkUsing(ctx context.Context, env *cli.Env, backups client, volume string) error {
-	req, err := listRequest(env, volume)
-	if err != nil {
-		return err
-	}
-	res, err := backups.ListBackups(ctx, req)
-	if res.GetQuotaBytes() > 0 && res.GetRetainedQuotaBytes() == 0 {
-		return ci.Errorf(ci.Unsupported, "the coordinators are too old for --using; upgrade them")
-	}
-	return err
-}
-
-// checkContinuous also keeps the request from an older server, which would ignore the time.
+// checkContinuous fails before the confirmation if the volume cannot be restored to a point in time.
 func checkContinuous(ctx context.Context, env *cli.Env, backups client, volume string) error {
 	req, err := listRequest(env, volume)
 	if err != nil {
@@ -163,7 +144,7 @@ func chooseBackup(ctx context.Context, env *cli.Env, backups client, volume, suf
 		return nil, cli.Usagef("%q matches several backups; give more of the ID", suffix)
 	}
 	slices.SortStableFunc(found, func(a, b *pb.Backup) int { return b.GetCoversUntil().AsTime().Compare(a.GetCoversUntil().AsTime()) })
-	latest := slices.IndexFunc(found, (*pb.Backup).GetLatest) // an older server marks none
+	latest := slices.IndexFunc(found, (*pb.Backup).GetLatest)
 	if latest < 0 && suffix == "" && found[0].GetDiscardedAfter() != nil {
 		return nil, cli.Usagef("all backups have data that a restore or an undo has discarded, so choose with --backup; the newest is %s", found[0].GetId())
 	}

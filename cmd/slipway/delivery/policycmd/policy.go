@@ -99,7 +99,7 @@ all tenants. Otherwise the policy belongs to the tenant.`,
 			result = describe(p) + " is valid; nothing was stored"
 		}
 		return env.Print(res, p.GetName(), func() error {
-			if req.GetDryRun() && len(res.GetEffects()) > 0 { // an older coordinator lists none, whatever the policy does
+			if req.GetDryRun() && len(res.GetEffects()) > 0 {
 				return previewview.Table(env, res.GetEffects(), result)
 			}
 			err := removalview.Show(env, &pb.RemovalPlan{Dependents: res.GetEffects()})

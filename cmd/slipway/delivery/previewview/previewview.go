@@ -48,7 +48,7 @@ func Table(env *cli.Env, effects []*pb.Dependent, result string) error {
 }
 
 // Confirm shows the effects of a change, also with --yes, and asks whether to continue.
-// A failed preview does not prevent the change, because an older coordinator has no previews.
+// A failed preview does not prevent the change.
 func Confirm(cmd *cobra.Command, env *cli.Env, change *pb.PreviewChangeRequest, what string) error {
 	res, err := fetch(cmd, env, change)
 	if err != nil && !env.Yes {

@@ -45,7 +45,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 				var rows [][]string
 				for _, a := range res.GetAgents() {
 					rows = append(rows, []string{
-						a.GetName(), poolOf(a), st.State(standing(a)), fmt.Sprintf("%d/%d", a.GetRunning(), a.GetSlots()),
+						a.GetName(), poolOf(a), st.State(a.GetState()), fmt.Sprintf("%d/%d", a.GetRunning(), a.GetSlots()),
 						fmt.Sprintf("%.1f/%.1f", a.GetUsed().GetCpu(), a.GetCapacity().GetCpu()),
 						render.Size(a.GetUsed().GetMemory()) + "/" + render.Size(a.GetCapacity().GetMemory()),
 						strings.Join(a.GetQueues(), ","), strings.Join(a.GetExecutors(), ","), a.GetVersion(), render.Ago(a.GetSeenAt(), now),
@@ -66,7 +66,7 @@ func printProblems(env *cli.Env, agents []*pb.Agent) {
 		if a.GetHealth() != nil {
 			lines = append(lines, render.OneLine(a.GetName()+" is unhealthy: "+a.GetHealth().GetCause()))
 		}
-		if standing(a) == "refusing" {
+		if a.GetState() == "refusing" {
 			lines = append(lines, render.OneLine(a.GetName()+" refuses steps: "+a.GetRefuses()))
 		}
 		for _, warning := range a.GetWarnings() {
@@ -84,14 +84,6 @@ func poolOf(a *pb.Agent) string {
 		return a.GetPool() + " (temporary)"
 	}
 	return a.GetPool()
-}
-
-// standing returns an agent's state. Coordinators up to 0.5.0 report a refusing agent as ready.
-func standing(a *pb.Agent) string {
-	if a.GetState() == "ready" && a.GetRefuses() != "" {
-		return "refusing"
-	}
-	return a.GetState()
 }
 
 // drainText says who drained an agent, when, why and until when.

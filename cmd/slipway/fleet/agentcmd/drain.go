@@ -3,7 +3,6 @@ package agentcmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -81,9 +80,6 @@ func runDrain(ctx context.Context, env *cli.Env, o *drainOptions, name string) e
 		return err
 	}
 	a := res.GetAgent()
-	if o.moveData && !a.GetDrain().GetMoveData() {
-		return errors.New("the agent is drained, but the server is too old for --move-data")
-	}
 	if o.wait {
 		a, err = awaitDrain(ctx, env, o, a)
 		if err != nil {

@@ -117,7 +117,7 @@ func warnOfScaling(ctx context.Context, env *cli.Env, fleet slipwayv1connect.Fle
 		return
 	}
 	res, err := fleet.GetPoolScaling(ctx, &pb.GetPoolScalingRequest{Pool: pool})
-	if err != nil { // the drain has succeeded, and an older server lacks this call
+	if err != nil { // the drain has succeeded
 		return
 	}
 	for _, g := range res.GetGroups() {

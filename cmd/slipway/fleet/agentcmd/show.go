@@ -18,7 +18,6 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/hosting/serviceview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
-	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 func showCommand(env *cli.Env) *cobra.Command {
@@ -49,7 +48,7 @@ The work of other tenants is only counted.`,
 // host is all that `agent show` prints.
 type host struct {
 	agent   *pb.Agent
-	details *pb.InspectAgentResponse // nil from an older server
+	details *pb.InspectAgentResponse
 	usage   *pb.GetAgentUsageResponse
 }
 
@@ -59,9 +58,6 @@ func inspect(ctx context.Context, env *cli.Env, name string) (*host, error) {
 		return nil, err
 	}
 	details, err := fleet.InspectAgent(ctx, &pb.InspectAgentRequest{Agent: name})
-	if ci.KindOf(err) == ci.Unsupported {
-		return inspectOnOldServer(ctx, env, name)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -74,23 +70,11 @@ func inspect(ctx context.Context, env *cli.Env, name string) (*host, error) {
 	return h, nil
 }
 
-func inspectOnOldServer(ctx context.Context, env *cli.Env, name string) (*host, error) {
-	cl, err := env.Client()
-	if err != nil {
-		return nil, err
-	}
-	res, err := cl.Admin().GetAgent(ctx, &pb.GetAgentRequest{Agent: name})
-	if err != nil {
-		return nil, err
-	}
-	return &host{agent: res.GetAgent(), usage: &pb.GetAgentUsageResponse{Problem: "the server is too old"}}, nil
-}
-
 // json returns the agent's object, which scripts already read, with the further fields "details" and "host".
 func (h *host) json() ([]byte, error) {
 	agent, err := cli.ToJSON(h.agent)
-	if err != nil || h.details == nil {
-		return agent, err
+	if err != nil {
+		return nil, err
 	}
 	details, err := cli.ToJSON(h.details)
 	if err != nil {

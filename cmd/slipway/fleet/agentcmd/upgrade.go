@@ -110,10 +110,6 @@ func startUpgrade(ctx context.Context, env *cli.Env, cl *slipway.Client, o *upgr
 	}
 	o.req.IdempotencyKey = id.New()
 	res, err := cl.Admin().UpgradeAgents(ctx, &o.req)
-	if err == nil && len(res.GetUpgrade().GetBinaries()) < len(o.binaries) {
-		return nil, ci.Errorf(ci.Unsupported, "the leader is too old for --binary, and has started an upgrade without it; "+
-			"stop that with --cancel, and upgrade the coordinators first")
-	}
 	return res.GetUpgrade(), err
 }
 

@@ -25,13 +25,7 @@ func volumesOn(ctx context.Context, env *cli.Env, a *pb.Agent) ([]*pb.Volume, er
 		return nil, err
 	}
 	res, err := hosting.ListVolumes(ctx, &pb.ListVolumesRequest{})
-	if ci.KindOf(err) == ci.Unsupported { // the server has no hosting
-		return nil, nil
-	}
-	return slices.DeleteFunc(res.GetVolumes(), func(v *pb.Volume) bool {
-		byName := v.GetAgentId() == "" && v.GetAgent() == a.GetName() // from an older server
-		return v.GetAgentId() != a.GetId() && !byName
-	}), err
+	return slices.DeleteFunc(res.GetVolumes(), func(v *pb.Volume) bool { return v.GetAgentId() != a.GetId() }), err
 }
 
 // withData names the volumes that are not copies.

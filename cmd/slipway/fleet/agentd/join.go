@@ -130,7 +130,7 @@ func joinAgent(ctx context.Context, env *cli.Env, addresses []string, o joinOpti
 		if err == nil {
 			return finishJoin(env, dir, kit, kit)
 		}
-		if k := ci.KindOf(err); k != ci.Forbidden && k != ci.Unsupported {
+		if ci.KindOf(err) != ci.Forbidden {
 			return fmt.Errorf("%w (--force joins as a new agent)", err)
 		}
 		fmt.Fprintf(env.Err, "joining as a new agent: %v\n", err)

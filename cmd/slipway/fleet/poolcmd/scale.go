@@ -136,7 +136,7 @@ group. The command waits for that; the removal continues if you interrupt it.`,
 			if err != nil {
 				return err
 			}
-			req.Group = cmp.Or(res.GetGroup(), req.GetGroup(), "default") // an older coordinator does not return it
+			req.Group = res.GetGroup()
 			name := req.GetPool() + "/" + req.GetGroup()
 			if req.GetAbandon() && len(res.GetHosts()) > 0 {
 				fmt.Fprintf(env.Err, "These machines may remain, and you must delete them: %s\n", strings.Join(res.GetHosts(), " "))

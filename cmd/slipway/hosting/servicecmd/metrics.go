@@ -15,7 +15,6 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/hosting/serviceview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
-	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // showRange is the period whose metrics `service show` prints.
@@ -77,10 +76,7 @@ func (t *target) showMetrics(ctx context.Context, env *cli.Env, s *pb.Service) e
 		return nil
 	}
 	res, err := t.metrics(ctx, env, showRange, false)
-	switch {
-	case ci.KindOf(err) == ci.Unsupported: // an older coordinator
-		return nil
-	case err != nil:
+	if err != nil {
 		serviceview.Warnings(env, env.Err, []string{"cannot read the metrics: " + err.Error()})
 		return nil
 	}

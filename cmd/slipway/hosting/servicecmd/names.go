@@ -12,7 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 )
 
-// printNames lists a service's public names, unless its URL says everything. An older server has no such list.
+// printNames lists a service's public names, unless its URL says everything.
 func printNames(ctx context.Context, env *cli.Env, s *pb.Service) error {
 	api, err := cli.Service(env, slipwayv1connect.NewCertificateServiceClient)
 	if err != nil || s.GetUrl() == "" {

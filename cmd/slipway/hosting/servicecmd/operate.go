@@ -178,7 +178,7 @@ func remove(ctx context.Context, env *cli.Env, t target, environment string, wai
 		return err
 	}
 	plan, err := removals.GetServiceRemovalPlan(ctx, &pb.GetServiceRemovalPlanRequest{Environment: t.environment, Service: s.GetName(), Tenant: t.tenant})
-	if err != nil && ci.KindOf(err) != ci.Unsupported { // an older server can still remove it
+	if err != nil {
 		return err
 	}
 	if err := removalview.Confirm(ctx, env, plan, fmt.Sprintf("stop %s in %s and delete its history there", s.GetName(), environment)); err != nil {

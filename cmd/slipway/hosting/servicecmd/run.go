@@ -79,9 +79,6 @@ func (s *execSession) runOneOff(ctx context.Context, api slipwayv1connect.Proces
 	if err != nil {
 		return err
 	}
-	if volumes && !started.GetVolumes() {
-		return errors.New("the server is too old for --volumes")
-	}
 	if started.GetVolumes() && !s.env.Quiet {
 		fmt.Fprintln(s.env.Err, "the command has the volumes, and the instance is stopped until it ends")
 	}

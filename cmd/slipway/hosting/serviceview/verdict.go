@@ -6,7 +6,7 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// State returns the server's verdict on a service. An older server has only the state of its instances.
+// State returns the server's verdict on a service. A peer that is no service has only a state.
 func State(of interface {
 	GetState() string
 	GetVerdict() *pb.ServiceVerdict

@@ -93,9 +93,6 @@ func set(ctx context.Context, env *cli.Env, req *pb.SetSecretRequest) error {
 	if err != nil {
 		return err
 	}
-	if req.GetRevoke() && res.Changed == nil { // an older leader has ignored the field
-		return ci.Errorf(ci.Unsupported, "the secret is stored, but its older versions are not revoked: upgrade the coordinators, and repeat the command")
-	}
 	for _, w := range res.GetWarnings() {
 		fmt.Fprintln(env.Err, "warning:", w)
 	}

@@ -1,7 +1,6 @@
 package tenantcmd
 
 import (
-	"cmp"
 	"context"
 	"strings"
 
@@ -9,7 +8,6 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
-	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
@@ -58,11 +56,6 @@ func (l *limitFlags) setDataQuotas(ctx context.Context, env *cli.Env, tenant str
 		what := " of backups"
 		if req.GetRetained() {
 			what = " of retained volumes"
-			// An older server would set the quota of backups.
-			usage, err := backups.ListBackups(ctx, &pb.ListBackupsRequest{Tenant: tenant, Limit: 1})
-			if usage.GetRetainedQuotaBytes() == 0 {
-				return nil, "", cmp.Or(err, ci.Errorf(ci.Unsupported, "the coordinators are too old for --retained; upgrade them"))
-			}
 		}
 		res, err = backups.SetBackupQuota(ctx, req)
 		if err != nil {

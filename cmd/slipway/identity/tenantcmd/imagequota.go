@@ -37,7 +37,7 @@ func (l *limitFlags) setImageQuota(ctx context.Context, env *cli.Env, tenant str
 	return images.SetImageQuota(ctx, &pb.SetImageQuotaRequest{Tenant: tenant, QuotaBytes: bytes})
 }
 
-// imageRow has no values if the server is older or its bucket is unavailable. The other limits need neither.
+// imageRow has no values if the bucket is unavailable. The other limits do not need it.
 func imageRow(ctx context.Context, env *cli.Env, tenant string) []string {
 	if images, err := cli.Service(env, slipwayv1connect.NewImageServiceClient); err == nil {
 		ctx, cancel := context.WithTimeout(ctx, imageRowTimeout)

@@ -15,7 +15,6 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
-	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -72,14 +71,6 @@ func (l *limitFlags) apply(q *pb.Quota) (err error) {
 		if q.MemoryBytes, err = spec.ParseSize(l.memory); err != nil || q.GetMemoryBytes() < 1<<20 {
 			return cli.Usagef("cannot use --memory %q: it must look like 512Mi or 32Gi, or be 0 for unlimited", l.memory)
 		}
-	}
-	return nil
-}
-
-// checkStored fails if an older leader has ignored --max-step-time.
-func (l *limitFlags) checkStored(q *pb.Quota) error {
-	if l.stepTime > 0 && q.GetMaxStepSeconds() == 0 {
-		return ci.Errorf(ci.Unsupported, "the server does not support --max-step-time: upgrade all coordinators")
 	}
 	return nil
 }
@@ -165,9 +156,6 @@ func quotaCommand(env *cli.Env) *cobra.Command {
 			}
 			res.Limit = set.GetLimit()
 		}
-		if err := limits.checkStored(res.GetLimit()); err != nil {
-			return err
-		}
 		return env.Print(res, res.GetTenant(), func() error {
 			var rows [][]string
 			used, limit := cells(res.GetUsed(), "0"), cells(res.GetLimit(), "unlimited")
@@ -249,9 +237,6 @@ others. Existing tenants keep their quotas.`,
 				return err
 			}
 			t = set.GetTemplate()
-		}
-		if err := limits.checkStored(t.GetQuota()); err != nil {
-			return err
 		}
 		return env.Print(t, "template", func() error { return printTemplate(env, t) })
 	}

@@ -1,15 +1,12 @@
 package usercmd
 
 import (
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/identity/removalview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
-	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 func removeCommand(env *cli.Env) *cobra.Command {
@@ -38,12 +35,10 @@ block the next sign-in.`,
 				return err
 			}
 			plan, err := removals.GetUserRemovalPlan(ctx, &pb.GetUserRemovalPlanRequest{User: req.GetUser(), RevokeNamedTokens: !keepNamed})
-			switch {
-			case ci.KindOf(err) == ci.Unsupported && !dryRun:
-				fmt.Fprintln(env.Err, "warning: this server revokes only the tokens that the user created; see `slipway token ls` for those in the user's name")
-			case err != nil:
+			if err != nil {
 				return err
-			case dryRun:
+			}
+			if dryRun {
 				return removalview.Print(env, plan)
 			}
 			if err := removalview.Confirm(ctx, env, plan, "remove user "+args[0]+" and revoke the user's tokens"); err != nil {

@@ -176,9 +176,6 @@ func (t *try) call(ctx context.Context, req *pb.StartTryRequest) (*pb.StartTryRe
 		one := proto.CloneOf(req)
 		one.Path, one.LinkedOnly, one.IdempotencyKey = dir, i > 0, id.New()
 		res, err := slipway.Service(t.cl, slipwayv1connect.NewTryServiceClient).StartTry(ctx, one)
-		if ci.KindOf(err) == ci.Unsupported {
-			err = fmt.Errorf("%w; `slipway run WORKFLOW --local` runs one workflow", err)
-		}
 		if err != nil {
 			return all, err
 		}

@@ -29,7 +29,7 @@ type lister func(context.Context, *pb.ListArtifactsRequest) (*pb.ListArtifactsRe
 // whether there are any.
 func fetchDirectory(ctx context.Context, env *cli.Env, list lister, req *pb.ListArtifactsRequest, to string) (bool, error) {
 	page, err := list(ctx, req)
-	if err != nil || page.GetTotal() == 0 { // an older server sends no total
+	if err != nil || page.GetTotal() == 0 {
 		return false, err
 	}
 	if to == "-" {

@@ -4,14 +4,12 @@ package cachecmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
@@ -75,7 +73,7 @@ func removeCommand(env *cli.Env) *cobra.Command {
 		Short:   "Remove a cache from all hosts and the bucket",
 		Long: `Remove the caches with a key, in all of the tenant's repositories, scopes and trust levels.
 A running step keeps its copy until it ends, and that copy is not saved. An offline host
-applies the removal when it returns. The command fails if a host is too old to do so.
+applies the removal when it returns.
 
 The next step can still start from another key that matches its restore prefix. To make
 it start empty, remove that prefix with --prefix.`,
@@ -109,7 +107,7 @@ func remove(ctx context.Context, env *cli.Env, req *pb.RemoveCachesRequest) erro
 		return err
 	}
 	done := sayIfSlow(env)
-	res, err := removeChecked(ctx, fleet, req)
+	res, err := fleet.RemoveCaches(ctx, req)
 	done()
 	if err != nil {
 		return err
@@ -133,22 +131,6 @@ func remove(ctx context.Context, env *cli.Env, req *pb.RemoveCachesRequest) erro
 		return &cli.ExitError{Code: cli.ExitFailed, Err: fmt.Errorf("steps may still find the cache in these places:\n  %s", strings.Join(missed, "\n  "))}
 	}
 	return nil
-}
-
-// removeChecked does not let a coordinator that ignores --repo remove the caches of all repositories.
-func removeChecked(ctx context.Context, fleet slipwayv1connect.FleetServiceClient, req *pb.RemoveCachesRequest) (*pb.RemoveCachesResponse, error) {
-	if req.GetRepo() != "" {
-		trial := proto.CloneOf(req)
-		trial.DryRun = true
-		res, err := fleet.RemoveCaches(ctx, trial)
-		if err == nil && res.GetRepo() == "" {
-			err = errors.New("the coordinators are too old for --repo: upgrade them")
-		}
-		if err != nil || req.GetDryRun() {
-			return res, err
-		}
-	}
-	return fleet.RemoveCaches(ctx, req)
 }
 
 func printRemoved(env *cli.Env, req *pb.RemoveCachesRequest, copies []*pb.CacheCopy) error {

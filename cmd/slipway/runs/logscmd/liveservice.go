@@ -34,7 +34,7 @@ func readLiveService(ctx context.Context, env *cli.Env, ref runview.Ref, o optio
 	for first := true; ; first = false {
 		res, err := logs.ReadStepServiceLog(ctx, req)
 		switch kind := ci.KindOf(err); {
-		case res.GetDone() || kind == ci.Unsupported: // the agent or coordinator is older
+		case res.GetDone():
 			return liveService{attempt: req.GetAttempt(), lines: int(req.GetFrom()), stored: true}, nil
 		case err == nil:
 			if err := emitPage(res, first, o, emit); err != nil || !o.log.Follow {

@@ -121,7 +121,7 @@ func listTests(ctx context.Context, env *cli.Env, req *pb.ListTestsRequest) (*pb
 		all.Plans = append(all.Plans, page.GetPlans()...)
 		all.Omitted += page.GetOmitted()
 		addTotals(all.GetTotals(), page.GetTotals())
-		addTotals(all.GetLatestTotals(), cmp.Or(page.GetLatestTotals(), page.GetTotals())) // an older server has only the latter
+		addTotals(all.GetLatestTotals(), page.GetLatestTotals())
 		if req.Before = page.GetNext(); req.GetBefore() == "" {
 			return all, nil
 		}

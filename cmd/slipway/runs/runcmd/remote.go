@@ -56,7 +56,7 @@ func submitRemote(ctx context.Context, env *cli.Env, f options, args []string) (
 		LinkedOnly: haveLocal && isClone(ctx, tree, address), NoCache: f.noCache, LeaveOutUnsupported: f.leaveOut,
 		CheckTriggers: len(args) == 0,
 	})
-	if e, ok := errors.AsType[*ci.Error](err); ok && haveLocal && (e.Kind == ci.Unsupported || e.Field == "repo" || e.Field == "ref") {
+	if e, ok := errors.AsType[*ci.Error](err); ok && haveLocal && (e.Field == "repo" || e.Field == "ref") {
 		return nil, nil
 	}
 	return res, err

@@ -45,7 +45,7 @@ func groupSummary(steps []*pb.Step) string {
 
 // repoOf shortens a run's repository to owner/name, or a path on a host to its last element.
 func repoOf(r *pb.Run) string {
-	if name := r.GetChange().GetRepository(); name != "" { // an older server sends none
+	if name := r.GetChange().GetRepository(); name != "" {
 		return render.Text(name)
 	}
 	repo := strings.TrimSuffix(strings.TrimRight(render.OneLine(r.GetRepo()), "/"), ".git")

@@ -29,7 +29,7 @@ type CommitRuns struct {
 	sha string
 	// runs are those that count, ordered by byResult. The first has the commit's result.
 	runs  []*pb.Run
-	state *pb.CommitState // nil from an older server
+	state *pb.CommitState
 	// leftOut has the IDs of the runs in which no job ran, because they were left out.
 	leftOut []string
 }

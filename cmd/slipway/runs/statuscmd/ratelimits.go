@@ -15,7 +15,7 @@ import (
 // rateLimitsTimeout bounds the wait for the leader, which the rest of the status does not need.
 const rateLimitsTimeout = 2 * time.Second
 
-// readRateLimits leaves the limits out if the cluster has no leader, or is too old to report them.
+// readRateLimits leaves the limits out if the cluster has no leader.
 func (r *Report) readRateLimits(ctx context.Context, cl *slipway.Client) {
 	if !r.Everything && len(r.Links) == 0 {
 		return

@@ -20,14 +20,8 @@ func (s *shell) startDebugRun(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	switch {
-	case chosen:
-	case res.GetRun() == nil:
+	if !chosen && res.GetRun() == nil {
 		return s.askAndStart(ctx, res.GetConcerns())
-	case res.RunsCommand == nil:
-		// The command waits for the first shell, so it has not run. If this call fails, the run ends within a minute.
-		_, _ = s.client.Runs().CancelRun(ctx, &pb.CancelRunRequest{Run: res.GetRun().GetId(), Reason: "no shell was opened"})
-		return s.askAndStart(ctx, []string{"the coordinator is too old to check the step"})
 	}
 	s.run = res.GetRun().GetId()
 	s.ownsRun = true

@@ -77,9 +77,6 @@ func readTenant(ctx context.Context, c *cluster, key tenant) (tenant, error) {
 	if err != nil {
 		return tenant{}, err
 	}
-	if quota.GetStorage() == nil {
-		return tenant{}, ci.Errorf(ci.Unsupported, "this coordinator does not report storage quotas; upgrade it to 0.7.0 or later")
-	}
 	return tenant{
 		Name:           key.Name,
 		Grants:         grants,
