@@ -6,9 +6,7 @@ import (
 	"archive/tar"
 	"fmt"
 	"io"
-	"log/slog"
 	"math/rand/v2"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,7 +20,6 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 
-	"github.com/slipway-ci/slipway/cmd/slipway/builds/devregistry"
 	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
@@ -134,18 +131,15 @@ func randomBytes(seed uint64) io.Reader {
 func TestE2ERegistry(t *testing.T) {
 	t.Parallel()
 	// The fleet starts on the data directory of a released version.
-	var tagged, replaced, old string
+	const (
+		replaced = "sha256:9b3b5a26e494970f50aec7a4c30447cca03c55090e894e529e40277d4097396a"
+		tagged   = "sha256:252dad324c9f19089d2e32a0bd77a53d0b582c8e58cb1665c0073a0ab192a8d8"
+	)
 	f := startFleet(t, withFlags("--no-docker"), func(f *fleet) {
-		old = f.path("data/registry")
-		released, err := devregistry.Open(old, slog.New(slog.DiscardHandler))
+		err := os.CopyFS(f.path("data/registry"), os.DirFS("../builds/devregistry/testdata/released"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer released.Close()
-		server := httptest.NewServer(released)
-		defer server.Close()
-		replaced = pushRandomImage(t, server.Listener.Addr().String()+"/team/app:v1")
-		tagged = pushRandomImage(t, server.Listener.Addr().String()+"/team/app:v1")
 	})
 
 	t.Run("local address", func(t *testing.T) {

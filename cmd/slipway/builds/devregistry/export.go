@@ -13,18 +13,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// LoopbackOnly refuses requests that do not name this host, which prevents DNS rebinding.
-func LoopbackOnly(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		if !local(req) {
-			http.Error(w, "this registry serves only localhost and 127.0.0.1, not "+req.Host, http.StatusForbidden)
-			return
-		}
-		next.ServeHTTP(w, req)
-	})
-}
-
-// Export pushes the images that a Registry has stored in dir to another registry, whose
+// Export pushes the images that an earlier release has stored in dir to another registry, whose
 // repositories must share their blobs. It does not change dir, and can be repeated. It logs and
 // skips content that the other registry finds invalid, and returns any other error.
 func Export(ctx context.Context, dir string, to http.Handler, log *slog.Logger) error {
@@ -73,4 +62,25 @@ func Export(ctx context.Context, dir string, to http.Handler, log *slog.Logger) 
 		}
 	}
 	return nil
+}
+
+// recorded is the response of the other registry.
+type recorded struct {
+	header http.Header
+	status int
+	body   bytes.Buffer
+}
+
+// Header, WriteHeader and Write implement http.ResponseWriter.
+func (r *recorded) Header() http.Header { return r.header }
+
+func (r *recorded) WriteHeader(status int) {
+	if r.status == 0 {
+		r.status = status
+	}
+}
+
+func (r *recorded) Write(p []byte) (int, error) {
+	r.WriteHeader(http.StatusOK)
+	return r.body.Write(p)
 }
