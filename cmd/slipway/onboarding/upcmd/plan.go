@@ -162,7 +162,7 @@ func (p *plan) explain(err error) error {
 	switch known, _ := errors.AsType[*ci.Error](err); {
 	case known != nil && known.Field == "service" && p.own == nil:
 		hint = "the name comes from the directory; choose another with --service"
-	case len(p.setUp) > 0 && strings.Contains(err.Error(), "slipway secret set"):
+	case known != nil && known.Field == ci.FieldSecret && len(p.setUp) > 0:
 		hint = strings.Join(p.setUp, "; ")
 	case !strings.Contains(err.Error(), "and not on port"):
 		return err
