@@ -181,7 +181,7 @@ func (k *Keeper) Relieve() bool {
 	if !k.reserve.release() {
 		return false
 	}
-	k.cfg.Log.Error("the agent's disk is full: releasing the space reserved for the journal", "reserve", size(k.reserve.size))
+	k.cfg.Log.Error("the agent's disk is full: releasing the space reserved for the journal", "reserve", ci.Size(k.reserve.size))
 	k.poke()
 	return true
 }
@@ -207,7 +207,7 @@ func (k *Keeper) Full() string {
 			return "the disk of " + u.Path + " had no free inodes; create fewer files, or delete some (df -i, slipway agent gc)"
 		}
 		if u.Free < nothing || n == 0 && givenUp {
-			return "the disk of " + u.Path + " was full, with " + size(u.Free) + " of " + size(u.Used+u.Free) + " free; " + advice
+			return "the disk of " + u.Path + " was full, with " + ci.Size(u.Free) + " of " + ci.Size(u.Used+u.Free) + " free; " + advice
 		}
 	}
 	return ""

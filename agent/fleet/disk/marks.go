@@ -118,7 +118,7 @@ func Refuse(disks []Usage, m Marks, was bool) string {
 		}
 		switch {
 		case u.Free < least:
-			return fmt.Sprintf("the disk of %s has %s free (limit %s)", u.Path, size(u.Free), size(u.minFree(m)))
+			return fmt.Sprintf("the disk of %s has %s free (limit %s)", u.Path, ci.Size(u.Free), ci.Size(u.minFree(m)))
 		case u.percent() >= mark && u.Free < m.Roomy:
 			return fmt.Sprintf("the disk of %s is %.0f %% full (limit %.0f %%)", u.Path, u.percent(), m.Refuse)
 		case u.Inodes >= mark:
@@ -126,16 +126,4 @@ func Refuse(disks []Usage, m Marks, was bool) string {
 		}
 	}
 	return ""
-}
-
-// size renders bytes for people.
-func size(n int64) string {
-	switch {
-	case n >= 1<<30:
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	case n >= 1<<20:
-		return fmt.Sprintf("%.0f MiB", float64(n)/(1<<20))
-	default:
-		return fmt.Sprintf("%d KiB", n>>10)
-	}
 }

@@ -143,7 +143,7 @@ func TestRefuse(t *testing.T) {
 		"few bytes":                  {Usage{Path: "/f", Used: 17 * gib, Free: 19 * gib / 10}, false, "the disk of /f has 1.9 GiB free (limit 2.0 GiB)"},
 		"few bytes, a little longer": {Usage{Path: "/f", Used: 17 * gib, Free: 21 * gib / 10}, true, "the disk of /f has 2.1 GiB free (limit 2.0 GiB)"},
 		"a small disk":               {small, false, ""},
-		"a small disk, full":         {Usage{Path: "/s", Used: 54 << 20, Free: 10 << 20}, false, "the disk of /s has 10 MiB free (limit 16 MiB)"},
+		"a small disk, full":         {Usage{Path: "/s", Used: 54 << 20, Free: 10 << 20}, false, "the disk of /s has 10.0 MiB free (limit 16.0 MiB)"},
 		"inodes":                     {Usage{Path: "/i", Free: 99 * gib, Inodes: 92}, false, "the disk of /i has 92 % of its inodes in use (limit 90 %)"},
 	} {
 		m, err := Marks{}.withDefaults()

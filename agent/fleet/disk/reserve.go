@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // reserve is a file that only takes room. Once the disk is full it goes, so that
@@ -45,7 +47,7 @@ func (r *reserve) hold() (err error) {
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
 		_ = os.Remove(r.path) // half of it would only be in the way
-		return fmt.Errorf("cannot create the reserve of %s: %w", size(r.size), err)
+		return fmt.Errorf("cannot create the reserve of %s: %w", ci.Size(r.size), err)
 	}
 	r.held, r.givenUp = true, false
 	return nil

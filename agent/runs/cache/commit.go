@@ -41,7 +41,7 @@ func (u *use) end(ctx context.Context, how caches.Ending, tell func(string)) ci.
 	case err != nil:
 		u.lose(err, tell)
 	case stored.oversized():
-		tell(fmt.Sprintf("warning: the cache %q is not kept for later runs: it is larger than %s", u.spec.Key, versionstore.SizeText(u.spec.MaxSize)))
+		tell(fmt.Sprintf("warning: the cache %q is not kept for later runs: it is larger than %s", u.spec.Key, ci.Size(u.spec.MaxSize)))
 	}
 	return u.Result
 }

@@ -60,7 +60,7 @@ func (u *use) prepare(ctx context.Context, tell func(string)) error {
 	}
 	rec, err := u.read()
 	tell(fmt.Sprintf("cache %q %s: %s in %.1f s, from %s", u.spec.Key, cmp.Or(p.how, "found on this host"),
-		versionstore.SizeText(rec.Versions[u.Base].Bytes), u.m.cfg.Now().Sub(begun).Seconds(), u.Result.Origin))
+		ci.Size(rec.Versions[u.Base].Bytes), u.m.cfg.Now().Sub(begun).Seconds(), u.Result.Origin))
 	return err
 }
 

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runs/transfer"
-	"github.com/slipway-ci/slipway/agent/runs/versionstore"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
@@ -88,7 +87,7 @@ func (u *use) uploadNewest(ctx context.Context, tell func(string)) error {
 	if err != nil {
 		return err
 	}
-	tell(fmt.Sprintf("cache %q saved to the bucket: %s in %.1f s", u.spec.Key, versionstore.SizeText(newest.Bytes), u.m.cfg.Now().Sub(begun).Seconds()))
+	tell(fmt.Sprintf("cache %q saved to the bucket: %s in %.1f s", u.spec.Key, ci.Size(newest.Bytes), u.m.cfg.Now().Sub(begun).Seconds()))
 	return u.update(func(r *record) {
 		r.ETag = etag
 		r.Archived = newest.ID

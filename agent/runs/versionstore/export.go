@@ -13,6 +13,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/zeebo/xxh3"
+
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // An archive is a zstd-compressed tar stream, and a stored format. It lists the files depth first below dataPrefix,
@@ -36,17 +38,9 @@ func (v Version) CheckSize(limit int64) error {
 		return fmt.Errorf("it has more than %d files", maxEntries)
 	}
 	if v.Bytes > limit {
-		return fmt.Errorf("it is larger than %s", SizeText(limit))
+		return fmt.Errorf("it is larger than %s", ci.Size(limit))
 	}
 	return nil
-}
-
-// SizeText formats the size of a version.
-func SizeText(bytes int64) string {
-	if bytes < 1<<20 {
-		return fmt.Sprintf("%.1f KiB", float64(bytes)/(1<<10))
-	}
-	return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20))
 }
 
 type exporter struct {

@@ -75,13 +75,13 @@ func TestE2EDiskFull(t *testing.T) {
 		t.Fatal(err)
 	}
 	// News of the time when the disk was full altogether may still be on its way.
-	f.eventually("the agent refuses", func() bool { return strings.Contains(f.agent().Refuses, "MiB free (limit 32 MiB)") })
+	f.eventually("the agent refuses", func() bool { return strings.Contains(f.agent().Refuses, "MiB free (limit 32.0 MiB)") })
 	waiting := f.submit(`{ timeout: 5m, defaults: { executor: process }, steps: [{ id: late, run: "true" }] }`)
 	f.eventually("the step says why it waits", func() bool {
 		w := f.show(waiting.ID).step(t, "late").WaitReason
 		return w != nil && w.Code == "agents_refuse_work" && strings.Contains(w.Message, "refuses work: the disk of ")
 	})
-	if out := f.must("step", "why", waiting.ID+"/late").stdout; !strings.Contains(out, "MiB free (limit 32 MiB)") {
+	if out := f.must("step", "why", waiting.ID+"/late").stdout; !strings.Contains(out, "MiB free (limit 32.0 MiB)") {
 		t.Errorf("step why:\n%s", out)
 	}
 	f.eventually("the cache went to make room", func() bool {

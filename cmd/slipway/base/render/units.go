@@ -2,9 +2,12 @@ package render
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // Ago says how long ago t was, in one unit.
@@ -42,19 +45,8 @@ func Duration(d time.Duration) string {
 	}
 }
 
-// Size renders bytes in binary units.
-func Size(n float64) string {
-	for _, unit := range []string{"B", "KiB", "MiB", "GiB"} {
-		if n < 1024 {
-			if unit == "B" || n >= 100 {
-				return fmt.Sprintf("%.0f %s", n, unit)
-			}
-			return fmt.Sprintf("%.1f %s", n, unit)
-		}
-		n /= 1024
-	}
-	return fmt.Sprintf("%.1f TiB", n)
-}
+// Size is ci.Size for the fields of the API that count bytes in a double.
+func Size(n float64) string { return ci.Size(int64(math.Round(n))) }
 
 // Expiry says when something ends.
 func Expiry(at *timestamppb.Timestamp, over bool) string {

@@ -75,7 +75,7 @@ func printImages(env *cli.Env, res *pb.ListImagesResponse) error {
 			by = "run " + i.GetRun()
 		}
 		rows = append(rows, []string{
-			i.GetRepository(), i.GetDigest()[:min(shortDigest, len(i.GetDigest()))], summary(i.GetTags()), render.Size(float64(i.GetSizeBytes())),
+			i.GetRepository(), i.GetDigest()[:min(shortDigest, len(i.GetDigest()))], summary(i.GetTags()), ci.Size(i.GetSizeBytes()),
 			render.Ago(i.GetPushedAt(), time.Now()), by, i.GetTrust(), summary(i.GetReleases()),
 		})
 	}
@@ -83,7 +83,7 @@ func printImages(env *cli.Env, res *pb.ListImagesResponse) error {
 		return err
 	}
 	_, err := fmt.Fprintf(env.Err, "tenant %s uses %s of %s\n",
-		res.GetTenant(), render.Size(float64(res.GetUsedBytes())), render.Size(float64(res.GetQuotaBytes())))
+		res.GetTenant(), ci.Size(res.GetUsedBytes()), ci.Size(res.GetQuotaBytes()))
 	return err
 }
 
@@ -187,7 +187,7 @@ last hour stays, as does one whose run finished in the last 10 minutes.`,
 			if req.GetDryRun() {
 				verb = "would delete"
 			}
-			size := render.Size(float64(res.GetFreedBytes()))
+			size := ci.Size(res.GetFreedBytes())
 			line := env.Line("%s %s and %s, %s", verb, render.Count(res.GetImages(), "image"), render.Count(res.GetBlobs(), "blob"), size)
 			return env.Print(res, fmt.Sprint(res.GetFreedBytes()), line)
 		},

@@ -12,6 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
@@ -134,14 +135,14 @@ func printMirror(env *cli.Env, m *pb.ImageMirror) error {
 			fmt.Fprintf(env.Err, "warning: the sizes and errors are unknown: %s\n", m.GetStatusError())
 		}
 		fmt.Fprintf(env.Out, "The mirror is %s, and uses %s of %s.\n\n",
-			state, render.Size(float64(m.GetUsedBytes())), render.Size(float64(m.GetMaxBytes())))
+			state, ci.Size(m.GetUsedBytes()), ci.Size(m.GetMaxBytes()))
 		var rows [][]string
 		for _, r := range m.GetRegistries() {
 			failure := "-"
 			if r.GetLastError() != "" {
 				failure = render.Ago(r.GetLastErrorAt(), time.Now()) + ": " + r.GetLastError()
 			}
-			rows = append(rows, []string{r.GetName(), r.GetUrl(), cmp.Or(r.GetUsername(), "-"), render.Size(float64(r.GetUsedBytes())), failure})
+			rows = append(rows, []string{r.GetName(), r.GetUrl(), cmp.Or(r.GetUsername(), "-"), ci.Size(r.GetUsedBytes()), failure})
 		}
 		return render.Table(env.Out, []string{"REGISTRY", "ENDPOINT", "LOGIN", "SIZE", "LAST ERROR"}, rows)
 	})

@@ -14,7 +14,6 @@ import (
 
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/base/localfile"
-	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/snapshotfile"
@@ -52,7 +51,7 @@ volumes of services. See docs/operate/backup.md.`,
 				return err
 			}
 			return env.PrintValue(saved, saved.File, func() error {
-				_, err := fmt.Fprintf(env.Out, "saved cluster %s at index %d of epoch %d: %s, %s\n", saved.Cluster, saved.Index, saved.Epoch, saved.File, render.Size(float64(saved.Bytes)))
+				_, err := fmt.Fprintf(env.Out, "saved cluster %s at index %d of epoch %d: %s, %s\n", saved.Cluster, saved.Index, saved.Epoch, saved.File, ci.Size(saved.Bytes))
 				return err
 			})
 		},

@@ -16,6 +16,7 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/base/id"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 type client = slipwayv1connect.BackupServiceClient
@@ -91,8 +92,6 @@ func backupsCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-func size(bytes int64) string { return render.Size(float64(bytes)) }
-
 func remarks(b *pb.Backup) string {
 	notes := []string{b.GetError(), b.GetStage(), b.GetWarning()}
 	if b.GetVerifiedAt() != nil {
@@ -119,7 +118,7 @@ func printBackups(env *cli.Env, res *pb.ListBackupsResponse) error {
 	var rows [][]string
 	for _, b := range res.GetBackups() {
 		rows = append(rows, []string{
-			b.GetId(), b.GetVolume(), b.GetKind(), b.GetState(), cmp.Or(b.GetRelease(), "-"), size(b.GetStoredBytes() + b.GetWalBytes()),
+			b.GetId(), b.GetVolume(), b.GetKind(), b.GetState(), cmp.Or(b.GetRelease(), "-"), ci.Size(b.GetStoredBytes() + b.GetWalBytes()),
 			render.Ago(b.GetStartedAt(), time.Now()), render.OneLine(remarks(b)),
 		})
 	}
@@ -130,7 +129,7 @@ func printBackups(env *cli.Env, res *pb.ListBackupsResponse) error {
 		fmt.Fprintln(env.Err, "older backups are not listed; name a volume to see them")
 	}
 	if res.GetQuotaBytes() > 0 {
-		fmt.Fprintf(env.Out, "\nthe tenant's backups use %s of %s\n", size(res.GetUsedBytes()), size(res.GetQuotaBytes()))
+		fmt.Fprintf(env.Out, "\nthe tenant's backups use %s of %s\n", ci.Size(res.GetUsedBytes()), ci.Size(res.GetQuotaBytes()))
 	}
 	return nil
 }
@@ -148,7 +147,7 @@ func report(ctx context.Context, env *cli.Env, backups client, b *pb.Backup, det
 		return cmp.Or(env.Print(b, b.GetId(), func() error { return nil }), failure)
 	}
 	return env.Print(b, b.GetId(),
-		env.Line("%s succeeded: %s of data, %s stored", serviceview.TransferTitle(b), size(b.GetDataBytes()), size(b.GetStoredBytes())))
+		env.Line("%s succeeded: %s of data, %s stored", serviceview.TransferTitle(b), ci.Size(b.GetDataBytes()), ci.Size(b.GetStoredBytes())))
 }
 
 func removeBackupCommand(env *cli.Env) *cobra.Command {

@@ -12,6 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/hosting/serviceview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/base/atomicfile"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 func downloadCommand(env *cli.Env) *cobra.Command {
@@ -35,7 +36,7 @@ intact. This needs the tenant's admin, and is written to the audit log.`,
 			if err != nil {
 				return err
 			}
-			return env.PrintValue(map[string]any{"file": args[1], "bytes": total}, args[1], env.Line("saved %s to %s", size(total), args[1]))
+			return env.PrintValue(map[string]any{"file": args[1], "bytes": total}, args[1], env.Line("saved %s to %s", ci.Size(total), args[1]))
 		},
 	}
 }
@@ -60,7 +61,7 @@ func download(ctx context.Context, env *cli.Env, id string, w io.Writer) (total 
 		}
 		if time.Since(shown) > 2*time.Second {
 			shown = time.Now()
-			progress.Print("downloaded " + size(total))
+			progress.Print("downloaded " + ci.Size(total))
 		}
 	}
 	return total, stream.Err()

@@ -158,7 +158,7 @@ func chooseBackup(ctx context.Context, env *cli.Env, backups client, volume, suf
 	if earlier > 0 && !restored {
 		return nil, cli.Usagef("the volume was created again, so choose with --backup: %s (%s) is the newest backup, "+
 			"and %s (%s) is the last one of the earlier data",
-			found[0].GetId(), size(found[0].GetDataBytes()), found[earlier].GetId(), size(found[earlier].GetDataBytes()))
+			found[0].GetId(), ci.Size(found[0].GetDataBytes()), found[earlier].GetId(), ci.Size(found[earlier].GetDataBytes()))
 	}
 	return found[0], nil
 }

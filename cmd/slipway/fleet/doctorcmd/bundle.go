@@ -151,7 +151,7 @@ func printBundle(env *cli.Env, b *bundleSummary) error {
 			rows = append(rows, []string{node.label(), node.Role, state, render.OneLine(strings.Join(node.Problems, "; "))})
 		}
 	}
-	fmt.Fprintf(env.Out, "wrote %s (%s) with %d of %d nodes\n", b.File, render.Size(float64(b.Bytes)), collected, len(b.Nodes))
+	fmt.Fprintf(env.Out, "wrote %s (%s) with %d of %d nodes\n", b.File, ci.Size(b.Bytes), collected, len(b.Nodes))
 	if len(rows) == 0 {
 		return nil
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
-	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/hosting/serviceview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 func removeCommand(env *cli.Env) *cobra.Command {
@@ -93,7 +93,7 @@ func printRemoval(env *cli.Env, res *pb.DeleteReleasesResponse, dryRun bool) err
 	case dryRun:
 		lines = append(lines, "would delete "+deletedNames(res))
 	default:
-		lines = append(lines, fmt.Sprintf("deleted %s, and freed %s", deletedNames(res), render.Size(float64(res.GetFreedBytes()))))
+		lines = append(lines, fmt.Sprintf("deleted %s, and freed %s", deletedNames(res), ci.Size(res.GetFreedBytes())))
 	}
 	for _, skipped := range res.GetSkipped() {
 		lines = append(lines, fmt.Sprintf("%s stays: it %s", skipped.GetName(), skipped.GetReason()))

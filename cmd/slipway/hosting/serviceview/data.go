@@ -11,6 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // Data prints the tables of a service's databases and scheduled backups, each after an empty line.
@@ -25,7 +26,7 @@ func Data(env *cli.Env, data *pb.ServiceData) error {
 	for _, b := range data.GetBackups() {
 		last, due := "none", "-"
 		if good := b.GetLastGood(); good != nil {
-			last = render.Ago(good.GetStartedAt(), time.Now()) + ", " + render.Size(float64(good.GetStoredBytes()))
+			last = render.Ago(good.GetStartedAt(), time.Now()) + ", " + ci.Size(good.GetStoredBytes())
 		}
 		if b.GetDueAt() != nil {
 			due = b.GetDueAt().AsTime().UTC().Format("2006-01-02 15:04 UTC")

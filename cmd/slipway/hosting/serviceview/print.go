@@ -11,6 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // Place returns ENVIRONMENT, or ENVIRONMENT/SANDBOX for a sandbox.
@@ -119,7 +120,7 @@ func Volumes(env *cli.Env, volumes []*pb.Volume) error {
 		note := v.GetMessage()
 		atRisk := "-"
 		if v.GetRetainedBytes() > 0 {
-			note += "; " + render.Size(float64(v.GetRetainedBytes()))
+			note += "; " + ci.Size(v.GetRetainedBytes())
 		}
 		if v.GetExpiresAt() != nil {
 			note += "; kept until " + v.GetExpiresAt().AsTime().Format("2006-01-02 15:04 UTC")

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
-	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // StartLimit is how long a transfer waits for its instance. It exceeds a database's stop and health limits.
@@ -30,7 +30,6 @@ func TransferTitle(b *pb.Backup) string {
 
 // FollowTransfer shows the progress of a transfer until it has ended and its instance serves.
 func FollowTransfer(ctx context.Context, env *cli.Env, backups slipwayv1connect.BackupServiceClient, b *pb.Backup) (*pb.Backup, error) {
-	size := func(bytes int64) string { return render.Size(float64(bytes)) }
 	ctx, progress := NewProgress(ctx, env)
 	progress.Print("started " + TransferTitle(b))
 	req := &pb.GetBackupRequest{Tenant: env.Tenant, Id: b.GetId(), WaitSeconds: PollSeconds}
@@ -42,11 +41,11 @@ func FollowTransfer(ctx context.Context, env *cli.Env, backups slipwayv1connect.
 		case b.GetStarting():
 			progress.Print("the data is in place; waiting for the instance to start")
 		case b.GetStage() != "":
-			progress.Print(fmt.Sprintf("%s: read %s, delivered %s compressed", b.GetStage(), size(b.GetDataBytes()), size(b.GetStoredBytes())))
+			progress.Print(fmt.Sprintf("%s: read %s, delivered %s compressed", b.GetStage(), ci.Size(b.GetDataBytes()), ci.Size(b.GetStoredBytes())))
 		case b.GetDataBytes() > 0 && b.GetTotalBytes() > 0:
-			progress.Print(fmt.Sprintf("restored %s of %s", size(b.GetDataBytes()), size(b.GetTotalBytes())))
+			progress.Print(fmt.Sprintf("restored %s of %s", ci.Size(b.GetDataBytes()), ci.Size(b.GetTotalBytes())))
 		case b.GetDataBytes() > 0:
-			progress.Print(fmt.Sprintf("read %s, uploaded %s", size(b.GetDataBytes()), size(b.GetStoredBytes())))
+			progress.Print(fmt.Sprintf("read %s, uploaded %s", ci.Size(b.GetDataBytes()), ci.Size(b.GetStoredBytes())))
 		}
 		res, err := backups.GetBackup(ctx, req)
 		if err != nil {

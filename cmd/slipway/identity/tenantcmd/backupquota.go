@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
-	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
@@ -61,7 +61,7 @@ func (l *limitFlags) setDataQuotas(ctx context.Context, env *cli.Env, tenant str
 		if err != nil {
 			return nil, "", err
 		}
-		kept = append(kept, render.Size(float64(res.GetQuotaBytes()))+what)
+		kept = append(kept, ci.Size(res.GetQuotaBytes())+what)
 	}
 	return res, strings.Join(kept, " and "), nil
 }
@@ -76,9 +76,9 @@ func backupRows(ctx context.Context, env *cli.Env, tenant string) [][]string {
 	if err != nil {
 		return nil
 	}
-	rows := [][]string{{"backups", render.Size(float64(res.GetUsedBytes())), render.Size(float64(res.GetQuotaBytes()))}}
+	rows := [][]string{{"backups", ci.Size(res.GetUsedBytes()), ci.Size(res.GetQuotaBytes())}}
 	if res.GetRetainedQuotaBytes() == 0 {
 		return rows
 	}
-	return append(rows, []string{"retained volumes", render.Size(float64(res.GetRetainedBytes())), render.Size(float64(res.GetRetainedQuotaBytes()))})
+	return append(rows, []string{"retained volumes", ci.Size(res.GetRetainedBytes()), ci.Size(res.GetRetainedQuotaBytes())})
 }

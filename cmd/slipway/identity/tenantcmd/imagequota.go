@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
-	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
@@ -43,7 +43,7 @@ func imageRow(ctx context.Context, env *cli.Env, tenant string) []string {
 		ctx, cancel := context.WithTimeout(ctx, imageRowTimeout)
 		defer cancel()
 		if res, err := images.ListImages(ctx, &pb.ListImagesRequest{Tenant: tenant, PageSize: 1}); err == nil {
-			return []string{"images", render.Size(float64(res.GetUsedBytes())), render.Size(float64(res.GetQuotaBytes()))}
+			return []string{"images", ci.Size(res.GetUsedBytes()), ci.Size(res.GetQuotaBytes())}
 		}
 	}
 	return []string{"images", "unknown", "unknown"}

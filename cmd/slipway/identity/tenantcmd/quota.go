@@ -15,6 +15,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -86,7 +87,7 @@ func stepTimeCell(q *pb.Quota) string {
 func cells(q *pb.Quota, zero string) []string {
 	out := []string{
 		strconv.Itoa(int(q.GetRunningSteps())), strconv.FormatFloat(float64(q.GetCpuMillis())/1000, 'f', -1, 64),
-		render.Size(float64(q.GetMemoryBytes())), strconv.Itoa(int(q.GetQueuedSteps())),
+		ci.Size(q.GetMemoryBytes()), strconv.Itoa(int(q.GetQueuedSteps())),
 	}
 	for i, n := range []int64{int64(q.GetRunningSteps()), q.GetCpuMillis(), q.GetMemoryBytes()} {
 		if n == 0 {
@@ -131,7 +132,7 @@ func quotaCommand(env *cli.Env) *cobra.Command {
 				return err
 			}
 			if !change && !limits.changed("max-queued") {
-				size := render.Size(float64(set.GetQuotaBytes()))
+				size := ci.Size(set.GetQuotaBytes())
 				return env.Print(set, set.GetTenant(), env.Line("tenant %s can keep %s of images", set.GetTenant(), size))
 			}
 		}
@@ -258,7 +259,7 @@ func printTemplate(env *cli.Env, t *pb.TenantTemplate) error {
 	}
 	images := "default"
 	if t.GetImageQuotaBytes() > 0 {
-		images = render.Size(float64(t.GetImageQuotaBytes()))
+		images = ci.Size(t.GetImageQuotaBytes())
 	}
 	rows = append(rows, []string{"images", images}, []string{"step time", stepTimeCell(t.GetQuota())})
 	return render.Table(env.Out, []string{"SETTING", "VALUE"}, rows)
