@@ -154,7 +154,7 @@ type Attempt struct {
 	ToolCaches []ToolCacheUse `json:",omitempty"`
 	// Preparation comes with the report of the outcome.
 	Preparation []PreparationPart `json:",omitempty"`
-	// UnsavedCaches identifies the attempt's changes to remote caches that it could not upload. Only agents interpret the IDs.
+	// UnsavedCaches is retired. It has the IDs of the changes to remote caches that an earlier release could not upload.
 	UnsavedCaches []string `json:",omitempty"`
 	// Caches comes with the report of the outcome.
 	Caches []CacheResult `json:",omitempty"`

@@ -56,13 +56,13 @@ type Inheritance struct {
 	Caches []InheritedCache `json:",omitempty"`
 	// Images has the image names that the ancestors have set or removed.
 	Images []InheritedImage `json:",omitempty"`
-	// KnowsImages means that Images is complete. It is not while a coordinator is older than 0.7.0.
+	// KnowsImages is always set in an assignment, because an agent of 0.8.0 ignores Images without it.
 	KnowsImages bool `json:",omitempty"`
 	// Followed means that other steps depend on this one.
 	Followed bool `json:",omitempty"`
 	// Merged means that one of them combines this step's changes with those of a parallel step.
 	Merged bool `json:",omitempty"`
-	// OlderAgents means that those steps may run on an agent older than 0.7.0.
+	// OlderAgents is retired.
 	OlderAgents bool `json:",omitempty"`
 	// Workspace has the coordinator's decisions for a step whose workspace is not fresh.
 	Workspace []byte `json:",omitempty"`

@@ -23,7 +23,7 @@ func (i Index) Before(o Index) bool {
 }
 
 // Assignment is everything an agent needs to run one attempt. Of two for the
-// same attempt only Want, WantReason, State, CacheRemovals, UnsavedCaches, Inheritance, ToolCaches and ToolContext may differ.
+// same attempt only Want, WantReason, State, CacheRemovals, Inheritance, ToolCaches and ToolContext may differ.
 //
 // Agents journal it as JSON, so its field names are a stored format, and each new field reaches their disks.
 // Secrets that must stay in memory belong in ci.Credentials.
@@ -73,11 +73,9 @@ type Assignment struct {
 	ToolCaches []ci.ToolCacheGrant `json:",omitempty"`
 	// ToolContext accompanies ToolCaches. Its format is internal.
 	ToolContext []byte `json:",omitempty"`
-	// CacheAncestors are the steps with remote caches that this step follows, directly or not. It is empty
-	// for a step without a remote cache.
+	// CacheAncestors and UnsavedCaches are retired. Only the journals of earlier releases have them.
 	CacheAncestors []string `json:",omitempty"`
-	// UnsavedCaches joins the ci.Attempt.UnsavedCaches of those steps. An agent keeps the first that it receives.
-	UnsavedCaches []string `json:",omitempty"`
+	UnsavedCaches  []string `json:",omitempty"`
 	// Inheritance is set for a step with caches, or one that may use images of its run. An agent keeps the first that it receives.
 	Inheritance *ci.Inheritance `json:",omitempty"`
 }
@@ -115,7 +113,7 @@ func AssignmentMessage(a *Assignment) (*pb.Assignment, error) {
 		Trust: string(a.Trust), Restricted: a.Restricted, Credentials: a.Credentials, Requires: CapabilityNames(a.Requires),
 		NoCache: a.NoCache, WorkflowKey: a.WorkflowKey, Partition: a.Partition, Platform: a.Platform,
 		ToolCaches: toolGrantMessages(a.ToolCaches), ToolContext: a.ToolContext,
-		CacheAncestors: a.CacheAncestors, UnsavedCaches: a.UnsavedCaches, Inheritance: optionalJSON(a.Inheritance),
+		Inheritance: optionalJSON(a.Inheritance),
 	}
 	for _, r := range a.CacheRemovals {
 		m.CacheRemovals = append(m.CacheRemovals, &pb.WireCacheRemoval{Key: r.Key, Prefix: r.Prefix, Trust: r.Trust, Generation: r.Generation, RepoIds: r.RepoIDs})
@@ -141,7 +139,6 @@ func AssignmentFrom(m *pb.Assignment) (*Assignment, error) {
 		Requires: CapabilitiesFrom(m.GetRequires()), NoCache: m.GetNoCache(),
 		WorkflowKey: m.GetWorkflowKey(), Partition: m.GetPartition(), Platform: m.GetPlatform(),
 		ToolCaches: toolGrantsFrom(m.GetToolCaches()), ToolContext: m.GetToolContext(),
-		CacheAncestors: m.GetCacheAncestors(), UnsavedCaches: m.GetUnsavedCaches(),
 	}
 	for _, r := range m.GetCacheRemovals() {
 		a.CacheRemovals = append(a.CacheRemovals, ci.CacheRemoval{

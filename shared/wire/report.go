@@ -38,7 +38,6 @@ type Report struct {
 	ServiceDigests []string
 	ToolCaches     []ci.ToolCacheUse
 	Preparation    []ci.PreparationPart
-	UnsavedCaches  []string
 	Caches         []ci.CacheResult
 	Images         []ci.ImageResult
 }
@@ -57,7 +56,7 @@ func ReportMessage(incarnation uint64, r *Report) *pb.ReportRequest {
 		StartedAt: stamp(r.StartedAt), FinishedAt: stamp(r.FinishedAt), ImageDigest: r.ImageDigest,
 		Usage: usageMessage(r.Usage), ServiceDigests: r.ServiceDigests,
 		ToolCaches: toolUseMessages(r.ToolCaches), Preparation: preparationMessages(r.Preparation),
-		UnsavedCaches: r.UnsavedCaches, Caches: optionalJSON(r.Caches), Images: optionalJSON(r.Images),
+		Caches: optionalJSON(r.Caches), Images: optionalJSON(r.Images),
 	}
 	if r.Outcome != 0 {
 		m.Outcome = r.Outcome.String()
@@ -84,7 +83,6 @@ func ReportFrom(m *pb.ReportRequest) (*Report, error) {
 		StartedAt: unstamp(m.GetStartedAt()), FinishedAt: unstamp(m.GetFinishedAt()),
 		ImageDigest: m.GetImageDigest(), Usage: usageFrom(m.GetUsage()), ServiceDigests: m.GetServiceDigests(),
 		ToolCaches: toolUsesFrom(m.GetToolCaches()), Preparation: preparationFrom(m.GetPreparation()),
-		UnsavedCaches: m.GetUnsavedCaches(),
 	}
 	for _, f := range m.GetArtifacts() {
 		r.Artifacts = append(r.Artifacts, ci.Artifact{Path: f.GetPath(), Size: f.GetSize(), SHA256: f.GetSha256()})

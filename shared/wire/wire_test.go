@@ -106,11 +106,13 @@ func TestAssignmentRoundTrip(t *testing.T) {
 	want := filled[Assignment]()
 	want.Requires = ci.Capabilities()
 	want.NoCache = true
+	want.CacheAncestors = nil // retired, as is the next
+	want.UnsavedCaches = nil
 	m, err := AssignmentMessage(want)
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantAllSet(t, m)
+	wantAllSet(t, m, "cache_ancestors", "unsaved_caches")
 	got, err := AssignmentFrom(m)
 	if err != nil {
 		t.Fatal(err)
@@ -150,7 +152,7 @@ func TestReportRoundTrip(t *testing.T) {
 		want := filled[Report]()
 		want.Phase = phase
 		m := ReportMessage(7, want)
-		wantAllSet(t, m)
+		wantAllSet(t, m, "unsaved_caches") // retired
 		got, err := ReportFrom(m)
 		if err != nil {
 			t.Fatal(err)

@@ -87,11 +87,10 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 	if len(def.Caches) > 0 || def.Workspace != "" {
 		removals = state.CacheRemovalsOf(v, r.Tenant)
 	}
-	ancestors := cacheAncestors(r.Workflow, &def)
 	return wire.AssignmentMessage(&wire.Assignment{
 		WorkflowKey: workflowKey, Partition: partition, CacheRemovals: removals, Platform: platform.UnlessDefault(agent),
-		CacheAncestors: ancestors, UnsavedCaches: unsavedCaches(r, ancestors), Inheritance: inheritance(v, r, &def, at),
-		ToolCaches: grants, ToolContext: toolContext,
+		Inheritance: inheritance(v, r, &def, at),
+		ToolCaches:  grants, ToolContext: toolContext,
 		Attempt: at.ID, Fence: at.Fence, Number: at.Number, Generation: at.Generation,
 		Tenant: r.Tenant, Run: r.ID, RunState: ci.RunState(vars["RUN_STATE"]), RunReason: r.Reason,
 		Workflow: r.Workflow.Name, Step: def, Source: r.Source,
@@ -103,41 +102,6 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 		Credentials: def.ReceivesSecrets() || r.JobEnvironment(step) != "" || v.NeedsGitCredentials(r, &def),
 		NoCache:     r.NoCache && def.Build != nil,
 	})
-}
-
-// cacheAncestors returns the steps whose changes a step may expect in its remote caches. It serves fleets with agents before 0.7.0.
-func cacheAncestors(w *ci.Workflow, step *ci.Step) (ids []string) {
-	isRemote := func(c ci.CacheSpec) bool { return c.Remote }
-	if !slices.ContainsFunc(step.Caches, isRemote) {
-		return nil
-	}
-	ancestors := reuse.Ancestors(w, step)
-	for i := range w.Steps {
-		other := &w.Steps[i]
-		precedesFinally := step.Finally && !other.Finally
-		earlier := ancestors[other.ID] || precedesFinally
-		if earlier && slices.ContainsFunc(other.Caches, isRemote) {
-			ids = append(ids, other.ID)
-		}
-	}
-	return ids
-}
-
-// unsavedCaches returns the changes that the latest attempts of some steps could not upload.
-func unsavedCaches(r *ci.Run, steps []string) (ids []string) {
-	if len(steps) == 0 {
-		return nil
-	}
-	for _, s := range r.Steps {
-		if len(s.Attempts) == 0 {
-			continue
-		}
-		unsaved := s.Attempts[len(s.Attempts)-1].UnsavedCaches
-		if len(unsaved) > 0 && slices.Contains(steps, s.ID) {
-			ids = append(ids, unsaved...)
-		}
-	}
-	return ids
 }
 
 // limitProcesses gives a step and its services the default process limit, unless they set one.

@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/runs/reuse"
 	"github.com/slipway-ci/slipway/coordinator/runs/workspaceplan"
@@ -13,9 +12,6 @@ import (
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
-
-// versionsLevel is the state format that stores the versions which attempts have left.
-const versionsLevel = 8
 
 // inheritance returns what the ancestors of an attempt have left for it.
 func inheritance(v *state.View, r *ci.Run, def *ci.Step, at *ci.Attempt) *ci.Inheritance {
@@ -31,12 +27,7 @@ func inheritance(v *state.View, r *ci.Run, def *ci.Step, at *ci.Attempt) *ci.Inh
 		plan.CheckedWorkflow = cmp.Or(checked, r.Workflow.Name)
 		left.Workspace = plan.Encode()
 	}
-	left.KnowsImages = v.Level() >= versionsLevel
-	hasRemote := slices.ContainsFunc(def.Caches, func(c ci.CacheSpec) bool { return c.Remote })
-	if hasRemote && r.Debug == nil {
-		isOlder := func(a *ci.Agent) bool { return !a.Away() && a.TooOld() }
-		left.OlderAgents = v.Level() < versionsLevel || slices.ContainsFunc(v.Agents(), isOlder)
-	}
+	left.KnowsImages = true
 	return left
 }
 

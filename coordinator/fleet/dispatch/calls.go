@@ -131,7 +131,7 @@ func (s *Service) Report(ctx context.Context, req *pb.ReportRequest) (*pb.Report
 		Log: r.Log, Artifacts: r.Artifacts,
 		StartedAt: r.StartedAt, FinishedAt: r.FinishedAt, ImageDigest: r.ImageDigest,
 		Usage: r.Usage, ServiceDigests: r.ServiceDigests, ToolCaches: r.ToolCaches, Preparation: r.Preparation,
-		UnsavedCaches: r.UnsavedCaches, Caches: r.Caches, Images: r.Images,
+		Caches: r.Caches, Images: r.Images,
 	}
 	_, at := resolveAttempt(s.cfg.Store.View(), ref)
 	truncateReport(op, at)

@@ -35,10 +35,6 @@ func truncateReport(o *state.ReportAttempt, at *ci.Attempt) {
 	for i, digest := range o.ServiceDigests {
 		o.ServiceDigests[i] = ci.Cut(digest, maxName)
 	}
-	o.UnsavedCaches = o.UnsavedCaches[:min(len(o.UnsavedCaches), maxUnsavedCaches)]
-	for i, id := range o.UnsavedCaches {
-		o.UnsavedCaches[i] = ci.Cut(id, maxCacheID)
-	}
 	if at != nil && at.Outcome != 0 && maps.Equal(at.Outputs, o.Outputs) {
 		o.Outputs = nil
 	}
@@ -65,12 +61,6 @@ const (
 	maxPreparationParts = 24
 	maxPartKind         = 16
 	maxPartName         = 100
-)
-
-// The limits of an attempt's unsaved caches in the state.
-const (
-	maxUnsavedCaches = 256
-	maxCacheID       = 32
 )
 
 // maxMetadata limits the metadata in an agent's registration, in bytes. Every coordinator stores it.
