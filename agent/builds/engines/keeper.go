@@ -191,7 +191,7 @@ func (k *keeper) start(ctx context.Context, log io.Writer) (err error) {
 	if err := k.nest.Limit(ctx, limits); err != nil {
 		k.log.Warn("steps of the previous engine exceed the idle limits", "error", err)
 	}
-	if err := errors.Join(k.nest.Enter(k.daemon.process.Pid), k.connect(ctx, mtu)); err != nil {
+	if err := errors.Join(k.nest.Enter(ctx, k.daemon.process.Pid), k.connect(ctx, mtu)); err != nil {
 		return err
 	}
 	err = k.startDockerd(ctx, storage)

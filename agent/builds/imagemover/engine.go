@@ -101,7 +101,7 @@ func (e engine) keepHolds(ctx context.Context, r *imagenames.Record, held []imag
 			delete(wanted, name)
 		}
 	}
-	for name, id := range wanted { // the gateway of an older version holds nothing
+	for name, id := range wanted {
 		err = errors.Join(err, e.Tag(ctx, id, name))
 	}
 	return err

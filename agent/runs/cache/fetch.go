@@ -299,7 +299,7 @@ func (p *preparer) copyFrom(ctx context.Context, from found, id string) (string,
 		return "", err
 	}
 	id, err = p.add(func() (version, error) {
-		_, err := p.store().CopyLike(ctx, other.store(), original.ID, cmp.Or(own.Newest, versionstore.Empty))
+		_, err := p.store().CopyFrom(ctx, other.store(), original.ID, cmp.Or(own.Newest, versionstore.Empty))
 		return original, err
 	})
 	other.dropIfDamaged(err)

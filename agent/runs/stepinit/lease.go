@@ -60,9 +60,6 @@ func ReadLease(dir string) (l Lease, ok bool, err error) {
 	return l, ok, err
 }
 
-// LeasePath returns the path of the lease in dir.
-func LeasePath(dir string) string { return filepath.Join(dir, leaseFile) }
-
 // Boottime is time since the host's boot, suspensions included; it is the same
 // in a container.
 func Boottime() time.Duration {

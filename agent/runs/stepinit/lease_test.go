@@ -85,7 +85,7 @@ func TestLeaseOfProcess(t *testing.T) {
 	t.Run("missing", func(t *testing.T) {
 		t.Parallel()
 		dir := leasedStep(t, time.Minute, time.Second, "exit 0")
-		if err := os.Remove(LeasePath(dir)); err != nil {
+		if err := os.Remove(filepath.Join(dir, leaseFile)); err != nil {
 			t.Fatal(err)
 		}
 		i := launch(t)

@@ -145,13 +145,9 @@ func (m *merger) choose(candidates []entry) entry {
 	return dir
 }
 
-// CopyFrom adds a version of another store, under the same ID.
-func (s Store) CopyFrom(ctx context.Context, other Store, id string) (Version, error) {
-	return s.CopyLike(ctx, other, id, Empty)
-}
-
-// CopyLike is CopyFrom, except that it copies no file that is equal in the stored version like.
-func (s Store) CopyLike(ctx context.Context, other Store, id, like string) (Version, error) {
+// CopyFrom adds a version of another store, under the same ID. It copies no file that is equal in the stored
+// version like, which may be Empty.
+func (s Store) CopyFrom(ctx context.Context, other Store, id, like string) (Version, error) {
 	similar := s.read(like)
 	defer similar.close()
 	out, err := s.create()

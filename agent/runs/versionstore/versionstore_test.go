@@ -135,7 +135,7 @@ func TestVersionsKeepTheirFiles(t *testing.T) {
 		id := here.change(previous, "w", randomScript(r))
 		tree := here.tree(true)
 		imported.receive(here, id, previous)
-		_, err := copied.CopyFrom(t.Context(), here.Store, id)
+		_, err := copied.CopyFrom(t.Context(), here.Store, id, Empty)
 		must(t, err)
 		here.keepOnly(previous, id)
 		here.shell(randomScript(r))

@@ -148,11 +148,11 @@ func inherit(dir, file string) error {
 }
 
 // Enter moves a process into the inner group.
-func (n Nest) Enter(pid int) error {
+func (n Nest) Enter(ctx context.Context, pid int) error {
 	if !n.b.slices {
 		return n.move(pid)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), scopeTimeout) //nolint:forbidigo // the released signature has no context
+	ctx, cancel := context.WithTimeout(ctx, scopeTimeout)
 	defer cancel()
 	err := startUnit(ctx, n.scope(), delegatedScope(n.b.slice(n.id), pid))
 	if err != nil {

@@ -52,7 +52,7 @@ for i in 1 2 3 4 5 6 7 8 9 10; do sleep 60 >/dev/null & done; echo forked`, "sh"
 		t.Fatal(err)
 	}
 	defer syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-	if err := n.Enter(cmd.Process.Pid); err != nil {
+	if err := n.Enter(t.Context(), cmd.Process.Pid); err != nil {
 		t.Fatal(err)
 	}
 	release.Close()
