@@ -19,7 +19,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 	"github.com/slipway-ci/slipway/shared/runs/testsplit"
-	carried "github.com/slipway-ci/slipway/shared/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 
@@ -117,7 +116,7 @@ func (c cacheLeases) Acquire(ctx context.Context, a *wire.Assignment, workspace 
 }
 
 func (c cacheLeases) AcquireWorkspace(ctx context.Context, a *wire.Assignment, start *workspacefiles.Start, logLine func(string)) (string, error) {
-	req := cacheRequest(a, []ci.CacheSpec{carried.Cache()})
+	req := cacheRequest(a, []ci.CacheSpec{ci.WorkspaceCache()})
 	req.Workspace = start
 	mounts, err := c.m.Acquire(ctx, req, logLine)
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -97,7 +96,7 @@ func (g *logGenerator) mergePull(*View) {
 // buildIncrementally plays a run that can start from an earlier run's workspace, and sometimes retries it with a clean build.
 func (g *logGenerator) buildIncrementally(v *View) {
 	step := def("s")
-	step.Workspace = workspaces.Incremental
+	step.Workspace = ci.WorkspaceIncremental
 	branch := oneOf(g, "main", "topic", "other")
 	run := ci.Run{
 		ID: ci.RunID(g.newID()), Tenant: "shop", Trust: oneOf(g, ci.TrustMember, ci.TrustMember, ci.TrustProtected, ci.TrustUntrusted),

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/slipway-ci/slipway/coordinator/runs/earlierrun"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 // The two kinds of key in the index runsEarlier.
@@ -21,7 +21,7 @@ func earlierKeys(r *ci.Run, emit func(string)) {
 	if r.State != ci.RunPassed || r.Workflow == nil || !hasBuilt(r) {
 		return
 	}
-	for _, line := range workspaces.LinesOf(r) {
+	for _, line := range earlierrun.LinesOf(r) {
 		emit(join(earlierPassed, line.Key(r), sortable(r.Created), string(r.ID)))
 	}
 }
@@ -29,7 +29,7 @@ func earlierKeys(r *ci.Run, emit func(string)) {
 // hasBuilt is false for a run that has skipped all incremental steps, as after a change to the documentation.
 func hasBuilt(r *ci.Run) bool {
 	for i, s := range r.Steps {
-		if s.State == ci.StepPassed && r.Workflow.Steps[i].Workspace == workspaces.Incremental {
+		if s.State == ci.StepPassed && r.Workflow.Steps[i].Workspace == ci.WorkspaceIncremental {
 			return true
 		}
 	}
@@ -37,7 +37,7 @@ func hasBuilt(r *ci.Run) bool {
 }
 
 // newestOf returns the newest passed run in some lines of r's workflow, or nil.
-func (t *tables) newestOf(r *ci.Run, lines ...workspaces.Line) (newest *ci.Run) {
+func (t *tables) newestOf(r *ci.Run, lines ...earlierrun.Line) (newest *ci.Run) {
 	for _, line := range lines {
 		prefix := join(earlierPassed, line.Key(r), "")
 		t.runs.indexes[runsEarlier].set.Descend(prefix+"\xff", func(key string) bool {
@@ -65,11 +65,11 @@ func (x *tx) chooseEarlierRun(r *ci.Run) {
 	if link != nil {
 		defaultBranch = link.DefaultBranch
 	}
-	for _, lines := range workspaces.Choices(r, defaultBranch) {
+	for _, lines := range earlierrun.Choices(r, defaultBranch) {
 		earlier := x.t.newestOf(r, lines...)
 		if earlier != nil {
 			r.EarlierRun = earlier.ID
-			r.SourceTime = workspaces.TimeAfter(earlier, r.CreatedAt)
+			r.SourceTime = earlierrun.TimeAfter(earlier, r.CreatedAt)
 			return
 		}
 	}
@@ -78,7 +78,7 @@ func (x *tx) chooseEarlierRun(r *ci.Run) {
 // IsEarlierRun reports whether a new or an unfinished run can start from the workspaces of a finished one.
 func IsEarlierRun(v *View, r *ci.Run) bool {
 	_, inUse := firstKey(v.t.runs.indexes[runsEarlier], join(earlierInUse, string(r.ID), ""))
-	return inUse || v.t.newestOf(r, workspaces.BranchLine(r)) == r
+	return inUse || v.t.newestOf(r, earlierrun.BranchLine(r)) == r
 }
 
 // addIncremental adds what a clean retry repeats: the steps that may have started from an earlier run's files, and
@@ -89,7 +89,7 @@ func addIncremental(r *ci.Run, set steps) error {
 	}
 	affected := steps{}
 	for i, s := range r.Steps {
-		if r.Workflow.Steps[i].Workspace == workspaces.Incremental && len(s.Attempts) > 0 {
+		if r.Workflow.Steps[i].Workspace == ci.WorkspaceIncremental && len(s.Attempts) > 0 {
 			affected[i] = true
 		}
 	}

@@ -3,12 +3,12 @@ package state
 import (
 	"testing"
 
+	"github.com/slipway-ci/slipway/coordinator/runs/earlierrun"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 func incremental(id string, needs ...string) ci.Step {
-	return ci.Step{ID: id, Needs: needs, Workspace: workspaces.Incremental}
+	return ci.Step{ID: id, Needs: needs, Workspace: ci.WorkspaceIncremental}
 }
 
 func TestChoiceOfTheEarlierRun(t *testing.T) {
@@ -83,7 +83,7 @@ func TestCleanRetryRepeatsWhatMayHaveEarlierFiles(t *testing.T) {
 	w.must(&RetryRun{Run: "run", Mode: RetryFailed, Clean: true})
 	w.want("run", "running lint:passed@1 build:pending@2 pack:pending@2 test:pending@2")
 	r := w.s.View().Run("run")
-	if r.EarlierRun != "" || workspaces.WhyClean(r) == "" {
+	if r.EarlierRun != "" || earlierrun.WhyClean(r) == "" {
 		t.Errorf("the run still starts from %q", r.EarlierRun)
 	}
 

@@ -64,7 +64,7 @@ type Inheritance struct {
 	Merged bool `json:",omitempty"`
 	// OlderAgents is retired.
 	OlderAgents bool `json:",omitempty"`
-	// Workspace has the coordinator's decisions for a step whose workspace is not fresh.
+	// Workspace is the encoded WorkspacePlan of a step whose workspace is not fresh.
 	Workspace []byte `json:",omitempty"`
 }
 

@@ -10,7 +10,6 @@ import (
 	"strconv"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 // scopeOf names the steps that share a cache within its tenant. Installed packages and build directories hold
@@ -29,7 +28,7 @@ func scopeOf(req Request, spec ci.CacheSpec) string {
 	switch spec.Scope {
 	case "tenant":
 		return "tenant"
-	case workspaces.CacheScope:
+	case ci.WorkspaceCacheScope:
 		return spec.Scope + "/" + req.Workflow
 	case "step":
 		return "step/" + req.Workflow + "/" + req.Step

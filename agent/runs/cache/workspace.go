@@ -14,17 +14,19 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 // A workspace is a required snapshot that never starts from the newest version. A step gets only the versions that
 // its coordinator names.
 
-func isWorkspace(spec ci.CacheSpec) bool { return spec.Scope == workspaces.CacheScope }
+func isWorkspace(spec ci.CacheSpec) bool { return spec.Scope == ci.WorkspaceCacheScope }
 
 // prepareWorkspace starts the use with the ancestors' files, and with those that return from the earlier run.
 func (p *preparer) prepareWorkspace(ctx context.Context) error {
-	plan := workspaces.PlanOf(p.req.Inheritance)
+	plan, err := p.req.Inheritance.WorkspacePlan()
+	if err != nil {
+		return err
+	}
 	ancestors := slices.DeleteFunc(slices.Clone(p.inheritance().Caches), func(c ci.InheritedCache) bool { return c.Result.Path != p.spec.Path })
 	p.prefill = plan.Earlier == nil
 	var ids []string
@@ -102,7 +104,7 @@ func (p *preparer) copyFromScope(ctx context.Context, scope, id string) error {
 // earlierFiles implements workspacefiles.Stored.
 type earlierFiles struct {
 	*preparer
-	from  *workspaces.Earlier
+	from  *ci.EarlierWorkspace
 	start string // the version that the step starts from
 }
 
@@ -141,12 +143,16 @@ func (u *use) commitWorkspace(ctx context.Context, change versionstore.Change, c
 		return err
 	}
 	now := time.Now()
-	latest, err := u.store().Latest(c.stored.ID, now.Add(workspaces.MaxClockWait).UnixNano()) // a later time has been set on purpose
+	latest, err := u.store().Latest(c.stored.ID, now.Add(ci.MaxWorkspaceClockWait).UnixNano()) // a later time has been set on purpose
 	c.Result.Latest = max(latest, now.UnixNano())
 	return err
 }
 
 // keepsForLaterRuns reports whether an attempt that has ended may be the start of other runs.
 func (u *use) keepsForLaterRuns(how caches.Ending) bool {
-	return isWorkspace(u.spec) && how == caches.Passed && workspaces.PlanOf(u.req.Inheritance).Keep
+	if !isWorkspace(u.spec) || how != caches.Passed {
+		return false
+	}
+	plan, err := u.req.Inheritance.WorkspacePlan()
+	return err == nil && plan.Keep // Acquire has returned the error
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/stepenv"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 
@@ -49,7 +48,11 @@ func (w *worker) beginCarrying(a *wire.Assignment) error {
 			reports = append(reports, spec.Paths...)
 		}
 	}
-	w.carrying = workspacefiles.NewStart(w.id, a.Step.ID, a.Inheritance, reports)
+	start, err := workspacefiles.NewStart(w.id, a.Step.ID, a.Inheritance, reports)
+	if err != nil {
+		return withReason(ci.ReasonInfra, err)
+	}
+	w.carrying = start
 	if w.unfit != "" {
 		w.carrying.BuildClean(w.unfit)
 	}
@@ -116,7 +119,7 @@ func (w *worker) placeCarried(e *Entry, aliases []runtime.Mount, mentioned []str
 	}
 	s.Path = e.Workspace.Dir
 	if w.executor() == ci.ExecutorDocker {
-		s.Path = workspaces.ContainerPath
+		s.Path = ci.WorkspaceContainerPath
 		aliases = slices.Insert(aliases, 0, runtime.Mount{Source: e.Workspace.Dir, Target: s.Path})
 	} else if slices.Contains(mentioned, s.EarlierPath()) && canBeAlias(s.EarlierPath(), e.Workspace.Dir, len(aliases) > 0) {
 		s.Path = s.EarlierPath()
@@ -148,9 +151,7 @@ func (w *worker) finishCarrying(e *Entry) error {
 	if w.carrying == nil {
 		return nil
 	}
-	a := &e.Assignment
-	plan := workspaces.PlanOf(a.Inheritance)
-	conditions, err := w.conditionsOf(e, plan)
+	conditions, err := w.conditionsOf(e, w.carrying.Plan())
 	if err != nil { // no other attempt has this condition
 		conditions = stepenv.Parts{"the image": string(w.id)}
 	}
@@ -169,7 +170,7 @@ func (w *worker) finishCarrying(e *Entry) error {
 	return nil
 }
 
-func (w *worker) conditionsOf(e *Entry, plan workspaces.Plan) (stepenv.Parts, error) {
+func (w *worker) conditionsOf(e *Entry, plan ci.WorkspacePlan) (stepenv.Parts, error) {
 	images := append([]string{e.Handle.ImageDigest}, strings.Fields(e.Handle.ServiceDigests)...)
 	parts, err := stepenv.Of(&e.Assignment.Step, stepenv.Host{Platform: plan.Platform, Pool: plan.Pool}, images)
 	if err != nil {

@@ -12,7 +12,6 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/cachefiles"
 	"github.com/slipway-ci/slipway/agent/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 // leaveCarried moves what a step that has ended leaves for later ones out of its workspace. Copies of its artifacts
@@ -29,10 +28,11 @@ func (w *worker) leaveCarried(ctx context.Context) {
 		Save:        func(since time.Time) error { return saveArtifacts(ctx, e, saved, since) },
 		Warn:        func(text string) { w.log.Say("warning: %s", text) },
 	}
-	if workspaces.PlanOf(e.Assignment.Inheritance).Keep {
+	plan, err := e.Assignment.Inheritance.WorkspacePlan()
+	if plan.Keep {
 		how.Repository = path.Clean(e.Assignment.Step.Checkout.Path)
 	}
-	err := errors.Join(e.Carried.Leave(ctx, how), putBack(saved, e.Workspace.Dir))
+	err = errors.Join(err, e.Carried.Leave(ctx, how), putBack(saved, e.Workspace.Dir))
 	if err != nil && ctx.Err() == nil {
 		w.log.Say("warning: cannot keep the workspace for later steps: %v", err)
 	}
@@ -73,7 +73,7 @@ func putBack(saved, workspace string) error {
 // describeCarried adds what the step has started with to the result of its workspace.
 func describeCarried(e *Entry, results []ci.CacheResult) {
 	for i := range results {
-		if e.Carried != nil && results[i].Path == workspaces.CachePath {
+		if e.Carried != nil && results[i].Path == ci.WorkspaceCachePath {
 			results[i].Origin = e.Carried.Origin
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/filetimes"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/wire"
 	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
@@ -27,7 +26,7 @@ func (w *worker) fetchAll(ctx context.Context, e *Entry, creds *ci.Credentials, 
 	if err != nil {
 		return err
 	}
-	if len(workspaces.CachesOf(&a.Step)) > 0 {
+	if len(a.Step.AllCaches()) > 0 {
 		// A failed try may still hold them.
 		w.sup.deps.Caches.Commit(ctx, w.id, endingOf(e, &Outcome{}), logLine)
 		w.sup.deps.Caches.Release(w.id, false)

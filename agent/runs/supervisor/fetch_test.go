@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -129,6 +130,23 @@ func TestInputsHaveTimesOfTheirOwn(t *testing.T) {
 		}
 		if first.ModTime().Equal(second.ModTime()) {
 			t.Errorf("both inputs have the time %s", first.ModTime())
+		}
+	})
+}
+
+func TestPlanThatDoesNotDecodeRejectsTheAttempt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newFixture(t, func(*proc) { t.Error("user code ran") })
+		w.set = []wire.Assignment{assignment(func(a *wire.Assignment) {
+			a.Step.Workspace = ci.WorkspaceIncremental
+			a.Inheritance = &ci.Inheritance{Workspace: []byte("{")}
+		})}
+		w.runAgent()
+		w.checkClean()
+		r := w.final(wire.PhaseRejected)
+		if r.Reason != ci.ReasonInfra || !strings.Contains(r.Message, "cannot decode the plan of the workspace") {
+			t.Errorf("%+v", r)
 		}
 	})
 }

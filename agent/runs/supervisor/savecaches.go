@@ -7,7 +7,6 @@ import (
 
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 
@@ -64,7 +63,7 @@ func (w *worker) timeForCaches(e *Entry) time.Duration {
 
 // commitCaches stores what the step has left. It precedes the report of the outcome, which names the versions.
 func (w *worker) commitCaches(ctx context.Context, e *Entry, o *Outcome) {
-	if len(workspaces.CachesOf(&e.Assignment.Step)) == 0 {
+	if len(e.Assignment.Step.AllCaches()) == 0 {
 		return
 	}
 	if e.Stage == StageShipped { // an earlier process has committed them

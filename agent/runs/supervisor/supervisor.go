@@ -44,7 +44,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/fleet/hostfault"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
 
@@ -112,7 +111,7 @@ func New(d Deps) (*Supervisor, error) {
 		}
 		leases := e.Caches
 		if e.Carried != nil {
-			leases = append(slices.Clip(leases), CacheLease{Spec: workspaces.Cache()})
+			leases = append(slices.Clip(leases), CacheLease{Spec: ci.WorkspaceCache()})
 		}
 		if len(leases) > 0 {
 			d.Caches.Adopt(&e.Assignment, leases)

@@ -18,7 +18,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/needs"
 	"github.com/slipway-ci/slipway/shared/base/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 func must(t *testing.T, err error) {
@@ -102,9 +101,9 @@ func (h *host) run(s step) result {
 	dir := filepath.Join(h.dir, string(left.attempt))
 	workingCopy := filepath.Join(h.dir, fmt.Sprint("data-", h.steps%2))
 	write(t, dir, s.sources)
-	plan := workspaces.Plan{Time: s.time}
+	plan := ci.WorkspacePlan{Time: s.time}
 	if s.earlier != nil {
-		plan.Earlier = &workspaces.Earlier{Name: "ci#1", Attempt: s.earlier.attempt}
+		plan.Earlier = &ci.EarlierWorkspace{Name: "ci#1", Attempt: s.earlier.attempt}
 	}
 	versions := &stored{host: h, attempt: left.attempt, earlier: s.earlier, start: versionstore.Empty}
 	var ids []string
@@ -117,13 +116,14 @@ func (h *host) run(s step) result {
 		must(t, err)
 		versions.start = merged.ID
 	}
-	start := NewStart(left.attempt, s.id, &ci.Inheritance{Workspace: plan.Encode()}, []string{"out/reports"})
+	start, err := NewStart(left.attempt, s.id, &ci.Inheritance{Workspace: plan.Encode()}, []string{"out/reports"})
+	must(t, err)
 	must(t, start.Scan(ctx, dir))
 	must(t, start.UseEarlier(ctx, versions))
 	must(t, h.store.Checkout(ctx, versions.start, workingCopy))
 	must(t, start.MoveIn(ctx, workingCopy))
 	start.Outdate(s.caches)
-	_, err := start.SetTimes(ctx, func(string) {})
+	_, err = start.SetTimes(ctx, func(string) {})
 	left.unfit = start.WhyUnfit(s.conditions)
 	must(t, errors.Join(err, start.Finish(s.conditions, nil)))
 	s.run(dir)

@@ -15,7 +15,6 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/versionstore"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 // ErrOtherCheckout means that the files of an earlier step belong to other sources.
@@ -26,7 +25,7 @@ var ErrOtherCheckout = errors.New("an earlier step had other sources; give both 
 type Start struct {
 	Workspace
 	step      string
-	plan      workspaces.Plan
+	plan      ci.WorkspacePlan
 	ancestors []ci.InheritedCache
 	reports   []string
 
@@ -42,16 +41,23 @@ type Start struct {
 }
 
 // NewStart takes what the coordinator has sent, and the patterns of the step's reports.
-func NewStart(attempt ci.AttemptID, step string, left *ci.Inheritance, reports []string) *Start {
-	s := &Start{Workspace: Workspace{Attempt: attempt}, step: step, plan: workspaces.PlanOf(left), reports: reports, scanned: make(chan struct{})}
+func NewStart(attempt ci.AttemptID, step string, left *ci.Inheritance, reports []string) (*Start, error) {
+	plan, err := left.WorkspacePlan()
+	if err != nil {
+		return nil, err
+	}
+	s := &Start{Workspace: Workspace{Attempt: attempt}, step: step, plan: plan, reports: reports, scanned: make(chan struct{})}
 	s.state.Conditions = map[string]map[string]string{}
 	for _, c := range left.Caches {
-		if c.Result.Path == workspaces.CachePath {
+		if c.Result.Path == ci.WorkspaceCachePath {
 			s.ancestors = append(s.ancestors, c)
 		}
 	}
-	return s
+	return s, nil
 }
+
+// Plan returns what the coordinator has decided, as changed by BuildClean.
+func (s *Start) Plan() ci.WorkspacePlan { return s.plan }
 
 // BuildClean gives up the earlier run's files, for a reason that continues "because".
 func (s *Start) BuildClean(reason string) {
@@ -208,7 +214,7 @@ func (s *Start) WhyUnfit(conditions map[string]string) string {
 func (s *Start) Finish(conditions map[string]string, inputs []string) error {
 	s.state.Conditions[s.step] = conditions
 	s.state.Inputs = inputs
-	if s.Path != workspaces.ContainerPath {
+	if s.Path != ci.WorkspaceContainerPath {
 		s.state.Path = hex.EncodeToString([]byte(s.Path))
 	}
 	s.Origin = s.origin()

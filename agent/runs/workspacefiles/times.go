@@ -13,7 +13,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/versionstore"
 	"github.com/slipway-ci/slipway/shared/base/retry"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // Cache is a directory cache of the step that may hold outputs of other sources.
@@ -124,7 +124,7 @@ const clockTick = 10 * time.Millisecond
 
 func awaitClock(ctx context.Context, latest time.Time, say func(string)) error {
 	ahead := time.Until(latest)
-	if ahead > workspaces.MaxClockWait+time.Second {
+	if ahead > ci.MaxWorkspaceClockWait+time.Second {
 		return fmt.Errorf("this host's clock is %s behind the times of the workspace, so a build could skip changed files; "+
 			"synchronize the clocks of the agents and coordinators", ahead.Round(time.Second))
 	}

@@ -87,9 +87,13 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 	if len(def.Caches) > 0 || def.Workspace != "" {
 		removals = state.CacheRemovalsOf(v, r.Tenant)
 	}
+	inherited, err := inheritance(v, r, &def, at)
+	if err != nil {
+		return nil, err
+	}
 	return wire.AssignmentMessage(&wire.Assignment{
 		WorkflowKey: workflowKey, Partition: partition, CacheRemovals: removals, Platform: platform.UnlessDefault(agent),
-		Inheritance: inheritance(v, r, &def, at),
+		Inheritance: inherited,
 		ToolCaches:  grants, ToolContext: toolContext,
 		Attempt: at.ID, Fence: at.Fence, Number: at.Number, Generation: at.Generation,
 		Tenant: r.Tenant, Run: r.ID, RunState: ci.RunState(vars["RUN_STATE"]), RunReason: r.Reason,

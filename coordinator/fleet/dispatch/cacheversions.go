@@ -8,27 +8,32 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/fleet/orders"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
 // inheritance returns what the ancestors of an attempt have left for it.
-func inheritance(v *state.View, r *ci.Run, def *ci.Step, at *ci.Attempt) *ci.Inheritance {
+func inheritance(v *state.View, r *ci.Run, def *ci.Step, at *ci.Attempt) (*ci.Inheritance, error) {
 	left := workspaceplan.Inheritance(v, r, def, at, at.Trust)
 	if left == nil {
-		return nil
+		return nil, nil
 	}
 	left = new(*left) // that of a debug run is part of the state
-	reuse.AddWorkspaceConditions(v, r, def, at, left)
+	err := reuse.AddWorkspaceConditions(v, r, def, at, left)
+	if err != nil {
+		return nil, err
+	}
 	if def.Workspace != "" && at.Trust == ci.TrustProtected {
-		plan := workspaces.PlanOf(left)
+		plan, err := left.WorkspacePlan()
+		if err != nil {
+			return nil, err
+		}
 		checked, _ := cacheNames(v, r, ci.TrustMember)
 		plan.CheckedWorkflow = cmp.Or(checked, r.Workflow.Name)
 		left.Workspace = plan.Encode()
 	}
 	left.KnowsImages = true
-	return left
+	return left, nil
 }
 
 // drainOrders returns the order to upload needed versions, once for each drain of the stream's agent.

@@ -11,7 +11,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/fleet/platform"
 	"github.com/slipway-ci/slipway/shared/runs/runimage"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 // holders are the agents that have the cache versions and images which a step inherits.
@@ -68,7 +67,7 @@ func holdersOf(r *ci.Run, step *ci.Step, a *ci.Attempt) (h holders) {
 			h.only = image.Agent
 		}
 	}
-	specs := workspaces.CachesOf(step)
+	specs := step.AllCaches()
 	for _, c := range left.Caches {
 		for _, agent := range c.Agents {
 			h.versions[agent]++
@@ -90,7 +89,7 @@ func holdersOf(r *ci.Run, step *ci.Step, a *ci.Attempt) (h holders) {
 
 // addEarlierRun prefers the host that has what an incremental step has built in the earlier run.
 func (h *holders) addEarlierRun(v *state.View, r *ci.Run, step *ci.Step) {
-	if step.Workspace != workspaces.Incremental || r.EarlierRun == "" {
+	if step.Workspace != ci.WorkspaceIncremental || r.EarlierRun == "" {
 		return
 	}
 	earlier, _ := workspaceplan.Earlier(v, r, step.ID, r.Trust)

@@ -14,7 +14,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 const (
@@ -103,7 +102,10 @@ func (s Service) locate(ctx context.Context, agent ci.AgentID, wanted caches.Wan
 		return s.export(ctx, v, holders, caches.Transfer{Access: caches.Access{Tenant: r.Tenant, Run: inheritance.Run}, Image: wanted.Image})
 	}
 	transfer := caches.Transfer{Access: s.access(v, r, attempt.Trust), Name: wanted.Name, Version: wanted.Version, Have: wanted.Have}
-	plan := workspaces.PlanOf(inheritance)
+	plan, err := inheritance.WorkspacePlan()
+	if err != nil {
+		return caches.Location{}, err
+	}
 	if plan.Earlier != nil && plan.Earlier.Files.Result.Version == wanted.Version {
 		transfer.Run = plan.Earlier.Run
 		return s.export(ctx, v, plan.Earlier.Files.Agents, transfer)

@@ -10,7 +10,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/runimage"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 // trustOf returns the level of a pushed branch, or the original's if that is lower. An admin gets no more.
@@ -29,13 +28,16 @@ func noteLack(run *ci.Run, what string) {
 
 // inheritCaches gives the step the versions and images that the original attempt started with. If it has other caches than
 // the original had, it reports that instead, because a failure from a cache may not recur.
-func inheritCaches(v *state.View, original, run *ci.Run, step *ci.Step, at *ci.Attempt) {
+func inheritCaches(v *state.View, original, run *ci.Run, step *ci.Step, at *ci.Attempt) error {
 	separate := original.Trust != run.Trust || original.Promotion() != nil
 	left := workspaceplan.Inheritance(v, original, step, at, run.Trust)
-	reuse.AddWorkspaceConditions(v, original, step, at, left)
+	err := reuse.AddWorkspaceConditions(v, original, step, at, left)
+	if err != nil {
+		return err
+	}
 	if !separate {
 		run.Debug.Inheritance = left
-		return
+		return nil
 	}
 	if len(step.Caches) > 0 {
 		noteLack(run, "the original's caches (it has those of branches)")
@@ -46,11 +48,12 @@ func inheritCaches(v *state.View, original, run *ci.Run, step *ci.Step, at *ci.A
 	if step.Workspace != "" {
 		inheritWorkspace(original, run, left)
 	}
+	return nil
 }
 
 // inheritWorkspace gives a debug run that has other caches than its original the workspace, if that can hold no secret.
 func inheritWorkspace(original, run *ci.Run, left *ci.Inheritance) {
-	versions := slices.DeleteFunc(left.Caches, func(c ci.InheritedCache) bool { return c.Result.Path != workspaces.CachePath })
+	versions := slices.DeleteFunc(left.Caches, func(c ci.InheritedCache) bool { return c.Result.Path != ci.WorkspaceCachePath })
 	withheld := slices.ContainsFunc(versions, func(c ci.InheritedCache) bool { return c.Result.Lost != "" || original.Promotion() != nil })
 	if withheld {
 		noteLack(run, "the workspace that earlier steps have left")

@@ -67,7 +67,10 @@ func Plan(v *state.View, req Request) (*ci.Run, Decision, error) {
 		step.After = nil
 	}
 	run.Manual = []ci.ManualInput{decision.input(req.By)}
-	inheritCaches(v, r, run, &step, at)
+	err = inheritCaches(v, r, run, &step, at)
+	if err != nil {
+		return nil, Decision{}, err
+	}
 	run.Workflow = &ci.Workflow{Version: r.Workflow.Version, Name: r.Workflow.Name, Actions: r.Workflow.Actions, Steps: []ci.Step{step}}
 	return run, decision, nil
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 // Of returns the inheritance of a step's attempt, or nil for a step that can inherit nothing. Attempts that were
@@ -119,19 +118,19 @@ func (h history) left(step int) (left []ci.CacheResult) {
 			left = append(left, ci.CacheResult{Path: spec.Path})
 		}
 	}
-	if workspaces.LeavesFiles(def) && a.Decided() == ci.AttemptSucceeded && workspaces.ResultOf(a) == nil {
-		left = append(left, ci.CacheResult{Path: workspaces.CachePath, Lost: "its agent has not reported them"})
+	if def.LeavesWorkspace() && a.Decided() == ci.AttemptSucceeded && a.WorkspaceResult() == nil {
+		left = append(left, ci.CacheResult{Path: ci.WorkspaceCachePath, Lost: "its agent has not reported them"})
 	}
 	for _, c := range a.Caches {
 		if c.Version != "" || c.Lost != "" {
 			c.Origin = ""
 			c.Warning = ""
-			c.Replaces = c.Replaces && (c.Path != workspaces.CachePath || !h.partial[step])
+			c.Replaces = c.Replaces && (c.Path != ci.WorkspaceCachePath || !h.partial[step])
 			left = append(left, c)
 		}
 	}
 	if h.unrelated[step] {
-		return slices.DeleteFunc(left, func(c ci.CacheResult) bool { return c.Path == workspaces.CachePath })
+		return slices.DeleteFunc(left, func(c ci.CacheResult) bool { return c.Path == ci.WorkspaceCachePath })
 	}
 	return left
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 	"github.com/slipway-ci/slipway/shared/runs/testreport"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
 
@@ -340,7 +339,7 @@ func (r *Report) repoPath(name string) string {
 		}
 	}
 	if r.Def.Workspace != "" {
-		name = strings.TrimPrefix(name, workspaces.ContainerPath+"/")
+		name = strings.TrimPrefix(name, ci.WorkspaceContainerPath+"/")
 	}
 	return strings.TrimPrefix(name, path.Clean(r.Def.Checkout.Path)+"/")
 }

@@ -8,16 +8,18 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 // AddWorkspaceConditions completes the plan of a rendered step's workspace. It has the conditions of cached results.
 // make and its like have no keys of their own, so the written commands and variables count too.
-func AddWorkspaceConditions(v *state.View, r *ci.Run, step *ci.Step, at *ci.Attempt, left *ci.Inheritance) {
-	if !workspaces.LeavesFiles(step) || r.Debug != nil {
-		return
+func AddWorkspaceConditions(v *state.View, r *ci.Run, step *ci.Step, at *ci.Attempt, left *ci.Inheritance) error {
+	if !step.LeavesWorkspace() || r.Debug != nil {
+		return nil
 	}
-	plan := workspaces.PlanOf(left)
+	plan, err := left.WorkspacePlan()
+	if err != nil {
+		return err
+	}
 	shared := caches.DecodeToolContext(ToolContext(v, r, step, at))
 	plan.Platform = shared.Host.Platform
 	plan.Pool = shared.Host.Pool
@@ -35,10 +37,11 @@ func AddWorkspaceConditions(v *state.View, r *ci.Run, step *ci.Step, at *ci.Atte
 			plan.Conditions["variable "+name] += id.Hash(template)
 		}
 	}
-	if shared.Unshared != "" && step.Workspace == workspaces.Incremental {
+	if shared.Unshared != "" && step.Workspace == ci.WorkspaceIncremental {
 		plan.Earlier = nil
 		plan.Clean = shared.Unshared
 		plan.Keep = false
 	}
 	left.Workspace = plan.Encode()
+	return nil
 }

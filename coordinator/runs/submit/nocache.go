@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 const codeUnusedNoCache = "unused_no_cache"
@@ -17,7 +16,7 @@ func warnOfUnusedNoCache(req Request, run *ci.Run, link *ci.Repo) {
 	run.Warnings = slices.DeleteFunc(slices.Clone(run.Warnings), func(w ci.Warning) bool { return w.Code == codeUnusedNoCache })
 	affected := func(s ci.Step) bool {
 		cachedJob := s.Actions != nil && link != nil && len(link.ToolCache) > 0
-		return cachedJob || s.Build != nil || s.Trigger != nil || s.SkipIfPassed || len(s.ToolCache) > 0 || s.Workspace == workspaces.Incremental
+		return cachedJob || s.Build != nil || s.Trigger != nil || s.SkipIfPassed || len(s.ToolCache) > 0 || s.Workspace == ci.WorkspaceIncremental
 	}
 	if !req.NoCache || slices.ContainsFunc(req.Workflow.Steps, affected) {
 		return

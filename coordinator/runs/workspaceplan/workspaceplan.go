@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/slipway-ci/slipway/coordinator/runs/earlierrun"
 	"github.com/slipway-ci/slipway/coordinator/runs/inherit"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
 
@@ -22,7 +22,7 @@ func Inheritance(v *state.View, r *ci.Run, step *ci.Step, at *ci.Attempt, reader
 	if step.Workspace == "" || r.Debug != nil {
 		return left
 	}
-	plan := workspaces.Plan{Time: workspaces.TimeOf(r), Foreign: map[string]ci.Trust{}}
+	plan := ci.WorkspacePlan{Time: earlierrun.TimeOf(r), Foreign: map[string]ci.Trust{}}
 	for i := range left.Caches {
 		c := &left.Caches[i]
 		producer := producerOf(r, c)
@@ -34,9 +34,9 @@ func Inheritance(v *state.View, r *ci.Run, step *ci.Step, at *ci.Attempt, reader
 			c.Result.Lost = "that step had secrets or credentials of another trust level"
 		}
 	}
-	if step.Workspace == workspaces.Incremental {
+	if step.Workspace == ci.WorkspaceIncremental {
 		plan.Earlier, plan.Clean = Earlier(v, r, step.ID, reader)
-		plan.Keep = len(workspaces.LinesOf(r)) > 0
+		plan.Keep = len(earlierrun.LinesOf(r)) > 0
 	}
 	left.Workspace = plan.Encode()
 	return left
@@ -44,11 +44,11 @@ func Inheritance(v *state.View, r *ci.Run, step *ci.Step, at *ci.Attempt, reader
 
 // producerOf returns the attempt that has left an inherited workspace. It is nil for any other cache.
 func producerOf(r *ci.Run, c *ci.InheritedCache) *ci.Attempt {
-	if c.Result.Path != workspaces.CachePath || c.Result.Version == "" {
+	if c.Result.Path != ci.WorkspaceCachePath || c.Result.Version == "" {
 		return nil
 	}
 	for _, a := range r.Step(c.Step).Attempts {
-		result := workspaces.ResultOf(a)
+		result := a.WorkspaceResult()
 		if result != nil && result.Version == c.Result.Version {
 			return a
 		}
@@ -72,8 +72,8 @@ func mayLeave(r *ci.Run, step string, producer *ci.Attempt, reader ci.Trust) boo
 }
 
 // Earlier returns what an incremental step has left in the earlier run, or else why it builds clean.
-func Earlier(v *state.View, r *ci.Run, step string, reader ci.Trust) (_ *workspaces.Earlier, whyClean string) {
-	whyClean = cmp.Or(workspaces.WhyClean(r), whyShips(r))
+func Earlier(v *state.View, r *ci.Run, step string, reader ci.Trust) (_ *ci.EarlierWorkspace, whyClean string) {
+	whyClean = cmp.Or(earlierrun.WhyClean(r), whyShips(r))
 	switch {
 	case whyClean != "":
 		return nil, whyClean
@@ -89,25 +89,25 @@ func Earlier(v *state.View, r *ci.Run, step string, reader ci.Trust) (_ *workspa
 	switch {
 	case at == nil:
 		return nil, fmt.Sprintf("the step has left no files in run %s", name)
-	case workspaces.ResultOf(at).Immovable: // outputs pile up
+	case at.WorkspaceResult().Immovable: // outputs pile up
 		return nil, fmt.Sprintf("the files of run %s exceed the limits of a cache", name)
 	case at.Shell:
 		return nil, fmt.Sprintf("a user opened a shell in the step in run %s", name)
 	case !mayLeave(earlier, step, at, reader):
 		return nil, fmt.Sprintf("the step or an earlier one had secrets, submodules or LFS in run %s, which has another trust level", name)
 	}
-	files := ci.InheritedCache{Result: *workspaces.ResultOf(at), Step: step, Host: cmp.Or(at.AgentName, string(at.Agent)), Agents: []ci.AgentID{at.Agent}}
-	return &workspaces.Earlier{Run: earlier.ID, Name: name, Attempt: at.ID, Trust: at.Trust, Files: files}, ""
+	files := ci.InheritedCache{Result: *at.WorkspaceResult(), Step: step, Host: cmp.Or(at.AgentName, string(at.Agent)), Agents: []ci.AgentID{at.Agent}}
+	return &ci.EarlierWorkspace{Run: earlier.ID, Name: name, Attempt: at.ID, Trust: at.Trust, Files: files}, ""
 }
 
 // keptAttempt returns the attempt in which an incremental step has passed and stored its workspace, or nil.
 func keptAttempt(r *ci.Run, step string) *ci.Attempt {
 	s := r.Step(step)
-	if s == nil || r.Workflow.Step(step).Workspace != workspaces.Incremental || s.Last() == nil {
+	if s == nil || r.Workflow.Step(step).Workspace != ci.WorkspaceIncremental || s.Last() == nil {
 		return nil
 	}
 	at := s.Last()
-	result := workspaces.ResultOf(at)
+	result := at.WorkspaceResult()
 	if at.Decided() != ci.AttemptSucceeded || result == nil || result.Version == "" {
 		return nil
 	}
@@ -139,7 +139,7 @@ func mayChange(w *ci.Workflow, condition string) bool {
 // reader is the trust level of those runs.
 func NeedOf(v *state.View, r *ci.Run, step string) (need caches.Need, reader *ci.Trust) {
 	switch {
-	case r.Step(step) == nil || len(workspaces.LinesOf(r)) == 0:
+	case r.Step(step) == nil || len(earlierrun.LinesOf(r)) == 0:
 		return caches.Unneeded, nil
 	case !r.State.Terminal():
 		need = caches.Pending

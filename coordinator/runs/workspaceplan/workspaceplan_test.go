@@ -6,21 +6,20 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/workspaces"
 )
 
 // builtRun has a fresh step, one that has left a workspace, and one that is about to continue it.
 func builtRun(trust ci.Trust) *ci.Run {
 	built := &ci.Attempt{
 		ID: "built", Fence: 1, Trust: trust, State: ci.AttemptSucceeded,
-		Caches: []ci.CacheResult{{Path: workspaces.CachePath, Name: "name", Version: "version"}},
+		Caches: []ci.CacheResult{{Path: ci.WorkspaceCachePath, Name: "name", Version: "version"}},
 	}
 	return &ci.Run{
 		ID: "run", Trust: trust, Source: ci.Source{Branch: "feature"},
 		Workflow: &ci.Workflow{Steps: []ci.Step{
 			{ID: "login"},
-			{ID: "build", Needs: []string{"login"}, Workspace: workspaces.Incremental},
-			{ID: "test", Needs: []string{"build"}, Workspace: workspaces.Incremental},
+			{ID: "build", Needs: []string{"login"}, Workspace: ci.WorkspaceIncremental},
+			{ID: "test", Needs: []string{"build"}, Workspace: ci.WorkspaceIncremental},
 		}},
 		Steps: []*ci.StepRun{{ID: "login"}, {ID: "build", Attempts: []*ci.Attempt{built}}, {ID: "test"}},
 	}
@@ -49,7 +48,11 @@ func TestWorkspaceBetweenTrustLevels(t *testing.T) {
 			c.edit(r.Workflow.Steps)
 		}
 		left := Inheritance(state.New().View(), r, r.Workflow.Step("test"), &ci.Attempt{Fence: 2}, c.to)
-		_, foreign := workspaces.PlanOf(left).Foreign["version"]
+		plan, err := left.WorkspacePlan()
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, foreign := plan.Foreign["version"]
 		if (left.Caches[0].Result.Lost == "") != c.gets || foreign != (c.gets && c.from != c.to) {
 			t.Errorf("%s: the step inherits %+v, as a foreign version: %t", name, left.Caches[0].Result, foreign)
 		}

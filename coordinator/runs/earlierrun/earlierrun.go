@@ -1,4 +1,6 @@
-package workspaces
+// Package earlierrun decides which run is the earlier run of an incremental workspace.
+// agent/runs/workspacefiles/DESIGN.md has the contract.
+package earlierrun
 
 import (
 	"cmp"
@@ -87,8 +89,8 @@ func WhyClean(r *ci.Run) string {
 func TimeAfter(earlier *ci.Run, created time.Time) time.Time {
 	candidates := []time.Time{TimeOf(earlier).Truncate(time.Second).Add(time.Second)}
 	for _, s := range earlier.Steps {
-		if s.Last() != nil && ResultOf(s.Last()) != nil {
-			candidates = append(candidates, time.Unix(0, ResultOf(s.Last()).Latest))
+		if s.Last() != nil && s.Last().WorkspaceResult() != nil {
+			candidates = append(candidates, time.Unix(0, s.Last().WorkspaceResult().Latest))
 		}
 	}
 	// Concurrent runs with one earlier run must not give different contents one time.
@@ -96,17 +98,27 @@ func TimeAfter(earlier *ci.Run, created time.Time) time.Time {
 	latest := created
 	for _, t := range candidates {
 		t = t.Add(unique)
-		if t.After(latest) && t.Sub(created) <= MaxClockWait {
+		if t.After(latest) && t.Sub(created) <= ci.MaxWorkspaceClockWait {
 			latest = t
 		}
 	}
 	return latest.UTC()
 }
 
-// TimeOf returns Plan.Time for the steps of a run.
+// TimeOf returns ci.WorkspacePlan.Time for the steps of a run.
 func TimeOf(r *ci.Run) time.Time {
 	if r.SourceTime.IsZero() {
 		return r.CreatedAt
 	}
 	return r.SourceTime
+}
+
+// isIncremental reports whether any step of a workflow is.
+func isIncremental(w *ci.Workflow) bool {
+	for i := range w.Steps {
+		if w.Steps[i].Workspace == ci.WorkspaceIncremental {
+			return true
+		}
+	}
+	return false
 }
