@@ -24,8 +24,6 @@ func caller(ctx context.Context) api.Caller { return api.Caller(auth.From(ctx)) 
 // logReader adapts logs.Reader for the API.
 type logReader struct{ *logs.Reader }
 
-var _ api.ArtifactLogs = logReader{}
-
 func (r logReader) Read(ctx context.Context, q api.LogQuery) (api.LogPage, error) {
 	page, err := r.Reader.Read(ctx,
 		logs.Log{Path: q.Path, Attempt: q.Attempt, Over: q.Over},

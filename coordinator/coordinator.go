@@ -399,7 +399,7 @@ func (c *coordinator) wire() {
 			View: c.store.View, Proposer: c.node, Vault: c.vault, PublicURL: c.publicURL(), Ready: c.checkStarted, Refused: c.audit("user.sign_in_refused"),
 			CatchUp: c.node.CatchUp,
 		}),
-		Auth: guard, Known: guard.Known, TrustedProxies: cfg.TrustedProxies, ImplicitEnvironment: cfg.ImplicitEnvironment,
+		Auth: guard, TrustedProxies: cfg.TrustedProxies, ImplicitEnvironment: cfg.ImplicitEnvironment,
 		Log: cfg.Log,
 	})
 }

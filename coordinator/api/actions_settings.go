@@ -7,6 +7,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/slipway-ci/slipway/coordinator/base/reseal"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
@@ -87,12 +88,8 @@ func (s actionsService) seal(ctx context.Context, field, purpose string, stored 
 	if len(token) > ci.MaxSecretSize || strings.ContainsAny(token, "\x00\r\n") {
 		return nil, ci.FieldErrorf(ci.Invalid, field, "the token must be one line of at most %d KiB", ci.MaxSecretSize>>10)
 	}
-	vault, err := certificateService(s).vault()
-	if err != nil {
-		return nil, err
-	}
-	value, err := vault.Seal(ctx, "", purpose, []byte(token))
-	s.a.keepSealed(ctx, "", purpose, stored, &value)
+	value, err := s.a.cfg.Vault.Seal(ctx, "", purpose, []byte(token))
+	reseal.Keep(ctx, s.a.cfg.Vault, "", purpose, stored, &value)
 	return &value, err
 }
 

@@ -47,9 +47,6 @@ func (s environmentService) setAccount(ctx context.Context, e *service.Environme
 		return e.AWS.Check()
 	}
 	accounts := s.a.cfg.AWSAccounts
-	if accounts == nil {
-		return ci.Errorf(ci.Unsupported, "this coordinator cannot assume IAM roles")
-	}
 	if set.AwsRegion != nil {
 		e.AWS.Region = set.GetAwsRegion()
 	}

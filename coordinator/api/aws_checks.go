@@ -3,9 +3,7 @@ package api
 import (
 	"context"
 
-	"github.com/slipway-ci/slipway/coordinator/aws/awscheck"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -13,34 +11,19 @@ import (
 // awsCheckService serves AWSCheckService.
 type awsCheckService struct{ a *API }
 
-func (s awsCheckService) checker() (*awscheck.Checker, error) {
-	if s.a.cfg.AWSChecks == nil {
-		return nil, ci.Errorf(ci.Unsupported, "this coordinator has no access to AWS")
-	}
-	return s.a.cfg.AWSChecks, nil
-}
-
 // StartAWSCheck starts a check of the permissions in AWS.
 func (s awsCheckService) StartAWSCheck(ctx context.Context, _ *pb.StartAWSCheckRequest) (*pb.StartAWSCheckResponse, error) {
-	checker, err := s.checker()
+	err := s.a.propose(ctx, "", &state.RecordAccess{Action: "aws.check"})
 	if err != nil {
 		return nil, err
 	}
-	err = s.a.propose(ctx, "", &state.RecordAccess{Action: "aws.check"})
-	if err != nil {
-		return nil, err
-	}
-	id, err := checker.Start(ctx)
+	id, err := s.a.cfg.AWSChecks.Start(ctx)
 	return &pb.StartAWSCheckResponse{Id: id}, err
 }
 
 // GetAWSCheck returns the findings of a check.
 func (s awsCheckService) GetAWSCheck(_ context.Context, req *pb.GetAWSCheckRequest) (*pb.GetAWSCheckResponse, error) {
-	checker, err := s.checker()
-	if err != nil {
-		return nil, err
-	}
-	findings, done, err := checker.Findings(req.GetId())
+	findings, done, err := s.a.cfg.AWSChecks.Findings(req.GetId())
 	if err != nil {
 		return nil, err
 	}

@@ -29,9 +29,6 @@ type resourceService struct{ a *API }
 
 // PublishResourceType creates or replaces a resource type.
 func (s resourceService) PublishResourceType(ctx context.Context, req *pb.PublishResourceTypeRequest) (*pb.PublishResourceTypeResponse, error) {
-	if s.a.cfg.Templates == nil {
-		return nil, ci.Errorf(ci.Unsupported, "this coordinator has no access to CloudFormation")
-	}
 	if err := service.CheckName("resource type", req.GetName()); err != nil {
 		return nil, err
 	}

@@ -80,12 +80,19 @@ type LogPage struct {
 type Logs interface {
 	Read(ctx context.Context, q LogQuery) (LogPage, error)
 	ArtifactURL(ctx context.Context, p logpath.Path, name string, ttl time.Duration) (string, error)
+	// PresignArtifact is ArtifactURL without the check that the object exists.
+	PresignArtifact(ctx context.Context, p logpath.Path, name string, ttl time.Duration) (string, error)
+	// Manifest returns ci.NotFound for an attempt without one.
+	Manifest(ctx context.Context, p logpath.Path, digest string) (*logpath.Manifest, error)
 }
 
-// Uploads stores source archives.
-type Uploads interface {
-	Stat(ctx context.Context, key string) (objectstore.Object, error)
-	PutURL(ctx context.Context, key string, ttl time.Duration) (string, error)
+// Auth authenticates and authorizes calls, and provides the result of Config.Caller.
+type Auth interface {
+	connect.Interceptor
+	// Known returns an error if a request lacks a valid token. It runs before the body is read.
+	Known(*http.Request) error
+	// Authorize checks the caller against the permission of another method.
+	Authorize(ctx context.Context, method string) (context.Context, error)
 }
 
 // Proposer commits commands to the replicated log. ProposeAll submits several together, in order.
@@ -115,19 +122,17 @@ type Info struct {
 	Registry   string
 }
 
-// Config holds the dependencies of an API.
+// Config holds the dependencies of an API. All are required, except AgentSTSProblem.
 type Config struct {
-	// First returns a new run's initial ops, which are committed with the op that creates it. If First is nil, the
-	// engine proposes them later.
-	First     func(*ci.Run) []state.Op
-	Store     Store
-	Proposer  Proposer
-	Caller    func(context.Context) Caller
-	Logs      Logs
-	Uploads   Uploads
+	Store    Store
+	Proposer Proposer
+	Caller   func(context.Context) Caller
+	Logs     Logs
+	// Uploads is the bucket that has the source archives.
+	Uploads   objectstore.Bucket
 	Explainer Explainer
 	Orders    orders.Sender
-	Joins     Joins // nil disables joining
+	Joins     Joins
 	Vault     Vault
 	Results   *results.Reader
 	TestLists shardplan.Lists
@@ -140,9 +145,9 @@ type Config struct {
 	Cluster Cluster
 	// Coordinators implements cluster administration.
 	Coordinators Coordinators
-	// Clocks returns the offsets of the nodes' clocks. Optional.
+	// Clocks returns the offsets of the nodes' clocks.
 	Clocks func() clocks.Report
-	// SnapshotSaved is called when a client has been sent a complete snapshot. Optional.
+	// SnapshotSaved is called when a client has been sent a complete snapshot.
 	SnapshotSaved func()
 	// AuditVault encrypts the audit signing key.
 	AuditVault auditkey.Vault
@@ -152,16 +157,16 @@ type Config struct {
 	Leader  func() (addr string, ok bool)
 	Old     OldEvents
 	Archive Archive
-	Audit   AuditExporter // nil: AuditService is not served
-	// Members returns the API URLs of the available members. Optional.
+	Audit   AuditExporter
+	// Members returns the API URLs of the available members.
 	Members func() []string
 	// ImplicitEnvironment names an environment that no user asked for. CreateEnvironment may replace it while it is unused.
 	ImplicitEnvironment string
 	// Now is the cluster time.
 	Now func() ci.ClusterTime
-	// BucketProblem returns why this node cannot use the bucket, or nil. Optional.
+	// BucketProblem returns why this node cannot use the bucket, or nil.
 	BucketProblem func() error
-	// Scaling is optional. Without it, pools cannot be scaled.
+	// Scaling checks the drivers of pools, and forecasts their demand.
 	Scaling Scaling
 	// AgentSTSProblem returns why this node cannot issue S3 credentials to agents, or nil.
 	// It is nil unless store.agent_sts is on.
@@ -172,52 +177,50 @@ type Config struct {
 	// Fencing holds the lease timings against which a step's lost_after is validated.
 	Fencing ci.Fencing
 	Info    Info
-	SignIn  SignIn              // nil: no browser sessions
-	Auth    connect.Interceptor // authenticates and authorizes calls, and provides Caller's result
-	// Known returns an error if a request lacks a valid token. It runs before the body is read.
-	Known func(*http.Request) error
-	Log   *slog.Logger
-	// Submitter creates runs. If it is nil, New builds one from the fields above.
+	SignIn  SignIn
+	Auth    Auth
+	Log     *slog.Logger
+	// Submitter creates runs.
 	Submitter *submit.Submitter
-	// RemoteWorkflows returns the reader of other repositories' reusable workflows for a run of repo. Optional.
+	// RemoteWorkflows returns the reader of other repositories' reusable workflows for a run of repo.
 	RemoteWorkflows func(ctx context.Context, tenant ci.TenantID, trust ci.Trust, repo string) actions.Reader
-	// Links, Triggers and Webhooks serve linked repositories. Set all or none.
+	// Links, Triggers and Webhooks serve linked repositories.
 	Links    *links.Service
 	Triggers *trigger.Service
 	Webhooks http.Handler
-	// Pipelines takes promotions. If it is nil, New builds one that reads no repositories.
+	// Pipelines takes promotions.
 	Pipelines *pipeline.Service
 	// PipelineConfig is what Pipelines was created with. Previews read repositories through it.
 	PipelineConfig pipeline.Config
-	// Images is the registry, which is served below /v2/. Optional.
+	// Images is the registry, which is served below /v2/.
 	Images *registry.Registry
-	// Mirror is the mirror of public images. Optional.
+	// Mirror is the mirror of public images.
 	Mirror *mirror.Mirror
-	// Diagnostics and Metrics are the sources of this coordinator's part of `slipway doctor --bundle`. Optional.
+	// Diagnostics and Metrics are the sources of this coordinator's part of `slipway doctor --bundle`.
 	Diagnostics *diagnostics.Recorder
 	Metrics     http.Handler
-	// Usage is the history of attempts and flaky tests. Optional.
+	// Usage is the history of attempts and flaky tests.
 	Usage *usage.History
-	// Backups is the bucket from which backups are downloaded. Optional.
+	// Backups is the bucket from which backups are downloaded.
 	Backups objectstore.Bucket
-	// StepFiles is the bucket from which the files in LOG_PATH are downloaded. Optional.
+	// StepFiles is the bucket from which the files in LOG_PATH are downloaded.
 	StepFiles objectstore.Bucket
-	// Caches is the bucket that has the remote caches. Optional.
+	// Caches is the bucket that has the remote caches.
 	Caches objectstore.Bucket
-	// Binaries holds the uploads and the binaries of agent upgrades. Optional.
+	// Binaries holds the uploads and the binaries of agent upgrades.
 	Binaries objectstore.Bucket
-	// Templates reads the templates of resource types. Optional.
+	// Templates reads the templates of resource types.
 	Templates Templates
-	// AWSAccounts and AWSChecks reach the accounts of environments. Optional.
+	// AWSAccounts and AWSChecks reach the accounts of environments.
 	AWSAccounts AWSAccounts
 	AWSChecks   *awscheck.Checker
-	// Signer signs provenance statements. Optional.
+	// Signer signs provenance statements.
 	Signer Signer
 	// TrustedProxies are the load balancers whose X-Forwarded-For names the client.
 	TrustedProxies []netip.Prefix
 	// PlainHTTP says that the API's listener has no TLS.
 	PlainHTTP bool
-	// Web serves the web UI at every path that the API does not use. Optional.
+	// Web serves the web UI at every path that the API does not use.
 	Web http.Handler
 }
 
@@ -245,14 +248,6 @@ var (
 
 // New returns an API.
 func New(cfg Config) *API {
-	if cfg.Submitter == nil {
-		cfg.Submitter = submit.New(submit.Config{
-			Store: cfg.Store, Proposer: cfg.Proposer, First: cfg.First, Now: cfg.Now, Uploads: cfg.Uploads, Root: cfg.Root,
-		})
-	}
-	if cfg.Pipelines == nil {
-		cfg.Pipelines = pipeline.New(pipeline.Config{Store: cfg.Store, Proposer: cfg.Proposer, Log: cfg.Log})
-	}
 	return &API{cfg: cfg, changes: newChanges(), search: search.New(cfg.Store), sendTimeout: 20 * time.Second, receiveTimeout: 5 * time.Minute}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/hex"
+	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -18,6 +19,9 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/builds/registry"
+	"github.com/slipway-ci/slipway/coordinator/cluster/clocks"
+	"github.com/slipway-ci/slipway/coordinator/delivery/pipeline"
+	"github.com/slipway-ci/slipway/coordinator/fleet/scale"
 	"github.com/slipway-ci/slipway/coordinator/forges/links"
 	"github.com/slipway-ci/slipway/coordinator/identity/auth"
 	"github.com/slipway-ci/slipway/coordinator/identity/login"
@@ -27,9 +31,11 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/runs/logs"
 	"github.com/slipway-ci/slipway/coordinator/runs/results"
 	"github.com/slipway-ci/slipway/coordinator/runs/shardplan"
+	"github.com/slipway-ci/slipway/coordinator/runs/submit"
 	"github.com/slipway-ci/slipway/coordinator/runs/usage"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/actions"
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/base/metric"
@@ -93,6 +99,28 @@ func (e explainer) Why(_ ci.RunID, step string) (ci.WaitReason, bool) {
 
 func (explainer) Pending(r *ci.Run) func(string) []string { return engine.Pending(r) }
 
+// singleMember is a cluster that this node leads.
+func singleMember() Cluster {
+	current := func(context.Context) error { return nil }
+	return Cluster{
+		Leader:    func() (string, bool) { return "n1", true },
+		Leads:     func() bool { return true },
+		Patiently: func(_ context.Context, call func() bool) { call() },
+		Applied:   func(context.Context, uint64) error { return errors.New("the log has no such entry") },
+		CatchUp:   current, Verify: current, HeardLeader: time.Now,
+	}
+}
+
+// keylessVault encrypts by discarding the plaintext.
+type keylessVault struct{ discardingVault }
+
+func (keylessVault) MissingKeys() []string { return nil }
+
+// noDrivers has no forecast.
+type noDrivers struct{ Scaling }
+
+func (noDrivers) Forecast(*state.View) (scale.Forecast, bool) { return scale.Forecast{}, false }
+
 // fixture is an API with a store, a bucket and a real server.
 type fixture struct {
 	t       *testing.T
@@ -119,14 +147,23 @@ func newFixture(t *testing.T) *fixture {
 	b.log = newLog(b.store)
 	quiet := slog.New(slog.DiscardHandler)
 	guard := auth.New(auth.Config{Token: func(h string) *ci.Token { return b.store.View().TokenByHash(h) }, Users: b.store.View, Log: quiet})
+	now := func() ci.ClusterTime { return b.store.View().Stamp().Cluster }
 	b.api = New(Config{
-		First: queueImmediately, Results: results.New(b.bucket, "s3://bucket/p/c1"), TestLists: shardplan.Lists{Bucket: b.bucket, Root: "s3://bucket/p/c1"},
+		Submitter: submit.New(submit.Config{Store: b.store, Proposer: b.log, First: queueImmediately, Now: now, Uploads: b.bucket, Root: "s3://bucket/p/c1"}),
+		Pipelines: pipeline.New(pipeline.Config{Store: b.store, Proposer: b.log, Log: quiet}),
+		Cluster:   singleMember(), Vault: keylessVault{}, Scaling: noDrivers{}, Web: http.NotFoundHandler(), Webhooks: http.NotFoundHandler(),
+		Members:         func() []string { return nil },
+		Clocks:          func() clocks.Report { return clocks.Report{} },
+		SnapshotSaved:   func() {},
+		BucketProblem:   func() error { return nil },
+		RemoteWorkflows: func(context.Context, ci.TenantID, ci.Trust, string) actions.Reader { return nil },
+		Results:         results.New(b.bucket, "s3://bucket/p/c1"), TestLists: shardplan.Lists{Bucket: b.bucket, Root: "s3://bucket/p/c1"},
 		Links: links.New(links.Config{Store: b.store, Proposer: b.log}),
 		Store: b.store, Proposer: b.log, Orders: quietAgents{}, Caches: b.bucket,
 		Caller: func(ctx context.Context) Caller { return Caller(auth.From(ctx)) },
 		Logs:   adapter{logs.New(logs.Config{Bucket: b.bucket, Tailer: quietAgents{&b.asked}, Log: quiet})}, Uploads: b.bucket, StepFiles: b.bucket,
 		Old: events.New(b.bucket, "p/c1/events"), Archive: oldRuns{archive.New(b.bucket, "s3://bucket/p/c1", b.seed)}, Explainer: &b.why, Leader: func() (string, bool) { return "127.0.0.1:1", b.leader },
-		Now: func() ci.ClusterTime { return b.store.View().Stamp().Cluster }, Ready: b.ready,
+		Now: now, Ready: b.ready,
 		Audit: archive.New(b.bucket, "s3://bucket/p/c1", b.seed),
 		Usage: usage.New(usage.Config{Bucket: b.bucket, Prefix: "p/c1/usage/", View: b.store.View, Results: results.New(b.bucket, "s3://bucket/p/c1"), Log: quiet}),
 		Root:  "s3://bucket/p/c1", Info: Info{Node: "n1", S3Endpoint: "http://s3", Registry: "localhost:5000"},
@@ -139,7 +176,7 @@ func newFixture(t *testing.T) *fixture {
 				return registry.Caller{Actor: p.Actor, Role: p.Role, Tenant: p.Tenant, Access: p.Access}, err
 			},
 		}),
-		Auth: guard, Known: guard.Known, Log: quiet,
+		Auth: guard, Log: quiet,
 	})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -168,7 +205,7 @@ func newFixture(t *testing.T) *fixture {
 	return b
 }
 
-// queueImmediately is Config.First. It queues one step by name, as the engine does for steps without dependencies.
+// queueImmediately is submit.Config.First. It queues one step by name, as the engine does for steps without dependencies.
 func queueImmediately(r *ci.Run) []state.Op {
 	if r.Step("at-once") == nil {
 		return nil

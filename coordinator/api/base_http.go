@@ -36,7 +36,7 @@ func (a *API) Handler() http.Handler {
 	// Tokens travel in a header that no form can set; this also keeps other
 	// sites' scripts out, whatever headers they manage to send.
 	h := a.withRegistry(http.NewCrossOriginProtection().Handler(a.withWebhooks(withWriter(withAgentDeadlines(unbuffered(limitBody(
-		a.withIndexHeaders(a.withConsistency(a.withSignIn(a.awaitCredential(a.requireTokenForLargeBody(a.routeToLeader(a.services())))))))))))))
+		a.withIndexHeaders(a.withConsistency(a.cfg.SignIn.Wrap(a.awaitCredential(a.requireTokenForLargeBody(a.routeToLeader(a.services())))))))))))))
 	// The client's address is decided here. Every handler reads RemoteAddr, and a follower forwards it to the leader.
 	return clientaddr.Handler(a.cfg.TrustedProxies, h)
 }
@@ -110,15 +110,11 @@ func (a *API) services() http.Handler {
 	mux.mount(slipwayv1connect.NewResultServiceHandler(resultService{a}, opts...))
 	mux.mount(slipwayv1connect.NewNotificationServiceHandler(notificationService{a}, opts...))
 	mux.mount(slipwayv1connect.NewGrantServiceHandler(grantService{a}, opts...))
-	if a.cfg.Audit != nil {
-		mux.mount(slipwayv1connect.NewAuditServiceHandler(auditService{a}, opts...))
-	}
-	if a.cfg.Links != nil {
-		mux.mount(slipwayv1connect.NewForgeServiceHandler(forgeService{a}, opts...))
-		mux.mount(slipwayv1connect.NewRateLimitServiceHandler(rateLimitService{a}, opts...))
-		mux.mount(slipwayv1connect.NewRepoServiceHandler(repoService{a}, opts...))
-		mux.mount(slipwayv1connect.NewTryServiceHandler(tryService{a}, opts...))
-	}
+	mux.mount(slipwayv1connect.NewAuditServiceHandler(auditService{a}, opts...))
+	mux.mount(slipwayv1connect.NewForgeServiceHandler(forgeService{a}, opts...))
+	mux.mount(slipwayv1connect.NewRateLimitServiceHandler(rateLimitService{a}, opts...))
+	mux.mount(slipwayv1connect.NewRepoServiceHandler(repoService{a}, opts...))
+	mux.mount(slipwayv1connect.NewTryServiceHandler(tryService{a}, opts...))
 	a.mountSignIn(mux, opts)
 	a.mountHosting(mux, opts)
 	reflector := grpcreflect.NewStaticReflector(mux.services...)
@@ -159,7 +155,7 @@ func limitBody(next http.Handler) http.Handler {
 func (a *API) requireTokenForLargeBody(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength < 0 || r.ContentLength > smallBody {
-			if err := a.cfg.Known(r); err != nil {
+			if err := a.cfg.Auth.Known(r); err != nil {
 				a.refuse(w, r, err)
 				return
 			}

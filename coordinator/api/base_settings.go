@@ -5,9 +5,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reseal"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/rpc"
 )
 
@@ -17,14 +15,6 @@ func (a *API) save(ctx context.Context, op state.Op) (changed *bool, err error) 
 		return new(false), nil
 	}
 	return new(true), a.propose(ctx, "", op)
-}
-
-// keepSealed is reseal.Keep with the API's vault.
-func (a *API) keepSealed(ctx context.Context, tenant ci.TenantID, purpose string, old, fresh *ci.Sealed) {
-	vault, ok := a.cfg.Vault.(reseal.Opener)
-	if ok {
-		reseal.Keep(ctx, vault, tenant, purpose, old, fresh)
-	}
 }
 
 // confirmUnchanged keeps a replaced leader from reporting that a setting is in effect. Such a call commits
@@ -37,11 +27,11 @@ func (a *API) confirmUnchanged(next connect.UnaryFunc) connect.UnaryFunc {
 		}
 		c := a.cfg.Cluster
 		changed, isSetting := rpc.Changed(res.Any())
-		if !isSetting || changed || c.CatchUp == nil {
+		if !isSetting || changed {
 			return res, nil
 		}
 		lag := c.CatchUp(ctx)
-		deposed := c.Leads != nil && !c.Leads()
+		deposed := !c.Leads()
 		if lag != nil || deposed {
 			return nil, errNotLeader
 		}

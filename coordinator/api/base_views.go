@@ -18,7 +18,5 @@ func (a *API) mountViews(mux *serviceMux, opts []connect.HandlerOption) {
 	mux.mount(slipwayv1connect.NewImageMirrorServiceHandler(mirrorService{a}, opts...))
 	mux.HandleFunc("GET "+badgePath+"{file}", a.serveBadge)
 	mux.HandleFunc("GET "+logDownloadPath, logService{a}.download)
-	if a.cfg.Web != nil {
-		mux.Handle("/", a.cfg.Web)
-	}
+	mux.Handle("/", a.cfg.Web)
 }

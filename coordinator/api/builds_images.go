@@ -18,9 +18,6 @@ type imageService struct{ *API }
 
 // withRegistry serves /v2/ on every coordinator, without the body limit and the cookies of RPCs.
 func (a *API) withRegistry(next http.Handler) http.Handler {
-	if a.cfg.Images == nil {
-		return next
-	}
 	images := a.cfg.Images.UserHandler()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/v2" || strings.HasPrefix(r.URL.Path, "/v2/") {
@@ -31,17 +28,9 @@ func (a *API) withRegistry(next http.Handler) http.Handler {
 	})
 }
 
-// imageTenant is API.tenant for a call that needs the registry.
-func (s imageService) imageTenant(ctx context.Context, name string) (*ci.Tenant, error) {
-	if s.cfg.Images == nil {
-		return nil, ci.Errorf(ci.Unsupported, "this server has no image registry")
-	}
-	return s.tenant(ctx, name)
-}
-
 // ListImages lists a tenant's images by repository, newest first.
 func (s imageService) ListImages(ctx context.Context, req *pb.ListImagesRequest) (*pb.ListImagesResponse, error) {
-	t, err := s.imageTenant(ctx, req.GetTenant())
+	t, err := s.tenant(ctx, req.GetTenant())
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +52,7 @@ func (s imageService) ListImages(ctx context.Context, req *pb.ListImagesRequest)
 
 // DeleteImage deletes a tag, or an image with all its tags.
 func (s imageService) DeleteImage(ctx context.Context, req *pb.DeleteImageRequest) (*pb.DeleteImageResponse, error) {
-	t, err := s.imageTenant(ctx, req.GetTenant())
+	t, err := s.tenant(ctx, req.GetTenant())
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +63,7 @@ func (s imageService) DeleteImage(ctx context.Context, req *pb.DeleteImageReques
 
 // CollectImages deletes a tenant's unused images without waiting for the end of their retention period.
 func (s imageService) CollectImages(ctx context.Context, req *pb.CollectImagesRequest) (*pb.CollectImagesResponse, error) {
-	t, err := s.imageTenant(ctx, req.GetTenant())
+	t, err := s.tenant(ctx, req.GetTenant())
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +76,7 @@ func (s imageService) CollectImages(ctx context.Context, req *pb.CollectImagesRe
 
 // SetImageQuota limits the size of a tenant's images, and returns the limit that now applies.
 func (s imageService) SetImageQuota(ctx context.Context, req *pb.SetImageQuotaRequest) (*pb.SetImageQuotaResponse, error) {
-	t, err := s.imageTenant(ctx, req.GetTenant())
+	t, err := s.tenant(ctx, req.GetTenant())
 	if err != nil {
 		return nil, err
 	}

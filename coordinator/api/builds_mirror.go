@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/slipway-ci/slipway/coordinator/builds/mirror"
+	"github.com/slipway-ci/slipway/coordinator/base/reseal"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 
@@ -45,7 +45,7 @@ func (s mirrorService) UpdateImageMirror(ctx context.Context, req *pb.UpdateImag
 	if err != nil {
 		return nil, err
 	}
-	if *changed && s.a.cfg.Mirror != nil {
+	if *changed {
 		s.a.cfg.Mirror.SettingsChanged()
 	}
 	return &pb.UpdateImageMirrorResponse{Mirror: s.message(ctx), Changed: changed}, nil
@@ -64,14 +64,10 @@ func (s mirrorService) registry(ctx context.Context, m *pb.MirroredRegistrySetti
 	case m.GetPassword() == "":
 		return r, nil
 	}
-	vault, err := certificateService(s).vault()
-	if err != nil {
-		return nil, err
-	}
-	sealed, err := vault.Seal(ctx, "", r.PasswordPurpose(), []byte(m.GetPassword()))
+	sealed, err := s.a.cfg.Vault.Seal(ctx, "", r.PasswordPurpose(), []byte(m.GetPassword()))
 	old, listed := state.ImageMirrorOf(s.a.cfg.Store.View()).Registry(r.Name)
 	if listed {
-		s.a.keepSealed(ctx, "", r.PasswordPurpose(), old.Password, &sealed)
+		reseal.Keep(ctx, s.a.cfg.Vault, "", r.PasswordPurpose(), old.Password, &sealed)
 	}
 	r.Password = &sealed
 	return r, err
@@ -80,7 +76,7 @@ func (s mirrorService) registry(ctx context.Context, m *pb.MirroredRegistrySetti
 // message works without the bucket, so that an administrator can turn the mirror off during an outage.
 func (s mirrorService) message(ctx context.Context) *pb.ImageMirror {
 	settings := state.ImageMirrorOf(s.a.cfg.Store.View())
-	status, err := s.status(ctx)
+	status, err := s.a.cfg.Mirror.Status(ctx)
 	m := &pb.ImageMirror{Enabled: settings.Enabled, MaxBytes: settings.MaxBytes, UsedBytes: status.Total}
 	if err != nil {
 		m.StatusError = err.Error()
@@ -96,11 +92,4 @@ func (s mirrorService) message(ctx context.Context) *pb.ImageMirror {
 		m.Registries = append(m.Registries, row)
 	}
 	return m
-}
-
-func (s mirrorService) status(ctx context.Context) (mirror.Status, error) {
-	if s.a.cfg.Mirror == nil {
-		return mirror.Status{}, ci.Errorf(ci.Unsupported, "this server has no image mirror")
-	}
-	return s.a.cfg.Mirror.Status(ctx)
 }

@@ -24,9 +24,6 @@ func (s imageService) GetProvenance(ctx context.Context, req *pb.GetProvenanceRe
 	if err != nil {
 		return nil, err
 	}
-	if s.cfg.Signer == nil {
-		return nil, ci.Errorf(ci.Unsupported, "this server has no signing key")
-	}
 	statement, err := provenance.Statement(r, v.ReleaseInputs(r), s.cfg.Signer.Identity())
 	if err != nil {
 		return nil, err

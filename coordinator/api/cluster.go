@@ -40,11 +40,7 @@ type Cluster struct {
 
 // remoteLeader returns the leader and whether it is another member. It returns ci.Unavailable if no leader is known.
 func (a *API) remoteLeader() (leader string, remote bool, err error) {
-	c := a.cfg.Cluster
-	if c.Leader == nil {
-		return "", false, nil
-	}
-	leader, known := c.Leader()
+	leader, known := a.cfg.Cluster.Leader()
 	if !known {
 		return "", false, ci.Errorf(ci.Unavailable, "the cluster has no leader at the moment; nothing was changed, try again")
 	}

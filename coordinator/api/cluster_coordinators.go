@@ -57,11 +57,9 @@ func (s clusterService) GetCluster(ctx context.Context, _ *pb.GetClusterRequest)
 	if s.a.cfg.Caller(ctx).Tenant != "" && res.GetRotation() != nil {
 		res.Rotation.WaitsFor = nil // it names the agents of other tenants
 	}
-	if s.a.cfg.Clocks != nil {
-		report := s.a.cfg.Clocks()
-		addMemberClocks(res, report)
-		addAgentClocks(res, report, s.a.cfg.Store.View(), s.a.cfg.Caller(ctx))
-	}
+	report := s.a.cfg.Clocks()
+	addMemberClocks(res, report)
+	addAgentClocks(res, report, s.a.cfg.Store.View(), s.a.cfg.Caller(ctx))
 	for _, m := range slices.Concat(res.GetMembers(), res.GetDropped()) {
 		if s.a.cfg.Caller(ctx).Tenant != "" {
 			m.Warnings = nil // they name paths and the bucket
@@ -187,9 +185,7 @@ func (s clusterService) SaveSnapshot(ctx context.Context, _ *pb.SaveSnapshotRequ
 	if err := w.flush(); err != nil {
 		return err
 	}
-	if s.a.cfg.SnapshotSaved != nil {
-		s.a.cfg.SnapshotSaved()
-	}
+	s.a.cfg.SnapshotSaved()
 	return nil
 }
 

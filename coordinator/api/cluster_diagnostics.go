@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -79,8 +78,6 @@ func (s diagnosticsService) GetNodeDiagnostics(ctx context.Context, req *pb.GetN
 	var res *pb.GetNodeDiagnosticsResponse
 	var err error
 	switch {
-	case s.a.cfg.Diagnostics == nil:
-		return nil, ci.Errorf(ci.Unsupported, "this coordinator collects no diagnostics")
 	case node == s.a.cfg.Info.Node:
 		res = reportMessage(s.a.cfg.Diagnostics.Collect(ctx, diagnostics.Sources{Status: s.status, Metrics: s.a.cfg.Metrics}))
 	case s.a.cfg.Store.View().Agent(ci.AgentID(node)) != nil:
@@ -131,24 +128,12 @@ func (s diagnosticsService) askCoordinator(ctx context.Context, node string) (*p
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	peer := slipwayv1connect.NewDiagnosticsServiceClient(&http.Client{Transport: s.a.cfg.Cluster.Transport}, "https://"+node,
-		connect.WithInterceptors(wire.ClientErrors(), connect.UnaryInterceptorFunc(explainOlderPeer)), connect.WithReadMaxBytes(maxReport))
+		connect.WithInterceptors(wire.ClientErrors()), connect.WithReadMaxBytes(maxReport))
 	res, err := peer.GetNodeDiagnostics(ctx, &pb.GetNodeDiagnosticsRequest{Node: node})
 	if err != nil && ctx.Err() != nil {
 		return nil, fmt.Errorf("the coordinator does not answer within %s", reportTimeout)
 	}
 	return res, err
-}
-
-// explainOlderPeer replaces the error of a coordinator without this service, which takes the call for a forwarded one.
-func explainOlderPeer(next connect.UnaryFunc) connect.UnaryFunc {
-	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
-		res, err := next(ctx, req)
-		var refusal *connect.Error
-		if errors.As(err, &refusal) && refusal.Meta().Get(headerNotLeader) != "" {
-			return nil, connect.NewError(connect.CodeUnimplemented, errors.New("the coordinator is too old to send diagnostics"))
-		}
-		return res, err
-	}
 }
 
 func (s diagnosticsService) askAgent(ctx context.Context, agent ci.AgentID) (*pb.GetNodeDiagnosticsResponse, error) {

@@ -71,7 +71,7 @@ func TestReadsCatchUp(t *testing.T) {
 // An empty response to a write carries an index too, so that later reads see the write.
 func TestEmptyAnswersAreStamped(t *testing.T) {
 	t.Parallel()
-	a := &API{cfg: Config{Store: state.New()}}
+	a := &API{cfg: Config{Store: state.New(), Cluster: singleMember()}}
 	w := httptest.NewRecorder()
 	a.withIndexHeaders(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, httptest.NewRequest("POST", "/", nil))
 	if got := w.Header().Get(headerIndex); got != "0.0" {

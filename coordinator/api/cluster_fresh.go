@@ -75,7 +75,7 @@ func (a *API) catchUp(ctx context.Context, seen seenIndex) error {
 		if have.epoch > seen.epoch || have.epoch == seen.epoch && have.index >= seen.index {
 			return nil
 		}
-		if have.epoch == seen.epoch && a.cfg.Cluster.Applied != nil {
+		if have.epoch == seen.epoch {
 			if err := a.cfg.Cluster.Applied(ctx, seen.index); err != nil {
 				return lagError(have, seen)
 			}
@@ -127,7 +127,7 @@ func (a *API) awaitSeen(r *http.Request) error {
 }
 
 func (a *API) awaitLeaderState(r *http.Request) error {
-	if a.cfg.Cluster.CatchUp == nil || !catchesUp(r) {
+	if !catchesUp(r) {
 		return nil
 	}
 	timeout := freshTimeout
@@ -191,7 +191,7 @@ func (w *stampWriter) stamp() {
 	}
 	h.Set(headerIndex, w.api.position().String())
 	c := w.api.cfg.Cluster
-	if c.Leads == nil || c.Leads() {
+	if c.Leads() {
 		return
 	}
 	if heard := c.HeardLeader(); !heard.IsZero() {

@@ -30,7 +30,7 @@ func (g staleGuard) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 		c, h := g.a.cfg.Cluster, req.Header()
 		plainRead := isRead(req.Spec().Procedure) && h.Get(headerFresh) == "" && h.Get(headerSeen) == ""
-		if c.Verify == nil || h.Get("Authorization") == "" || plainRead {
+		if h.Get("Authorization") == "" || plainRead {
 			return next(ctx, req)
 		}
 		led := c.Leads()
@@ -75,7 +75,7 @@ func (a *API) awaitCredential(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := a.cfg.Cluster
 		_, secret, given := strings.Cut(r.Header.Get("Authorization"), " ")
-		if given && c.CatchUp != nil && !c.Leads() && !catchesUp(r) {
+		if given && !c.Leads() && !catchesUp(r) {
 			v, hash := a.cfg.Store.View(), id.Hash(strings.TrimSpace(secret))
 			if v.TokenByHash(hash) == nil && v.Session(hash, time.Now()) == nil {
 				ctx, cancel := context.WithTimeout(r.Context(), verifyTimeout)

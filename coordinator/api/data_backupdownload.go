@@ -8,7 +8,6 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/data/backups"
 	"github.com/slipway-ci/slipway/coordinator/state"
-	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -24,10 +23,6 @@ func (b backupService) DownloadBackup(
 	if err != nil {
 		return err
 	}
-	vault, ok := b.a.cfg.Vault.(backups.Vault)
-	if !ok || b.a.cfg.Backups == nil {
-		return ci.Errorf(ci.Unsupported, "this coordinator cannot read backups")
-	}
 	if err := b.a.propose(ctx, "", &state.RecordBackupDownload{ID: t.ID}); err != nil {
 		return err
 	}
@@ -37,7 +32,7 @@ func (b backupService) DownloadBackup(
 		}
 		return stream.Send(&pb.DownloadBackupResponse{Data: data})
 	}), backupChunk)
-	if err := backups.Read(ctx, vault, b.a.cfg.Backups, logpath.Backups(b.a.cfg.Root), t, out); err != nil {
+	if err := backups.Read(ctx, b.a.cfg.Vault, b.a.cfg.Backups, logpath.Backups(b.a.cfg.Root), t, out); err != nil {
 		return err
 	}
 	return out.Flush()

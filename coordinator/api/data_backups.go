@@ -128,27 +128,15 @@ func (b backupService) StartBackup(ctx context.Context, req *pb.StartBackupReque
 	if err != nil {
 		return nil, err
 	}
-	vault, err := b.sealer()
-	if err != nil {
-		return nil, err
-	}
 	if err := b.a.claimKey(ctx, tenant, keysOfData); err != nil {
 		return nil, err
 	}
 	op := &state.StartBackup{ID: transferID("backup", ref, tenant, req.GetIdempotencyKey()), Volume: ref}
-	if op.Identity, err = backups.NewKey(ctx, vault, tenant, op.ID); err != nil {
+	if op.Identity, err = backups.NewKey(ctx, b.a.cfg.Vault, tenant, op.ID); err != nil {
 		return nil, err
 	}
 	started, err := b.start(ctx, op, op.ID)
 	return &pb.StartBackupResponse{Backup: started}, err
-}
-
-func (b backupService) sealer() (backups.Sealer, error) {
-	vault, ok := b.a.cfg.Vault.(backups.Sealer)
-	if !ok {
-		return nil, ci.Errorf(ci.Unsupported, "this coordinator cannot encrypt backups")
-	}
-	return vault, nil
 }
 
 func (b backupService) start(ctx context.Context, op state.Op, transfer string) (*pb.Backup, error) {

@@ -89,13 +89,9 @@ func (b backupService) MoveService(ctx context.Context, req *pb.MoveServiceReque
 	if err != nil {
 		return nil, err
 	}
-	vault, err := b.sealer()
-	if err != nil {
-		return nil, err
-	}
 	res := &pb.MoveServiceResponse{}
 	for _, op := range ops {
-		op.Identity, err = backups.NewKey(ctx, vault, s.Tenant, op.ID)
+		op.Identity, err = backups.NewKey(ctx, b.a.cfg.Vault, s.Tenant, op.ID)
 		if err != nil {
 			return nil, err
 		}
@@ -158,10 +154,6 @@ func (b backupService) RotateDatabasePassword(
 	if err := v.CheckRestart(s); err != nil && b.a.cfg.Caller(ctx).roleIn(s.Tenant) != ci.RoleAdmin {
 		return nil, err
 	}
-	vault, err := b.sealer()
-	if err != nil {
-		return nil, err
-	}
 	if err := b.a.claimKey(ctx, s.Tenant, keysOfData); err != nil {
 		return nil, err
 	}
@@ -169,7 +161,7 @@ func (b backupService) RotateDatabasePassword(
 	op := &state.RotateDatabasePassword{ID: transferID("password", service.VolumeRef{Key: key}, s.Tenant, req.GetIdempotencyKey()), Key: key}
 	op.Live = true
 	database := cmp.Or(state.DataOf(v).Database(key), &state.Database{Key: key}) // the op refuses an unknown one
-	op.Password, err = vault.Seal(ctx, s.Tenant, database.PasswordPurpose(), []byte(rand.Text()))
+	op.Password, err = b.a.cfg.Vault.Seal(ctx, s.Tenant, database.PasswordPurpose(), []byte(rand.Text()))
 	if err != nil {
 		return nil, err
 	}

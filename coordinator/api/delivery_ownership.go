@@ -72,9 +72,6 @@ func (s ownershipService) AssignTag(ctx context.Context, req *pb.AssignTagReques
 	if link == nil {
 		return nil, ci.FieldErrorf(ci.Invalid, "repo", "name the linked repository that the tag belongs to; `slipway repo ls` lists them")
 	}
-	if s.a.cfg.Images == nil {
-		return nil, ci.Errorf(ci.Unsupported, "this cluster has no registry")
-	}
 	tag, err := s.a.cfg.Images.TagName(tenant.ID, req.GetTag())
 	if err != nil {
 		return nil, err

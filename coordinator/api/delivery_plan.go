@@ -86,12 +86,8 @@ func (a *API) newPlanner(who Caller) *planner {
 	cfg.Images = a.cfg.Images // only for the default quota
 	cfg.Joins = a.cfg.Joins   // only the copy knows the token, so it admits no node
 	cfg.Vault = draftingVault{live: a.cfg.Vault, trial: p.trial}
-	if a.cfg.Scaling != nil {
-		cfg.Scaling = offlineScaling{a.cfg.Scaling}
-	}
-	if a.cfg.AWSAccounts != nil {
-		cfg.AWSAccounts = offlineAccounts{a.cfg.AWSAccounts}
-	}
+	cfg.Scaling = offlineScaling{a.cfg.Scaling}
+	cfg.AWSAccounts = offlineAccounts{a.cfg.AWSAccounts}
 	return p
 }
 
@@ -159,7 +155,7 @@ func (p *planner) handlerOf(change *pb.PlannedChange) func(context.Context) erro
 	case *pb.PlannedChange_RemoveSecret:
 		return bindRequest(secretService{a}.RemoveSecret, c.RemoveSecret)
 	case *pb.PlannedChange_SetActionsSettings:
-		return bindRequest(actionsService{a}.SetActionsSettings, c.SetActionsSettings)
+		return func(ctx context.Context) error { return p.setActionsSettings(ctx, c.SetActionsSettings) }
 	case *pb.PlannedChange_CreateJoinToken:
 		return bindRequest(a.CreateJoinToken, c.CreateJoinToken)
 	}
@@ -201,14 +197,11 @@ func (p *planner) deleteTenant(ctx context.Context, req *pb.DeleteTenantRequest)
 	if slices.ContainsFunc(dependents, func(d state.Dependent) bool { return d.Effect == state.EffectBlocks }) {
 		return nil
 	}
-	_, err = removalService{p.copy}.DeleteTenant(ctx, req)
+	_, _, err = removalService{p.copy}.deleteTenant(ctx, req)
 	return err
 }
 
 func (p *planner) linkRepo(ctx context.Context, req *pb.LinkRepoRequest) error {
-	if p.live.cfg.Links == nil {
-		return ci.Errorf(ci.Unsupported, "this server does not link repositories")
-	}
 	link, err := repoService{p.copy}.linkRequest(ctx, req)
 	if err != nil {
 		return err
@@ -218,6 +211,14 @@ func (p *planner) linkRepo(ctx context.Context, req *pb.LinkRepoRequest) error {
 		return err
 	}
 	return p.copy.propose(ctx, "", &state.LinkRepo{Repo: *draft})
+}
+
+func (p *planner) setActionsSettings(ctx context.Context, req *pb.SetActionsSettingsRequest) error {
+	if req.GetToken() != "" || req.GetPublicToken() != "" {
+		return ci.Errorf(ci.Unsupported, "a plan cannot include tokens")
+	}
+	_, err := actionsService{p.copy}.SetActionsSettings(ctx, req)
+	return err
 }
 
 func (p *planner) applyPolicy(ctx context.Context, req *pb.ApplyPolicyRequest) error {

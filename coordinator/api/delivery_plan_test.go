@@ -20,7 +20,7 @@ import (
 const planMethod = "PlanService/PlanChanges"
 
 // forbiddenOutside fails every check that leaves the coordinator.
-type forbiddenOutside struct{ Scaling }
+type forbiddenOutside struct{ noDrivers }
 
 func (forbiddenOutside) Region() string { return "eu-west-1" }
 
@@ -31,6 +31,8 @@ func (forbiddenOutside) CheckAccount(context.Context, string, service.AWSAccount
 func (forbiddenOutside) CheckDriver(context.Context, *scale.Group) error {
 	return errors.New("the plan has run a driver")
 }
+
+func (forbiddenOutside) CheckProgram(string) error { return nil }
 
 type planJoins struct{ Joins }
 
@@ -222,7 +224,6 @@ func TestPlanAssumesOnlyTheRemovalOfGroupsAndEnvironments(t *testing.T) {
 func TestViewerOfAllTenantsSeesOnlyTheSettingsOfADriver(t *testing.T) {
 	t.Parallel()
 	b := planFixture(t)
-	b.api.cfg.Scaling = nil
 	b.do(&state.PutScaleGroup{Pool: "default", Group: "g", Spec: secretGroup(t)})
 	b.do(&state.ChangeScaledHosts{Group: "default/g", Changes: []scale.Change{{Action: scale.Attach, Host: "h1", Machine: "i-hidden"}}})
 	b.do(&state.ReportScaleDriver{Group: "default/g", Error: "hidden error"})

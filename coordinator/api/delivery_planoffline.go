@@ -20,20 +20,14 @@ type offlineAccounts struct{ AWSAccounts }
 func (offlineAccounts) CheckAccount(context.Context, string, service.AWSAccount) error { return nil }
 
 // offlineScaling runs no driver.
-type offlineScaling struct{ live Scaling }
-
-// programChecker is separate from Scaling, whose method set is part of the released API.
-type programChecker interface {
-	CheckProgram(name string) error
-}
+type offlineScaling struct{ Scaling }
 
 // CheckDriver only checks that a driver's program exists.
 func (s offlineScaling) CheckDriver(_ context.Context, g *scale.Group) error {
-	programs, ok := s.live.(programChecker)
-	if !ok || g.Kind() != scale.Program {
+	if g.Kind() != scale.Program {
 		return nil
 	}
-	return programs.CheckProgram(g.Command)
+	return s.CheckProgram(g.Command)
 }
 
 // Forecast returns none, because the scheduler does not know the copy.
@@ -46,21 +40,12 @@ type draftingVault struct {
 	trial *preview.Copy
 }
 
-// secretDrafter is separate from Vault, whose method set is part of the released API.
-type secretDrafter interface {
-	Draft(ctx context.Context, in ci.SecretInput) (*state.SetSecret, error)
-}
-
 // Set always adds a version, so that a caller cannot test a guess of the current value.
 func (v draftingVault) Set(ctx context.Context, by ci.Actor, in ci.SecretInput) (ci.SecretID, error) {
-	drafter, ok := v.live.(secretDrafter)
-	if !ok {
-		return ci.SecretID{}, ci.Errorf(ci.Unsupported, "this server cannot plan secrets")
-	}
 	if in.Git != nil || in.Registry != nil {
 		return ci.SecretID{}, ci.Errorf(ci.Invalid, "a plan cannot include credentials")
 	}
-	op, err := drafter.Draft(ctx, in)
+	op, err := v.live.Draft(ctx, in)
 	if err != nil {
 		return ci.SecretID{}, err
 	}

@@ -17,23 +17,14 @@ import (
 // previewService serves PreviewService.
 type previewService struct{ a *API }
 
-// methodAuthorizer is the part of Config.Auth that checks a caller against the permission of another method.
-type methodAuthorizer interface {
-	Authorize(ctx context.Context, method string) (context.Context, error)
-}
-
 // PreviewChange runs a request's own handler on a copy of the state, so that both have the same checks.
 func (s previewService) PreviewChange(ctx context.Context, req *pb.PreviewChangeRequest) (*pb.PreviewChangeResponse, error) {
-	guard, ok := s.a.cfg.Auth.(methodAuthorizer)
-	if !ok {
-		return nil, ci.Errorf(ci.Unsupported, "this server cannot authorize previews")
-	}
 	trial := s.a.copyState()
 	method, handle := s.a.onCopy(trial).handlerOf(req)
 	if handle == nil {
 		return nil, ci.FieldErrorf(ci.Invalid, "change", "the request has no change that this coordinator can preview; set one, such as remove_policy")
 	}
-	authorized, err := guard.Authorize(ctx, method)
+	authorized, err := s.a.cfg.Auth.Authorize(ctx, method)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +41,8 @@ func (a *API) copyState() *preview.Copy {
 	return preview.NewCopy(a.cfg.Store.View(), cfg)
 }
 
-// onCopy returns an API whose handlers change only the copy. It gets no dependency that can write elsewhere.
+// onCopy returns an API whose handlers change only the copy. It gets no dependency that can write elsewhere,
+// so it serves only the handlers that previews and plans name.
 func (a *API) onCopy(trial *preview.Copy) *API {
 	return &API{cfg: Config{
 		Store: trial, Proposer: trial, Pipelines: trial.Pipelines, Vault: discardingVault{},
@@ -64,6 +56,11 @@ type discardingVault struct{ Vault }
 // Seal drops the value.
 func (discardingVault) Seal(context.Context, ci.TenantID, string, []byte) (ci.Sealed, error) {
 	return ci.Sealed{}, nil
+}
+
+// Open decrypts nothing, so that a caller cannot test a guess of a stored value.
+func (discardingVault) Open(context.Context, ci.TenantID, string, ci.Sealed) ([]byte, error) {
+	return nil, ci.Errorf(ci.Unsupported, "a preview cannot decrypt stored values")
 }
 
 // handlerOf returns the method of a change and a call of its handler, which is nil for an unknown change.

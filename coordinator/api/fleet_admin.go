@@ -21,15 +21,11 @@ func (a *API) GetInfo(ctx context.Context, _ *pb.GetInfoRequest) (*pb.GetInfoRes
 	v := a.cfg.Store.View()
 	who := a.cfg.Caller(ctx)
 	leader, _ := a.cfg.Leader()
-	var members []string
-	if a.cfg.Members != nil {
-		members = a.cfg.Members()
-	}
 	return &pb.GetInfoResponse{
 		Version: version.Version, Cluster: v.Cluster().ID,
 		User: who.Actor.Name, Role: string(who.Role), Tenant: string(who.Tenant),
 		Leader: leader, Index: strconv.FormatUint(v.Index(), 10),
-		Bucket: a.cfg.Root, S3Endpoint: a.cfg.Info.S3Endpoint, Registry: a.cfg.Info.Registry, Node: a.cfg.Info.Node, Members: members,
+		Bucket: a.cfg.Root, S3Endpoint: a.cfg.Info.S3Endpoint, Registry: a.cfg.Info.Registry, Node: a.cfg.Info.Node, Members: a.cfg.Members(),
 	}, nil
 }
 
@@ -54,7 +50,7 @@ func (a *API) GetAgent(ctx context.Context, req *pb.GetAgentRequest) (*pb.GetAge
 		return nil, err
 	}
 	res := &pb.GetAgentResponse{Agent: a.history.of(v).describeAgent(v, who, ag)}
-	if ag.Drain != nil && res.GetAgent().GetRunning() == 0 && a.cfg.Orders != nil {
+	if ag.Drain != nil && res.GetAgent().GetRunning() == 0 {
 		res.UploadingCaches = cachetransfer.HandOver(ctx, a.cfg.Orders, ag) != nil // the drain has started the uploads
 	}
 	return res, nil

@@ -115,9 +115,6 @@ func absentAgent(v *state.View, at *ci.Attempt) []string {
 
 // bucketWarnings reports an outage of the bucket. Only operators see the cause.
 func (a *API) bucketWarnings(ctx context.Context) []string {
-	if a.cfg.BucketProblem == nil {
-		return nil
-	}
 	err := a.cfg.BucketProblem()
 	if err == nil {
 		return nil

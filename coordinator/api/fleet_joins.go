@@ -37,9 +37,6 @@ func (a *API) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReques
 	if !a.cfg.Caller(ctx).managesAnyPool(a.cfg.Store.View()) {
 		return nil, errNotOwnPool
 	}
-	if a.cfg.Joins == nil {
-		return nil, ci.Errorf(ci.Unsupported, "this server does not accept joining nodes")
-	}
 	t := ci.JoinToken{
 		ID: ci.TokenID(id.New()), Role: ci.NodeRole(req.GetRole()), Uses: int(req.GetUses()),
 		Pool: req.GetPool(), Tags: req.GetTags(), Note: strings.TrimSpace(req.GetNote()), Owner: a.cfg.Caller(ctx).owner(),

@@ -19,6 +19,8 @@ import (
 type Scaling interface {
 	// CheckDriver returns an error if a group's driver cannot work. It changes nothing.
 	CheckDriver(context.Context, *scale.Group) error
+	// CheckProgram returns an error if a driver's program does not exist. It does not run the program.
+	CheckProgram(name string) error
 	Forecast(*state.View) (scale.Forecast, bool)
 }
 
@@ -29,9 +31,6 @@ func (s fleetService) ScalePool(ctx context.Context, req *pb.ScalePoolRequest) (
 	_, err := s.findPool(ctx, req.GetPool())
 	if err != nil {
 		return nil, err
-	}
-	if s.a.cfg.Scaling == nil {
-		return nil, ci.Errorf(ci.Unsupported, "this server does not scale pools")
 	}
 	g := &scale.Group{Pool: req.GetPool(), Name: cmp.Or(req.GetGroup(), scale.DefaultGroup)}
 	if req.GetSettings().GetCommand()+req.GetSettings().GetAsg() == "" {
@@ -199,7 +198,7 @@ func (c Caller) seesPool(p *ci.Pool) bool { return p != nil && (p.Shared || c.se
 
 func (s fleetService) scalingView(ctx context.Context) scalingView {
 	view := newScalingView(s.a.cfg.Store.View(), s.a.cfg.Caller(ctx))
-	if s.a.cfg.Scaling != nil && len(view.Groups()) > 0 {
+	if len(view.Groups()) > 0 {
 		view.forecast, _ = s.a.cfg.Scaling.Forecast(view.v) // empty in the first moment of a term
 	}
 	return view

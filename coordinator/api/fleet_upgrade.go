@@ -72,9 +72,6 @@ func (a *API) upgradeBinaries(ctx context.Context, sums []string) (all []ci.Bina
 		if !sha256Form.MatchString(sum) {
 			return nil, ci.FieldErrorf(ci.Invalid, "binaries", "%.80q is not a sha256 in hex", sum)
 		}
-		if a.cfg.Binaries == nil {
-			return nil, ci.Errorf(ci.Unsupported, "this coordinator cannot store binaries")
-		}
 		b, err := store.Import(ctx, logpath.Source(a.cfg.Root, ci.DefaultTenant, sum), sum)
 		if err != nil {
 			return nil, err

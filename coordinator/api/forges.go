@@ -70,9 +70,6 @@ func (s forgeService) message(f *ci.Forge) *pb.Forge {
 // withWebhooks routes deliveries past the API's token check and size limit: they carry
 // a signature, and have a limit of their own.
 func (a *API) withWebhooks(next http.Handler) http.Handler {
-	if a.cfg.Webhooks == nil {
-		return next
-	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, links.HookPath) {
 			a.cfg.Webhooks.ServeHTTP(w, r)

@@ -103,7 +103,7 @@ func (s deployService) release(ctx context.Context, v *state.View, req *pb.Deplo
 	}
 	image := req.GetImage()
 	// The dev registry's address stays, because workflows pass it to the host's engine.
-	if s.a.cfg.Images != nil && !strings.HasPrefix(image, s.a.cfg.Info.Registry+"/") {
+	if !strings.HasPrefix(image, s.a.cfg.Info.Registry+"/") {
 		image = s.a.cfg.Images.Canonical(tenant.ID, image)
 	}
 	r, err := pipeline.NewRelease(v, tenant.ID, file, image, req.GetIdempotencyKey())

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/slipway-ci/slipway/coordinator/base/reseal"
 	"github.com/slipway-ci/slipway/coordinator/hosting/configdiff"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/lazyregexp"
@@ -20,12 +21,6 @@ import (
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
-
-// sealer encrypts the private keys of certificates. It is separate from Vault, whose
-// method set is part of the released API.
-type sealer interface {
-	Seal(ctx context.Context, tenant ci.TenantID, purpose string, plaintext []byte) (ci.Sealed, error)
-}
 
 // environmentService serves EnvironmentService.
 type environmentService struct{ a *API }
@@ -192,14 +187,10 @@ func (s environmentService) certificate(ctx context.Context, environment, chain,
 	for _, der := range pair.Certificate { // the file may also hold the key, which must not be stored in plain text
 		c.Chain += string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 	}
-	vault, ok := s.a.cfg.Vault.(sealer)
-	if !ok {
-		return nil, ci.Errorf(ci.Unsupported, "this server cannot store private keys")
-	}
-	c.Key, err = vault.Seal(ctx, "", service.CertificatePurpose(environment), []byte(key))
+	c.Key, err = s.a.cfg.Vault.Seal(ctx, "", service.CertificatePurpose(environment), []byte(key))
 	old := s.a.cfg.Store.View().Environment(environment)
 	if err == nil && old != nil && old.Certificate != nil {
-		s.a.keepSealed(ctx, "", service.CertificatePurpose(environment), &old.Certificate.Key, &c.Key)
+		reseal.Keep(ctx, s.a.cfg.Vault, "", service.CertificatePurpose(environment), &old.Certificate.Key, &c.Key)
 	}
 	return c, err
 }

@@ -51,9 +51,6 @@ func (s releaseService) DeleteReleases(ctx context.Context, req *pb.DeleteReleas
 	if err != nil {
 		return nil, err
 	}
-	if s.a.cfg.Images == nil {
-		return res, nil
-	}
 	freed, err := s.a.cfg.Images.FreeReleased(ctx, v.Tenant(tenant), s.a.cfg.Caller(ctx).Actor, selected)
 	if err != nil {
 		return nil, fmt.Errorf("the releases are deleted, but their images are not; run `slipway image gc`: %w", err)

@@ -138,34 +138,40 @@ func (s removalService) GetTenantRemovalPlan(ctx context.Context, req *pb.GetTen
 
 // DeleteTenant deletes a tenant, and returns what that has affected.
 func (s removalService) DeleteTenant(ctx context.Context, req *pb.DeleteTenantRequest) (*pb.RemovalPlan, error) {
+	plan, unlinked, err := s.deleteTenant(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	plan.Dependents = append(plan.Dependents, s.removeWebhooks(ctx, unlinked)...)
+	return plan, nil
+}
+
+// deleteTenant changes only the state. It also returns the tenant's former links.
+func (s removalService) deleteTenant(ctx context.Context, req *pb.DeleteTenantRequest) (*pb.RemovalPlan, []*ci.Repo, error) {
 	tenant := ci.TenantID(req.GetTenant())
 	note, err := reason(req.GetReason())
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if state.TenantDeleted(s.a.cfg.Store.View(), tenant) {
-		return &pb.RemovalPlan{Name: req.GetTenant()}, nil
+		return &pb.RemovalPlan{Name: req.GetTenant()}, nil, nil
 	}
 	plan, err := s.GetTenantRemovalPlan(ctx, &pb.GetTenantRemovalPlanRequest{Tenant: req.GetTenant()})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if req.GetConfirm() != req.GetTenant() {
-		return nil, ci.FieldErrorf(ci.Invalid, "confirm", "deleting a tenant destroys its secrets and settings; confirm it with %s", tenant)
+		return nil, nil, ci.FieldErrorf(ci.Invalid, "confirm", "deleting a tenant destroys its secrets and settings; confirm it with %s", tenant)
 	}
 	repos := s.a.cfg.Store.View().ReposOf(tenant)
 	if err := s.a.propose(ctx, "", &state.DeleteTenant{Tenant: tenant, Note: note}); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	plan.Dependents = append(plan.Dependents, s.removeWebhooks(ctx, repos)...)
-	return plan, nil
+	return plan, repos, nil
 }
 
 // removeWebhooks removes the webhooks of former links from their forges, and returns those that remain.
 func (s removalService) removeWebhooks(ctx context.Context, repos []*ci.Repo) (remaining []*pb.Dependent) {
-	if s.a.cfg.Links == nil {
-		return nil
-	}
 	for _, r := range repos {
 		warning := s.a.cfg.Links.RemoveWebhook(ctx, r)
 		if warning != "" {

@@ -170,7 +170,7 @@ func TestServicePollReturnsAtAChange(t *testing.T) {
 }
 
 // sealingVault seals by discarding the plaintext.
-type sealingVault struct{ Vault }
+type sealingVault struct{ keylessVault }
 
 func (sealingVault) Seal(context.Context, ci.TenantID, string, []byte) (ci.Sealed, error) {
 	return ci.Sealed{Key: "k"}, nil

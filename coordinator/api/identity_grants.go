@@ -45,9 +45,6 @@ func (a *API) securityWarnings() (warnings []string) {
 	for _, e := range a.cfg.Store.View().Environments() {
 		warnings = append(warnings, productionWarnings(e)...)
 	}
-	if a.cfg.Vault == nil {
-		return warnings
-	}
 	for _, key := range a.cfg.Vault.MissingKeys() {
 		warnings = append(warnings, fmt.Sprintf("coordinator %s lacks the wrapping key %s and cannot decrypt the secrets under it: restore secrets_key_file from its backup", a.cfg.Info.Node, key))
 	}

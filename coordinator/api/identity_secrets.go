@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/slipway-ci/slipway/coordinator/data/backups"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/wire"
@@ -14,9 +15,12 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
-// Vault encrypts and stores secrets.
+// Vault stores secrets, and encrypts other credentials and keys.
 type Vault interface {
+	backups.Vault
 	Set(ctx context.Context, by ci.Actor, in ci.SecretInput) (ci.SecretID, error)
+	// Draft validates a secret, and returns the op that would store it, without its value.
+	Draft(ctx context.Context, in ci.SecretInput) (*state.SetSecret, error)
 	Rotate(ctx context.Context, by ci.Actor) (ci.KeyRotation, error)
 	// MissingKeys returns the wrapping keys that this coordinator lacks.
 	MissingKeys() []string

@@ -32,14 +32,6 @@ type SignIn interface {
 	Prepare(ctx context.Context, p *ci.Provider, clientSecret string) error
 }
 
-// withSignIn puts the sign-in endpoints and session cookies in front of the API.
-func (a *API) withSignIn(next http.Handler) http.Handler {
-	if a.cfg.SignIn == nil {
-		return next
-	}
-	return a.cfg.SignIn.Wrap(next)
-}
-
 // mountSignIn mounts the services for users and self-service.
 func (a *API) mountSignIn(mux *serviceMux, opts []connect.HandlerOption) {
 	mux.mount(slipwayv1connect.NewMemberServiceHandler(memberService{a}, opts...))
@@ -47,12 +39,10 @@ func (a *API) mountSignIn(mux *serviceMux, opts []connect.HandlerOption) {
 	mux.mount(slipwayv1connect.NewDomainServiceHandler(domainService{a}, opts...))
 	mux.mount(slipwayv1connect.NewCertificateServiceHandler(certificateService{a}, opts...))
 	a.mountSetup(mux, opts)
-	if a.cfg.SignIn != nil {
-		mux.mount(slipwayv1connect.NewSessionServiceHandler(sessionService{a}, opts...))
-		mux.mount(slipwayv1connect.NewPersonalTokenServiceHandler(personalTokenService{a}, opts...))
-		mux.mount(slipwayv1connect.NewUserServiceHandler(userService{a}, opts...))
-		mux.mount(slipwayv1connect.NewProviderServiceHandler(providerService{a}, opts...))
-	}
+	mux.mount(slipwayv1connect.NewSessionServiceHandler(sessionService{a}, opts...))
+	mux.mount(slipwayv1connect.NewPersonalTokenServiceHandler(personalTokenService{a}, opts...))
+	mux.mount(slipwayv1connect.NewUserServiceHandler(userService{a}, opts...))
+	mux.mount(slipwayv1connect.NewProviderServiceHandler(providerService{a}, opts...))
 }
 
 // approvalTTL is how long the CLI has to redeem an approved login.

@@ -50,11 +50,9 @@ func (s certificateService) SetAcme(ctx context.Context, req *pb.SetAcmeRequest)
 	}
 	r := certificates.Registration{EABKeyID: req.GetEabKeyId(), EABKey: req.GetEabHmacKey(), AgreeToTerms: req.GetAgreeToTerms()}
 	if old == nil || req.Directory != nil || req.CaPem != nil || req.Email != nil || req.GetProfile() != "" || r != (certificates.Registration{}) {
-		vault, err := s.vault()
+		var err error
+		settings, err = certificates.Register(ctx, s.a.cfg.Vault, old, *settings, r)
 		if err != nil {
-			return nil, err
-		}
-		if settings, err = certificates.Register(ctx, vault, old, *settings, r); err != nil {
 			return nil, err
 		}
 	}

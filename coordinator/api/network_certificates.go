@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/slipway-ci/slipway/coordinator/base/reseal"
 	"github.com/slipway-ci/slipway/coordinator/network/certificates"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -18,14 +19,6 @@ import (
 
 // certificateService serves CertificateService.
 type certificateService struct{ a *API }
-
-func (s certificateService) vault() (certificates.Vault, error) {
-	vault, ok := s.a.cfg.Vault.(certificates.Vault)
-	if !ok {
-		return nil, ci.Errorf(ci.Unsupported, "this server cannot store private keys")
-	}
-	return vault, nil
-}
 
 // ListCertificates lists the public names and certificates of a tenant.
 func (s certificateService) ListCertificates(ctx context.Context, req *pb.ListCertificatesRequest) (*pb.ListCertificatesResponse, error) {
@@ -132,17 +125,13 @@ func (s certificateService) UploadCertificate(
 	if err != nil {
 		return nil, err
 	}
-	vault, err := s.vault()
-	if err != nil {
-		return nil, err
-	}
 	op := &state.UploadCertificate{ID: state.CertificateID{Tenant: t.ID, Environment: env.Name, Name: upload.Name(), Uploaded: true}}
-	if op.Pair, err = upload.Seal(ctx, vault, op.ID); err != nil {
+	if op.Pair, err = upload.Seal(ctx, s.a.cfg.Vault, op.ID); err != nil {
 		return nil, err
 	}
 	old := state.HTTPSOf(s.a.cfg.Store.View()).Certificate(op.ID)
 	if old != nil {
-		s.a.keepSealed(ctx, t.ID, op.ID.Purpose(), &old.Pair.Key, &op.Pair.Key)
+		reseal.Keep(ctx, s.a.cfg.Vault, t.ID, op.ID.Purpose(), &old.Pair.Key, &op.Pair.Key)
 	}
 	changed, err := s.a.save(ctx, op)
 	if err != nil {

@@ -28,13 +28,9 @@ type setupService struct{ a *API }
 
 // mountSetup mounts the services of setup.proto.
 func (a *API) mountSetup(mux *serviceMux, opts []connect.HandlerOption) {
-	if a.cfg.SignIn != nil {
-		mux.mount(slipwayv1connect.NewInvitationServiceHandler(invitationService{a}, opts...))
-	}
-	if a.cfg.Links != nil {
-		mux.mount(slipwayv1connect.NewSetupServiceHandler(setupService{a}, opts...))
-		mux.mount(slipwayv1connect.NewNewServiceServiceHandler(newServiceService{a}, opts...))
-	}
+	mux.mount(slipwayv1connect.NewInvitationServiceHandler(invitationService{a}, opts...))
+	mux.mount(slipwayv1connect.NewSetupServiceHandler(setupService{a}, opts...))
+	mux.mount(slipwayv1connect.NewNewServiceServiceHandler(newServiceService{a}, opts...))
 }
 
 // GetSetup returns the first-run checklist.

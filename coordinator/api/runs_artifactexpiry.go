@@ -40,9 +40,6 @@ func (a *API) setExpiry(ctx context.Context, r *ci.Run, all []storedArtifact) er
 		}
 		g.Go(func() error {
 			m, err := a.manifest(gctx, r, step, at)
-			if ci.KindOf(err) == ci.NotFound { // an older agent wrote none, and its files do not expire
-				return nil
-			}
 			if err != nil {
 				return err
 			}

@@ -20,11 +20,10 @@ func (a *API) artifactLinks(ctx context.Context, r *ci.Run, listed []storedArtif
 			count++
 		}
 		m, err := a.manifest(ctx, r, listed[0].step, listed[0].at)
-		if err == nil {
-			links = append(links, linksTo(m, listed[:count])...)
-		} else if ci.KindOf(err) != ci.NotFound { // an older agent wrote none
+		if err != nil {
 			return nil, err
 		}
+		links = append(links, linksTo(m, listed[:count])...)
 		listed = listed[count:]
 	}
 	return links, nil

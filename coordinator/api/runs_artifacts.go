@@ -31,14 +31,6 @@ const (
 	maxListedArtifacts = 2 * logpath.MaxArtifacts
 )
 
-// ArtifactLogs are Logs that also read artifact manifests. Without them the API knows neither
-// modes nor the files of a long list.
-type ArtifactLogs interface {
-	// Manifest returns ci.NotFound for an attempt without one.
-	Manifest(ctx context.Context, p logpath.Path, digest string) (*logpath.Manifest, error)
-	PresignArtifact(ctx context.Context, p logpath.Path, name string, ttl time.Duration) (string, error)
-}
-
 // storedArtifact is an artifact and the attempt that stored it.
 type storedArtifact struct {
 	step *ci.StepRun
@@ -101,12 +93,19 @@ func (a *API) artifacts(ctx context.Context, r *ci.Run, step string, number int)
 	return out, nil
 }
 
+// manifest returns the manifest of an attempt's artifacts. For a stored attempt that has none, it derives one
+// from the attempt's list: the files have no modes or links, do not expire, and count as unmasked.
 func (a *API) manifest(ctx context.Context, r *ci.Run, s *ci.StepRun, at *ci.Attempt) (*logpath.Manifest, error) {
-	logs, ok := a.cfg.Logs.(ArtifactLogs)
-	if !ok {
-		return nil, ci.Errorf(ci.NotFound, "this server reads no artifact manifests")
+	m, err := a.cfg.Logs.Manifest(ctx, a.path(r, s.ID, at), logpath.ArtifactDigest(at.Artifacts))
+	missing := err != nil && ci.KindOf(err) == ci.NotFound
+	if !missing || logpath.Summarized(at.Artifacts) { // a summary does not name the files
+		return m, err
 	}
-	return logs.Manifest(ctx, a.path(r, s.ID, at), logpath.ArtifactDigest(at.Artifacts))
+	m = &logpath.Manifest{}
+	for _, f := range at.Artifacts {
+		m.Files = append(m.Files, logpath.ManifestFile{Path: f.Path, Size: f.Size, SHA256: f.SHA256})
+	}
+	return m, nil
 }
 
 // hideReports marks the files that a viewer may not download: the unmasked reports of steps
@@ -123,12 +122,7 @@ func (a *API) hideReports(ctx context.Context, r *ci.Run, all []storedArtifact) 
 		}
 		seen[k.at] = true
 		m, err := a.manifest(ctx, r, k.step, k.at)
-		if ci.KindOf(err) == ci.NotFound { // of an older agent
-			m = &logpath.Manifest{}
-			for _, f := range k.at.Artifacts {
-				m.Files = append(m.Files, logpath.ManifestFile{Path: f.Path, SHA256: f.SHA256})
-			}
-		} else if err != nil {
+		if err != nil {
 			return err
 		}
 		maps.Copy(unmasked, results.Unmasked(def, m.Files))
@@ -139,20 +133,18 @@ func (a *API) hideReports(ctx context.Context, r *ci.Run, all []storedArtifact) 
 	return nil
 }
 
-// withMode renders an artifact for a download. Older agents recorded no modes.
+// withMode renders an artifact for a download.
 func (a *API) withMode(ctx context.Context, r *ci.Run, k storedArtifact, manifests map[*ci.Attempt]*logpath.Manifest) (*pb.Artifact, error) {
 	m, ok := manifests[k.at]
 	if !ok {
 		var err error
-		if m, err = a.manifest(ctx, r, k.step, k.at); err != nil && ci.KindOf(err) != ci.NotFound {
+		if m, err = a.manifest(ctx, r, k.step, k.at); err != nil {
 			return nil, err
 		}
 		manifests[k.at] = m
 	}
 	file := k.proto()
-	if m != nil {
-		file.Mode = uint32(m.Files[k.index].Mode.Perm())
-	}
+	file.Mode = uint32(m.Files[k.index].Mode.Perm())
 	return file, nil
 }
 
@@ -232,10 +224,6 @@ func (a *API) downloads(ctx context.Context, r *ci.Run, all []storedArtifact, of
 		}
 		first[k.file.Path] = k
 	}
-	presign := a.cfg.Logs.ArtifactURL
-	if logs, ok := a.cfg.Logs.(ArtifactLogs); ok {
-		presign = logs.PresignArtifact
-	}
 	res, manifests := &pb.ListArtifactsResponse{Total: int32(len(all))}, map[*ci.Attempt]*logpath.Manifest{}
 	var size int64
 	for _, k := range paging.Select(ctx, all[offset:], len(all), func(k storedArtifact) proto.Message { return k.proto() }) {
@@ -243,7 +231,7 @@ func (a *API) downloads(ctx context.Context, r *ci.Run, all []storedArtifact, of
 		if err != nil {
 			return nil, err
 		}
-		url, err := presign(ctx, a.path(r, k.step.ID, k.at), k.file.Path, artifactTTL)
+		url, err := a.cfg.Logs.PresignArtifact(ctx, a.path(r, k.step.ID, k.at), k.file.Path, artifactTTL)
 		if err != nil {
 			return nil, err
 		}

@@ -111,12 +111,9 @@ func (s badgeService) render(v *state.View, repo *ci.Repo, file string) *pb.Badg
 	if i < 0 {
 		return out
 	}
-	base := ""
-	if s.a.cfg.SignIn != nil {
-		base = s.a.cfg.SignIn.PublicURL()
-	}
 	out.Enabled, out.Path = true, badgePath+badges[i].ID+".svg"
 	out.Status, _ = badgeStatus(badges[i])
+	base := s.a.cfg.SignIn.PublicURL()
 	out.Url = base + out.GetPath()
 	filter := url.Values{
 		"repository": {ci.RepoName(ci.Source{Repo: repo.URL}, nil)}, "workflow": {out.GetWorkflow()}, "branch": {repo.DefaultBranch},

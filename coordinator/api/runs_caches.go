@@ -143,9 +143,6 @@ func (s *cacheSearch) listHost(ctx context.Context, ag *ci.Agent) *pb.CacheGap {
 func (s *cacheSearch) listBucket(ctx context.Context) *pb.CacheGap {
 	ctx, cancel := context.WithTimeout(ctx, cacheListWait*3)
 	defer cancel()
-	if s.a.cfg.Caches == nil {
-		return nil
-	}
 	prefix := logpath.Caches(s.a.cfg.Root, s.query.Tenant)
 	matches, err := s.matchingObjects(ctx, prefix)
 	if err != nil {

@@ -184,9 +184,6 @@ func (a *API) getStepFile(ctx context.Context, r *ci.Run, req *pb.GetArtifactReq
 
 // searchSteps collects what search finds in the chosen attempt of one step, or of all steps.
 func (a *API) searchSteps(ctx context.Context, r *ci.Run, step string, number int, search func(context.Context, string, *ci.Attempt) ([]stepFile, error)) ([]stepFile, error) {
-	if a.cfg.StepFiles == nil {
-		return nil, ci.Errorf(ci.Unsupported, "this server cannot read LOG_PATH")
-	}
 	steps := r.Steps
 	if step != "" {
 		s, err := findStep(r, step)

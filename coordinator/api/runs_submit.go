@@ -137,9 +137,6 @@ func (a *API) tenant(ctx context.Context, name string) (*ci.Tenant, error) {
 
 // reusable returns the reader of the reusable workflows that a file sent by a member calls.
 func (a *API) reusable(ctx context.Context, tenant ci.TenantID, include spec.IncludeFunc) actions.Reader {
-	if a.cfg.RemoteWorkflows == nil {
-		return nil
-	}
 	return actions.FromIncludes(include, a.cfg.RemoteWorkflows(ctx, tenant, ci.TrustMember, ""))
 }
 

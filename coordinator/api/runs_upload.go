@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -56,13 +55,9 @@ func (a *API) CreateUpload(ctx context.Context, req *pb.CreateUploadRequest) (*p
 // archiveIntact reports whether a stored archive has its checksum, which the store does not verify on upload.
 // An archive that cannot be read in time counts as damaged, because sending it again is always safe.
 func (a *API) archiveIntact(ctx context.Context, key, sum string) bool {
-	bucket, readable := a.cfg.Uploads.(objectstore.Bucket)
-	if !readable {
-		return true // only the size can be checked
-	}
 	ctx, cancel := context.WithTimeout(ctx, archiveCheckTimeout)
 	defer cancel()
-	content, err := bucket.Get(ctx, key, 0, -1)
+	content, err := a.cfg.Uploads.Get(ctx, key, 0, -1)
 	if err != nil {
 		return false
 	}

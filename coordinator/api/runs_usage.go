@@ -13,8 +13,6 @@ import (
 
 const defaultUsageRows, maxUsageRows = 100, 10_000
 
-var errNoUsage = ci.Errorf(ci.Unsupported, "this server keeps no usage history")
-
 // usageService serves UsageService.
 type usageService struct{ a *API }
 
@@ -35,9 +33,6 @@ func (s usageService) query(ctx context.Context, req usageRequest) (q usage.Quer
 			return q, 0, err
 		}
 		q.Visible = func(name ci.TenantID) bool { return name == t.ID }
-	}
-	if s.a.cfg.Usage == nil {
-		return q, 0, errNoUsage
 	}
 	limit, err = bounded(req.GetLimit(), defaultUsageRows, maxUsageRows)
 	return q, limit, err
@@ -111,9 +106,6 @@ func (s usageService) RankFlakyTests(ctx context.Context, req *pb.RankFlakyTests
 
 // RebuildUsage starts a rebuild once the request is in the audit log.
 func (s usageService) RebuildUsage(ctx context.Context, _ *pb.RebuildUsageRequest) (*pb.RebuildUsageResponse, error) {
-	if s.a.cfg.Usage == nil {
-		return nil, errNoUsage
-	}
 	err := s.a.propose(ctx, "", &state.RecordAccess{Action: "usage.rebuild"})
 	if err != nil {
 		return nil, err
@@ -123,9 +115,6 @@ func (s usageService) RebuildUsage(ctx context.Context, _ *pb.RebuildUsageReques
 
 // GetUsageRebuild returns the progress of this leader's latest rebuild.
 func (s usageService) GetUsageRebuild(context.Context, *pb.GetUsageRebuildRequest) (*pb.GetUsageRebuildResponse, error) {
-	if s.a.cfg.Usage == nil {
-		return nil, errNoUsage
-	}
 	return &pb.GetUsageRebuildResponse{Rebuild: usageRebuild(s.a.cfg.Usage.LastRebuild())}, nil
 }
 
