@@ -265,7 +265,7 @@ func (f *fakeAgent) upload(ctx context.Context, j *job, dir string) (ci.LogManif
 	var text []byte
 	var sum logpath.Sum
 	for _, r := range j.records {
-		text = logpath.AppendRecord(text, r)
+		text = new(logpath.Writer).Append(text, r)
 		sum.Add(r)
 	}
 	enc, err := zstd.NewWriter(nil)

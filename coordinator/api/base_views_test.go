@@ -36,7 +36,7 @@ func (b *fixture) runWithLog(lines ...string) string {
 	var text []byte
 	for i, line := range lines {
 		data, partial := strings.CutSuffix(line, `\`)
-		text = logpath.AppendRecord(text, logpath.Record{Time: time.Unix(int64(i), 0), Stream: logpath.Stdout, Data: []byte(data), Partial: partial})
+		text = new(logpath.Writer).Append(text, logpath.Record{Time: time.Unix(int64(i), 0), Stream: logpath.Stdout, Data: []byte(data), Partial: partial})
 	}
 	enc, err := zstd.NewWriter(nil)
 	if err != nil {

@@ -300,7 +300,7 @@ func (s promotionService) setBlock(ctx context.Context, req releaseRequest, unbl
 	if !unblock {
 		return r, s.a.propose(ctx, "", &state.BlockRelease{Release: r.ID, Reason: reason, Role: role})
 	}
-	// The state checks this too, but not while an older coordinator is a member.
+	// The state checks each block too, but a refusal must not leave only some of them lifted.
 	if err := v.CheckUnblock(r, role, time.Now()); err != nil {
 		return nil, err
 	}

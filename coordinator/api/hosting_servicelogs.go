@@ -162,8 +162,6 @@ func (l *serviceLogs) fetch(ctx context.Context, h *logHost, tail int) (res *ser
 			h.since = line.At
 		}
 	}
-	matches := l.query.Matcher() // an older agent applies no filter
-	res.Lines = slices.DeleteFunc(res.Lines, func(line service.LogLine) bool { return !matches(&line) })
 	return res, true
 }
 

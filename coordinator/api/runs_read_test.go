@@ -24,7 +24,7 @@ func (b *fixture) ship(run, step string, at *ci.Attempt, n int) {
 	path := logpath.New("s3://bucket/p/c1", ci.DefaultTenant, ci.RunID(run), step, at.Number, at.Fence)
 	var text []byte
 	for i := range n {
-		text = logpath.AppendRecord(text, logpath.Record{Time: time.Unix(int64(i), 0), Stream: logpath.Stderr, Data: fmt.Appendf(nil, "line %d", i), Partial: i == 0})
+		text = new(logpath.Writer).Append(text, logpath.Record{Time: time.Unix(int64(i), 0), Stream: logpath.Stderr, Data: fmt.Appendf(nil, "line %d", i), Partial: i == 0})
 	}
 	enc, err := zstd.NewWriter(nil)
 	if err != nil {

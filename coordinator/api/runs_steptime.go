@@ -19,7 +19,7 @@ const (
 	maxLongStepsNamed = 5
 )
 
-// stepTimeOf returns the limit that a request sets. An older client does not send one, and must not remove it.
+// stepTimeOf returns the limit that a request sets. A request without one keeps the current limit.
 func stepTimeOf(q *pb.Quota, current time.Duration) (time.Duration, error) {
 	if q == nil || q.MaxStepSeconds == nil {
 		return current, nil

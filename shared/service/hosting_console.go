@@ -43,10 +43,9 @@ type LogQuery struct {
 	Tail     int
 	Since    time.Time `json:",omitzero"` // exclusive
 	Follow   bool      `json:",omitempty"`
-	// Older agents ignore these filters.
-	Until   time.Time `json:",omitzero"`  // inclusive
-	Search  string    `json:",omitempty"` // a text that the line contains, in any case
-	Process string    `json:",omitempty"` // a process or job, or MainProcess
+	Until    time.Time `json:",omitzero"`  // inclusive
+	Search   string    `json:",omitempty"` // a text that the line contains, in any case
+	Process  string    `json:",omitempty"` // a process or job, or MainProcess
 	// Access selects the access log instead of the instances' output.
 	Access bool `json:",omitempty"`
 }

@@ -29,7 +29,7 @@ func TestServiceFileThatNamesAnActionsWorkflow(t *testing.T) {
 			t.Errorf("%s: got %v, want %q", keys, errs, want)
 		}
 	}
-	if _, _, err := Extend(w, "job", []byte("[]"), Options{}); ci.KindOf(err) != ci.Invalid {
+	if _, _, err := extend(w, "job", []byte("[]"), Options{}); ci.KindOf(err) != ci.Invalid {
 		t.Errorf("an upload: %v", err)
 	}
 }

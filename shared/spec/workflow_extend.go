@@ -12,14 +12,6 @@ import (
 
 var uploadKeys = keySet{what: "an upload", known: words(`defaults steps`)}
 
-// Extend returns w with the dynamic steps that its step uploader has sent, and
-// their ids. They wait for the uploader, and the steps that wait for the uploader
-// also wait for them. It returns w itself when w has this upload already.
-func Extend(w *ci.Workflow, uploader string, src []byte, opt Options) (*ci.Workflow, []string, error) {
-	e, err := ParseUpload(w, uploader, src, opt)
-	return e.Workflow, e.Added, err
-}
-
 // Extension is a workflow with the steps of one upload.
 type Extension struct {
 	Workflow *ci.Workflow
@@ -27,7 +19,8 @@ type Extension struct {
 	Warnings Problems
 }
 
-// ParseUpload is Extend, and also returns the warnings of a new upload.
+// ParseUpload returns w with the dynamic steps that its step uploader has sent. They wait for the uploader, and the
+// steps that wait for the uploader also wait for them. It returns w itself, without warnings, when w has this upload already.
 func ParseUpload(w *ci.Workflow, uploader string, src []byte, opt Options) (Extension, error) {
 	from := w.Step(uploader)
 	if from == nil {

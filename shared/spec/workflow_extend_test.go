@@ -25,7 +25,7 @@ steps:
 func TestExtend(t *testing.T) {
 	t.Parallel()
 	w, text := uploading(t), []byte("- run: a\n- {id: b, run: b, env: {S: '${{ params.suite }}'}}\n")
-	grown, added, err := Extend(w, "plan", text, Options{})
+	grown, added, err := extend(w, "plan", text, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,13 +39,13 @@ func TestExtend(t *testing.T) {
 	if len(w.Steps) != 3 || len(w.Steps[2].Needs) != 2 || w.Steps[1].Upload != nil {
 		t.Error("the stored workflow was modified")
 	}
-	if again, ids, err := Extend(grown, "plan", text, Options{}); again != grown || len(ids) != 2 || err != nil {
+	if again, ids, err := extend(grown, "plan", text, Options{}); again != grown || len(ids) != 2 || err != nil {
 		t.Errorf("the same upload again: %v, %v", ids, err)
 	}
-	if _, _, err := Extend(grown, "plan", []byte("- run: c"), Options{}); ci.KindOf(err) != ci.Conflict {
+	if _, _, err := extend(grown, "plan", []byte("- run: c"), Options{}); ci.KindOf(err) != ci.Conflict {
 		t.Errorf("another upload of the same step: %v", err)
 	}
-	if _, ids, err := Extend(w, "plan", []byte("steps: []"), Options{}); err != nil || len(ids) != 0 {
+	if _, ids, err := extend(w, "plan", []byte("steps: []"), Options{}); err != nil || len(ids) != 0 {
 		t.Errorf("an empty upload: %v, %v", ids, err)
 	}
 }
@@ -59,7 +59,7 @@ func TestExtendProblems(t *testing.T) {
 		"defaults: {timeout: 1m}":              "has no steps",
 		strings.Repeat("- run: x\n", MaxSteps): "more than 2000 steps",
 	} {
-		_, _, err := Extend(uploading(t), "plan", []byte(text), Options{File: "steps.yaml"})
+		_, _, err := extend(uploading(t), "plan", []byte(text), Options{File: "steps.yaml"})
 		if ci.KindOf(err) != ci.Invalid || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40q: got %v, want %q", text, err, want)
 		}
@@ -70,8 +70,13 @@ func FuzzExtend(f *testing.F) {
 	w := uploading(f)
 	f.Add("steps: [{run: x}, {block: true}]")
 	f.Fuzz(func(t *testing.T, text string) {
-		if _, _, err := Extend(w, "plan", []byte(text), Options{}); err != nil && strings.Contains(err.Error(), "runtime error") {
+		if _, _, err := extend(w, "plan", []byte(text), Options{}); err != nil && strings.Contains(err.Error(), "runtime error") {
 			t.Error(err)
 		}
 	})
+}
+
+func extend(w *ci.Workflow, uploader string, src []byte, opt Options) (*ci.Workflow, []string, error) {
+	e, err := ParseUpload(w, uploader, src, opt)
+	return e.Workflow, e.Added, err
 }

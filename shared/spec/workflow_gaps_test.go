@@ -48,7 +48,7 @@ steps:
 		t.Errorf("a missing variable: %v", err)
 	}
 	for name, accepted := range map[string]bool{"region": true, "OTHER": false} {
-		_, _, err := Extend(w, "a", []byte(`[{ run: x, env: { C: "${{ vars.`+name+` ?? '' }}" } }]`), Options{})
+		_, _, err := extend(w, "a", []byte(`[{ run: x, env: { C: "${{ vars.`+name+` ?? '' }}" } }]`), Options{})
 		if (err == nil) != accepted {
 			t.Errorf("an upload that reads %s: %v", name, err)
 		}

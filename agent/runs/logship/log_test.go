@@ -125,7 +125,7 @@ func appendTornBatch(t *testing.T, l *Log) {
 	t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	torn := logpath.AppendRecord(bytes.Clone(l.batch), logpath.Record{Time: time.Unix(1, 1), Stream: logpath.Stdout, Data: []byte("torn")})
+	torn := new(logpath.Writer).Append(bytes.Clone(l.batch), logpath.Record{Time: time.Unix(1, 1), Stream: logpath.Stdout, Data: []byte("torn")})
 	if _, err := l.file.append(torn[:len(torn)-3]); err != nil {
 		t.Fatal(err)
 	}

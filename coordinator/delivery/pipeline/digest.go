@@ -11,7 +11,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/delivery/policy"
-	"github.com/slipway-ci/slipway/shared/fleet/platform"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -53,16 +52,9 @@ func resolver(v *state.View, p *promotion.Promotion, tenant ci.TenantID) ci.Agen
 			candidates = append(candidates, s.Instances[i].Agent)
 		}
 	}
-	var others []ci.AgentID // an older agent fails unless the image is for its platform, so amd64 comes first
 	for _, h := range v.Hosts() {
-		a := v.Agent(h.Agent)
-		if a != nil && platform.Arch(a) == platform.AMD64 {
-			candidates = append(candidates, h.Agent)
-		} else {
-			others = append(others, h.Agent)
-		}
+		candidates = append(candidates, h.Agent)
 	}
-	candidates = append(candidates, others...)
 	env := v.Environment(p.Key.Environment)
 	for _, id := range candidates {
 		a := v.Agent(id)

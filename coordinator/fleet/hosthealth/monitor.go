@@ -29,7 +29,7 @@ type Source interface {
 }
 
 // Check makes an agent repeat the preparation of a finished attempt, or test its host in general
-// if there is none. The problem is empty for a pass. The error is ci.Unsupported for an older agent.
+// if there is none. The problem is empty for a pass. The error is ci.Unsupported if the agent cannot run the check.
 type Check func(ctx context.Context, agent ci.AgentID, attempt state.AttemptRef, reason ci.Reason) (problem string, err error)
 
 // Monitor withdraws and readmits hosts. It runs on the leader.

@@ -181,7 +181,7 @@ func (t *term) probe(ctx context.Context, v *state.View, a *ci.Agent, n *notes) 
 	problem, err := t.Check(ctx, a.ID, state.AttemptRef{Run: w.Run, Step: w.Step, Attempt: w.Attempt}, w.Reason)
 	switch {
 	case ci.KindOf(err) == ci.Unsupported:
-		return reconcile.Done, t.readmit(ctx, a, n, "its agent is too old to be checked")
+		return reconcile.Done, t.readmit(ctx, a, n, "its agent cannot run the check")
 	case err != nil:
 		return reconcile.Done, err
 	case problem == "":

@@ -130,11 +130,6 @@ func (v *Vault) activeDataKey(ctx context.Context, tenant ci.TenantID) (keyID st
 }
 
 func (v *Vault) newWrappingKey(ctx context.Context) ([]byte, error) {
-	// An empty command is refused, with the coordinator to upgrade, while a member
-	// is too old to store the key.
-	if err := v.propose(ctx, ci.System, &state.PutDataKeys{}); err != nil {
-		return nil, err
-	}
 	key, err := v.keyring.create(ctx)
 	if err != nil || len(v.MissingKeys()) == 0 {
 		return key, err

@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
@@ -169,18 +168,6 @@ func TestIdleWorkflowsAreBounded(t *testing.T) {
 		}
 		hashes = append(hashes, hash)
 	}
-	var said bytes.Buffer
-	older := &statetest.Proposer{Fault: statetest.Refuse(ci.Errorf(ci.Unavailable, "upgrade it first"))}
-	b.k.Log, b.k.Proposer = slog.New(slog.NewTextHandler(&said, nil)), older
-	for range 2 {
-		if _, err := b.k.pass(t.Context()); err != nil {
-			t.Errorf("that they cannot be dropped yet holds up the archive: %v", err)
-		}
-	}
-	if n := strings.Count(said.String(), "cannot drop workflows"); n != 1 {
-		t.Errorf("it is said %d times", n)
-	}
-	b.k.Proposer = b
 	b.drain()
 	v := b.s.View()
 	if v.Workflow(hashes[0]) != nil || v.Workflow(hashes[9]) == nil || len(v.IdleWorkflows(b.k.Policy.MaxIdle)) > 0 {

@@ -38,8 +38,6 @@ type Keeper struct {
 	Recorder interface {
 		Record(context.Context, []*ci.Run) error
 	}
-
-	undropped bool // the last try to drop workflows failed, and was logged
 }
 
 // Run moves until ctx ends.
@@ -69,7 +67,7 @@ func (k *Keeper) pass(ctx context.Context) (more bool, err error) {
 	v, now := k.Source.View(), time.Now()
 	runs, piece := k.Policy.runs(v, now, batch), k.Policy.audit(v, now)
 	err = errors.Join(k.runs(ctx, runs), k.audit(ctx, v, piece), k.chainAudit(ctx, k.Source.View()))
-	k.workflows(ctx, v.IdleWorkflows(k.Policy.MaxIdle))
+	err = errors.Join(err, k.workflows(ctx, v.IdleWorkflows(k.Policy.MaxIdle)))
 	return len(runs) == batch || len(piece) > 0, err
 }
 
@@ -106,17 +104,12 @@ func (k *Keeper) audit(ctx context.Context, v *state.View, piece []state.AuditRo
 	return k.propose(ctx, &state.ArchiveAudit{To: piece[len(piece)-1].Key})
 }
 
-// workflows drops what no run uses. That an older coordinator does not know this yet, perhaps
-// for days, must not hold up the rest.
-func (k *Keeper) workflows(ctx context.Context, idle []string) {
+// workflows drops what no run uses.
+func (k *Keeper) workflows(ctx context.Context, idle []string) error {
 	if len(idle) == 0 {
-		return
+		return nil
 	}
-	err := k.propose(ctx, &state.DropWorkflows{Hashes: idle[:min(len(idle), maxDrop)]})
-	if err != nil && !k.undropped && ctx.Err() == nil {
-		k.Log.WarnContext(ctx, "cannot drop workflows that no run uses; they stay in the state, trying again", "error", err)
-	}
-	k.undropped = err != nil
+	return k.propose(ctx, &state.DropWorkflows{Hashes: idle[:min(len(idle), maxDrop)]})
 }
 
 func (k *Keeper) propose(ctx context.Context, op state.Op) error {

@@ -11,10 +11,11 @@ import (
 // upload starts a step and adds steps on its behalf.
 func (s *stage) upload(step, text string) {
 	s.do([]string{"start", step})
-	grown, _, err := spec.Extend(s.run().Workflow, step, []byte(text), spec.Options{})
+	upload, err := spec.ParseUpload(s.run().Workflow, step, []byte(text), spec.Options{})
 	if err != nil {
 		s.t.Fatal(err)
 	}
+	grown := upload.Workflow
 	hash, parts, err := state.PackWorkflow(grown)
 	if err != nil {
 		s.t.Fatal(err)

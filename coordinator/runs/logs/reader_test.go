@@ -82,7 +82,7 @@ func (b *bed) Tail(_ context.Context, a ci.AttemptID, from int64, limit int, wai
 func (b *bed) ship(n int, index bool) {
 	var text []byte
 	for _, r := range b.all[b.shipped : b.shipped+n] {
-		text = logpath.AppendRecord(text, r)
+		text = new(logpath.Writer).Append(text, r)
 	}
 	enc, _ := zstd.NewWriter(nil)
 	number := len(b.index.Chunks) + 1
@@ -354,7 +354,7 @@ func TestOddObjects(t *testing.T) {
 		"no record": func() []byte { enc, _ := zstd.NewWriter(nil); return enc.EncodeAll([]byte("{}\n"), nil) }(),
 		"a bomb": func() []byte {
 			enc, _ := zstd.NewWriter(nil)
-			return enc.EncodeAll(logpath.AppendRecord(nil, logpath.Record{Stream: logpath.Stdout, Data: make([]byte, maxChunk)}), nil)
+			return enc.EncodeAll(new(logpath.Writer).Append(nil, logpath.Record{Stream: logpath.Stdout, Data: make([]byte, maxChunk)}), nil)
 		}(),
 	} {
 		b.put(b.log.Path.Chunk(1), data)

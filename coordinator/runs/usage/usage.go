@@ -6,7 +6,7 @@
 // a fence or a conditional write.
 //
 // The leader records the runs in the state periodically, before a query, and before they are archived.
-// It also reads what has entered the archive since its checkpoint, because older versions record nothing.
+// It also reads what has entered the archive since its checkpoint, because runs that an early release archived were not recorded.
 package usage
 
 import (

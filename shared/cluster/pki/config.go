@@ -33,15 +33,6 @@ func NewSource(b Bundle) (*Source, error) {
 	return s, s.Replace(b)
 }
 
-// OpenSource returns a source that holds the bundle in the file.
-func OpenSource(path string) (*Source, error) {
-	b, err := LoadBundle(path)
-	if err != nil {
-		return nil, err
-	}
-	return NewSource(b)
-}
-
 // Replace puts b in place of what the source holds: pair and roots together.
 func (s *Source) Replace(b Bundle) error {
 	certs, key, err := decode(b.Pair)

@@ -1,14 +1,12 @@
 package pki
 
 import (
-	"bytes"
 	"crypto/ecdsa"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"github.com/slipway-ci/slipway/shared/base/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -32,33 +30,6 @@ func (b Bundle) Identity() (Identity, error) {
 		return Identity{}, ci.Errorf(ci.Invalid, "cannot use the node's certificate: %w", err)
 	}
 	return certIdentity(certs[0])
-}
-
-const rootsMark = "-----BEGIN SLIPWAY ROOTS-----\n-----END SLIPWAY ROOTS-----\n"
-
-// Save keeps the bundle in one file of mode 0600 that is replaced atomically,
-// so that a reader never sees a key beside another key's certificate.
-func (b Bundle) Save(path string) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return fmt.Errorf("cannot create the directory of the certificate: %w", err)
-	}
-	if err := writePrivate(path, bytes.Join([][]byte{b.Pair, b.Roots}, []byte(rootsMark))); err != nil {
-		return fmt.Errorf("cannot save the certificate: %w", err)
-	}
-	return nil
-}
-
-// LoadBundle reads what Save wrote.
-func LoadBundle(path string) (Bundle, error) {
-	data, err := readPrivate(path)
-	if err != nil {
-		return Bundle{}, fmt.Errorf("cannot load the certificate: %w", err)
-	}
-	pair, roots, ok := bytes.Cut(data, []byte(rootsMark))
-	if !ok {
-		return Bundle{}, ci.Errorf(ci.Internal, "%s is not a certificate file of slipway", path)
-	}
-	return Bundle{Pair: pair, Roots: roots}, nil
 }
 
 // readPrivate reads a file that holds a key and refuses one that others can read.

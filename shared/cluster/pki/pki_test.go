@@ -207,14 +207,10 @@ func TestIssueRefuses(t *testing.T) {
 	}
 }
 
-func TestBundleIsKeptAndReplaced(t *testing.T) {
+func TestBundleIsReplaced(t *testing.T) {
 	t.Parallel()
 	a := authority(t)
-	path := filepath.Join(t.TempDir(), "node", "node.pem")
-	if err := bundle(t, a, RoleAgent, "a1").Save(path); err != nil {
-		t.Fatal(err)
-	}
-	s, err := OpenSource(path)
+	s, err := NewSource(bundle(t, a, RoleAgent, "a1"))
 	if err != nil {
 		t.Fatal(err)
 	}

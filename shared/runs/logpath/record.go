@@ -52,16 +52,7 @@ func (r Record) AppendText(dst []byte) []byte {
 	return dst
 }
 
-// AppendRecord appends r as one line of NDJSON with its newline:
-//
-//	{"t":<ns since 1970>,"s":"o|e|y","m":"text"}    or "b":"<base64>" when the
-//	data is not UTF-8, and "p":true when the record is partial
-func AppendRecord(dst []byte, r Record) []byte {
-	var w Writer
-	return w.Append(dst, r)
-}
-
-// Writer does what AppendRecord does for records that follow each other. Lines that are
+// Writer encodes records that follow each other. Lines that are
 // printed at once have the same time: it is rendered once.
 type Writer struct {
 	time   int64
@@ -70,7 +61,10 @@ type Writer struct {
 	n      int // of the head
 }
 
-// Append appends r as one line.
+// Append appends r as one line of NDJSON with its newline:
+//
+//	{"t":<ns since 1970>,"s":"o|e|y","m":"text"}    or "b":"<base64>" when the
+//	data is not UTF-8, and "p":true when the record is partial
 func (w *Writer) Append(dst []byte, r Record) []byte {
 	if at := r.Time.UnixNano(); at != w.time || r.Stream != w.stream {
 		w.time, w.stream = at, r.Stream

@@ -23,7 +23,7 @@ func TestRecordRoundTrip(t *testing.T) {
 			{Time: at, Stream: Stderr, Data: []byte(data), Partial: true},
 			{Time: time.Unix(0, 1), Stream: System, Data: []byte(data)},
 		} {
-			line := AppendRecord(nil, r)
+			line := new(Writer).Append(nil, r)
 			if !json.Valid(line) || bytes.Count(line, []byte("\n")) != 1 {
 				t.Fatalf("%q: not one line of JSON: %q", data, line)
 			}
@@ -48,7 +48,7 @@ func TestRecordForm(t *testing.T) {
 		{Record{Time: at, Stream: Stdout, Data: []byte("a\x1b")}, `{"t":1000000005,"s":"o","m":"a\u001b"}` + "\n"},
 		{Record{Time: at, Stream: Stderr, Data: []byte("\xff"), Partial: true}, `{"t":1000000005,"s":"e","b":"/w==","p":true}` + "\n"},
 	} {
-		if got := string(AppendRecord(nil, c.r)); got != c.want {
+		if got := string(new(Writer).Append(nil, c.r)); got != c.want {
 			t.Errorf("got %s want %s", got, c.want)
 		}
 	}
@@ -66,7 +66,7 @@ func TestWriter(t *testing.T) {
 				r := Record{Time: time.Unix(0, int64(b-i/2)), Stream: stream, Data: data}
 				line := w.Append(nil, r)
 				got, err := ParseRecord(line)
-				if err != nil || !json.Valid(line) || !bytes.Equal(line, AppendRecord(nil, r)) {
+				if err != nil || !json.Valid(line) || !bytes.Equal(line, new(Writer).Append(nil, r)) {
 					t.Fatalf("%q: %q, %v", data, line, err)
 				}
 				if diff := cmp.Diff(r, got); diff != "" {
@@ -93,7 +93,7 @@ func FuzzRecord(f *testing.F) {
 	f.Add([]byte("a\x00\xff\x1b[0m"), true)
 	f.Fuzz(func(t *testing.T, data []byte, partial bool) {
 		r := Record{Time: time.Unix(0, 42), Stream: Stderr, Data: data, Partial: partial}
-		got, err := ParseRecord(AppendRecord(nil, r))
+		got, err := ParseRecord(new(Writer).Append(nil, r))
 		if err != nil || !bytes.Equal(got.Data, data) || got.Partial != partial {
 			t.Fatalf("%q -> %q, %v", data, got.Data, err)
 		}

@@ -85,9 +85,6 @@ func Trust(r *ci.Repo, h *ci.Head) ci.Trust {
 	}
 }
 
-// Match reports whether a filter selects a branch or tag name. The empty filter selects every name.
-func Match(f ci.Filter, name string) bool { return glob.NewFilter(glob.Refs, f).Match(name) }
-
 // NeedsChanges reports whether Checks reads Event.Changes, which costs a request.
 func NeedsChanges(r *ci.Repo, h *ci.Head, files []File) bool {
 	if r.Dir != "" && h.Pull != nil {
