@@ -9,7 +9,7 @@ import (
 
 // orderCertificates runs on the leader.
 func (c *coordinator) orderCertificates(ctx context.Context) error {
-	return (&certificates.Leader{Source: c.store, Proposer: c.node, Vault: c.vault, Log: c.cfg.Log}).Run(ctx)
+	return (&certificates.Leader{Source: c.store, Proposer: c.node, Vault: c.vault, Log: c.cfg.Log}).Run(ctx, c.loops)
 }
 
 // wireCertificates lets the API serve automatic certificates. It needs the vault.

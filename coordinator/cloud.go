@@ -14,7 +14,7 @@ func (c *coordinator) cloudIssuer() *cloud.Issuer {
 
 // createBuckets runs on the leader.
 func (c *coordinator) createBuckets(ctx context.Context) error {
-	return (&cloud.Buckets{Source: c.store, Proposer: c.node, Issuer: c.cloudIssuer(), Now: c.node.Now, Log: c.cfg.Log}).Run(ctx)
+	return (&cloud.Buckets{Source: c.store, Proposer: c.node, Issuer: c.cloudIssuer(), Now: c.node.Now, Log: c.cfg.Log}).Run(ctx, c.loops)
 }
 
 func (c *coordinator) openAgentSTS() (err error) {

@@ -16,7 +16,7 @@ func (c *coordinator) reuseResults(ctx context.Context) error {
 		Commit: c.commitFiles, ClusterImage: c.images.ResolveFor, Logins: c.releaser.RegistryLogins, Order: c.dispatch.Order,
 		RemoteImage: c.mirror.Resolve, Platforms: scheduler.Platforms,
 	}
-	return loop.Run(ctx)
+	return loop.Run(ctx, c.loops)
 }
 
 // commitFiles lists the commit of a run, with the credentials that its checkout gets.

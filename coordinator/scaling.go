@@ -27,7 +27,7 @@ func (s scaling) run(ctx context.Context) error {
 		HandOver:      func(ctx context.Context, a *ci.Agent) error { return cachetransfer.HandOver(ctx, c.dispatch, a) },
 		BucketProblem: c.health.Problem,
 	}
-	return loop.Run(ctx)
+	return loop.Run(ctx, s.c.loops)
 }
 
 func (s scaling) open(g *scale.Group) scale.Machines {

@@ -31,5 +31,5 @@ func (c *coordinator) reconcileStacks(ctx context.Context) error {
 	backend := func(ctx context.Context, environment string, account service.AWSAccount) (stacks.Backend, error) {
 		return c.cloudFormationIn(ctx, environment, account)
 	}
-	return (&stacks.Loop{Store: c.store, Proposer: c.node, Backend: backend, CheckAccess: check, Log: c.cfg.Log}).Run(ctx)
+	return (&stacks.Loop{Store: c.store, Proposer: c.node, Backend: backend, CheckAccess: check, Log: c.cfg.Log}).Run(ctx, c.loops)
 }

@@ -59,7 +59,7 @@ type term struct {
 }
 
 // Run reconciles services until ctx ends. It runs on the leader only.
-func (l *Leader) Run(ctx context.Context) error {
+func (l *Leader) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	w := l.Store.Watch()
 	defer w.Close()
 	t := &term{Leader: l, watcher: w, refused: map[service.Key]bool{}}
@@ -69,7 +69,7 @@ func (l *Leader) Run(ctx context.Context) error {
 		Changed: w.C(), Enqueue: func() { t.queue.Add(changesPass) },
 		Reconcile: t.reconcile,
 	})
-	return t.queue.Run(ctx)
+	return t.queue.Run(ctx, loops)
 }
 
 func (t *term) reconcile(ctx context.Context, p pass) (reconcile.Result, error) {

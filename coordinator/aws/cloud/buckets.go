@@ -39,7 +39,7 @@ type Buckets struct {
 }
 
 // Run works until ctx ends. It runs on the leader only.
-func (b *Buckets) Run(ctx context.Context) error {
+func (b *Buckets) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	w := b.Source.Watch()
 	defer w.Close()
 	var queue *reconcile.Queue[service.Key]
@@ -50,7 +50,7 @@ func (b *Buckets) Run(ctx context.Context) error {
 		Changed: w.C(), Enqueue: func() { b.enqueue(queue, w.Changed()) },
 		Reconcile: b.reconcile,
 	})
-	return queue.Run(ctx)
+	return queue.Run(ctx, loops)
 }
 
 // enqueue adds the services that a change concerns.

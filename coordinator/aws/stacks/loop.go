@@ -60,7 +60,7 @@ type Loop struct {
 }
 
 // Run works until ctx ends. It runs on the leader only.
-func (l *Loop) Run(ctx context.Context) error {
+func (l *Loop) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	w := l.Store.Watch()
 	defer w.Close()
 	var queue *reconcile.Queue[service.StackKey]
@@ -70,7 +70,7 @@ func (l *Loop) Run(ctx context.Context) error {
 		Changed: w.C(), Enqueue: func() { l.enqueue(queue, w.Changed()) },
 		Reconcile: l.reconcile,
 	})
-	return queue.Run(ctx)
+	return queue.Run(ctx, loops)
 }
 
 func (l *Loop) enqueue(queue *reconcile.Queue[service.StackKey], c state.Changes) {

@@ -31,7 +31,7 @@ type Config[K comparable] struct {
 	Name string
 	// Warning is the log message for a failed reconcile.
 	Warning string
-	// Log defaults to the logger of the context's Monitor.
+	// Log defaults to the logger of the Monitor.
 	Log *slog.Logger
 	// Workers bounds the concurrent reconciles. The default is 1.
 	Workers int
@@ -66,8 +66,7 @@ func After(delay time.Duration) Result { return Result{again: true, delay: delay
 
 // Run reconciles keys until ctx ends. It then drops the waiting keys, cancels the running
 // reconciles and waits for them. A queue runs once.
-func (q *Queue[K]) Run(ctx context.Context) (err error) {
-	monitor := monitorOf(ctx)
+func (q *Queue[K]) Run(ctx context.Context, monitor *Monitor) (err error) {
 	defer monitor.track(q.cfg.Name, q.depth)()
 	tasks := lifecycle.NewTasks(ctx)
 	defer func() {

@@ -49,21 +49,14 @@ func NewMonitor(set *metric.Set, log *slog.Logger) *Monitor {
 	return &Monitor{log: log, metrics: m}
 }
 
-type monitorKey struct{}
-
-// WithMonitor returns a context whose loops report to m. The monitor travels in
-// the context because the loops' released signatures have no place for it.
-func WithMonitor(ctx context.Context, m *Monitor) context.Context {
-	return context.WithValue(ctx, monitorKey{}, m)
+// Bind returns a loop that reports to m, in the form that lifecycle.Group takes.
+func (m *Monitor) Bind(loop func(context.Context, *Monitor) error) func(context.Context) error {
+	return func(ctx context.Context) error { return loop(ctx, m) }
 }
 
-// monitorOf falls back to standard error, so that no panic goes unreported.
-func monitorOf(ctx context.Context) *Monitor {
-	if m, ok := ctx.Value(monitorKey{}).(*Monitor); ok {
-		return m
-	}
-	return &Monitor{log: slog.New(slog.NewTextHandler(os.Stderr, nil))}
-}
+// Unmonitored returns the monitor of a loop outside a coordinator. It has no metrics,
+// and logs to standard error, so that no panic goes unreported.
+func Unmonitored() *Monitor { return &Monitor{log: slog.New(slog.NewTextHandler(os.Stderr, nil))} }
 
 // track exports a loop's depth until untrack is called.
 func (m *Monitor) track(loop string, depth func() int) (untrack func()) {

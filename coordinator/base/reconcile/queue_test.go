@@ -50,8 +50,9 @@ func run(t *testing.T, cfg Config[string], do script, test func(*bed)) {
 		cfg.Name, cfg.Warning, cfg.MinBackoff, cfg.MaxBackoff = "test", "cannot work", time.Second, 8*time.Second
 		cfg.Reconcile = func(ctx context.Context, key string) (Result, error) { return do(ctx, key, b.begin(key)) }
 		b.Queue = New(cfg)
-		b.tasks = lifecycle.NewTasks(WithMonitor(t.Context(), NewMonitor(b.metrics, slog.New(slog.NewTextHandler(&b.logged, nil)))))
-		b.tasks.Go("loop", func(ctx context.Context) { _ = b.Queue.Run(ctx) })
+		monitor := NewMonitor(b.metrics, slog.New(slog.NewTextHandler(&b.logged, nil)))
+		b.tasks = lifecycle.NewTasks(t.Context())
+		b.tasks.Go("loop", func(ctx context.Context) { _ = b.Queue.Run(ctx, monitor) })
 		defer b.endTerm()
 		test(b)
 	})
@@ -357,7 +358,7 @@ func TestChangesAndSweepsAddKeys(t *testing.T) {
 		q.Add("early")
 		term, end := context.WithTimeout(t.Context(), 150*time.Second)
 		defer end()
-		if err := q.Run(term); err != nil || fmt.Sprint(counts) != "map[changed:1 early:1 swept:2]" {
+		if err := q.Run(term, Unmonitored()); err != nil || fmt.Sprint(counts) != "map[changed:1 early:1 swept:2]" {
 			t.Errorf("reconciled %v; error %v", counts, err)
 		}
 	})

@@ -35,7 +35,7 @@ type Collected struct {
 }
 
 // Run collects every tenant's garbage until ctx ends. It runs on the leader only.
-func (g *Registry) Run(ctx context.Context) error {
+func (g *Registry) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	w := g.cfg.Source.Watch()
 	defer w.Close()
 	started := map[ci.TenantID]bool{} // a tenant is among the changes after each of its runs
@@ -60,7 +60,7 @@ func (g *Registry) Run(ctx context.Context) error {
 		},
 		Reconcile: g.reconcile,
 	})
-	return queue.Run(ctx)
+	return queue.Run(ctx, loops)
 }
 
 func (g *Registry) reconcile(ctx context.Context, id ci.TenantID) (reconcile.Result, error) {

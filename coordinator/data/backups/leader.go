@@ -86,7 +86,7 @@ type term struct {
 const remindEvery = 24 * time.Hour
 
 // Run works until ctx ends. It runs on the leader only.
-func (l *Leader) Run(ctx context.Context) error {
+func (l *Leader) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	w := l.Store.Watch()
 	defer w.Close()
 	t := &term{Leader: l, unreadable: map[string]bool{}}
@@ -104,7 +104,7 @@ func (l *Leader) Run(ctx context.Context) error {
 			return t.reconcile(ctx, j.service)
 		},
 	})
-	return t.queue.Run(ctx)
+	return t.queue.Run(ctx, loops)
 }
 
 func (t *term) enqueue(c state.Changes) {

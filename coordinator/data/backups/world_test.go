@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/data/databases"
 	"github.com/slipway-ci/slipway/coordinator/hosting"
@@ -90,14 +91,14 @@ func (w *world) elect() {
 	}
 	log := slog.New(slog.DiscardHandler)
 	w.leader = lifecycle.NewTasks(w.t.Context())
-	for name, run := range map[string]func(context.Context) error{
+	for name, run := range map[string]func(context.Context, *reconcile.Monitor) error{
 		"hosting":   (&hosting.Leader{Store: w.store, Proposer: w.proposer, Now: w.now, Log: log}).Run,
 		"databases": (&databases.Leader{Store: w.store, Proposer: w.proposer, Seal: w.Seal, Log: log}).Run,
 		"backups": (&Leader{
 			Store: w.store, Proposer: w.proposer, Vault: w, Bucket: w.bucket, Prefix: "backups/", Order: w.order, Now: w.now, Log: log,
 		}).Run,
 	} {
-		w.leader.Go(name, func(ctx context.Context) { _ = run(ctx) })
+		w.leader.Go(name, func(ctx context.Context) { _ = run(ctx, reconcile.Unmonitored()) })
 	}
 }
 

@@ -37,7 +37,7 @@ type Leader struct {
 }
 
 // Run works until ctx ends. It runs on the leader only.
-func (l *Leader) Run(ctx context.Context) error {
+func (l *Leader) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	w := l.Store.Watch()
 	defer w.Close()
 	var queue *reconcile.Queue[service.Key]
@@ -47,7 +47,7 @@ func (l *Leader) Run(ctx context.Context) error {
 		Changed: w.C(), Enqueue: func() { l.enqueue(queue, w.Changed()) },
 		Reconcile: l.reconcile,
 	})
-	return queue.Run(ctx)
+	return queue.Run(ctx, loops)
 }
 
 func (l *Leader) enqueue(queue *reconcile.Queue[service.Key], c state.Changes) {

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/delivery/merge"
 	"github.com/slipway-ci/slipway/coordinator/delivery/pipeline"
@@ -123,9 +124,9 @@ func (c *cluster) elect() {
 		Commit: c.listCommit, Platforms: scheduler.Platforms,
 	}
 	c.tasks = lifecycle.NewTasks(context.Background())
-	for _, loop := range []func(context.Context) error{triggers.Run, merges.Run, reports.Run, children.Run, pipelines.Run, sandboxes.Run, results.Run} {
+	for _, loop := range []func(context.Context, *reconcile.Monitor) error{triggers.Run, merges.Run, reports.Run, children.Run, pipelines.Run, sandboxes.Run, results.Run} {
 		c.tasks.Go("leader", func(ctx context.Context) {
-			err := loop(ctx)
+			err := loop(ctx, reconcile.Unmonitored())
 			if err != nil {
 				c.Error(err)
 			}

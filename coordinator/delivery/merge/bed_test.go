@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/delivery/merge"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
@@ -145,9 +146,9 @@ func (b *bed) elect() {
 	triggers.Handle(merges.Command)
 	b.hooks = webhook.New(webhook.Config{Store: b.store, Proposer: b, Links: b.links, Current: func(context.Context) error { return nil }})
 	b.tasks = lifecycle.NewTasks(context.Background())
-	for _, loop := range []func(context.Context) error{triggers.Run, merges.Run, reports.Run} {
+	for _, loop := range []func(context.Context, *reconcile.Monitor) error{triggers.Run, merges.Run, reports.Run} {
 		b.tasks.Go("leader", func(ctx context.Context) {
-			if err := loop(ctx); err != nil {
+			if err := loop(ctx, reconcile.Unmonitored()); err != nil {
 				b.Error(err)
 			}
 		})

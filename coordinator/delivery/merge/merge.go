@@ -59,10 +59,10 @@ type Service struct{ cfg Config }
 func New(cfg Config) *Service { return &Service{cfg: cfg} }
 
 // Run evaluates and merges pull requests until ctx ends. It runs on the leader.
-func (s *Service) Run(ctx context.Context) error {
+func (s *Service) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	// Heads change together with a delivery, and the runs of a head together with a report.
 	tables := []string{state.PullsTable, state.PoliciesTable, state.DeliveriesTable, state.ReportsTable, state.MergePausesTable, state.DependenciesTable}
-	return links.EachOf(ctx, s.cfg.Store, tables, concerned, func(id ci.RepoID) links.Pass {
+	return links.Each(ctx, loops, s.cfg.Store, tables, concerned, func(id ci.RepoID) links.Pass {
 		return (&worker{cfg: &s.cfg, id: id, pulls: map[int]*progress{}}).pass
 	})
 }

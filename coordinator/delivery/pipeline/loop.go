@@ -58,7 +58,7 @@ type term struct {
 }
 
 // Run advances promotions until ctx ends. It runs on the leader.
-func (s *Service) Run(ctx context.Context) error {
+func (s *Service) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	w := s.cfg.Store.Watch()
 	defer w.Close()
 	t := &term{Service: s, served: map[service.Key]string{}}
@@ -69,7 +69,7 @@ func (s *Service) Run(ctx context.Context) error {
 		SweepEvery: sweepEvery, Sweep: func() { t.enqueueKeys(s.cfg.Store.View()) },
 		Reconcile: s.reconcile,
 	})
-	return t.queue.Run(ctx)
+	return t.queue.Run(ctx, loops)
 }
 
 // enqueue adds the jobs that a change concerns.

@@ -39,7 +39,7 @@ type term struct {
 }
 
 // Run works until ctx ends. It runs on the leader.
-func (l *Leader) Run(ctx context.Context) error {
+func (l *Leader) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	w := l.Store.Watch()
 	defer w.Close()
 	t := &term{Leader: l}
@@ -50,7 +50,7 @@ func (l *Leader) Run(ctx context.Context) error {
 		SweepEvery: sweepEvery, Sweep: func() { t.enqueue(state.Changes{All: true}) },
 		Reconcile: l.reconcile,
 	})
-	return t.queue.Run(ctx)
+	return t.queue.Run(ctx, loops)
 }
 
 // enqueue adds the jobs that a change concerns.

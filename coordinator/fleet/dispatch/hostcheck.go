@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/fleet/hosthealth"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -14,9 +15,9 @@ import (
 const hostCheckTimeout = time.Minute
 
 // HostHealth withdraws broken hosts and readmits repaired ones, until ctx ends. It runs on the leader.
-func (s *Service) HostHealth(ctx context.Context) error {
+func (s *Service) HostHealth(ctx context.Context, loops *reconcile.Monitor) error {
 	monitor := hosthealth.Monitor{Store: s.cfg.Store, Proposer: s.cfg.Proposer, Check: s.checkHost, Now: s.cfg.Now, Log: s.cfg.Log}
-	return monitor.Run(ctx)
+	return monitor.Run(ctx, loops)
 }
 
 // checkHost makes an agent test its host, and returns the problem that it finds. If the state still

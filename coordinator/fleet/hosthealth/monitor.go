@@ -70,7 +70,7 @@ type notes struct {
 }
 
 // Run monitors hosts until ctx ends.
-func (m *Monitor) Run(ctx context.Context) error {
+func (m *Monitor) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	w := m.Store.Watch()
 	defer w.Close()
 	v := m.Store.View()
@@ -82,7 +82,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		SweepEvery: sweepEvery, Sweep: t.sweep,
 		Reconcile: t.reconcile,
 	})
-	return t.queue.Run(ctx)
+	return t.queue.Run(ctx, loops)
 }
 
 // uploadsIn returns the uploads that are under way when a term begins.

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/fleet/scale"
 	"github.com/slipway-ci/slipway/coordinator/fleet/scaler"
@@ -160,9 +161,9 @@ func (c *cluster) lead() {
 		services := hosting.Leader{Store: c.store, Proposer: c.proposer, Now: c.now, Log: log}
 		var term sync.WaitGroup
 		term.Go(func() { _ = runs.Run(ctx) })
-		term.Go(func() { _ = services.Run(ctx) })
+		term.Go(func() { _ = services.Run(ctx, reconcile.Unmonitored()) })
 		term.Go(func() { _ = sched.Run(ctx) })
-		term.Go(func() { _ = loop.Run(ctx) })
+		term.Go(func() { _ = loop.Run(ctx, reconcile.Unmonitored()) })
 		term.Wait()
 		cancel()
 		retry.Pause(c.ctx, 2*time.Second)

@@ -71,7 +71,7 @@ type term struct {
 }
 
 // Run scales until ctx ends.
-func (s *Scaler) Run(ctx context.Context) error {
+func (s *Scaler) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	t := &term{Scaler: s, notes: newNotes(), handOvers: map[string]handOver{}}
 	t.plans = reconcile.New(reconcile.Config[struct{}]{
 		Name: "scaler", Warning: "cannot commit the scaler's decisions", Log: s.Log, MaxBackoff: 5 * time.Second,
@@ -87,9 +87,9 @@ func (s *Scaler) Run(ctx context.Context) error {
 	})
 	t.replan()
 	var g lifecycle.Group
-	g.Add("plans", t.plans.Run)
-	g.Add("groups", t.groups.Run)
-	g.Add("hosts", t.hosts.Run)
+	g.Add("plans", loops.Bind(t.plans.Run))
+	g.Add("groups", loops.Bind(t.groups.Run))
+	g.Add("hosts", loops.Bind(t.hosts.Run))
 	return g.Run(ctx)
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/links"
@@ -57,9 +58,9 @@ func Start(t *testing.T, driver func(forge.Config) (forge.Forge, error)) *Leader
 	reports := report.New(report.Config{Store: l.Store, Proposer: l, Links: l.Links, Archived: archived})
 
 	tasks := lifecycle.NewTasks(context.Background())
-	for _, loop := range []func(context.Context) error{l.Triggers.Run, reports.Run} {
+	for _, loop := range []func(context.Context, *reconcile.Monitor) error{l.Triggers.Run, reports.Run} {
 		tasks.Go("leader", func(ctx context.Context) {
-			if err := loop(ctx); err != nil {
+			if err := loop(ctx, reconcile.Unmonitored()); err != nil {
 				t.Error(err)
 			}
 		})

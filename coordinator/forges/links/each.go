@@ -13,14 +13,12 @@ import (
 // Pass does the work that is due for one link, and returns when to be called again at the latest.
 type Pass func(ctx context.Context) time.Time
 
-// Each runs a loop for every link until ctx ends. A loop calls the link's Pass at the time
-// that it asked for, when the link changes, and when table changes while busy is true.
-func Each(ctx context.Context, store Store, table string, busy func(*state.View, ci.RepoID) bool, start func(ci.RepoID) Pass) error {
-	return EachOf(ctx, store, []string{table}, busy, start)
-}
-
-// EachOf is Each for changes of any of several tables. The first table names the loop in metrics and logs.
-func EachOf(ctx context.Context, store Store, tables []string, busy func(*state.View, ci.RepoID) bool, start func(ci.RepoID) Pass) error {
+// Each runs a loop for every link until ctx ends. A loop calls the link's Pass at the time that it asked for, when
+// the link changes, and when one of tables changes while busy is true. The first table names the loop in metrics and logs.
+func Each(
+	ctx context.Context, loops *reconcile.Monitor, store Store, tables []string,
+	busy func(*state.View, ci.RepoID) bool, start func(ci.RepoID) Pass,
+) error {
 	w := store.Watch()
 	defer w.Close()
 	tables = append(slices.Clone(tables), state.ReposTable)
@@ -31,7 +29,7 @@ func EachOf(ctx context.Context, store Store, tables []string, busy func(*state.
 		Changed: w.C(), Enqueue: func() { t.enqueue(ctx, w.Changed()) },
 		Reconcile: t.reconcile,
 	})
-	return t.queue.Run(ctx)
+	return t.queue.Run(ctx, loops)
 }
 
 // maxPassInterval bounds the delay between passes: timers stop while a host is suspended,

@@ -43,9 +43,10 @@ func TestEachReplacesAPassThatPanicsAndStopsAtUnlink(t *testing.T) {
 				return time.Now().Add(time.Hour) // a pass runs at least once a minute
 			}
 		}
-		tasks := lifecycle.NewTasks(reconcile.WithMonitor(t.Context(), reconcile.NewMonitor(metric.New(), slog.New(slog.DiscardHandler))))
+		loops := reconcile.NewMonitor(metric.New(), slog.New(slog.DiscardHandler))
+		tasks := lifecycle.NewTasks(t.Context())
 		tasks.Go("leader", func(ctx context.Context) {
-			_ = links.Each(ctx, p.Store, state.ReportsTable, (*state.View).HasReport, start)
+			_ = links.Each(ctx, loops, p.Store, []string{state.ReportsTable}, (*state.View).HasReport, start)
 		})
 		time.Sleep(2 * time.Minute)
 		must(&state.UnlinkRepo{ID: "link"})

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/links"
 	"github.com/slipway-ci/slipway/coordinator/forges/ratelimit"
@@ -58,8 +59,8 @@ type Reporter struct{ cfg Config }
 func New(cfg Config) *Reporter { return &Reporter{cfg: cfg} }
 
 // Run sends reports until ctx ends. It runs on the leader, with one writer for each link.
-func (r *Reporter) Run(ctx context.Context) error {
-	return links.Each(ctx, r.cfg.Store, state.ReportsTable, (*state.View).HasReport, func(id ci.RepoID) links.Pass {
+func (r *Reporter) Run(ctx context.Context, loops *reconcile.Monitor) error {
+	return links.Each(ctx, loops, r.cfg.Store, []string{state.ReportsTable}, (*state.View).HasReport, func(id ci.RepoID) links.Pass {
 		return (&sender{cfg: &r.cfg, id: id, delays: map[string]*delay{}, written: map[string]written{}, ancestry: ancestry{}}).pass
 	})
 }

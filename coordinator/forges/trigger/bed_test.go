@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
@@ -99,11 +100,11 @@ func (b *bed) elect(publicURL string) {
 		Store: b.store, Proposer: b, Links: b.links, Current: func(context.Context) error { return nil }, Refused: func(context.Context, string, string) {},
 	})
 	b.tasks = lifecycle.NewTasks(context.Background())
-	for _, loop := range []func(context.Context) error{
+	for _, loop := range []func(context.Context, *reconcile.Monitor) error{
 		b.triggers.Run, report.New(report.Config{Store: b.store, Proposer: b, Links: b.links, Archived: b.fromArchive}).Run,
 	} {
 		b.tasks.Go("leader", func(ctx context.Context) {
-			if err := loop(ctx); err != nil {
+			if err := loop(ctx, reconcile.Unmonitored()); err != nil {
 				b.Error(err)
 			}
 		})

@@ -66,8 +66,8 @@ func New(cfg Config) *Service { return &Service{cfg: cfg} }
 
 // Run processes deliveries, polls and schedules until ctx ends. It runs on the leader.
 // Each link has a goroutine, so a slow forge delays only its own repositories.
-func (s *Service) Run(ctx context.Context) error {
-	return links.Each(ctx, s.cfg.Store, state.DeliveriesTable, (*state.View).HasPendingDelivery, func(id ci.RepoID) links.Pass {
+func (s *Service) Run(ctx context.Context, loops *reconcile.Monitor) error {
+	return links.Each(ctx, loops, s.cfg.Store, []string{state.DeliveriesTable}, (*state.View).HasPendingDelivery, func(id ci.RepoID) links.Pass {
 		w := &worker{cfg: &s.cfg, id: id, handlers: s.handlers, failures: map[uint64]int{}}
 		return w.pass
 	})

@@ -31,7 +31,7 @@ type term struct {
 }
 
 // Run monitors services until ctx ends.
-func (m *Monitor) Run(ctx context.Context) error {
+func (m *Monitor) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	w := m.Store.Watch()
 	defer w.Close()
 	t := &term{Monitor: m, episodes: map[service.Key]*episode{}, away: map[ci.AgentID]bool{}}
@@ -40,7 +40,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		Changed: w.C(), Enqueue: func() { t.enqueue(w.Changed()) },
 		Reconcile: t.reconcile,
 	})
-	return t.queue.Run(ctx)
+	return t.queue.Run(ctx, loops)
 }
 
 func (t *term) enqueue(c state.Changes) {

@@ -50,7 +50,7 @@ type process struct {
 }
 
 // Run works until ctx ends. It runs on the leader only.
-func (c *Controller) Run(ctx context.Context) error {
+func (c *Controller) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	t := &term{Controller: c, calm: map[process]decide.Calm{}}
 	var queue *reconcile.Queue[service.Key]
 	queue = reconcile.New(reconcile.Config[service.Key]{
@@ -59,7 +59,7 @@ func (c *Controller) Run(ctx context.Context) error {
 		SweepEvery: telemetry.Interval, Sweep: func() { t.sweep(queue) },
 		Reconcile: t.reconcile,
 	})
-	return queue.Run(ctx)
+	return queue.Run(ctx, loops)
 }
 
 func (t *term) sweep(queue *reconcile.Queue[service.Key]) {

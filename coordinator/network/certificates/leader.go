@@ -56,7 +56,7 @@ type Leader struct {
 }
 
 // Run works until ctx ends. It runs on the leader only.
-func (l *Leader) Run(ctx context.Context) error {
+func (l *Leader) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	if l.order == nil {
 		l.order = l.obtain
 		l.advice = renewalInfo
@@ -72,7 +72,7 @@ func (l *Leader) Run(ctx context.Context) error {
 		SweepEvery: sweepEvery, Sweep: func() { l.enqueue(queue, state.Changes{All: true}) },
 		Reconcile: l.reconcile,
 	})
-	return queue.Run(ctx)
+	return queue.Run(ctx, loops)
 }
 
 // enqueue adds the tenants that a change concerns. The empty tenant stands for the coordinators.

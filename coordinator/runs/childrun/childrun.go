@@ -62,7 +62,7 @@ type term struct {
 }
 
 // Run reconciles until ctx ends.
-func (l *Loop) Run(ctx context.Context) error {
+func (l *Loop) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	w := l.Store.Watch()
 	defer w.Close()
 	t := &term{Loop: l, tracked: map[ci.RunID]bool{}}
@@ -79,8 +79,8 @@ func (l *Loop) Run(ctx context.Context) error {
 		Reconcile: t.start,
 	})
 	var g lifecycle.Group
-	g.Add("starts", t.starts.Run)
-	g.Add("runs", t.runs.Run)
+	g.Add("starts", loops.Bind(t.starts.Run))
+	g.Add("runs", loops.Bind(t.runs.Run))
 	return g.Run(ctx)
 }
 

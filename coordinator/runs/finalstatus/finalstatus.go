@@ -50,7 +50,7 @@ type status struct {
 }
 
 // Run checks each attempt in the state once per term, until ctx ends.
-func (w Writer) Run(ctx context.Context) error {
+func (w Writer) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	watch := w.Store.Watch()
 	defer watch.Close()
 	var queue *reconcile.Queue[target]
@@ -90,7 +90,7 @@ func (w Writer) Run(ctx context.Context) error {
 			}
 		},
 	})
-	return queue.Run(ctx)
+	return queue.Run(ctx, loops)
 }
 
 // mayLackStatus reports whether an attempt has a LOG_PATH of its own, and may have ended without a complete upload.

@@ -89,7 +89,7 @@ func (d *delivery) String() string {
 }
 
 // Run delivers notifications until ctx ends. It runs on the leader.
-func (s *Sender) Run(ctx context.Context) error {
+func (s *Sender) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	defer s.client.CloseIdleConnections()
 	w := s.cfg.Store.Watch()
 	defer w.Close()
@@ -100,7 +100,7 @@ func (s *Sender) Run(ctx context.Context) error {
 		Changed: w.C(), Enqueue: func() { t.enqueue(w.Changed()) },
 		Reconcile: t.reconcile,
 	})
-	return t.queue.Run(ctx)
+	return t.queue.Run(ctx, loops)
 }
 
 func (t *term) enqueue(c state.Changes) {

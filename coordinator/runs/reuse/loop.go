@@ -79,7 +79,7 @@ type term struct {
 }
 
 // Run reconciles until ctx ends.
-func (l *Loop) Run(ctx context.Context) error {
+func (l *Loop) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	w := l.Store.Watch()
 	defer w.Close()
 	t := &term{
@@ -96,8 +96,8 @@ func (l *Loop) Run(ctx context.Context) error {
 		Changed: w.C(), Enqueue: func() { t.enqueue(w.Changed()) },
 	})
 	var g lifecycle.Group
-	g.Add("saves", t.saves.Run)
-	g.Add("lookups", t.lookups.Run)
+	g.Add("saves", loops.Bind(t.saves.Run))
+	g.Add("lookups", loops.Bind(t.lookups.Run))
 	return g.Run(ctx)
 }
 

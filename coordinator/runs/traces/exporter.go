@@ -84,7 +84,7 @@ func (uploader) Start(context.Context) error { return nil }
 func (uploader) Stop(context.Context) error  { return nil }
 
 // Run exports traces until ctx ends. It runs on the leader.
-func (e *Exporter) Run(ctx context.Context) error {
+func (e *Exporter) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	if e.cfg.Receiver.Endpoint == "" {
 		<-ctx.Done()
 		return nil
@@ -108,7 +108,7 @@ func (e *Exporter) Run(ctx context.Context) error {
 			}
 		},
 	})
-	return queue.Run(ctx)
+	return queue.Run(ctx, loops)
 }
 
 func (t *term) reconcile(ctx context.Context, _ string) (reconcile.Result, error) {
