@@ -119,6 +119,7 @@ func TestPlanIsRefusedLikeItsChanges(t *testing.T) {
 	for change, want := range map[string]string{
 		``: "cannot plan",
 		`"set_role_binding":{"user":"bob","role":"owner"}`:                              "there is no role",
+		`"set_actions_settings":{"public_token":"secret"}`:                              "cannot include tokens",
 		`"set_secret":{"name":"A","value":""}`:                                          "is empty",
 		`"set_secret":{"name":"A","git":{"url":"https://forge.test"}}`:                  "cannot include credentials",
 		`"link_repo":{"url":"https://forge.test/acme/blog","leave_out":{"jobs":["a"]}}`: "add --actions",

@@ -46,7 +46,7 @@ func apiWithRuns(b *testing.B, n int) *API {
 			do(&state.CancelRun{Run: r.ID})
 		}
 	}
-	return New(Config{Store: l.Store, Proposer: l, Caller: func(context.Context) Caller { return Caller{Role: ci.RoleViewer, Tenant: "shop"} }})
+	return New(Config{Cluster: singleMember(), Info: Info{Node: "n1"}, Store: l.Store, Proposer: l, Caller: func(context.Context) Caller { return Caller{Role: ci.RoleViewer, Tenant: "shop"} }})
 }
 
 // BenchmarkFilteredRunList reports the time of a filtered page at 500 and at 50,000 runs.

@@ -62,7 +62,7 @@ func apiWithHistory(b *testing.B, n int) *API {
 		}
 	}
 	caller := func(context.Context) Caller { return Caller{Role: ci.RoleViewer, Tenant: "shop"} }
-	return New(Config{Store: l.Store, Proposer: l, Caller: caller})
+	return New(Config{Cluster: singleMember(), Info: Info{Node: "n1"}, Store: l.Store, Proposer: l, Caller: caller})
 }
 
 func liveHeap() float64 {

@@ -59,7 +59,7 @@ func (s historyState) dashboard() dashboardService {
 	viewer := func(context.Context) Caller {
 		return Caller{Actor: ci.Actor{Name: "ada"}, Role: ci.RoleViewer, Tenant: "shop"}
 	}
-	return dashboardService{New(Config{Store: s.store, Caller: viewer, Explainer: &explainer{}})}
+	return dashboardService{New(Config{Cluster: singleMember(), Info: Info{Node: "n1"}, Store: s.store, Caller: viewer, Explainer: &explainer{}})}
 }
 
 func shopRun(repo, branch string) ci.Run {

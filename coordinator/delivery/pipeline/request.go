@@ -120,7 +120,7 @@ func (d decider) resolve(req Request) (*Plan, error) {
 		Key: k, Via: req.Via, Automatic: !req.Actor.Person(), Requester: req.User, BreakGlass: req.BreakGlass, Note: req.Note, Step: req.step,
 		WaiveUnreadable: req.WaiveUnreadable,
 	}}
-	newest := newestReady(v, k)
+	newest := Newest(v, k)
 	switch {
 	case req.Via == promotion.ViaRollback:
 		target, err := d.rollbackTarget(req.Restores, req.Secrets)
@@ -188,10 +188,10 @@ func (d decider) repeats(plan *Plan, p *promotion.Promotion) bool {
 	return true
 }
 
-// newestReady returns the newest release that is verified in the environments before a key.
+// Newest returns the newest release that is verified in the environments before a key.
 // Without one it returns the newest release, whose gates then say what is missing.
 // A deleted release counts: otherwise promoting an older one would lift a hold.
-func newestReady(v *state.View, k service.Key) *service.Release {
+func Newest(v *state.View, k service.Key) *service.Release {
 	var candidates, others []*service.Release
 	for _, r := range v.Releases(k.Service) {
 		built := inPipeline(v, r)

@@ -149,7 +149,7 @@ func (all Results) Failure(release string) string {
 // Next returns the release to recommend for a key, or nil: the newest that is ready for it, unless that one
 // has reached it, is on its way, is blocked or deleted, or has failed in any environment.
 func (all Results) Next(v *state.View, k service.Key) *service.Release {
-	r := newestReady(v, k)
+	r := Newest(v, k)
 	if r == nil || v.Environment(k.Environment) == nil || !slices.Contains(Order(v, k.Service), k.Environment) ||
 		all.Failure(r.ID) != "" || v.BlockOf(r) != nil || r.Deleted != nil {
 		return nil
@@ -166,6 +166,3 @@ func (all Results) Next(v *state.View, k service.Key) *service.Release {
 	}
 	return r
 }
-
-// Newest returns the release that a request without one would promote to a key, or nil.
-func Newest(v *state.View, k service.Key) *service.Release { return newestReady(v, k) }

@@ -69,7 +69,7 @@ func TestCommandNeedsARequest(t *testing.T) {
 	blocked := native("[{ id: early, run: x }, { id: ok, block: Go }, { id: between, run: x }, { id: s, run: x }]")
 	grouped := with(step(""), func(r *ci.Run) { r.Group = "prod" })
 	uploader := native("[{ id: ok, block: Go }, { id: up, run: x }]")
-	uploaded, _, err := spec.Extend(uploader.Workflow, "up", []byte("steps: [{ id: s, image: i, run: x }]"), spec.Options{})
+	upload, err := spec.ParseUpload(uploader.Workflow, "up", []byte("steps: [{ id: s, image: i, run: x }]"), spec.Options{})
 	v := viewWithSecrets(t)
 	for name, c := range map[string]struct {
 		run      *ci.Run
@@ -86,7 +86,7 @@ func TestCommandNeedsARequest(t *testing.T) {
 		"group":            {run: grouped, concern: "concurrency group"},
 		"indirect block":   {run: blocked, concern: "block ok"},
 		"unrelated block":  {run: native("[{ id: ok, block: Go }, { id: s, needs: [], run: x }]")},
-		"uploader's block": {run: allFailed(t, uploaded, err), concern: "block ok"},
+		"uploader's block": {run: allFailed(t, upload.Workflow, err), concern: "block ok"},
 		"finally":          {run: native("[{ run: x }]\nfinally: [{ id: s, run: x }]"), concern: "finally"},
 
 		"parent's later block":   {run: childOf("early"), upstream: []*ci.Run{blocked}},

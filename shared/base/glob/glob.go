@@ -66,9 +66,6 @@ func (p Pattern) MatchTree(path string) bool {
 	return false
 }
 
-// Extended reports whether the pattern may match more than its shell reading does.
-func (p Pattern) Extended() bool { return p.extended != nil }
-
 // Grants reports whether one of the patterns matches name in the shell reading. It is for patterns
 // that give a privilege: an administrator who protects release-? does not mean the branch release.
 func Grants(patterns []string, name string) bool {

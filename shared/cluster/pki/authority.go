@@ -72,7 +72,7 @@ func (a *Authority) Cluster() string { return a.cluster }
 func (a *Authority) CertPEM() []byte { return a.now.Load().roots }
 
 func loadAuthority(path string) (*Authority, error) {
-	data, err := readPrivate(path)
+	data, err := ReadPrivate(path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot load the certificate authority: %w", err)
 	}
@@ -122,7 +122,7 @@ func createAuthority(path string) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := writePrivate(path, data); err != nil {
+	if err := WritePrivate(path, data); err != nil {
 		return nil, fmt.Errorf("cannot save the certificate authority: %w", err)
 	}
 	return a, nil

@@ -32,8 +32,8 @@ func (b Bundle) Identity() (Identity, error) {
 	return certIdentity(certs[0])
 }
 
-// readPrivate reads a file that holds a key and refuses one that others can read.
-func readPrivate(path string) ([]byte, error) {
+// ReadPrivate reads a file that holds a key and refuses one that others can read.
+func ReadPrivate(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
@@ -50,7 +50,9 @@ func (a *Authority) WriteCert(path string) error {
 	return atomicfile.Write(path, a.CertPEM(), 0o644)
 }
 
-func writePrivate(path string, data []byte) error { return atomicfile.Write(path, data, 0o600) }
+// WritePrivate replaces a file that holds secrets in one step: mode 0600, and
+// after a crash it has the old or the new content. Its directory must exist.
+func WritePrivate(path string, data []byte) error { return atomicfile.Write(path, data, 0o600) }
 
 func encodeCert(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: blockCert, Bytes: der})

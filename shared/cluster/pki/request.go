@@ -51,7 +51,7 @@ func (r *Request) Save(path string) error {
 	if err != nil {
 		return fmt.Errorf("cannot encode the key of this node: %w", err)
 	}
-	if err := writePrivate(path, pem.EncodeToMemory(&pem.Block{Type: blockKey, Bytes: der})); err != nil {
+	if err := WritePrivate(path, pem.EncodeToMemory(&pem.Block{Type: blockKey, Bytes: der})); err != nil {
 		return fmt.Errorf("cannot save the key of this node: %w", err)
 	}
 	return nil
@@ -59,7 +59,7 @@ func (r *Request) Save(path string) error {
 
 // LoadRequest reads what Save wrote.
 func LoadRequest(path string) (*Request, error) {
-	data, err := readPrivate(path)
+	data, err := ReadPrivate(path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot load the key of this node: %w", err)
 	}

@@ -47,7 +47,7 @@ func CreateSecret(path string) (*Secret, error) {
 // OpenSecret reads the cluster secret in the file. The error is fs.ErrNotExist
 // where there is none; a file that others can read is refused.
 func OpenSecret(path string) (*Secret, error) {
-	data, err := readPrivate(path)
+	data, err := ReadPrivate(path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot load the cluster secret: %w", err)
 	}
@@ -108,7 +108,7 @@ func (s *Secret) Save(path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return fmt.Errorf("cannot create the directory of the cluster secret: %w", err)
 	}
-	if err := writePrivate(path, data); err != nil {
+	if err := WritePrivate(path, data); err != nil {
 		return fmt.Errorf("cannot save the cluster secret: %w", err)
 	}
 	return nil
