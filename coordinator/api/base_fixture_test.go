@@ -18,6 +18,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
+	"github.com/slipway-ci/slipway/coordinator/builds/mirror"
 	"github.com/slipway-ci/slipway/coordinator/builds/registry"
 	"github.com/slipway-ci/slipway/coordinator/cluster/clocks"
 	"github.com/slipway-ci/slipway/coordinator/delivery/pipeline"
@@ -176,6 +177,11 @@ func newFixture(t *testing.T) *fixture {
 				return registry.Caller{Actor: p.Actor, Role: p.Role, Tenant: p.Tenant, Access: p.Access}, err
 			},
 		}),
+		Mirror: mirror.New(mirror.Config{
+			Bucket: b.bucket, Prefix: "p/c1/mirror/", Offline: true, Metrics: metric.New(), Log: quiet,
+			Settings: func() state.ImageMirror { return state.ImageMirrorOf(b.store.View()) },
+		}),
+		Backups: b.bucket, Binaries: b.bucket,
 		Auth: guard, Log: quiet,
 	})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
