@@ -34,7 +34,7 @@ func TestE2ECompatRelease8(t *testing.T) {
 	u.labeledRun = u.submitLabeled().ID
 	u.startHeldRun()
 	project := d.f.newRepo(map[string]string{".gitignore": "out\n"})
-	u.buildIncrementally(project, "h1", 1)
+	u.buildIncrementally(project, 1)
 	u.record("service history beta --service shop -o json", "runs ls --label order=7 -o name")
 	spanning := u.startSpanningRun()
 	containers := u.servingContainers()
@@ -45,7 +45,7 @@ func TestE2ECompatRelease8(t *testing.T) {
 	nodes.restart(seats[0], nodes.current)
 	nodes.lead(seats[0])
 	u.useCaches("h1", "v1", "h1", "h1")
-	u.buildIncrementally(project, "h1", 2)
+	u.buildIncrementally(project, 2)
 	nodes.restart(seats[0], release)
 	u.verify(seats[0])
 
@@ -56,7 +56,7 @@ func TestE2ECompatRelease8(t *testing.T) {
 	u.useCaches("h1", "v1", "h1 h1", "h1 h1") // on the release's agent
 	d.f.joined("new", seats[0].NodeAddr)
 	u.continueHeldRun("mixed", "moved") // a new agent fetches from the release's
-	u.buildIncrementally(project, "new", 3)
+	u.buildIncrementally(project, 3)
 	d.f.must("agent", "upgrade", "h1", "--wait")
 	stopTraffic()
 	now := u.servingContainers()
@@ -66,23 +66,23 @@ func TestE2ECompatRelease8(t *testing.T) {
 
 	u.finishSpanningRun(spanning)
 	u.continueHeldRun("upgraded", "kept")
-	u.buildIncrementally(project, "h1", 4)
+	u.buildIncrementally(project, 4)
 	u.checkCaches()
 	u.checkKeyAndLimit()
 	u.checkRotations()
 }
 
 // buildIncrementally adds a line to an ignored file, and expects a second step to find one line for each build so far.
-func (u *release7Upgrade) buildIncrementally(project *repo, host string, builds int) {
+func (u *release7Upgrade) buildIncrementally(project *repo, builds int) {
 	u.t.Helper()
-	run := u.f.startIn(project, fmt.Sprintf(`
+	run := u.f.startIn(project, `
 name: incremental
 workspace: incremental
-defaults: { executor: process, timeout: 5m, retry: [], tags: { host: %s } }
+defaults: { executor: process, timeout: 5m, retry: [], tags: { host: h1 } }
 steps:
   - { id: build, run: echo built >>out }
   - { id: count, run: wc -l <out }
-`, host))
+`)
 	u.f.awaitPass(run)
 	got := strings.TrimSpace(u.f.rawLog(run + "/count"))
 	if got != fmt.Sprint(builds) {
