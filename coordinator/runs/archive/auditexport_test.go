@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/identity/auditkey"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -16,6 +17,11 @@ import (
 
 // record adds n entries, with the reasons "<name> 1." and so on, and archives what is due.
 func (b *bed) record(n int, name string) {
+	b.addEntries(n, name)
+	b.drain()
+}
+
+func (b *bed) addEntries(n int, name string) {
 	var cmds []state.Command
 	for i := range n {
 		reason := fmt.Sprintf("%s %d.%s", name, i+1, strings.Repeat(" ", 300))
@@ -24,7 +30,6 @@ func (b *bed) record(n int, name string) {
 			cmds = nil
 		}
 	}
-	b.drain()
 }
 
 // verify exports the log, calls between after each page, and returns the head and the problems.
@@ -57,9 +62,20 @@ func (b *bed) verify(between func()) string {
 // hashes, and 2,000 later ones.
 func chainedBed(t *testing.T) *bed {
 	b := newBed(t)
-	b.record(2500, "old")
+	b.addEntries(2500, "old")
+	for { // not drain, which starts the chain
+		v := b.s.View()
+		piece := b.k.Policy.audit(v, time.Now())
+		if len(piece) == 0 {
+			break
+		}
+		err := b.k.audit(t.Context(), v, piece)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
 	if _, started := b.s.View().AuditHead(); started {
-		t.Fatal("the chain has started below its level")
+		t.Fatal("the chain has started before the old entries were archived")
 	}
 	b.do(&state.RaiseLevel{Level: state.BaseLevel})
 	b.drain()

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// parseOwn reads a line of the form that AppendRecord writes for text, which is
+// parseOwn reads a line of the form that Writer.Append writes for text, which is
 // nearly every line of nearly every log. Whatever else it finds it leaves to a
 // parser of JSON.
 func parseOwn(line []byte) (Record, bool) {

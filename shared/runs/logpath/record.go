@@ -160,7 +160,7 @@ type wireRecord struct {
 	P bool    `json:"p"`
 }
 
-// ParseRecord reads one line that AppendRecord wrote, with or without its newline.
+// ParseRecord reads one line that Writer.Append wrote, with or without its newline.
 func ParseRecord(line []byte) (Record, error) {
 	if r, ok := parseOwn(line); ok {
 		return r, nil
