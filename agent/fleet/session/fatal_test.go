@@ -138,14 +138,14 @@ func TestForgottenSessionIsOpenedAgain(t *testing.T) {
 }
 
 // A change of executors keeps the session valid and carries over to the next session.
-func TestOffer(t *testing.T) {
+func TestDescribe(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	c := b.coordinator()
 	s := b.session(&work{}, c)
 	<-c.registers
 	<-c.opens
-	if err := s.Offer(t.Context(), []string{"process"}); err != nil {
+	if err := s.Describe(t.Context(), func() ci.Agent { return ci.Agent{Executors: []string{"process"}} }); err != nil {
 		t.Fatal(err)
 	}
 	if r := <-c.registers; r.GetStarted() || !slices.Equal(r.GetExecutors(), []string{"process"}) {

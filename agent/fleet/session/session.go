@@ -105,7 +105,7 @@ const (
 // Session is an agent's session with the coordinators, which spans connections. It is safe for concurrent
 // use.
 type Session struct {
-	cfg Config // mu guards the capabilities and tags of its Agent
+	cfg Config // mu guards the executors, capabilities and tags of its Agent
 
 	updating sync.Mutex // keeps an older registration from overtaking a newer one
 
@@ -115,7 +115,6 @@ type Session struct {
 	incarnation uint64        // 0 if the agent must register
 	registered  bool          // this process has registered at least once
 	unscaled    bool          // the latest registration found the host in no group that scales
-	executors   []string      // currently offered
 	root        string
 	heartbeat   time.Duration
 	lastAck     time.Duration
@@ -138,7 +137,7 @@ type Session struct {
 // New returns a disconnected session. Call Run to connect it.
 func New(cfg Config) *Session {
 	cfg.Agent.Instance = id.New()
-	return &Session{cfg: cfg, executors: cfg.Agent.Executors, registered: cfg.Again, up: make(chan struct{}), heartbeat: defaultHeartbeat, failback: failbackTiming{}.withDefaults()}
+	return &Session{cfg: cfg, registered: cfg.Again, up: make(chan struct{}), heartbeat: defaultHeartbeat, failback: failbackTiming{}.withDefaults()}
 }
 
 // Root returns the S3 URL prefix of the cluster's objects, or "" before the first registration.
@@ -353,35 +352,12 @@ func (s *Session) register(ctx context.Context, conn *connection) error {
 func (s *Session) registerRequest() *pb.RegisterRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a := s.cfg.Agent
-	a.Executors = s.executors
-	return wire.RegisterRequest(s.cfg.Cluster, &a)
+	return wire.RegisterRequest(s.cfg.Cluster, &s.cfg.Agent)
 }
 
-// Offer replaces the agent's executors. The session and its attempts are unaffected.
-func (s *Session) Offer(ctx context.Context, executors []string) error {
-	return s.update(ctx, func() { s.executors = executors })
-}
-
-// Describe replaces the agent's executors, capabilities and tags with those that describe
-// returns once there is a connection. describe must not call the session.
+// Describe replaces the agent's executors, capabilities and tags with those that describe returns once there is a
+// connection, and registers again. The session and its attempts are unaffected. describe must not call the session.
 func (s *Session) Describe(ctx context.Context, describe func() ci.Agent) error {
-	return s.update(ctx, func() {
-		described := describe()
-		s.executors = described.Executors
-		s.cfg.Agent.Capabilities = described.Capabilities
-		s.cfg.Agent.Tags = described.Tags
-	})
-}
-
-func (s *Session) capabilities() []ci.Capability {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.cfg.Agent.Capabilities
-}
-
-// update calls change with s.mu held, and registers the agent again.
-func (s *Session) update(ctx context.Context, change func()) error {
 	s.updating.Lock()
 	defer s.updating.Unlock()
 	conn, err := s.awaitConnection(ctx)
@@ -389,7 +365,10 @@ func (s *Session) update(ctx context.Context, change func()) error {
 		return err
 	}
 	s.mu.Lock()
-	change()
+	described := describe()
+	s.cfg.Agent.Executors = described.Executors
+	s.cfg.Agent.Capabilities = described.Capabilities
+	s.cfg.Agent.Tags = described.Tags
 	s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -397,6 +376,12 @@ func (s *Session) update(ctx context.Context, change func()) error {
 		return fmt.Errorf("cannot report this agent's capabilities to %s: %w", conn.addr, err)
 	}
 	return nil
+}
+
+func (s *Session) capabilities() []ci.Capability {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.cfg.Agent.Capabilities
 }
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
