@@ -1,9 +1,11 @@
 package scheduler
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 
+	"github.com/slipway-ci/slipway/coordinator/fleet/scale"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -36,6 +38,16 @@ func TestPlaceByCapabilityAndHostAccess(t *testing.T) {
 		if agent, why := place(c.need, &Fleet{hosts: c.hosts}); agent != c.agent || why.Code != c.code {
 			t.Errorf("%s: got %q, %+v; want %q, %q", name, agent, why, c.agent, c.code)
 		}
+	}
+}
+
+// A group that is at zero hosts has only the offers of its hosts before the upgrade.
+func TestOfferOfAnOldHostPromisesACurrentOne(t *testing.T) {
+	t.Parallel()
+	offer := scale.Offer{Profile: scale.Profile{Capabilities: []ci.Capability{"secrets", ci.CapBuild}}}
+	a := new(Fleet).emptyHost(&group{Group: &scale.Group{}}, offer).Agent
+	if a.TooOld() || !slices.Contains(a.Capabilities, ci.CapBuild) || slices.Contains(a.Capabilities, ci.CapPrivateEngine) {
+		t.Errorf("a new host is expected to have %v", a.Capabilities)
 	}
 }
 

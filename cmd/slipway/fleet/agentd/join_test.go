@@ -35,6 +35,7 @@ import (
 
 // door is a coordinator that lets everybody in who has the token.
 type door struct {
+	slipwayv1connect.UnimplementedRejoinServiceHandler
 	authority *pki.Authority
 	token     pki.JoinToken
 	addr      string
@@ -66,6 +67,10 @@ func (d *door) Join(_ context.Context, r *pb.JoinRequest) (*pb.JoinResponse, err
 	}, cert)}, nil
 }
 
+func (*door) Rejoin(context.Context, *pb.RejoinRequest) (*pb.RejoinResponse, error) {
+	return nil, ci.Errorf(ci.Forbidden, "the certificate has been expired for too long")
+}
+
 func openDoor(t *testing.T) *door {
 	t.Helper()
 	authority, err := pki.OpenAuthority(t.TempDir())
@@ -87,6 +92,7 @@ func openDoor(t *testing.T) *door {
 	d := &door{authority: authority, token: pki.NewJoinToken(pki.RoleAgent, authority.Pin()), addr: l.Addr().String(), keys: make(chan string, 100)}
 	mux := http.NewServeMux()
 	mux.Handle(slipwayv1connect.NewJoinServiceHandler(d, connect.WithInterceptors(wire.ServerErrors(slog.New(slog.DiscardHandler)))))
+	mux.Handle(slipwayv1connect.NewRejoinServiceHandler(d, connect.WithInterceptors(wire.ServerErrors(slog.New(slog.DiscardHandler)))))
 	srv := &http.Server{Handler: mux, ReadHeaderTimeout: time.Minute, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)}
 	tasks := lifecycle.NewTasks(context.Background())
 	tasks.Go("door", func(context.Context) { _ = srv.Serve(plainTLS{l, src.ServerConfig(pki.NodeRules()...)}) })
@@ -203,7 +209,7 @@ func TestAgentJoinSkipsAnUnavailableCoordinator(t *testing.T) {
 	}
 }
 
-// A host whose certificate has expired becomes a new agent if the coordinator does not support rejoining.
+// A host whose certificate has expired becomes a new agent if the cluster refuses to let it rejoin.
 func TestAgentJoinAfterTheEnd(t *testing.T) {
 	t.Parallel()
 	d, dir := openDoor(t), t.TempDir()
