@@ -384,8 +384,8 @@ func (a *agent) run(ctx context.Context) error {
 // steps were reassigned, it stops them before returning.
 func (a *agent) runSession(ctx context.Context) error {
 	err := a.session.Run(ctx)
-	var end *session.End
-	if !errors.As(err, &end) || !end.Gone {
+	end, isEnd := errors.AsType[*session.End](err)
+	if !isEnd || !end.Gone {
 		return err
 	}
 	a.cfg.Log.Error("this agent cannot continue; stopping its steps, whose results are no longer accepted", "error", err)

@@ -251,8 +251,8 @@ func (p *privateEngines) addTo(ctx context.Context, d *supervisor.Deps) {
 
 // stopEngines stops the idle engines of an agent that will not return to them. cause is the error that has ended it, if any.
 func (a *agent) stopEngines(ctx context.Context, cause error) {
-	var end *session.End
-	removed := errors.As(cause, &end) && end.Gone
+	end, isEnd := errors.AsType[*session.End](cause)
+	removed := isEnd && end.Gone
 	cancels := a.cfg.CancelOnStop != nil && a.cfg.CancelOnStop()
 	final := a.cfg.ContainServices || a.forced.Load() || removed || a.drainReason.Load() != nil || cancels
 	if a.engines == nil || !final || a.restarting.Load() || a.upgrade.Replaced() {

@@ -323,11 +323,12 @@ func repeatable(req connect.AnyRequest) bool {
 
 // dialFailed reports whether no connection was established, so that no server can have received the call.
 func dialFailed(err error) bool {
-	if errors.As(err, new(connectionError)) {
+	_, isConnection := errors.AsType[connectionError](err)
+	if isConnection {
 		return true
 	}
-	var op *net.OpError
-	return errors.As(err, &op) && op.Op == "dial"
+	op, isOp := errors.AsType[*net.OpError](err)
+	return isOp && op.Op == "dial"
 }
 
 // connectionError marks a failure to connect, including those of a proxy and of the TLS handshake.
@@ -351,21 +352,22 @@ var leaderRefusal = regexp.MustCompile(
 
 // leaderUnreached reports whether a member refused the call for lack of a leader, so that it had no effect.
 func leaderUnreached(err error) bool {
-	var refusal *connect.Error
-	return errors.As(err, &refusal) && leaderRefusal.MatchString(refusal.Message())
+	refusal, isConnect := errors.AsType[*connect.Error](err)
+	return isConnect && leaderRefusal.MatchString(refusal.Message())
 }
 
 // fromServer converts an RPC or transport error to a *ci.Error.
 func fromServer(origin, server string, err error) error {
 	out := wire.FromConnect(err)
-	var certErr *tls.CertificateVerificationError
-	if errors.As(err, &certErr) {
+	certErr, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	if untrusted {
 		return ci.Errorf(ci.Unauthenticated, "cannot trust the server at %s: %w; name the file with the cluster's CA certificate", server, certErr)
 	}
 	if origin != "" {
 		server += " (from " + origin + ")"
 	}
-	if dialFailed(err) && !errors.As(err, new(tls.RecordHeaderError)) {
+	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
+	if dialFailed(err) && !notTLS {
 		return ci.Errorf(ci.Unavailable, "no server answers at %s: %w", server, out)
 	}
 	if wire.Interrupted(err) {

@@ -60,9 +60,9 @@ func (c *Client) Events(ctx context.Context, opt EventsOptions, emit func(*Event
 	for {
 		server := c.members.pick(failed.servers...)
 		received, err := c.stream(context.WithValue(ctx, memberKey{}, server), &opt, emit)
-		var callback *callbackError
+		callback, isCallback := errors.AsType[*callbackError](err)
 		switch {
-		case errors.As(err, &callback):
+		case isCallback:
 			return callback.err
 		case ctx.Err() != nil:
 			return ctx.Err()

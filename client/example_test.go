@@ -56,8 +56,8 @@ func ExampleClient_Events() {
 			fmt.Println(e.GetAt().AsTime(), e.GetRun(), e.GetState())
 			return nil
 		})
-		var gone *client.GoneError
-		if !errors.As(err, &gone) {
+		_, isGone := errors.AsType[*client.GoneError](err)
+		if !isGone {
 			log.Fatal(err)
 		}
 		opt.From = "0" // the cursor expired: start from the oldest retained event

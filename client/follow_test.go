@@ -227,8 +227,8 @@ func TestEventsThatAreGone(t *testing.T) {
 		return connect.NewError(connect.CodeOutOfRange, errors.New("the oldest that is kept is 9.0"))
 	}
 	err := newClient(t, m.URL).Events(t.Context(), EventsOptions{From: "2.0"}, func(*Event) error { return nil })
-	var gone *GoneError
-	if !errors.As(err, &gone) || gone.Cursor != "2.0" || !strings.Contains(err.Error(), "9.0") || ci.KindOf(err) != ci.Invalid {
+	gone, isGone := errors.AsType[*GoneError](err)
+	if !isGone || gone.Cursor != "2.0" || !strings.Contains(err.Error(), "9.0") || ci.KindOf(err) != ci.Invalid {
 		t.Errorf("got %v", err)
 	}
 	m.events = func(context.Context, *pb.WatchEventsRequest, *connect.ServerStream[pb.WatchEventsResponse]) error {

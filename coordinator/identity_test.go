@@ -284,6 +284,6 @@ func TestRemovedCoordinator(t *testing.T) {
 }
 
 func isTimeout(err error) bool {
-	var ne net.Error
-	return errors.As(err, &ne) && ne.Timeout()
+	ne, isNet := errors.AsType[net.Error](err)
+	return isNet && ne.Timeout()
 }

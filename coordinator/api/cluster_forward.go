@@ -150,9 +150,9 @@ func (a *API) awaitApplied(res *http.Response) {
 // proxyFailed returns the error for a forwarded call that got no response, which says whether it may have taken
 // effect.
 func (a *API) proxyFailed(r *http.Request, err error) error {
-	var big *http.MaxBytesError
+	big, tooLarge := errors.AsType[*http.MaxBytesError](err)
 	switch {
-	case errors.As(err, &big):
+	case tooLarge:
 		return ci.Errorf(ci.Exhausted, "the request has more than %d bytes", big.Limit)
 	case errors.Is(err, errNotLeader):
 		return err

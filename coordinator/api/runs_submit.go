@@ -169,8 +169,8 @@ func (a *API) parse(req *pb.SubmitRunRequest, include spec.IncludeFunc, read act
 const maxText = 6 << 10
 
 func shortened(err error, problems spec.Problems) error {
-	var e *ci.Error
-	if !errors.As(err, &e) || len(e.Msg) <= maxText {
+	e, isKnown := errors.AsType[*ci.Error](err)
+	if !isKnown || len(e.Msg) <= maxText {
 		return err
 	}
 	var b strings.Builder

@@ -122,7 +122,8 @@ func (s *Store) Unreadable() error { return s.unreadable }
 
 // noteDecodeError marks the entry as unreadable if err, from decoding an op's packed data, reports an unknown field.
 func (x *tx) noteDecodeError(err error) {
-	if unknown := (*cbor.UnknownFieldError)(nil); errors.As(err, &unknown) {
+	_, isUnknownField := errors.AsType[*cbor.UnknownFieldError](err)
+	if isUnknownField {
 		x.unreadable = unreadable("op %s: %w", x.op, err)
 	}
 }

@@ -64,8 +64,8 @@ func FieldErrorf(k Kind, field, format string, args ...any) error {
 
 // KindOf returns the kind of the first Error in err's chain, Internal without one.
 func KindOf(err error) Kind {
-	var e *Error
-	if errors.As(err, &e) {
+	e, isKnown := errors.AsType[*Error](err)
+	if isKnown {
 		return e.Kind
 	}
 	return Internal

@@ -116,8 +116,8 @@ func separators(src []byte) int {
 
 // syntax reports an error of the YAML library in our words.
 func (p *parser) syntax(err error) {
-	var many *yaml.LoadErrors
-	if errors.As(err, &many) && len(many.Errors) > 0 {
+	many, isLoadErrors := errors.AsType[*yaml.LoadErrors](err)
+	if isLoadErrors && len(many.Errors) > 0 {
 		msg := many.Errors[0].Message
 		switch {
 		case strings.Contains(msg, "no documents"):
@@ -129,8 +129,8 @@ func (p *parser) syntax(err error) {
 		}
 		return
 	}
-	var one *yaml.LoadError
-	if !errors.As(err, &one) {
+	one, isLoad := errors.AsType[*yaml.LoadError](err)
+	if !isLoad {
 		p.errorAt(1, 1, codeSyntax, "", "%s", err)
 		return
 	}

@@ -128,8 +128,8 @@ func TestProblemsErr(t *testing.T) {
 	if ci.KindOf(err) != ci.Invalid {
 		t.Errorf("got %v", ci.KindOf(err))
 	}
-	var back Problems
-	if !errors.As(err, &back) || len(back) != 2 {
+	back, isProblems := errors.AsType[Problems](err)
+	if !isProblems || len(back) != 2 {
 		t.Errorf("problems in the error: %v", back)
 	}
 	w, ps := Parse([]byte("steps: [{run: x, image: 'a'}]"), Options{File: ".slipway/nightly.yaml"})

@@ -62,8 +62,8 @@ func TestParams(t *testing.T) {
 		"several":  {map[string]string{"suite": "x", "zzz": "1"}, "suite", `"x" is none of smoke, full; parameter replicas is missing: it takes a whole number (--param replicas=VALUE); no parameter is called zzz`},
 	} {
 		_, err := Params(w, c.given)
-		var e *ci.Error
-		if !errors.As(err, &e) || e.Kind != ci.Invalid || e.Field != c.field || !strings.Contains(e.Msg, c.want) {
+		e, isKnown := errors.AsType[*ci.Error](err)
+		if !isKnown || e.Kind != ci.Invalid || e.Field != c.field || !strings.Contains(e.Msg, c.want) {
 			t.Errorf("%s: got %+v, want field %s and %q", name, err, c.field, c.want)
 		}
 	}
@@ -91,8 +91,8 @@ func TestSelect(t *testing.T) {
 		{[]string{"build"}, []string{"build"}, "skip", "both in only and in skip"},
 	} {
 		err := Select(w, c.only, c.skip)
-		var e *ci.Error
-		if !errors.As(err, &e) || e.Kind != ci.Invalid || e.Field != c.field || !strings.Contains(e.Msg, c.want) {
+		e, isKnown := errors.AsType[*ci.Error](err)
+		if !isKnown || e.Kind != ci.Invalid || e.Field != c.field || !strings.Contains(e.Msg, c.want) {
 			t.Errorf("%v %v: %v", c.only, c.skip, err)
 		}
 	}

@@ -66,8 +66,8 @@ func WithProblems(err error, problems []*pb.Problem) error {
 
 // Problems returns the faults of a workflow file that came with an error.
 func Problems(err error) []*pb.Problem {
-	var e *problemsError
-	if errors.As(err, &e) {
+	e, isProblems := errors.AsType[*problemsError](err)
+	if isProblems {
 		return e.problems
 	}
 	return nil
@@ -76,9 +76,10 @@ func Problems(err error) []*pb.Problem {
 // ready returns an error that is made for the wire already; nil where it is but the
 // cause of one of ours, whose kind and text are what the caller is to know.
 func ready(err error) *connect.Error {
-	var done *connect.Error
-	var ours *ci.Error
-	if !errors.As(err, &done) || errors.As(err, &ours) && errors.Is(ours, done) {
+	done, isConnect := errors.AsType[*connect.Error](err)
+	ours, isOurs := errors.AsType[*ci.Error](err)
+	onlyCause := isConnect && isOurs && errors.Is(ours, done)
+	if !isConnect || onlyCause {
 		return nil
 	}
 	return done
@@ -92,7 +93,8 @@ func ToConnect(err error) *connect.Error {
 		return done
 	}
 	kind, field := ci.KindOf(err), ""
-	if e := (*ci.Error)(nil); errors.As(err, &e) {
+	e, isKnown := errors.AsType[*ci.Error](err)
+	if isKnown {
 		field = e.Field
 	} else if errors.Is(err, context.Canceled) {
 		kind = ci.Canceled
@@ -129,9 +131,10 @@ func broken(err error) bool {
 	if errors.Is(err, context.Canceled) {
 		return false // by the caller's own wish
 	}
-	var op *net.OpError
-	var reset resetError
-	return errors.As(err, &op) || errors.As(err, &reset) && reset.Cause != nil || errors.Is(err, io.ErrUnexpectedEOF) ||
+	_, isOp := errors.AsType[*net.OpError](err)
+	reset, isReset := errors.AsType[resetError](err)
+	resetWithCause := isReset && reset.Cause != nil
+	return isOp || resetWithCause || errors.Is(err, io.ErrUnexpectedEOF) ||
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
@@ -139,8 +142,8 @@ func broken(err error) bool {
 // field, and Problems finds the faults. An error that did not come over the
 // wire is returned as it is; nil stays nil.
 func FromConnect(err error) error {
-	var ce *connect.Error
-	if err == nil || !errors.As(err, &ce) {
+	ce, isConnect := errors.AsType[*connect.Error](err)
+	if err == nil || !isConnect {
 		return err
 	}
 	out := &ci.Error{Kind: kindOfCode[ce.Code()], Msg: ce.Message()}

@@ -76,8 +76,8 @@ func TestErrorsKeepKindAndField(t *testing.T) {
 		_, err := client.Accept(t.Context(), &pb.AcceptRequest{})
 		check := func(err error) {
 			t.Helper()
-			var e *ci.Error
-			if !errors.As(err, &e) || e.Kind != kind || e.Field != "sha" || e.Msg != "outer: cannot do it: why" {
+			e, isKnown := errors.AsType[*ci.Error](err)
+			if !isKnown || e.Kind != kind || e.Field != "sha" || e.Msg != "outer: cannot do it: why" {
 				t.Errorf("%s: got %#v", kind, err)
 			}
 			if p := Problems(err); len(p) != 1 || p[0].GetLine() != 3 {

@@ -19,7 +19,8 @@ func Interrupted(err error) bool {
 	case connect.CodeInvalidArgument, connect.CodeInternal, connect.CodeUnknown:
 		// The error of a truncated message has no cause to unwrap.
 		truncated := strings.Contains(err.Error(), "protocol error: promised") || strings.Contains(err.Error(), "incomplete envelope")
-		return truncated || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, new(*net.OpError))
+		_, isOp := errors.AsType[*net.OpError](err)
+		return truncated || errors.Is(err, io.ErrUnexpectedEOF) || isOp
 	default:
 		return false
 	}

@@ -22,8 +22,8 @@ func Later(err error, after time.Duration) error {
 // RetryAfter is how long the server that refused a call wants it to wait; 0 where the
 // error is another.
 func RetryAfter(err error) time.Duration {
-	var ce *connect.Error
-	if !errors.As(err, &ce) || ce.Code() != connect.CodeResourceExhausted {
+	ce, isConnect := errors.AsType[*connect.Error](err)
+	if !isConnect || ce.Code() != connect.CodeResourceExhausted {
 		return 0
 	}
 	seconds, err := strconv.Atoi(ce.Meta().Get(headerRetryAfter))

@@ -23,7 +23,8 @@ const labelPrefix = "io.slipway."
 // readBody reads a complete request body of at most maxBody bytes.
 func readBody(r *http.Request) ([]byte, error) {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBody))
-	if tooLong := (*http.MaxBytesError)(nil); errors.As(err, &tooLong) {
+	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
+	if tooLarge {
 		return nil, ci.Errorf(ci.Invalid, "slipway: the body of %s %s has more than %d MiB", r.Method, r.URL.Path, maxBody>>20)
 	}
 	if err != nil {

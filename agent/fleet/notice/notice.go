@@ -113,9 +113,9 @@ func (c Config) command(ctx context.Context) (*Notice, error) {
 	if errors.Is(err, exec.ErrWaitDelay) {
 		err = nil // it ended with 0
 	}
-	var exit *exec.ExitError
+	exit, isExit := errors.AsType[*exec.ExitError](err)
 	switch {
-	case errors.As(err, &exit) && exit.Exited():
+	case isExit && exit.Exited():
 		return nil, nil // it stays
 	case err != nil:
 		return nil, fmt.Errorf("cannot query %s: %w", c.Command[0], err)

@@ -41,8 +41,8 @@ func (e *End) Unwrap() error { return e.err }
 func (s *Session) fatalError(err error) *End {
 	field := fieldOf(err)
 	sameBoot := successorSharesBoot(err, s.cfg.Agent.BootID)
-	var cause *ci.Error
-	if errors.As(err, &cause) {
+	cause, isKnown := errors.AsType[*ci.Error](err)
+	if isKnown {
 		err = cause // drop the prefix that names the failed task
 	}
 	switch field {
@@ -80,8 +80,8 @@ func isSessionInvalid(err error) bool {
 
 // fieldOf returns the field of a ci.Conflict or ci.Forbidden error, or "".
 func fieldOf(err error) string {
-	var e *ci.Error
-	if errors.As(err, &e) && (e.Kind == ci.Conflict || e.Kind == ci.Forbidden) {
+	e, isKnown := errors.AsType[*ci.Error](err)
+	if isKnown && (e.Kind == ci.Conflict || e.Kind == ci.Forbidden) {
 		return e.Field
 	}
 	return ""

@@ -176,7 +176,8 @@ func (w *worker) start(ctx scope, a *service.Assignment) error {
 		return err
 	}
 	// The container may refer to a network that no longer exists, so the next try replaces it.
-	if errors.As(err, new(missingInit)) && !isOneOff(a) { // a client is attached to this container
+	_, isMissingInit := errors.AsType[missingInit](err)
+	if isMissingInit && !isOneOff(a) { // a client is attached to this container
 		w.note(func(r *record) { r.Started = r.Started && !a.Task })
 		err = temporary{err}
 	}

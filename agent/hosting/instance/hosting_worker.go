@@ -26,7 +26,8 @@ type temporary struct{ error }
 func (t temporary) Unwrap() error { return t.error }
 
 func isTemporary(err error) bool {
-	return errors.As(err, new(temporary)) || client.IsErrConnectionFailed(err)
+	_, marked := errors.AsType[temporary](err)
+	return marked || client.IsErrConnectionFailed(err)
 }
 
 func newBackoff(limit time.Duration) *retry.Backoff {

@@ -251,8 +251,8 @@ func prepareTarget(root *os.Root, name string) error {
 		}
 	}
 	// os.Root refuses a link that leaves it with an error that is no errno.
-	var errno syscall.Errno
-	if err != nil && (!errors.As(err, &errno) || errno == syscall.EEXIST || errno == syscall.ENOTDIR || errno == syscall.ENOTEMPTY) {
+	errno, isErrno := errors.AsType[syscall.Errno](err)
+	if err != nil && (!isErrno || errno == syscall.EEXIST || errno == syscall.ENOTDIR || errno == syscall.ENOTEMPTY) {
 		return ci.Errorf(ci.Invalid, "the checkout or another input is in the way: %w", err)
 	}
 	return err

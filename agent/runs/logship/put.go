@@ -38,7 +38,7 @@ func (s *Shipper) withRetry(ctx context.Context, what string, try func() error) 
 	defer w.done()
 	for n := 1; ; n++ {
 		err := try()
-		var final *finalError
+		final, isFinal := errors.AsType[*finalError](err)
 		switch {
 		case err == nil:
 			w.noteSuccess()
@@ -46,7 +46,7 @@ func (s *Shipper) withRetry(ctx context.Context, what string, try func() error) 
 				s.log.Info("the store answers again", "what", what, "tries", n)
 			}
 			return nil
-		case errors.As(err, &final):
+		case isFinal:
 			return final.err
 		case ci.KindOf(err) == ci.Conflict:
 			w.noteSuccess()

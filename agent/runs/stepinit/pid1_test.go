@@ -60,8 +60,9 @@ func underPid1(t *testing.T, program string, alone bool, sig unix.Signal, argv .
 	if err != nil {
 		t.Error(err)
 	}
-	var exit *exec.ExitError
-	if err := cmd.Wait(); err != nil && !errors.As(err, &exit) {
+	err = cmd.Wait()
+	_, isExit := errors.AsType[*exec.ExitError](err)
+	if err != nil && !isExit {
 		t.Error(err)
 	}
 	if ctx.Err() != nil {

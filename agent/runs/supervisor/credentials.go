@@ -40,11 +40,11 @@ func (w *worker) fetchCredentials(ctx context.Context, a *wire.Assignment) (*ci.
 		return err
 	})
 	w.updateProgress(func(p *wire.Progress) { p.Note = "" })
-	var known *ci.Error
+	known, isKnown := errors.AsType[*ci.Error](refusal)
 	switch {
 	case err != nil:
 		return nil, err
-	case errors.As(refusal, &known) && known.Field == ci.FieldSecret:
+	case isKnown && known.Field == ci.FieldSecret:
 		return nil, withReason(ci.ReasonSecretMissing, refusal)
 	case refusal != nil:
 		return nil, fmt.Errorf("cannot fetch the step's credentials: %w", refusal)

@@ -72,8 +72,8 @@ func rejectedOutcome(err error) Outcome {
 
 // withReason attaches the reason that users see to an error, unless it already has one.
 func withReason(reason ci.Reason, err error) error {
-	var p *runtime.Problem
-	if err == nil || errors.As(err, &p) {
+	_, isProblem := errors.AsType[*runtime.Problem](err)
+	if err == nil || isProblem {
 		return err
 	}
 	return &runtime.Problem{Reason: reason, Err: err}
@@ -82,11 +82,11 @@ func withReason(reason ci.Reason, err error) error {
 // reasonOf returns the reason attached to an error, by default ReasonInfra. A full disk overrides any other
 // reason.
 func reasonOf(err error) ci.Reason {
-	var p *runtime.Problem
+	p, isProblem := errors.AsType[*runtime.Problem](err)
 	switch {
 	case errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT):
 		return ci.ReasonDiskFull
-	case errors.As(err, &p) && p.Reason != ci.ReasonNone:
+	case isProblem && p.Reason != ci.ReasonNone:
 		return p.Reason
 	default:
 		return ci.ReasonInfra

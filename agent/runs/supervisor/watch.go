@@ -153,7 +153,8 @@ func (w *worker) readLog(ctx context.Context, rt runtime.Runtime, handle runtime
 	var spoolErr *spoolError
 	err := w.sup.retryForever(ctx, "read the log of attempt "+string(w.id), func() error {
 		err := read()
-		if errors.As(err, &spoolErr) {
+		spoolErr, _ = errors.AsType[*spoolError](err)
+		if spoolErr != nil {
 			return nil // a retry would not help
 		}
 		return err

@@ -313,8 +313,8 @@ func (f *fleet) finish(cmd *exec.Cmd) result {
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err := cmd.Run()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
+	_, isExit := errors.AsType[*exec.ExitError](err)
+	if err != nil && !isExit {
 		f.t.Fatalf("cannot run slipway %v: %v", cmd.Args[1:], err)
 	}
 	return result{args: cmd.Args[1:], stdout: stdout.String(), stderr: stderr.String(), code: cmd.ProcessState.ExitCode()}

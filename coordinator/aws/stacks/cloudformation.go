@@ -70,8 +70,8 @@ func (c *CloudFormation) Read(ctx context.Context, name, template string, fixed 
 
 // says reports whether CloudFormation answered with a text. It has one error code for all such cases.
 func says(err error, text string) bool {
-	var api smithy.APIError
-	return errors.As(err, &api) && strings.Contains(api.ErrorMessage(), text)
+	api, isAPI := errors.AsType[smithy.APIError](err)
+	return isAPI && strings.Contains(api.ErrorMessage(), text)
 }
 
 // Describe implements Backend.
@@ -133,7 +133,8 @@ func (c *CloudFormation) Create(ctx context.Context, s *service.Stack) error {
 			tag("slipway:tenant", string(s.Key.Tenant)), tag("slipway:environment", s.Key.Environment), tag("slipway:service", s.Key.Service),
 		},
 	})
-	if exists := (*types.AlreadyExistsException)(nil); errors.As(err, &exists) {
+	_, exists := errors.AsType[*types.AlreadyExistsException](err)
+	if exists {
 		return nil // the answer to an earlier call was lost
 	}
 	return objectstore.ServiceError("CloudFormation CreateStack", err)

@@ -290,7 +290,8 @@ func outcomeMessage(o outcome) *pb.PeerOutcome {
 		return m
 	}
 	m.Kind, m.Message = ci.KindOf(o.err).String(), o.err.Error()
-	if e := (*ci.Error)(nil); errors.As(o.err, &e) {
+	e, isKnown := errors.AsType[*ci.Error](o.err)
+	if isKnown {
 		m.Field = e.Field
 	}
 	return m

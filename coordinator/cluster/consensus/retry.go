@@ -25,8 +25,8 @@ func (u unsent) Unwrap() error { return u.error }
 // Unsent reports whether err means that no member accepted a call or a proposal. It had no effect, and is
 // safe to retry.
 func Unsent(err error) bool {
-	var u unsent
-	return errors.As(err, &u)
+	_, isUnsent := errors.AsType[unsent](err)
+	return isUnsent
 }
 
 // Patiently retries call with backoff until it returns true. It gives up when ctx ends, the node closes, or

@@ -60,7 +60,8 @@ func decrypt(ctx context.Context, vault Vault, bucket objectstore.Bucket, prefix
 	}}
 	defer parts.close()
 	describe := func(err error) error {
-		if known := (*ci.Error)(nil); err == nil || ctx.Err() != nil || errors.As(err, &known) && ci.KindOf(err) != ci.NotFound {
+		_, isKnown := errors.AsType[*ci.Error](err)
+		if err == nil || ctx.Err() != nil || isKnown && ci.KindOf(err) != ci.NotFound {
 			return err
 		}
 		return ci.Errorf(ci.Invalid, "backup %s is damaged: %v", backup.ID, err)

@@ -99,8 +99,8 @@ func (s *Service) session(ctx context.Context, incarnation uint64) (*ci.Agent, *
 }
 
 func fieldOf(err error) string {
-	var e *ci.Error
-	if errors.As(err, &e) {
+	e, isKnown := errors.AsType[*ci.Error](err)
+	if isKnown {
 		return e.Field
 	}
 	return ""

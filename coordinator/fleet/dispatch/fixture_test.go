@@ -279,8 +279,8 @@ func (l *agentStream) quiet(t *testing.T) {
 }
 
 func kindAndField(err error) string {
-	var e *ci.Error
-	if !errors.As(err, &e) {
+	e, isKnown := errors.AsType[*ci.Error](err)
+	if !isKnown {
 		return fmt.Sprint(err)
 	}
 	return e.Kind.String() + " " + e.Field

@@ -20,8 +20,9 @@ import (
 
 // downstream starts the workflow that waited for the run d.Run to finish.
 func (w *worker) downstream(ctx context.Context, d *ci.Delivery) error {
-	var refused refusal
-	if err := w.follow(ctx, d); errors.As(err, &refused) {
+	err := w.follow(ctx, d)
+	_, refused := errors.AsType[refusal](err)
+	if refused {
 		d.Outcome = append(d.Outcome, path.Base(d.File)+": not started: "+brief(err.Error()))
 	} else if err != nil {
 		return err

@@ -177,11 +177,11 @@ func (s *Service) link(ctx context.Context, x *exchange, to string, proved ci.Us
 
 func (s *Service) propose(ctx context.Context, actor ci.Actor, op state.Op) *failure {
 	_, err := s.cfg.Proposer.Propose(ctx, state.Command{Actor: actor, Op: op})
-	var refusal *ci.Error
+	refusal, isKnown := errors.AsType[*ci.Error](err)
 	switch {
 	case err == nil:
 		return nil
-	case !errors.As(err, &refusal):
+	case !isKnown:
 	case refusal.Field == state.FieldUserRemoved:
 		return &failure{codeRemoved, err}
 	case refusal.Field == state.FieldAccountLinked:

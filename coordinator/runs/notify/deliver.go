@@ -135,23 +135,21 @@ func request(ctx context.Context, n *ci.Notification, target ci.NotifyTarget, me
 // transportError classifies an error instead of quoting it: viewers read the result, and
 // the original contains the URL, which is a secret for Slack, or bytes of the response.
 func transportError(err error) error {
-	var (
-		dns     *net.DNSError
-		cert    *tls.CertificateVerificationError
-		network net.Error
-		errno   syscall.Errno
-	)
+	_, isDNS := errors.AsType[*net.DNSError](err)
+	_, isCert := errors.AsType[*tls.CertificateVerificationError](err)
+	network, isNetwork := errors.AsType[net.Error](err)
+	errno, isErrno := errors.AsType[syscall.Errno](err)
 	cause := "the connection failed or the response is not HTTP"
 	switch {
 	case errors.Is(err, errRefused):
 		return ci.Errorf(ci.Forbidden, "%w", errRefused)
-	case errors.As(err, &dns):
+	case isDNS:
 		cause = "the host name does not resolve"
-	case errors.As(err, &cert):
+	case isCert:
 		cause = "the TLS certificate is expired, untrusted or for another host"
-	case errors.As(err, &network) && network.Timeout():
+	case isNetwork && network.Timeout():
 		cause = "no response within " + requestTimeout.String()
-	case errors.As(err, &errno):
+	case isErrno:
 		cause = errno.Error()
 	}
 	return ci.Errorf(ci.Unavailable, "cannot reach the receiver: %s", cause)

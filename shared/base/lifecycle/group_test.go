@@ -143,8 +143,8 @@ func TestGroupPanicBecomesErrorWithStack(t *testing.T) {
 	var g Group
 	g.Add("x", func(context.Context) error { panic(boom) })
 	err := g.Run(t.Context())
-	var p *PanicError
-	if !errors.As(err, &p) || !errors.Is(err, boom) {
+	_, isPanic := errors.AsType[*PanicError](err)
+	if !isPanic || !errors.Is(err, boom) {
 		t.Fatalf("Run = %v, want a PanicError around the value", err)
 	}
 	if !strings.Contains(err.Error(), "group_test.go") {

@@ -68,8 +68,8 @@ func TestTasksPanicStopsTheGroup(t *testing.T) {
 	tasks.Go("good", func(ctx context.Context) { <-ctx.Done() })
 	tasks.Go("bad", func(context.Context) { panic("boom") })
 	err := g.Run(t.Context())
-	var p *PanicError
-	if !errors.As(err, &p) || p.Value != "boom" {
+	p, isPanic := errors.AsType[*PanicError](err)
+	if !isPanic || p.Value != "boom" {
 		t.Fatalf("Run = %v", err)
 	}
 	select {

@@ -39,9 +39,9 @@ func (s *S3) CreateBucket(ctx context.Context, name string) error {
 		in.CreateBucketConfiguration = &types.CreateBucketConfiguration{LocationConstraint: types.BucketLocationConstraint(s.region)}
 	}
 	_, err := s.client.CreateBucket(ctx, in)
-	var api smithy.APIError
+	api, isAPI := errors.AsType[smithy.APIError](err)
 	switch {
-	case err == nil, errors.As(err, &api) && api.ErrorCode() == "BucketAlreadyOwnedByYou":
+	case err == nil, isAPI && api.ErrorCode() == "BucketAlreadyOwnedByYou":
 		return nil
 	case api != nil && api.ErrorCode() == "BucketAlreadyExists":
 		return ci.Errorf(ci.Conflict, "cannot create bucket %s: the name belongs to another account", name)

@@ -19,15 +19,16 @@ func (s *S3) wrapError(verb, key string, err error) error {
 	if err == nil {
 		return nil
 	}
-	var done *ci.Error
-	if errors.As(err, &done) {
+	_, isKnown := errors.AsType[*ci.Error](err)
+	if isKnown {
 		return err
 	}
-	if missing := (noCredentials{}); errors.As(err, &missing) {
+	missing, lacksCredentials := errors.AsType[noCredentials](err)
+	if lacksCredentials {
 		return ci.Errorf(ci.Unavailable, "cannot %s %s: %w", verb, s.objectURL(key), missing)
 	}
-	var resp *awshttp.ResponseError
-	if errors.As(err, &resp) {
+	resp, isResponse := errors.AsType[*awshttp.ResponseError](err)
+	if isResponse {
 		if wrong := s.wrongRegion(verb, key, resp.Response.Response); wrong != nil {
 			return wrong
 		}
@@ -76,12 +77,12 @@ type storeError struct{ err error }
 func (a storeError) Unwrap() error { return a.err }
 
 func (a storeError) Error() string {
-	var api smithy.APIError
-	var sent *smithyhttp.RequestSendError
+	sent, isRequestSend := errors.AsType[*smithyhttp.RequestSendError](a.err)
+	api, isAPI := errors.AsType[smithy.APIError](a.err)
 	switch {
-	case errors.As(a.err, &sent): // no response
+	case isRequestSend: // no response
 		return sent.Err.Error()
-	case !errors.As(a.err, &api):
+	case !isAPI:
 		return a.err.Error()
 	case api.ErrorMessage() == "":
 		return api.ErrorCode()
@@ -93,14 +94,14 @@ func (a storeError) Error() string {
 func noKeys(err error) bool { return strings.Contains(err.Error(), "get identity: get credentials") }
 
 func noBucket(err error) bool {
-	var api smithy.APIError
-	return errors.As(err, &api) && api.ErrorCode() == "NoSuchBucket"
+	api, isAPI := errors.AsType[smithy.APIError](err)
+	return isAPI && api.ErrorCode() == "NoSuchBucket"
 }
 
 // statusOf returns the HTTP status of an error, or 0.
 func statusOf(err error) int {
-	var resp *awshttp.ResponseError
-	if errors.As(err, &resp) {
+	resp, isResponse := errors.AsType[*awshttp.ResponseError](err)
+	if isResponse {
 		return resp.HTTPStatusCode()
 	}
 	return 0
@@ -110,9 +111,9 @@ func kindOf(err error) ci.Kind {
 	if errors.Is(err, context.Canceled) {
 		return ci.Canceled
 	}
-	var api smithy.APIError
 	code := ""
-	if errors.As(err, &api) {
+	api, isAPI := errors.AsType[smithy.APIError](err)
+	if isAPI {
 		code = api.ErrorCode()
 	}
 	status := statusOf(err)

@@ -79,8 +79,8 @@ func (p Probe) sendDatagrams(ctx context.Context) {
 
 // Cause removes the operation and the addresses from a network error.
 func Cause(err error) error {
-	var op *net.OpError
-	if errors.As(err, &op) {
+	op, isOp := errors.AsType[*net.OpError](err)
+	if isOp {
 		return op.Err
 	}
 	return err

@@ -29,8 +29,9 @@ func Rejoin(ctx context.Context, address string, identity *pki.Source) (*Kit, er
 		res, err = c.Rejoin(ctx, &pb.RejoinRequest{Csr: req.CSR()})
 		return err
 	})
+	_, isUnknownAuthority := errors.AsType[x509.UnknownAuthorityError](err)
 	switch {
-	case errors.As(err, &x509.UnknownAuthorityError{}):
+	case isUnknownAuthority:
 		// Not a refusal: any server may have this address now.
 		return nil, ci.Errorf(ci.Unavailable,
 			"%w; if the cluster's CA was replaced while this agent was offline, join it with `slipway agent join` and a new token", err)

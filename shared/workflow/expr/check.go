@@ -151,8 +151,8 @@ func (e *Env) compiled(kind Kind, src string) (*compiledExpr, error) {
 // library turns an error of the library into ours.
 func (a *analysis) library(err error) {
 	off := 0
-	var fe *file.Error
-	if errors.As(err, &fe) {
+	fe, isFile := errors.AsType[*file.Error](err)
+	if isFile {
 		off = a.byteOffset(fe.From)
 	}
 	msg := libraryMessage(err)
@@ -168,8 +168,8 @@ func (a *analysis) library(err error) {
 
 // libraryMessage is the library's message without its own excerpt.
 func libraryMessage(err error) string {
-	var fe *file.Error
-	if errors.As(err, &fe) {
+	fe, isFile := errors.AsType[*file.Error](err)
+	if isFile {
 		return strings.ReplaceAll(fe.Message, "map[string]interface {}", "a group of values")
 	}
 	return err.Error()

@@ -32,8 +32,8 @@ func invalid(format string, args ...any) *refusal {
 // asRefusal finds the refusal in err's chain; anything else is the store's
 // failure, which clients retry.
 func asRefusal(err error) *refusal {
-	var r *refusal
-	if errors.As(err, &r) {
+	r, isRefusal := errors.AsType[*refusal](err)
+	if isRefusal {
 		return r
 	}
 	return refuse(http.StatusServiceUnavailable, "ServiceUnavailable", "The object store is unavailable. Please try again.")

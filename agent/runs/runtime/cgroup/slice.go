@@ -106,6 +106,6 @@ func job(ctx context.Context, begin func(bus *systemd.Conn, done chan<- string) 
 
 // isBus tells an error of systemd by its name.
 func isBus(err error, name string) bool {
-	var e dbus.Error
-	return errors.As(err, &e) && e.Name == "org.freedesktop.systemd1."+name
+	e, ok := errors.AsType[dbus.Error](err)
+	return ok && e.Name == "org.freedesktop.systemd1."+name
 }

@@ -63,7 +63,8 @@ func TestE2EEngineDiskFull(t *testing.T) {
 
 	late := ci.AttemptID("test-" + random())
 	_, err = r.Prepare(t.Context(), runtime.Spec{Attempt: late, Dir: t.TempDir(), Image: runtimetest.Image, Script: "true"})
-	if p := (*runtime.Problem)(nil); !errors.As(err, &p) || p.Reason != ci.ReasonDiskFull {
+	p, isProblem := errors.AsType[*runtime.Problem](err)
+	if !isProblem || p.Reason != ci.ReasonDiskFull {
 		t.Errorf("another step meanwhile: %v, want disk_full", err)
 	}
 	begin = time.Now()

@@ -62,8 +62,8 @@ func derive(t testing.TB, changes ...string) string {
 // problem asserts that err is a Problem with the reason, and contains all of words.
 func problem(t testing.TB, err error, reason ci.Reason, words ...string) {
 	t.Helper()
-	var p *runtime.Problem
-	if !errors.As(err, &p) || p.Reason != reason {
+	p, isProblem := errors.AsType[*runtime.Problem](err)
+	if !isProblem || p.Reason != reason {
 		t.Errorf("error %v, want a problem with reason %s", err, reason)
 		return
 	}

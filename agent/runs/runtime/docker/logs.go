@@ -59,11 +59,11 @@ func (r *Runtime) engineLog(ctx context.Context, h runtime.Handle, id string, si
 		if err == nil {
 			final, err = r.checkExited(ctx, id)
 		}
-		var sinkErr sinkError
+		sinkErr, isSink := errors.AsType[sinkError](err)
 		switch {
 		case errdefs.IsNotFound(err), errdefs.IsConflict(err):
 			return nil // the container is removed or being removed, so the log has ended
-		case errors.As(err, &sinkErr):
+		case isSink:
 			return fmt.Errorf("cannot forward the log of attempt %s: %w", h.Attempt, sinkErr.error)
 		case ctx.Err() != nil:
 			return context.Cause(ctx)

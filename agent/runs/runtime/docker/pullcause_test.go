@@ -61,8 +61,8 @@ func TestExplainPull(t *testing.T) {
 		if strings.Contains(tt.said, "no space left") {
 			reason = ci.ReasonDiskFull
 		}
-		var p *runtime.Problem
-		if !errors.As(err, &p) || p.Reason != reason || ci.KindOf(p.Err) != tt.kind {
+		p, isProblem := errors.AsType[*runtime.Problem](err)
+		if !isProblem || p.Reason != reason || ci.KindOf(p.Err) != tt.kind {
 			t.Errorf("%s: kind %v, %#v", tt.said, ci.KindOf(p.Err), err)
 		}
 		for _, part := range []string{"cannot pull image " + tt.image, tt.want, tt.said} {

@@ -77,8 +77,8 @@ func finish(t testing.TB, r *process.Runtime, h runtime.Handle) (string, runtime
 
 func problem(t testing.TB, err error, reason ci.Reason, words string) {
 	t.Helper()
-	var p *runtime.Problem
-	if !errors.As(err, &p) || p.Reason != reason || !strings.Contains(err.Error(), words) {
+	p, isProblem := errors.AsType[*runtime.Problem](err)
+	if !isProblem || p.Reason != reason || !strings.Contains(err.Error(), words) {
 		t.Errorf("error %v, want a problem with reason %s that says %q", err, reason, words)
 	}
 }

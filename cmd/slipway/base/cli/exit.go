@@ -52,13 +52,13 @@ func (env *Env) ExitCode(ctx context.Context, err error) int {
 	if err == nil {
 		return ExitOK
 	}
-	var problems spec.Problems
-	if errors.As(err, &problems) {
+	problems, isProblems := errors.AsType[spec.Problems](err)
+	if isProblems {
 		fmt.Fprintln(env.Err, problems.Error())
 		return ExitLint
 	}
-	var ce *ExitError
-	if errors.As(err, &ce) {
+	ce, isExit := errors.AsType[*ExitError](err)
+	if isExit {
 		if ce.Err != nil {
 			env.complain(ce.Err)
 		}
@@ -101,8 +101,11 @@ func (env *Env) complainAbout(err error, faults []*pb.Problem) {
 
 // KindCode maps what kind of failure it was to the exit code.
 func KindCode(err error) int {
-	var known *ci.Error
-	if !errors.As(err, &known) && !errors.As(wire.FromConnect(err), &known) { // a stream's error is not converted yet
+	known, isKnown := errors.AsType[*ci.Error](err)
+	if !isKnown { // a stream's error is not converted yet
+		known, isKnown = errors.AsType[*ci.Error](wire.FromConnect(err))
+	}
+	if !isKnown {
 		return ExitUsage // flags, files and arguments: the caller can mend it
 	}
 	switch known.Kind {

@@ -55,6 +55,6 @@ func OnSignals() (context.Context, func()) {
 
 // Terminated reports whether SIGTERM ended the context, and not Ctrl-C.
 func Terminated(ctx context.Context) bool {
-	var s signalError
-	return errors.As(context.Cause(ctx), &s) && s.Signal == syscall.SIGTERM
+	s, isSignal := errors.AsType[signalError](context.Cause(ctx))
+	return isSignal && s.Signal == syscall.SIGTERM
 }

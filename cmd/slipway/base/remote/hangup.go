@@ -26,11 +26,11 @@ func UntilHangUp(ctx context.Context, use func(context.Context) error) error {
 		defer stop()
 	}
 	err := use(attached)
-	var write *os.PathError // unlike the error of a connection
+	write, isPath := errors.AsType[*os.PathError](err) // unlike the error of a connection
 	switch {
 	case attached.Err() != nil && ctx.Err() == nil:
 		return &cli.ExitError{Code: signalExit + int(syscall.SIGHUP)}
-	case errors.As(err, &write) && errors.Is(write, syscall.EPIPE):
+	case isPath && errors.Is(write, syscall.EPIPE):
 		return &cli.ExitError{Code: signalExit + int(syscall.SIGPIPE)}
 	}
 	return err

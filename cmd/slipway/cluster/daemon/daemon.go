@@ -37,8 +37,7 @@ func JoinRequest(dir string) (*pki.Request, error) {
 // again and again: it would get in while the first restarts, which then is the second, and
 // whose steps are lost. An agent's name is free once the other that has it is gone.
 func Permanent(err error) error {
-	var cause *ci.Error
-	for at := err; errors.As(at, &cause); at = cause.Unwrap() {
+	for cause, ok := errors.AsType[*ci.Error](err); ok; cause, ok = errors.AsType[*ci.Error](cause.Unwrap()) {
 		if cause.Field == "identity" || cause.Field == "incarnation" {
 			return &cli.ExitError{Code: cli.ExitAuth, Err: err}
 		}

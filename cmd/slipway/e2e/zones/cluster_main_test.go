@@ -90,11 +90,11 @@ func isolate() int {
 }
 
 func exitCode(err error) int {
-	var exit *exec.ExitError
+	exit, isExit := errors.AsType[*exec.ExitError](err)
 	switch {
 	case err == nil:
 		return 0
-	case errors.As(err, &exit):
+	case isExit:
 		return max(1, exit.ExitCode())
 	}
 	fmt.Fprintln(os.Stderr, "zones: cannot make namespaces:", err)

@@ -86,7 +86,8 @@ func (s *execSession) runOneOff(ctx context.Context, api slipwayv1connect.Proces
 	if err = s.attach(ctx, api, number); err == nil {
 		err = s.command().Relay(ctx)
 	}
-	if err != nil && !errors.As(err, new(*cli.ExitError)) {
+	_, isExit := errors.AsType[*cli.ExitError](err)
+	if err != nil && !isExit {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelWait)
 		defer cancel()
 		// If this fails, the agent stops the container when its session expires.

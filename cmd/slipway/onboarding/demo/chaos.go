@@ -61,11 +61,11 @@ func runChaos(ctx context.Context, env *cli.Env, noDocker bool) error {
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) }
 	cmd.WaitDelay = time.Minute
 	err = cmd.Run()
-	var exit *exec.ExitError
+	exit, isExit := errors.AsType[*exec.ExitError](err)
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, &exit):
+	case isExit:
 		return &cli.ExitError{Code: max(1, exit.ExitCode())} // it has said why
 	}
 	return fmt.Errorf("cannot give the demo a network of its own, which its Docker engine needs; --no-docker runs without one: %w", err)

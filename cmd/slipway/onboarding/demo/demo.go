@@ -282,8 +282,8 @@ func (d *demo) program(ctx context.Context, name string, args ...string) error {
 // code runs a command and returns its exit code.
 func (d *demo) code(ctx context.Context, args ...string) (int, error) {
 	err := d.slipway(ctx, args...)
-	var exit *exec.ExitError
-	if errors.As(err, &exit) && ctx.Err() == nil && exit.Exited() {
+	exit, isExit := errors.AsType[*exec.ExitError](err)
+	if isExit && ctx.Err() == nil && exit.Exited() {
 		return exit.ExitCode(), nil
 	}
 	return 0, err

@@ -253,8 +253,8 @@ func (d *demo) cleanUp() error {
 	if d.fleet != nil && d.fleet.Process != nil {
 		if err := d.fleet.Process.Signal(syscall.SIGINT); err == nil {
 			if err := d.fleet.Wait(); err != nil {
-				var exit *exec.ExitError
-				if !errors.As(err, &exit) || exit.ExitCode() != cli.ExitInterrupted {
+				exit, isExit := errors.AsType[*exec.ExitError](err)
+				if !isExit || exit.ExitCode() != cli.ExitInterrupted {
 					errs = append(errs, fmt.Errorf("the fleet did not shut down cleanly: %w", err))
 				}
 			}

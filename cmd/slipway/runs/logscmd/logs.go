@@ -197,8 +197,8 @@ func runLogs(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 			defer one.Unlock()
 			lacking = errors.Join(lacking, err)
 		}})
-		var code *cli.ExitError // of the run; logs itself has not failed
-		if err == nil || errors.As(err, &code) && code.Code != cli.ExitInterrupted {
+		code, isExit := errors.AsType[*cli.ExitError](err) // of the run; logs itself has not failed
+		if err == nil || isExit && code.Code != cli.ExitInterrupted {
 			return lacking
 		}
 		return err

@@ -40,8 +40,8 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	code := 0
 	err := ts.Exec(args[1], args[2:]...)
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	exit, isExit := errors.AsType[*exec.ExitError](err)
+	if isExit {
 		code = exit.ExitCode()
 	} else {
 		ts.Check(err)

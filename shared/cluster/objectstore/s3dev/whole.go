@@ -42,8 +42,8 @@ func (e *exact) Read(p []byte) (int, error) {
 	if err == nil || errors.Is(err, io.EOF) && e.left <= 0 {
 		return n, err
 	}
-	var known s3err.S3Error
-	if errors.As(err, &known) {
+	_, isS3 := errors.AsType[s3err.S3Error](err)
+	if isS3 {
 		return n, err
 	}
 	// Whatever went wrong was on the client's side of the connection.
