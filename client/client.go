@@ -50,7 +50,7 @@ type Client struct {
 	transport *http.Transport
 	members   *members
 	seen      seen
-	probes    sync.Map // of *probeResult, by server and procedure
+	probes    sync.Map // of *probeResult, by server
 	runs      slipwayv1connect.RunServiceClient
 	admin     slipwayv1connect.AdminServiceClient
 	events    slipwayv1connect.EventServiceClient

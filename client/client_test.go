@@ -55,7 +55,7 @@ func newMember(t *testing.T) *member {
 	mux.Handle(slipwayv1connect.NewAdminServiceHandler(m, opts))
 	mux.Handle(slipwayv1connect.NewEventServiceHandler(m, opts))
 	m.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == memberProbe || r.URL.Path == leaderProbe {
+		if r.URL.Path == leaderProbe {
 			w.WriteHeader(http.StatusUnsupportedMediaType)
 			return
 		}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -30,30 +31,23 @@ func tooOld(server, procedure string, err error) error {
 	return ci.Errorf(ci.Unsupported, "the server at %s does not support %s: upgrade all coordinators, or check that the URL is a coordinator's API", server, method)
 }
 
-// The procedures with which a client recognizes a coordinator of 0.8.0 or later, which has added both.
-const (
-	memberProbe = slipwayv1connect.DiagnosticsServiceGetDiagnosticsIndexProcedure // any member handles it
-	leaderProbe = slipwayv1connect.PlanServicePlanChangesProcedure                // a follower forwards it
-)
+// leaderProbe is a procedure that 0.8.0 has added, and that a follower forwards to its leader.
+const leaderProbe = slipwayv1connect.PlanServicePlanChangesProcedure
 
-// probeFor returns the probe that reaches the coordinator which handles a procedure.
-func probeFor(procedure string) string {
-	if rpc.Lookup(procedure).AnyCoordinator {
-		return memberProbe
-	}
-	return leaderProbe
-}
-
-// probeResult is what a client knows about one probe of one server.
+// probeResult is what a client knows about one server.
 type probeResult struct {
 	tried  chan struct{} // closed when the first probe has ended
 	passed atomic.Bool
 }
 
-// roundTripIfSupported sends a call, unless its coordinator is older than 0.8.0. Such a coordinator would ignore the
-// fields that it does not know, and leave others out of its response, so the result would be wrong without an error.
+// roundTripIfSupported sends a call, unless it is a change and the leader is older than 0.8.0. Such a leader would
+// ignore the fields that it does not know, such as a dry run. Reads cost no probe, and serve to prepare its upgrade.
 func (c *Client) roundTripIfSupported(server string, call *http.Request, procedure string) (*http.Response, error) {
-	failure, err := c.checkRelease(call.Context(), server, probeFor(procedure))
+	method := rpc.Lookup(procedure)
+	if method.AnyCoordinator || method.Idempotency != descriptorpb.MethodOptions_IDEMPOTENCY_UNKNOWN {
+		return c.transport.RoundTrip(call)
+	}
+	failure, err := c.checkRelease(call.Context(), server)
 	if failure == nil && err == nil {
 		return c.transport.RoundTrip(call)
 	}
@@ -64,8 +58,8 @@ func (c *Client) roundTripIfSupported(server string, call *http.Request, procedu
 }
 
 // checkRelease probes a server until it has passed once. Concurrent first calls share a probe.
-func (c *Client) checkRelease(ctx context.Context, server, procedure string) (failure *http.Response, err error) {
-	stored, known := c.probes.LoadOrStore(server+procedure, &probeResult{tried: make(chan struct{})})
+func (c *Client) checkRelease(ctx context.Context, server string) (failure *http.Response, err error) {
+	stored, known := c.probes.LoadOrStore(server, &probeResult{tried: make(chan struct{})})
 	result := stored.(*probeResult)
 	if known {
 		select {
@@ -79,19 +73,19 @@ func (c *Client) checkRelease(ctx context.Context, server, procedure string) (fa
 	if result.passed.Load() {
 		return nil, nil
 	}
-	failure, err = c.probe(ctx, server, procedure)
+	failure, err = c.probe(ctx, server)
 	if failure == nil && err == nil {
 		result.passed.Store(true)
 	}
 	return failure, err
 }
 
-// probe returns an error if a server is a coordinator without the procedure, because no response names the release.
+// probe returns an error if a server is a coordinator without leaderProbe, because no response names the release.
 // A handler refuses the probe's media type before it authenticates the caller or does anything else.
 //
 // failure is the response of a server that cannot answer, for example without a leader. It stands for that of the call.
-func (c *Client) probe(ctx context.Context, server, procedure string) (failure *http.Response, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimRight(server, "/")+procedure, nil)
+func (c *Client) probe(ctx context.Context, server string) (failure *http.Response, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimRight(server, "/")+leaderProbe, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -23,9 +23,9 @@ func TestServiceOfALaterRelease(t *testing.T) {
 	}
 }
 
-// release answers the probes as a coordinator does. It records the other requests, and accepts them.
+// release answers the probe as a coordinator does. It records the other requests, and accepts them.
 type release struct {
-	member, leader int // the status of each probe
+	probeStatus int
 
 	mu       sync.Mutex
 	requests []string
@@ -37,26 +37,23 @@ func (s *release) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.requests = append(s.requests, path.Base(r.URL.Path))
 	w.Header().Set(headerIndex, "1.1")
 	switch r.URL.Path {
-	case memberProbe:
-		w.WriteHeader(s.member)
 	case leaderProbe:
-		w.WriteHeader(s.leader)
+		w.WriteHeader(s.probeStatus)
 	default:
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
 	}
 }
 
-func TestNoCallReachesATooOldCoordinator(t *testing.T) {
+func TestNoChangeReachesATooOldCoordinator(t *testing.T) {
 	t.Parallel()
 	const knows, lacks = http.StatusUnsupportedMediaType, http.StatusNotFound
 	for name, c := range map[string]struct {
-		server                  *release
-		refusesRead, refusesRun bool
-		requests                string
+		server     *release
+		refusesRun bool
+		requests   string
 	}{
-		"current":    {&release{member: knows, leader: knows}, false, false, "GetDiagnosticsIndex ListRuns PlanChanges SubmitRun ListRuns SubmitRun"},
-		"old leader": {&release{member: knows, leader: lacks}, false, true, "GetDiagnosticsIndex ListRuns PlanChanges ListRuns PlanChanges"},
-		"old":        {&release{member: lacks, leader: lacks}, true, true, "GetDiagnosticsIndex PlanChanges GetDiagnosticsIndex PlanChanges"},
+		"current": {&release{probeStatus: knows}, false, "ListRuns PlanChanges SubmitRun ListRuns SubmitRun"},
+		"old":     {&release{probeStatus: lacks}, true, "ListRuns PlanChanges ListRuns PlanChanges"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -71,7 +68,7 @@ func TestNoCallReachesATooOldCoordinator(t *testing.T) {
 			runs := newClient(t, server.URL).Runs()
 			for range 2 {
 				_, err := runs.ListRuns(t.Context(), &pb.ListRunsRequest{Agent: "a"})
-				check("ListRuns", err, c.refusesRead)
+				check("ListRuns", err, false)
 				_, err = runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{NoCache: true})
 				check("SubmitRun", err, c.refusesRun)
 			}

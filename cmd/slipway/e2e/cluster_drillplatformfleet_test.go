@@ -91,7 +91,8 @@ func startPlatform(t *testing.T, bin string, members int, settings ...string) *p
 	}
 	d.c.agreed(d.c.seats, members, members)
 	f := d.c.fleet(d.c.seats[0])
-	f.bin, f.other = current, &d.c.store
+	f.bin, f.other = d.c.bin, &d.c.store // this version changes nothing on a release before the previous one
+	defer func() { f.bin = current }()
 	var info struct{ Cluster string }
 	f.must("whoami", "-o", "json").decode(t, &info)
 	f.cluster = info.Cluster
