@@ -32,7 +32,7 @@ type Cluster struct {
 	Applied func(ctx context.Context, index uint64) error
 	// CatchUp waits until the local state reaches the leader's current index.
 	CatchUp func(ctx context.Context) error
-	// Verify is like CatchUp, but commits an entry to the log, which also proves an older version's leadership.
+	// Verify is like CatchUp, but commits an entry to the log.
 	Verify func(ctx context.Context) error
 	// HeardLeader is when this node last heard from a leader; zero is never.
 	HeardLeader func() time.Time

@@ -12,8 +12,8 @@ import (
 // logCursor is a position in the log of one of a step's attempts.
 //
 // Its text is the number of records before it, preceded by as many zeros as the attempt's number:
-// "005" follows the fifth record of attempt 2. Released clients, and the older coordinators of a
-// cluster that is being upgraded, parse a cursor as a decimal number, so no other form would do.
+// "005" follows the fifth record of attempt 2. Released clients
+// parse a cursor as a decimal number, so no other form would do.
 type logCursor struct {
 	attempt int // 0 is the latest
 	records int64

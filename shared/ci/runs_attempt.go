@@ -148,7 +148,7 @@ type Attempt struct {
 	Placement *ActionsPlacement `json:",omitempty"`
 	// Reused is set if the attempt ran on no agent, and has the result of another. Its log and artifacts are those of the other.
 	Reused *ReusedAttempt `json:",omitempty"`
-	// ServiceDigests has the digests of the images of the services that started, in order. Older agents report it only with SkipIfPassed.
+	// ServiceDigests has the digests of the images of the services that started, in order.
 	ServiceDigests []string `json:",omitempty"`
 	// ToolCaches comes with the final report.
 	ToolCaches []ToolCacheUse `json:",omitempty"`

@@ -99,7 +99,7 @@ func (p *progress) vertexOf(d *outline, want instruction) *vertex {
 	return nil
 }
 
-// needsExport reports whether a stage has new layers, or an older agent has overwritten its cache.
+// needsExport reports whether a stage has new layers, or its stored cache is obsolete.
 func (b *builder) needsExport(built *progress, c stageCache) bool {
 	v := built.vertexOf(b.source.dockerfile, c.last)
 	if v == nil {

@@ -100,7 +100,7 @@ func (b *builder) findCaches(ctx context.Context) error {
 	return nil
 }
 
-// cacheSources returns the caches to import, merged if there are several. It names them by digest, because an older agent can move a tag.
+// cacheSources returns the caches to import, merged if there are several. It names them by digest, because a tag can move.
 func (b *builder) cacheSources(ctx context.Context) []string {
 	var usable []storedCache
 	sources := []string{}

@@ -64,7 +64,7 @@ func (e *entry) isDeleted() bool  { return e.mode == 0 }
 func (e *entry) linkKey() linkKey { return linkKey{e.group, e.sum, e.modified, e.mode} }
 
 // weakDeletion marks the deletion of an entry that neither its writer nor an earlier one had written. The file was only left
-// over, so its deletion must not undo a parallel write. Agents before 0.8.0 ignore the mark, as a deletion's time.
+// over, so its deletion must not undo a parallel write.
 const weakDeletion = 1
 
 // deletion returns the record that e has deleted a path, which is its own or one below it.

@@ -18,8 +18,8 @@ import (
 )
 
 // An archive is a zstd-compressed tar stream, and a stored format. It lists the files depth first below dataPrefix,
-// followed by signatureName: an HMAC of the stream up to that entry's content. Agents before 0.7.0 write and
-// read only that much. The version's manifest follows, with its ID and label, and then a second signature.
+// followed by signatureName: an HMAC of the stream up to that entry's content. An archive from before 0.7.0
+// ends there. The version's manifest follows, with its ID and label, and then a second signature.
 // In a delta, a file with sameRecord has no content, because it is that of the same path in the base.
 const (
 	dataPrefix    = "data/"

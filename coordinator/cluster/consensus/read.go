@@ -15,8 +15,6 @@ import (
 // CatchUp is a linearizable read barrier that writes nothing: when it returns nil, the local state has
 // everything that was committed before the call. Concurrent calls share one request to the leader. It waits
 // for an election, but fails immediately once that is overdue.
-//
-// A leader of 0.6.0 or older answers without confirming that it still leads.
 func (n *Node) CatchUp(ctx context.Context) error {
 	var out outcome
 	n.Patiently(ctx, func() bool {

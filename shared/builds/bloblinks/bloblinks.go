@@ -1,7 +1,7 @@
 // Package bloblinks lets an agent read an image's layer from the bucket instead of through a coordinator.
 //
 // A layer is stored in several objects, so a redirect cannot serve it. The agent sets Header on its request, and the
-// coordinator may set it on a response that lists presigned links. Older nodes ignore the header.
+// coordinator may set it on a response that lists presigned links.
 package bloblinks
 
 import (

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// clockMessage is a question about a node's wall clock, or the answer. Older nodes ignore it.
+// clockMessage is a question about a node's wall clock, or the answer.
 type clockMessage struct {
 	AskedBy string `json:"clock_asked_by,omitempty"` // the name of the member that wants an answer
 	Node    string `json:"clock_of,omitempty"`       // the ID of the node that answers

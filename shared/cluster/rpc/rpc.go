@@ -66,8 +66,8 @@ func declaration(method protoreflect.MethodDescriptor) Method {
 	return m
 }
 
-// Changed returns the optional field `changed` of a setting's response. ok is false for other responses, and for
-// those of older coordinators.
+// Changed returns the optional field `changed` of a setting's response. ok is false for other responses, and if
+// the field is absent.
 func Changed(response any) (changed, ok bool) {
 	setting, has := response.(interface {
 		proto.Message
