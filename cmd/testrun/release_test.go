@@ -66,10 +66,10 @@ func TestReleasePartsRunEveryCheckOnce(t *testing.T) {
 func TestReleaseCheckResumes(t *testing.T) {
 	testkit.Integration(t)
 	files := map[string]string{
-		".ci/run":           "#!/bin/sh\n",
+		".ci/run":               "#!/bin/sh\n",
 		".ci/lib/release-parts": "a - a\nb-1 - b SHARD=1/2\nb-2 - b SHARD=2/2\nc prepare c\n",
-		".gitignore":        "bin\n",
-		"Makefile":          "a b c prepare:\n\t@echo $@$(SHARD)$(RUN) >>bin/ran; test $@ != \"$$FAIL\" && $${DURING:-true}\n",
+		".gitignore":            "bin\n",
+		"Makefile":              "a b c prepare:\n\t@echo $@$(SHARD)$(RUN) >>bin/ran; test $@ != \"$$FAIL\" && $${DURING:-true}\n",
 	}
 	for _, name := range []string{".ci/release-check", ".ci/lib/sections", ".ci/lib/shard"} {
 		files[name] = readProjectFile(t, name)

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -36,7 +36,7 @@ func TestLeaderRepeatsADecisionThatWasNotCommitted(t *testing.T) {
 			}
 			term, end := context.WithTimeout(t.Context(), 5*time.Second)
 			defer end()
-			err := (&Leader{Store: w.store, Proposer: p, Now: now, Log: slog.New(slog.DiscardHandler)}).Run(term, reconcile.Unmonitored())
+			err := (&Leader{Store: w.store, Proposer: p, Now: now, Log: slog.New(slog.DiscardHandler)}).Run(term, reconciletest.Monitor())
 			if n := len(w.view().Service(api).Instances); err != nil || n != 1 || failures < 3 || failures > 10 {
 				t.Errorf("%s: %d instances after %d failures; error %v", name, n, failures, err)
 			}

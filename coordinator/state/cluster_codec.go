@@ -112,19 +112,7 @@ func SplitEntry(data []byte) ([]Packed, error) {
 	return e.Commands, nil
 }
 
-// EncodeEntry encodes an entry for the log. The same entry always gives the same bytes.
-func EncodeEntry(e Entry) ([]byte, error) {
-	packed := make([]Packed, len(e.Commands))
-	for i, c := range e.Commands {
-		var err error
-		if packed[i], err = Pack(c); err != nil {
-			return nil, err
-		}
-	}
-	return PackEntry(e.Stamp, packed)
-}
-
-// PackEntry is like EncodeEntry, for commands that are already packed.
+// PackEntry encodes an entry for the log. The same entry always gives the same bytes.
 func PackEntry(s Stamp, cmds []Packed) ([]byte, error) {
 	if len(cmds) > maxCommands {
 		return nil, fmt.Errorf("cannot encode an entry of %d commands, the limit is %d", len(cmds), maxCommands)

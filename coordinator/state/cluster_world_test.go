@@ -245,3 +245,15 @@ func (w *world) want(run ci.RunID, states string) {
 		w.t.Fatalf("run %s is\n  %s, want\n  %s", run, got, states)
 	}
 }
+
+// EncodeEntry packs the commands of an entry, and then the entry.
+func EncodeEntry(e Entry) ([]byte, error) {
+	packed := make([]Packed, len(e.Commands))
+	for i, c := range e.Commands {
+		var err error
+		if packed[i], err = Pack(c); err != nil {
+			return nil, err
+		}
+	}
+	return PackEntry(e.Stamp, packed)
+}

@@ -27,9 +27,6 @@ func (x *tx) checkPromotionRun(r *ci.Run) error {
 	return nil
 }
 
-// CheckRerun returns why no step of a run may be retried, or nil.
-func CheckRerun(r *ci.Run) error { return refuseRerun(r) }
-
 // refuseRerun keeps a promotion's run, which has an environment's secrets, from running
 // again outside the gates. The API requests the promotion again instead.
 func refuseRerun(r *ci.Run) error {

@@ -113,12 +113,7 @@ type Variables struct{ v *View }
 // VariablesOf returns the variables in a view.
 func VariablesOf(v *View) Variables { return Variables{v} }
 
-// Get returns the tenant-wide variable with an upper-case name, or nil.
-func (s Variables) Get(tenant ci.TenantID, name string) *ci.Variable {
-	return s.OfLink(tenant, name, "")
-}
-
-// OfLink is Get for the variables of one link.
+// OfLink returns the variable with an upper-case name, or nil. The link is empty for a tenant-wide variable.
 func (s Variables) OfLink(tenant ci.TenantID, name string, link ci.LinkKey) *ci.Variable {
 	v, _ := s.v.t.variables.get(variableKey(tenant, name, link))
 	return v

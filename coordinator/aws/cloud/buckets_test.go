@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -58,7 +58,7 @@ func (c *cluster) lead(key service.Key) *service.Deployment {
 	defer wg.Wait()
 	defer cancel()
 	b := &Buckets{Source: c.state, Proposer: c, Issuer: &Issuer{Store: c.store}, Now: func() ci.ClusterTime { return c.now }, Log: slog.New(slog.DiscardHandler)}
-	wg.Go(func() { _ = b.Run(ctx, reconcile.Unmonitored()) })
+	wg.Go(func() { _ = b.Run(ctx, reconciletest.Monitor()) })
 	w := c.state.Watch()
 	defer w.Close()
 	for {

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -162,7 +162,7 @@ func (c *cluster) lead(done func(*state.View) bool) {
 			c.t.Fatalf("no progress: %+v", state.StacksOf(c.Store.View()).All()[0])
 		}
 		ctx, cancel := context.WithTimeout(c.t.Context(), time.Duration(1+c.rnd.IntN(60))*time.Second)
-		_ = loop.Run(ctx, reconcile.Unmonitored())
+		_ = loop.Run(ctx, reconciletest.Monitor())
 		cancel()
 	}
 }

@@ -3,7 +3,6 @@ package reconcile
 import (
 	"context"
 	"log/slog"
-	"os"
 	"sync"
 	"time"
 
@@ -23,8 +22,7 @@ var queueDepth = metric.NewGauge("slipway_reconcile_queue_depth", "Keys of a lea
 
 // Monitor holds the metrics and the default logger of a coordinator's loops. It outlives terms.
 type Monitor struct {
-	log *slog.Logger
-	// metrics is nil for a loop that runs outside a coordinator.
+	log     *slog.Logger
 	metrics *metrics
 }
 
@@ -54,15 +52,8 @@ func (m *Monitor) Bind(loop func(context.Context, *Monitor) error) func(context.
 	return func(ctx context.Context) error { return loop(ctx, m) }
 }
 
-// Unmonitored returns the monitor of a loop outside a coordinator. It has no metrics,
-// and logs to standard error, so that no panic goes unreported.
-func Unmonitored() *Monitor { return &Monitor{log: slog.New(slog.NewTextHandler(os.Stderr, nil))} }
-
 // track exports a loop's depth until untrack is called.
 func (m *Monitor) track(loop string, depth func() int) (untrack func()) {
-	if m.metrics == nil {
-		return func() {}
-	}
 	m.metrics.panics.Begin(loop)
 	for _, outcome := range []string{outcomeOK, outcomeConflict, outcomeTemporary, outcomeError, outcomePanic} {
 		m.metrics.total.Begin(loop, outcome)
@@ -72,9 +63,6 @@ func (m *Monitor) track(loop string, depth func() int) (untrack func()) {
 }
 
 func (m *Monitor) observe(loop, outcome string, took time.Duration) {
-	if m.metrics == nil {
-		return
-	}
 	m.metrics.total.Add(loop, outcome)
 	m.metrics.duration.Add(took.Seconds(), loop)
 	if outcome == outcomePanic {

@@ -358,7 +358,7 @@ func TestChangesAndSweepsAddKeys(t *testing.T) {
 		q.Add("early")
 		term, end := context.WithTimeout(t.Context(), 150*time.Second)
 		defer end()
-		if err := q.Run(term, Unmonitored()); err != nil || fmt.Sprint(counts) != "map[changed:1 early:1 swept:2]" {
+		if err := q.Run(term, NewMonitor(metric.New(), slog.New(slog.DiscardHandler))); err != nil || fmt.Sprint(counts) != "map[changed:1 early:1 swept:2]" {
 			t.Errorf("reconciled %v; error %v", counts, err)
 		}
 	})

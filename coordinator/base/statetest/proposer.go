@@ -84,7 +84,7 @@ func (p *Proposer) commit(ctx context.Context, cmds []state.Command) (uint64, []
 	if p.Stamp != nil {
 		entry.Stamp = p.Stamp(index)
 	}
-	data, err := state.EncodeEntry(entry)
+	data, err := EncodeEntry(entry)
 	if err != nil {
 		return fail(err)
 	}
@@ -144,4 +144,16 @@ func Lost(before, after bool) (beforeErr, afterErr error) {
 		afterErr = lost
 	}
 	return beforeErr, afterErr
+}
+
+// EncodeEntry returns the bytes of an entry in the log.
+func EncodeEntry(e state.Entry) ([]byte, error) {
+	packed := make([]state.Packed, len(e.Commands))
+	for i, c := range e.Commands {
+		var err error
+		if packed[i], err = state.Pack(c); err != nil {
+			return nil, err
+		}
+	}
+	return state.PackEntry(e.Stamp, packed)
 }

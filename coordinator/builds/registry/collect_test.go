@@ -13,7 +13,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -282,7 +282,7 @@ func TestLeaderCollectsEveryHour(t *testing.T) {
 		b := newBed(t)
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
-		running.Go(func() { _ = b.nodes[0].Run(ctx, reconcile.Unmonitored()) })
+		running.Go(func() { _ = b.nodes[0].Run(ctx, reconciletest.Monitor()) })
 		defer running.Wait()
 		defer stop()
 		synctest.Wait()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -32,7 +33,7 @@ func (l corruptingLog) GetLog(index uint64, log *raft.Log) error {
 // starved one loses its lease.
 func (g group) fill(t *testing.T) {
 	t.Helper()
-	data, err := state.EncodeEntry(state.Entry{Stamp: state.Stamp{Wall: time.Now().UTC()}})
+	data, err := statetest.EncodeEntry(state.Entry{Stamp: state.Stamp{Wall: time.Now().UTC()}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,7 +178,7 @@ func TestHaltsAtWhatItCannotRead(t *testing.T) {
 	m, a := newMember(t), authority(t)
 	m.mustStart(t, a)
 	m.mustLead(t)
-	data, err := state.EncodeEntry(state.Entry{Commands: []state.Command{
+	data, err := statetest.EncodeEntry(state.Entry{Commands: []state.Command{
 		{Actor: ci.System, Op: &state.RaiseLevel{Level: state.Level + 1, Version: "v9.8"}},
 	}})
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/base/metric"
@@ -25,7 +26,7 @@ func apply(t *testing.T, s *state.Store, ops ...state.Op) {
 	for _, op := range ops {
 		e.Commands = append(e.Commands, state.Command{Actor: ci.System, Op: op})
 	}
-	data, err := state.EncodeEntry(e)
+	data, err := statetest.EncodeEntry(e)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/hosting/servicehealth"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/id"
@@ -326,7 +326,7 @@ func TestFailedUpgradeWaitsForThePreviousServer(t *testing.T) {
 func TestDatabaseOutageIsAnEvent(t *testing.T) {
 	inWorld(t, func(w *world) {
 		monitor := &servicehealth.Monitor{Store: w.store, Proposer: w.proposer, Now: w.now}
-		w.leader.Go("health", func(ctx context.Context) { _ = monitor.Run(ctx, reconcile.Unmonitored()) })
+		w.leader.Go("health", func(ctx context.Context) { _ = monitor.Run(ctx, reconciletest.Monitor()) })
 		w.deploy(shop, plainDatabase+", notify: { webhook: 'https://hooks.example', events: [database.down, database.recovered] }")
 		w.must(&state.ScaleService{Key: shop})
 		for _, crashes := range []bool{true, false} {

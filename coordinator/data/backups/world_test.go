@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/data/databases"
 	"github.com/slipway-ci/slipway/coordinator/hosting"
@@ -98,7 +99,7 @@ func (w *world) elect() {
 			Store: w.store, Proposer: w.proposer, Vault: w, Bucket: w.bucket, Prefix: "backups/", Order: w.order, Now: w.now, Log: log,
 		}).Run,
 	} {
-		w.leader.Go(name, func(ctx context.Context) { _ = run(ctx, reconcile.Unmonitored()) })
+		w.leader.Go(name, func(ctx context.Context) { _ = run(ctx, reconciletest.Monitor()) })
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -17,7 +18,7 @@ func TestOf(t *testing.T) {
 		t.Helper()
 		index++
 		stamp := state.Stamp{Wall: time.Unix(1, 0), Cluster: 1}
-		data, err := state.EncodeEntry(state.Entry{Stamp: stamp, Commands: []state.Command{{Actor: ci.System, Op: op}}})
+		data, err := statetest.EncodeEntry(state.Entry{Stamp: stamp, Commands: []state.Command{{Actor: ci.System, Op: op}}})
 		if err == nil {
 			err = store.ApplyEntry(index, data)[0]
 		}

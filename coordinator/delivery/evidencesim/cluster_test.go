@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/delivery/merge"
 	"github.com/slipway-ci/slipway/coordinator/delivery/pipeline"
@@ -126,7 +127,7 @@ func (c *cluster) elect() {
 	c.tasks = lifecycle.NewTasks(context.Background())
 	for _, loop := range []func(context.Context, *reconcile.Monitor) error{triggers.Run, merges.Run, reports.Run, children.Run, pipelines.Run, sandboxes.Run, results.Run} {
 		c.tasks.Go("leader", func(ctx context.Context) {
-			err := loop(ctx, reconcile.Unmonitored())
+			err := loop(ctx, reconciletest.Monitor())
 			if err != nil {
 				c.Error(err)
 			}

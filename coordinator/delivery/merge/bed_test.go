@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/delivery/merge"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
@@ -148,7 +149,7 @@ func (b *bed) elect() {
 	b.tasks = lifecycle.NewTasks(context.Background())
 	for _, loop := range []func(context.Context, *reconcile.Monitor) error{triggers.Run, merges.Run, reports.Run} {
 		b.tasks.Go("leader", func(ctx context.Context) {
-			if err := loop(ctx, reconcile.Unmonitored()); err != nil {
+			if err := loop(ctx, reconciletest.Monitor()); err != nil {
 				b.Error(err)
 			}
 		})

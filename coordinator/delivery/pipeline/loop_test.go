@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/runs/submit"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
@@ -22,7 +22,7 @@ func (b *bed) serve(t *testing.T) (settle func()) {
 	b.cfg.Now = func() time.Time { return b.now.Add(time.Since(began)) }
 	b.Stamp = func(uint64) state.Stamp { return state.Stamp{Wall: b.cfg.Now(), Cluster: b.clusterTime()} }
 	tasks := lifecycle.NewTasks(t.Context())
-	tasks.Go("leader", func(ctx context.Context) { _ = b.Run(ctx, reconcile.Unmonitored()) })
+	tasks.Go("leader", func(ctx context.Context) { _ = b.Run(ctx, reconciletest.Monitor()) })
 	t.Cleanup(func() { b.check(tasks.Stop()) })
 	wait := func() {
 		time.Sleep(5 * time.Second)

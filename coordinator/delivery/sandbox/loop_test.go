@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -38,7 +38,7 @@ func (c *cluster) lead(length time.Duration, releases Releases) *state.Sandbox {
 	c.t.Helper()
 	term, end := context.WithTimeout(c.t.Context(), length)
 	defer end()
-	if err := (&Leader{Store: c, Proposer: c, Releases: releases, Log: slog.New(slog.DiscardHandler)}).Run(term, reconcile.Unmonitored()); err != nil {
+	if err := (&Leader{Store: c, Proposer: c, Releases: releases, Log: slog.New(slog.DiscardHandler)}).Run(term, reconciletest.Monitor()); err != nil {
 		c.t.Error(err)
 	}
 	return c.View().Sandbox("link", 1)

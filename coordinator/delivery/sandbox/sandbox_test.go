@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -81,7 +81,7 @@ func TestOrphansAreRemoved(t *testing.T) {
 	watch, tasks := c.Watch(), lifecycle.NewTasks(t.Context())
 	defer watch.Close()
 	tasks.Go("sandboxes", func(ctx context.Context) {
-		_ = (&Leader{Store: c, Proposer: c, Log: slog.New(slog.DiscardHandler)}).Run(ctx, reconcile.Unmonitored())
+		_ = (&Leader{Store: c, Proposer: c, Log: slog.New(slog.DiscardHandler)}).Run(ctx, reconciletest.Monitor())
 	})
 	c.deploy(regular)
 	c.deploy(orphan)

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -164,7 +165,7 @@ func TestLongWordsAreCut(t *testing.T) {
 			Usage: ci.Usage{CPU: 1 << 60, MaxMemory: 1 << 60, ReadBytes: 1 << 60, WriteBytes: 1 << 60},
 		}
 	}
-	data, err := state.EncodeEntry(state.Entry{Commands: []state.Command{{Op: &state.Progress{Items: full}}}})
+	data, err := statetest.EncodeEntry(state.Entry{Commands: []state.Command{{Op: &state.Progress{Items: full}}}})
 	if err != nil || len(data) > 192<<10 {
 		t.Errorf("a full command of progress has %d bytes, more than the log takes: %v", len(data), err)
 	}

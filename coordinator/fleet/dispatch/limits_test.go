@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -61,7 +62,7 @@ func TestReportsFitTheLog(t *testing.T) {
 		t.Error("the outputs are not told once")
 	}
 	for _, o := range []*state.ReportAttempt{exited, final} {
-		data, err := state.EncodeEntry(state.Entry{Commands: []state.Command{{Op: o}}})
+		data, err := statetest.EncodeEntry(state.Entry{Commands: []state.Command{{Op: o}}})
 		if err != nil || len(data) > 192<<10 {
 			t.Errorf("the %s report has %d bytes: %v", o.Phase, len(data), err)
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/pki"
@@ -18,7 +19,7 @@ func apply(store *state.Store, index uint64, ops ...state.Op) error {
 	for _, op := range ops {
 		e.Commands = append(e.Commands, state.Command{Actor: ci.System, Op: op})
 	}
-	data, err := state.EncodeEntry(e)
+	data, err := statetest.EncodeEntry(e)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/fleet/scale"
 	"github.com/slipway-ci/slipway/coordinator/fleet/scaler"
@@ -161,9 +161,9 @@ func (c *cluster) lead() {
 		services := hosting.Leader{Store: c.store, Proposer: c.proposer, Now: c.now, Log: log}
 		var term sync.WaitGroup
 		term.Go(func() { _ = runs.Run(ctx) })
-		term.Go(func() { _ = services.Run(ctx, reconcile.Unmonitored()) })
+		term.Go(func() { _ = services.Run(ctx, reconciletest.Monitor()) })
 		term.Go(func() { _ = sched.Run(ctx) })
-		term.Go(func() { _ = loop.Run(ctx, reconcile.Unmonitored()) })
+		term.Go(func() { _ = loop.Run(ctx, reconciletest.Monitor()) })
 		term.Wait()
 		cancel()
 		retry.Pause(c.ctx, 2*time.Second)

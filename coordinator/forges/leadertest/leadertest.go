@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/links"
@@ -60,7 +61,7 @@ func Start(t *testing.T, driver func(forge.Config) (forge.Forge, error)) *Leader
 	tasks := lifecycle.NewTasks(context.Background())
 	for _, loop := range []func(context.Context, *reconcile.Monitor) error{l.Triggers.Run, reports.Run} {
 		tasks.Go("leader", func(ctx context.Context) {
-			if err := loop(ctx, reconcile.Unmonitored()); err != nil {
+			if err := loop(ctx, reconciletest.Monitor()); err != nil {
 				t.Error(err)
 			}
 		})

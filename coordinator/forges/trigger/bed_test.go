@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
@@ -104,7 +105,7 @@ func (b *bed) elect(publicURL string) {
 		b.triggers.Run, report.New(report.Config{Store: b.store, Proposer: b, Links: b.links, Archived: b.fromArchive}).Run,
 	} {
 		b.tasks.Go("leader", func(ctx context.Context) {
-			if err := loop(ctx, reconcile.Unmonitored()); err != nil {
+			if err := loop(ctx, reconciletest.Monitor()); err != nil {
 				b.Error(err)
 			}
 		})

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/forges/links"
 	"github.com/slipway-ci/slipway/coordinator/runs/childrun"
 	"github.com/slipway-ci/slipway/coordinator/runs/submit"
@@ -20,7 +20,7 @@ var childFiles = files{".slipway/e2e.yaml": "params: { target: {} }" + steps}
 func (b *bed) serveChildren() {
 	loop := &childrun.Loop{Store: b.store, Proposer: b, Start: b.triggers.StartChild, Archived: b.fromArchive, Log: slog.New(slog.DiscardHandler)}
 	b.tasks.Go("children", func(ctx context.Context) {
-		if err := loop.Run(ctx, reconcile.Unmonitored()); err != nil {
+		if err := loop.Run(ctx, reconciletest.Monitor()); err != nil {
 			b.Error(err)
 		}
 	})

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
@@ -56,7 +56,7 @@ func (b *bed) elect() {
 	b.endTerm()
 	tasks := lifecycle.NewTasks(context.Background())
 	tasks.Go("monitor", func(ctx context.Context) {
-		_ = (&Monitor{Store: b.Store, Proposer: b, Now: b.now}).Run(ctx, reconcile.Unmonitored())
+		_ = (&Monitor{Store: b.Store, Proposer: b, Now: b.now}).Run(ctx, reconciletest.Monitor())
 	})
 	b.endTerm = func() { _ = tasks.Stop() }
 }

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/metric"
@@ -101,7 +101,7 @@ func (f *fleet) lead(d time.Duration, values *telemetry.Values) {
 	f.values = values
 	ctx, cancel := context.WithTimeout(f.Context(), d)
 	defer cancel()
-	_ = (&Controller{Source: f.log.Store, Proposer: f.log, Orders: f, Now: f.now, Log: slog.New(slog.DiscardHandler)}).Run(ctx, reconcile.Unmonitored())
+	_ = (&Controller{Source: f.log.Store, Proposer: f.log, Orders: f, Now: f.now, Log: slog.New(slog.DiscardHandler)}).Run(ctx, reconciletest.Monitor())
 }
 
 func (f *fleet) want(replicas int, obstacle string) {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -111,7 +111,7 @@ func (c *cluster) lead(term time.Duration) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), term)
 	defer cancel()
 	leader := &Leader{Source: c.Store, Proposer: &c.Proposer, Log: slog.New(slog.DiscardHandler), order: c.order, advice: c.advice}
-	err := leader.Run(ctx, reconcile.Unmonitored())
+	err := leader.Run(ctx, reconciletest.Monitor())
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -45,7 +45,7 @@ func lead(t *testing.T, fail func() error) (step *ci.StepRun, starts []time.Time
 		}
 		term, end := context.WithTimeout(t.Context(), time.Minute)
 		defer end()
-		if err := l.Run(term, reconcile.Unmonitored()); err != nil {
+		if err := l.Run(term, reconciletest.Monitor()); err != nil {
 			t.Error(err)
 		}
 		step, log = p.Store.View().Run("parent").Step("call"), logged.String()

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/actions"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -53,7 +54,7 @@ func stageOf(t testing.TB, w *ci.Workflow) *stage {
 func (s *stage) try(actor ci.Actor, op state.Op) error {
 	s.index++
 	wall := time.Unix(0, int64(s.now)+int64(s.index)) // no two entries have the same
-	data, err := state.EncodeEntry(state.Entry{
+	data, err := statetest.EncodeEntry(state.Entry{
 		Stamp:    state.Stamp{Wall: wall.UTC(), Cluster: s.now},
 		Commands: []state.Command{{Actor: actor, Op: op}},
 	})

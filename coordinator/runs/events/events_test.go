@@ -28,7 +28,7 @@ func apply(t *testing.T, s *state.Store, n int, name string) {
 			Tenant: ci.Tenant{ID: ci.TenantID(fmt.Sprintf("%s-%d-%d", name, s.View().Index(), i))},
 		}})
 	}
-	data, err := state.EncodeEntry(e)
+	data, err := statetest.EncodeEntry(e)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func (c *counted) Put(ctx context.Context, key string, r io.Reader, size int64, 
 func started(t *testing.T) *state.Store {
 	t.Helper()
 	s := state.New()
-	data, err := state.EncodeEntry(state.Entry{Commands: []state.Command{{Actor: ci.System, Op: &state.InitCluster{ID: "c1", Seed: []byte("s")}}}})
+	data, err := statetest.EncodeEntry(state.Entry{Commands: []state.Command{{Actor: ci.System, Op: &state.InitCluster{ID: "c1", Seed: []byte("s")}}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
@@ -79,7 +79,7 @@ func TestStatusFollowsTheState(t *testing.T) {
 			apply(t, w.Store, c.before...)
 			synctest.Test(t, func(t *testing.T) {
 				tasks := lifecycle.NewTasks(t.Context())
-				tasks.Go("writer", func(ctx context.Context) { _ = w.Run(ctx, reconcile.Unmonitored()) })
+				tasks.Go("writer", func(ctx context.Context) { _ = w.Run(ctx, reconciletest.Monitor()) })
 				synctest.Wait()
 				apply(t, w.Store, c.during...)
 				synctest.Wait()

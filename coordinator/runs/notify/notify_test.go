@@ -19,7 +19,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
@@ -308,7 +308,7 @@ func TestNewLeaderRepeatsAnUnrecordedDelivery(t *testing.T) {
 		deposed()
 		return statetest.Lost(true, false)
 	}
-	if err := New(b.cfg).Run(term, reconcile.Unmonitored()); err != nil {
+	if err := New(b.cfg).Run(term, reconciletest.Monitor()); err != nil {
 		t.Fatal(err)
 	}
 	b.want(run, "run.finished pending 0")
@@ -316,7 +316,7 @@ func TestNewLeaderRepeatsAnUnrecordedDelivery(t *testing.T) {
 	b.Fault = nil
 	watch, tasks := b.store.Watch(), lifecycle.NewTasks(t.Context())
 	defer watch.Close()
-	tasks.Go("leader", func(ctx context.Context) { _ = New(b.cfg).Run(ctx, reconcile.Unmonitored()) })
+	tasks.Go("leader", func(ctx context.Context) { _ = New(b.cfg).Run(ctx, reconciletest.Monitor()) })
 	for len(b.store.View().PendingNotifications()) > 0 {
 		<-watch.C()
 	}
@@ -342,7 +342,7 @@ func TestFailedRecordingDoesNotRepeatAnAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b.Fault = statetest.Refuse(ci.BackPressuref("the log is full:"))
 		tasks := lifecycle.NewTasks(t.Context())
-		tasks.Go("leader", func(ctx context.Context) { _ = New(b.cfg).Run(ctx, reconcile.Unmonitored()) })
+		tasks.Go("leader", func(ctx context.Context) { _ = New(b.cfg).Run(ctx, reconciletest.Monitor()) })
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
 		b.want(run, "step.failed pending 0, run.finished pending 0")

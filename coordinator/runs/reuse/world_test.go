@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/fleet/scheduler"
 	"github.com/slipway-ci/slipway/coordinator/runs/engine"
@@ -108,7 +108,7 @@ func (w *world) lead() {
 	}
 	ctx, cancel := context.WithCancel(w.t.Context())
 	done := make(chan error)
-	go func() { done <- loop.Run(ctx, reconcile.Unmonitored()) }()
+	go func() { done <- loop.Run(ctx, reconciletest.Monitor()) }()
 	w.stop = func() {
 		cancel()
 		err := <-done

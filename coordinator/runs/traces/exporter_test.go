@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -60,7 +60,7 @@ func (b *bed) must(op state.Op) {
 func (b *bed) elect() {
 	b.endTerm()
 	tasks := lifecycle.NewTasks(b.Context())
-	tasks.Go("traces", func(ctx context.Context) { _ = b.exporter.Run(ctx, reconcile.Unmonitored()) })
+	tasks.Go("traces", func(ctx context.Context) { _ = b.exporter.Run(ctx, reconciletest.Monitor()) })
 	b.endTerm = func() { _ = tasks.Stop() }
 }
 

@@ -30,22 +30,24 @@ type Method struct {
 func Lookup(procedure string) Method { return methods()[procedure] }
 
 // All returns every procedure with its declaration, in no particular order.
-func All() iter.Seq2[string, Method] { return maps.All(methods()) }
-
-var methods = sync.OnceValue(func() map[string]Method {
-	all := map[string]Method{}
-	protoregistry.GlobalFiles.RangeFilesByPackage("slipway.v1", func(file protoreflect.FileDescriptor) bool {
-		for i := range file.Services().Len() {
-			service := file.Services().Get(i)
-			for j := range service.Methods().Len() {
-				method := service.Methods().Get(j)
-				all["/"+string(service.FullName())+"/"+string(method.Name())] = declaration(method)
+func All() iter.Seq2[string, Method] {
+	return func(yield func(string, Method) bool) {
+		protoregistry.GlobalFiles.RangeFilesByPackage("slipway.v1", func(file protoreflect.FileDescriptor) bool {
+			for i := range file.Services().Len() {
+				service := file.Services().Get(i)
+				for j := range service.Methods().Len() {
+					method := service.Methods().Get(j)
+					if !yield("/"+string(service.FullName())+"/"+string(method.Name()), declaration(method)) {
+						return false
+					}
+				}
 			}
-		}
-		return true
-	})
-	return all
-})
+			return true
+		})
+	}
+}
+
+var methods = sync.OnceValue(func() map[string]Method { return maps.Collect(All()) })
 
 func declaration(method protoreflect.MethodDescriptor) Method {
 	options := method.Options().(*descriptorpb.MethodOptions)

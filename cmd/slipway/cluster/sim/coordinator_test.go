@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
+	"github.com/slipway-ci/slipway/coordinator/base/reconcile/reconciletest"
 	"github.com/slipway-ci/slipway/coordinator/cluster/consensus"
 	"github.com/slipway-ci/slipway/coordinator/fleet/dispatch"
 	"github.com/slipway-ci/slipway/coordinator/fleet/scheduler"
@@ -165,7 +165,7 @@ func (c *coordinator) run(m *member, log *slog.Logger) {
 			g.Add("members", m.node.KeepMembers)
 			g.Add("engine", m.engine.Run)
 			g.Add("scheduler", m.sched.Run)
-			g.Add("host health", reconcile.Unmonitored().Bind(m.dispatch.HostHealth))
+			g.Add("host health", reconciletest.Monitor().Bind(m.dispatch.HostHealth))
 			g.Add("liveness", m.dispatch.Liveness)
 			return g.Run(ctx)
 		})
