@@ -181,8 +181,7 @@
 ##   Maximum number of audit entries in memory.
 #   max_audit: 100000
 
-##   Events kept in memory, at most 100,000. Older ones are read from the bucket. A lower value
-##   needs all coordinators upgraded. See docs/reference/compatibility.md#mixed-versions.
+##   Events kept in memory, at most 100,000. Older ones are read from the bucket.
 #   max_events: 100000
 
 ##   Maximum age of a remote cache, at least 10m. See docs/ci/caches.md#retention.

@@ -108,8 +108,13 @@ func TestUpgradeVoidsOnlyApprovalsOfTags(t *testing.T) {
 	b.policy("promote: { approvals: 2 }")
 	tag, digest := b.deploy(prod, weakFile, "api:1"), b.deploy(prod, weakFile, imageOf("x"))
 	b.settle()
-	b.check(b.approve("eve", tag))
 	b.check(b.approve("eve", digest))
+	// 0.2.0 stored no digest gate, and so accepted the approval of a tag.
+	tag = b.view().Promotion(tag.ID)
+	stored := b.view().Promotion(digest.ID).Decision
+	stored.Revision = strings.TrimSuffix(tag.Decision.Revision, "-tag")
+	b.must(&state.AdvancePromotion{ID: tag.ID, From: tag.State, Version: tag.Version, To: tag.State, Decision: &stored})
+	b.must(&state.DecidePromotion{ID: tag.ID, User: "eve", Revision: stored.Revision})
 	b.must(&state.RaiseLevel{Level: state.Level})
 	b.settle()
 	tag, digest = b.view().Promotion(tag.ID), b.view().Promotion(digest.ID)
