@@ -200,10 +200,10 @@ func TestE2ECompatRelease1(t *testing.T) {
 	f := u.cli(u.current, seats[0])
 	u.works(u.current, seats[0], "h1")
 	u.works(u.release, seats[1], "h2")
-	u.control(u.cli(u.release, seats[0]), "h2")
 	for _, step := range running {
 		step.finish(f)
 	}
+	u.control(u.cli(u.release, seats[0]), "h2")
 	u.refusesDowngrade(seats[2])
 	data.verify(u, seats[2])
 	data.retry(f)
