@@ -28,6 +28,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore/s3dev/s3devtest"
 	"github.com/slipway-ci/slipway/shared/cluster/pki"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
+	"github.com/slipway-ci/slipway/shared/runs/caches"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 	"github.com/slipway-ci/slipway/shared/wire"
 
@@ -251,6 +253,7 @@ func (b *fixture) serve() string {
 	}
 	mux := http.NewServeMux()
 	mux.Handle(slipwayv1connect.NewAgentServiceHandler(coordinator{b: b}, connect.WithInterceptors(wire.ServerErrors(slog.New(slog.DiscardHandler)))))
+	orders.CacheNeeds.Mount(mux, func(*http.Request) (ci.AgentID, error) { return "", nil }, noCacheNeeds)
 	server := &http.Server{
 		Handler: mux, TLSConfig: b.identity(pki.RoleCoordinator, "c1").ServerConfig(pki.NodeRules()...), ReadHeaderTimeout: testTimeout,
 		ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
@@ -261,6 +264,11 @@ func (b *fixture) serve() string {
 		return nil
 	})
 	return l.Addr().String()
+}
+
+// noCacheNeeds tells an agent that no step waits for its caches, so that it may stop.
+func noCacheNeeds(_ context.Context, _ ci.AgentID, producers []caches.Producer) (caches.Needs, error) {
+	return caches.Needs{Verdicts: slices.Repeat([]caches.Verdict{{Need: caches.Unneeded}}, len(producers))}, nil
 }
 
 type coordinator struct {
