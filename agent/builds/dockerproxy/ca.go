@@ -1,6 +1,7 @@
 package dockerproxy
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/slipway-ci/slipway/agent/network/containerca"
@@ -8,7 +9,7 @@ import (
 )
 
 // patchCA adds the variables of the host's private CA to a container that can take its files.
-func patchCA(o *object, host object) error {
+func (p *Proxy) patchCA(ctx context.Context, o, host *object, version string) error {
 	n := hostnet.Current()
 	if n.CAFile == "" {
 		return nil
@@ -17,6 +18,10 @@ func patchCA(o *object, host object) error {
 		if string(readOnly) == "true" {
 			return nil
 		}
+	}
+	err := p.resolveTargets(ctx, *o, host, version)
+	if err != nil { // most engines take the files anyway
+		p.cfg.Log.Warn("cannot follow the links above a container's mounts", "error", err)
 	}
 	environ, err := list[string](*o, "Env")
 	if err != nil {

@@ -40,14 +40,15 @@ func (p *Proxy) patchContainer(ctx context.Context, o *object, version string) e
 	if err != nil {
 		return err
 	}
-	if err := patchCA(o, host); err != nil {
-		return err
-	}
 	err = p.patchJobContainer(ctx, o, &host, version)
 	if err != nil {
 		return err
 	}
 	err = p.patchMounts(ctx, *o, &host, version)
+	if err != nil {
+		return err
+	}
+	err = p.patchCA(ctx, o, &host, version)
 	if err == nil && !(old && bytes.Equal(before, host.encode())) {
 		o.set("HostConfig", host.encode())
 	}

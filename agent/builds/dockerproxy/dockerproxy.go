@@ -21,6 +21,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/slipway-ci/slipway/agent/builds/engineapi"
+	"github.com/slipway-ci/slipway/agent/runs/imagelinks"
 	"github.com/slipway-ci/slipway/shared/base/reverseproxy"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -68,6 +69,7 @@ type Proxy struct {
 	images images
 	names  *nameTable            // nil without Config.Names
 	paths  atomic.Pointer[Paths] // the result of stepPaths
+	links  imagelinks.Resolver
 	// unhosted holds the IDs of containers and networks that are known not to belong to a service.
 	unhosted sync.Map
 	// running is read-locked by each request. Serve write-locks it to wait for all of them.
@@ -137,6 +139,7 @@ func (p *Proxy) modifyResponse(res *http.Response) error {
 
 // Serve handles requests on l until ctx ends. It then closes l and any open streams, and waits for all requests.
 func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
+	defer p.api.Close() // only closes idle connections
 	ctx, cancel := context.WithCancel(ctx)
 	srv := &http.Server{
 		Handler:     p,

@@ -39,6 +39,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/client"
 
+	"github.com/slipway-ci/slipway/agent/runs/imagelinks"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/agent/runs/runtime/cgroup"
 	"github.com/slipway-ci/slipway/agent/runs/stepinit"
@@ -137,7 +138,7 @@ type Runtime struct {
 	attempts map[ci.AttemptID]*attemptState
 
 	accounts  sync.Map // of accountKey to account
-	paths     sync.Map // of imagePath to pathInfo
+	links     imagelinks.Resolver
 	originals sync.Map // of originalKey to a small tar archive
 
 	lastUsers sync.Map // shared directory to the image user that last used it

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -29,6 +30,8 @@ type localImage struct {
 	pulled bool     // this call pulled it, and the host did not have it before
 	argv   []string // the image's entry point and its arguments, may be empty
 	names  []string // its tags and digests, normalized by familiar
+	// volumes are the directories that it declares as volumes.
+	volumes []string
 	// unproven says that digest may be one that the engine derived from a tag; see checkOrigin.
 	unproven bool
 	platform string // such as linux/arm64; empty if the image does not say
@@ -131,6 +134,7 @@ func (r *Runtime) inspect(ctx context.Context, name string) (localImage, error) 
 	if i.Config != nil {
 		f.user, f.home = i.Config.User, homeIn(i.Config.Env)
 		f.argv = slices.Concat(i.Config.Entrypoint, i.Config.Cmd)
+		f.volumes = slices.Collect(maps.Keys(i.Config.Volumes))
 	}
 	if r.lostMirrorName(name, f) {
 		return localImage{}, r.dropTag(ctx, name)

@@ -171,7 +171,7 @@ func (r *Runtime) createStepContainer(ctx context.Context, s runtime.Spec, img l
 	}
 	if receivesFiles(s, user) {
 		var err error
-		s.Mounts, err = r.resolveTargets(ctx, img.id, s.Mounts)
+		s.Mounts, err = r.resolveTargets(ctx, img, s.Mounts)
 		if err != nil {
 			return container.CreateResponse{}, nil, fmt.Errorf("cannot follow the links of image %s: %w", s.Image, err)
 		}
