@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/fleet/hostfault"
+	"github.com/slipway-ci/slipway/shared/fleet/withheld"
 )
 
 // maxUnhealthyNamed bounds the hosts that the cluster's status names.
@@ -42,23 +43,34 @@ func unhealthyHostWarnings(v *state.View, who Caller) (warnings []string) {
 	return warnings
 }
 
-// silentHostWarnings names the hosts that have disconnected without notice, among those that the caller sees.
-func silentHostWarnings(v *state.View, who Caller) []string {
-	var names []string
+// silentHostWarnings names the hosts that have disconnected without notice or are refused, among those that the caller sees.
+func silentHostWarnings(v *state.View, who Caller) (warnings []string) {
+	var silent, refused []string
 	for _, a := range v.Agents() {
-		visible := a.Tenant == "" || who.sees(a.Tenant)
-		if visible && a.Status() == ci.AgentSilent {
-			names = append(names, a.Name)
+		switch {
+		case a.Tenant != "" && !who.sees(a.Tenant):
+		case a.Refused():
+			refused = append(refused, a.Name)
+		case a.Status() == ci.AgentSilent:
+			silent = append(silent, a.Name)
 		}
 	}
-	if len(names) == 0 {
-		return nil
+	if len(silent) > 0 {
+		warnings = append(warnings, "these agents are silent: "+joinHostNames(silent)+"; start them, or use `slipway agent remove`")
 	}
+	if len(refused) > 0 {
+		warnings = append(warnings, "these agents are older than 0.8.0 and cannot connect: "+joinHostNames(refused)+
+			"; install the current binary on their hosts. Until then, their proxies can serve replaced releases")
+	}
+	return warnings
+}
+
+func joinHostNames(names []string) string {
 	more := len(names) - maxUnhealthyNamed
 	if more > 0 {
 		names = append(names[:maxUnhealthyNamed], fmt.Sprintf("and %d more", more))
 	}
-	return []string{"these agents are silent: " + strings.Join(names, ", ") + "; start them, or use `slipway agent remove`"}
+	return strings.Join(names, ", ")
 }
 
 // HostWarnings returns the faults of the connected hosts that stay in use, for the cluster's status and its metrics.
@@ -80,6 +92,9 @@ func (a *API) HostWarnings(v *state.View) map[ci.AgentID][]string {
 // warningsOf returns the faults that a host's agent reports, and those that its attempts show.
 func (h *fleetHistory) warningsOf(v *state.View, ag *ci.Agent) []string {
 	warnings := ag.Warnings()
+	if ag.Refused() {
+		warnings = append(warnings, "it "+withheld.TooOld(ag).String())
+	}
 	blocked := slices.ContainsFunc(v.AttemptsOf(ag.ID), func(ref state.AttemptRef) bool {
 		return hostfault.UploadFails(v.Run(ref.Run).Step(ref.Step).Attempt(ref.Attempt))
 	})

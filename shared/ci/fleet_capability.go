@@ -69,6 +69,9 @@ func (a *Agent) TooOld() bool {
 	return !slices.Contains(a.Capabilities, "workspaces") || !slices.Contains(a.Capabilities, "required_caches")
 }
 
+// Refused reports whether an agent is away and cannot return until it is upgraded. Its host may well be running.
+func (a *Agent) Refused() bool { return a.Away() && a.TooOld() }
+
 // UpgradeRemedy ends every refusal of a node that is older than 0.8.0.
 const UpgradeRemedy = "stop all nodes and upgrade them together, or upgrade to 0.8.0 first"
 

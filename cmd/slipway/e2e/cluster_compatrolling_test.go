@@ -129,6 +129,12 @@ func TestE2ECompatOlderNodesAreRefused(t *testing.T) {
 			if step := f.awaitStep(waiting, "s", "queued"); step.last(t).Agent != "" {
 				t.Errorf("the old agent has a step: %+v", step)
 			}
+			u.c.eventually("the status names the old agent", func() bool {
+				return strings.Contains(f.must("cluster", "status").stdout, "older than 0.8.0 and cannot connect: h1;")
+			})
+			if shown := f.must("agent", "show", "h1").stdout; !strings.Contains(shown, remedy) {
+				t.Errorf("agent show lacks the remedy:\n%s", shown)
+			}
 			h1.end(syscall.SIGTERM)
 			h1.bin = u.current
 			h1.start(true)

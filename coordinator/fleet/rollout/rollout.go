@@ -12,6 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/withheld"
 )
 
 const (
@@ -90,6 +91,8 @@ func Turns(v *state.View) []state.Op {
 		case a.Reason != "":
 			op.State = ci.AgentAway
 			op.Reason = a.Reason
+		case now != nil && now.Refused():
+			op.State, op.Reason = ci.AgentAway, "it "+withheld.TooOld(now).String()
 		case now == nil || now.Away():
 			op.State, op.Reason = ci.AgentAway, "it does not answer"
 		case now.Drain != nil && now.Drain.Stop: // a new program would take it for started again

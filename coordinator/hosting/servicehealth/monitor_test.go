@@ -34,7 +34,7 @@ func newBed(t *testing.T) *bed {
 	b.must(&state.InitCluster{ID: "c", Seed: []byte("seed")})
 	b.must(&state.RaiseLevel{Level: state.Level})
 	b.must(&state.CreateTenant{Tenant: ci.Tenant{ID: "shop"}})
-	b.must(&state.RegisterAgent{Agent: ci.Agent{ID: "a1", Name: "host", BootID: "b", Slots: 1}})
+	b.must(&state.RegisterAgent{Agent: ci.Agent{ID: "a1", Name: "host", BootID: "b", Slots: 1, Capabilities: ci.BaselineCapabilities()}})
 	b.must(&state.PutEnvironment{Environment: service.Environment{Name: "prod"}, Create: true})
 	b.must(&state.CreateRelease{Release: service.Release{ID: "r", Tenant: "shop", Image: "api", File: file}})
 	b.must(&state.StartDeployment{ID: "d", Key: api, Kind: service.KindDeploy, Release: "r"})

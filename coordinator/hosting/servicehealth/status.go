@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/fleet/withheld"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -125,6 +126,8 @@ func InstanceMessage(v *state.View, in *service.Instance) string {
 	switch a := v.Agent(in.Agent); {
 	case a == nil:
 		return "its agent has left the cluster"
+	case a.Refused():
+		return "agent " + a.Name + " " + withheld.TooOld(a).String()
 	case a.Away():
 		return fmt.Sprintf("agent %s is unreachable", a.Name)
 	}
