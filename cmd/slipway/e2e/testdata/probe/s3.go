@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/logpath"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
+	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
 
 // open opens the bucket of LOG_PATH with what the step's environment says.
