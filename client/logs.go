@@ -37,11 +37,13 @@ func (c *Client) Logs(ctx context.Context, l Log, emit func(*LogRecord) error) e
 	if _, ok := ctx.Value(retryForeverKey{}).(func(error)); l.Follow && !ok {
 		ctx = Patiently(ctx, nil)
 	}
-	req := &pb.ReadLogRequest{Run: l.Run, Step: l.Step, Attempt: l.Attempt, Cursor: l.Cursor, Tail: l.Tail, Limit: pageRecords}
+	req := &pb.ReadLogRequest{Run: l.Run, Step: l.Step, Attempt: l.Attempt, Cursor: l.Cursor, Tail: l.Tail, Limit: pageRecords, AcceptChunk: true}
 	if l.Follow {
 		req.WaitSeconds = pollSeconds
 		c.learn(ctx)
 	}
+	var chunks chunkReader
+	defer chunks.close()
 	missing := 0.0
 	var attempt int32 // of the previous response
 	for {
@@ -62,16 +64,21 @@ func (c *Client) Logs(ctx context.Context, l Log, emit func(*LogRecord) error) e
 				return err
 			}
 		}
+		err = chunks.each(res.GetChunk(), emit)
+		if err != nil {
+			return err
+		}
 		if l.Page != nil {
 			if err := l.Page(res.GetCursor()); err != nil {
 				return err
 			}
 		}
 		missing += res.GetMissing()
-		if res.GetEnd() || !l.Follow && len(res.GetRecords()) == 0 {
+		hasRecords := len(res.GetRecords()) > 0 || res.GetChunk() != nil
+		if res.GetEnd() || !l.Follow && !hasRecords {
 			return missingLinesError(missing)
 		}
-		if len(res.GetRecords()) > 0 || retried || !cursorBefore(res.GetCursor(), req.GetCursor()) {
+		if hasRecords || retried || !cursorBefore(res.GetCursor(), req.GetCursor()) {
 			req.Cursor = res.GetCursor()
 			if l.Retried == nil || !namesAttempt(req.GetCursor()) {
 				req.Attempt = res.GetAttempt()

@@ -104,11 +104,13 @@ func (c *Client) watch(ctx context.Context, req *pb.WatchRunRequest, show func(*
 	}
 	c.learn(ctx)
 	var last *Run
+	var steps knownSteps
 	for known := uint64(0); ; {
 		res, err := c.runs.WatchRun(ctx, req)
 		if err != nil {
 			return last, err
 		}
+		steps.complete(res)
 		index, _ := strconv.ParseUint(res.GetIndex(), 10, 64) // 0 if malformed
 		if res.GetRun() != nil && (last == nil || index > known) {
 			last, known = res.GetRun(), index
@@ -119,7 +121,9 @@ func (c *Client) watch(ctx context.Context, req *pb.WatchRunRequest, show func(*
 		if last.GetFinal() {
 			return last, nil
 		}
-		req = &pb.WatchRunRequest{Run: last.GetId(), Index: strconv.FormatUint(known, 10), WaitSeconds: pollSeconds, Final: req.GetFinal()}
+		req = &pb.WatchRunRequest{
+			Run: last.GetId(), Index: strconv.FormatUint(known, 10), WaitSeconds: pollSeconds, Final: req.GetFinal(), KnownSteps: steps.versions,
+		}
 		c.learn(ctx)
 	}
 }

@@ -19,6 +19,7 @@ func init() { addOp[AdmitJob](5) }
 const maxJobWarnings = 50
 
 // AdmitJob lets a waiting job run without a promotion, because no environment has the name that it gave.
+// Only stored logs have it.
 type AdmitJob struct{ Step promotion.StepRef }
 
 // Name returns "step.admit".

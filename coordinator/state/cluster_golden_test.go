@@ -313,6 +313,7 @@ func goldenEntries(t *testing.T) [][]Op {
 			&HandOverService{Key: service.Key{Environment: "renames", Service: "renamed"}, From: "former", Release: "renamed1", Note: "n", Force: true},
 		},
 		{&RecordRequests{Key: apiKey, Percent: 40, Deployment: 1, Message: "m"}},
+		runTagOps(),
 	}
 }
 

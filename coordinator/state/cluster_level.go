@@ -8,7 +8,7 @@ import (
 
 // Level is the newest log level that this binary can read, in the log and in
 // snapshots. The first change to the stored schema after a release raises it.
-const Level = 9
+const Level = 10
 
 // BaseLevel is the previous release's Level. A cluster is raised to it before this binary proposes anything else, so only
 // the fields of later levels have a tag. Ops still apply at the lower levels, because old logs must replay unchanged.

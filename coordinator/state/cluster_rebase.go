@@ -85,8 +85,7 @@ type rebased struct {
 // Name returns "cluster.restore".
 func (*rebased) Name() string { return "cluster.restore" }
 
-// apply carries over the state that must survive a restore, and audits the restore. An agent that joined after the
-// snapshot stays confined to its pool, and a removed one stays removed.
+// apply carries over the state that must survive a restore, and audits the restore.
 func (o *rebased) apply(x *tx) error {
 	x.rec.without(func() {
 		for _, r := range tableSpecs {
@@ -94,28 +93,16 @@ func (o *rebased) apply(x *tx) error {
 		}
 	})
 	sameCluster := x.t.sameCluster(o.from)
-	x.keepJoinTokens(o.from, sameCluster)
 	x.rewindSessions(o.from)
-	x.retireSingleUse()
-	x.markRestoredNodes(o.from)
-	x.keepAuditSigningKey(o.from)
 	x.t.keepRunCounters(&o.from.t)
-	x.t.keepSignIn(&o.from.t)
 	x.t.keepTombstones(&o.from.t, sameCluster)
 	if now := &o.from.t; now.services.len() > 0 || sameCluster && now.environments.len() > 0 {
 		x.rec.without(func() { x.t.keepHosting(now) })
 	} else {
 		x.doubtHosting()
 	}
-	o.from.t.nodes.scan(func(id string, n *ci.Node) bool {
-		x.t.nodes.put(id, n)
-		if old, ok := x.t.agents.get(ci.AgentID(id)); ok && n.Removed != nil {
-			gone := *old
-			gone.State = ci.AgentGone
-			x.t.agents.put(gone.ID, &gone)
-		}
-		return true
-	})
+	x.keepRevocations(o.from, sameCluster)
+	x.retireSingleUse()
 	x.record(ci.AuditEntry{Before: o.before, After: o.after}, true)
 	return nil
 }
@@ -130,28 +117,5 @@ func (x *tx) rewindSessions(now *View) {
 			a.Incarnation = min(saved.Incarnation, current.Incarnation)
 		}
 		x.t.agents.put(a.ID, &a)
-	}
-}
-
-// keepJoinTokens gives the snapshot's join tokens their current remaining uses and lifetime,
-// and deletes those that no longer exist. A new cluster cannot know which were used up or
-// revoked, so it expires all of them. They stay listed, for the operator who replaces them.
-func (x *tx) keepJoinTokens(now *View, sameCluster bool) {
-	for _, saved := range rowsOf(x.t.joins) {
-		current := now.JoinToken(saved.ID)
-		if current == nil {
-			if sameCluster || saved.Owner != "" {
-				x.t.joins.delete(saved.ID)
-			} else if saved.Expires > x.stamp.Cluster {
-				expired := *saved
-				expired.Expires, expired.ExpiresAt = x.stamp.Cluster, x.stamp.Wall
-				x.t.joins.put(expired.ID, &expired)
-			}
-			continue
-		}
-		kept := *current
-		// Cluster time returns to the snapshot's.
-		kept.Expires = x.stamp.Cluster.Add(max(0, current.Expires.Sub(now.Stamp().Cluster)))
-		x.t.joins.put(kept.ID, &kept)
 	}
 }

@@ -119,7 +119,8 @@ func (d Data) Usage(tenant ci.TenantID) (used, quota int64) {
 	return used, cmp.Or(quota, DefaultBackupQuota)
 }
 
-// Policy returns the schedule of a volume, or nil. It belongs to the deployment of the owner that serves.
+// Policy returns the key `backup` of a volume, or nil. It belongs to the deployment of the owner that serves.
+// Package backupstatus has the schedule that applies.
 func (d Data) Policy(ref service.VolumeRef) *service.BackupPolicy {
 	s := d.v.Service(ref.Key.Owner())
 	if s == nil || s.Current == 0 || s.Removing || ref.Key.Sandbox != "" {

@@ -234,7 +234,8 @@ func keptBackups(earlier, current *service.Config) []service.BackupPolicy {
 		}
 	}
 	for _, p := range earlier.Backups {
-		if current.Backup(p.Name, p.Database) == nil {
+		turnsOff := p.Off && has(current, p) // which has the default
+		if current.Backup(p.Name, p.Database) == nil && !turnsOff {
 			policies = append(policies, p)
 		}
 	}

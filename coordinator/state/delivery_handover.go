@@ -142,6 +142,7 @@ func (x *tx) continueHandover(from service.Key) {
 
 func (x *tx) completeHandover(from, to service.Key) {
 	x.moveData(from, to)
+	x.moveBuckets(from, to)
 	owned := x.view().holding(from).Owned
 	workflowSecrets := x.view().Pipeline(from.Service).Stages[from.Environment].WorkflowSecrets
 	// The former name keeps no claim on the secrets that its last service file names.

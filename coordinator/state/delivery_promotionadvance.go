@@ -37,6 +37,8 @@ type AdvancePromotion struct {
 	Inputs   string              `json:",omitempty"`
 	// Restores is the deployment that RollingBack restores.
 	Restores int `json:",omitempty"`
+	// CurrentSecrets gives that deployment the current secret versions. Every new rollback sets it.
+	CurrentSecrets bool `json:",omitempty" level:"10" optional:"true"`
 	// RunFailure, with To equal to From, says why the state's workflow cannot run.
 	RunFailure string `json:",omitempty"`
 	// Idle has no effect. Stored logs have it.
@@ -142,7 +144,10 @@ func (o *AdvancePromotion) start(x *tx, p *promotion.Promotion) error {
 func (x *tx) recordAllowed(p *promotion.Promotion) {
 	var reasons []string
 	for _, c := range p.Decision.Verdict.Conditions {
-		reasons = append(reasons, c.Why)
+		// The pipeline and a policy can ask for the same thing.
+		if x.t.level.Level < gateAuditLevel || !slices.Contains(reasons, c.Why) {
+			reasons = append(reasons, c.Why)
+		}
 	}
 	reason := withPolicies(cmp.Or(strings.Join(reasons, "; "), "no gate"), p.Decision)
 	if commits := p.Decision.Changes.Commits; len(commits) > 0 {
@@ -177,7 +182,7 @@ func (o *AdvancePromotion) verified(x *tx, p *promotion.Promotion) error {
 	run := p.VerifyRun
 	verify := &VerifyDeployment{Key: p.Key, Number: p.Deployment, Outcome: service.VerificationFailed, Run: run.ID, Reason: run.Failure}
 	rollback := &StartDeployment{
-		ID: p.ID + rollbackSuffix, Key: p.Key, Kind: service.KindRollback, Restores: o.Restores, Supersede: true,
+		ID: p.ID + rollbackSuffix, Key: p.Key, Kind: service.KindRollback, Restores: o.Restores, CurrentSecrets: o.CurrentSecrets, Supersede: true,
 		Note: "the verification of " + p.ReleaseName() + " failed",
 	}
 	switch {

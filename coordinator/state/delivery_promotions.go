@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/cluster/historylimit"
 	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/delivery/policy"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -77,6 +78,9 @@ func (o *RequestPromotion) apply(x *tx) error {
 	x.recordPromotion(p, "promotion.request", "requested by "+string(req.Via), req.Note)
 	if req.WaiveUnreadable {
 		x.recordPromotion(p, "promotion.waive", "gates whose input cannot be read are waived", req.Note)
+	}
+	if len(req.Leaves) > 0 {
+		x.recordPromotion(p, "promotion.leave_data", "may start without "+strings.Join(req.Leaves, ", "), req.Note)
 	}
 	x.setDecision(p, o.Decision)
 	if o.Refuse {
@@ -177,7 +181,7 @@ func (x *tx) setDecision(p *promotion.Promotion, d promotion.Decision) {
 		return gates
 	}
 	if !d.Verdict.Open() && !slices.Equal(closed(p.Decision), closed(d)) {
-		x.recordPromotion(p, "policy.deny", "a gate is closed", withPolicies(d.Verdict.Summary(), d))
+		x.recordClosedGates(p, d)
 	}
 	var valid []promotion.Approval
 	for _, a := range p.Approvals {
@@ -191,6 +195,36 @@ func (x *tx) setDecision(p *promotion.Promotion, d promotion.Decision) {
 	if !d.Verdict.Open() {
 		p.State, p.Message = promotion.Waiting, d.Verdict.Summary()
 	}
+}
+
+// gateAuditLevel is the level from which the audit log tells a wait from a denial, and gives each reason once.
+const gateAuditLevel = 10
+
+// PreferredLevel returns gateAuditLevel.
+func (*RequestPromotion) PreferredLevel() int { return gateAuditLevel }
+
+// waitingGates are those that an ordinary promotion passes in time, or with an approval.
+var waitingGates = []policy.Gate{
+	policy.GateApprovals, policy.GateManual, policy.GateUpstream, policy.GateSoak, policy.GateWindow, policy.GateDependency,
+}
+
+// recordClosedGates audits a decision that keeps a promotion from starting.
+func (x *tx) recordClosedGates(p *promotion.Promotion, d promotion.Decision) {
+	if x.t.level.Level < gateAuditLevel {
+		x.recordPromotion(p, "policy.deny", "a gate is closed", withPolicies(d.Verdict.Summary(), d))
+		return
+	}
+	action := "policy.wait"
+	var reasons []string
+	for _, c := range d.Verdict.Unmet() {
+		if !slices.Contains(waitingGates, c.Gate) {
+			action = "policy.deny"
+		}
+		if !slices.Contains(reasons, c.Why) {
+			reasons = append(reasons, c.Why)
+		}
+	}
+	x.recordPromotion(p, action, "a gate is closed", withPolicies(strings.Join(reasons, "; "), d))
 }
 
 func withPolicies(text string, d promotion.Decision) string {
@@ -296,6 +330,8 @@ type DecidePromotion struct {
 	Note     string `json:",omitempty"`
 	// Resumes is the hold that the approval also lifts.
 	Resumes string `json:",omitempty"`
+	// Confirms is promotion.Approval.Confirms.
+	Confirms string `json:",omitempty" level:"10" optional:"true"`
 }
 
 // Name returns "promotion.approve".
@@ -322,12 +358,15 @@ func (o *DecidePromotion) apply(x *tx) error {
 		x.finishPromotion(p, promotion.Rejected, withNote("rejected by "+o.User, note))
 		return nil
 	}
-	approval := promotion.Approval{User: o.User, Revision: o.Revision, Note: note, At: x.stamp.Wall, Resumes: o.Resumes}
+	approval := promotion.Approval{User: o.User, Revision: o.Revision, Note: note, At: x.stamp.Wall, Resumes: o.Resumes, Confirms: o.Confirms}
 	p.Approvals = append(slices.DeleteFunc(slices.Clone(p.Approvals), own), approval)
 	x.putPromotion(p)
 	what := "revision " + o.Revision + " approved by " + o.User
 	if o.Resumes != "" {
 		what += ", which resumes " + p.Key.Environment
+	}
+	if o.Confirms != "" {
+		what += ", who has seen the commits that it removes"
 	}
 	x.recordPromotion(p, o.Name(), what, note)
 	return nil

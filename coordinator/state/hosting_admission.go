@@ -252,7 +252,8 @@ func (v *View) admitNames(d *service.Deployment) error {
 		}
 	}
 	if d.Key.Sandbox != "" && v.Environment(d.Key.Environment).Tier == service.TierProduction {
-		return ci.Errorf(ci.Forbidden, "the production environment %s cannot hold sandboxes", d.Key.Environment)
+		return ci.Errorf(ci.Forbidden, "the production environment %s cannot hold sandboxes; "+
+			"if it is meant for them, an administrator can run `slipway env set %[1]s --tier development`", d.Key.Environment)
 	}
 	return v.admitChange(d)
 }

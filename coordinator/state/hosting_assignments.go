@@ -77,6 +77,9 @@ func (v *View) assignmentOf(agent *ci.Agent, d *service.Deployment, r *service.R
 	}
 	a.NeedsEgress = EgressOf(v, d.Key) != nil
 	a.AsksPlatforms = in.Want == service.WantPrepare && len(r.Platforms) == 0
+	if in.Want == service.WantPrepare && in.Process == "" {
+		a.Covered = coveredPaths(v, d)
+	}
 	describeProcess(v, &a, r, in)
 	DataOf(v).attach(&a, d)
 	switch in.Status.State {
@@ -98,6 +101,29 @@ func (v *View) assignmentOf(agent *ci.Agent, d *service.Deployment, r *service.R
 		a.Volumes = append(a.Volumes, mount)
 	}
 	return a
+}
+
+// coveredPaths returns where the image of a new rollout may have a VOLUME, or nil if any image will do: a deployment
+// that serves must always be able to replace its instances, and a database keeps its data where Slipway has told it to.
+func coveredPaths(v *View, d *service.Deployment) service.CoveredPaths {
+	if d.Phase != service.PhasePulling || d.Config.Runs != "" {
+		return nil
+	}
+	covered := d.Config.CoveredPaths()
+	if d.Kind == service.KindDeploy {
+		return covered
+	}
+	// A rollback can return to a file that is older than the key `temporary`. The newest file that has succeeded speaks for it.
+	for _, newest := range v.Deployments(d.Key) {
+		if newest.Kind != service.KindDeploy || newest.Phase != service.PhaseSucceeded {
+			continue
+		}
+		for name := range covered {
+			covered[name] = append(covered[name], newest.Config.For(name).Temporary...)
+		}
+		break
+	}
+	return covered
 }
 
 // MountsVolumes reports whether an instance of a deployment is a replica or a `before` command with volumes.

@@ -20,8 +20,8 @@ func init() {
 // MaxEnvironments is the maximum number of environments in a cluster.
 const MaxEnvironments = 100
 
-// PutEnvironment creates an environment or replaces its settings. An empty
-// tier, pool list or domain gets its default.
+// PutEnvironment creates an environment or replaces its settings. An empty pool list or domain
+// gets its default. The API always sets the tier; an empty one, which released logs have, is development.
 type PutEnvironment struct {
 	Environment service.Environment
 	Create      bool

@@ -44,19 +44,14 @@ func (x *tx) putTombstone(tenant ci.TenantID, name, note string) {
 }
 
 // keepTombstones runs during a restore, with t holding the snapshot. Services stay retired, as
-// the hosting tables stay current. A tenant that the snapshot has returns, but without its tokens.
+// the hosting tables stay current. A tenant that the snapshot has returns; keepRevocations leaves it no access.
 func (t *tables) keepTombstones(now *tables, sameCluster bool) {
 	if !sameCluster {
 		return
 	}
 	replaceRows(t.tombstones, now.tombstones)
 	for _, tenant := range rowsOf(t.tenants) {
-		key := join(string(tenant.ID), "")
-		_, deleted := t.tombstones.get(key)
-		if deleted {
-			t.tombstones.delete(key)
-			deleteRows(t.tokens, func(token *ci.Token) bool { return token.Tenant == tenant.ID })
-		}
+		t.tombstones.delete(join(string(tenant.ID), ""))
 	}
 }
 

@@ -39,7 +39,7 @@ func (t *tables) keepHosting(from *tables) {
 			_, restored := t.secretVersions.get(key)
 			if s, ok := from.secretVersions.get(key); ok && !restored {
 				retired := *s
-				retired.Retired = 1 // the snapshot decides which version is current
+				retired.Retired = 1 // keepSecrets or the snapshot decides which version is current
 				t.secretVersions.put(key, &retired)
 				keepRow(s.Value)
 			}

@@ -94,6 +94,7 @@ func (o *RemoveService) apply(x *tx) error {
 
 // deleteService deletes a removed service whose instances have stopped.
 func (x *tx) deleteService(s *service.Service) {
+	x.rememberBuckets(s)
 	v := x.view()
 	for _, d := range v.Deployments(s.Key) {
 		x.t.deployments.delete(deploymentKey{d.Key, d.Number})

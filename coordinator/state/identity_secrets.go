@@ -266,9 +266,11 @@ func (v *View) UnavailableSecrets(r *ci.Run, s *ci.Step, trust ci.Trust, at ci.C
 	tenant := r.Tenant
 	check := func(kind ci.SecretKind, name, command string) {
 		id := ci.SecretID{Tenant: tenant, Kind: kind, Name: name}
-		switch secret := v.SecretAt(id, at); {
+		switch secret := RunSecret(v, r, id, at); {
 		case trust == ci.TrustUntrusted:
 			problems = append(problems, fmt.Sprintf("%s is not available to pull requests from forks or to Dependabot", id))
+		case r.Try != nil && r.Try.Secret(name) == nil:
+			problems = append(problems, fmt.Sprintf("a try gets %s only with --secret %s", id, name))
 		case secret == nil && kind == ci.SecretValue && v.inSomeEnvironment(tenant, name):
 			problems = append(problems, fmt.Sprintf("tenant %s has %s only as an environment secret, which this step does not receive: "+
 				"use it in a deployment, a verification or a runs_in step", tenant, id))
@@ -295,6 +297,9 @@ func (v *View) UnavailableSecrets(r *ci.Run, s *ci.Step, trust ci.Trust, at ci.C
 	}
 	if len(s.IDTokens) > 0 && trust == ci.TrustUntrusted {
 		problems = append(problems, "ID tokens are not available to pull requests from forks or to Dependabot")
+	}
+	if len(s.IDTokens) > 0 && r.Try != nil {
+		problems = append(problems, "ID tokens are not available to a try")
 	}
 	return problems
 }

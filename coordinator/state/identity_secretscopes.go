@@ -29,6 +29,23 @@ func (v *View) StepSecret(r *ci.Run, name string, at ci.ClusterTime) ci.SecretID
 	return id
 }
 
+// RunSecret is View.SecretAt for an attempt of a run. A try has only the secrets that its user has named, and those
+// that the user has supplied hide the tenant's.
+func RunSecret(v *View, r *ci.Run, id ci.SecretID, at ci.ClusterTime) *ci.Secret {
+	if r.Try == nil {
+		return v.SecretAt(id, at)
+	}
+	named := r.Try.Secret(id.Name)
+	switch {
+	case named == nil:
+		return nil
+	case named.Value != nil && id.Kind == ci.SecretValue:
+		id.Name = named.Name
+		return &ci.Secret{ID: id, Value: *named.Value, SetAt: r.CreatedAt}
+	}
+	return v.SecretAt(id, at)
+}
+
 // SecretKinds returns where a deployment of a release looks for a secret, in order.
 func SecretKinds(v *View, r *service.Release, environment string) []ci.SecretKind {
 	link := cmp.Or(r.Link, v.Repo(r.Repo).Key())

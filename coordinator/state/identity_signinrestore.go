@@ -7,8 +7,8 @@ import "github.com/slipway-ci/slipway/shared/ci"
 //
 // A new cluster that recovers from a snapshot cannot know what has ended. It takes
 // users, bindings and providers from the snapshot, but no session and no token
-// that a user created.
-func (t *tables) keepSignIn(now *tables) {
+// that a user created. usersKept reports whether the current users were kept instead.
+func (t *tables) keepSignIn(now *tables, sameCluster bool) (usersKept bool) {
 	replaceRows(t.sessions, now.sessions)
 	replaceRows(t.invitations, newTables().invitations) // they may have been used, and are easy to repeat
 	for _, token := range rowsOf(t.tokens) {
@@ -16,7 +16,7 @@ func (t *tables) keepSignIn(now *tables) {
 			t.tokens.delete(token.ID)
 		}
 	}
-	if !t.precedes(now) {
+	if !t.precedes(now, sameCluster) {
 		// The same name may stand for different people in the two states.
 		replaceRows(t.sessions, newTables().sessions)
 		now.users.scan(func(_ string, u *ci.User) bool {
@@ -25,7 +25,7 @@ func (t *tables) keepSignIn(now *tables) {
 			}
 			return true
 		})
-		return
+		return false
 	}
 	replaceRows(t.users, now.users)
 	replaceRows(t.providers, now.providers)
@@ -37,12 +37,13 @@ func (t *tables) keepSignIn(now *tables) {
 			t.bindings.delete(keyOfBinding(b))
 		}
 	}
+	return true
 }
 
 // precedes reports whether now descends from t as far as users are concerned.
 // User rows are never deleted, so a descendant has every one of them.
-func (t *tables) precedes(now *tables) bool {
-	all := now.users.len() > 0 || t.providers.len() == 0 || now.providers.len() > 0
+func (t *tables) precedes(now *tables, sameCluster bool) bool {
+	all := sameCluster || now.users.len() > 0 || t.providers.len() == 0 || now.providers.len() > 0
 	t.users.scan(func(name string, old *ci.User) bool {
 		u, ok := now.users.get(name)
 		all = ok && u.CreatedAt.Equal(old.CreatedAt)

@@ -51,7 +51,7 @@ func (o *CreateRun) apply(x *tx) error {
 		r.Number = x.t.nextRunNumber(r.Tenant, w.Workflow.Name)
 	}
 	x.t.meta.RunIDLead = max(x.t.meta.RunIDLead, o.IDLead)
-	x.chooseEarlierRun(r)
+	x.chooseEarlierRun(r, o.Earlier)
 	x.t.useWorkflow(r.WorkflowHash, 1, x.stamp.Cluster)
 	x.putRun(nil, r)
 	x.noteWorkflowSecrets(r)
@@ -106,7 +106,10 @@ func NewRun(in *ci.Run, w *ci.Workflow, by ci.Actor, at Stamp) *ci.Run {
 	r.Manual, r.Role, r.Change = slices.Clone(in.Manual), in.Role, in.Change
 	r.Actions = in.Actions
 	r.Vars = in.Vars
+	r.Tags = in.Tags
 	r.Dir = in.Dir
+	r.File = in.File
+	r.CommitRun = in.CommitRun
 	r.NoCache = in.NoCache
 	r.Labels = in.Labels
 	r.Filtered = in.Filtered
@@ -150,6 +153,8 @@ func exclusionReason(r *ci.Run, def *ci.Step) (ci.Reason, string) {
 		return ci.ReasonSkippedByUser, "left out at submit"
 	case len(r.Only) > 0 && !slices.Contains(r.Only, def.ID):
 		return ci.ReasonNotSelected, "not among the steps chosen at submit"
+	case r.Try != nil && slices.Contains(r.Try.Untried, def.ID):
+		return ci.ReasonUntried, def.Skip
 	case r.FileSkip(def) != "":
 		return ci.ReasonSkipKey, r.FileSkip(def)
 	case slices.Contains(r.Unchanged, def.ID):

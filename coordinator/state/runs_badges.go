@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/delivery/evidence"
+	"github.com/slipway-ci/slipway/coordinator/runs/branchstate"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -12,6 +13,9 @@ func init() { addOp[SetBadge](4) }
 
 // maxBadges is the maximum number of badges of one link.
 const maxBadges = 100
+
+// branchStateLevel is the level from which a badge shows branchstate.Decide.
+const branchStateLevel = 10
 
 // Badge publishes the result of a workflow file on the default branch of a link.
 type Badge struct {
@@ -22,6 +26,10 @@ type Badge struct {
 	// Run is the newest run that counts. The badge keeps its outcome, because the run may be archived.
 	Run    ci.RunID `json:",omitempty"`
 	Passed bool     `json:",omitempty"`
+	// CommitRun is that of Run.
+	CommitRun ci.RunID `json:",omitempty" level:"10"`
+	// Incomplete is set, with Passed, if the run has left out jobs.
+	Incomplete bool `json:",omitempty" level:"10"`
 }
 
 const badgesByID = 0
@@ -44,6 +52,9 @@ type SetBadge struct {
 
 // Name returns "badge.set".
 func (*SetBadge) Name() string { return "badge.set" }
+
+// PreferredLevel returns branchStateLevel.
+func (*SetBadge) PreferredLevel() int { return branchStateLevel }
 
 func (o *SetBadge) apply(x *tx) error {
 	repo, err := x.repo(o.Repo)
@@ -68,18 +79,36 @@ func (o *SetBadge) apply(x *tx) error {
 		return ci.Errorf(ci.Exhausted, "%s has %d badges, which is the limit; disable one first", repo, maxBadges)
 	}
 	b := &Badge{ID: o.ID, Repo: o.Repo, File: o.File}
-	v.MatchingRuns(func(t ci.TenantID) bool { return t == repo.Tenant }, RunFilter{Branch: repo.DefaultBranch}, "", func(r *ci.Run) bool {
-		if x.countsForBadge(repo, r) && r.Trigger.File == o.File {
-			b.Run, b.Passed = r.ID, r.State == ci.RunPassed
-		}
-		return b.Run == ""
-	})
+	if x.t.level.Level >= branchStateLevel {
+		b = x.decideBadge(b, repo, ci.NewWorkflowKey(repo.URL, o.File))
+	} else {
+		v.MatchingRuns(func(t ci.TenantID) bool { return t == repo.Tenant }, RunFilter{Branch: repo.DefaultBranch}, "", func(r *ci.Run) bool {
+			if x.countsForBadge(repo, r) && r.Trigger.File == o.File {
+				b.Run, b.Passed = r.ID, r.State == ci.RunPassed
+			}
+			return b.Run == ""
+		})
+	}
 	x.t.badges.put(key, b)
 	x.record(ci.AuditEntry{Tenant: repo.Tenant, Action: "badge.enable", After: what}, true)
 	return nil
 }
 
-// countsForBadge reports whether a run is a finished test of the whole workflow on the link's default branch.
+// decideBadge returns a badge with the state of its workflow. An archived result stands until its commit or a newer one has another.
+func (x *tx) decideBadge(b *Badge, repo *ci.Repo, workflow ci.WorkflowKey) *Badge {
+	s := branchstate.Decide(x.t.listedUnder(workflowBranchPrefix(repo.Tenant, workflow, repo.DefaultBranch, true)), true)
+	_, present := x.t.runs.get(b.Run)
+	if s.Result == nil || (!present && s.Result.CommitOrder() < cmp.Or(b.CommitRun, b.Run)) {
+		return b
+	}
+	return &Badge{
+		ID: b.ID, Repo: b.Repo, File: b.File, Run: s.Result.ID, CommitRun: s.Result.CommitRun,
+		Passed: s.Outcome != branchstate.Failed, Incomplete: s.Outcome == branchstate.Incomplete,
+	}
+}
+
+// countsForBadge is the rule of the levels below branchStateLevel, whose logs must replay unchanged.
+// It reports whether a run is a finished test of the whole workflow on the link's default branch.
 // The ref decides and not the branch, which a pull request or a client can call main.
 func (x *tx) countsForBadge(repo *ci.Repo, r *ci.Run) bool {
 	if x.t.level.Level >= originLevel {
@@ -97,17 +126,19 @@ func (x *tx) countsForBadge(repo *ci.Repo, r *ci.Run) bool {
 		len(r.Only)+len(r.Skip) == 0 && r.State.Terminal() && r.State != ci.RunCanceled
 }
 
-// updateBadge records the outcome of a run that has just finished, unless a newer run has finished before it.
+// updateBadge updates the badge of a run that has just finished.
 func (x *tx) updateBadge(old, r *ci.Run) {
 	if r.Trigger == nil || old == nil || old.State == r.State || !r.State.Terminal() {
 		return
 	}
 	key := badgeKey(r.Trigger.Repo, r.Trigger.File)
 	b, enabled := x.t.badges.get(key)
-	if !enabled || r.ID < b.Run {
-		return
-	}
-	if repo, ok := x.t.repos.get(b.Repo); ok && x.countsForBadge(repo, r) {
+	repo, linked := x.t.repos.get(r.Trigger.Repo)
+	switch {
+	case !enabled || !linked:
+	case x.t.level.Level >= branchStateLevel:
+		x.t.badges.put(key, x.decideBadge(b, repo, r.WorkflowKey()))
+	case r.ID >= b.Run && x.countsForBadge(repo, r):
 		x.t.badges.put(key, &Badge{ID: b.ID, Repo: b.Repo, File: b.File, Run: r.ID, Passed: r.State == ci.RunPassed})
 	}
 }

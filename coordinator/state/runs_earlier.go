@@ -1,7 +1,9 @@
 package state
 
 import (
+	"cmp"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/runs/earlierrun"
@@ -36,28 +38,56 @@ func hasBuilt(r *ci.Run) bool {
 	return false
 }
 
-// newestOf returns the newest passed run in some lines of r's workflow, or nil.
-func (t *tables) newestOf(r *ci.Run, lines ...earlierrun.Line) (newest *ci.Run) {
+// passedOf returns up to limit passed runs in some lines of r's workflow, newest first.
+func (t *tables) passedOf(r *ci.Run, limit int, lines ...earlierrun.Line) (runs []*ci.Run) {
 	for _, line := range lines {
 		prefix := join(earlierPassed, line.Key(r), "")
+		end := len(runs) + limit
 		t.runs.indexes[runsEarlier].set.Descend(prefix+"\xff", func(key string) bool {
 			rest, inLine := strings.CutPrefix(key, prefix)
 			if !inLine {
 				return false
 			}
 			found, _ := t.runs.get(ci.RunID(split(rest)[1]))
-			if newest == nil || found.Created > newest.Created {
-				newest = found
-			}
-			return false
+			runs = append(runs, found)
+			return len(runs) < end
 		})
 	}
-	return newest
+	slices.SortStableFunc(runs, func(a, b *ci.Run) int { return cmp.Compare(b.Created, a.Created) })
+	return runs[:min(len(runs), limit)]
 }
 
-// chooseEarlierRun sets the earlier run of a new run. Any run can upload an incremental step, so it ignores r's own steps.
-func (x *tx) chooseEarlierRun(r *ci.Run) {
+// RunsOfBase returns the passed runs of the branch on which a new run's branch is based, newest first. It returns nil if the
+// run builds clean, or has an earlier run of its own branch.
+func RunsOfBase(v *View, r *ci.Run, link *ci.Repo) []*ci.Run {
+	choices := earlierrun.Choices(r, link.DefaultBranch)
+	if len(choices) == 0 || len(v.t.passedOf(r, 1, choices[0]...)) > 0 {
+		return nil
+	}
+	for _, lines := range earlierrun.BaseLines(r, link.DefaultBranch) {
+		runs := slices.DeleteFunc(v.t.passedOf(r, earlierrun.KeptOfBase, lines...), func(base *ci.Run) bool {
+			return base.Source.Archive != "" // the forge does not know an upload's commit
+		})
+		if len(runs) > 0 {
+			return runs
+		}
+	}
+	return nil
+}
+
+// chooseEarlierRun sets the earlier run of a new run: CreateRun.Earlier, or else the newest of its choices.
+// Any run can upload an incremental step, so it ignores r's own steps.
+func (x *tx) chooseEarlierRun(r *ci.Run, named ci.RunID) {
 	if x.t.runs.indexes[runsEarlier].set.Len() == 0 {
+		return
+	}
+	use := func(earlier *ci.Run) {
+		r.EarlierRun = earlier.ID
+		r.SourceTime = earlierrun.TimeAfter(earlier, r.CreatedAt)
+	}
+	base, exists := x.t.runs.get(named)
+	if exists && base.State == ci.RunPassed {
+		use(base)
 		return
 	}
 	defaultBranch := ""
@@ -66,10 +96,9 @@ func (x *tx) chooseEarlierRun(r *ci.Run) {
 		defaultBranch = link.DefaultBranch
 	}
 	for _, lines := range earlierrun.Choices(r, defaultBranch) {
-		earlier := x.t.newestOf(r, lines...)
-		if earlier != nil {
-			r.EarlierRun = earlier.ID
-			r.SourceTime = earlierrun.TimeAfter(earlier, r.CreatedAt)
+		newest := x.t.passedOf(r, 1, lines...)
+		if len(newest) > 0 {
+			use(newest[0])
 			return
 		}
 	}
@@ -78,7 +107,12 @@ func (x *tx) chooseEarlierRun(r *ci.Run) {
 // IsEarlierRun reports whether a new or an unfinished run can start from the workspaces of a finished one.
 func IsEarlierRun(v *View, r *ci.Run) bool {
 	_, inUse := firstKey(v.t.runs.indexes[runsEarlier], join(earlierInUse, string(r.ID), ""))
-	return inUse || v.t.newestOf(r, earlierrun.BranchLine(r)) == r
+	kept := 1
+	link := LinkOf(v, r)
+	if link != nil && (r.Trust == ci.TrustProtected || r.Source.Branch == link.DefaultBranch) {
+		kept = earlierrun.KeptOfBase
+	}
+	return inUse || slices.Contains(v.t.passedOf(r, kept, earlierrun.BranchLine(r)), r)
 }
 
 // addIncremental adds what a clean retry repeats: the steps that may have started from an earlier run's files, and

@@ -23,6 +23,7 @@ func TestChoiceOfTheEarlierRun(t *testing.T) {
 		trust  ci.Trust
 		branch string
 		fails  bool
+		named  ci.RunID
 		want   ci.RunID
 	}{
 		{id: "first", branch: "a"},
@@ -33,11 +34,13 @@ func TestChoiceOfTheEarlierRun(t *testing.T) {
 		{id: "failed", branch: "a", fails: true, want: "first"},
 		{id: "own-branch", branch: "a", want: "first"},
 		{id: "new-branch", branch: "c", want: "main-again"},
+		{id: "behind", branch: "d", named: "main", want: "main"},
+		{id: "base-is-gone", branch: "e", named: "archived", want: "main-again"},
 		{id: "other-fork", trust: ci.TrustUntrusted, branch: "a", want: "main-again"},
 		{id: "fork-again", trust: ci.TrustUntrusted, branch: "a", want: "other-fork"},
 		{id: "after-fork", branch: "a", want: "own-branch"},
 	} {
-		w.must(&CreateRun{Run: ci.Run{
+		w.must(&CreateRun{Earlier: c.named, Run: ci.Run{
 			ID: c.id, Tenant: "default", WorkflowHash: hash, Trust: c.trust, Trigger: &ci.Trigger{Repo: "link", File: "ci.yaml"},
 			Source: ci.Source{Branch: c.branch, Ref: "refs/heads/" + c.branch},
 		}})
@@ -54,7 +57,7 @@ func TestChoiceOfTheEarlierRun(t *testing.T) {
 		w.must(&SetRun{Run: c.id, State: ci.RunPassed})
 	}
 	v := w.s.View()
-	for id, want := range map[ci.RunID]bool{"first": false, "main": false, "failed": false, "same-trust": true, "main-again": true, "after-fork": true} {
+	for id, want := range map[ci.RunID]bool{"first": false, "main": true, "failed": false, "same-trust": true, "main-again": true, "after-fork": true} {
 		if IsEarlierRun(v, v.Run(id)) != want {
 			t.Errorf("whether later runs can start from %s should be %t", id, want)
 		}

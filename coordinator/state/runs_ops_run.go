@@ -29,6 +29,8 @@ type CreateRun struct {
 	Request string `json:",omitempty"`
 	// IDLead is how far the time in the run's ID is ahead, because it follows an ID from a clock that was fast.
 	IDLead time.Duration `json:",omitempty"`
+	// Earlier is the run of the branch's base, from which incremental steps start. Without it, the state chooses the newest.
+	Earlier ci.RunID `json:",omitempty" level:"10" optional:"true"`
 }
 
 // CancelRun cancels a run; its finally steps still run unless Hard. An empty

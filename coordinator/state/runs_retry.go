@@ -12,6 +12,12 @@ import (
 
 func (o *RetryRun) subject(t *tables) (ci.TenantID, string, bool) { return runSubject(t, o.Run) }
 
+// skippedWithLevel is the level from which a retry reopens the steps that were skipped with a block or an input.
+const skippedWithLevel = 10
+
+// PreferredLevel returns skippedWithLevel.
+func (*RetryRun) PreferredLevel() int { return skippedWithLevel }
+
 func (o *RetryRun) apply(x *tx) error {
 	r, err := x.run(o.Run)
 	if err != nil {
@@ -38,7 +44,7 @@ func (o *RetryRun) apply(x *tx) error {
 		}
 	}
 	if x.t.level.Level >= retryLevel {
-		addConditional(r, set)
+		addConditional(r, set, x.t.level.Level >= skippedWithLevel)
 		addNotUploaded(r, set)
 	}
 	if err := checkRetry(r, set); err != nil {
@@ -195,12 +201,22 @@ func addProducers(r *ci.Run, set steps) error {
 }
 
 // addConditional adds the dependents that were skipped by a condition on a step of the set, as with skip_with.
-func addConditional(r *ci.Run, set steps) {
+// With skippedWith, it also adds those that were skipped with a block or an input of the set.
+func addConditional(r *ci.Run, set steps, skippedWith bool) {
 	dependents := downstream(r, set, false)
 	for unread := slices.Collect(maps.Keys(set)); len(unread) > 0; unread = unread[1:] {
-		id := r.Steps[unread[0]].ID
-		for i := range dependents {
-			if !set[i] && r.Steps[i].Reason == ci.ReasonIfFalse && readsStep(r.Workflow.Steps[i].If, id) {
+		cause := &r.Workflow.Steps[unread[0]]
+		for i, s := range r.Steps {
+			def := &r.Workflow.Steps[i]
+			follows := false
+			switch {
+			case set[i]:
+			case s.Reason == ci.ReasonIfFalse:
+				follows = dependents[i] && readsStep(def.If, cause.ID)
+			case s.Reason == ci.ReasonSkippedWith && skippedWith:
+				follows = (cause.Block != nil && dependents[i]) || slices.Contains(def.Inputs, ci.Input{Step: cause.ID})
+			}
+			if follows {
 				set[i] = true
 				unread = append(unread, i)
 			}
@@ -400,90 +416,4 @@ func addFinally(r *ci.Run, set steps) error {
 		}
 	}
 	return nil
-}
-
-func (o *SkipStep) subject(t *tables) (ci.TenantID, string, bool) { return runSubject(t, o.Run) }
-
-func (o *SkipStep) apply(x *tx) error {
-	if r, err := x.run(o.Run); err == nil {
-		if r.Debug != nil {
-			return refuseInDebugRun(r, "skip the step of")
-		}
-		if places := members(r, o.Step); len(places) > 0 {
-			return o.skipGroup(x, r, places)
-		}
-	}
-	r, i, err := x.step(o.Run, o.Step)
-	if err != nil {
-		return err
-	}
-	s := r.Steps[i]
-	switch {
-	case strings.TrimSpace(o.Note) == "":
-		return ci.FieldErrorf(ci.Invalid, "reason", "cannot skip step %s of run %s without a reason; say why", s.ID, r.ID)
-	case s.State == ci.StepSkipped, s.SkipNote != "" && !s.State.Terminal():
-		return nil
-	case s.State == ci.StepPassed || s.State == ci.StepSoftFailed:
-		return ci.Errorf(ci.Conflict, "cannot skip step %s of run %s: it has finished (%s)", s.ID, r.ID, s.State)
-	case r.Workflow.Steps[i].Guarded():
-		return ci.Errorf(ci.Forbidden, "cannot skip step %s of run %s: it needs an approval", s.ID, r.ID)
-	case r.Cancel != nil && !r.State.Terminal():
-		return ci.Errorf(ci.Conflict, "cannot skip step %s of run %s: the run is being canceled", s.ID, r.ID)
-	}
-	e := x.edit(r)
-	e.recordInput(r, o.Supplier, ci.SkipInput(x.actor, s.ID))
-	if err := o.write(e, i); err != nil {
-		return err
-	}
-	e.save()
-	x.recordStep(r, s, e.run.Steps[i], o.Note)
-	return nil
-}
-
-func (o *SkipStep) write(e *edit, i int) error {
-	finished := e.run.Steps[i].State.Terminal()
-	set := make(steps)
-	if finished {
-		if err := cmp.Or(e.x.view().checkNotDeleted(e.run.Tenant), refuseRerun(e.run)); err != nil {
-			return err
-		}
-		addHeldBack(e.run, i, set)
-		set[i] = true // so that a skip after the end lets finally run again
-		if err := addFinally(e.run, set); err != nil {
-			return err
-		}
-		delete(set, i)
-	}
-	s := e.step(i)
-	s.SkipNote, s.SkippedBy = o.Note, e.x.actor
-	if !finished {
-		e.stop(i, ci.ReasonSkippedByUser, o.Note)
-		if a := s.Last(); a != nil && !(a.State == ci.AttemptCanceled && a.Reason == ci.ReasonSkippedByUser) {
-			return nil // the engine ends it once its attempt has
-		}
-	}
-	s.State, s.Reason, s.Message = ci.StepSkipped, ci.ReasonSkippedByUser, o.Note
-	s.Outputs, s.FinishedAt = nil, e.x.stamp.Wall
-	if err := e.reopenAfterSkip(set); err != nil {
-		return err
-	}
-	if finished {
-		e.resume()
-	}
-	return nil
-}
-
-// addHeldBack adds to set the steps that did not run because step i failed.
-func addHeldBack(r *ci.Run, i int, set steps) {
-	seeds := steps{i: true}
-	for j := range downstream(r, seeds, false) {
-		if s := r.Steps[j]; s.State == ci.StepNotRun || s.State == ci.StepCanceled && s.Reason == ci.ReasonFailFast {
-			set[j] = true
-		}
-	}
-	mine := maps.Clone(set)
-	mine[i] = true
-	addFailFast(r, seeds, mine)
-	delete(mine, i)
-	maps.Copy(set, mine)
 }

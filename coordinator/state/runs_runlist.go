@@ -86,7 +86,7 @@ func listKeys(r, other *ci.Run, emit func(string)) {
 			emit(listPrefix(field, value) + string(r.ID))
 		}
 	}
-	workflowKey(r, other, emit)
+	workflowKeys(r, other, emit)
 }
 
 // MatchingRuns calls fn for each run of a visible tenant that passes the filter, newest

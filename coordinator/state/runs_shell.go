@@ -122,6 +122,8 @@ func whyShellNeedsAdmin(r *ci.Run, s *ci.StepRun, by ci.Actor) string {
 		return "it is the debug run of " + r.CreatedBy.Name
 	case r.RepoLogin != nil && r.CreatedBy != by:
 		return "the run has the repository credentials of " + r.CreatedBy.Name
+	case r.HasOwnCredentials() && r.CreatedBy != by:
+		return "the run has secrets that " + r.CreatedBy.Name + " supplied"
 	case len(s.Override.Env) > 0 && s.Override.By != by:
 		return "the step has variables that " + s.Override.By.Name + " supplied"
 	}

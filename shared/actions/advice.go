@@ -214,11 +214,20 @@ func (c *compiler) record(s *advisedStep, o obstacle) {
 	c.obstacles[s.job] = append(c.obstacles[s.job], o)
 }
 
-var missingEventMember = regexp.MustCompile(`(?i)\bevent\.pull_request\.(commits|changed_files|additions|deletions|merge_commit_sha)\b`)
+var (
+	missingEventCount = regexp.MustCompile(`(?i)\bevent\.pull_request\.(commits|changed_files|additions|deletions)\b`)
+	mergeCommitMember = regexp.MustCompile(`(?i)\bevent\.pull_request\.merge_commit_sha\b`)
+)
 
-// adviseOnExpression warns of members of github.event that workflows compute with, and that are null here.
+// adviseOnExpression reports the members of github.event that workflows compute with, and that are null here.
+// A count would read as 0, so that a job would check nothing and pass.
 func (r *reader) adviseOnExpression(at *yaml.Node, src string) {
-	if member := missingEventMember.FindString(src); member != "" {
+	count := missingEventCount.FindString(src)
+	if count != "" {
+		r.Errorf(at, codeExpression, "check out with fetch-depth: 0, and compare with github.event.pull_request.base.sha", "github.%s is not supported", count)
+	}
+	member := mergeCommitMember.FindString(src)
+	if member != "" {
 		r.Warnf(at, CodeUnsupported, "", "github.%s is empty for an open pull request", member)
 	}
 }

@@ -52,7 +52,7 @@ func TestAdvice(t *testing.T) {
 		{"virtual machine", "uses: vmactions/openbsd-vm@v1", "/dev/kvm"},
 		{"GitHub Packages", `{ run: npm publish, env: { NODE_AUTH_TOKEN: "${{ github.token }}" } }`, "no other service accepts"},
 		{"first parent", "run: git diff HEAD^1 HEAD", "not the base"},
-		{"count of commits", `run: "echo ${{ gitea.event.pull_request.commits }}"`, "is empty"},
+		{"merge commit", `run: "echo ${{ gitea.event.pull_request.merge_commit_sha }}"`, "is empty"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			text := "on: pull_request\njobs: { j: { runs-on: ubuntu-latest, steps: [" + c.steps + "] } }"
@@ -61,6 +61,15 @@ func TestAdvice(t *testing.T) {
 				t.Errorf("got %v, want %q", problems, c.want)
 			}
 		})
+	}
+}
+
+func TestCountsOfAPullRequestAreRefused(t *testing.T) {
+	t.Parallel()
+	text := "on: pull_request\njobs: { j: { if: github.event.pull_request.changed_files > 0, " + anyJob + " } }"
+	w, problems := Parse([]byte(text), spec.Options{File: "ci.yml"}, nil)
+	if w != nil || !strings.Contains(fmt.Sprint(problems), "changed_files is not supported") {
+		t.Errorf("a job that would always be skipped gives the problems %v", problems)
 	}
 }
 

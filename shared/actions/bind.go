@@ -107,7 +107,7 @@ func concurrency(r *ci.Run, c *ci.ActionsConcurrency, s scope) (group string, pr
 	}
 	group += " (" + brief(r.Actions.Repository) + ")"
 	if r.Try != nil { // it must not cancel or delay another run
-		group += " (try " + r.Source.SHA + ")"
+		group += " (try " + string(r.ID) + ")"
 	}
 	if r.Trust == ci.TrustUntrusted && r.Trigger != nil {
 		group += fmt.Sprintf(" (fork #%d)", r.Trigger.PullRequest)

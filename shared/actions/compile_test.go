@@ -100,7 +100,7 @@ func TestProblems(t *testing.T) {
 		"jobs:\n  j:\n    runs-on: x":                                                                     "ci.yml:1:1: error: the workflow has no on",
 		job("runs-on: windows-2022\nsteps: [run: x]"):                                                     "ci.yml:4:14: warning: job j is not run on windows-2022",
 		job("runs-on: [self-hosted, gpu]\nsteps: [run: x]"):                                               "ci.yml:4:14: warning: job j fails unless",
-		job(linux + "environment: prod\nsteps: [run: x]"):                                                 "ci.yml:5:18: warning: environment has no effect",
+		job(linux + "environment: prod\nsteps: [run: x]"):                                                 "ci.yml:5:18: warning: the job fails unless Slipway has an environment named prod",
 		job(linux + "needs: j\nsteps: [run: x]"):                                                          "ci.yml:3:3: error: these jobs need each other",
 		job(linux + "if: secrets.A\nsteps: [run: x]"):                                                     "ci.yml:5:9: error: the context secrets is not",
 		job(linux + "steps:\n- run: |\n    a\n    ${{ a b }}"):                                            "ci.yml:8:1: error: invalid expression",

@@ -180,3 +180,15 @@ func typed(input ci.ActionsInput, v any) (any, error) {
 	}
 	return text, nil
 }
+
+// HeadBranch returns the branch of a run's pull request. It is "" for other runs, and for a branch of a fork.
+func HeadBranch(r *ci.Run) string {
+	if r.Actions == nil {
+		return ""
+	}
+	event := decodeObject(r.Actions.Payload)
+	if textAt(event, "pull_request", "head", "repo", "full_name") != textAt(event, "pull_request", "base", "repo", "full_name") {
+		return ""
+	}
+	return textAt(event, "pull_request", "head", "ref")
+}

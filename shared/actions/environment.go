@@ -25,7 +25,8 @@ func (c *compiler) environment(job *ci.ActionsJob, n *yaml.Node) (address string
 			c.Errorf(n, codeMissing, "", "environment has no name")
 		}
 		if recorded := m.at("deployment"); recorded != nil && recorded.Value != "true" {
-			c.Warnf(recorded, CodeUnsupported, "", "deployment has no effect: a job that passes an environment's gates is always recorded")
+			job.NoDeployment = strings.EqualFold(recorded.Value, "false")
+			c.Warnf(recorded, CodeUnsupported, "", "deployment affects only `slipway try`: a job that passes an environment's gates is always recorded")
 		}
 		address = c.template(m.at("url"), "url", inJob)
 	}
@@ -36,11 +37,10 @@ func (c *compiler) environment(job *ci.ActionsJob, n *yaml.Node) (address string
 	return address
 }
 
-const environmentMayBeMissing = "environment has no effect unless Slipway has one named "
+const environmentMayBeMissing = "the job fails unless Slipway has an environment named "
 
 func environmentWarning(name string) string {
-	return environmentMayBeMissing + brief(strings.ToLower(name)) +
-		": the job then waits for no reviewer, and gets no secret of an environment"
+	return environmentMayBeMissing + brief(strings.ToLower(name)) + "; `slipway env create` adds one"
 }
 
 // environmentName evaluates a job's environment. As on GitHub, its case does not matter.

@@ -62,7 +62,7 @@ func (e *Evaluator) gatesOf(key string) (g gateOutcome) {
 		}
 		g.closed = s.ID
 		unadmitted := s.Reason == ci.ReasonLeftOut && !admitted[e.jobOf(i).Environment]
-		if byUser || unadmitted || s.Reason == ci.ReasonExcluded {
+		if byUser || unadmitted || s.Reason == ci.ReasonExcluded || s.Reason == ci.ReasonUntried {
 			g.bypassed = s.ID
 		}
 	}

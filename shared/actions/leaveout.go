@@ -17,9 +17,9 @@ func (e *Evaluator) leaveOut(l level, d Decision) Decision {
 	if d.Reason == ci.ReasonIfFalse || d.Reason == ci.ReasonDependencyFailed {
 		return d
 	}
-	why := e.leftOutOfTry(l, d)
-	if why != "" {
-		return Decision{State: ci.StepSkipped, Reason: ci.ReasonExcluded, Message: why}
+	skipped := e.leftOutOfTry(l, d)
+	if skipped.State != "" {
+		return skipped
 	}
 	for _, name := range e.run.Actions.LeaveOut {
 		if namesJob(name, l.file.Path, l.job.ID) {

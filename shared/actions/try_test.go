@@ -1,6 +1,7 @@
 package actions
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -8,7 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
-func boundTry(t *testing.T, text, commit string, runners ...ci.ActionsRunner) ci.Run {
+func boundTry(t *testing.T, text string, id ci.RunID, runners ...ci.ActionsRunner) ci.Run {
 	t.Helper()
 	const file = ".github/workflows/ci.yml"
 	w, problems := Parse([]byte(text), spec.Options{File: file}, nil)
@@ -16,7 +17,7 @@ func boundTry(t *testing.T, text, commit string, runners ...ci.ActionsRunner) ci
 		t.Fatal(problems)
 	}
 	r := ci.Run{
-		Workflow: w, Source: ci.Source{SHA: commit}, Actions: &ci.ActionsRun{Event: eventPullRequest},
+		ID: id, Workflow: ForTry(w), Source: ci.Source{SHA: "a"}, Actions: &ci.ActionsRun{Event: eventPullRequest},
 		Try: &ci.Try{Event: ci.OnPullRequest, NeedGitHub: NeedGitHub([]byte(text), file, nil)},
 	}
 	err := Bind(&r, nil, runners, "main")
@@ -44,10 +45,15 @@ func TestOutlookOfATry(t *testing.T) {
 		"only macOS":              {jobs: "a: { runs-on: macos-15, steps: [run: x] }", idle: "needs macOS"},
 		"only the default branch": {jobs: "a: { if: github.ref == 'refs/heads/main', " + ubuntu + " }", idle: "condition"},
 		"only a deployment":       {jobs: "a: { environment: prod, " + ubuntu + " }, b: { needs: a, if: always(), " + ubuntu + " }", idle: "environment"},
+		"no deployment":           {jobs: "a: { environment: { name: ci, deployment: false }, " + onOwn + " }"},
 		"only code scanning":      {jobs: "a: { runs-on: ubuntu-latest, steps: [uses: github/codeql-action/analyze@v3] }", idle: "service of GitHub"},
 	} {
 		got := OutlookOf(boundTry(t, "on: pull_request\njobs: { "+c.jobs+" }", "a", own))
-		if got.DefaultRunner != c.defaultRunner || (got.Idle == "") != (c.idle == "") || !strings.Contains(got.Idle, c.idle) {
+		idle := got.Steps[0].Why
+		if slices.ContainsFunc(got.Steps, func(s StepOutlook) bool { return s.Why == "" }) {
+			idle = ""
+		}
+		if got.DefaultRunner != c.defaultRunner || (idle == "") != (c.idle == "") || !strings.Contains(idle, c.idle) {
 			t.Errorf("%s: got %+v", name, got)
 		}
 	}

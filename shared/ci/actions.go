@@ -65,6 +65,8 @@ type ActionsJob struct {
 	Timeout         string `json:",omitempty"` // template; minutes
 	ContinueOnError string `json:",omitempty"` // template
 	Environment     string `json:",omitempty"` // template
+	// NoDeployment is set for an environment with `deployment: false`. Only a try reads it, before the workflow is stored.
+	NoDeployment bool `json:"-" cbor:"-"`
 	// Body is the JSON object with the job's env, defaults, container, services, steps and outputs.
 	Body    string   `json:",omitempty"`
 	Outputs []string `json:",omitempty"`

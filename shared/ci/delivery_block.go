@@ -83,7 +83,7 @@ type ChildRun struct {
 	Tenant   TenantID // empty is the step's own
 	Repo     string   // needed only if the tenant links several repositories
 	Workflow string
-	Ref      string            // template; empty is the default branch
+	Ref      string            // template; empty is the run's commit, or another repository's default branch
 	Params   map[string]string // template values
 	// Wait gives the step the child's result. Otherwise it passes once the child exists.
 	Wait bool

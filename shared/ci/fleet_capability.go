@@ -34,6 +34,12 @@ const (
 	CapLivePassword Capability = "live_password"
 )
 
+// CapIncrementalPaths: the agent builds clean after a change outside Step.IncrementalPaths.
+const CapIncrementalPaths Capability = "incremental_paths"
+
+// CapSourceLayers: the agent unpacks an upload that has only the changes to another. It needs git for that.
+const CapSourceLayers Capability = "source_layers"
+
 // These accompany CapBuild. Only coordinators of 0.8.0 require them separately.
 const (
 	CapBuildSources   Capability = "build_sources"
@@ -59,6 +65,7 @@ func Capabilities() []Capability {
 	return append(BaselineCapabilities(),
 		CapRegistry, CapPrivateEngine, CapImageIndexes, CapDataCare, CapDataInventory, CapLivePassword,
 		CapBuild, CapActions, CapActionsOnHost, CapBuildSources, CapBuildPlatforms, CapNoCache, CapActionsSyntax,
+		CapIncrementalPaths, CapSourceLayers,
 	)
 }
 
@@ -91,6 +98,9 @@ func (s *Step) Requires() []Capability {
 	}
 	if s.usesClusterImage() {
 		need = append(need, CapRegistry)
+	}
+	if len(s.IncrementalPaths) > 0 {
+		need = append(need, CapIncrementalPaths)
 	}
 	return need
 }

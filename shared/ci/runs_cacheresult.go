@@ -25,7 +25,7 @@ type CacheResult struct {
 	Generation int64  `json:",omitempty"` // see CacheRemoval
 	Version    string `json:",omitempty"`
 	Lost       string `json:",omitempty"` // why the version could not be stored
-	// Missing is the step whose version of a required cache the attempt could not get. Name is then that version's.
+	// Missing is the step whose version the attempt could not get. Name is then that version's.
 	Missing string `json:",omitempty"`
 
 	// Changed means that the version has writes of this run.
@@ -40,6 +40,8 @@ type CacheResult struct {
 	Immovable bool `json:",omitempty"`
 	// Latest is set for a workspace. It is the host's time of the commit, or that of a slightly later file, in Unix nanoseconds.
 	Latest int64 `json:",omitempty"`
+	// Masked is set for a workspace whose files may contain a secret or a value of `slipway step mask`.
+	Masked bool `json:",omitempty" level:"10" optional:"true"`
 }
 
 // LacksCacheResults reports whether an attempt of a step has used caches without naming their versions, as before 0.7.0.

@@ -11,6 +11,9 @@ type Input struct {
 	Digest  string `json:",omitempty"`
 }
 
+// IsLocated reports whether the input names its artifacts. In a workflow, only those of a release do, which come from another run.
+func (in Input) IsLocated() bool { return in.LogPath != "" }
+
 // HomePath returns the part of a cache path that follows ~/, $HOME/ or ${HOME}/.
 func HomePath(path string) (rest string, ok bool) {
 	for _, prefix := range []string{"~/", "$HOME/", "${HOME}/"} {

@@ -57,6 +57,10 @@ var hints = map[Reason]hint{
 		"the files that an earlier step left for this one no longer exist",
 		"retry the run's failed steps with `slipway runs retry`, which also repeats the earlier step",
 	},
+	ReasonNeedsCleanBuild: {
+		"the incremental step has changed a file that is no source, or has skipped an artifact",
+		"the step is repeated with a clean build; `workspace: continue` avoids the first attempt",
+	},
 	ReasonServiceUnready: {
 		"one of the step's services did not become ready",
 		"check the service's log and its `ready` check",
@@ -121,6 +125,14 @@ var hints = map[Reason]hint{
 		"the step's `if` condition was false, or no changed file matched its `if_changed`",
 		"no action is needed",
 	},
+	ReasonSkippedWith: {
+		"a `block` before the step was skipped, or a step under its `inputs` left no artifacts for it",
+		"no action is needed; `skip_with: []` lets a step run after a skipped `block`",
+	},
+	ReasonInputMissing: {
+		"a pattern under the `artifacts` of one of the step's `inputs` matched no file",
+		"correct that pattern, or the command that should write the files",
+	},
 	ReasonDependencyFailed: {
 		"a step that this step needs did not pass",
 		"check that step; `slipway runs retry RUN --step STEP` runs this one anyway, and `finally` steps always run",
@@ -130,7 +142,7 @@ var hints = map[Reason]hint{
 		"check the step that failed first",
 	},
 	ReasonSkippedByUser: {
-		"a user skipped the step, so it counts as passed",
+		"a user skipped the step, so it does not fail the run",
 		"no action is needed; `slipway audit ls` shows who skipped it and why",
 	},
 	ReasonUnsupported: {
@@ -144,6 +156,10 @@ var hints = map[Reason]hint{
 	ReasonExcluded: {
 		"the job was left out, so the run meets no required check and gives no release",
 		"if a gate needs this workflow, move the job to a workflow file of its own",
+	},
+	ReasonUntried: {
+		"`slipway try` left out the step, although it may be a test",
+		"pass a missing secret with `--secret NAME`; a step that needs a deployment runs only in a real pull request",
 	},
 	ReasonSkipKey: {
 		"the workflow file sets `skip` on the step, or for the run's environment",
@@ -163,7 +179,7 @@ var hints = map[Reason]hint{
 	},
 	ReasonRejected:     {"a user rejected it", "the message says who and why; `slipway step retry` asks again"},
 	ReasonNotApproved:  {"it was not approved within its `timeout`", "`slipway step retry` asks again"},
-	ReasonMissingTests: {"a test of its share has no result", "`slipway tests --plan` compares each share with the reports"},
+	ReasonMissingTests: {"a test of its share has no result", "`slipway tests --plan` compares each share with the reports; `tests.missing: warn` lets the shard pass"},
 	ReasonTestSplit:    {"it could not get its share of the tests", "its log has the error of `slipway step split`"},
 	ReasonStepUpload:   {"the steps that it uploaded were refused", "the end of its log lists the problems"},
 	ReasonDeployment:   {"its deployment was refused or failed", "the message gives the cause; `slipway step retry` requests a new one under the same gates"},

@@ -44,14 +44,19 @@ const (
 	ReasonInvalidUser      Reason = "invalid_user"
 	ReasonStepUpload       Reason = "step_upload"
 	ReasonTestSplit        Reason = "test_split"
-	ReasonMissingTests     Reason = "missing_tests" // a shard with RequireResults lacks a result
+	ReasonMissingTests     Reason = "missing_tests" // a shard lacks the result of a test
 	ReasonChildRun         Reason = "child_run"     // the run of a trigger step did not start or pass
 	ReasonDeployment       Reason = "deployment"    // the promotion of a deploy step was refused or failed
+
+	ReasonSkippedWith  Reason = "skipped_with"  // a block before the step was skipped, or an input is absent by design
+	ReasonInputMissing Reason = "input_missing" // the artifacts of an input matched no file
 
 	ReasonImagePlatform Reason = "image_platform" // the image is for another CPU architecture or operating system
 
 	ReasonFilesUnavailable Reason = "files_unavailable" // required files of an earlier step cannot be fetched now
 	ReasonFilesLost        Reason = "files_lost"        // they no longer exist
+
+	ReasonNeedsCleanBuild Reason = "needs_clean_build" // the end of an incremental step shows that its result may be wrong
 )
 
 // Reasons lists every reason that a retry rule may name.

@@ -173,6 +173,15 @@ type Run struct {
 
 	// Try is set for a run of `slipway try`.
 	Try *Try `json:",omitempty"`
+
+	// Tags has the digest of each image tag that a step has used. Read it with TagIndex.
+	Tags []RunTag `json:",omitempty" level:"10"`
+
+	// File is the path in the repository from which a client has read the workflow. Read it with WorkflowFile.
+	File string `json:",omitempty" level:"10" optional:"true"`
+	// CommitRun is the earlier run with which the commit became the newest of its branch. It orders the commits of a
+	// branch, so that a new run of an old commit does not pass for the newest. Read it with CommitOrder.
+	CommitRun RunID `json:",omitempty" level:"10" optional:"true"`
 }
 
 // Warning is a likely mistake in a file. Line and Column are 0 if unknown.
@@ -284,4 +293,9 @@ type Override struct {
 	// Alone is set if the step was retried by name without any of its dependencies. It then runs even if they did not
 	// pass.
 	Alone bool
+}
+
+// PrecedesCleanRetry reports whether an attempt of a step may have used files that a clean retry has since given up.
+func (r *Run) PrecedesCleanRetry(s *StepRun, a *Attempt) bool {
+	return r.CleanRetry && a.Generation < s.Generation
 }

@@ -70,6 +70,8 @@ type WorkspacePlan struct {
 	// The agent adds those of Platform and Pool, and its images.
 	Conditions     map[string]string `json:",omitempty"`
 	Platform, Pool string            `json:",omitempty"`
+	// Artifacts has the patterns of each artifact of the step and its dependents, without reports. No such file returns.
+	Artifacts [][]string `json:",omitempty"`
 	// Keep means that later runs may use what the attempt leaves.
 	Keep bool `json:",omitempty"`
 }

@@ -158,7 +158,7 @@ type Step struct {
 	// Withheld is set in assignments only. It names the variables that the step does not get, because its key leaves them out.
 	Withheld []string `json:",omitempty"`
 
-	// RequireResults fails a shard unless its JUnit reports have a result for each test of its share.
+	// RequireResults also fails a shard with JUnit reports that has not asked for its share of the tests.
 	RequireResults bool `json:",omitempty"`
 	// ToolCache names the tools whose caches the step shares with other hosts; see CacheTools.
 	ToolCache []string `json:",omitempty"`
@@ -178,6 +178,8 @@ type Step struct {
 	Status bool `json:",omitempty" agent:"-"`
 	// AllowFailure lists those of Needs whose result does not hold the step back.
 	AllowFailure []string `json:",omitempty" agent:"-"`
+	// PassesSkippedBlocks lets the step run after a block that was skipped. It is `skip_with: []`.
+	PassesSkippedBlocks bool `json:",omitempty" agent:"-" level:"10"`
 
 	// UsesPlatform is set for a step with AnyArch or with host.platform in a cache key. It keeps the step from
 	// coordinators that know neither.
@@ -185,6 +187,8 @@ type Step struct {
 
 	// Workspace is continue or incremental. It is empty for a fresh workspace.
 	Workspace string `json:",omitempty"`
+	// IncrementalPaths selects the files whose change keeps the step incremental. Empty is the default list.
+	IncrementalPaths Filter `json:",omitempty" level:"10"`
 }
 
 // AfterScript is the key after of a step.
@@ -353,6 +357,8 @@ type ArtifactSpec struct {
 	Paths  []string      // templates; doublestar globs below the workspace
 	When   string        // always | passed | failed; default passed
 	Expire time.Duration // how long the files are kept; 0 is indefinitely
+	// AllowsMissingTests lets a shard pass although these JUnit reports lack a test of its share.
+	AllowsMissingTests bool `json:",omitempty" level:"10"`
 }
 
 // CacheSpec is a directory kept on the host between runs.
@@ -368,8 +374,7 @@ type CacheSpec struct {
 	Home bool `json:",omitempty"`
 	// Remote keeps a copy in the bucket, from which other hosts start.
 	Remote bool `json:",omitempty"`
-	// Required means that the step does not start without the files that its ancestors have left here.
-	// The workflow asks for that by writing the mode snapshot or exclusive.
+	// Required repeats OwnCopy for agents of 0.8.0, which otherwise start a step without the files of its ancestors.
 	Required bool `json:",omitempty"`
 }
 
@@ -382,6 +387,9 @@ type Checkout struct {
 	Disabled   bool
 	Depth      int // 0 is the full history
 	Submodules bool
-	LFS        bool
-	Path       string // below the workspace; "." is the workspace itself
+	// LFS is `lfs: true`, which lets the LFS server have the tenant's and the host's other logins. By default, Git LFS
+	// files are fetched with the access that the repository itself needs. NoLFS is `lfs: false`, which leaves the pointers.
+	LFS   bool
+	NoLFS bool   `json:",omitempty" level:"10"`
+	Path  string // below the workspace; "." is the workspace itself
 }

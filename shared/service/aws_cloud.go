@@ -3,6 +3,8 @@ package service
 import (
 	"crypto/sha256"
 	"encoding/base32"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -22,8 +24,7 @@ const (
 // MaxBuckets is the maximum number of buckets of a tenant, in all environments.
 const MaxBuckets = 100
 
-// Bucket is an S3 bucket that exists for a resource. The services of a tenant that name
-// the same resource in an environment share it. Slipway never deletes it.
+// Bucket is an S3 bucket that exists for a resource of a tenant in an environment. Slipway never deletes it.
 type Bucket struct {
 	Name        string
 	Tenant      ci.TenantID
@@ -31,6 +32,11 @@ type Bucket struct {
 	Resource    string
 	CreatedAt   time.Time
 	Location    AWSLocation `json:",omitzero"`
+	// Services get the bucket when they declare the resource without `shared: true`. A new bucket has one such service,
+	// or none if it is Shared. A bucket of 0.8.0 lists only those users whose deployments have been deleted.
+	Services []string `json:",omitempty" level:"10"`
+	// Shared says that the bucket was created for `shared: true`.
+	Shared bool `json:",omitempty" level:"10"`
 }
 
 func digest(length int, parts ...string) string {
@@ -44,12 +50,30 @@ func BucketPrefix(cluster string, tenant ci.TenantID, environment string) string
 	return "slipway-svc-" + digest(16, cluster, string(tenant), environment) + "-"
 }
 
+// serviceSeparator ends a ServiceBucketPrefix. No resource name contains it, so no shared bucket has such a prefix.
+const serviceSeparator = "--"
+
+// ServiceBucketPrefix extends a BucketPrefix for the buckets of one service. The name gets a further
+// generation each time that its buckets have been handed over.
+func ServiceBucketPrefix(prefix, service string, generation int) string {
+	return prefix + digest(8, service, strconv.Itoa(generation)) + serviceSeparator
+}
+
+// CutServiceBucketPrefix returns the ServiceBucketPrefix of a bucket's name. A shared bucket has none.
+func CutServiceBucketPrefix(name string) (prefix string, found bool) {
+	prefix, _, found = strings.Cut(name, serviceSeparator)
+	return prefix + serviceSeparator, found
+}
+
+// reservedBucketSuffixes are those that S3 refuses.
+var reservedBucketSuffixes = []string{"-s3alias", "-an", "--ol-s3", "--x-s3", "--table-s3"}
+
 // BucketName returns the name of a resource's bucket. Data is found by it, so it must never change.
 func BucketName(prefix, resource string) string {
 	const maxLength, hashLength = 63, 8
 	name := prefix + resource
-	// S3 reserves some suffixes, such as -s3alias. Resource names contain no double hyphen, which the others need.
-	if len(name) <= maxLength && !strings.HasSuffix(name, "-s3alias") && !strings.HasSuffix(name, "-an") {
+	hasSuffix := func(suffix string) bool { return strings.HasSuffix(name, suffix) }
+	if len(name) <= maxLength && !slices.ContainsFunc(reservedBucketSuffixes, hasSuffix) {
 		return name
 	}
 	return name[:min(len(name), maxLength-hashLength)] + digest(hashLength, resource)

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -10,6 +11,8 @@ import (
 // Limits of backups.
 const (
 	MaxKeptBackups = 200 // scheduled ones of a volume
+	// DefaultKeptBackups applies without `keep`, unless the schedule is hourly.
+	DefaultKeptBackups = 7
 	// BackupPartSize is the size of each object of a backup but the last.
 	BackupPartSize = 8 << 20
 )
@@ -28,6 +31,34 @@ type BackupPolicy struct {
 	Restore []string `json:",omitempty"`
 	// Continuous takes base backups of PostgreSQL on the schedule, and archives the WAL between them.
 	Continuous bool `json:",omitempty"`
+	// Off is `backup: none`. The other fields have their defaults, which apply if an older coordinator has this one dropped.
+	Off bool `json:",omitempty" level:"10" optional:"true"`
+}
+
+// DefaultBackup returns the policy of a volume or database whose file does not have the key `backup`.
+func DefaultBackup(name string, database bool) BackupPolicy {
+	return BackupPolicy{Name: name, Database: database, Schedule: "daily", Keep: DefaultKeptBackups}
+}
+
+// BackupSchedules returns the policies that apply outside a sandbox, ordered by name: one for each volume and
+// database, unless it has `backup: none`. The parser cannot add the default, because stored deployments need it too.
+func (c *Config) BackupSchedules() []BackupPolicy {
+	all := slices.Clone(c.Backups)
+	add := func(name string, database bool) {
+		if c.Backup(name, database) == nil {
+			all = append(all, DefaultBackup(name, database))
+		}
+	}
+	for _, m := range c.Volumes {
+		if c.Runs == "" { // the owner of a database has its policy
+			add(m.Name, false)
+		}
+	}
+	for _, db := range c.Databases {
+		add(db.Name, true)
+	}
+	slices.SortStableFunc(all, func(a, b BackupPolicy) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.DeleteFunc(all, func(p BackupPolicy) bool { return p.Off })
 }
 
 // Frequency returns the schedule as the service file states it.
@@ -51,7 +82,7 @@ func (p *BackupPolicy) Cron() string {
 	return p.Schedule
 }
 
-// Backup returns the policy of a volume or database, or nil.
+// Backup returns the policy that the file gives a volume or database, or nil.
 func (c *Config) Backup(name string, database bool) *BackupPolicy {
 	if i := slices.IndexFunc(c.Backups, func(p BackupPolicy) bool { return p.Name == name && p.Database == database }); i >= 0 {
 		return &c.Backups[i]

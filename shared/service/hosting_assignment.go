@@ -46,6 +46,8 @@ type Assignment struct {
 	PasswordID string `json:",omitempty"`
 	// AsksPlatforms has the agent report Status.Platforms.
 	AsksPlatforms bool `json:",omitempty"`
+	// Covered, if set, has the agent refuse an image with a VOLUME elsewhere.
+	Covered CoveredPaths `json:",omitempty"`
 }
 
 // VolumeMount is a Mount resolved to its volume.

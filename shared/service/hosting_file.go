@@ -112,6 +112,8 @@ type Config struct {
 	Health    Health
 	Update    Update
 	Stop      Stop
+	// Temporary lists the directories whose data need not outlive a container; see CoveredPaths.
+	Temporary []string `json:",omitempty" level:"10"`
 	// Shm is the size of /dev/shm in bytes. Zero is the engine's default.
 	Shm int64 `json:",omitempty"`
 	// Autoscale, if it is on, decides the replicas. Replicas is then its minimum.
@@ -153,7 +155,9 @@ type Config struct {
 	Egress *Egress `json:",omitempty"`
 	// Buckets names the S3 buckets under `resources`.
 	Buckets []string `json:",omitempty"`
-	// Databases and Backups are sorted by name.
+	// SharedBuckets names those of Buckets that have `shared: true`.
+	SharedBuckets []string `json:",omitempty" level:"10"`
+	// Databases and Backups are sorted by name. Backups has only what the file says; see BackupSchedules.
 	Databases []Database     `json:",omitempty"`
 	Backups   []BackupPolicy `json:",omitempty"`
 	// DataFrom is the environment from whose backups a sandbox starts.
@@ -216,6 +220,8 @@ type Health struct {
 
 	// Image runs the command of the image's HEALTHCHECK.
 	Image bool `json:",omitempty"`
+	// ImageTimeout is set if the file chooses no check. The image's HEALTHCHECK, if it has one, must then pass too, within this time.
+	ImageTimeout time.Duration `json:",omitempty" level:"10" optional:"true"`
 	// Port replaces Config.Port in an HTTP or TCP check.
 	Port int `json:",omitempty"`
 	// Host is the Host header of an HTTP check. Without it, the agent tries the service's names.

@@ -41,6 +41,8 @@ type Process struct {
 	Composed map[string]Value  `json:",omitempty"`
 	Files    []ContainerFile   `json:",omitempty"`
 	Stop     Stop
+	// Temporary adds to the list of `deploy`.
+	Temporary []string `json:",omitempty" level:"10"`
 
 	// These apply to an entry of `processes`.
 	Replicas    int    `json:",omitempty"`
@@ -89,6 +91,7 @@ func (c *Config) For(process string) Config {
 	out.Update = Update{StopFirst: p.StopFirst, MaxParallel: p.MaxParallel, BeforeTimeout: p.Timeout}
 	out.Workdir, out.User, out.Shm = cmp.Or(p.Workdir, c.Workdir), cmp.Or(p.User, c.User), cmp.Or(p.Shm, c.Shm)
 	out.Resources = c.resourcesOf(p)
+	out.Temporary = slices.Concat(c.Temporary, p.Temporary)
 	out.Env, out.Secrets, out.Composed = inherit(c.Env, p.Env, p), inherit(c.Secrets, p.Secrets, p), inherit(c.Composed, p.Composed, p)
 	out.Files = append(slices.DeleteFunc(slices.Clone(c.Files), func(f ContainerFile) bool {
 		return slices.ContainsFunc(p.Files, func(own ContainerFile) bool { return own.Path == f.Path })

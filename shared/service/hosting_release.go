@@ -58,7 +58,7 @@ type Release struct {
 	Lacks []int `json:",omitempty"`
 	// Outdated is set if one of those contains this release's commit, or if its ref no longer does.
 	Outdated bool `json:",omitempty"`
-	// Path is the service file that a deploy step has read, unless that is the usual one.
+	// Path is the service file in the linked directory. It is empty if that is unknown, as in most releases of 0.8.0.
 	Path string `json:",omitempty"`
 
 	// Deleted is set once a user has deleted the release. It then cannot be deployed, and keeps no

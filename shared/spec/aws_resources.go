@@ -8,7 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
-var bucketKeys = keySet{what: "a bucket", known: words(`type`)}
+var bucketKeys = keySet{what: "a bucket", known: words(`type shared`)}
 
 // cloudResources reads the top-level resources, as NAME: TYPE or NAME: { type: TYPE }, into every environment.
 func (r *serviceReader) cloudResources(n *yaml.Node, base *draft, drafts []*draft) {
@@ -38,11 +38,12 @@ func (r *serviceReader) cloudResources(n *yaml.Node, base *draft, drafts []*draf
 		}
 		switch kind.Value {
 		case "s3":
-			if v.Kind == yaml.MappingNode {
-				r.mapping(v, bucketKeys)
-			}
+			shared := r.sharedBucket(v)
 			for _, d := range append([]*draft{base}, drafts...) {
 				d.Config.Buckets = append(slices.Clip(d.Config.Buckets), name)
+				if shared {
+					d.Config.SharedBuckets = append(slices.Clip(d.Config.SharedBuckets), name)
+				}
 			}
 		case string(service.Postgres), string(service.Redis):
 			r.data().database(m.keys[key], v, service.DatabaseType(kind.Value), base, drafts)
@@ -50,4 +51,15 @@ func (r *serviceReader) cloudResources(n *yaml.Node, base *draft, drafts []*draf
 			r.stack(name, v, kind, base, drafts)
 		}
 	}
+}
+
+// sharedBucket reads a resource of the type s3, and reports whether it has `shared: true`.
+func (r *serviceReader) sharedBucket(n *yaml.Node) (shared bool) {
+	if n.Kind != yaml.MappingNode {
+		return false
+	}
+	if v := r.mapping(n, bucketKeys).at("shared"); v != nil {
+		shared, _ = r.boolean(v, "shared")
+	}
+	return shared
 }

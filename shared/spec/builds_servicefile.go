@@ -146,7 +146,7 @@ func canAddBuild(w *ci.Workflow) error {
 }
 
 // WithBuild returns a copy of a service's release workflow with the step of its service file's
-// `build`, which waits for all other steps. build is that file as Parse reads it.
+// `build`, which waits for all other steps and continues their workspace. build is that file as Parse reads it.
 func WithBuild(w, build *ci.Workflow) (*ci.Workflow, error) {
 	if err := canAddBuild(w); err != nil {
 		return nil, err
@@ -163,6 +163,10 @@ func WithBuild(w, build *ci.Workflow) (*ci.Workflow, error) {
 		}
 		step.Line = 0
 		step.Needs = slices.Concat(earlier, step.Needs)
+		err := continueWorkspace(step, w.Steps[:len(earlier)])
+		if err != nil {
+			return nil, err
+		}
 	}
 	grown := *w
 	grown.Steps = slices.Insert(slices.Clone(w.Steps), len(earlier), added...)

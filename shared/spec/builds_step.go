@@ -76,6 +76,7 @@ func readBuildStep(p *parser, m *mapping, s *ci.Step, index int) {
 	if s.Workspace != "" { // it leaves nothing that could return
 		s.Workspace = ci.WorkspaceContinue
 	}
+	settleIncrementalPaths(p, m, s)
 	n := m.at("build")
 	if n == nil {
 		return // the mapping has reported the missing value

@@ -12,10 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/workflow/cron"
 )
 
-const (
-	defaultKeep       = 7
-	defaultKeepHourly = 24
-)
+const defaultKeepHourly = 24
 
 var (
 	databaseKeys = keySet{
@@ -102,23 +99,25 @@ func (r dataReader) volumeBackups(n *yaml.Node, d *draft) {
 	}
 }
 
-func setBackup(c *service.Config, name string, database bool, p *service.BackupPolicy) {
+func setBackup(c *service.Config, p service.BackupPolicy) {
 	c.Backups = slices.DeleteFunc(slices.Clone(c.Backups), func(o service.BackupPolicy) bool {
-		return o.Name == name && o.Database == database
+		return o.Name == p.Name && o.Database == p.Database
 	})
-	if p != nil {
-		c.Backups = append(c.Backups, *p)
-	}
+	c.Backups = append(c.Backups, p)
 }
 
 // backup reads none, a schedule, or a mapping that is merged over the inherited policy. kind is empty for a volume.
 func (r dataReader) backup(n *yaml.Node, name string, kind service.DatabaseType, d *draft) {
 	database := kind != ""
+	p := service.DefaultBackup(name, database)
+	p.Keep = 0 // it depends on the schedule
 	if isNone(n) {
-		setBackup(&d.Config, name, database, nil)
+		p.Off = true
+		setBackup(&d.Config, p)
 		return
 	}
-	p := *cmp.Or(d.Config.Backup(name, database), &service.BackupPolicy{Name: name, Database: database, Schedule: "daily"})
+	p = *cmp.Or(d.Config.Backup(name, database), &p)
+	p.Off = false
 	schedule, m := n, (*mapping)(nil)
 	if n.Kind != yaml.ScalarNode {
 		m = r.mapping(n, backupKeys)
@@ -152,7 +151,7 @@ func (r dataReader) backup(n *yaml.Node, name string, kind service.DatabaseType,
 		r.errorf(n, codeMissing, "dump writes the backup to standard output, and restore reads it from standard input",
 			"a backup needs both dump and restore, or neither")
 	}
-	setBackup(&d.Config, name, database, &p)
+	setBackup(&d.Config, p)
 }
 
 func (r dataReader) backupSchedule(n *yaml.Node, p *service.BackupPolicy) {
@@ -190,6 +189,7 @@ func (r dataReader) settle(d *draft) {
 	if c.DataFrom != "" && len(c.Databases)+len(c.Volumes) == 0 {
 		r.errorf(d.set["data_from"].node, codeValue, "", "data_from has no effect without a database or a volume")
 	}
+	r.checkTemporary(d)
 	// A sandbox has no backups. It keeps only the commands, with which it restores a dump.
 	c.Backups = slices.DeleteFunc(slices.Clone(c.Backups), func(p service.BackupPolicy) bool {
 		return c.Workflow != "" || d.Sandbox != nil && (c.DataFrom == "" || len(p.Restore) == 0)
@@ -198,7 +198,7 @@ func (r dataReader) settle(d *draft) {
 		if p := &c.Backups[i]; p.Keep == 0 && p.Schedule == "hourly" {
 			p.Keep = defaultKeepHourly
 		} else if p.Keep == 0 {
-			p.Keep = defaultKeep
+			p.Keep = service.DefaultKeptBackups
 		}
 	}
 	slices.SortStableFunc(c.Backups, func(a, b service.BackupPolicy) int { return cmp.Compare(a.Name, b.Name) })
@@ -219,6 +219,34 @@ func (r dataReader) settle(d *draft) {
 		case slices.ContainsFunc(c.Peers, func(p service.Peer) bool { return p.Name == db.Name }):
 			r.errorf(d.blame(key), codeDuplicate, "rename the resource, or give the peer an alias", "a peer has the name of resource %s",
 				db.Name)
+		}
+	}
+}
+
+// temporary reads the directories whose data need not outlive a container.
+func (r dataReader) temporary(n *yaml.Node) (dirs []string) {
+	const maxTemporary = 20
+	items := oneOrMore(n)
+	if len(items) > maxTemporary {
+		r.errorf(n, codeLimit, "name a directory that contains them", "temporary has more than %d entries", maxTemporary)
+		return nil
+	}
+	for _, item := range items {
+		if dir, ok := processReader(r).containerPath(item, "temporary"); ok {
+			dirs = append(dirs, dir)
+		}
+	}
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
+}
+
+// checkTemporary refuses a temporary directory that a volume would keep.
+func (r dataReader) checkTemporary(d *draft) {
+	for _, dir := range d.Config.Temporary {
+		for _, m := range d.Config.Volumes {
+			if isBelow(dir, m.Path) {
+				r.errorf(d.blame("temporary", "volumes"), codeValue, "remove one of them", "%s is temporary, and on volume %s", short(dir), m.Name)
+			}
 		}
 	}
 }

@@ -130,7 +130,7 @@ func (p *parser) push(on *ci.Triggers, n *yaml.Node) {
 	if tags == nil || branches != nil {
 		on.Push = &ci.RefTrigger{Names: branches, Paths: paths}
 	} else if paths != nil {
-		p.warnf(n, codePattern, "add branches, or remove the path filter", "a path filter does not apply to tags")
+		p.errorf(n, codeValue, "add branches, or remove the path filter", "a path filter does not apply to tags")
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -16,7 +17,7 @@ import (
 var (
 	deployKeys = keySet{
 		what: "deploy",
-		known: words(`workflow command args workdir files before user env secrets registry_auth volumes resources shm replicas spread
+		known: words(`workflow command args workdir files before user env secrets registry_auth volumes temporary resources shm replicas spread
 			autoscale access_log health update stop port protocol public hosts tls public_port`),
 		hints: map[string]string{
 			"image": imageHint, "environment": "did you mean env?", "healthcheck": "did you mean health?", "health_check": "did you mean health?",
@@ -74,6 +75,8 @@ func (r *serviceReader) config(m *mapping, d *draft) {
 		case "volumes":
 			c.Volumes = r.volumes(v)
 			r.data().volumeBackups(v, d)
+		case "temporary":
+			c.Temporary = r.data().temporary(v)
 		case "resources":
 			r.limits(r.mapping(v, limitKeys), &c.Resources)
 		case "shm":
@@ -120,14 +123,14 @@ func (r *serviceReader) commandLine(n *yaml.Node, what string) []string {
 
 // commandFor is commandLine for a command whose result has a special meaning.
 func (r *serviceReader) commandFor(role scriptRole, n *yaml.Node, what string) []string {
-	args := r.commandWords(n, what)
+	args := r.commandWords(role, n, what)
 	r.lintCommand(n, what, args, role)
 	return args
 }
 
 // commandWords reads a list of arguments, or a string. A string is split into words, so that
-// it works in an image without a shell. One that uses shell syntax runs in /bin/sh.
-func (r *serviceReader) commandWords(n *yaml.Node, what string) (args []string) {
+// it works in an image without a shell. One that uses shell syntax runs in the default shell.
+func (r *serviceReader) commandWords(role scriptRole, n *yaml.Node, what string) (args []string) {
 	if n.Kind == yaml.SequenceNode {
 		for i, item := range oneOrMore(n) {
 			arg, ok := r.untemplated(item, what)
@@ -149,7 +152,10 @@ func (r *serviceReader) commandWords(n *yaml.Node, what string) (args []string) 
 		r.errorf(n, codeValue, "", "%s has a quote that is never closed", what)
 	}
 	if !plainCommand.MatchString(line) || needsShell.MatchString(line) {
-		return []string{"/bin/sh", "-ec", line}
+		if role.probe {
+			return scriptshell.ForProbe(line)
+		}
+		return scriptshell.ForLine(line, hasPipe(line))
 	}
 	for _, word := range commandWord.FindAllString(line, -1) {
 		args = append(args, quotedPart.ReplaceAllStringFunc(word, func(q string) string { return q[1 : len(q)-1] }))

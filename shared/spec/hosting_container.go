@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -127,7 +128,8 @@ func (r processReader) containerFile(at string, n *yaml.Node) service.ContainerF
 // checkContainer refuses the contradictions among the keys of one container.
 func (r processReader) checkContainer(d *draft, volumes []service.Mount) {
 	c := &d.Config
-	if len(c.Args) > 0 && len(c.Command) == 3 && c.Command[0] == "/bin/sh" && c.Command[1] == "-ec" {
+	_, isLine := scriptshell.Line(c.Command)
+	if len(c.Args) > 0 && isLine {
 		r.errorf(d.blame("args", "command"), codeValue, "add them to command", "args cannot follow a command that has shell syntax")
 	}
 	for _, f := range c.Files {

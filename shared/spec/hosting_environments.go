@@ -275,9 +275,9 @@ func (r *serviceReader) settle(d *draft) service.Settings {
 				r.errorf(d.set[key].node, codeValue, "", "%s has no effect when a workflow deploys the service", key)
 			}
 		}
-		composed, notify, egress := c.Composed, c.Notify, c.Egress
+		composed, notify, egress, shared := c.Composed, c.Notify, c.Egress, c.SharedBuckets
 		*c = service.Config{Workflow: c.Workflow, Env: c.Env, Secrets: c.Secrets, Peers: c.Peers, Allow: c.Allow, Buckets: c.Buckets, Stacks: c.Stacks}
-		c.Composed, c.Notify, c.Egress = composed, notify, egress
+		c.Composed, c.Notify, c.Egress, c.SharedBuckets = composed, notify, egress, shared
 		return d.Settings
 	}
 	if !d.invalid["port"] && !d.invalid["protocol"] && !d.invalid["public_port"] {
@@ -285,6 +285,7 @@ func (r *serviceReader) settle(d *draft) service.Settings {
 		r.settleTLS(d)
 	}
 	r.settleHealth(d)
+	countImageCheck(d)
 	processReader{r}.settle(d)
 	r.settleAutoscale(d)
 	r.settleUpdate(d)
@@ -309,11 +310,7 @@ func (r *serviceReader) settleListener(d *draft) {
 	c.Protocol = cmp.Or(c.Protocol, service.ProtocolHTTP)
 	tcp := c.Protocol == service.ProtocolTCP
 	if !d.has("public") {
-		c.Public = !tcp || c.PublicPort != 0
-		if !tcp && len(c.Allow) > 0 && len(c.AllHosts()) == 0 && !d.has("tls") {
-			r.warnf(d.set["allow"].node, codeMissing, "add public: false to deploy, or public: true if that is intended",
-				"allow limits only other services: this service is public by default, so any client can call its host name")
-		}
+		c.Public = r.publicByDefault(d)
 	}
 	switch {
 	case tcp && len(c.AllHosts()) > 0:
@@ -328,6 +325,29 @@ func (r *serviceReader) settleListener(d *draft) {
 		c.Hosts, c.HostPatterns, c.PublicPort = nil, nil, 0
 	}
 	c.Public = c.Public && !tcp // a TCP service is published by its PublicPort alone
+}
+
+// publicByDefault decides for a service without the key public. One that lists its callers is private, even if the
+// list is empty. Beside a key that publishes the service, either answer could be wrong, so the file has to choose.
+func (r *serviceReader) publicByDefault(d *draft) bool {
+	c := &d.Config
+	if !d.has("allow") {
+		return c.Protocol != service.ProtocolTCP || c.PublicPort != 0
+	}
+	var publishing string
+	switch {
+	case len(c.AllHosts()) > 0:
+		publishing = "hosts"
+	case c.PublicPort != 0:
+		publishing = "public_port"
+	case c.TLS != nil && d.own("tls"):
+		publishing = "tls"
+	default:
+		return false
+	}
+	r.errorf(d.blame("allow", publishing), codeValue, "add public: true if any client may call it, or else remove "+publishing,
+		"allow makes the service private, but %s publishes it", publishing)
+	return true // avoids a second error about the same key
 }
 
 func (r *serviceReader) settleUpdate(d *draft) {
@@ -346,8 +366,11 @@ func (r *serviceReader) settleUpdate(d *draft) {
 	case u.Canary > c.Replicas && d.own("update.canary") && d.has("replicas"):
 		r.errorf(d.blame("update.canary"), codeValue, "", "canary (%d) cannot exceed replicas (%d)", u.Canary, c.Replicas)
 	}
+	if !d.has("before.volumes") {
+		u.BeforeVolumes = c.HasBefore() && len(c.Volumes) > 0
+	}
 	if u.BeforeVolumes && len(c.Volumes) == 0 && !d.invalid["volumes"] {
-		r.errorf(d.blame("before.volumes", "volumes"), codeValue, "add a volume, or set before.volumes to false",
+		r.errorf(d.blame("before.volumes", "volumes"), codeValue, "add a volume, or remove before.volumes",
 			"before asks for the volumes, but the service has none")
 	}
 	u.StopFirst = u.StopFirst || len(c.Volumes) > 0

@@ -222,3 +222,15 @@ func (r *serviceReader) settleHealth(d *draft) {
 			"interval (%s) must be shorter than deadline (%s)", h.Interval, h.Deadline)
 	}
 }
+
+// countImageCheck adds the image's HEALTHCHECK to the default check of deploy. It is written for that container, and not for a process.
+func countImageCheck(d *draft) {
+	h := &d.Config.Health
+	switch {
+	case d.has("health.check"):
+	case d.has("health.timeout"):
+		h.ImageTimeout = h.Timeout
+	default:
+		h.ImageTimeout = imageCheckTimeout
+	}
+}

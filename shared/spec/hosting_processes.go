@@ -18,12 +18,12 @@ const defaultJobTimeout = time.Hour
 var (
 	processKeys = keySet{
 		what:  "a process",
-		known: words(`command args workdir user env secrets files resources shm stop replicas autoscale health update`),
+		known: words(`command args workdir user env secrets files temporary resources shm stop replicas autoscale health update`),
 		hints: processHints("schedule tz timeout", "it belongs in an entry of jobs"),
 	}
 	jobKeys = keySet{
 		what:  "a job",
-		known: words(`command args workdir user env secrets files resources shm stop schedule tz timeout`),
+		known: words(`command args workdir user env secrets files temporary resources shm stop schedule tz timeout`),
 		hints: processHints("replicas autoscale health update", "a job runs one container, until it exits"),
 	}
 	processUpdateKeys = keySet{what: "the update of a process", known: words(`order max_parallel`)}
@@ -174,7 +174,7 @@ func (r processReader) settle(d *draft) {
 		out := service.Process{
 			Name: name, Command: s.Command, Args: s.Args, Workdir: s.Workdir, User: s.User, Resources: s.Resources, Shm: s.Shm,
 			Env: nilIfEmpty(s.Env), Secrets: nilIfEmpty(s.Secrets), Composed: s.Composed, Files: s.Files,
-			Stop: service.Stop{Signal: s.Stop.Signal, Grace: s.Stop.Grace},
+			Stop: service.Stop{Signal: s.Stop.Signal, Grace: s.Stop.Grace}, Temporary: s.Temporary,
 		}
 		if p.job {
 			if own.own("tz") && (p.schedule == "" || strings.HasPrefix(p.schedule, "@every")) {

@@ -43,7 +43,7 @@ properties:
     description: Receivers of notifications about the service, or none
     anyOf: [*text, { $ref: "#/definitions/notification" }, { type: array, items: { $ref: "#/definitions/notification" } }]
   peers: &peers { description: The services and external URLs that this service calls by name, anyOf: [*peer, { type: array, items: *peer }] }
-  allow: &allow { description: "Callers from other tenants or environments, as [TENANT/]SERVICE[@ENVIRONMENT]", <<: *texts }
+  allow: &allow { description: "Callers from other tenants or environments, as [TENANT/]SERVICE[@ENVIRONMENT]. It makes the service private, unless public is true", <<: *texts }
   egress: &egress
     description: "The networks and ports that the service may reach beside its peers and resources, as NETWORK[:PORTS]; or none, or any"
     anyOf: [*egress_rule, { type: array, items: *egress_rule }]
@@ -94,6 +94,7 @@ definitions:
       secrets: &variables { description: "Secrets by name, or by variable", anyOf: [*secrets, { type: array, items: *secrets }] }
       registry_auth: { description: Names of registry credentials, <<: *texts }
       volumes: { description: "Persistent volumes, as NAME:/PATH", anyOf: [*volume, { type: array, items: *volume }] }
+      temporary: &temporary { description: "Directories that the image declares as a VOLUME, and whose data need not outlive a container", <<: *texts }
       resources: &limits { description: CPU and memory of each instance, allOf: [{ $ref: "#/definitions/limits" }] }
       shm: &shm { description: "Size of /dev/shm, as 256Mi; the default is 64Mi", type: [string, number] }
       replicas: &replicas { description: Number of instances; the default is 1, <<: *integer }
@@ -158,6 +159,7 @@ definitions:
     required: [type]
     properties:
       type: { description: Kind of resource, const: s3 }
+      shared: { description: "Use one bucket with the tenant's other services in the environment that also say so", type: boolean }
   database:
     title: a database
     <<: *object
@@ -168,7 +170,7 @@ definitions:
         image: { description: "The image; the default is postgres:17 or redis:7", <<: *text }
         cpu: { description: "Cores, as 2, 0.5 or 500m", type: [string, number] }
         memory: { description: "Memory, as 256Mi or 2GB", type: [string, number] }
-        backup: &backup { description: "continuous, hourly, daily, weekly, a cron expression, none or a mapping", anyOf: [*text, { $ref: "#/definitions/backup" }] }
+        backup: &backup { description: "continuous, hourly, daily, weekly, a cron expression, none or a mapping; the default is daily", anyOf: [*text, { $ref: "#/definitions/backup" }] }
       environments:
         description: Settings by environment; none leaves the database out
         type: object
@@ -212,7 +214,7 @@ definitions:
       command: { description: The command, <<: *texts }
       args: { description: "Arguments for the image's entrypoint, instead of command", <<: *texts }
       user: { description: "USER or UID:GID; the default is that of deploy", <<: *text }
-      volumes: { description: "Stop the old instance, and mount the service's volumes", type: boolean }
+      volumes: { description: "Stop the old instance, and mount the service's volumes; the default is true", type: boolean }
       timeout: { description: Time limit; the default is 10m, <<: *duration }
   health:
     title: health
@@ -268,6 +270,7 @@ definitions:
         env: *env
         secrets: *variables
         files: *files
+        temporary: *temporary
         resources: *limits
         shm: *shm
         stop: { description: How a container is stopped, allOf: [{ $ref: "#/definitions/process_stop" }] }

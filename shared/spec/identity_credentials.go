@@ -181,7 +181,7 @@ func (p *parser) idTokens(n *yaml.Node) (tokens []ci.IDToken) {
 
 // idToken reads one token. env is its key in a mapping, or nil.
 func (p *parser) idToken(n, env *yaml.Node) ci.IDToken {
-	t, audience := ci.IDToken{TTL: defaultTokenTTL}, n
+	t, audience := ci.IDToken{TTL: defaultTokenTTL, RepoSubject: true}, n
 	if env == nil || n.Kind != yaml.ScalarNode {
 		m := p.mapping(n, idTokenKeys)
 		if m == nil {
@@ -202,7 +202,7 @@ func (p *parser) idToken(n, env *yaml.Node) ci.IDToken {
 			}
 		}
 		if v := m.at("subject"); v != nil {
-			subject, _ := p.oneOf(v, "subject", "workflow", "repository")
+			subject, _ := p.oneOf(v, "subject", "repository", "workflow")
 			t.RepoSubject = subject == "repository"
 		}
 		audience = m.at("audience")

@@ -17,7 +17,7 @@ func parseCredentials(top, step string) (*ci.Workflow, Problems) {
 func TestCredentialKeys(t *testing.T) {
 	t.Parallel()
 	type refs = []ci.SecretRef
-	token := []ci.IDToken{{Env: "T", Audience: "aud", TTL: time.Hour}}
+	token := []ci.IDToken{{Env: "T", Audience: "aud", TTL: time.Hour, RepoSubject: true}}
 	for _, c := range []struct {
 		top, step string
 		want      ci.Step
@@ -31,7 +31,11 @@ func TestCredentialKeys(t *testing.T) {
 		{"", "id_tokens: {T: aud}", ci.Step{IDTokens: token}},
 		{"", "id_tokens: {T: {audience: aud}}", ci.Step{IDTokens: token}},
 		{"", "id_tokens: {env: T, audience: aud}", ci.Step{IDTokens: token}},
-		{"", "id_tokens: [{env: T, audience: aud, ttl: 15m, file: true}]", ci.Step{IDTokens: []ci.IDToken{{Env: "T", Audience: "aud", TTL: 15 * time.Minute, File: true}}}},
+		{"", "id_tokens: {T: {audience: aud, subject: repository}}", ci.Step{IDTokens: token}},
+		{
+			"", "id_tokens: [{env: T, audience: aud, ttl: 15m, file: true, subject: workflow}]",
+			ci.Step{IDTokens: []ci.IDToken{{Env: "T", Audience: "aud", TTL: 15 * time.Minute, File: true}}},
+		},
 	} {
 		w, problems := parseCredentials(c.top, c.step)
 		if w == nil {

@@ -11,7 +11,6 @@ import (
 const (
 	codeSkippedEffect = "skipped_side_effect"
 	codeStaleAudit    = "reused_audit"
-	codeWithheld      = "withheld_variable"
 )
 
 var (
@@ -35,7 +34,7 @@ var (
 		govulncheck, osv-scanner, trivy, grype, snyk test`)
 )
 
-// lintReused warns of what a step does not do, or does not get, because it reuses results.
+// lintReused reports what a step does not do, or does not get, because it reuses results.
 func (p *parser) lintReused(i int, sc *script) {
 	s := &p.w.Steps[i]
 	m := p.steps[i].m
@@ -119,7 +118,7 @@ func copiesToRemote(c call) bool {
 	return storage && verb >= 0 && verb+2 < len(paths) && strings.Contains(paths[verb+2], "://")
 }
 
-// withheldOutputs warns of a script that reads an output of a step that it does not wait for. A step that reuses results never gets it.
+// withheldOutputs refuses a script that reads an output of a step that it does not wait for. A step that reuses results never gets it.
 func (p *parser) withheldOutputs(i int) {
 	s := &p.w.Steps[i]
 	if p.steps[i].siblings > 0 {
@@ -134,7 +133,7 @@ func (p *parser) withheldOutputs(i int) {
 		for _, output := range slices.Sorted(maps.Keys(other.Outputs)) {
 			name := ci.OutputEnv(other.ID, output)
 			if named[name] && j != i && !p.order.waitsFor(i, j) {
-				p.warnf(firstKey(p.steps[i].m, "run"), codeWithheld, "add "+writtenID(other)+" to its needs",
+				p.errorf(firstKey(p.steps[i].m, "run"), codeValue, "add "+writtenID(other)+" to its needs",
 					"step %s does not get $%s: with skip_if_passed, it gets only the outputs of the steps that it waits for", writtenID(s), name)
 				return
 			}

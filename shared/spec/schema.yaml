@@ -44,6 +44,9 @@ properties:
   workspace: &workspace
     description: "What a step starts with: a checkout, what earlier steps have left, or also what it built in an earlier run"
     anyOf: [enum: [fresh, continue, incremental], *expression]
+  incremental_paths: &incremental_paths
+    description: The files whose change keeps a build incremental, as globs from the repository's root
+    <<: *globs
   priority: &priority { description: "Order in the tenant's queue, from -100 to 100", <<: *integer }
   checkout: &checkout { description: Workspace contents; false leaves it empty, anyOf: [*boolean, { $ref: "#/definitions/checkout" }] }
   secrets: &secrets { description: "Secrets by name, or by variable", anyOf: [{ $ref: "#/definitions/secrets" }, { type: array, items: { $ref: "#/definitions/secrets" } }] }
@@ -75,14 +78,14 @@ definitions:
     <<: *object
     properties: &inheritable
       image: { description: Container image, <<: *text }
-      pull: &pull { description: When to pull the image, anyOf: [enum: [if-not-present, always, never], *expression] }
+      pull: &pull { description: "Which image a tag means: the digest that the run has resolved (if-not-present), the newest (always), or that of the host (never)", anyOf: [enum: [if-not-present, always, never], *expression] }
       executor: { description: Run in a container or as a process of the host, anyOf: [enum: [docker, process], *expression] }
-      shell: { description: The command line that executes run; the default is /bin/sh -e, <<: *texts }
+      shell: { description: "The program that reads run; the default is bash, or else sh, with -e and pipefail", <<: *texts }
       workdir: { description: Directory below the workspace in which the step starts, <<: *text }
       queue: { description: Agent queue, <<: *text }
       tags: { description: Tags that the agent must have, <<: *values }
       resources: { description: "CPU, memory, disk and process limits", allOf: [{ $ref: "#/definitions/resources" }] }
-      timeout: { description: Time limit for one attempt, <<: *duration }
+      timeout: { description: "Time limit for one attempt; the default is 6h, and 0 means none", <<: *duration }
       queue_timeout: *queue_timeout
       cancel: { description: How the step is stopped, allOf: [{ $ref: "#/definitions/cancel" }] }
       retry:
@@ -122,7 +125,8 @@ definitions:
       skip_if_passed: { description: Reuse the result of an earlier run with the same inputs, <<: *boolean }
       tool_cache: *tool_cache
       workspace: *workspace
-      skip_with: { description: Skip the step if one of these steps or groups is skipped, <<: *texts }
+      incremental_paths: *incremental_paths
+      skip_with: { description: "Skip the step if one of these steps or groups is skipped; an empty list lets it run after a skipped block", <<: *texts }
       skip: { description: Skip the step and show this reason, <<: *text }
       run: { description: Script or list of commands; never templated, type: [string, number, boolean, array] }
       command: { description: Arguments to execute without a shell, type: array, items: *text }
@@ -306,7 +310,7 @@ definitions:
     <<: *object
     properties:
       junit: { description: Globs of JUnit XML files, <<: *texts }
-      missing: { description: What a shard does if a test of its share has no result, anyOf: [enum: [warn, fail], *expression] }
+      missing: { description: "What a shard does if a test of its share has no result; by default, it fails", anyOf: [enum: [warn, fail], *expression] }
 
   annotations:
     title: annotations
@@ -335,7 +339,7 @@ definitions:
       key: { description: "Cache name; it can use hash('GLOB')", <<: *text }
       restore: { description: Key prefixes to start from if the key does not exist, <<: *texts }
       scope: { description: Who shares the cache, anyOf: [enum: [tenant, workflow, step], *expression] }
-      mode: { description: "snapshot gives each step its own copy, exclusive adds a lock on each host, and shared gives a host's steps one directory", anyOf: [enum: [snapshot, exclusive, shared], *expression] }
+      mode: { description: "snapshot, the default, gives each step its own copy, exclusive adds a lock on each host, and shared gives a host's steps one directory", anyOf: [enum: [snapshot, exclusive, shared], *expression] }
       max_size: { description: Size limit, <<: *size }
       ttl: { description: Idle time after which the cache may be deleted, <<: *duration }
       remote: { description: Keep a copy in the bucket for other hosts, <<: *boolean }
@@ -346,7 +350,7 @@ definitions:
     properties:
       depth: { description: Commits of history; 0 is all, <<: *integer }
       submodules: { description: Check out submodules recursively, anyOf: [*boolean, { const: recursive }] }
-      lfs: { description: Fetch Git LFS files, <<: *boolean }
+      lfs: { description: "false leaves Git LFS pointers; true also gives the LFS server the tenant's and the host's other logins", <<: *boolean }
       path: { description: Target directory in the workspace, <<: *text }
 
   secrets: { anyOf: [*text, { type: object, additionalProperties: { anyOf: [*text, { type: "null" }, { $ref: "#/definitions/secret" }] } }] }
@@ -365,7 +369,7 @@ definitions:
       env: { description: The variable that holds the token, type: string }
       audience: { description: The token's aud claim, <<: *text }
       ttl: { description: Lifetime from 1m to 12h, <<: *duration }
-      subject: { description: What the sub claim names; the default is workflow, enum: [workflow, repository] }
+      subject: { description: What the sub claim names; the default is repository, enum: [repository, workflow] }
       file: *file
 
   block:
@@ -426,7 +430,7 @@ definitions:
       workflow: { description: The workflow to start, <<: *text }
       tenant: { description: The tenant that owns the workflow, <<: *text }
       repo: { description: The linked repository that has the workflow, <<: *text }
-      ref: { description: The branch or tag to run, <<: *text }
+      ref: { description: "The branch, tag or commit to run; by default the run's commit, or another repository's default branch", <<: *text }
       params: { description: Parameters of the new run, <<: *values }
       wait: { description: Wait for the run and take its outcome, <<: *boolean }
       pass_through: { description: Whether a cancellation reaches the new run, <<: *text }

@@ -57,6 +57,7 @@ func (p *parser) workflow(root *yaml.Node) {
 		p.skipIfPassed, _ = p.boolean(v, "skip_if_passed")
 	}
 	p.defaults = baseStep()
+	p.defaults.Timeout = max(p.defaults.Timeout, p.w.Timeout) // a long run may consist of one step
 	if v := m.at("checkout"); v != nil {
 		p.checkout(v, &p.defaults.Checkout)
 	}
@@ -71,6 +72,7 @@ func (p *parser) workflow(root *yaml.Node) {
 	p.allSteps(m)
 	checkSkipIfPassed(p, m)
 	checkToolCache(p, m)
+	checkIncrementalPaths(p, m)
 	if v := m.at("notify"); v != nil {
 		p.notify(v)
 	}
@@ -80,8 +82,8 @@ func (p *parser) workflow(root *yaml.Node) {
 // baseStep returns the built-in defaults of a step.
 func baseStep() ci.Step {
 	return ci.Step{
-		Pull: ci.PullIfNotPresent, Queue: "default", Shell: []string{"/bin/sh", "-e"},
-		CancelSignal: "SIGTERM", CancelGrace: defaultGrace, Retry: defaultRetry(),
+		Pull: ci.PullIfNotPresent, Queue: "default",
+		Timeout: defaultTimeout, CancelSignal: "SIGTERM", CancelGrace: defaultGrace, Retry: defaultRetry(),
 		Docker: ci.DockerNone, Network: ci.NetworkBridge, Completion: ci.CompletionAuto, Checkout: ci.Checkout{Path: "."}, S3: true,
 	}
 }
@@ -181,6 +183,7 @@ func (p *parser) checkout(n *yaml.Node, c *ci.Checkout) {
 	}
 	if v := m.at("lfs"); v != nil {
 		c.LFS, _ = p.boolean(v, "lfs")
+		c.NoLFS = !c.LFS
 	}
 	if v := m.at("path"); v != nil {
 		if s, ok := p.text(v, "path"); ok {

@@ -235,16 +235,17 @@ func TestWarningOfSkippedGates(t *testing.T) {
 	t.Parallel()
 	const onMain = `if: ref.branch == "main"`
 	for steps, want := range map[string]string{
-		`{id: a, run: x, ` + onMain + `}, {id: deploy, run: x, needs: a}`:                          "add skip_with: [a]",
-		`{id: a, run: x, ` + onMain + `}, {id: b, run: x, needs: a}, {run: ./deploy.sh, needs: b}`: "add skip_with: [a]",
-		`{id: ok, block: true, ` + onMain + `}, {deploy: prod}`:                                    "add skip_with: [ok]",
-		`{id: main-only, run: x, ` + onMain + `}, {id: publish, run: x}`:                           "add skip_with: [main-only]",
-		`{id: a, run: x, ` + onMain + `}, {id: deploy, run: x}`:                                    "",
-		`{id: a, run: x, ` + onMain + `}, {id: test, run: x, needs: a}`:                            "",
-		`{id: a, run: x, ` + onMain + `}, {id: deploy, run: x, needs: a, ` + onMain + `}`:          "",
-		`{id: a, run: x, ` + onMain + `}, {id: deploy, run: x, needs: a, skip_with: a}`:            "",
-		`{id: a, run: x, ` + onMain + `}, {id: deploy, run: x, needs: a, skip_with: []}`:           "",
-		`{id: ok, block: true, if: environment.name == "prod"}, {deploy: prod}`:                    "",
+		`{id: a, run: x, ` + onMain + `}, {id: deploy, run: x, needs: a}`:                            "add skip_with: [a]",
+		`{id: a, run: x, ` + onMain + `}, {id: b, run: x, needs: a}, {run: ./deploy.sh, needs: b}`:   "add skip_with: [a]",
+		`{id: ok, block: true, ` + onMain + `}, {deploy: prod}`:                                      "",
+		`{id: a, run: x, artifacts: [a], ` + onMain + `}, {id: deploy, run: x, needs: a, inputs: a}`: "",
+		`{id: main-only, run: x, ` + onMain + `}, {id: publish, run: x}`:                             "add skip_with: [main-only]",
+		`{id: a, run: x, ` + onMain + `}, {id: deploy, run: x}`:                                      "",
+		`{id: a, run: x, ` + onMain + `}, {id: test, run: x, needs: a}`:                              "",
+		`{id: a, run: x, ` + onMain + `}, {id: deploy, run: x, needs: a, ` + onMain + `}`:            "",
+		`{id: a, run: x, ` + onMain + `}, {id: deploy, run: x, needs: a, skip_with: a}`:              "",
+		`{id: a, run: x, ` + onMain + `}, {id: deploy, run: x, needs: a, skip_with: []}`:             "",
+		`{id: ok, block: true, if: environment.name == "prod"}, {deploy: prod}`:                      "",
 	} {
 		warns(t, "steps: ["+steps+"]", want)
 	}

@@ -5,28 +5,34 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// beforeScript returns the lines that precede a step's run. It also puts them into m's run, so that
+// beforeScript puts before in front of a step's script. It does the same in m's run, so that
 // the two keys are checked as the one command list that they become.
-func (p *parser) beforeScript(m *mapping, s *ci.Step) string {
+func (p *parser) beforeScript(m *mapping, s *ci.Step) {
 	before := m.at("before")
 	if before == nil || hasNoItems(before) {
-		return ""
+		return
 	}
 	text := p.scriptText(before, "before")
 	run := m.at("run")
-	if run == nil || !readsScript(s.Shell) {
+	shell := scriptshell.Interpreter(s.Shell, text)
+	if run == nil || !isPOSIX(s.Shell) {
 		p.errorf(firstKey(m, "command", "shell"), codeValue, "use run with sh or bash, or give the step before: []",
 			"before runs in the POSIX shell of run, which step %s does not have", s.ID)
-		return ""
+		return
 	}
-	s.Shell = withErrexit(s.Shell)
+	if !isPOSIX(shell) || !slices.Equal(scriptshell.Interpreter(shell, s.Run), shell) {
+		p.errorf(before, codeValue, "remove its #! line", "before and run are one script, but their shells differ")
+		return
+	}
+	s.Shell = shell
+	s.Run = text + "\n" + s.Run
 	m.vals["run"] = &yaml.Node{
 		Kind: yaml.SequenceNode, Line: run.Line, Column: run.Column, Content: slices.Concat(oneOrMore(before), oneOrMore(run)),
 	}
-	return text + "\n"
 }
 
 // afterScript reads after, which has a shell of its own.
@@ -39,12 +45,11 @@ func (p *parser) afterScript(m *mapping, s *ci.Step) {
 		p.errorf(firstKey(m, "cancel", "after"), codeValue, "use another signal with a short grace, or give the step after: []",
 			"with the signal SIGKILL, after could not run when step %s is stopped", s.ID)
 	}
-	own := baseStep()
-	own.Run = p.scriptText(after, "after")
-	if readsScript(s.Shell) {
-		own.Shell = withErrexit(s.Shell)
+	own := ci.Step{Run: p.scriptText(after, "after")}
+	if isPOSIX(s.Shell) {
+		own.Shell = s.Shell
 	}
-	p.lintShell(nil, after, &own)
+	own.Shell = scriptshell.Command(scriptshell.Interpreter(own.Shell, own.Run), hasPipe(own.Run))
 	p.checkChains(after, &own)
 	s.After = &ci.AfterScript{Run: own.Run, Shell: own.Shell}
 }
@@ -75,17 +80,4 @@ func (p *parser) lintFinalCondition(f scriptFile) {
 		p.warnAt(f.at(last.Pos()), codeFinalCondition, "write if CONDITION; then COMMAND; fi",
 			"after ends with this condition, so the step fails whenever it is false")
 	}
-}
-
-// readsScript reports whether a command line is a POSIX shell that reads the script. With -c, it executes it as a program.
-func readsScript(shell []string) bool {
-	return posixShellIndex(shell) >= 0 && !hasShortFlag(shell[len(shell)-1], "c")
-}
-
-func withErrexit(shell []string) []string {
-	_, options := shellOf(shell)
-	if options.errexit {
-		return shell
-	}
-	return append(slices.Clip(shell), "-e")
 }

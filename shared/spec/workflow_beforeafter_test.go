@@ -88,6 +88,8 @@ func TestKeysThatCannotWorkAreRefused(t *testing.T) {
 		"before with command":         {oneStep("before: a, command: [b]"), "POSIX shell"},
 		"before with an entrypoint":   {oneStep("before: a"), "POSIX shell"},
 		"default before with Python":  {"defaults: {before: a}\nsteps: [{image: a, shell: python3, run: b}]", "before: []"},
+		"before with a #! of Python":  {oneStep(`before: a, run: "#!/usr/bin/python3\nb"`), "POSIX shell"},
+		"two different #! lines":      {oneStep(`before: "#!/bin/sh\na", run: "#!/bin/bash\nb"`), "their shells differ"},
 		"unused default with a fault": {"defaults: {cache: {path: a}}\nsteps: [{block: true}]", "needs a key"},
 		"after with build":            {oneStep("build: ., after: a"), "cannot have after"},
 		"after with SIGKILL":          {oneStep("run: a, after: b, cancel: {signal: kill}"), "SIGKILL"},
@@ -107,7 +109,7 @@ func TestKeysThatCannotWorkAreRefused(t *testing.T) {
 func TestLintReadsBeforeAndAfter(t *testing.T) {
 	t.Parallel()
 	for _, key := range []string{"before", "after"} {
-		_, problems := Parse([]byte("timeout: 1m\ndefaults: {"+key+": ./test.sh | tee log}\nsteps: [{image: 'a:1', run: a}, {image: 'a:1', run: b}]"), Options{})
+		_, problems := Parse([]byte("timeout: 1m\ndefaults: {"+key+": ./test.sh & wait}\nsteps: [{image: 'a:1', run: a}, {image: 'a:1', run: b}]"), Options{})
 		if len(problems) != 1 || problems[0].Code != codeHiddenExit || problems[0].Line != 2 {
 			t.Errorf("%s: %v", key, problems)
 		}

@@ -1,72 +1,77 @@
 package spec
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
-func TestCacheSharingWarnings(t *testing.T) {
+func TestCacheModeIgnoresThePath(t *testing.T) {
 	t.Parallel()
-	const matrix = "matrix: {v: [a, b, c]}"
-	for name, c := range map[string]struct{ keys, want string }{
-		"inherited by a matrix": {matrix, ""},
-		"without an ancestor":   {matrix + ", needs: []", codeMatrixCache},
-		"explicit snapshot":     {matrix + ", cache: {path: out, key: o, mode: snapshot}", codeMatrixCache},
-		"snapshot of downloads": {matrix + ", cache: {path: ~/.m2, key: o, mode: snapshot}", ""},
-		"build directory":       {matrix + ", cache: {path: [out], key: o}", codeMatrixCache},
-		"explicit lock":         {matrix + ", cache: {path: out, key: o, mode: exclusive}", ""},
-		"step scope":            {matrix + ", cache: {path: out, key: o, scope: step}", ""},
-		"value in the key":      {matrix + ", cache: {path: out, key: 'o-${{ matrix.v }}'}", ""},
-		"downloads":             {matrix + ", cache: {path: ~/.npm, key: o}", ""},
-		"shards":                {"shards: 2, needs: []", ""},
-		"another tree":          {"cache: {path: web/node_modules, key: k}", codeCacheKey},
-		"separated trees":       {"cache: {path: [web/node_modules, node_modules], key: k}", ""},
-		"system directory":      {"cache: {path: /usr/local/, key: o}", codeSystemCache},
-		"below one":             {"cache: {path: /usr/local/cargo/registry, key: o}", ""},
-	} {
-		_, problems := Parse([]byte("name: w\ntimeout: 1h\ndefaults: {image: 'node:24', cache: {path: node_modules, key: k}}\n"+
-			"steps: [{id: install, run: make}, {id: test, run: make $SLIPWAY_SHARD_INDEX, "+c.keys+"}]"), Options{})
-		var codes []string
-		for _, p := range problems {
-			codes = append(codes, p.Code)
-		}
-		if strings.Join(codes, " ") != c.want {
-			t.Errorf("%s: want %q, got %v", name, c.want, problems)
+	for _, dir := range []string{"bin", "node_modules", "~/.npm", "/go/pkg/mod", ".cache"} {
+		for keys, want := range map[string]string{"": ci.CacheSnapshot, ", mode: shared": ci.CacheShared, ", mode: exclusive": ci.CacheExclusive} {
+			c := parse(t, oneStep("cache: {key: k, path: "+dir+keys+"}")).Steps[0].Caches[0]
+			if c.Mode != want || c.Required != (want != ci.CacheShared) {
+				t.Errorf("%s%s: got %+v, want the mode %s", dir, keys, c, want)
+			}
 		}
 	}
 }
 
-func TestLintSuggestsSnapshot(t *testing.T) {
+func TestCacheProblems(t *testing.T) {
 	t.Parallel()
-	const chain = "steps: [{id: a, run: make}, {id: b, run: make}, {id: c, run: make}]"
-	for name, c := range map[string]struct {
-		cache, steps string
-		warnings     int
-	}{
-		"chain":               {"path: deps", chain, 1},
-		"two paths":           {"path: [deps, tools]", chain, 2},
-		"step in between":     {"path: deps", "steps: [{id: a, run: make}, {id: b, run: make, cache: []}, {id: c, run: make, needs: b}]", 1},
-		"ancestor below":      {"path: deps", "steps: [{id: a, run: make, needs: b}, {id: b, run: make, needs: []}]", 1},
-		"finally":             {"path: deps", "steps: [{id: a, run: make}]\nfinally: [{id: b, run: make}]", 1},
-		"parallel steps":      {"path: deps", "steps: [{id: a, run: make}, {id: b, run: make, needs: []}]", 0},
-		"another key":         {"path: deps", "steps: [{id: a, run: make}, {id: b, run: make, cache: {path: deps, key: o}}]", 0},
-		"step scope":          {"path: deps, scope: step", chain, 0},
-		"remote":              {"path: deps, remote: true", chain, 0},
-		"explicit shared":     {"path: deps, mode: shared", chain, 0},
-		"explicit snapshot":   {"path: deps, mode: snapshot", chain, 0},
-		"snapshot by default": {"path: node_modules", chain, 0},
+	const deps = "cache: {key: o, path: [web/deps, ~/.npm, /cache]}, "
+	for name, c := range map[string]struct{ keys, warning, refusal string }{
+		"a matrix":               {keys: "matrix: [a, b], needs: []"},
+		"another directory":      {keys: "cache: {path: bin, key: k}", warning: codeCacheKey},
+		"a store in two places":  {keys: "cache: {path: bin, key: k, mode: shared}"},
+		"separated directories":  {keys: "cache: {path: [bin, node_modules], key: k}"},
+		"a system directory":     {keys: "cache: {path: /usr/local/, key: o}", warning: codeSystemCache},
+		"below one":              {keys: "cache: {path: /usr/local/cargo/registry, key: o}"},
+		"a variable":             {keys: "cache: {path: $GOPATH/pkg, key: o}", refusal: "cannot have variables"},
+		"a wildcard":             {keys: "cache: {path: '*/deps', key: o}", refusal: "cannot have variables or wildcards"},
+		"the home directory":     {keys: "cache: {path: $HOME/.npm, key: o}"},
+		"around it":              {keys: deps + "artifacts: [.]", refusal: "would omit the cache web/deps"},
+		"its parent":             {keys: deps + "artifacts: [./web/]", refusal: "would omit"},
+		"a wildcard around it":   {keys: deps + "artifacts: ['**/*']", refusal: "would omit"},
+		"another exclusion":      {keys: deps + "artifacts: [., '!docs']", refusal: "would omit"},
+		"excluded":               {keys: deps + "artifacts: [., '!web/deps']"},
+		"its contents excluded":  {keys: deps + "artifacts: [., '!**/deps/**']"},
+		"other files":            {keys: deps + "artifacts: [web/dist, '**/*.xml']"},
+		"also named":             {keys: deps + "artifacts: [web, web/deps]", warning: codeCached},
+		"in a snapshot":          {keys: deps + "artifacts: [web/deps/app]", warning: codeCached},
+		"in a shared cache":      {keys: "cache: {key: o, path: out, mode: shared}, artifacts: [out/app]", refusal: "other runs can replace it"},
+		"a report in a snapshot": {keys: deps + "tests: web/deps/junit.xml", refusal: "no reports are collected"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			_, problems := Parse([]byte("name: w\ntimeout: 1h\ndefaults: {image: 'node:24', cache: {key: k, "+c.cache+"}}\n"+c.steps), Options{})
-			if len(problems) != c.warnings {
-				t.Errorf("want %d warnings, got %v", c.warnings, problems)
+			src := "name: w\ndefaults: {image: 'node:26', cache: {path: node_modules, key: k}}\n" +
+				"steps: [{id: install, run: make}, {id: test, run: make, " + c.keys + "}]"
+			if c.refusal != "" {
+				refused(t, src, Options{}, c.refusal)
+				return
 			}
+			w, problems := Parse([]byte(src), Options{})
+			var codes []string
 			for _, p := range problems {
-				if p.Code != codeCacheMode || !strings.Contains(p.Hint, "mode: snapshot") {
-					t.Errorf("got %+v", p)
-				}
+				codes = append(codes, p.Code)
+			}
+			if w == nil || strings.Join(codes, " ") != c.warning {
+				t.Errorf("want the warning %q, got %v", c.warning, problems)
 			}
 		})
 	}
+}
+
+func TestEveryCacheCanReachDependents(t *testing.T) {
+	t.Parallel()
+	var paths []string
+	for i := range caches.MaxResults { // one result is the workspace's
+		paths = append(paths, fmt.Sprint("dir", i))
+	}
+	parse(t, oneStep("cache: {key: k, path: ["+strings.Join(paths[1:], ", ")+"]}"))
+	refused(t, oneStep("cache: {key: k, path: ["+strings.Join(paths, ", ")+"]}"), Options{}, "more than 127 caches")
 }

@@ -7,64 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slipway-ci/slipway/shared/base/glob"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
-
-const codeLiteralPath = "literal_path"
-
-// literalCachePaths warns of variables and wildcards in cache paths, which stay as written.
-func (p *parser) literalCachePaths() {
-	for i := range p.w.Steps {
-		s := &p.w.Steps[i]
-		for _, c := range s.Caches {
-			name := c.Path
-			if rest, ok := ci.HomePath(name); ok && s.Executor != ci.ExecutorProcess {
-				name = rest
-			}
-			if strings.ContainsAny(name, "$*?") || strings.HasPrefix(name, "!") {
-				p.warnf(p.steps[i].m.keys["cache"], codeLiteralPath, "name one directory; only a container step expands a leading ~/ or $HOME/",
-					"the cache path %s of step %s is used literally, without variables or wildcards", short(c.Path), s.ID)
-			}
-		}
-	}
-}
-
-// omittedCaches warns of artifacts that appear to include a cache.
-func (p *parser) omittedCaches() {
-	for i := range p.w.Steps {
-		s := &p.w.Steps[i]
-		for _, c := range s.Caches {
-			if path.IsAbs(c.Path) || c.InHome() {
-				continue
-			}
-			dir := path.Clean(c.Path)
-			for _, a := range s.Artifacts {
-				pattern := patternAround(a.Paths, dir)
-				if pattern != "" && a.Report() == "" {
-					p.warnf(firstKey(p.steps[i].m, "artifacts"), codeCached, "if its files are needed, name them; otherwise add '!"+dir+"'",
-						"the artifact %s of step %s omits the cache %s, because the pattern does not name it", pattern, s.ID, c.Path)
-				}
-			}
-		}
-	}
-}
-
-// patternAround returns a pattern that selects all of dir without naming it, or "" if there is none or dir is excluded.
-func patternAround(patterns []string, dir string) (around string) {
-	for _, pattern := range patterns {
-		text, excludes := strings.CutPrefix(pattern, "!")
-		text = path.Clean(text)
-		covers := text == "." || glob.Compile(strings.TrimSuffix(text, "/**/*")).MatchTree(dir)
-		if covers && excludes {
-			return ""
-		}
-		if covers && !strings.HasPrefix(text+"/", dir+"/") {
-			around = pattern
-		}
-	}
-	return around
-}
 
 // pathPrefix begins the key of a directory that shares its key with others. As a prefix, it also
 // keeps restore from matching the other directories. Changing it loses existing caches.

@@ -56,27 +56,3 @@ func TestRestoreAsABlock(t *testing.T) {
 		t.Errorf("%+v: %v", w, problems)
 	}
 }
-
-func TestArtifactsThatOmitACache(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		artifacts string
-		warnings  int
-	}{
-		"workspace":         {`.`, 1},
-		"parent":            {`./web/`, 1},
-		"wildcard":          {`'**/*'`, 1},
-		"the cache itself":  {`web/deps`, 1},
-		"other exclusion":   {`., '!docs'`, 1},
-		"excluded":          {`., '!web/deps'`, 0},
-		"contents excluded": {`., '!**/deps/**'`, 0},
-		"other files":       {`web/dist, '**/*.xml'`, 0},
-	} {
-		src := "name: w\ntimeout: 1h\nsteps: [{id: a, image: 'node:24', run: make, " +
-			"cache: {key: k, path: [web/deps, ~/.npm, /cache]}, artifacts: [" + c.artifacts + "]}]"
-		w, problems := Parse([]byte(src), Options{})
-		if w == nil || strings.Count(problems.Error(), "the cache web/deps,") != c.warnings {
-			t.Errorf("%s: want %d warnings, got %v", name, c.warnings, problems)
-		}
-	}
-}

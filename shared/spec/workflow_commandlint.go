@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 )
 
 const codeCommandList = "command_list"
@@ -40,7 +42,7 @@ func (p *parser) lintArguments(list *yaml.Node, what string, args []string, hint
 
 // extraCommand returns an argument that was probably meant as a second command, or "".
 func extraCommand(args []string) string {
-	if slices.Contains(posixShells, path.Base(args[0])) {
+	if isShellName(args[0]) {
 		return extraShellCommand(args[1:])
 	}
 	first := args[0]
@@ -91,6 +93,7 @@ func isCommandLine(text string) bool {
 
 // lintCommand warns of hidden failures in a command of a service file or a service container.
 func (p *parser) lintCommand(n *yaml.Node, what string, args []string, role scriptRole) {
+	args = scriptshell.Plain(args)
 	text := strings.Join(args, " ")
 	if !p.firstSight(n, what) || !p.affordScript(text) {
 		return

@@ -13,7 +13,11 @@ import (
 	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
 
-const defaultGrace = 10 * time.Second
+const (
+	// defaultTimeout frees the agent of a hung step. Steps that only wait hold no agent, and have no default.
+	defaultTimeout = 6 * time.Hour
+	defaultGrace   = 10 * time.Second
+)
 
 // signals that a step may ask to be canceled with.
 var signals = words(`SIGTERM SIGINT SIGQUIT SIGHUP SIGUSR1 SIGUSR2 SIGKILL`)
@@ -25,7 +29,6 @@ func (p *parser) stepDefaults(n *yaml.Node) {
 		return
 	}
 	p.common(m, &p.defaults, noStep)
-	p.defaultShell = m.at("shell")
 	p.readWrittenDefaults(m)
 	if p.defaults.Executor == ci.ExecutorProcess && m.has("image") {
 		p.errorf(m.keys["image"], codeValue, "remove the image or the executor", "a step with an image never runs as a process")

@@ -53,7 +53,7 @@ func TestReference(t *testing.T) {
 			continue
 		}
 		w, problems := Parse([]byte(b[1]), Options{File: "workflow.md"})
-		if w == nil || i > 0 && len(problems) > 0 { // the smallest file has no timeout
+		if w == nil || len(problems) > 0 {
 			t.Errorf("example %d:\n%s\n%v", i+1, b[1], problems)
 		}
 	}

@@ -67,13 +67,14 @@ func ParseUpload(w *ci.Workflow, uploader string, src []byte, opt Options) (Exte
 
 // upload reads a list of steps, or a mapping with steps and defaults, into p.w.
 func (p *parser) upload(root *yaml.Node, w *ci.Workflow, from *ci.Step) {
-	p.w.Params, p.w.Env, p.w.Timeout, p.idPrefix = w.Params, w.Env, w.Timeout, from.ID
+	p.w.Params, p.w.Env, p.idPrefix = w.Params, w.Env, from.ID
 	p.defaults, p.extended = baseStep(), w
 	d := &p.defaults
 	d.Image, d.Executor, d.Pull, d.Queue, d.Tags = from.Image, from.Executor, from.Pull, from.Queue, from.Tags
 	d.Checkout, d.Timeout, d.Priority = from.Checkout, from.Timeout, from.Priority
 	d.User = from.User
 	d.Workspace = from.Workspace
+	d.IncrementalPaths = from.IncrementalPaths
 	list := root
 	if root.Kind != yaml.SequenceNode {
 		m := p.mapping(root, uploadKeys)

@@ -128,11 +128,11 @@ func outside(s string, abs bool) string {
 	}
 }
 
+// maxCaches and a workspace make up caches.MaxResults, the number of versions that a step can pass to its dependents.
+const maxCaches = 127
+
 func (p *parser) caches(n *yaml.Node, index int) []ci.CacheSpec {
 	items := oneOrMore(n)
-	if p.defaultModes == nil {
-		p.defaultModes = map[stepCache]bool{}
-	}
 	out := make([]ci.CacheSpec, 0, len(items))
 	seen := map[string]bool{}
 	for _, item := range items {
@@ -156,10 +156,6 @@ func (p *parser) caches(n *yaml.Node, index int) []ci.CacheSpec {
 		for _, v := range oneOrMore(paths) {
 			c.Path = p.cachePath(v)
 			c.Home = c.InHome()
-			if m.at("mode") == nil {
-				c.Mode = defaultCacheMode(c.Path)
-				p.defaultModes[stepCache{index, c.Path}] = true
-			}
 			if c.Path != "" && seen[path.Clean(c.Path)] {
 				p.errorf(v, codeDuplicate, "", "two caches are at %s", short(c.Path))
 			}
@@ -170,6 +166,9 @@ func (p *parser) caches(n *yaml.Node, index int) []ci.CacheSpec {
 				out = append(out, c)
 			}
 		}
+	}
+	if len(out) > maxCaches {
+		p.errorf(n, codeLimit, "cache fewer, larger directories, or use a workspace", "a step has more than %d caches", maxCaches)
 	}
 	return out
 }
@@ -197,7 +196,7 @@ func (p *parser) cachePath(n *yaml.Node) string {
 
 // cache reads the keys of a cache other than its path.
 func (p *parser) cache(m *mapping, u use) ci.CacheSpec {
-	c := ci.CacheSpec{Scope: "workflow", Mode: ci.CacheShared}
+	c := ci.CacheSpec{Scope: "workflow", Mode: ci.CacheSnapshot}
 	for _, key := range []string{"path", "key"} {
 		if m.keys[key] == nil {
 			p.errorf(m.node, codeMissing, "", "a cache needs a %s", key)
@@ -224,9 +223,9 @@ func (p *parser) cache(m *mapping, u use) ci.CacheSpec {
 	if v := m.at("mode"); v != nil {
 		if s, ok := p.oneOf(v, "mode", ci.CacheSnapshot, ci.CacheExclusive, ci.CacheShared); ok {
 			c.Mode = s
-			c.Required = c.OwnCopy()
 		}
 	}
+	c.Required = c.OwnCopy()
 	if v := m.at("max_size"); v != nil {
 		c.MaxSize, _ = p.size(v, "max_size")
 	}

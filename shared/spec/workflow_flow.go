@@ -82,6 +82,7 @@ func (p *parser) flowStep(m *mapping, s *ci.Step, index int) bool {
 	s.Services, s.Workdir = nil, ""
 	s.User = ""
 	s.Workspace = ""
+	s.IncrementalPaths = nil
 	s.SilenceTimeout = 0
 	p.stepStatus(m, s)
 	p.ordering(m, s)

@@ -79,7 +79,7 @@ func (p *parser) foreignScript(run *yaml.Node, s *ci.Step) {
 		}
 		if at := strings.Index(n.Value, "::add-mask::"); at >= 0 {
 			line, col := p.source.place(n, at)
-			p.add(Warning, line, col, codeForeign, "remove it; only the step's secrets are masked", "::add-mask:: is a command of GitHub Actions, and here prints the value")
+			p.add(Warning, line, col, codeForeign, "pipe the value into `slipway step mask`", "::add-mask:: is a command of GitHub Actions, and here prints the value")
 		}
 		for _, at := range foreignVariable.FindAllStringSubmatchIndex(n.Value, -1) {
 			name, hasDefault := n.Value[at[2]:at[3]], at[4] >= 0 && n.Value[at[0]+1] == '{'

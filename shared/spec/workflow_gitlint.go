@@ -84,6 +84,7 @@ func parseGit(c call) (g gitCall, elsewhere bool) {
 }
 
 // lintGit warns of the first command that needs a repository, or a history, that the step's workspace lacks.
+// It refuses git itself where a key for speed has removed .git, because such a key must not change a result.
 func (p *parser) lintGit(s *ci.Step, m *mapping, sc *script) {
 	calls := sc.repositoryCalls()
 	if len(calls) == 0 {
@@ -103,8 +104,20 @@ func (p *parser) lintGit(s *ci.Step, m *mapping, sc *script) {
 		p.lintShallow(s, calls)
 		return
 	}
-	p.warnAt(calls[0].at, codeNoGit, hint, "step %s runs %s, but %s, so the command fails, or a check that uses its output passes wrongly",
-		writtenID(s), short(calls[0].what), cause)
+	severity, first := Warning, calls[0]
+	direct := slices.IndexFunc(calls, func(g gitCall) bool { return g.command != "" })
+	if direct >= 0 && !s.Checkout.Disabled && !slices.ContainsFunc(sc.calls, call.mayLeaveWorkspace) {
+		severity, first = Error, calls[direct]
+	}
+	line, col := p.source.place(first.at.node, first.at.offset)
+	p.add(severity, line, col, codeNoGit, hint, "step %s runs %s, but %s, so the command fails, or a check that uses its output passes wrongly",
+		writtenID(s), short(first.what), cause)
+}
+
+// mayLeaveWorkspace reports whether a call changes to a directory that can have a repository of its own.
+func (c call) mayLeaveWorkspace() bool {
+	isElsewhere := func(arg string) bool { return strings.IndexAny(arg, "/~"+expanded) == 0 }
+	return (c.name == "cd" || c.name == "pushd") && slices.ContainsFunc(c.args, isElsewhere)
 }
 
 func (p *parser) lintShallow(s *ci.Step, calls []gitCall) {

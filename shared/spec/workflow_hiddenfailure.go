@@ -20,7 +20,6 @@ const (
 
 // scriptRole says where a script runs and what its result means.
 type scriptRole struct {
-	image string // empty if it is unknown
 	// probe is set for a health check, which is a condition as a whole.
 	probe bool
 	// data is set for a backup or a restore, in which every command of a pipe carries the data.
@@ -38,6 +37,8 @@ type failureLint struct {
 	setPlusE *syntax.Stmt
 	// inCondition is set where the shell ignores -e, because an enclosing statement is tested.
 	inCondition bool
+	// inSubstitution is set in a command substitution of bash, which does not inherit -e.
+	inSubstitution bool
 	// job names the last background command whose result is still to be collected.
 	job string
 	// reported has the hints that were given. One warning is enough for each, as a run keeps only a few.
@@ -54,7 +55,6 @@ func (p *parser) lintFailures(sc *script, role scriptRole) {
 		l := &failureLint{p: p, file: f, role: role, shell: shell, options: options, reported: map[string]bool{}}
 		l.sequence(f.Stmts, syntax.Pos{}, statusReturned)
 		l.ending()
-		l.bashWords()
 		l.earlyExits()
 		l.escapedDollars()
 	}
@@ -108,7 +108,6 @@ func (l *failureLint) condition(body ...*syntax.Stmt) {
 }
 
 func (l *failureLint) statement(stmt *syntax.Stmt, use statusUse) {
-	l.bashStatement(stmt, use == statusTested || stmt.Negated)
 	if stmt.Background {
 		l.job = firstCall(stmt, call.works)
 		if !strings.Contains(l.file.text, "wait") { // a server, whose status nothing asks for
@@ -216,12 +215,14 @@ func (l *failureLint) withoutErrexit(stmt *syntax.Stmt) {
 	case l.inCondition:
 		l.warn(stmt.Pos(), codeHiddenExit, "join the commands with &&, or append || exit",
 			"-e does not apply in a condition or before && and ||, so the script continues after %s fails", short(name))
+	case l.inSubstitution && l.setPlusE == nil:
+		l.warn(stmt.Pos(), codeHiddenExit, "join the commands with &&", "bash has no -e inside $( ), so the script continues after %s fails", short(name))
 	case l.setPlusE != nil:
 		if l.leaksInto(stmt) {
 			l.warn(l.setPlusE.Pos(), codeErrexit, "end the item with set -e",
 				"set +e also applies to the later items, so the script continues after %s fails", short(name))
 		}
-	case l.file.list == nil || setsErrexit.MatchString(l.file.text): // otherwise errexit has warned of the key shell
+	case l.file.list == nil: // a step's own shell lacks -e only if it asks for +e
 		l.warn(stmt.Pos(), codeErrexit, "start the script with set -e", "%s has no -e, so the script continues after %s fails", l.shell, short(name))
 	}
 }
@@ -238,7 +239,7 @@ func (l *failureLint) leaksInto(stmt *syntax.Stmt) bool {
 
 func (l *failureLint) simple(stmt *syntax.Stmt, cmd *syntax.CallExpr, use statusUse) {
 	if len(cmd.Args) == 0 { // an assignment has the status of its substitution
-		eachSubstitution(cmd, func(body []*syntax.Stmt) { l.subshell(body, use) })
+		eachSubstitution(cmd, func(body []*syntax.Stmt) { l.assigned(body, use) })
 		return
 	}
 	c := callOf(cmd)
@@ -259,6 +260,17 @@ func (l *failureLint) simple(stmt *syntax.Stmt, cmd *syntax.CallExpr, use status
 	case !c.splits():
 		l.substitutions(cmd, c.name, call.runsProject)
 	}
+}
+
+// assigned examines a command substitution whose status an assignment passes on.
+func (l *failureLint) assigned(body []*syntax.Stmt, use statusUse) {
+	inner := *l
+	inherits := slices.Contains(l.file.shell, "inherit_errexit") || strings.Contains(l.file.text, "inherit_errexit")
+	if l.shell == "bash" && l.options.errexit && !inherits {
+		inner.options.errexit = false
+		inner.inSubstitution = true
+	}
+	inner.subshell(body, use)
 }
 
 const waitHint = `save each job's ID with pid=$!, and run wait "$pid" for each`

@@ -10,14 +10,19 @@ func TestWarningsOfHiddenFailures(t *testing.T) {
 	t.Parallel()
 	const pipe = "a pipe hides the failure of "
 	for name, c := range map[string]struct{ keys, want string }{
-		"pipe into a log":           {`run: "./t.sh 2>&1 | tee log"`, pipe + "t.sh (set shell: bash -eo pipefail"},
-		"pipe on Alpine":            {`image: "node:24-alpine", run: "npm test | tee log"`, "start the script with set -o pipefail"},
+		"pipe in the default shell": {`run: "./t.sh | tee log"`, ""},
+		"pipe in a named shell":     {`shell: sh, run: "./t.sh | tee log"`, ""},
+		"substitution in Bash":      {`shell: bash, run: "x=$(make; cat out)"`, "no -e inside $( )"},
+		"substitution by default":   {`run: "x=$(make; cat out)"`, ""},
+		"substitution with set -e":  {`run: "x=$(set -e; make; cat out)"`, ""},
+		"second shell of a matrix":  {`matrix: {sh: [bash, bash -e]}, shell: "${{ matrix.sh }}", run: "make | tee log"`, pipe},
+		"pipe into a log":           {`shell: sh -e, run: "./t.sh 2>&1 | tee log"`, pipe + "t.sh (remove -e from the shell"},
 		"pipe with Bash":            {`shell: bash -e, run: "make | tee log"`, "start the script with set -o pipefail"},
-		"pipe into a filter":        {`run: "make | grep -v noise"`, pipe + "make"},
-		"pipe from a group":         {`run: "{ echo bad; exit 1; } | tee log"`, pipe},
-		"pipe from a file":          {`run: "cat schema.sql | psql"`, pipe + "cat"},
-		"pipe from a listing":       {`run: "find tests -name '*.sh' | xargs -r shellcheck"`, pipe + "find"},
-		"pipe from all files":       {`run: "find . -name '*.sh' | xargs -r shellcheck"`, ""},
+		"pipe into a filter":        {`shell: sh -e, run: "make | grep -v noise"`, pipe + "make"},
+		"pipe from a group":         {`shell: sh -e, run: "{ echo bad; exit 1; } | tee log"`, pipe},
+		"pipe from a file":          {`shell: sh -e, run: "cat schema.sql | psql"`, pipe + "cat"},
+		"pipe from a listing":       {`shell: sh -e, run: "find tests -name '*.sh' | xargs -r shellcheck"`, pipe + "find"},
+		"pipe from all files":       {`shell: sh -e, run: "find . -name '*.sh' | xargs -r shellcheck"`, ""},
 		"assertion with a message":  {`run: ["test -f app && echo built", make]`, "ignores a failed check"},
 		"condition with a message":  {`run: ["test -z $A && echo not found", make]`, ""},
 		"exit from an item":         {`run: ["[ -d docs ] || exit 0\nmake docs", make test]`, "also skips the later items"},
@@ -26,16 +31,16 @@ func TestWarningsOfHiddenFailures(t *testing.T) {
 		"escape of Buildkite":       {`run: "make || rc=$$?"`, "write a single $"},
 		"process ID":                {`run: "make >/tmp/$$.log; psql -c 'DO $$BEGIN END$$'"`, ""},
 		"test for Buildkite":        {`run: 'if [ -n "$BUILDKITE" ]; then make; fi'`, "use $CI"},
-		"pipe from a check":         {`run: "git diff --exit-code | head"`, pipe + "git"},
+		"pipe from a check":         {`shell: sh -e, run: "git diff --exit-code | head"`, pipe + "git"},
 		"pipe in a nested shell":    {`shell: bash -eo pipefail, run: "sh -c 'make | tee log'"`, "run it with bash"},
 		"pipe in a command":         {`command: [sh, -ec, "make | tee log"]`, pipe},
 		"pipefail in a subshell":    {`shell: bash -e, run: "(set -o pipefail); make | tee log"`, pipe},
-		"pipes warn once":           {`run: ["a | b", "c | d"]`, pipe + "a"},
-		"pipefail":                  {`run: "set -euo pipefail; make | tee log"`, ""},
-		"pipe from echo":            {`run: "echo $T | docker login --password-stdin"`, ""},
-		"pipe that reports":         {`run: "ls | wc -l; git log | head -1; cc --version | head -1"`, ""},
-		"pipe that asks":            {`run: "if dpkg -l | grep x; then a; fi; curl u | grep -q ok"`, ""},
-		"pipe that is ignored":      {`run: "a | tee log || true; { b || true; } | tee log"`, ""},
+		"pipes warn once":           {`shell: sh -e, run: ["a | b", "c | d"]`, pipe + "a"},
+		"pipefail":                  {`shell: sh -e, run: "set -euo pipefail; make | tee log"`, ""},
+		"pipe from echo":            {`shell: sh -e, run: "echo $T | docker login --password-stdin"`, ""},
+		"pipe that reports":         {`shell: sh -e, run: "ls | wc -l; git log | head -1; cc --version | head -1"`, ""},
+		"pipe that asks":            {`shell: sh -e, run: "if dpkg -l | grep x; then a; fi; curl u | grep -q ok"`, ""},
+		"pipe that is ignored":      {`shell: sh -e, run: "a | tee log || true; { b || true; } | tee log"`, ""},
 		"pipe whose status is read": {`shell: bash -e, run: "a | tee log; exit ${PIPESTATUS[0]}"`, ""},
 		"pipe of another language":  {`shell: python3, run: "a | b"`, ""},
 		"negation in a script":      {`run: "! grep x f\nmake"`, "after !"},
@@ -49,19 +54,11 @@ func TestWarningsOfHiddenFailures(t *testing.T) {
 		"job at the end":            {`run: "make &"`, "without waiting"},
 		"deliberate set +e":         {`run: ["set +e", a, b]`, ""},
 		"redirection with exec":     {`run: ["exec 2>&1", "exec make"]`, ""},
-		"shebang":                   {`run: "#!/usr/bin/env bash\nmake"`, "set shell: bash -eo pipefail"},
-		"shebang of the shell":      {`run: "#!/bin/sh\nmake"`, ""},
-		"shell with -c":             {`shell: /bin/bash -e -c, run: [a, b]`, "remove -c"},
-		"late set -e":               {`shell: bash, run: [a, set -e, b]`, "continues after a fails"},
-		"Bash syntax with Bash":     {`shell: bash -e, run: "a &>log; if [[ -f x ]]; then b {1,2}; fi"`, ""},
-		"Bash syntax of BusyBox":    {`image: "alpine:3", run: "a &>log"`, ""},
-		"braces that do not expand": {`run: "find . -exec a {} +; docker ps --format {{.ID}}"`, ""},
 		"variable of GitLab":        {`run: "a $CI_COMMIT_BRANCH"`, "use $SLIPWAY_BRANCH"},
-		"second image of a matrix":  {`matrix: {os: [alpine, debian]}, image: "${{ matrix.os }}:1", run: "a &>log"`, "&> is Bash syntax"},
 	} {
 		t.Run(name, func(t *testing.T) { warns(t, "steps: [{"+c.keys+"}]", c.want) })
 	}
-	warns(t, "templates: {t: {step: {run: make | tee log}}}\nsteps: [{uses: t}, {uses: t}]", pipe)
+	warns(t, "templates: {t: {step: {shell: sh -e, run: make | tee log}}}\nsteps: [{uses: t}, {uses: t}]", pipe)
 }
 
 func TestWarningsOfCommandLists(t *testing.T) {
@@ -83,13 +80,12 @@ func TestWarningsOfCommandLists(t *testing.T) {
 func TestHiddenFailuresOfAServiceFile(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ keys, want string }{
-		"pipe":                     {`before: "migrate | tee log"`, "a pipe hides the failure of migrate (run it with bash -eo pipefail -c"},
-		"its remedy":               {`before: "bash -eo pipefail -c 'migrate | tee log'"`, ""},
-		"list of scripts":          {`before: [./migrate.sh, ./seed.sh]`, "join the commands with &&"},
-		"shell without -e":         {`command: [sh, -c, "migrate; serve"]`, "continues after migrate fails"},
-		"entrypoint":               {`command: [./entrypoint.sh, ./start.sh]`, ""},
-		"health check":             {`health: {command: "curl u | grep ok"}`, ""},
-		"health check that passes": {`health: {command: "curl u &>/dev/null"}`, "&> is Bash syntax"},
+		"pipe in a string": {`before: "migrate | tee log"`, ""},
+		"pipe":             {`before: [sh, -ec, "migrate | tee log"]`, "a pipe hides the failure of migrate (run it with bash -eo pipefail -c"},
+		"list of scripts":  {`before: [./migrate.sh, ./seed.sh]`, "join the commands with &&"},
+		"shell without -e": {`command: [sh, -c, "migrate; serve"]`, "continues after migrate fails"},
+		"entrypoint":       {`command: [./entrypoint.sh, ./start.sh]`, ""},
+		"health check":     {`health: {command: "curl u | grep ok"}`, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			src := fmt.Sprintf("service: a\ndeploy: {port: 80, %s}", c.keys)
@@ -120,6 +116,6 @@ func TestLongScriptsAreExamined(t *testing.T) {
 		"pipe":    strings.Repeat("a|", 9_990) + "a",
 		"nesting": strings.Repeat("( ", 4_990) + "a|b" + strings.Repeat(")|:", 4_990),
 	} {
-		t.Run(name, func(t *testing.T) { scriptWarns(t, "name: long", run, "a pipe hides") })
+		t.Run(name, func(t *testing.T) { scriptWarns(t, "shell: sh -e", run, "a pipe hides") })
 	}
 }

@@ -49,13 +49,29 @@ func TestFileProblems(t *testing.T) {
 		"inputs: [below]":      "is below step use",
 		"inputs: { a: build }": "must be a list of step ids",
 
-		"cache: { path: $GOPATH/pkg, key: k }":                   "is used literally",
-		"cache: { path: '**/node_modules', key: k }":             "is used literally",
-		"executor: process, cache: { path: $HOME/.npm, key: k }": "is used literally",
+		"cache: { path: $GOPATH/pkg, key: k }":                   "cannot have variables",
+		"cache: { path: '**/node_modules', key: k }":             "cannot have variables",
+		"executor: process, cache: { path: $HOME/.npm, key: k }": "cannot have variables",
 	} {
 		_, problems := Parse([]byte(providersFile+"  - { id: use, run: x, "+keys+" }\n  - { id: below, run: x, artifacts: [a] }"), Options{})
 		if !strings.Contains(fmt.Sprint(problems), want) {
 			t.Errorf("%s: got %v, want %q", keys, problems, want)
 		}
+	}
+}
+
+func TestCheckoutLFS(t *testing.T) {
+	t.Parallel()
+	w := parse(t, preamble+"checkout: { lfs: false }\nsteps: [{ run: x }, { run: x, checkout: { depth: 1 } }, { run: x, checkout: { lfs: true } }]")
+	for i, want := range []bool{true, true, false} {
+		got := w.Steps[i].Checkout
+		if got.NoLFS != want || got.LFS == want {
+			t.Errorf("step %d has %+v", i+1, got)
+		}
+	}
+	// Agents of 0.8.0 would need git-lfs for LFS, and its coordinators refuse NoLFS.
+	got := parse(t, oneStep("run: x")).Steps[0].Checkout
+	if got.LFS || got.NoLFS {
+		t.Errorf("the default is %+v", got)
 	}
 }

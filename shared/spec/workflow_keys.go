@@ -22,7 +22,7 @@ var (
 		what: "a workflow", extensions: true,
 		known: words(`version name description on concurrency params env timeout queue_timeout fail_fast checkout
 			defaults steps finally notify secrets id_tokens registry_auth priority
-			include templates environments services skip_if_passed tool_cache workspace`),
+			include templates environments services skip_if_passed tool_cache workspace incremental_paths`),
 	}
 	paramKeys = keySet{
 		what:  "a parameter",
@@ -35,7 +35,7 @@ var (
 			tests annotations checkout s3 network on_disconnect lost_after secrets id_tokens registry_auth
 			block trigger deploy build priority manual_retry
 			runs_in service sandbox before after user silence_timeout status
-			matrix shards uses with if_changed skip_with sources skip_if_passed tool_cache workspace`),
+			matrix shards uses with if_changed skip_with sources skip_if_passed tool_cache workspace incremental_paths`),
 		later: words(`environment concurrency notify affinity
 			exclusive`),
 	}
@@ -46,9 +46,10 @@ var (
 			before after cache if_changed user silence_timeout status`),
 		later: stepKeys.later,
 		hints: map[string]string{
-			"skip_if_passed": "write it at the top of the workflow, or in a step",
-			"tool_cache":     "write it at the top of the workflow, or in a step",
-			"workspace":      "write it at the top of the workflow, or in a step",
+			"skip_if_passed":    "write it at the top of the workflow, or in a step",
+			"tool_cache":        "write it at the top of the workflow, or in a step",
+			"workspace":         "write it at the top of the workflow, or in a step",
+			"incremental_paths": "write it at the top of the workflow, or in a step",
 		},
 	}
 	resourcesKeys = keySet{what: "resources", known: words(`cpu memory disk pids`)}

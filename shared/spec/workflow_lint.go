@@ -3,7 +3,6 @@ package spec
 import (
 	"cmp"
 	"maps"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -40,42 +39,12 @@ func (p *parser) lint() {
 	checkWorkspaceChains(p)
 	p.limitStatuses()
 	p.expressions()
-	p.timeouts()
 	p.undeclared()
-	p.cachedArtifacts()
-	p.omittedCaches()
-	p.literalCachePaths()
 	p.literalOwnVariables()
 	p.foreignSyntax()
 	p.unmatchedPaths()
-	p.separateCaches()
-	matrixCaches(p)
-	sharedByDefault(p)
-	mixedTrees(p)
-	systemCaches(p)
+	checkCaches(p)
 	p.scriptWarnings()
-	p.childrenOfOtherCommits()
-}
-
-// cachedArtifacts warns of artifacts and reports inside a cache.
-func (p *parser) cachedArtifacts() {
-	for i := range p.w.Steps {
-		s := &p.w.Steps[i]
-		for _, a := range s.Artifacts {
-			effect := "so it can include the files of earlier runs"
-			if a.Report() != "" {
-				effect = "from which no reports are collected"
-			}
-			for _, file := range a.Paths {
-				for _, c := range s.Caches {
-					if !path.IsAbs(c.Path) && strings.HasPrefix(path.Clean(file)+"/", path.Clean(c.Path)+"/") {
-						p.warnf(firstKey(p.steps[i].m, "artifacts", "tests", "annotations"), codeCached, "copy it out of the cache at the end of the step",
-							"the artifact %s of step %s is inside the cache %s, %s", file, s.ID, c.Path, effect)
-					}
-				}
-			}
-		}
-	}
 }
 
 // collisions refuses outputs that would share a variable.
@@ -90,19 +59,6 @@ func (p *parser) collisions() {
 				p.errorf(cmp.Or(p.steps[i].m.keys["outputs"], p.steps[i].node), codeCollision, "", "%s and %s would both be $%s", other, this, v)
 			}
 			owner[v] = this
-		}
-	}
-}
-
-func (p *parser) timeouts() {
-	if p.w.Timeout > 0 {
-		return
-	}
-	for i := range p.w.Steps {
-		if s := &p.w.Steps[i]; s.Timeout == 0 && s.SilenceTimeout == 0 && s.Skip == "" && s.OnAgent() {
-			p.warnf(p.steps[i].node, codeNoTimeout, "give the workflow, defaults or the step a timeout",
-				"nothing stops step %s if it hangs", s.ID)
-			return // one is enough: the cure is the same for all
 		}
 	}
 }

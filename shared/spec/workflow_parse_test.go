@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -65,6 +66,9 @@ func TestGolden(t *testing.T) {
 // vocabulary changes no golden file.
 func dump(t *testing.T, out *bytes.Buffer, w *ci.Workflow) {
 	t.Helper()
+	for i := range w.Steps {
+		w.Steps[i].Shell = scriptshell.Plain(w.Steps[i].Shell)
+	}
 	raw, err := json.Marshal(w)
 	if err != nil {
 		t.Fatal(err)
@@ -133,7 +137,7 @@ func TestProblemsErr(t *testing.T) {
 		t.Errorf("problems in the error: %v", back)
 	}
 	w, ps := Parse([]byte("steps: [{run: x, image: 'a'}]"), Options{File: ".slipway/nightly.yaml"})
-	if w == nil || ps.Err() != nil || len(ps.Warnings()) != 2 || w.Name != "nightly" {
+	if w == nil || ps.Err() != nil || len(ps.Warnings()) != 1 || w.Name != "nightly" {
 		t.Errorf("warnings: %v, %v", w, ps)
 	}
 }

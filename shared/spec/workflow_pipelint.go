@@ -9,6 +9,29 @@ import (
 
 func isPipe(cmd *syntax.BinaryCmd) bool { return cmd.Op == syntax.Pipe || cmd.Op == syntax.PipeAll }
 
+// hasPipe reports whether a script has a pipeline. In one that cannot be parsed, every single | counts.
+func hasPipe(script string) bool {
+	if !strings.Contains(strings.ReplaceAll(script, "||", ""), "|") {
+		return false
+	}
+	if len(script) > maxCheckedScript {
+		return true
+	}
+	file, err := syntax.NewParser().Parse(strings.NewReader(script), "")
+	if err != nil {
+		return true
+	}
+	found := false
+	syntax.Walk(file, func(n syntax.Node) bool {
+		cmd, ok := n.(*syntax.BinaryCmd)
+		if ok && isPipe(cmd) {
+			found = true
+		}
+		return !found
+	})
+	return found
+}
+
 // pipeMembers returns the commands of a pipeline in order.
 func pipeMembers(stmt *syntax.Stmt) []*syntax.Stmt {
 	cmd, ok := stmt.Cmd.(*syntax.BinaryCmd)
@@ -18,7 +41,7 @@ func pipeMembers(stmt *syntax.Stmt) []*syntax.Stmt {
 	return append(pipeMembers(cmd.X), pipeMembers(cmd.Y)...)
 }
 
-// pipeline warns of a pipe that hides a failure: without pipefail, its status is that of its last command.
+// pipeline warns of a pipe in a shell that the user has started without pipefail. Its status is then that of its last command.
 func (l *failureLint) pipeline(stmt *syntax.Stmt, use statusUse) {
 	members := pipeMembers(stmt)
 	last := members[len(members)-1]
@@ -62,8 +85,12 @@ func isQuietGrep(stmt *syntax.Stmt) bool {
 // pipeHint returns a remedy that the script's shell accepts. The dash of Debian 12 refuses pipefail.
 func (l *failureLint) pipeHint() string {
 	const orFile = ", or write the output to a file first"
-	if !l.mayBeDash() {
+	switch {
+	case l.shell != "sh" && l.shell != "dash":
 		return "start the script with set -o pipefail" + orFile
+	case l.file.list != nil:
+		return "remove -e from the shell, which then gets both -e and pipefail" + orFile
+	default:
+		return "run it with bash -eo pipefail -c" + orFile
 	}
-	return l.bashHint() + " if the image has Bash" + orFile
 }

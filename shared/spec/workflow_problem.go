@@ -42,7 +42,6 @@ const (
 	codeCycle      = "cycle"
 	codeCollision  = "collision"
 	codeLatest     = "latest_tag"
-	codeNoTimeout  = "no_timeout"
 	codeCached     = "cached_artifact"
 	codeConstantIf = "constant_if"
 	codeOutput     = "undeclared_output"

@@ -36,11 +36,11 @@ func (p *parser) reports(m *mapping, s *ci.Step, index int) {
 			wanted := slices.DeleteFunc(slices.Clone(keys.known), isOption)
 			p.errorf(n, codeMissing, "", "%s needs %s", keys.what, strings.Join(wanted, " or "))
 		}
-		if byFormat.has("missing") {
-			readMissingTests(p, m, byFormat, s)
-		}
 		for _, key := range named {
 			add(ci.ReportFormat(key), byFormat.at(key))
+		}
+		if byFormat.has("missing") {
+			readMissingTests(p, m, byFormat, s)
 		}
 	}
 	if v := m.at("tests"); v != nil && v.Kind == yaml.MappingNode {
@@ -61,6 +61,9 @@ func (p *parser) reports(m *mapping, s *ci.Step, index int) {
 func readMissingTests(p *parser, step, tests *mapping, s *ci.Step) {
 	action, _ := p.oneOf(tests.at("missing"), "tests.missing", "warn", "fail")
 	s.RequireResults = action == "fail"
+	for i := range s.Artifacts {
+		s.Artifacts[i].AllowsMissingTests = action == "warn" && s.Artifacts[i].Report() == ci.ReportJUnit
+	}
 	if !step.has("shards") {
 		p.errorf(tests.keys["missing"], codeValue, "set shards, and divide the tests with `slipway step split`",
 			"tests.missing compares the share of a shard with its reports, but step %s has no shards", s.ID)

@@ -9,6 +9,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
 
 const (
@@ -64,23 +65,22 @@ func (l *runList) endsItem(stmt *syntax.Stmt, next syntax.Pos) bool {
 // checkChains makes an item such as "cd web && make" or "! grep x" fail the step. The -e of a shell
 // ignores a negated command, and the failure of every command of such a chain but the last.
 func (p *parser) checkChains(run *yaml.Node, s *ci.Step) {
-	exits := slices.ContainsFunc(s.Shell, errexitFlag.MatchString) || setsErrexit.MatchString(s.Run)
 	ignorable := strings.Contains(s.Run, "&&") || strings.Contains(s.Run, "! ") || strings.Contains(s.Run, "!\t")
-	if !exits || posixShellIndex(s.Shell) < 0 || !ignorable {
+	if !isPOSIX(s.Shell) || !ignorable || expr.HasTemplate(s.Run) { // a template has its own error
 		return
 	}
 	l := &runList{script: s.Run}
 	if l.add(run); len(l.items) < 2 {
 		return
 	}
-	const unchecked, remedy = "a failure before && or after ! may not stop the step, because ", "move the script to a file, and append || exit to such commands"
+	const unchecked, remedy = "cannot make a failure before && or after ! stop the step, because ", "write one script instead of a list, and append || exit to such commands"
 	if len(s.Run) > maxCheckedScript {
-		p.warnf(run, codeUncheckedChain, remedy, unchecked+"the run list is longer than %d KiB", maxCheckedScript>>10)
+		p.errorf(run, codeLimit, remedy, unchecked+"the run list is longer than %d KiB", maxCheckedScript>>10)
 		return
 	}
 	file, err := syntax.NewParser().Parse(strings.NewReader(s.Run), "")
 	if err != nil {
-		p.warnf(run, codeUncheckedChain, remedy, unchecked+"the run list cannot be parsed as a shell script: %v", err)
+		p.errorf(run, codeSyntax, remedy, unchecked+"the run list cannot be parsed as a shell script: %v", err)
 		return
 	}
 	syntax.Walk(file, func(n syntax.Node) bool {
@@ -257,11 +257,26 @@ func mayBeTest(stmt *syntax.Stmt) bool {
 	return false
 }
 
+// branches reports whether a statement is there to change the flow of the script. In "a && { b || exit; }"
+// and "a && { b || true; }" it is there to run b, and the rest only handles a failure of b.
 func branches(stmt *syntax.Stmt) bool {
-	// In "a && { b || true; }", true only ignores the failure of b.
 	last, _ := lastCommand(stmt)
 	args := arguments(last)
-	return len(args) > 0 && slices.Contains(branchCommands, args[0]) && (last == stmt || args[0] != "true" && args[0] != ":")
+	if len(args) == 0 || !slices.Contains(branchCommands, args[0]) {
+		return false
+	}
+	doesNothing := args[0] == "true" || args[0] == ":"
+	return last == stmt || !doesNothing && !handlesFailure(stmt, last)
+}
+
+// handlesFailure reports whether last, the last command of stmt, runs only after a failure before ||.
+func handlesFailure(stmt, last *syntax.Stmt) (found bool) {
+	syntax.Walk(stmt, func(n syntax.Node) bool {
+		cmd, isBinary := n.(*syntax.BinaryCmd)
+		found = found || isBinary && cmd.Op == syntax.OrStmt && cmd.Y.End().After(last.Pos())
+		return !found
+	})
+	return found
 }
 
 func isAssignment(stmt *syntax.Stmt) bool {

@@ -94,14 +94,18 @@ func TestScriptsThatAreNotChecked(t *testing.T) {
 		`run: "a && b\nc"`:                 1,
 		`run: [a, b && c]`:                 0,
 		`shell: node -e, run: [a && b, c]`: 0,
-		`run: [a && b, "c )"]`:             1,
-		`run: [a && b, ` + strings.Repeat("c", maxCheckedScript) + `]`: 1,
 	} {
 		w, problems := Parse([]byte(oneStep(keys)), Options{})
 		if w == nil || len(problems) != warnings || strings.Contains(w.Steps[0].Run, statusCheck) {
 			t.Errorf("%.60s: %v", keys, problems)
 		}
 	}
+}
+
+func TestListsThatCannotBeCheckedAreRefused(t *testing.T) {
+	t.Parallel()
+	refused(t, oneStep(`run: [a && b, "c )"]`), Options{}, "cannot be parsed")
+	refused(t, oneStep(`run: [a && b, `+strings.Repeat("c", maxCheckedScript)+`]`), Options{}, "longer than 64 KiB")
 }
 
 func FuzzRunList(f *testing.F) {

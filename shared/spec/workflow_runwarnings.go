@@ -24,7 +24,7 @@ func (ps Problems) RunWarnings() (kept []ci.Warning) {
 	more := 0
 	for _, p := range ps {
 		switch {
-		case p.Code == codeLatest || p.Code == codeNoTimeout || p.Code == codeMore:
+		case p.Code == codeLatest || p.Code == codeMore:
 		case len(kept) == maxRunWarnings:
 			more++
 		default:

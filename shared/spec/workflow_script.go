@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v4"
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -93,8 +94,8 @@ func (p *parser) scriptWarnings() {
 		text := s.Commands()
 		changed := s.SkipIfPassed || len(s.Sources) > 0 || s.Checkout.Disabled || s.Checkout.Depth > 0
 		laterShard := s.Variant != nil && s.Variant.Shard > 0
-		// The image and the shell of a copy can differ, and decide what hides a failure.
-		repeated := current != nil && s.Image == p.w.Steps[i-1].Image && slices.Equal(s.Shell, p.w.Steps[i-1].Shell)
+		// The shell of a copy can differ, and decides what hides a failure.
+		repeated := current != nil && slices.Equal(s.Shell, p.w.Steps[i-1].Shell)
 		if text == "" || laterShard || (repeated && !changed) {
 			continue
 		}
@@ -105,7 +106,7 @@ func (p *parser) scriptWarnings() {
 			current = scriptOf(p.steps[i].m, s)
 			p.addAfter(current, p.steps[i].m, s)
 			p.lintSplits(current)
-			p.lintFailures(current, scriptRole{image: s.Image})
+			p.lintFailures(current, scriptRole{})
 			p.lintForeignCommands(current)
 		}
 		if !changed {
@@ -137,7 +138,7 @@ func scriptOf(m *mapping, s *ci.Step) *script {
 	switch {
 	case m.has("command"):
 		sc.addCall(s.Command, position{node: m.keys["command"], offset: -1}, 0)
-	case m.has("run") && posixShellIndex(s.Shell) >= 0:
+	case m.has("run") && isPOSIX(s.Shell):
 		var l runList
 		l.add(m.at("run"))
 		texts := make([]string, len(l.items))
@@ -149,7 +150,7 @@ func scriptOf(m *mapping, s *ci.Step) *script {
 			return position{node: l.items[i], offset: int(pos.Offset()) - l.starts[i]}
 		}
 		l.script = strings.Join(texts, "\n")
-		sc.addFile(l.script, s.Shell, at, 0)
+		sc.addFile(l.script, scriptshell.Plain(s.Shell), at, 0)
 		if len(sc.files) > 0 {
 			sc.files[0].list = &l
 		}
@@ -184,7 +185,7 @@ func (sc *script) addCall(args []string, at position, depth int) {
 	for i, arg := range c.args {
 		last := i+1 == len(c.args)
 		switch {
-		case !last && slices.Contains(posixShells, c.name) && hasShortFlag(arg, "c"):
+		case !last && isShellName(c.name) && hasShortFlag(arg, "c"):
 			sc.addFile(c.args[i+1], append([]string{c.name}, c.args[:i+1]...), same, depth+1)
 		case !last && splits && arg == "--list":
 			sc.addFile(c.args[i+1], nil, same, depth+1)

@@ -49,13 +49,13 @@ func TestWarningsOfSplits(t *testing.T) {
 		`share="$(slipway step split --list ls)"; pytest $share`:               "",
 		"echo 'find . | slipway step split' # find . | slipway step split now": "",
 	} {
-		scriptWarns(t, "shards: 2", run, want)
+		scriptWarns(t, "shards: 2, shell: bash -e", run, want)
 	}
-	scriptWarns(t, "shell: bash -eo pipefail", "find . | slipway step split", "")
+	scriptWarns(t, "shards: 2", "find . | slipway step split", "")
 	warns(t, `steps: [{ command: [sh, -c, "ls | slipway step split"] }]`, pipe)
 }
 
-func TestWarningsOfGit(t *testing.T) {
+func TestGitWithoutItsDirectoryIsRefused(t *testing.T) {
 	t.Parallel()
 	for run, want := range map[string]string{
 		`test -z "$(git status --porcelain)"`:          "runs git status, but skip_if_passed removes .git",
@@ -64,29 +64,39 @@ func TestWarningsOfGit(t *testing.T) {
 		"sh -c 'git grep TODO'":                        "runs git grep",
 		"slipway step split --list 'git ls-files'":     "runs git ls-files",
 		"git clone u /tmp/u; git status":               "runs git status",
-		"python -m pre-commit run --all-files":         "runs pre-commit",
-		"npx nx@20 affected -t test":                   "runs nx",
-		"golangci-lint run --new-from-rev=main":        "runs golangci-lint",
-		"golangci-lint run":                            "",
-		"gitleaks detect --no-git":                     "",
-		"apt-get install git; command -v git":          "",
-		"git --version; git config --global a b":       "",
-		"git diff --no-index a b; git ls-remote u":     "",
-		"git clone u; cd u; git log":                   "",
-		"git clone u; git -C u log":                    "",
-		"git init; git add .; git diff":                "",
-		"echo git status # git status":                 "",
+		"pre-commit run; cd web; git diff":             "runs git diff",
+	} {
+		refused(t, oneStep(fmt.Sprintf("skip_if_passed: true, run: %q", run)), Options{}, want)
+	}
+	refused(t, oneStep("sources: [a], run: git diff"), Options{}, "sources removes .git")
+	refused(t, preamble+"skip_if_passed: true\nsteps: [{ command: [git, diff], matrix: { a: [1, 2] } }]", Options{}, "the workflow's skip_if_passed removes .git")
+	line := strings.Count(preamble, "\n") + 5
+	refused(t, preamble+"steps:\n- sources: [a]\n  run:\n  - a && b\n  - x; git diff", Options{}, fmt.Sprintf(":%d:8: error", line))
+}
+
+func TestWarningsOfGit(t *testing.T) {
+	t.Parallel()
+	for run, want := range map[string]string{
+		"cd /opt/tool; git pull":                   "runs git pull",
+		"python -m pre-commit run --all-files":     "runs pre-commit",
+		"npx nx@20 affected -t test":               "runs nx",
+		"golangci-lint run --new-from-rev=main":    "runs golangci-lint",
+		"golangci-lint run":                        "",
+		"gitleaks detect --no-git":                 "",
+		"apt-get install git; command -v git":      "",
+		"git --version; git config --global a b":   "",
+		"git diff --no-index a b; git ls-remote u": "",
+		"git clone u; cd u; git log":               "",
+		"git clone u; git -C u log":                "",
+		"git init; git add .; git diff":            "",
+		"echo git status # git status":             "",
 	} {
 		scriptWarns(t, "skip_if_passed: true", run, want)
 	}
-	scriptWarns(t, "sources: [a]", "git diff", "sources removes .git")
 	scriptWarns(t, "checkout: false", "git diff", "checkout: false")
 	scriptWarns(t, "name: plain", "git describe", "")
 	scriptWarns(t, "skip_if_passed: true, shell: python3", "git = 1", "")
-	warns(t, "skip_if_passed: true\nsteps: [{ command: [git, diff], matrix: { a: [1, 2] } }]", "the workflow's skip_if_passed removes .git")
 	warns(t, "skip_if_passed: true\nsteps: [{ run: make }, { run: git diff, skip_if_passed: false }]", "")
-	line := strings.Count(preamble, "\n") + 5
-	warns(t, "steps:\n- sources: [a]\n  run:\n  - a && b\n  - x; git diff", fmt.Sprintf(":%d:8: warning", line))
 }
 
 func TestWarningsOfAShallowCheckout(t *testing.T) {
@@ -127,7 +137,7 @@ func TestWarningsOfReusedSteps(t *testing.T) {
 	scriptWarns(t, "sources: [a]", "npm publish", "")
 	warns(t, "skip_if_passed: true\nsteps: [{ run: npm audit }]", "misses new advisories")
 	const outputs = "skip_if_passed: true\nsteps: [{ id: a, run: x, outputs: [v] }, { run: echo $STEP_A_V, needs: [%s] }]"
-	warns(t, fmt.Sprintf(outputs, ""), "does not get $STEP_A_V")
+	refused(t, preamble+fmt.Sprintf(outputs, ""), Options{}, "does not get $STEP_A_V")
 	warns(t, fmt.Sprintf(outputs, "a"), "")
 }
 

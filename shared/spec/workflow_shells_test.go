@@ -13,7 +13,9 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 	"github.com/slipway-ci/slipway/shared/base/testkit"
+	"github.com/slipway-ci/slipway/shared/service"
 )
 
 // shellBed runs scripts with real shells, in a directory with the programs ./pass and ./fail.
@@ -44,10 +46,13 @@ func (b shellBed) fails(shell []string, script string) bool {
 	return exited
 }
 
-// step parses and runs a step with a run list.
+// step parses and runs a step with a run list. An empty shell is the default.
 func (b shellBed) step(shell string, items ...string) (failed bool, warnings Problems) {
 	list, _ := json.Marshal(items)
-	keys := fmt.Sprintf("image: '%s:1', shell: %s, run: %s", strings.Fields(shell)[0], shell, list)
+	keys := fmt.Sprintf("run: %s", list)
+	if shell != "" {
+		keys += ", shell: " + shell
+	}
 	w, problems := Parse([]byte(oneStep(keys)), Options{})
 	if w == nil {
 		b.Fatalf("%s: %v", keys, problems)
@@ -55,7 +60,7 @@ func (b shellBed) step(shell string, items ...string) (failed bool, warnings Pro
 	return b.fails(w.Steps[0].Shell, w.Steps[0].Run), problems
 }
 
-var realShells = []string{"dash -e", "busybox sh -e", "bash -e"}
+var realShells = []string{"", "bash", "bash -e"}
 
 // randomItem returns a command in up to two constructs. It must not decide by a test whether to do its work.
 func randomItem(r *rand.Rand) string {
@@ -96,6 +101,19 @@ func TestScriptThatFailsElsewhereFailsOrWarns(t *testing.T) {
 	}
 }
 
+func TestChainBeforeAHandledFailureStopsTheStep(t *testing.T) {
+	t.Parallel()
+	b := newShellBed(t)
+	for _, group := range []string{"{ ./pass || exit 1; }", "( ./pass | cat || { echo no; exit 1; } )"} {
+		for _, item := range []string{"./fail && " + group, "if true; then ./fail && " + group + "; fi"} {
+			failed, warnings := b.step("", item, "echo end")
+			if !failed && len(warnings) == 0 {
+				t.Errorf("%s: the step passes without a warning", item)
+			}
+		}
+	}
+}
+
 func TestRemediesOfHiddenFailuresWork(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ shell, hidden, fixed string }{
@@ -110,7 +128,7 @@ func TestRemediesOfHiddenFailuresWork(t *testing.T) {
 		"background job":        {"dash -e", "./fail & wait", `./fail & pid=$!; wait "$pid"`},
 		"group in a condition":  {"dash -e", "(./fail; ./pass) || exit", "(./fail && ./pass) || exit"},
 		"nested shell":          {"dash -e", "sh -c './fail; ./pass'", "sh -c 'set -e; ./fail; ./pass'"},
-		"redirection":           {"dash -e", "./fail &>/dev/null", "./fail >/dev/null 2>&1"},
+		"substitution":          {"bash", "A=$(./fail; ./pass)", "A=$(./fail && ./pass)"},
 		"exec":                  {"dash -e", "exec ./pass; ./fail", "(exec ./pass); ./fail"},
 		"trap":                  {"dash -e", "trap './pass; exit 0' EXIT; ./fail", "trap ./pass EXIT; ./fail"},
 	} {
@@ -125,5 +143,68 @@ func TestRemediesOfHiddenFailuresWork(t *testing.T) {
 				t.Errorf("after the remedy, failed is %t, with the warnings %v", failed, warnings)
 			}
 		})
+	}
+}
+
+func TestEveryScriptGetsTheDefaultShell(t *testing.T) {
+	t.Parallel()
+	const passes, fails = "[[ $(echo {a,b}) = 'a b' ]] && ./pass | cat", "./fail | cat"
+	ofStep := func(keys string) func(*testing.T, string) []string {
+		return func(t *testing.T, script string) []string {
+			s := parse(t, oneStep(fmt.Sprintf(keys, script))).Steps[0]
+			if s.After != nil {
+				return slices.Concat(s.After.Shell, []string{"-c", s.After.Run})
+			}
+			return slices.Concat(s.Shell, []string{"-c", s.Run})
+		}
+	}
+	ofService := func(keys string, pick func(service.Config) []string) func(*testing.T, string) []string {
+		return func(t *testing.T, script string) []string {
+			return pick(mustParseService(t, "service: a\n"+fmt.Sprintf(keys, script)).Default.Config)
+		}
+	}
+	for name, command := range map[string]func(*testing.T, string) []string{
+		"run":                 ofStep("run: %q"),
+		"a list":              ofStep("run: [./pass, %q]"),
+		"before":              ofStep("before: %q, run: ./pass"),
+		"after":               ofStep("run: ./pass, after: %q"),
+		"after a command":     ofStep("command: [a], after: %q"),
+		"after Python":        ofStep("shell: python3, run: a, after: %q"),
+		"after the #! of sh":  ofStep(`run: "#!/bin/sh\na", after: %q`),
+		"a service's command": ofService("deploy: { command: %q }", func(c service.Config) []string { return c.Command }),
+		"a service's before":  ofService("deploy: { before: %q }", func(c service.Config) []string { return c.Before }),
+		"a service's process": ofService("deploy: {}\nprocesses: { a: { command: %q } }", func(c service.Config) []string { return c.Processes[0].Command }),
+		"a service's job":     ofService("deploy: {}\njobs: { a: { command: %q } }", func(c service.Config) []string { return c.Jobs[0].Command }),
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newShellBed(t)
+			for script, want := range map[string]bool{passes: false, fails: true} {
+				line := command(t, script)
+				got := b.fails(line[:len(line)-2], line[len(line)-1])
+				if got != want {
+					t.Errorf("%s: failed is %t", script, got)
+				}
+			}
+		})
+	}
+}
+
+// The tests of scriptshell show that a shell without pipefail refuses such a script.
+func TestShellIsToldOfAPipe(t *testing.T) {
+	t.Parallel()
+	for script, want := range map[string]bool{
+		"a | cat":                  true,
+		"x=$(a | cat)":             true,
+		"f() { a | cat; }":         true,
+		"a | cat; not ( parsable":  true,
+		"a || b":                   false,
+		"a 'b|c' # | cat":          false,
+		"case a in a | b) ;; esac": false,
+	} {
+		s := parse(t, oneStep(fmt.Sprintf("before: %[1]q, run: a, after: %[1]q", script))).Steps[0]
+		shell := scriptshell.Command(nil, want)
+		if !slices.Equal(s.Shell, shell) || !slices.Equal(s.After.Shell, shell) {
+			t.Errorf("%s: want the shell %q, got %q and %q", script, shell, s.Shell, s.After.Shell)
+		}
 	}
 }

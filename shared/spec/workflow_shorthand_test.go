@@ -88,25 +88,3 @@ func TestExtensionKeysHoldAnchors(t *testing.T) {
 		t.Errorf("caches %v", s.Caches)
 	}
 }
-
-func TestShellWithoutErrexit(t *testing.T) {
-	t.Parallel()
-	for src, want := range map[string]int{
-		oneStep(`shell: sh, run: [a, b]`):                                                     1,
-		oneStep(`shell: /usr/bin/env bash -x, run: "a; b"`):                                   1,
-		oneStep(`shell: bash --noprofile, run: [set -x, a]`):                                  1,
-		oneStep(`shell: sh, run: "a && b\n"`):                                                 0,
-		oneStep(`shell: bash -xeo pipefail, run: [a, b]`):                                     0,
-		oneStep(`shell: bash -o errexit, run: [a, b]`):                                        0,
-		oneStep(`shell: sh, run: [set -euo pipefail, a]`):                                     0,
-		oneStep(`shell: sh, run: [set +e, a]`):                                                0,
-		oneStep(`shell: python3, run: [a, b]`):                                                0,
-		oneStep(`run: [a, b]`):                                                                0,
-		"timeout: 1h\ndefaults: {image: 'a:1', shell: sh}\nsteps: [run: [a, b], run: [c, d]]": 1,
-	} {
-		w, problems := Parse([]byte(src), Options{})
-		if w == nil || len(problems) != want || want == 1 && problems[0].Code != codeErrexit {
-			t.Errorf("%s\nwant %d warnings, got %v", src, want, problems)
-		}
-	}
-}

@@ -19,7 +19,7 @@ steps:<steps>
   image: b:latest
   run: make
 `
-	const comment = " # slipway-ignore: no_timeout, latest_tag because of a test"
+	const comment = " # slipway-ignore: tiny_limit, latest_tag because of a test"
 	for name, c := range map[string]struct {
 		place, comment string
 		lines          []int

@@ -19,6 +19,7 @@ const (
 
 // skipWith reads the skip_with of all steps, once their ids are known. It adds the named steps to
 // needs and their states to the condition, so that a run needs nothing new to honor the key.
+// Skipped blocks and inputs skip a step without the key, and an empty list waives the blocks.
 func (p *parser) skipWith(index map[string]int) {
 	for i := range p.w.Steps {
 		s, sn := &p.w.Steps[i], p.steps[i]
@@ -26,6 +27,7 @@ func (p *parser) skipWith(index map[string]int) {
 		if list == nil {
 			continue
 		}
+		s.PassesSkippedBlocks = list.Kind == yaml.SequenceNode && len(list.Content) == 0
 		var terms []string
 		count := 0
 		for _, item := range oneOrMore(list) {
@@ -103,7 +105,7 @@ var (
 )
 
 // skippedGates warns of a deployment that relies on the condition of an earlier step, as it could in
-// GitHub Actions or CircleCI. Here the dependents of a skipped step run.
+// GitHub Actions or CircleCI. Here the dependents of a skipped step run, unless it is a block or their input.
 func (p *parser) skippedGates(index map[string]int) {
 	if p.errors > 0 {
 		return // the needs may have a cycle
@@ -120,7 +122,7 @@ func (p *parser) skippedGates(index map[string]int) {
 			if group := p.w.Steps[g].Group(); group != "" {
 				id = group
 			}
-			p.warnf(firstKey(m, "needs", "id", "name"), codeGate, "add skip_with: ["+id+"], or skip_with: [] if that is intended",
+			p.warnf(firstKey(m, "needs", "id", "name"), codeGate, "add skip_with: ["+id+"], or a condition of its own on ref or run.event",
 				"step %s also runs when the condition of step %s skips that step", s.ID, id)
 		}
 	}
@@ -136,9 +138,10 @@ func (p *parser) gateBefore(i int, index map[string]int, known map[int]int) int 
 		j := index[id]
 		need, condition := &p.w.Steps[j], p.steps[j].m.at("if")
 		// Steps in series follow each other without depending on each other.
-		chosen := p.steps[i].has || need.Block != nil
+		chosen := p.steps[i].has
+		skipsWithIt := need.Block != nil || slices.Contains(p.w.Steps[i].Inputs, ci.Input{Step: id})
 		switch {
-		case condition != nil && (gateID.MatchString(id) || chosen && namesSource.MatchString(condition.Value)):
+		case condition != nil && !skipsWithIt && (gateID.MatchString(id) || chosen && namesSource.MatchString(condition.Value)):
 			known[i] = j
 		case p.steps[i].has:
 			known[i] = p.gateBefore(j, index, known)

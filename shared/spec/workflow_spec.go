@@ -97,19 +97,18 @@ type parser struct {
 	fencing  ci.Fencing
 	idPrefix string // of generated step ids, in place of "step"
 
-	defaultKeys   *mapping   // defaults as written, or nil
-	defaultShell  *yaml.Node // of defaults, if it has one
-	errors        int        // how many were reported, repetitions included
+	defaultKeys   *mapping // defaults as written, or nil
+	errors        int      // how many were reported, repetitions included
 	warned        map[warning]bool
 	skipped       []*yaml.Node // the step ids in environments
 	onEnvironment string       // the environment directly under on
 	extended      *ci.Workflow // that uploaded steps are added to
 	serviceIfs    serviceIfs
-	defaultModes  map[stepCache]bool // the caches that set no mode
-	skipIfPassed  bool               // of the workflow
-	toolCache     []string           // of the workflow
-	allowsFailure bool               // some step has a need with allow_failure
-	readsHost     bool               // some cache key has host.platform
+
+	skipIfPassed  bool     // of the workflow
+	toolCache     []string // of the workflow
+	allowsFailure bool     // some step has a need with allow_failure
+	readsHost     bool     // some cache key has host.platform
 	expansion
 	inclusion
 	advice

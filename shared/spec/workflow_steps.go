@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
@@ -52,8 +53,8 @@ func (p *parser) step(m *mapping, number int, finally bool) {
 		return
 	}
 	p.common(m, &s, index)
+	p.afterScript(m, &s) // it needs the shell as written
 	p.payload(m, &s)
-	p.afterScript(m, &s)
 	s.Annotates = strings.Contains(s.Commands(), "slipway step annotate")
 	if v := m.at("env"); v != nil {
 		s.Env = p.env(v, use{step: index})
@@ -82,6 +83,7 @@ func (p *parser) step(m *mapping, number int, finally bool) {
 	p.runsIn(m, &s, index)
 	readSources(p, m, &s)
 	checkWorkspace(p, m, &s)
+	settleIncrementalPaths(p, m, &s)
 	readSkipIfPassed(p, m, &s)
 	s.ToolCache = readToolCache(p, m, p.toolCache)
 	p.w.Steps = append(p.w.Steps, s)
@@ -189,12 +191,13 @@ func (p *parser) payload(m *mapping, s *ci.Step) {
 	if run != nil && command != nil {
 		p.errorf(m.keys["command"], codeValue, "keep one of them", "a step has run or command, not both")
 	}
-	before := p.beforeScript(m, s)
 	if run != nil {
 		s.Run = p.scriptText(run, "run")
-		p.errexit(cmp.Or(m.at("shell"), p.defaultShell), s)
-		p.lintShell(cmp.Or(m.at("shell"), p.defaultShell), run, s)
-		s.Run = before + s.Run
+		s.Shell = scriptshell.Interpreter(s.Shell, s.Run)
+	}
+	p.beforeScript(m, s)
+	if run != nil {
+		s.Shell = scriptshell.Command(s.Shell, hasPipe(s.Run))
 		p.checkChains(m.at("run"), s)
 	}
 	if command == nil {
@@ -263,7 +266,7 @@ func (p *parser) settle(m *mapping, s *ci.Step) {
 		}
 	}
 	if s.Run == "" {
-		runsAfter := s.After != nil && readsScript(s.Shell)
+		runsAfter := s.After != nil && isPOSIX(s.Shell)
 		s.Shell = nil
 		if m.has("shell") && !runsAfter {
 			p.errorf(m.keys["shell"], codeValue, "", "shell has no effect without run")

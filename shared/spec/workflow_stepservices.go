@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/slipway-ci/slipway/shared/base/lazyregexp"
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/workflow/expr"
 )
@@ -194,7 +195,7 @@ func (p *parser) readiness(n *yaml.Node, r *ci.Readiness) {
 		if expr.HasTemplate(script) {
 			p.errorf(v, codeTemplate, "set a variable in the service's env and use that", "cmd can use only matrix and with values")
 		}
-		r.Command = []string{"/bin/sh", "-c", script}
+		r.Command = scriptshell.ForProbe(script)
 	}
 	if v := m.at("cmd"); v != nil {
 		p.lintCommand(v, "cmd", r.Command, scriptRole{probe: true})

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -56,7 +57,7 @@ steps:
 	want := []ci.StepService{{
 		ID: "db", Image: "postgres:17", Pull: ci.PullNever, Entrypoint: []string{"start"}, Command: []string{"postgres", "-c", "fsync=off"},
 		Env: map[string]string{"A": "1"}, Secrets: []ci.SecretRef{{Name: "db", Env: "PASSWORD"}}, Resources: ci.Resources{MilliCPU: 500, Memory: 1 << 30},
-		Ready: ci.Readiness{Command: []string{"/bin/sh", "-c", "pg_isready -q"}, Timeout: 2 * time.Minute},
+		Ready: ci.Readiness{Command: scriptshell.ForProbe("pg_isready -q"), Timeout: 2 * time.Minute},
 	}}
 	if got := w.Steps[0].Services; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v\nwant %+v", got, want)

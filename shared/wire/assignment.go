@@ -78,6 +78,10 @@ type Assignment struct {
 	UnsavedCaches  []string `json:",omitempty"`
 	// Inheritance is set for a step with caches, or one that may use images of its run. An agent keeps the first that it receives.
 	Inheritance *ci.Inheritance `json:",omitempty"`
+	// Try is set for a step of `slipway try`, which must not harm the other users of the host's Docker engine.
+	Try bool `json:",omitempty"`
+	// ProvidesInputs says that another step of the run has this step's artifacts as inputs.
+	ProvidesInputs bool `json:",omitempty"`
 }
 
 // strictCBOR refuses unknown fields: an agent that dropped one would run a
@@ -113,7 +117,7 @@ func AssignmentMessage(a *Assignment) (*pb.Assignment, error) {
 		Trust: string(a.Trust), Restricted: a.Restricted, Credentials: a.Credentials, Requires: CapabilityNames(a.Requires),
 		NoCache: a.NoCache, WorkflowKey: a.WorkflowKey, Partition: a.Partition, Platform: a.Platform,
 		ToolCaches: toolGrantMessages(a.ToolCaches), ToolContext: a.ToolContext,
-		Inheritance: optionalJSON(a.Inheritance),
+		Inheritance: optionalJSON(a.Inheritance), IsTry: a.Try, ProvidesInputs: a.ProvidesInputs,
 	}
 	for _, r := range a.CacheRemovals {
 		m.CacheRemovals = append(m.CacheRemovals, &pb.WireCacheRemoval{Key: r.Key, Prefix: r.Prefix, Trust: r.Trust, Generation: r.Generation, RepoIds: r.RepoIDs})
@@ -136,9 +140,9 @@ func AssignmentFrom(m *pb.Assignment) (*Assignment, error) {
 		LogPath: m.GetLogPath(), CacheSeed: m.GetCacheSeed(), Fork: m.GetFork(),
 		WantReason: ci.Reason(m.GetWantReason()),
 		Trust:      ci.Trust(m.GetTrust()), Restricted: m.GetRestricted(), Credentials: m.GetCredentials(),
-		Requires: CapabilitiesFrom(m.GetRequires()), NoCache: m.GetNoCache(),
+		Requires: CapabilitiesFrom(m.GetRequires()), NoCache: m.GetNoCache(), ProvidesInputs: m.GetProvidesInputs(),
 		WorkflowKey: m.GetWorkflowKey(), Partition: m.GetPartition(), Platform: m.GetPlatform(),
-		ToolCaches: toolGrantsFrom(m.GetToolCaches()), ToolContext: m.GetToolContext(),
+		ToolCaches: toolGrantsFrom(m.GetToolCaches()), ToolContext: m.GetToolContext(), Try: m.GetIsTry(),
 	}
 	for _, r := range m.GetCacheRemovals() {
 		a.CacheRemovals = append(a.CacheRemovals, ci.CacheRemoval{

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 
@@ -42,11 +43,17 @@ func attemptCaches(def *ci.Step, a *ci.Attempt) (all []*pb.AttemptCache) {
 	return all
 }
 
-func attemptWorkspace(def *ci.Step, a *ci.Attempt) *pb.AttemptWorkspace {
+func attemptWorkspace(r *ci.Run, def *ci.Step, a *ci.Attempt) *pb.AttemptWorkspace {
 	for _, c := range a.Caches {
-		if def != nil && c.Path == ci.WorkspaceCachePath && c.Origin != "" {
-			return &pb.AttemptWorkspace{Mode: def.Workspace, Origin: c.Origin, Warning: c.Warning}
+		if def == nil || c.Path != ci.WorkspaceCachePath || c.Origin == "" {
+			continue
 		}
+		m := &pb.AttemptWorkspace{Mode: def.Workspace, Origin: c.Origin, Warning: c.Warning}
+		// Only the agent knows whether the earlier run's files were usable, and it reports that as text.
+		if strings.Contains(c.Origin, "incremental from run ") {
+			m.EarlierRun = string(r.EarlierRun)
+		}
+		return m
 	}
 	return nil
 }

@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"strings"
+
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -40,6 +42,11 @@ func RunRow(r *ci.Run) *pb.Run {
 	if d := r.Debug; d != nil {
 		m.Debug = &pb.DebugRun{Run: string(d.Run), RunName: d.RunName, Lacks: d.Lacks}
 	}
+	duration, workingSince := r.Duration()
+	m.DurationSeconds = new(duration.Seconds())
+	m.WorkingSince = stamp(workingSince)
+	m.WorkflowKey = string(r.WorkflowKey())
+	m.WorkflowFile = strings.ToValidUTF8(r.WorkflowFile(), "?")
 	m.Directory = r.Directory()
 	m.Failure = runFailure(r)
 	m.SavedSeconds = r.TimeSaved().Seconds()
@@ -172,7 +179,7 @@ func attempt(r *ci.Run, step string, def *ci.Step, a *ci.Attempt, c RunContext) 
 	m.ToolCaches = toolCaches(a.ToolCaches)
 	m.Preparation = preparation(a.Preparation)
 	m.Caches = attemptCaches(def, a)
-	m.Workspace = attemptWorkspace(def, a)
+	m.Workspace = attemptWorkspace(r, def, a)
 	for _, image := range a.Images {
 		if def != nil && def.Build != nil { // only its dependents pull it
 			image.Pulled = ""

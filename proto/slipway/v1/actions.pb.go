@@ -398,7 +398,8 @@ type SetActionsSettingsRequest struct {
 	Allow    *ActionPatterns `protobuf:"bytes,6,opt,name=allow,proto3" json:"allow,omitempty"`
 	Runners  *ActionsRunners `protobuf:"bytes,7,opt,name=runners,proto3" json:"runners,omitempty"`
 	// Sent for the repositories that are neither shared nor linked. Every tenant can read what it can. Empty removes it.
-	PublicToken   *string `protobuf:"bytes,8,opt,name=public_token,json=publicToken,proto3,oneof" json:"public_token,omitempty"`
+	PublicToken   *string          `protobuf:"bytes,8,opt,name=public_token,json=publicToken,proto3,oneof" json:"public_token,omitempty"`
+	Base          *ActionsSettings `protobuf:"bytes,191,opt,name=base,proto3" json:"base,omitempty"` // the settings as the caller has read them: only what differs from them changes, and a concurrent change of that is refused
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -489,6 +490,13 @@ func (x *SetActionsSettingsRequest) GetPublicToken() string {
 	return ""
 }
 
+func (x *SetActionsSettingsRequest) GetBase() *ActionsSettings {
+	if x != nil {
+		return x.Base
+	}
+	return nil
+}
+
 type SetActionsSettingsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Settings      *ActionsSettings       `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
@@ -573,7 +581,7 @@ const file_slipway_v1_actions_proto_rawDesc = "" +
 	"\arunners\x18\x01 \x03(\v2\x19.slipway.v1.ActionsRunnerR\arunners\"\x1b\n" +
 	"\x19GetActionsSettingsRequest\"U\n" +
 	"\x1aGetActionsSettingsResponse\x127\n" +
-	"\bsettings\x18\x01 \x01(\v2\x1b.slipway.v1.ActionsSettingsR\bsettings\"\x8c\x03\n" +
+	"\bsettings\x18\x01 \x01(\v2\x1b.slipway.v1.ActionsSettingsR\bsettings\"\xbe\x03\n" +
 	"\x19SetActionsSettingsRequest\x12\x17\n" +
 	"\x04host\x18\x01 \x01(\tH\x00R\x04host\x88\x01\x01\x12\x1a\n" +
 	"\x06ca_pem\x18\x02 \x01(\tH\x01R\x05caPem\x88\x01\x01\x12\x1f\n" +
@@ -582,7 +590,8 @@ const file_slipway_v1_actions_proto_rawDesc = "" +
 	"\x06shared\x18\x05 \x01(\v2\x1a.slipway.v1.ActionPatternsR\x06shared\x120\n" +
 	"\x05allow\x18\x06 \x01(\v2\x1a.slipway.v1.ActionPatternsR\x05allow\x124\n" +
 	"\arunners\x18\a \x01(\v2\x1a.slipway.v1.ActionsRunnersR\arunners\x12&\n" +
-	"\fpublic_token\x18\b \x01(\tH\x04R\vpublicToken\x88\x01\x01B\a\n" +
+	"\fpublic_token\x18\b \x01(\tH\x04R\vpublicToken\x88\x01\x01\x120\n" +
+	"\x04base\x18\xbf\x01 \x01(\v2\x1b.slipway.v1.ActionsSettingsR\x04baseB\a\n" +
 	"\x05_hostB\t\n" +
 	"\a_ca_pemB\v\n" +
 	"\t_usernameB\b\n" +
@@ -634,16 +643,17 @@ var file_slipway_v1_actions_proto_depIdxs = []int32{
 	2,  // 5: slipway.v1.SetActionsSettingsRequest.shared:type_name -> slipway.v1.ActionPatterns
 	2,  // 6: slipway.v1.SetActionsSettingsRequest.allow:type_name -> slipway.v1.ActionPatterns
 	3,  // 7: slipway.v1.SetActionsSettingsRequest.runners:type_name -> slipway.v1.ActionsRunners
-	0,  // 8: slipway.v1.SetActionsSettingsResponse.settings:type_name -> slipway.v1.ActionsSettings
-	4,  // 9: slipway.v1.ActionsService.GetActionsSettings:input_type -> slipway.v1.GetActionsSettingsRequest
-	6,  // 10: slipway.v1.ActionsService.SetActionsSettings:input_type -> slipway.v1.SetActionsSettingsRequest
-	5,  // 11: slipway.v1.ActionsService.GetActionsSettings:output_type -> slipway.v1.GetActionsSettingsResponse
-	7,  // 12: slipway.v1.ActionsService.SetActionsSettings:output_type -> slipway.v1.SetActionsSettingsResponse
-	11, // [11:13] is the sub-list for method output_type
-	9,  // [9:11] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	0,  // 8: slipway.v1.SetActionsSettingsRequest.base:type_name -> slipway.v1.ActionsSettings
+	0,  // 9: slipway.v1.SetActionsSettingsResponse.settings:type_name -> slipway.v1.ActionsSettings
+	4,  // 10: slipway.v1.ActionsService.GetActionsSettings:input_type -> slipway.v1.GetActionsSettingsRequest
+	6,  // 11: slipway.v1.ActionsService.SetActionsSettings:input_type -> slipway.v1.SetActionsSettingsRequest
+	5,  // 12: slipway.v1.ActionsService.GetActionsSettings:output_type -> slipway.v1.GetActionsSettingsResponse
+	7,  // 13: slipway.v1.ActionsService.SetActionsSettings:output_type -> slipway.v1.SetActionsSettingsResponse
+	12, // [12:14] is the sub-list for method output_type
+	10, // [10:12] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_actions_proto_init() }

@@ -952,11 +952,13 @@ type Assignment struct {
 	Partition      string                 `protobuf:"bytes,27,opt,name=partition,proto3" json:"partition,omitempty"`                              // separates the engines and build caches of one trust level
 	CacheRemovals  []*WireCacheRemoval    `protobuf:"bytes,40,rep,name=cache_removals,json=cacheRemovals,proto3" json:"cache_removals,omitempty"` // of the tenant, for a step with caches
 	ToolCaches     []*WireToolCacheGrant  `protobuf:"bytes,59,rep,name=tool_caches,json=toolCaches,proto3" json:"tool_caches,omitempty"`
-	ToolContext    []byte                 `protobuf:"bytes,60,opt,name=tool_context,json=toolContext,proto3" json:"tool_context,omitempty"`          // JSON: the conditions under which the tool caches share results
-	CacheAncestors []string               `protobuf:"bytes,61,rep,name=cache_ancestors,json=cacheAncestors,proto3" json:"cache_ancestors,omitempty"` // the steps with remote caches that this step follows, if it has one too
-	UnsavedCaches  []string               `protobuf:"bytes,62,rep,name=unsaved_caches,json=unsavedCaches,proto3" json:"unsaved_caches,omitempty"`    // from the reports of those steps
-	Inheritance    []byte                 `protobuf:"bytes,63,opt,name=inheritance,proto3" json:"inheritance,omitempty"`                             // JSON: the ci.Inheritance of a step with caches or images
-	Platform       string                 `protobuf:"bytes,64,opt,name=platform,proto3" json:"platform,omitempty"`                                   // of the agent's host, by its tags; empty for linux/amd64
+	ToolContext    []byte                 `protobuf:"bytes,60,opt,name=tool_context,json=toolContext,proto3" json:"tool_context,omitempty"`           // JSON: the conditions under which the tool caches share results
+	CacheAncestors []string               `protobuf:"bytes,61,rep,name=cache_ancestors,json=cacheAncestors,proto3" json:"cache_ancestors,omitempty"`  // the steps with remote caches that this step follows, if it has one too
+	UnsavedCaches  []string               `protobuf:"bytes,62,rep,name=unsaved_caches,json=unsavedCaches,proto3" json:"unsaved_caches,omitempty"`     // from the reports of those steps
+	Inheritance    []byte                 `protobuf:"bytes,63,opt,name=inheritance,proto3" json:"inheritance,omitempty"`                              // JSON: the ci.Inheritance of a step with caches or images
+	Platform       string                 `protobuf:"bytes,64,opt,name=platform,proto3" json:"platform,omitempty"`                                    // of the agent's host, by its tags; empty for linux/amd64
+	IsTry          bool                   `protobuf:"varint,65,opt,name=is_try,json=isTry,proto3" json:"is_try,omitempty"`                            // a step of `slipway try`
+	ProvidesInputs bool                   `protobuf:"varint,66,opt,name=provides_inputs,json=providesInputs,proto3" json:"provides_inputs,omitempty"` // another step of the run has its artifacts as inputs
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1227,6 +1229,20 @@ func (x *Assignment) GetPlatform() string {
 		return x.Platform
 	}
 	return ""
+}
+
+func (x *Assignment) GetIsTry() bool {
+	if x != nil {
+		return x.IsTry
+	}
+	return false
+}
+
+func (x *Assignment) GetProvidesInputs() bool {
+	if x != nil {
+		return x.ProvidesInputs
+	}
+	return false
 }
 
 // WireCacheRemoval is a ci.CacheRemoval.
@@ -2719,7 +2735,8 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\tR\aattempt\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x03R\x04from\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x05R\x05limit\x12!\n" +
-	"\fwait_seconds\x18\x05 \x01(\x01R\vwaitSeconds\"\xda\t\n" +
+	"\fwait_seconds\x18\x05 \x01(\x01R\vwaitSeconds\"\x9a\n" +
+	"\n" +
 	"\n" +
 	"Assignment\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x14\n" +
@@ -2765,7 +2782,9 @@ const file_slipway_v1_agent_proto_rawDesc = "" +
 	"\x0fcache_ancestors\x18= \x03(\tR\x0ecacheAncestors\x12%\n" +
 	"\x0eunsaved_caches\x18> \x03(\tR\runsavedCaches\x12 \n" +
 	"\vinheritance\x18? \x01(\fR\vinheritance\x12\x1a\n" +
-	"\bplatform\x18@ \x01(\tR\bplatform\x1a9\n" +
+	"\bplatform\x18@ \x01(\tR\bplatform\x12\x15\n" +
+	"\x06is_try\x18A \x01(\bR\x05isTry\x12'\n" +
+	"\x0fprovides_inputs\x18B \x01(\bR\x0eprovidesInputs\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +

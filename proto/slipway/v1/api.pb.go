@@ -60,6 +60,8 @@ type SubmitRunRequest struct {
 	ParentSha string `protobuf:"bytes,160,opt,name=parent_sha,json=parentSha,proto3" json:"parent_sha,omitempty"`
 	// Refuse the run if the workflow has triggers for branches or tags, and none of them is for this ref.
 	CheckTriggers bool `protobuf:"varint,161,opt,name=check_triggers,json=checkTriggers,proto3" json:"check_triggers,omitempty"`
+	// With archive: the commits of parent_sha that the default branch lacks. The run is untrusted if any is a fork's or Dependabot's.
+	BranchCommits []*BranchCommit `protobuf:"bytes,162,rep,name=branch_commits,json=branchCommits,proto3" json:"branch_commits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -269,6 +271,66 @@ func (x *SubmitRunRequest) GetCheckTriggers() bool {
 	return false
 }
 
+func (x *SubmitRunRequest) GetBranchCommits() []*BranchCommit {
+	if x != nil {
+		return x.BranchCommits
+	}
+	return nil
+}
+
+// BranchCommit is a commit of a local branch. A list has at most 500, and a commit comes before its parents.
+type BranchCommit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sha           string                 `protobuf:"bytes,1,opt,name=sha,proto3" json:"sha,omitempty"`
+	Parents       []string               `protobuf:"bytes,2,rep,name=parents,proto3" json:"parents,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BranchCommit) Reset() {
+	*x = BranchCommit{}
+	mi := &file_slipway_v1_api_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BranchCommit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BranchCommit) ProtoMessage() {}
+
+func (x *BranchCommit) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_api_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BranchCommit.ProtoReflect.Descriptor instead.
+func (*BranchCommit) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *BranchCommit) GetSha() string {
+	if x != nil {
+		return x.Sha
+	}
+	return ""
+}
+
+func (x *BranchCommit) GetParents() []string {
+	if x != nil {
+		return x.Parents
+	}
+	return nil
+}
+
 // ChangedFiles lists every file that a commit changes, from the root of the repository.
 type ChangedFiles struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -279,7 +341,7 @@ type ChangedFiles struct {
 
 func (x *ChangedFiles) Reset() {
 	*x = ChangedFiles{}
-	mi := &file_slipway_v1_api_proto_msgTypes[1]
+	mi := &file_slipway_v1_api_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -291,7 +353,7 @@ func (x *ChangedFiles) String() string {
 func (*ChangedFiles) ProtoMessage() {}
 
 func (x *ChangedFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[1]
+	mi := &file_slipway_v1_api_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -304,7 +366,7 @@ func (x *ChangedFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangedFiles.ProtoReflect.Descriptor instead.
 func (*ChangedFiles) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{1}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ChangedFiles) GetPaths() []string {
@@ -326,7 +388,7 @@ type SubmitRunResponse struct {
 
 func (x *SubmitRunResponse) Reset() {
 	*x = SubmitRunResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[2]
+	mi := &file_slipway_v1_api_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -338,7 +400,7 @@ func (x *SubmitRunResponse) String() string {
 func (*SubmitRunResponse) ProtoMessage() {}
 
 func (x *SubmitRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[2]
+	mi := &file_slipway_v1_api_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -351,7 +413,7 @@ func (x *SubmitRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRunResponse.ProtoReflect.Descriptor instead.
 func (*SubmitRunResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{2}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SubmitRunResponse) GetRun() *Run {
@@ -393,7 +455,7 @@ type GetRunRequest struct {
 
 func (x *GetRunRequest) Reset() {
 	*x = GetRunRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[3]
+	mi := &file_slipway_v1_api_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -405,7 +467,7 @@ func (x *GetRunRequest) String() string {
 func (*GetRunRequest) ProtoMessage() {}
 
 func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[3]
+	mi := &file_slipway_v1_api_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -418,7 +480,7 @@ func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunRequest.ProtoReflect.Descriptor instead.
 func (*GetRunRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{3}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetRunRequest) GetRun() string {
@@ -452,7 +514,7 @@ type GetRunResponse struct {
 
 func (x *GetRunResponse) Reset() {
 	*x = GetRunResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[4]
+	mi := &file_slipway_v1_api_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -464,7 +526,7 @@ func (x *GetRunResponse) String() string {
 func (*GetRunResponse) ProtoMessage() {}
 
 func (x *GetRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[4]
+	mi := &file_slipway_v1_api_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -477,7 +539,7 @@ func (x *GetRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunResponse.ProtoReflect.Descriptor instead.
 func (*GetRunResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{4}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetRunResponse) GetRun() *Run {
@@ -504,7 +566,7 @@ type ListRunsRequest struct {
 	Sha           string                 `protobuf:"bytes,6,opt,name=sha,proto3" json:"sha,omitempty"` // prefix
 	Tenant        string                 `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	CreatedBy     string                 `protobuf:"bytes,8,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`          // name of the user, without its kind
-	SkipArchive   bool                   `protobuf:"varint,9,opt,name=skip_archive,json=skipArchive,proto3" json:"skip_archive,omitempty"`   // answer from the index alone; filtering archived runs reads each of them
+	SkipArchive   bool                   `protobuf:"varint,9,opt,name=skip_archive,json=skipArchive,proto3" json:"skip_archive,omitempty"`   // leave out archived runs, so that the call needs no bucket
 	ForgeLogins   bool                   `protobuf:"varint,130,opt,name=forge_logins,json=forgeLogins,proto3" json:"forge_logins,omitempty"` // created_by also matches that login on any forge, such as gitea/ann for ann
 	Repository    string                 `protobuf:"bytes,70,opt,name=repository,proto3" json:"repository,omitempty"`                        // as in ChangeSummary
 	Agent         string                 `protobuf:"bytes,71,opt,name=agent,proto3" json:"agent,omitempty"`                                  // name or id of an agent that had one of the run's attempts; it may have been removed
@@ -514,13 +576,15 @@ type ListRunsRequest struct {
 	Since         *timestamppb.Timestamp `protobuf:"bytes,151,opt,name=since,proto3" json:"since,omitempty"`                                                                             // created at or after this time
 	Until         *timestamppb.Timestamp `protobuf:"bytes,152,opt,name=until,proto3" json:"until,omitempty"`                                                                             // created before this time
 	CommitState   bool                   `protobuf:"varint,160,opt,name=commit_state,json=commitState,proto3" json:"commit_state,omitempty"`                                             // with sha: also return the commit's state
+	WorkflowKey   string                 `protobuf:"bytes,190,opt,name=workflow_key,json=workflowKey,proto3" json:"workflow_key,omitempty"`                                              // as in Run
+	BranchStates  bool                   `protobuf:"varint,191,opt,name=branch_states,json=branchStates,proto3" json:"branch_states,omitempty"`                                          // also return the state of each workflow on each branch that the page has a run of
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListRunsRequest) Reset() {
 	*x = ListRunsRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[5]
+	mi := &file_slipway_v1_api_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -532,7 +596,7 @@ func (x *ListRunsRequest) String() string {
 func (*ListRunsRequest) ProtoMessage() {}
 
 func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[5]
+	mi := &file_slipway_v1_api_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -545,7 +609,7 @@ func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsRequest.ProtoReflect.Descriptor instead.
 func (*ListRunsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{5}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListRunsRequest) GetLimit() int32 {
@@ -674,20 +738,35 @@ func (x *ListRunsRequest) GetCommitState() bool {
 	return false
 }
 
+func (x *ListRunsRequest) GetWorkflowKey() string {
+	if x != nil {
+		return x.WorkflowKey
+	}
+	return ""
+}
+
+func (x *ListRunsRequest) GetBranchStates() bool {
+	if x != nil {
+		return x.BranchStates
+	}
+	return false
+}
+
 type ListRunsResponse struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Runs           []*Run                 `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"` // without steps
 	Next           string                 `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
 	ArchiveSkipped bool                   `protobuf:"varint,3,opt,name=archive_skipped,json=archiveSkipped,proto3" json:"archive_skipped,omitempty"` // skip_archive was set, and archived runs might match
 	NextPageToken  string                 `protobuf:"bytes,100,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	CommitState    *CommitState           `protobuf:"bytes,160,opt,name=commit_state,json=commitState,proto3" json:"commit_state,omitempty"` // on request
+	CommitState    *CommitState           `protobuf:"bytes,160,opt,name=commit_state,json=commitState,proto3" json:"commit_state,omitempty"`    // on request
+	BranchStates   []*BranchState         `protobuf:"bytes,190,rep,name=branch_states,json=branchStates,proto3" json:"branch_states,omitempty"` // on request
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListRunsResponse) Reset() {
 	*x = ListRunsResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[6]
+	mi := &file_slipway_v1_api_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -699,7 +778,7 @@ func (x *ListRunsResponse) String() string {
 func (*ListRunsResponse) ProtoMessage() {}
 
 func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[6]
+	mi := &file_slipway_v1_api_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -712,7 +791,7 @@ func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsResponse.ProtoReflect.Descriptor instead.
 func (*ListRunsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{6}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListRunsResponse) GetRuns() []*Run {
@@ -750,6 +829,13 @@ func (x *ListRunsResponse) GetCommitState() *CommitState {
 	return nil
 }
 
+func (x *ListRunsResponse) GetBranchStates() []*BranchState {
+	if x != nil {
+		return x.BranchStates
+	}
+	return nil
+}
+
 // CommitState completes the list of a commit's runs. The commit has passed if it is not pending, no workflow is
 // unstarted, and all of its runs that are not replaced have passed.
 type CommitState struct {
@@ -765,7 +851,7 @@ type CommitState struct {
 
 func (x *CommitState) Reset() {
 	*x = CommitState{}
-	mi := &file_slipway_v1_api_proto_msgTypes[7]
+	mi := &file_slipway_v1_api_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -777,7 +863,7 @@ func (x *CommitState) String() string {
 func (*CommitState) ProtoMessage() {}
 
 func (x *CommitState) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[7]
+	mi := &file_slipway_v1_api_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -790,7 +876,7 @@ func (x *CommitState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitState.ProtoReflect.Descriptor instead.
 func (*CommitState) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{7}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CommitState) GetPending() bool {
@@ -832,7 +918,7 @@ type LinkRef struct {
 
 func (x *LinkRef) Reset() {
 	*x = LinkRef{}
-	mi := &file_slipway_v1_api_proto_msgTypes[8]
+	mi := &file_slipway_v1_api_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +930,7 @@ func (x *LinkRef) String() string {
 func (*LinkRef) ProtoMessage() {}
 
 func (x *LinkRef) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[8]
+	mi := &file_slipway_v1_api_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +943,7 @@ func (x *LinkRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRef.ProtoReflect.Descriptor instead.
 func (*LinkRef) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{8}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LinkRef) GetRepo() string {
@@ -880,13 +966,14 @@ type WatchRunRequest struct {
 	Index         string                 `protobuf:"bytes,2,opt,name=index,proto3" json:"index,omitempty"`
 	WaitSeconds   float64                `protobuf:"fixed64,3,opt,name=wait_seconds,json=waitSeconds,proto3" json:"wait_seconds,omitempty"` // at most 30
 	Final         bool                   `protobuf:"varint,4,opt,name=final,proto3" json:"final,omitempty"`                                 // wait for the run to be final, not for each change
+	KnownSteps    []string               `protobuf:"bytes,5,rep,name=known_steps,json=knownSteps,proto3" json:"known_steps,omitempty"`      // steps_version of up to 16 earlier responses whose steps the caller has kept, newest first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchRunRequest) Reset() {
 	*x = WatchRunRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[9]
+	mi := &file_slipway_v1_api_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -898,7 +985,7 @@ func (x *WatchRunRequest) String() string {
 func (*WatchRunRequest) ProtoMessage() {}
 
 func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[9]
+	mi := &file_slipway_v1_api_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -911,7 +998,7 @@ func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRunRequest.ProtoReflect.Descriptor instead.
 func (*WatchRunRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{9}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *WatchRunRequest) GetRun() string {
@@ -942,18 +1029,27 @@ func (x *WatchRunRequest) GetFinal() bool {
 	return false
 }
 
+func (x *WatchRunRequest) GetKnownSteps() []string {
+	if x != nil {
+		return x.KnownSteps
+	}
+	return nil
+}
+
 type WatchRunResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           *Run                   `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Index         string                 `protobuf:"bytes,2,opt,name=index,proto3" json:"index,omitempty"`
 	Changed       bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
+	StepsVersion  string                 `protobuf:"bytes,4,opt,name=steps_version,json=stepsVersion,proto3" json:"steps_version,omitempty"` // identifies the run's complete list of steps; empty if the request has final
+	StepsBase     string                 `protobuf:"bytes,5,opt,name=steps_base,json=stepsBase,proto3" json:"steps_base,omitempty"`          // one of known_steps: run has only the steps that differ from that list, in its order; empty if run has all
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchRunResponse) Reset() {
 	*x = WatchRunResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[10]
+	mi := &file_slipway_v1_api_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -965,7 +1061,7 @@ func (x *WatchRunResponse) String() string {
 func (*WatchRunResponse) ProtoMessage() {}
 
 func (x *WatchRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[10]
+	mi := &file_slipway_v1_api_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -978,7 +1074,7 @@ func (x *WatchRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRunResponse.ProtoReflect.Descriptor instead.
 func (*WatchRunResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{10}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WatchRunResponse) GetRun() *Run {
@@ -1002,6 +1098,20 @@ func (x *WatchRunResponse) GetChanged() bool {
 	return false
 }
 
+func (x *WatchRunResponse) GetStepsVersion() string {
+	if x != nil {
+		return x.StepsVersion
+	}
+	return ""
+}
+
+func (x *WatchRunResponse) GetStepsBase() string {
+	if x != nil {
+		return x.StepsBase
+	}
+	return ""
+}
+
 type CancelRunRequest struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Run            string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -1014,7 +1124,7 @@ type CancelRunRequest struct {
 
 func (x *CancelRunRequest) Reset() {
 	*x = CancelRunRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[11]
+	mi := &file_slipway_v1_api_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1026,7 +1136,7 @@ func (x *CancelRunRequest) String() string {
 func (*CancelRunRequest) ProtoMessage() {}
 
 func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[11]
+	mi := &file_slipway_v1_api_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1039,7 +1149,7 @@ func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRunRequest.ProtoReflect.Descriptor instead.
 func (*CancelRunRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{11}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CancelRunRequest) GetRun() string {
@@ -1079,7 +1189,7 @@ type CancelRunResponse struct {
 
 func (x *CancelRunResponse) Reset() {
 	*x = CancelRunResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[12]
+	mi := &file_slipway_v1_api_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1091,7 +1201,7 @@ func (x *CancelRunResponse) String() string {
 func (*CancelRunResponse) ProtoMessage() {}
 
 func (x *CancelRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[12]
+	mi := &file_slipway_v1_api_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1104,7 +1214,7 @@ func (x *CancelRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRunResponse.ProtoReflect.Descriptor instead.
 func (*CancelRunResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CancelRunResponse) GetRun() *Run {
@@ -1130,7 +1240,7 @@ type RetryRunRequest struct {
 
 func (x *RetryRunRequest) Reset() {
 	*x = RetryRunRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[13]
+	mi := &file_slipway_v1_api_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1142,7 +1252,7 @@ func (x *RetryRunRequest) String() string {
 func (*RetryRunRequest) ProtoMessage() {}
 
 func (x *RetryRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[13]
+	mi := &file_slipway_v1_api_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1155,7 +1265,7 @@ func (x *RetryRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRunRequest.ProtoReflect.Descriptor instead.
 func (*RetryRunRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RetryRunRequest) GetRun() string {
@@ -1225,7 +1335,7 @@ type RetryRunResponse struct {
 
 func (x *RetryRunResponse) Reset() {
 	*x = RetryRunResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[14]
+	mi := &file_slipway_v1_api_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1237,7 +1347,7 @@ func (x *RetryRunResponse) String() string {
 func (*RetryRunResponse) ProtoMessage() {}
 
 func (x *RetryRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[14]
+	mi := &file_slipway_v1_api_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1250,7 +1360,7 @@ func (x *RetryRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRunResponse.ProtoReflect.Descriptor instead.
 func (*RetryRunResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RetryRunResponse) GetRun() *Run {
@@ -1286,7 +1396,7 @@ type SkipStepRequest struct {
 
 func (x *SkipStepRequest) Reset() {
 	*x = SkipStepRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[15]
+	mi := &file_slipway_v1_api_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1298,7 +1408,7 @@ func (x *SkipStepRequest) String() string {
 func (*SkipStepRequest) ProtoMessage() {}
 
 func (x *SkipStepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[15]
+	mi := &file_slipway_v1_api_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1311,7 +1421,7 @@ func (x *SkipStepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkipStepRequest.ProtoReflect.Descriptor instead.
 func (*SkipStepRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SkipStepRequest) GetRun() string {
@@ -1351,7 +1461,7 @@ type SkipStepResponse struct {
 
 func (x *SkipStepResponse) Reset() {
 	*x = SkipStepResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[16]
+	mi := &file_slipway_v1_api_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1363,7 +1473,7 @@ func (x *SkipStepResponse) String() string {
 func (*SkipStepResponse) ProtoMessage() {}
 
 func (x *SkipStepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[16]
+	mi := &file_slipway_v1_api_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1376,7 +1486,7 @@ func (x *SkipStepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkipStepResponse.ProtoReflect.Descriptor instead.
 func (*SkipStepResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SkipStepResponse) GetRun() *Run {
@@ -1398,7 +1508,7 @@ type CancelStepRequest struct {
 
 func (x *CancelStepRequest) Reset() {
 	*x = CancelStepRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[17]
+	mi := &file_slipway_v1_api_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1410,7 +1520,7 @@ func (x *CancelStepRequest) String() string {
 func (*CancelStepRequest) ProtoMessage() {}
 
 func (x *CancelStepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[17]
+	mi := &file_slipway_v1_api_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1423,7 +1533,7 @@ func (x *CancelStepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelStepRequest.ProtoReflect.Descriptor instead.
 func (*CancelStepRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CancelStepRequest) GetRun() string {
@@ -1463,7 +1573,7 @@ type CancelStepResponse struct {
 
 func (x *CancelStepResponse) Reset() {
 	*x = CancelStepResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[18]
+	mi := &file_slipway_v1_api_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1475,7 +1585,7 @@ func (x *CancelStepResponse) String() string {
 func (*CancelStepResponse) ProtoMessage() {}
 
 func (x *CancelStepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[18]
+	mi := &file_slipway_v1_api_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1488,7 +1598,7 @@ func (x *CancelStepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelStepResponse.ProtoReflect.Descriptor instead.
 func (*CancelStepResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CancelStepResponse) GetRun() *Run {
@@ -1508,7 +1618,7 @@ type ExplainStepRequest struct {
 
 func (x *ExplainStepRequest) Reset() {
 	*x = ExplainStepRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[19]
+	mi := &file_slipway_v1_api_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1520,7 +1630,7 @@ func (x *ExplainStepRequest) String() string {
 func (*ExplainStepRequest) ProtoMessage() {}
 
 func (x *ExplainStepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[19]
+	mi := &file_slipway_v1_api_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1533,7 +1643,7 @@ func (x *ExplainStepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainStepRequest.ProtoReflect.Descriptor instead.
 func (*ExplainStepRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ExplainStepRequest) GetRun() string {
@@ -1560,7 +1670,7 @@ type ExplainStepResponse struct {
 
 func (x *ExplainStepResponse) Reset() {
 	*x = ExplainStepResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[20]
+	mi := &file_slipway_v1_api_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1572,7 +1682,7 @@ func (x *ExplainStepResponse) String() string {
 func (*ExplainStepResponse) ProtoMessage() {}
 
 func (x *ExplainStepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[20]
+	mi := &file_slipway_v1_api_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1585,7 +1695,7 @@ func (x *ExplainStepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainStepResponse.ProtoReflect.Descriptor instead.
 func (*ExplainStepResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ExplainStepResponse) GetStep() *Step {
@@ -1611,13 +1721,14 @@ type ReadLogRequest struct {
 	Limit         int32                  `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`                                 // records, default 1000, at most 10000
 	WaitSeconds   float64                `protobuf:"fixed64,6,opt,name=wait_seconds,json=waitSeconds,proto3" json:"wait_seconds,omitempty"` // at most 30
 	Tail          int32                  `protobuf:"varint,7,opt,name=tail,proto3" json:"tail,omitempty"`                                   // with an empty cursor: begin this many lines before the end
+	AcceptChunk   bool                   `protobuf:"varint,8,opt,name=accept_chunk,json=acceptChunk,proto3" json:"accept_chunk,omitempty"`  // a response may have a chunk in place of records, whatever the limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[21]
+	mi := &file_slipway_v1_api_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1629,7 +1740,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[21]
+	mi := &file_slipway_v1_api_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1642,7 +1753,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReadLogRequest) GetRun() string {
@@ -1694,6 +1805,74 @@ func (x *ReadLogRequest) GetTail() int32 {
 	return 0
 }
 
+func (x *ReadLogRequest) GetAcceptChunk() bool {
+	if x != nil {
+		return x.AcceptChunk
+	}
+	return false
+}
+
+// LogChunk is a part of a finished log as the bucket stores it.
+type LogChunk struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`        // NDJSON records, compressed with zstd
+	Skip          int32                  `protobuf:"varint,2,opt,name=skip,proto3" json:"skip,omitempty"`       // the number of records that precede the requested position
+	Records       int32                  `protobuf:"varint,3,opt,name=records,proto3" json:"records,omitempty"` // the number of records after those
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogChunk) Reset() {
+	*x = LogChunk{}
+	mi := &file_slipway_v1_api_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogChunk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogChunk) ProtoMessage() {}
+
+func (x *LogChunk) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_api_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
+func (*LogChunk) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *LogChunk) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *LogChunk) GetSkip() int32 {
+	if x != nil {
+		return x.Skip
+	}
+	return 0
+}
+
+func (x *LogChunk) GetRecords() int32 {
+	if x != nil {
+		return x.Records
+	}
+	return 0
+}
+
 type ReadLogResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Records       []*LogRecord           `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
@@ -1701,13 +1880,14 @@ type ReadLogResponse struct {
 	End           bool                   `protobuf:"varint,3,opt,name=end,proto3" json:"end,omitempty"`          // no more records will come: of the requested attempt, or else of any
 	Attempt       int32                  `protobuf:"varint,4,opt,name=attempt,proto3" json:"attempt,omitempty"`  // number of the attempt that was read
 	Missing       float64                `protobuf:"fixed64,5,opt,name=missing,proto3" json:"missing,omitempty"` // the number of records before cursor that are omitted because the bucket is unavailable; a record says so
+	Chunk         *LogChunk              `protobuf:"bytes,6,opt,name=chunk,proto3" json:"chunk,omitempty"`       // only with accept_chunk
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadLogResponse) Reset() {
 	*x = ReadLogResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[22]
+	mi := &file_slipway_v1_api_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1719,7 +1899,7 @@ func (x *ReadLogResponse) String() string {
 func (*ReadLogResponse) ProtoMessage() {}
 
 func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[22]
+	mi := &file_slipway_v1_api_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1732,7 +1912,7 @@ func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReadLogResponse) GetRecords() []*LogRecord {
@@ -1770,6 +1950,13 @@ func (x *ReadLogResponse) GetMissing() float64 {
 	return 0
 }
 
+func (x *ReadLogResponse) GetChunk() *LogChunk {
+	if x != nil {
+		return x.Chunk
+	}
+	return nil
+}
+
 type ListArtifactsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -1787,7 +1974,7 @@ type ListArtifactsRequest struct {
 
 func (x *ListArtifactsRequest) Reset() {
 	*x = ListArtifactsRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[23]
+	mi := &file_slipway_v1_api_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1799,7 +1986,7 @@ func (x *ListArtifactsRequest) String() string {
 func (*ListArtifactsRequest) ProtoMessage() {}
 
 func (x *ListArtifactsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[23]
+	mi := &file_slipway_v1_api_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1812,7 +1999,7 @@ func (x *ListArtifactsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListArtifactsRequest.ProtoReflect.Descriptor instead.
 func (*ListArtifactsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListArtifactsRequest) GetRun() string {
@@ -1891,7 +2078,7 @@ type ListArtifactsResponse struct {
 
 func (x *ListArtifactsResponse) Reset() {
 	*x = ListArtifactsResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[24]
+	mi := &file_slipway_v1_api_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1903,7 +2090,7 @@ func (x *ListArtifactsResponse) String() string {
 func (*ListArtifactsResponse) ProtoMessage() {}
 
 func (x *ListArtifactsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[24]
+	mi := &file_slipway_v1_api_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1916,7 +2103,7 @@ func (x *ListArtifactsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListArtifactsResponse.ProtoReflect.Descriptor instead.
 func (*ListArtifactsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListArtifactsResponse) GetArtifacts() []*Artifact {
@@ -1965,7 +2152,7 @@ type ArtifactLink struct {
 
 func (x *ArtifactLink) Reset() {
 	*x = ArtifactLink{}
-	mi := &file_slipway_v1_api_proto_msgTypes[25]
+	mi := &file_slipway_v1_api_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1977,7 +2164,7 @@ func (x *ArtifactLink) String() string {
 func (*ArtifactLink) ProtoMessage() {}
 
 func (x *ArtifactLink) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[25]
+	mi := &file_slipway_v1_api_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1990,7 +2177,7 @@ func (x *ArtifactLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactLink.ProtoReflect.Descriptor instead.
 func (*ArtifactLink) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ArtifactLink) GetPath() string {
@@ -2020,7 +2207,7 @@ type GetArtifactRequest struct {
 
 func (x *GetArtifactRequest) Reset() {
 	*x = GetArtifactRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[26]
+	mi := &file_slipway_v1_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2032,7 +2219,7 @@ func (x *GetArtifactRequest) String() string {
 func (*GetArtifactRequest) ProtoMessage() {}
 
 func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[26]
+	mi := &file_slipway_v1_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2045,7 +2232,7 @@ func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactRequest.ProtoReflect.Descriptor instead.
 func (*GetArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetArtifactRequest) GetRun() string {
@@ -2094,7 +2281,7 @@ type GetArtifactResponse struct {
 
 func (x *GetArtifactResponse) Reset() {
 	*x = GetArtifactResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[27]
+	mi := &file_slipway_v1_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2106,7 +2293,7 @@ func (x *GetArtifactResponse) String() string {
 func (*GetArtifactResponse) ProtoMessage() {}
 
 func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[27]
+	mi := &file_slipway_v1_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2119,7 +2306,7 @@ func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactResponse.ProtoReflect.Descriptor instead.
 func (*GetArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetArtifactResponse) GetUrl() string {
@@ -2154,7 +2341,7 @@ type CreateUploadRequest struct {
 
 func (x *CreateUploadRequest) Reset() {
 	*x = CreateUploadRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[28]
+	mi := &file_slipway_v1_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2166,7 +2353,7 @@ func (x *CreateUploadRequest) String() string {
 func (*CreateUploadRequest) ProtoMessage() {}
 
 func (x *CreateUploadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[28]
+	mi := &file_slipway_v1_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2179,7 +2366,7 @@ func (x *CreateUploadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUploadRequest.ProtoReflect.Descriptor instead.
 func (*CreateUploadRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{28}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CreateUploadRequest) GetSha256() string {
@@ -2206,14 +2393,15 @@ func (x *CreateUploadRequest) GetTenant() string {
 type CreateUploadResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
-	Exists        bool                   `protobuf:"varint,2,opt,name=exists,proto3" json:"exists,omitempty"`
+	Exists        bool                   `protobuf:"varint,2,opt,name=exists,proto3" json:"exists,omitempty"`                                    // no upload is needed
+	AcceptsLayers bool                   `protobuf:"varint,3,opt,name=accepts_layers,json=acceptsLayers,proto3" json:"accepts_layers,omitempty"` // all nodes can read an archive that has only the changes to another
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateUploadResponse) Reset() {
 	*x = CreateUploadResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[29]
+	mi := &file_slipway_v1_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2225,7 +2413,7 @@ func (x *CreateUploadResponse) String() string {
 func (*CreateUploadResponse) ProtoMessage() {}
 
 func (x *CreateUploadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[29]
+	mi := &file_slipway_v1_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2238,7 +2426,7 @@ func (x *CreateUploadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUploadResponse.ProtoReflect.Descriptor instead.
 func (*CreateUploadResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{29}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CreateUploadResponse) GetUrl() string {
@@ -2255,6 +2443,13 @@ func (x *CreateUploadResponse) GetExists() bool {
 	return false
 }
 
+func (x *CreateUploadResponse) GetAcceptsLayers() bool {
+	if x != nil {
+		return x.AcceptsLayers
+	}
+	return false
+}
+
 type GetInfoRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2263,7 +2458,7 @@ type GetInfoRequest struct {
 
 func (x *GetInfoRequest) Reset() {
 	*x = GetInfoRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[30]
+	mi := &file_slipway_v1_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2275,7 +2470,7 @@ func (x *GetInfoRequest) String() string {
 func (*GetInfoRequest) ProtoMessage() {}
 
 func (x *GetInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[30]
+	mi := &file_slipway_v1_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2288,7 +2483,7 @@ func (x *GetInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetInfoRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{30}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{32}
 }
 
 type GetInfoResponse struct {
@@ -2311,7 +2506,7 @@ type GetInfoResponse struct {
 
 func (x *GetInfoResponse) Reset() {
 	*x = GetInfoResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[31]
+	mi := &file_slipway_v1_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2323,7 +2518,7 @@ func (x *GetInfoResponse) String() string {
 func (*GetInfoResponse) ProtoMessage() {}
 
 func (x *GetInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[31]
+	mi := &file_slipway_v1_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2336,7 +2531,7 @@ func (x *GetInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetInfoResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{31}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetInfoResponse) GetVersion() string {
@@ -2433,7 +2628,7 @@ type ListAgentsRequest struct {
 
 func (x *ListAgentsRequest) Reset() {
 	*x = ListAgentsRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[32]
+	mi := &file_slipway_v1_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2445,7 +2640,7 @@ func (x *ListAgentsRequest) String() string {
 func (*ListAgentsRequest) ProtoMessage() {}
 
 func (x *ListAgentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[32]
+	mi := &file_slipway_v1_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2458,7 +2653,7 @@ func (x *ListAgentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAgentsRequest.ProtoReflect.Descriptor instead.
 func (*ListAgentsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{32}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListAgentsRequest) GetPageSize() int32 {
@@ -2485,7 +2680,7 @@ type ListAgentsResponse struct {
 
 func (x *ListAgentsResponse) Reset() {
 	*x = ListAgentsResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[33]
+	mi := &file_slipway_v1_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2497,7 +2692,7 @@ func (x *ListAgentsResponse) String() string {
 func (*ListAgentsResponse) ProtoMessage() {}
 
 func (x *ListAgentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[33]
+	mi := &file_slipway_v1_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2510,7 +2705,7 @@ func (x *ListAgentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAgentsResponse.ProtoReflect.Descriptor instead.
 func (*ListAgentsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{33}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListAgentsResponse) GetAgents() []*Agent {
@@ -2536,7 +2731,7 @@ type GetAgentRequest struct {
 
 func (x *GetAgentRequest) Reset() {
 	*x = GetAgentRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[34]
+	mi := &file_slipway_v1_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2548,7 +2743,7 @@ func (x *GetAgentRequest) String() string {
 func (*GetAgentRequest) ProtoMessage() {}
 
 func (x *GetAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[34]
+	mi := &file_slipway_v1_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2561,7 +2756,7 @@ func (x *GetAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAgentRequest.ProtoReflect.Descriptor instead.
 func (*GetAgentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{34}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetAgentRequest) GetAgent() string {
@@ -2581,7 +2776,7 @@ type GetAgentResponse struct {
 
 func (x *GetAgentResponse) Reset() {
 	*x = GetAgentResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[35]
+	mi := &file_slipway_v1_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2593,7 +2788,7 @@ func (x *GetAgentResponse) String() string {
 func (*GetAgentResponse) ProtoMessage() {}
 
 func (x *GetAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[35]
+	mi := &file_slipway_v1_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2606,7 +2801,7 @@ func (x *GetAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAgentResponse.ProtoReflect.Descriptor instead.
 func (*GetAgentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{35}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetAgentResponse) GetAgent() *Agent {
@@ -2642,7 +2837,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[36]
+	mi := &file_slipway_v1_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2654,7 +2849,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[36]
+	mi := &file_slipway_v1_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2667,7 +2862,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{36}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListAuditRequest) GetRun() string {
@@ -2758,7 +2953,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[37]
+	mi := &file_slipway_v1_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2770,7 +2965,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[37]
+	mi := &file_slipway_v1_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2783,7 +2978,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{37}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -2820,7 +3015,7 @@ type DrainAgentRequest struct {
 
 func (x *DrainAgentRequest) Reset() {
 	*x = DrainAgentRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[38]
+	mi := &file_slipway_v1_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2832,7 +3027,7 @@ func (x *DrainAgentRequest) String() string {
 func (*DrainAgentRequest) ProtoMessage() {}
 
 func (x *DrainAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[38]
+	mi := &file_slipway_v1_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2845,7 +3040,7 @@ func (x *DrainAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainAgentRequest.ProtoReflect.Descriptor instead.
 func (*DrainAgentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{38}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DrainAgentRequest) GetAgent() string {
@@ -2892,7 +3087,7 @@ type DrainAgentResponse struct {
 
 func (x *DrainAgentResponse) Reset() {
 	*x = DrainAgentResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[39]
+	mi := &file_slipway_v1_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2904,7 +3099,7 @@ func (x *DrainAgentResponse) String() string {
 func (*DrainAgentResponse) ProtoMessage() {}
 
 func (x *DrainAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[39]
+	mi := &file_slipway_v1_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2917,7 +3112,7 @@ func (x *DrainAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainAgentResponse.ProtoReflect.Descriptor instead.
 func (*DrainAgentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{39}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DrainAgentResponse) GetAgent() *Agent {
@@ -2937,7 +3132,7 @@ type ResumeAgentRequest struct {
 
 func (x *ResumeAgentRequest) Reset() {
 	*x = ResumeAgentRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[40]
+	mi := &file_slipway_v1_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2949,7 +3144,7 @@ func (x *ResumeAgentRequest) String() string {
 func (*ResumeAgentRequest) ProtoMessage() {}
 
 func (x *ResumeAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[40]
+	mi := &file_slipway_v1_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2962,7 +3157,7 @@ func (x *ResumeAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeAgentRequest.ProtoReflect.Descriptor instead.
 func (*ResumeAgentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{40}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ResumeAgentRequest) GetAgent() string {
@@ -2988,7 +3183,7 @@ type ResumeAgentResponse struct {
 
 func (x *ResumeAgentResponse) Reset() {
 	*x = ResumeAgentResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[41]
+	mi := &file_slipway_v1_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3000,7 +3195,7 @@ func (x *ResumeAgentResponse) String() string {
 func (*ResumeAgentResponse) ProtoMessage() {}
 
 func (x *ResumeAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[41]
+	mi := &file_slipway_v1_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3013,7 +3208,7 @@ func (x *ResumeAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeAgentResponse.ProtoReflect.Descriptor instead.
 func (*ResumeAgentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{41}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ResumeAgentResponse) GetAgent() *Agent {
@@ -3035,7 +3230,7 @@ type StopAgentRequest struct {
 
 func (x *StopAgentRequest) Reset() {
 	*x = StopAgentRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[42]
+	mi := &file_slipway_v1_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3047,7 +3242,7 @@ func (x *StopAgentRequest) String() string {
 func (*StopAgentRequest) ProtoMessage() {}
 
 func (x *StopAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[42]
+	mi := &file_slipway_v1_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3060,7 +3255,7 @@ func (x *StopAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAgentRequest.ProtoReflect.Descriptor instead.
 func (*StopAgentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{42}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *StopAgentRequest) GetAgent() string {
@@ -3100,7 +3295,7 @@ type StopAgentResponse struct {
 
 func (x *StopAgentResponse) Reset() {
 	*x = StopAgentResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[43]
+	mi := &file_slipway_v1_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3307,7 @@ func (x *StopAgentResponse) String() string {
 func (*StopAgentResponse) ProtoMessage() {}
 
 func (x *StopAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[43]
+	mi := &file_slipway_v1_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3320,7 @@ func (x *StopAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAgentResponse.ProtoReflect.Descriptor instead.
 func (*StopAgentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{43}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *StopAgentResponse) GetAgent() *Agent {
@@ -3144,7 +3339,7 @@ type GetAgentDiskRequest struct {
 
 func (x *GetAgentDiskRequest) Reset() {
 	*x = GetAgentDiskRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[44]
+	mi := &file_slipway_v1_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3156,7 +3351,7 @@ func (x *GetAgentDiskRequest) String() string {
 func (*GetAgentDiskRequest) ProtoMessage() {}
 
 func (x *GetAgentDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[44]
+	mi := &file_slipway_v1_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3169,7 +3364,7 @@ func (x *GetAgentDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAgentDiskRequest.ProtoReflect.Descriptor instead.
 func (*GetAgentDiskRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{44}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetAgentDiskRequest) GetAgent() string {
@@ -3189,7 +3384,7 @@ type GetAgentDiskResponse struct {
 
 func (x *GetAgentDiskResponse) Reset() {
 	*x = GetAgentDiskResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[45]
+	mi := &file_slipway_v1_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3201,7 +3396,7 @@ func (x *GetAgentDiskResponse) String() string {
 func (*GetAgentDiskResponse) ProtoMessage() {}
 
 func (x *GetAgentDiskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[45]
+	mi := &file_slipway_v1_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3214,7 +3409,7 @@ func (x *GetAgentDiskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAgentDiskResponse.ProtoReflect.Descriptor instead.
 func (*GetAgentDiskResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{45}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetAgentDiskResponse) GetAgent() string {
@@ -3243,7 +3438,7 @@ type CollectAgentRequest struct {
 
 func (x *CollectAgentRequest) Reset() {
 	*x = CollectAgentRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[46]
+	mi := &file_slipway_v1_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3255,7 +3450,7 @@ func (x *CollectAgentRequest) String() string {
 func (*CollectAgentRequest) ProtoMessage() {}
 
 func (x *CollectAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[46]
+	mi := &file_slipway_v1_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3268,7 +3463,7 @@ func (x *CollectAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectAgentRequest.ProtoReflect.Descriptor instead.
 func (*CollectAgentRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{46}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CollectAgentRequest) GetAgent() string {
@@ -3310,7 +3505,7 @@ type CollectAgentResponse struct {
 
 func (x *CollectAgentResponse) Reset() {
 	*x = CollectAgentResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[47]
+	mi := &file_slipway_v1_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3322,7 +3517,7 @@ func (x *CollectAgentResponse) String() string {
 func (*CollectAgentResponse) ProtoMessage() {}
 
 func (x *CollectAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[47]
+	mi := &file_slipway_v1_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3335,7 +3530,7 @@ func (x *CollectAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectAgentResponse.ProtoReflect.Descriptor instead.
 func (*CollectAgentResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{47}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CollectAgentResponse) GetAgent() string {
@@ -3374,7 +3569,7 @@ type UpgradeAgentsRequest struct {
 
 func (x *UpgradeAgentsRequest) Reset() {
 	*x = UpgradeAgentsRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[48]
+	mi := &file_slipway_v1_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3386,7 +3581,7 @@ func (x *UpgradeAgentsRequest) String() string {
 func (*UpgradeAgentsRequest) ProtoMessage() {}
 
 func (x *UpgradeAgentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[48]
+	mi := &file_slipway_v1_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3399,7 +3594,7 @@ func (x *UpgradeAgentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAgentsRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeAgentsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{48}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *UpgradeAgentsRequest) GetPool() string {
@@ -3460,7 +3655,7 @@ type UpgradeAgentsResponse struct {
 
 func (x *UpgradeAgentsResponse) Reset() {
 	*x = UpgradeAgentsResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[49]
+	mi := &file_slipway_v1_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3472,7 +3667,7 @@ func (x *UpgradeAgentsResponse) String() string {
 func (*UpgradeAgentsResponse) ProtoMessage() {}
 
 func (x *UpgradeAgentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[49]
+	mi := &file_slipway_v1_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3485,7 +3680,7 @@ func (x *UpgradeAgentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAgentsResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeAgentsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{49}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *UpgradeAgentsResponse) GetUpgrade() *Upgrade {
@@ -3503,7 +3698,7 @@ type GetUpgradeRequest struct {
 
 func (x *GetUpgradeRequest) Reset() {
 	*x = GetUpgradeRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[50]
+	mi := &file_slipway_v1_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3515,7 +3710,7 @@ func (x *GetUpgradeRequest) String() string {
 func (*GetUpgradeRequest) ProtoMessage() {}
 
 func (x *GetUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[50]
+	mi := &file_slipway_v1_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3528,7 +3723,7 @@ func (x *GetUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*GetUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{50}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{52}
 }
 
 type GetUpgradeResponse struct {
@@ -3540,7 +3735,7 @@ type GetUpgradeResponse struct {
 
 func (x *GetUpgradeResponse) Reset() {
 	*x = GetUpgradeResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[51]
+	mi := &file_slipway_v1_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3552,7 +3747,7 @@ func (x *GetUpgradeResponse) String() string {
 func (*GetUpgradeResponse) ProtoMessage() {}
 
 func (x *GetUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[51]
+	mi := &file_slipway_v1_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3565,7 +3760,7 @@ func (x *GetUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*GetUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{51}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GetUpgradeResponse) GetUpgrade() *Upgrade {
@@ -3584,7 +3779,7 @@ type CancelUpgradeRequest struct {
 
 func (x *CancelUpgradeRequest) Reset() {
 	*x = CancelUpgradeRequest{}
-	mi := &file_slipway_v1_api_proto_msgTypes[52]
+	mi := &file_slipway_v1_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3596,7 +3791,7 @@ func (x *CancelUpgradeRequest) String() string {
 func (*CancelUpgradeRequest) ProtoMessage() {}
 
 func (x *CancelUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[52]
+	mi := &file_slipway_v1_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3609,7 +3804,7 @@ func (x *CancelUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*CancelUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{52}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CancelUpgradeRequest) GetIdempotencyKey() string {
@@ -3628,7 +3823,7 @@ type CancelUpgradeResponse struct {
 
 func (x *CancelUpgradeResponse) Reset() {
 	*x = CancelUpgradeResponse{}
-	mi := &file_slipway_v1_api_proto_msgTypes[53]
+	mi := &file_slipway_v1_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3640,7 +3835,7 @@ func (x *CancelUpgradeResponse) String() string {
 func (*CancelUpgradeResponse) ProtoMessage() {}
 
 func (x *CancelUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_api_proto_msgTypes[53]
+	mi := &file_slipway_v1_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3653,7 +3848,7 @@ func (x *CancelUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*CancelUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_api_proto_rawDescGZIP(), []int{53}
+	return file_slipway_v1_api_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CancelUpgradeResponse) GetUpgrade() *Upgrade {
@@ -3668,7 +3863,7 @@ var File_slipway_v1_api_proto protoreflect.FileDescriptor
 const file_slipway_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"\x14slipway/v1/api.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xa8\b\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xea\b\n" +
 	"\x10SubmitRunRequest\x12#\n" +
 	"\rworkflow_yaml\x18\x01 \x01(\tR\fworkflowYaml\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12\x12\n" +
@@ -3696,7 +3891,8 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x06labels\x18\x96\x01 \x03(\v2(.slipway.v1.SubmitRunRequest.LabelsEntryR\x06labels\x12\x1e\n" +
 	"\n" +
 	"parent_sha\x18\xa0\x01 \x01(\tR\tparentSha\x12&\n" +
-	"\x0echeck_triggers\x18\xa1\x01 \x01(\bR\rcheckTriggers\x1a9\n" +
+	"\x0echeck_triggers\x18\xa1\x01 \x01(\bR\rcheckTriggers\x12@\n" +
+	"\x0ebranch_commits\x18\xa2\x01 \x03(\v2\x18.slipway.v1.BranchCommitR\rbranchCommits\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
@@ -3705,7 +3901,10 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"$\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\":\n" +
+	"\fBranchCommit\x12\x10\n" +
+	"\x03sha\x18\x01 \x01(\tR\x03sha\x12\x18\n" +
+	"\aparents\x18\x02 \x03(\tR\aparents\"$\n" +
 	"\fChangedFiles\x12\x14\n" +
 	"\x05paths\x18\x01 \x03(\tR\x05paths\"\xac\x01\n" +
 	"\x11SubmitRunResponse\x12!\n" +
@@ -3719,7 +3918,7 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\rcritical_path\x18\x03 \x01(\bR\fcriticalPath\"I\n" +
 	"\x0eGetRunResponse\x12!\n" +
 	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\tR\x05index\"\x92\x05\n" +
+	"\x05index\x18\x02 \x01(\tR\x05index\"\xdc\x05\n" +
 	"\x0fListRunsRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\x05R\x05limit\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\tR\x06before\x12\x14\n" +
@@ -3742,16 +3941,19 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x06labels\x18\x96\x01 \x03(\v2'.slipway.v1.ListRunsRequest.LabelsEntryR\x06labels\x121\n" +
 	"\x05since\x18\x97\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x121\n" +
 	"\x05until\x18\x98\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\"\n" +
-	"\fcommit_state\x18\xa0\x01 \x01(\bR\vcommitState\x1a9\n" +
+	"\fcommit_state\x18\xa0\x01 \x01(\bR\vcommitState\x12\"\n" +
+	"\fworkflow_key\x18\xbe\x01 \x01(\tR\vworkflowKey\x12$\n" +
+	"\rbranch_states\x18\xbf\x01 \x01(\bR\fbranchStates\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd9\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x98\x02\n" +
 	"\x10ListRunsResponse\x12#\n" +
 	"\x04runs\x18\x01 \x03(\v2\x0f.slipway.v1.RunR\x04runs\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12'\n" +
 	"\x0farchive_skipped\x18\x03 \x01(\bR\x0earchiveSkipped\x12&\n" +
 	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\x12;\n" +
-	"\fcommit_state\x18\xa0\x01 \x01(\v2\x17.slipway.v1.CommitStateR\vcommitState\"\x95\x01\n" +
+	"\fcommit_state\x18\xa0\x01 \x01(\v2\x17.slipway.v1.CommitStateR\vcommitState\x12=\n" +
+	"\rbranch_states\x18\xbe\x01 \x03(\v2\x17.slipway.v1.BranchStateR\fbranchStates\"\x95\x01\n" +
 	"\vCommitState\x12\x18\n" +
 	"\apending\x18\x01 \x01(\bR\apending\x12\x1c\n" +
 	"\tunstarted\x18\x02 \x03(\tR\tunstarted\x12#\n" +
@@ -3759,16 +3961,21 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x05heads\x18\x04 \x03(\v2\x13.slipway.v1.LinkRefR\x05heads\"/\n" +
 	"\aLinkRef\x12\x12\n" +
 	"\x04repo\x18\x01 \x01(\tR\x04repo\x12\x10\n" +
-	"\x03ref\x18\x02 \x01(\tR\x03ref\"r\n" +
+	"\x03ref\x18\x02 \x01(\tR\x03ref\"\x93\x01\n" +
 	"\x0fWatchRunRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\tR\x05index\x12!\n" +
 	"\fwait_seconds\x18\x03 \x01(\x01R\vwaitSeconds\x12\x14\n" +
-	"\x05final\x18\x04 \x01(\bR\x05final\"e\n" +
+	"\x05final\x18\x04 \x01(\bR\x05final\x12\x1f\n" +
+	"\vknown_steps\x18\x05 \x03(\tR\n" +
+	"knownSteps\"\xa9\x01\n" +
 	"\x10WatchRunResponse\x12!\n" +
 	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\tR\x05index\x12\x18\n" +
-	"\achanged\x18\x03 \x01(\bR\achanged\"y\n" +
+	"\achanged\x18\x03 \x01(\bR\achanged\x12#\n" +
+	"\rsteps_version\x18\x04 \x01(\tR\fstepsVersion\x12\x1d\n" +
+	"\n" +
+	"steps_base\x18\x05 \x01(\tR\tstepsBase\"y\n" +
 	"\x10CancelRunRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
@@ -3814,7 +4021,7 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x04step\x18\x02 \x01(\tR\x04step\"]\n" +
 	"\x13ExplainStepResponse\x12$\n" +
 	"\x04step\x18\x01 \x01(\v2\x10.slipway.v1.StepR\x04step\x12 \n" +
-	"\vexplanation\x18\x02 \x03(\tR\vexplanation\"\xb5\x01\n" +
+	"\vexplanation\x18\x02 \x03(\tR\vexplanation\"\xd8\x01\n" +
 	"\x0eReadLogRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x18\n" +
@@ -3822,13 +4029,19 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x06cursor\x18\x04 \x01(\tR\x06cursor\x12\x14\n" +
 	"\x05limit\x18\x05 \x01(\x05R\x05limit\x12!\n" +
 	"\fwait_seconds\x18\x06 \x01(\x01R\vwaitSeconds\x12\x12\n" +
-	"\x04tail\x18\a \x01(\x05R\x04tail\"\xa0\x01\n" +
+	"\x04tail\x18\a \x01(\x05R\x04tail\x12!\n" +
+	"\faccept_chunk\x18\b \x01(\bR\vacceptChunk\"L\n" +
+	"\bLogChunk\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
+	"\x04skip\x18\x02 \x01(\x05R\x04skip\x12\x18\n" +
+	"\arecords\x18\x03 \x01(\x05R\arecords\"\xcc\x01\n" +
 	"\x0fReadLogResponse\x12/\n" +
 	"\arecords\x18\x01 \x03(\v2\x15.slipway.v1.LogRecordR\arecords\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x10\n" +
 	"\x03end\x18\x03 \x01(\bR\x03end\x12\x18\n" +
 	"\aattempt\x18\x04 \x01(\x05R\aattempt\x12\x18\n" +
-	"\amissing\x18\x05 \x01(\x01R\amissing\"\x80\x02\n" +
+	"\amissing\x18\x05 \x01(\x01R\amissing\x12*\n" +
+	"\x05chunk\x18\x06 \x01(\v2\x14.slipway.v1.LogChunkR\x05chunk\"\x80\x02\n" +
 	"\x14ListArtifactsRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x18\n" +
@@ -3863,10 +4076,11 @@ const file_slipway_v1_api_proto_rawDesc = "" +
 	"\x13CreateUploadRequest\x12\x16\n" +
 	"\x06sha256\x18\x01 \x01(\tR\x06sha256\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x01R\x04size\x12\x16\n" +
-	"\x06tenant\x18\x03 \x01(\tR\x06tenant\"@\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\"g\n" +
 	"\x14CreateUploadResponse\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x16\n" +
-	"\x06exists\x18\x02 \x01(\bR\x06exists\"\x10\n" +
+	"\x06exists\x18\x02 \x01(\bR\x06exists\x12%\n" +
+	"\x0eaccepts_layers\x18\x03 \x01(\bR\racceptsLayers\"\x10\n" +
 	"\x0eGetInfoRequest\"\xb6\x02\n" +
 	"\x0fGetInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x18\n" +
@@ -4015,176 +4229,182 @@ func file_slipway_v1_api_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_api_proto_rawDescData
 }
 
-var file_slipway_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_slipway_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_slipway_v1_api_proto_goTypes = []any{
 	(*SubmitRunRequest)(nil),      // 0: slipway.v1.SubmitRunRequest
-	(*ChangedFiles)(nil),          // 1: slipway.v1.ChangedFiles
-	(*SubmitRunResponse)(nil),     // 2: slipway.v1.SubmitRunResponse
-	(*GetRunRequest)(nil),         // 3: slipway.v1.GetRunRequest
-	(*GetRunResponse)(nil),        // 4: slipway.v1.GetRunResponse
-	(*ListRunsRequest)(nil),       // 5: slipway.v1.ListRunsRequest
-	(*ListRunsResponse)(nil),      // 6: slipway.v1.ListRunsResponse
-	(*CommitState)(nil),           // 7: slipway.v1.CommitState
-	(*LinkRef)(nil),               // 8: slipway.v1.LinkRef
-	(*WatchRunRequest)(nil),       // 9: slipway.v1.WatchRunRequest
-	(*WatchRunResponse)(nil),      // 10: slipway.v1.WatchRunResponse
-	(*CancelRunRequest)(nil),      // 11: slipway.v1.CancelRunRequest
-	(*CancelRunResponse)(nil),     // 12: slipway.v1.CancelRunResponse
-	(*RetryRunRequest)(nil),       // 13: slipway.v1.RetryRunRequest
-	(*RetryRunResponse)(nil),      // 14: slipway.v1.RetryRunResponse
-	(*SkipStepRequest)(nil),       // 15: slipway.v1.SkipStepRequest
-	(*SkipStepResponse)(nil),      // 16: slipway.v1.SkipStepResponse
-	(*CancelStepRequest)(nil),     // 17: slipway.v1.CancelStepRequest
-	(*CancelStepResponse)(nil),    // 18: slipway.v1.CancelStepResponse
-	(*ExplainStepRequest)(nil),    // 19: slipway.v1.ExplainStepRequest
-	(*ExplainStepResponse)(nil),   // 20: slipway.v1.ExplainStepResponse
-	(*ReadLogRequest)(nil),        // 21: slipway.v1.ReadLogRequest
-	(*ReadLogResponse)(nil),       // 22: slipway.v1.ReadLogResponse
-	(*ListArtifactsRequest)(nil),  // 23: slipway.v1.ListArtifactsRequest
-	(*ListArtifactsResponse)(nil), // 24: slipway.v1.ListArtifactsResponse
-	(*ArtifactLink)(nil),          // 25: slipway.v1.ArtifactLink
-	(*GetArtifactRequest)(nil),    // 26: slipway.v1.GetArtifactRequest
-	(*GetArtifactResponse)(nil),   // 27: slipway.v1.GetArtifactResponse
-	(*CreateUploadRequest)(nil),   // 28: slipway.v1.CreateUploadRequest
-	(*CreateUploadResponse)(nil),  // 29: slipway.v1.CreateUploadResponse
-	(*GetInfoRequest)(nil),        // 30: slipway.v1.GetInfoRequest
-	(*GetInfoResponse)(nil),       // 31: slipway.v1.GetInfoResponse
-	(*ListAgentsRequest)(nil),     // 32: slipway.v1.ListAgentsRequest
-	(*ListAgentsResponse)(nil),    // 33: slipway.v1.ListAgentsResponse
-	(*GetAgentRequest)(nil),       // 34: slipway.v1.GetAgentRequest
-	(*GetAgentResponse)(nil),      // 35: slipway.v1.GetAgentResponse
-	(*ListAuditRequest)(nil),      // 36: slipway.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),     // 37: slipway.v1.ListAuditResponse
-	(*DrainAgentRequest)(nil),     // 38: slipway.v1.DrainAgentRequest
-	(*DrainAgentResponse)(nil),    // 39: slipway.v1.DrainAgentResponse
-	(*ResumeAgentRequest)(nil),    // 40: slipway.v1.ResumeAgentRequest
-	(*ResumeAgentResponse)(nil),   // 41: slipway.v1.ResumeAgentResponse
-	(*StopAgentRequest)(nil),      // 42: slipway.v1.StopAgentRequest
-	(*StopAgentResponse)(nil),     // 43: slipway.v1.StopAgentResponse
-	(*GetAgentDiskRequest)(nil),   // 44: slipway.v1.GetAgentDiskRequest
-	(*GetAgentDiskResponse)(nil),  // 45: slipway.v1.GetAgentDiskResponse
-	(*CollectAgentRequest)(nil),   // 46: slipway.v1.CollectAgentRequest
-	(*CollectAgentResponse)(nil),  // 47: slipway.v1.CollectAgentResponse
-	(*UpgradeAgentsRequest)(nil),  // 48: slipway.v1.UpgradeAgentsRequest
-	(*UpgradeAgentsResponse)(nil), // 49: slipway.v1.UpgradeAgentsResponse
-	(*GetUpgradeRequest)(nil),     // 50: slipway.v1.GetUpgradeRequest
-	(*GetUpgradeResponse)(nil),    // 51: slipway.v1.GetUpgradeResponse
-	(*CancelUpgradeRequest)(nil),  // 52: slipway.v1.CancelUpgradeRequest
-	(*CancelUpgradeResponse)(nil), // 53: slipway.v1.CancelUpgradeResponse
-	nil,                           // 54: slipway.v1.SubmitRunRequest.ParamsEntry
-	nil,                           // 55: slipway.v1.SubmitRunRequest.IncludesEntry
-	nil,                           // 56: slipway.v1.SubmitRunRequest.LabelsEntry
-	nil,                           // 57: slipway.v1.ListRunsRequest.LabelsEntry
-	nil,                           // 58: slipway.v1.RetryRunRequest.ParamsEntry
-	nil,                           // 59: slipway.v1.RetryRunRequest.EnvEntry
-	(*Run)(nil),                   // 60: slipway.v1.Run
-	(*Problem)(nil),               // 61: slipway.v1.Problem
-	(*timestamppb.Timestamp)(nil), // 62: google.protobuf.Timestamp
-	(*Step)(nil),                  // 63: slipway.v1.Step
-	(*LogRecord)(nil),             // 64: slipway.v1.LogRecord
-	(*Artifact)(nil),              // 65: slipway.v1.Artifact
-	(*Agent)(nil),                 // 66: slipway.v1.Agent
-	(*AuditEntry)(nil),            // 67: slipway.v1.AuditEntry
-	(*DiskReport)(nil),            // 68: slipway.v1.DiskReport
-	(*DiskEviction)(nil),          // 69: slipway.v1.DiskEviction
-	(*Upgrade)(nil),               // 70: slipway.v1.Upgrade
+	(*BranchCommit)(nil),          // 1: slipway.v1.BranchCommit
+	(*ChangedFiles)(nil),          // 2: slipway.v1.ChangedFiles
+	(*SubmitRunResponse)(nil),     // 3: slipway.v1.SubmitRunResponse
+	(*GetRunRequest)(nil),         // 4: slipway.v1.GetRunRequest
+	(*GetRunResponse)(nil),        // 5: slipway.v1.GetRunResponse
+	(*ListRunsRequest)(nil),       // 6: slipway.v1.ListRunsRequest
+	(*ListRunsResponse)(nil),      // 7: slipway.v1.ListRunsResponse
+	(*CommitState)(nil),           // 8: slipway.v1.CommitState
+	(*LinkRef)(nil),               // 9: slipway.v1.LinkRef
+	(*WatchRunRequest)(nil),       // 10: slipway.v1.WatchRunRequest
+	(*WatchRunResponse)(nil),      // 11: slipway.v1.WatchRunResponse
+	(*CancelRunRequest)(nil),      // 12: slipway.v1.CancelRunRequest
+	(*CancelRunResponse)(nil),     // 13: slipway.v1.CancelRunResponse
+	(*RetryRunRequest)(nil),       // 14: slipway.v1.RetryRunRequest
+	(*RetryRunResponse)(nil),      // 15: slipway.v1.RetryRunResponse
+	(*SkipStepRequest)(nil),       // 16: slipway.v1.SkipStepRequest
+	(*SkipStepResponse)(nil),      // 17: slipway.v1.SkipStepResponse
+	(*CancelStepRequest)(nil),     // 18: slipway.v1.CancelStepRequest
+	(*CancelStepResponse)(nil),    // 19: slipway.v1.CancelStepResponse
+	(*ExplainStepRequest)(nil),    // 20: slipway.v1.ExplainStepRequest
+	(*ExplainStepResponse)(nil),   // 21: slipway.v1.ExplainStepResponse
+	(*ReadLogRequest)(nil),        // 22: slipway.v1.ReadLogRequest
+	(*LogChunk)(nil),              // 23: slipway.v1.LogChunk
+	(*ReadLogResponse)(nil),       // 24: slipway.v1.ReadLogResponse
+	(*ListArtifactsRequest)(nil),  // 25: slipway.v1.ListArtifactsRequest
+	(*ListArtifactsResponse)(nil), // 26: slipway.v1.ListArtifactsResponse
+	(*ArtifactLink)(nil),          // 27: slipway.v1.ArtifactLink
+	(*GetArtifactRequest)(nil),    // 28: slipway.v1.GetArtifactRequest
+	(*GetArtifactResponse)(nil),   // 29: slipway.v1.GetArtifactResponse
+	(*CreateUploadRequest)(nil),   // 30: slipway.v1.CreateUploadRequest
+	(*CreateUploadResponse)(nil),  // 31: slipway.v1.CreateUploadResponse
+	(*GetInfoRequest)(nil),        // 32: slipway.v1.GetInfoRequest
+	(*GetInfoResponse)(nil),       // 33: slipway.v1.GetInfoResponse
+	(*ListAgentsRequest)(nil),     // 34: slipway.v1.ListAgentsRequest
+	(*ListAgentsResponse)(nil),    // 35: slipway.v1.ListAgentsResponse
+	(*GetAgentRequest)(nil),       // 36: slipway.v1.GetAgentRequest
+	(*GetAgentResponse)(nil),      // 37: slipway.v1.GetAgentResponse
+	(*ListAuditRequest)(nil),      // 38: slipway.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),     // 39: slipway.v1.ListAuditResponse
+	(*DrainAgentRequest)(nil),     // 40: slipway.v1.DrainAgentRequest
+	(*DrainAgentResponse)(nil),    // 41: slipway.v1.DrainAgentResponse
+	(*ResumeAgentRequest)(nil),    // 42: slipway.v1.ResumeAgentRequest
+	(*ResumeAgentResponse)(nil),   // 43: slipway.v1.ResumeAgentResponse
+	(*StopAgentRequest)(nil),      // 44: slipway.v1.StopAgentRequest
+	(*StopAgentResponse)(nil),     // 45: slipway.v1.StopAgentResponse
+	(*GetAgentDiskRequest)(nil),   // 46: slipway.v1.GetAgentDiskRequest
+	(*GetAgentDiskResponse)(nil),  // 47: slipway.v1.GetAgentDiskResponse
+	(*CollectAgentRequest)(nil),   // 48: slipway.v1.CollectAgentRequest
+	(*CollectAgentResponse)(nil),  // 49: slipway.v1.CollectAgentResponse
+	(*UpgradeAgentsRequest)(nil),  // 50: slipway.v1.UpgradeAgentsRequest
+	(*UpgradeAgentsResponse)(nil), // 51: slipway.v1.UpgradeAgentsResponse
+	(*GetUpgradeRequest)(nil),     // 52: slipway.v1.GetUpgradeRequest
+	(*GetUpgradeResponse)(nil),    // 53: slipway.v1.GetUpgradeResponse
+	(*CancelUpgradeRequest)(nil),  // 54: slipway.v1.CancelUpgradeRequest
+	(*CancelUpgradeResponse)(nil), // 55: slipway.v1.CancelUpgradeResponse
+	nil,                           // 56: slipway.v1.SubmitRunRequest.ParamsEntry
+	nil,                           // 57: slipway.v1.SubmitRunRequest.IncludesEntry
+	nil,                           // 58: slipway.v1.SubmitRunRequest.LabelsEntry
+	nil,                           // 59: slipway.v1.ListRunsRequest.LabelsEntry
+	nil,                           // 60: slipway.v1.RetryRunRequest.ParamsEntry
+	nil,                           // 61: slipway.v1.RetryRunRequest.EnvEntry
+	(*Run)(nil),                   // 62: slipway.v1.Run
+	(*Problem)(nil),               // 63: slipway.v1.Problem
+	(*timestamppb.Timestamp)(nil), // 64: google.protobuf.Timestamp
+	(*BranchState)(nil),           // 65: slipway.v1.BranchState
+	(*Step)(nil),                  // 66: slipway.v1.Step
+	(*LogRecord)(nil),             // 67: slipway.v1.LogRecord
+	(*Artifact)(nil),              // 68: slipway.v1.Artifact
+	(*Agent)(nil),                 // 69: slipway.v1.Agent
+	(*AuditEntry)(nil),            // 70: slipway.v1.AuditEntry
+	(*DiskReport)(nil),            // 71: slipway.v1.DiskReport
+	(*DiskEviction)(nil),          // 72: slipway.v1.DiskEviction
+	(*Upgrade)(nil),               // 73: slipway.v1.Upgrade
 }
 var file_slipway_v1_api_proto_depIdxs = []int32{
-	54, // 0: slipway.v1.SubmitRunRequest.params:type_name -> slipway.v1.SubmitRunRequest.ParamsEntry
-	55, // 1: slipway.v1.SubmitRunRequest.includes:type_name -> slipway.v1.SubmitRunRequest.IncludesEntry
-	1,  // 2: slipway.v1.SubmitRunRequest.changes:type_name -> slipway.v1.ChangedFiles
-	56, // 3: slipway.v1.SubmitRunRequest.labels:type_name -> slipway.v1.SubmitRunRequest.LabelsEntry
-	60, // 4: slipway.v1.SubmitRunResponse.run:type_name -> slipway.v1.Run
-	61, // 5: slipway.v1.SubmitRunResponse.warnings:type_name -> slipway.v1.Problem
-	60, // 6: slipway.v1.GetRunResponse.run:type_name -> slipway.v1.Run
-	57, // 7: slipway.v1.ListRunsRequest.labels:type_name -> slipway.v1.ListRunsRequest.LabelsEntry
-	62, // 8: slipway.v1.ListRunsRequest.since:type_name -> google.protobuf.Timestamp
-	62, // 9: slipway.v1.ListRunsRequest.until:type_name -> google.protobuf.Timestamp
-	60, // 10: slipway.v1.ListRunsResponse.runs:type_name -> slipway.v1.Run
-	7,  // 11: slipway.v1.ListRunsResponse.commit_state:type_name -> slipway.v1.CommitState
-	8,  // 12: slipway.v1.CommitState.heads:type_name -> slipway.v1.LinkRef
-	60, // 13: slipway.v1.WatchRunResponse.run:type_name -> slipway.v1.Run
-	60, // 14: slipway.v1.CancelRunResponse.run:type_name -> slipway.v1.Run
-	58, // 15: slipway.v1.RetryRunRequest.params:type_name -> slipway.v1.RetryRunRequest.ParamsEntry
-	59, // 16: slipway.v1.RetryRunRequest.env:type_name -> slipway.v1.RetryRunRequest.EnvEntry
-	60, // 17: slipway.v1.RetryRunResponse.run:type_name -> slipway.v1.Run
-	60, // 18: slipway.v1.SkipStepResponse.run:type_name -> slipway.v1.Run
-	60, // 19: slipway.v1.CancelStepResponse.run:type_name -> slipway.v1.Run
-	63, // 20: slipway.v1.ExplainStepResponse.step:type_name -> slipway.v1.Step
-	64, // 21: slipway.v1.ReadLogResponse.records:type_name -> slipway.v1.LogRecord
-	65, // 22: slipway.v1.ListArtifactsResponse.artifacts:type_name -> slipway.v1.Artifact
-	25, // 23: slipway.v1.ListArtifactsResponse.links:type_name -> slipway.v1.ArtifactLink
-	65, // 24: slipway.v1.GetArtifactResponse.artifact:type_name -> slipway.v1.Artifact
-	62, // 25: slipway.v1.GetArtifactResponse.expires_at:type_name -> google.protobuf.Timestamp
-	66, // 26: slipway.v1.ListAgentsResponse.agents:type_name -> slipway.v1.Agent
-	66, // 27: slipway.v1.GetAgentResponse.agent:type_name -> slipway.v1.Agent
-	62, // 28: slipway.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	62, // 29: slipway.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	67, // 30: slipway.v1.ListAuditResponse.entries:type_name -> slipway.v1.AuditEntry
-	66, // 31: slipway.v1.DrainAgentResponse.agent:type_name -> slipway.v1.Agent
-	66, // 32: slipway.v1.ResumeAgentResponse.agent:type_name -> slipway.v1.Agent
-	66, // 33: slipway.v1.StopAgentResponse.agent:type_name -> slipway.v1.Agent
-	68, // 34: slipway.v1.GetAgentDiskResponse.disk:type_name -> slipway.v1.DiskReport
-	69, // 35: slipway.v1.CollectAgentResponse.evicted:type_name -> slipway.v1.DiskEviction
-	68, // 36: slipway.v1.CollectAgentResponse.disk:type_name -> slipway.v1.DiskReport
-	70, // 37: slipway.v1.UpgradeAgentsResponse.upgrade:type_name -> slipway.v1.Upgrade
-	70, // 38: slipway.v1.GetUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
-	70, // 39: slipway.v1.CancelUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
-	0,  // 40: slipway.v1.RunService.SubmitRun:input_type -> slipway.v1.SubmitRunRequest
-	3,  // 41: slipway.v1.RunService.GetRun:input_type -> slipway.v1.GetRunRequest
-	5,  // 42: slipway.v1.RunService.ListRuns:input_type -> slipway.v1.ListRunsRequest
-	9,  // 43: slipway.v1.RunService.WatchRun:input_type -> slipway.v1.WatchRunRequest
-	11, // 44: slipway.v1.RunService.CancelRun:input_type -> slipway.v1.CancelRunRequest
-	13, // 45: slipway.v1.RunService.RetryRun:input_type -> slipway.v1.RetryRunRequest
-	15, // 46: slipway.v1.RunService.SkipStep:input_type -> slipway.v1.SkipStepRequest
-	17, // 47: slipway.v1.RunService.CancelStep:input_type -> slipway.v1.CancelStepRequest
-	19, // 48: slipway.v1.RunService.ExplainStep:input_type -> slipway.v1.ExplainStepRequest
-	21, // 49: slipway.v1.RunService.ReadLog:input_type -> slipway.v1.ReadLogRequest
-	23, // 50: slipway.v1.RunService.ListArtifacts:input_type -> slipway.v1.ListArtifactsRequest
-	26, // 51: slipway.v1.RunService.GetArtifact:input_type -> slipway.v1.GetArtifactRequest
-	28, // 52: slipway.v1.RunService.CreateUpload:input_type -> slipway.v1.CreateUploadRequest
-	30, // 53: slipway.v1.AdminService.GetInfo:input_type -> slipway.v1.GetInfoRequest
-	32, // 54: slipway.v1.AdminService.ListAgents:input_type -> slipway.v1.ListAgentsRequest
-	34, // 55: slipway.v1.AdminService.GetAgent:input_type -> slipway.v1.GetAgentRequest
-	36, // 56: slipway.v1.AdminService.ListAudit:input_type -> slipway.v1.ListAuditRequest
-	38, // 57: slipway.v1.AdminService.DrainAgent:input_type -> slipway.v1.DrainAgentRequest
-	40, // 58: slipway.v1.AdminService.ResumeAgent:input_type -> slipway.v1.ResumeAgentRequest
-	42, // 59: slipway.v1.AdminService.StopAgent:input_type -> slipway.v1.StopAgentRequest
-	44, // 60: slipway.v1.AdminService.GetAgentDisk:input_type -> slipway.v1.GetAgentDiskRequest
-	46, // 61: slipway.v1.AdminService.CollectAgent:input_type -> slipway.v1.CollectAgentRequest
-	48, // 62: slipway.v1.AdminService.UpgradeAgents:input_type -> slipway.v1.UpgradeAgentsRequest
-	50, // 63: slipway.v1.AdminService.GetUpgrade:input_type -> slipway.v1.GetUpgradeRequest
-	52, // 64: slipway.v1.AdminService.CancelUpgrade:input_type -> slipway.v1.CancelUpgradeRequest
-	2,  // 65: slipway.v1.RunService.SubmitRun:output_type -> slipway.v1.SubmitRunResponse
-	4,  // 66: slipway.v1.RunService.GetRun:output_type -> slipway.v1.GetRunResponse
-	6,  // 67: slipway.v1.RunService.ListRuns:output_type -> slipway.v1.ListRunsResponse
-	10, // 68: slipway.v1.RunService.WatchRun:output_type -> slipway.v1.WatchRunResponse
-	12, // 69: slipway.v1.RunService.CancelRun:output_type -> slipway.v1.CancelRunResponse
-	14, // 70: slipway.v1.RunService.RetryRun:output_type -> slipway.v1.RetryRunResponse
-	16, // 71: slipway.v1.RunService.SkipStep:output_type -> slipway.v1.SkipStepResponse
-	18, // 72: slipway.v1.RunService.CancelStep:output_type -> slipway.v1.CancelStepResponse
-	20, // 73: slipway.v1.RunService.ExplainStep:output_type -> slipway.v1.ExplainStepResponse
-	22, // 74: slipway.v1.RunService.ReadLog:output_type -> slipway.v1.ReadLogResponse
-	24, // 75: slipway.v1.RunService.ListArtifacts:output_type -> slipway.v1.ListArtifactsResponse
-	27, // 76: slipway.v1.RunService.GetArtifact:output_type -> slipway.v1.GetArtifactResponse
-	29, // 77: slipway.v1.RunService.CreateUpload:output_type -> slipway.v1.CreateUploadResponse
-	31, // 78: slipway.v1.AdminService.GetInfo:output_type -> slipway.v1.GetInfoResponse
-	33, // 79: slipway.v1.AdminService.ListAgents:output_type -> slipway.v1.ListAgentsResponse
-	35, // 80: slipway.v1.AdminService.GetAgent:output_type -> slipway.v1.GetAgentResponse
-	37, // 81: slipway.v1.AdminService.ListAudit:output_type -> slipway.v1.ListAuditResponse
-	39, // 82: slipway.v1.AdminService.DrainAgent:output_type -> slipway.v1.DrainAgentResponse
-	41, // 83: slipway.v1.AdminService.ResumeAgent:output_type -> slipway.v1.ResumeAgentResponse
-	43, // 84: slipway.v1.AdminService.StopAgent:output_type -> slipway.v1.StopAgentResponse
-	45, // 85: slipway.v1.AdminService.GetAgentDisk:output_type -> slipway.v1.GetAgentDiskResponse
-	47, // 86: slipway.v1.AdminService.CollectAgent:output_type -> slipway.v1.CollectAgentResponse
-	49, // 87: slipway.v1.AdminService.UpgradeAgents:output_type -> slipway.v1.UpgradeAgentsResponse
-	51, // 88: slipway.v1.AdminService.GetUpgrade:output_type -> slipway.v1.GetUpgradeResponse
-	53, // 89: slipway.v1.AdminService.CancelUpgrade:output_type -> slipway.v1.CancelUpgradeResponse
-	65, // [65:90] is the sub-list for method output_type
-	40, // [40:65] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	56, // 0: slipway.v1.SubmitRunRequest.params:type_name -> slipway.v1.SubmitRunRequest.ParamsEntry
+	57, // 1: slipway.v1.SubmitRunRequest.includes:type_name -> slipway.v1.SubmitRunRequest.IncludesEntry
+	2,  // 2: slipway.v1.SubmitRunRequest.changes:type_name -> slipway.v1.ChangedFiles
+	58, // 3: slipway.v1.SubmitRunRequest.labels:type_name -> slipway.v1.SubmitRunRequest.LabelsEntry
+	1,  // 4: slipway.v1.SubmitRunRequest.branch_commits:type_name -> slipway.v1.BranchCommit
+	62, // 5: slipway.v1.SubmitRunResponse.run:type_name -> slipway.v1.Run
+	63, // 6: slipway.v1.SubmitRunResponse.warnings:type_name -> slipway.v1.Problem
+	62, // 7: slipway.v1.GetRunResponse.run:type_name -> slipway.v1.Run
+	59, // 8: slipway.v1.ListRunsRequest.labels:type_name -> slipway.v1.ListRunsRequest.LabelsEntry
+	64, // 9: slipway.v1.ListRunsRequest.since:type_name -> google.protobuf.Timestamp
+	64, // 10: slipway.v1.ListRunsRequest.until:type_name -> google.protobuf.Timestamp
+	62, // 11: slipway.v1.ListRunsResponse.runs:type_name -> slipway.v1.Run
+	8,  // 12: slipway.v1.ListRunsResponse.commit_state:type_name -> slipway.v1.CommitState
+	65, // 13: slipway.v1.ListRunsResponse.branch_states:type_name -> slipway.v1.BranchState
+	9,  // 14: slipway.v1.CommitState.heads:type_name -> slipway.v1.LinkRef
+	62, // 15: slipway.v1.WatchRunResponse.run:type_name -> slipway.v1.Run
+	62, // 16: slipway.v1.CancelRunResponse.run:type_name -> slipway.v1.Run
+	60, // 17: slipway.v1.RetryRunRequest.params:type_name -> slipway.v1.RetryRunRequest.ParamsEntry
+	61, // 18: slipway.v1.RetryRunRequest.env:type_name -> slipway.v1.RetryRunRequest.EnvEntry
+	62, // 19: slipway.v1.RetryRunResponse.run:type_name -> slipway.v1.Run
+	62, // 20: slipway.v1.SkipStepResponse.run:type_name -> slipway.v1.Run
+	62, // 21: slipway.v1.CancelStepResponse.run:type_name -> slipway.v1.Run
+	66, // 22: slipway.v1.ExplainStepResponse.step:type_name -> slipway.v1.Step
+	67, // 23: slipway.v1.ReadLogResponse.records:type_name -> slipway.v1.LogRecord
+	23, // 24: slipway.v1.ReadLogResponse.chunk:type_name -> slipway.v1.LogChunk
+	68, // 25: slipway.v1.ListArtifactsResponse.artifacts:type_name -> slipway.v1.Artifact
+	27, // 26: slipway.v1.ListArtifactsResponse.links:type_name -> slipway.v1.ArtifactLink
+	68, // 27: slipway.v1.GetArtifactResponse.artifact:type_name -> slipway.v1.Artifact
+	64, // 28: slipway.v1.GetArtifactResponse.expires_at:type_name -> google.protobuf.Timestamp
+	69, // 29: slipway.v1.ListAgentsResponse.agents:type_name -> slipway.v1.Agent
+	69, // 30: slipway.v1.GetAgentResponse.agent:type_name -> slipway.v1.Agent
+	64, // 31: slipway.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	64, // 32: slipway.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	70, // 33: slipway.v1.ListAuditResponse.entries:type_name -> slipway.v1.AuditEntry
+	69, // 34: slipway.v1.DrainAgentResponse.agent:type_name -> slipway.v1.Agent
+	69, // 35: slipway.v1.ResumeAgentResponse.agent:type_name -> slipway.v1.Agent
+	69, // 36: slipway.v1.StopAgentResponse.agent:type_name -> slipway.v1.Agent
+	71, // 37: slipway.v1.GetAgentDiskResponse.disk:type_name -> slipway.v1.DiskReport
+	72, // 38: slipway.v1.CollectAgentResponse.evicted:type_name -> slipway.v1.DiskEviction
+	71, // 39: slipway.v1.CollectAgentResponse.disk:type_name -> slipway.v1.DiskReport
+	73, // 40: slipway.v1.UpgradeAgentsResponse.upgrade:type_name -> slipway.v1.Upgrade
+	73, // 41: slipway.v1.GetUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
+	73, // 42: slipway.v1.CancelUpgradeResponse.upgrade:type_name -> slipway.v1.Upgrade
+	0,  // 43: slipway.v1.RunService.SubmitRun:input_type -> slipway.v1.SubmitRunRequest
+	4,  // 44: slipway.v1.RunService.GetRun:input_type -> slipway.v1.GetRunRequest
+	6,  // 45: slipway.v1.RunService.ListRuns:input_type -> slipway.v1.ListRunsRequest
+	10, // 46: slipway.v1.RunService.WatchRun:input_type -> slipway.v1.WatchRunRequest
+	12, // 47: slipway.v1.RunService.CancelRun:input_type -> slipway.v1.CancelRunRequest
+	14, // 48: slipway.v1.RunService.RetryRun:input_type -> slipway.v1.RetryRunRequest
+	16, // 49: slipway.v1.RunService.SkipStep:input_type -> slipway.v1.SkipStepRequest
+	18, // 50: slipway.v1.RunService.CancelStep:input_type -> slipway.v1.CancelStepRequest
+	20, // 51: slipway.v1.RunService.ExplainStep:input_type -> slipway.v1.ExplainStepRequest
+	22, // 52: slipway.v1.RunService.ReadLog:input_type -> slipway.v1.ReadLogRequest
+	25, // 53: slipway.v1.RunService.ListArtifacts:input_type -> slipway.v1.ListArtifactsRequest
+	28, // 54: slipway.v1.RunService.GetArtifact:input_type -> slipway.v1.GetArtifactRequest
+	30, // 55: slipway.v1.RunService.CreateUpload:input_type -> slipway.v1.CreateUploadRequest
+	32, // 56: slipway.v1.AdminService.GetInfo:input_type -> slipway.v1.GetInfoRequest
+	34, // 57: slipway.v1.AdminService.ListAgents:input_type -> slipway.v1.ListAgentsRequest
+	36, // 58: slipway.v1.AdminService.GetAgent:input_type -> slipway.v1.GetAgentRequest
+	38, // 59: slipway.v1.AdminService.ListAudit:input_type -> slipway.v1.ListAuditRequest
+	40, // 60: slipway.v1.AdminService.DrainAgent:input_type -> slipway.v1.DrainAgentRequest
+	42, // 61: slipway.v1.AdminService.ResumeAgent:input_type -> slipway.v1.ResumeAgentRequest
+	44, // 62: slipway.v1.AdminService.StopAgent:input_type -> slipway.v1.StopAgentRequest
+	46, // 63: slipway.v1.AdminService.GetAgentDisk:input_type -> slipway.v1.GetAgentDiskRequest
+	48, // 64: slipway.v1.AdminService.CollectAgent:input_type -> slipway.v1.CollectAgentRequest
+	50, // 65: slipway.v1.AdminService.UpgradeAgents:input_type -> slipway.v1.UpgradeAgentsRequest
+	52, // 66: slipway.v1.AdminService.GetUpgrade:input_type -> slipway.v1.GetUpgradeRequest
+	54, // 67: slipway.v1.AdminService.CancelUpgrade:input_type -> slipway.v1.CancelUpgradeRequest
+	3,  // 68: slipway.v1.RunService.SubmitRun:output_type -> slipway.v1.SubmitRunResponse
+	5,  // 69: slipway.v1.RunService.GetRun:output_type -> slipway.v1.GetRunResponse
+	7,  // 70: slipway.v1.RunService.ListRuns:output_type -> slipway.v1.ListRunsResponse
+	11, // 71: slipway.v1.RunService.WatchRun:output_type -> slipway.v1.WatchRunResponse
+	13, // 72: slipway.v1.RunService.CancelRun:output_type -> slipway.v1.CancelRunResponse
+	15, // 73: slipway.v1.RunService.RetryRun:output_type -> slipway.v1.RetryRunResponse
+	17, // 74: slipway.v1.RunService.SkipStep:output_type -> slipway.v1.SkipStepResponse
+	19, // 75: slipway.v1.RunService.CancelStep:output_type -> slipway.v1.CancelStepResponse
+	21, // 76: slipway.v1.RunService.ExplainStep:output_type -> slipway.v1.ExplainStepResponse
+	24, // 77: slipway.v1.RunService.ReadLog:output_type -> slipway.v1.ReadLogResponse
+	26, // 78: slipway.v1.RunService.ListArtifacts:output_type -> slipway.v1.ListArtifactsResponse
+	29, // 79: slipway.v1.RunService.GetArtifact:output_type -> slipway.v1.GetArtifactResponse
+	31, // 80: slipway.v1.RunService.CreateUpload:output_type -> slipway.v1.CreateUploadResponse
+	33, // 81: slipway.v1.AdminService.GetInfo:output_type -> slipway.v1.GetInfoResponse
+	35, // 82: slipway.v1.AdminService.ListAgents:output_type -> slipway.v1.ListAgentsResponse
+	37, // 83: slipway.v1.AdminService.GetAgent:output_type -> slipway.v1.GetAgentResponse
+	39, // 84: slipway.v1.AdminService.ListAudit:output_type -> slipway.v1.ListAuditResponse
+	41, // 85: slipway.v1.AdminService.DrainAgent:output_type -> slipway.v1.DrainAgentResponse
+	43, // 86: slipway.v1.AdminService.ResumeAgent:output_type -> slipway.v1.ResumeAgentResponse
+	45, // 87: slipway.v1.AdminService.StopAgent:output_type -> slipway.v1.StopAgentResponse
+	47, // 88: slipway.v1.AdminService.GetAgentDisk:output_type -> slipway.v1.GetAgentDiskResponse
+	49, // 89: slipway.v1.AdminService.CollectAgent:output_type -> slipway.v1.CollectAgentResponse
+	51, // 90: slipway.v1.AdminService.UpgradeAgents:output_type -> slipway.v1.UpgradeAgentsResponse
+	53, // 91: slipway.v1.AdminService.GetUpgrade:output_type -> slipway.v1.GetUpgradeResponse
+	55, // 92: slipway.v1.AdminService.CancelUpgrade:output_type -> slipway.v1.CancelUpgradeResponse
+	68, // [68:93] is the sub-list for method output_type
+	43, // [43:68] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_api_proto_init() }
@@ -4200,7 +4420,7 @@ func file_slipway_v1_api_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_api_proto_rawDesc), len(file_slipway_v1_api_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   60,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

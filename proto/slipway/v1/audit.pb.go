@@ -286,6 +286,7 @@ type TraceCommitResponse struct {
 	IncompleteBefore *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=incomplete_before,json=incompleteBefore,proto3" json:"incomplete_before,omitempty"`
 	Reviewers        []string               `protobuf:"bytes,6,rep,name=reviewers,proto3" json:"reviewers,omitempty"`     // the forge's users whose approving reviews a review policy has counted
 	Deployments      []*CommitDeployment    `protobuf:"bytes,7,rep,name=deployments,proto3" json:"deployments,omitempty"` // one for each service and environment that the commit has reached, oldest first
+	Change           *ChangeSummary         `protobuf:"bytes,8,opt,name=change,proto3" json:"change,omitempty"`           // the commit's subject and author, if a run or a promotion has read them from the repository
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -369,6 +370,13 @@ func (x *TraceCommitResponse) GetDeployments() []*CommitDeployment {
 	return nil
 }
 
+func (x *TraceCommitResponse) GetChange() *ChangeSummary {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
 // CommitDeployment is the latest promotion that brought a commit to an environment, in its own release or a later one.
 type CommitDeployment struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -376,8 +384,8 @@ type CommitDeployment struct {
 	Environment   string                 `protobuf:"bytes,2,opt,name=environment,proto3" json:"environment,omitempty"`
 	Release       string                 `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"`
 	Promotion     string                 `protobuf:"bytes,4,opt,name=promotion,proto3" json:"promotion,omitempty"`
-	Approvers     []string               `protobuf:"bytes,5,rep,name=approvers,proto3" json:"approvers,omitempty"`
-	Running       string                 `protobuf:"bytes,6,opt,name=running,proto3" json:"running,omitempty"` // the release that serves there now, if it contains the commit
+	Approvers     []string               `protobuf:"bytes,5,rep,name=approvers,proto3" json:"approvers,omitempty"` // of all promotions that brought the commit there
+	Running       string                 `protobuf:"bytes,6,opt,name=running,proto3" json:"running,omitempty"`     // the release that serves there now, if it contains the commit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -593,7 +601,7 @@ var File_slipway_v1_audit_proto protoreflect.FileDescriptor
 const file_slipway_v1_audit_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/audit.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x18slipway/v1/results.proto\",\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\x1a\x18slipway/v1/results.proto\",\n" +
 	"\x12ExportAuditRequest\x12\x16\n" +
 	"\x06cursor\x18\x01 \x01(\tR\x06cursor\"Y\n" +
 	"\x13ExportAuditResponse\x12\x12\n" +
@@ -608,7 +616,7 @@ const file_slipway_v1_audit_proto_rawDesc = "" +
 	"\x12TraceCommitRequest\x12\x10\n" +
 	"\x03sha\x18\x01 \x01(\tR\x03sha\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x120\n" +
-	"\x05until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xb2\x02\n" +
+	"\x05until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xe5\x02\n" +
 	"\x13TraceCommitResponse\x12\x10\n" +
 	"\x03sha\x18\x01 \x01(\tR\x03sha\x12\x16\n" +
 	"\x06linked\x18\x02 \x03(\tR\x06linked\x12.\n" +
@@ -616,7 +624,8 @@ const file_slipway_v1_audit_proto_rawDesc = "" +
 	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12G\n" +
 	"\x11incomplete_before\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x10incompleteBefore\x12\x1c\n" +
 	"\treviewers\x18\x06 \x03(\tR\treviewers\x12>\n" +
-	"\vdeployments\x18\a \x03(\v2\x1c.slipway.v1.CommitDeploymentR\vdeployments\"\xbe\x01\n" +
+	"\vdeployments\x18\a \x03(\v2\x1c.slipway.v1.CommitDeploymentR\vdeployments\x121\n" +
+	"\x06change\x18\b \x01(\v2\x19.slipway.v1.ChangeSummaryR\x06change\"\xbe\x01\n" +
 	"\x10CommitDeployment\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12 \n" +
 	"\venvironment\x18\x02 \x01(\tR\venvironment\x12\x18\n" +
@@ -671,26 +680,28 @@ var file_slipway_v1_audit_proto_goTypes = []any{
 	(*CommitDeployment)(nil),      // 6: slipway.v1.CommitDeployment
 	(*TraceEvent)(nil),            // 7: slipway.v1.TraceEvent
 	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
-	(*TestTotals)(nil),            // 9: slipway.v1.TestTotals
+	(*ChangeSummary)(nil),         // 9: slipway.v1.ChangeSummary
+	(*TestTotals)(nil),            // 10: slipway.v1.TestTotals
 }
 var file_slipway_v1_audit_proto_depIdxs = []int32{
-	8, // 0: slipway.v1.TraceCommitRequest.until:type_name -> google.protobuf.Timestamp
-	7, // 1: slipway.v1.TraceCommitResponse.events:type_name -> slipway.v1.TraceEvent
-	8, // 2: slipway.v1.TraceCommitResponse.incomplete_before:type_name -> google.protobuf.Timestamp
-	6, // 3: slipway.v1.TraceCommitResponse.deployments:type_name -> slipway.v1.CommitDeployment
-	8, // 4: slipway.v1.TraceEvent.at:type_name -> google.protobuf.Timestamp
-	9, // 5: slipway.v1.TraceEvent.tests:type_name -> slipway.v1.TestTotals
-	0, // 6: slipway.v1.AuditService.ExportAudit:input_type -> slipway.v1.ExportAuditRequest
-	2, // 7: slipway.v1.AuditService.GetAuditKey:input_type -> slipway.v1.GetAuditKeyRequest
-	4, // 8: slipway.v1.AuditService.TraceCommit:input_type -> slipway.v1.TraceCommitRequest
-	1, // 9: slipway.v1.AuditService.ExportAudit:output_type -> slipway.v1.ExportAuditResponse
-	3, // 10: slipway.v1.AuditService.GetAuditKey:output_type -> slipway.v1.GetAuditKeyResponse
-	5, // 11: slipway.v1.AuditService.TraceCommit:output_type -> slipway.v1.TraceCommitResponse
-	9, // [9:12] is the sub-list for method output_type
-	6, // [6:9] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	8,  // 0: slipway.v1.TraceCommitRequest.until:type_name -> google.protobuf.Timestamp
+	7,  // 1: slipway.v1.TraceCommitResponse.events:type_name -> slipway.v1.TraceEvent
+	8,  // 2: slipway.v1.TraceCommitResponse.incomplete_before:type_name -> google.protobuf.Timestamp
+	6,  // 3: slipway.v1.TraceCommitResponse.deployments:type_name -> slipway.v1.CommitDeployment
+	9,  // 4: slipway.v1.TraceCommitResponse.change:type_name -> slipway.v1.ChangeSummary
+	8,  // 5: slipway.v1.TraceEvent.at:type_name -> google.protobuf.Timestamp
+	10, // 6: slipway.v1.TraceEvent.tests:type_name -> slipway.v1.TestTotals
+	0,  // 7: slipway.v1.AuditService.ExportAudit:input_type -> slipway.v1.ExportAuditRequest
+	2,  // 8: slipway.v1.AuditService.GetAuditKey:input_type -> slipway.v1.GetAuditKeyRequest
+	4,  // 9: slipway.v1.AuditService.TraceCommit:input_type -> slipway.v1.TraceCommitRequest
+	1,  // 10: slipway.v1.AuditService.ExportAudit:output_type -> slipway.v1.ExportAuditResponse
+	3,  // 11: slipway.v1.AuditService.GetAuditKey:output_type -> slipway.v1.GetAuditKeyResponse
+	5,  // 12: slipway.v1.AuditService.TraceCommit:output_type -> slipway.v1.TraceCommitResponse
+	10, // [10:13] is the sub-list for method output_type
+	7,  // [7:10] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_audit_proto_init() }
@@ -699,6 +710,7 @@ func file_slipway_v1_audit_proto_init() {
 		return
 	}
 	file_slipway_v1_options_proto_init()
+	file_slipway_v1_types_proto_init()
 	file_slipway_v1_results_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -31,7 +31,7 @@ type Badge struct {
 	File          string                 `protobuf:"bytes,3,opt,name=file,proto3" json:"file,omitempty"`             // path of the workflow in the repository
 	Workflow      string                 `protobuf:"bytes,4,opt,name=workflow,proto3" json:"workflow,omitempty"`     // name
 	Enabled       bool                   `protobuf:"varint,5,opt,name=enabled,proto3" json:"enabled,omitempty"`
-	Status        string                 `protobuf:"bytes,6,opt,name=status,proto3" json:"status,omitempty"` // passing, failing or no runs
+	Status        string                 `protobuf:"bytes,6,opt,name=status,proto3" json:"status,omitempty"` // passing, failing, incomplete (it has passed without some jobs), removed or no runs
 	Path          string                 `protobuf:"bytes,7,opt,name=path,proto3" json:"path,omitempty"`     // of the image on any coordinator; it needs no credentials
 	Url           string                 `protobuf:"bytes,8,opt,name=url,proto3" json:"url,omitempty"`
 	Markdown      string                 `protobuf:"bytes,9,opt,name=markdown,proto3" json:"markdown,omitempty"`

@@ -247,7 +247,7 @@ type RollbackRequest struct {
 	IdempotencyKey string                 `protobuf:"bytes,6,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	BreakGlass     bool                   `protobuf:"varint,7,opt,name=break_glass,json=breakGlass,proto3" json:"break_glass,omitempty"` // needs note
 	// current: the previous release or configuration, with today's secrets. previous: the deployment before the last change of
-	// release, configuration or secrets, with the secret versions that it had. Empty is previous, with a warning if the two differ.
+	// release, configuration or secrets, with the secret versions that it had. Empty is current.
 	Secrets       string `protobuf:"bytes,8,opt,name=secrets,proto3" json:"secrets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

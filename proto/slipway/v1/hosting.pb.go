@@ -380,7 +380,7 @@ func (x *EnvironmentHost) GetHttpsPort() int32 {
 // EnvironmentSettings holds the settings to change. Unset fields keep their value or get the default.
 type EnvironmentSettings struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
-	Tier            *string                `protobuf:"bytes,1,opt,name=tier,proto3,oneof" json:"tier,omitempty"` // default: development
+	Tier            *string                `protobuf:"bytes,1,opt,name=tier,proto3,oneof" json:"tier,omitempty"` // default: production
 	Pools           []string               `protobuf:"bytes,2,rep,name=pools,proto3" json:"pools,omitempty"`     // default: the default pool
 	Reserved        *bool                  `protobuf:"varint,3,opt,name=reserved,proto3,oneof" json:"reserved,omitempty"`
 	Domain          *string                `protobuf:"bytes,4,opt,name=domain,proto3,oneof" json:"domain,omitempty"`                                                                                                      // default: NAME.localhost
@@ -514,6 +514,7 @@ type CreateEnvironmentRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Settings      *EnvironmentSettings   `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	CreateOnly    bool                   `protobuf:"varint,190,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"` // refuse the request if the environment exists
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -560,6 +561,13 @@ func (x *CreateEnvironmentRequest) GetSettings() *EnvironmentSettings {
 		return x.Settings
 	}
 	return nil
+}
+
+func (x *CreateEnvironmentRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
 }
 
 type CreateEnvironmentResponse struct {
@@ -626,6 +634,7 @@ type UpdateEnvironmentRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Settings      *EnvironmentSettings   `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	Base          *Environment           `protobuf:"bytes,191,opt,name=base,proto3" json:"base,omitempty"` // the environment as the caller has read it: only what differs from it changes, and a concurrent change of that is refused
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -670,6 +679,13 @@ func (x *UpdateEnvironmentRequest) GetName() string {
 func (x *UpdateEnvironmentRequest) GetSettings() *EnvironmentSettings {
 	if x != nil {
 		return x.Settings
+	}
+	return nil
+}
+
+func (x *UpdateEnvironmentRequest) GetBase() *Environment {
+	if x != nil {
+		return x.Base
 	}
 	return nil
 }
@@ -4726,19 +4742,22 @@ const file_slipway_v1_hosting_proto_rawDesc = "" +
 	"\x10_certificate_pemB\v\n" +
 	"\t_aws_roleB\r\n" +
 	"\v_aws_regionB\x0f\n" +
-	"\r_external_tls\"k\n" +
+	"\r_external_tls\"\x8d\x01\n" +
 	"\x18CreateEnvironmentRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
-	"\bsettings\x18\x02 \x01(\v2\x1f.slipway.v1.EnvironmentSettingsR\bsettings\"\x9d\x01\n" +
+	"\bsettings\x18\x02 \x01(\v2\x1f.slipway.v1.EnvironmentSettingsR\bsettings\x12 \n" +
+	"\vcreate_only\x18\xbe\x01 \x01(\bR\n" +
+	"createOnly\"\x9d\x01\n" +
 	"\x19CreateEnvironmentResponse\x129\n" +
 	"\venvironment\x18\x01 \x01(\v2\x17.slipway.v1.EnvironmentR\venvironment\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12\x1d\n" +
 	"\achanged\x18n \x01(\bH\x00R\achanged\x88\x01\x01B\n" +
 	"\n" +
-	"\b_changed\"k\n" +
+	"\b_changed\"\x99\x01\n" +
 	"\x18UpdateEnvironmentRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
-	"\bsettings\x18\x02 \x01(\v2\x1f.slipway.v1.EnvironmentSettingsR\bsettings\"\x9d\x01\n" +
+	"\bsettings\x18\x02 \x01(\v2\x1f.slipway.v1.EnvironmentSettingsR\bsettings\x12,\n" +
+	"\x04base\x18\xbf\x01 \x01(\v2\x17.slipway.v1.EnvironmentR\x04base\"\x9d\x01\n" +
 	"\x19UpdateEnvironmentResponse\x129\n" +
 	"\venvironment\x18\x01 \x01(\v2\x17.slipway.v1.EnvironmentR\venvironment\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12\x1d\n" +
@@ -5224,100 +5243,101 @@ var file_slipway_v1_hosting_proto_depIdxs = []int32{
 	4,  // 9: slipway.v1.CreateEnvironmentRequest.settings:type_name -> slipway.v1.EnvironmentSettings
 	0,  // 10: slipway.v1.CreateEnvironmentResponse.environment:type_name -> slipway.v1.Environment
 	4,  // 11: slipway.v1.UpdateEnvironmentRequest.settings:type_name -> slipway.v1.EnvironmentSettings
-	0,  // 12: slipway.v1.UpdateEnvironmentResponse.environment:type_name -> slipway.v1.Environment
-	0,  // 13: slipway.v1.ListEnvironmentsResponse.environments:type_name -> slipway.v1.Environment
-	0,  // 14: slipway.v1.GetEnvironmentResponse.environment:type_name -> slipway.v1.Environment
-	18, // 15: slipway.v1.GetEnvironmentResponse.services:type_name -> slipway.v1.Service
-	15, // 16: slipway.v1.DiffEnvironmentsResponse.services:type_name -> slipway.v1.ServiceDiff
-	29, // 17: slipway.v1.ServiceDiff.changes:type_name -> slipway.v1.ConfigChange
-	27, // 18: slipway.v1.Service.current:type_name -> slipway.v1.Deployment
-	27, // 19: slipway.v1.Service.latest:type_name -> slipway.v1.Deployment
-	25, // 20: slipway.v1.Service.instances:type_name -> slipway.v1.ServiceInstance
-	32, // 21: slipway.v1.Service.volumes:type_name -> slipway.v1.Volume
-	63, // 22: slipway.v1.Service.created_at:type_name -> google.protobuf.Timestamp
-	64, // 23: slipway.v1.Service.data:type_name -> slipway.v1.ServiceData
-	65, // 24: slipway.v1.Service.autoscaling:type_name -> slipway.v1.Autoscaling
-	24, // 25: slipway.v1.Service.processes:type_name -> slipway.v1.ServiceProcess
-	21, // 26: slipway.v1.Service.egress:type_name -> slipway.v1.ServiceEgress
-	20, // 27: slipway.v1.Service.outdated_secrets:type_name -> slipway.v1.OutdatedSecret
-	19, // 28: slipway.v1.Service.verdict:type_name -> slipway.v1.ServiceVerdict
-	63, // 29: slipway.v1.ServiceVerdict.failing_since:type_name -> google.protobuf.Timestamp
-	22, // 30: slipway.v1.ServiceEgress.limits:type_name -> slipway.v1.EgressLimit
-	23, // 31: slipway.v1.ServiceEgress.blocked:type_name -> slipway.v1.BlockedConnection
-	63, // 32: slipway.v1.BlockedConnection.last_at:type_name -> google.protobuf.Timestamp
-	63, // 33: slipway.v1.ServiceInstance.created_at:type_name -> google.protobuf.Timestamp
-	26, // 34: slipway.v1.ServiceInstance.recent_restarts:type_name -> slipway.v1.InstanceRestart
-	63, // 35: slipway.v1.InstanceRestart.at:type_name -> google.protobuf.Timestamp
-	63, // 36: slipway.v1.Deployment.started_at:type_name -> google.protobuf.Timestamp
-	63, // 37: slipway.v1.Deployment.finished_at:type_name -> google.protobuf.Timestamp
-	28, // 38: slipway.v1.Deployment.config:type_name -> slipway.v1.ConfigEntry
-	66, // 39: slipway.v1.Deployment.canary:type_name -> slipway.v1.CanaryVerdict
-	67, // 40: slipway.v1.Deployment.change:type_name -> slipway.v1.ChangeSummary
-	67, // 41: slipway.v1.Deployment.shipped:type_name -> slipway.v1.ChangeSummary
-	63, // 42: slipway.v1.Release.created_at:type_name -> google.protobuf.Timestamp
-	67, // 43: slipway.v1.Release.change:type_name -> slipway.v1.ChangeSummary
-	31, // 44: slipway.v1.Release.results:type_name -> slipway.v1.ReleaseResult
-	63, // 45: slipway.v1.Release.deleted_at:type_name -> google.protobuf.Timestamp
-	63, // 46: slipway.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	63, // 47: slipway.v1.Volume.expires_at:type_name -> google.protobuf.Timestamp
-	63, // 48: slipway.v1.Volume.recovery_point:type_name -> google.protobuf.Timestamp
-	18, // 49: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
-	18, // 50: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
-	27, // 51: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
-	27, // 52: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	25, // 53: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
-	29, // 54: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
-	18, // 55: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
-	27, // 56: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
-	27, // 57: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
-	32, // 58: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
-	32, // 59: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
-	30, // 60: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
-	30, // 61: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
-	27, // 62: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
-	5,  // 63: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
-	7,  // 64: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
-	9,  // 65: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
-	11, // 66: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
-	13, // 67: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
-	16, // 68: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
-	33, // 69: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
-	35, // 70: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
-	37, // 71: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
-	39, // 72: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
-	41, // 73: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
-	43, // 74: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
-	45, // 75: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
-	47, // 76: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
-	49, // 77: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
-	51, // 78: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
-	53, // 79: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
-	55, // 80: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
-	57, // 81: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
-	6,  // 82: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
-	8,  // 83: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
-	10, // 84: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
-	12, // 85: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
-	14, // 86: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
-	17, // 87: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
-	34, // 88: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
-	36, // 89: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
-	38, // 90: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
-	40, // 91: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
-	42, // 92: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
-	44, // 93: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
-	46, // 94: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
-	48, // 95: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
-	50, // 96: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
-	52, // 97: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
-	54, // 98: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
-	56, // 99: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
-	58, // 100: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
-	82, // [82:101] is the sub-list for method output_type
-	63, // [63:82] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	0,  // 12: slipway.v1.UpdateEnvironmentRequest.base:type_name -> slipway.v1.Environment
+	0,  // 13: slipway.v1.UpdateEnvironmentResponse.environment:type_name -> slipway.v1.Environment
+	0,  // 14: slipway.v1.ListEnvironmentsResponse.environments:type_name -> slipway.v1.Environment
+	0,  // 15: slipway.v1.GetEnvironmentResponse.environment:type_name -> slipway.v1.Environment
+	18, // 16: slipway.v1.GetEnvironmentResponse.services:type_name -> slipway.v1.Service
+	15, // 17: slipway.v1.DiffEnvironmentsResponse.services:type_name -> slipway.v1.ServiceDiff
+	29, // 18: slipway.v1.ServiceDiff.changes:type_name -> slipway.v1.ConfigChange
+	27, // 19: slipway.v1.Service.current:type_name -> slipway.v1.Deployment
+	27, // 20: slipway.v1.Service.latest:type_name -> slipway.v1.Deployment
+	25, // 21: slipway.v1.Service.instances:type_name -> slipway.v1.ServiceInstance
+	32, // 22: slipway.v1.Service.volumes:type_name -> slipway.v1.Volume
+	63, // 23: slipway.v1.Service.created_at:type_name -> google.protobuf.Timestamp
+	64, // 24: slipway.v1.Service.data:type_name -> slipway.v1.ServiceData
+	65, // 25: slipway.v1.Service.autoscaling:type_name -> slipway.v1.Autoscaling
+	24, // 26: slipway.v1.Service.processes:type_name -> slipway.v1.ServiceProcess
+	21, // 27: slipway.v1.Service.egress:type_name -> slipway.v1.ServiceEgress
+	20, // 28: slipway.v1.Service.outdated_secrets:type_name -> slipway.v1.OutdatedSecret
+	19, // 29: slipway.v1.Service.verdict:type_name -> slipway.v1.ServiceVerdict
+	63, // 30: slipway.v1.ServiceVerdict.failing_since:type_name -> google.protobuf.Timestamp
+	22, // 31: slipway.v1.ServiceEgress.limits:type_name -> slipway.v1.EgressLimit
+	23, // 32: slipway.v1.ServiceEgress.blocked:type_name -> slipway.v1.BlockedConnection
+	63, // 33: slipway.v1.BlockedConnection.last_at:type_name -> google.protobuf.Timestamp
+	63, // 34: slipway.v1.ServiceInstance.created_at:type_name -> google.protobuf.Timestamp
+	26, // 35: slipway.v1.ServiceInstance.recent_restarts:type_name -> slipway.v1.InstanceRestart
+	63, // 36: slipway.v1.InstanceRestart.at:type_name -> google.protobuf.Timestamp
+	63, // 37: slipway.v1.Deployment.started_at:type_name -> google.protobuf.Timestamp
+	63, // 38: slipway.v1.Deployment.finished_at:type_name -> google.protobuf.Timestamp
+	28, // 39: slipway.v1.Deployment.config:type_name -> slipway.v1.ConfigEntry
+	66, // 40: slipway.v1.Deployment.canary:type_name -> slipway.v1.CanaryVerdict
+	67, // 41: slipway.v1.Deployment.change:type_name -> slipway.v1.ChangeSummary
+	67, // 42: slipway.v1.Deployment.shipped:type_name -> slipway.v1.ChangeSummary
+	63, // 43: slipway.v1.Release.created_at:type_name -> google.protobuf.Timestamp
+	67, // 44: slipway.v1.Release.change:type_name -> slipway.v1.ChangeSummary
+	31, // 45: slipway.v1.Release.results:type_name -> slipway.v1.ReleaseResult
+	63, // 46: slipway.v1.Release.deleted_at:type_name -> google.protobuf.Timestamp
+	63, // 47: slipway.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	63, // 48: slipway.v1.Volume.expires_at:type_name -> google.protobuf.Timestamp
+	63, // 49: slipway.v1.Volume.recovery_point:type_name -> google.protobuf.Timestamp
+	18, // 50: slipway.v1.ListServicesResponse.services:type_name -> slipway.v1.Service
+	18, // 51: slipway.v1.GetServiceResponse.service:type_name -> slipway.v1.Service
+	27, // 52: slipway.v1.ListDeploymentsResponse.deployments:type_name -> slipway.v1.Deployment
+	27, // 53: slipway.v1.GetDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	25, // 54: slipway.v1.GetDeploymentResponse.instances:type_name -> slipway.v1.ServiceInstance
+	29, // 55: slipway.v1.DiffDeploymentsResponse.changes:type_name -> slipway.v1.ConfigChange
+	18, // 56: slipway.v1.ScaleServiceResponse.service:type_name -> slipway.v1.Service
+	27, // 57: slipway.v1.RestartServiceResponse.deployment:type_name -> slipway.v1.Deployment
+	27, // 58: slipway.v1.CancelDeploymentResponse.deployment:type_name -> slipway.v1.Deployment
+	32, // 59: slipway.v1.RemoveServiceResponse.volumes:type_name -> slipway.v1.Volume
+	32, // 60: slipway.v1.ListVolumesResponse.volumes:type_name -> slipway.v1.Volume
+	30, // 61: slipway.v1.ListReleasesResponse.releases:type_name -> slipway.v1.Release
+	30, // 62: slipway.v1.GetReleaseResponse.release:type_name -> slipway.v1.Release
+	27, // 63: slipway.v1.GetReleaseResponse.deployments:type_name -> slipway.v1.Deployment
+	5,  // 64: slipway.v1.EnvironmentService.CreateEnvironment:input_type -> slipway.v1.CreateEnvironmentRequest
+	7,  // 65: slipway.v1.EnvironmentService.UpdateEnvironment:input_type -> slipway.v1.UpdateEnvironmentRequest
+	9,  // 66: slipway.v1.EnvironmentService.ListEnvironments:input_type -> slipway.v1.ListEnvironmentsRequest
+	11, // 67: slipway.v1.EnvironmentService.GetEnvironment:input_type -> slipway.v1.GetEnvironmentRequest
+	13, // 68: slipway.v1.EnvironmentService.DiffEnvironments:input_type -> slipway.v1.DiffEnvironmentsRequest
+	16, // 69: slipway.v1.EnvironmentService.RemoveEnvironment:input_type -> slipway.v1.RemoveEnvironmentRequest
+	33, // 70: slipway.v1.HostingService.ListServices:input_type -> slipway.v1.ListServicesRequest
+	35, // 71: slipway.v1.HostingService.GetService:input_type -> slipway.v1.GetServiceRequest
+	37, // 72: slipway.v1.HostingService.ListDeployments:input_type -> slipway.v1.ListDeploymentsRequest
+	39, // 73: slipway.v1.HostingService.GetDeployment:input_type -> slipway.v1.GetDeploymentRequest
+	41, // 74: slipway.v1.HostingService.DiffDeployments:input_type -> slipway.v1.DiffDeploymentsRequest
+	43, // 75: slipway.v1.HostingService.ScaleService:input_type -> slipway.v1.ScaleServiceRequest
+	45, // 76: slipway.v1.HostingService.RestartService:input_type -> slipway.v1.RestartServiceRequest
+	47, // 77: slipway.v1.HostingService.CancelDeployment:input_type -> slipway.v1.CancelDeploymentRequest
+	49, // 78: slipway.v1.HostingService.RemoveService:input_type -> slipway.v1.RemoveServiceRequest
+	51, // 79: slipway.v1.HostingService.ListVolumes:input_type -> slipway.v1.ListVolumesRequest
+	53, // 80: slipway.v1.HostingService.RemoveVolume:input_type -> slipway.v1.RemoveVolumeRequest
+	55, // 81: slipway.v1.HostingService.ListReleases:input_type -> slipway.v1.ListReleasesRequest
+	57, // 82: slipway.v1.HostingService.GetRelease:input_type -> slipway.v1.GetReleaseRequest
+	6,  // 83: slipway.v1.EnvironmentService.CreateEnvironment:output_type -> slipway.v1.CreateEnvironmentResponse
+	8,  // 84: slipway.v1.EnvironmentService.UpdateEnvironment:output_type -> slipway.v1.UpdateEnvironmentResponse
+	10, // 85: slipway.v1.EnvironmentService.ListEnvironments:output_type -> slipway.v1.ListEnvironmentsResponse
+	12, // 86: slipway.v1.EnvironmentService.GetEnvironment:output_type -> slipway.v1.GetEnvironmentResponse
+	14, // 87: slipway.v1.EnvironmentService.DiffEnvironments:output_type -> slipway.v1.DiffEnvironmentsResponse
+	17, // 88: slipway.v1.EnvironmentService.RemoveEnvironment:output_type -> slipway.v1.RemoveEnvironmentResponse
+	34, // 89: slipway.v1.HostingService.ListServices:output_type -> slipway.v1.ListServicesResponse
+	36, // 90: slipway.v1.HostingService.GetService:output_type -> slipway.v1.GetServiceResponse
+	38, // 91: slipway.v1.HostingService.ListDeployments:output_type -> slipway.v1.ListDeploymentsResponse
+	40, // 92: slipway.v1.HostingService.GetDeployment:output_type -> slipway.v1.GetDeploymentResponse
+	42, // 93: slipway.v1.HostingService.DiffDeployments:output_type -> slipway.v1.DiffDeploymentsResponse
+	44, // 94: slipway.v1.HostingService.ScaleService:output_type -> slipway.v1.ScaleServiceResponse
+	46, // 95: slipway.v1.HostingService.RestartService:output_type -> slipway.v1.RestartServiceResponse
+	48, // 96: slipway.v1.HostingService.CancelDeployment:output_type -> slipway.v1.CancelDeploymentResponse
+	50, // 97: slipway.v1.HostingService.RemoveService:output_type -> slipway.v1.RemoveServiceResponse
+	52, // 98: slipway.v1.HostingService.ListVolumes:output_type -> slipway.v1.ListVolumesResponse
+	54, // 99: slipway.v1.HostingService.RemoveVolume:output_type -> slipway.v1.RemoveVolumeResponse
+	56, // 100: slipway.v1.HostingService.ListReleases:output_type -> slipway.v1.ListReleasesResponse
+	58, // 101: slipway.v1.HostingService.GetRelease:output_type -> slipway.v1.GetReleaseResponse
+	83, // [83:102] is the sub-list for method output_type
+	64, // [64:83] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_hosting_proto_init() }

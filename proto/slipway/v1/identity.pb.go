@@ -561,12 +561,14 @@ func (x *Tenant) GetHostAccess() bool {
 	return false
 }
 
+// max_queued 0: the default; a new tenant has host_access only if grants names it; restricted: fail if the tenant exists with host_access
 type CreateTenantRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Grants        []string               `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
 	MaxQueued     int32                  `protobuf:"varint,3,opt,name=max_queued,json=maxQueued,proto3" json:"max_queued,omitempty"`
 	Restricted    bool                   `protobuf:"varint,4,opt,name=restricted,proto3" json:"restricted,omitempty"`
+	CreateOnly    bool                   `protobuf:"varint,190,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"` // refuse the request if the tenant exists
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -625,6 +627,13 @@ func (x *CreateTenantRequest) GetMaxQueued() int32 {
 func (x *CreateTenantRequest) GetRestricted() bool {
 	if x != nil {
 		return x.Restricted
+	}
+	return false
+}
+
+func (x *CreateTenantRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
 	}
 	return false
 }
@@ -962,6 +971,7 @@ type CreatePoolRequest struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Shared        bool                   `protobuf:"varint,3,opt,name=shared,proto3" json:"shared,omitempty"`
+	CreateOnly    bool                   `protobuf:"varint,190,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"` // refuse the request if the pool exists
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1013,6 +1023,13 @@ func (x *CreatePoolRequest) GetTenant() string {
 func (x *CreatePoolRequest) GetShared() bool {
 	if x != nil {
 		return x.Shared
+	}
+	return false
+}
+
+func (x *CreatePoolRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
 	}
 	return false
 }
@@ -1916,7 +1933,7 @@ const file_slipway_v1_identity_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1f\n" +
 	"\vhost_access\x18\x06 \x01(\bR\n" +
-	"hostAccess\"|\n" +
+	"hostAccess\"\x9e\x01\n" +
 	"\x13CreateTenantRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06grants\x18\x02 \x03(\tR\x06grants\x12\x1d\n" +
@@ -1924,7 +1941,9 @@ const file_slipway_v1_identity_proto_rawDesc = "" +
 	"max_queued\x18\x03 \x01(\x05R\tmaxQueued\x12\x1e\n" +
 	"\n" +
 	"restricted\x18\x04 \x01(\bR\n" +
-	"restricted\"m\n" +
+	"restricted\x12 \n" +
+	"\vcreate_only\x18\xbe\x01 \x01(\bR\n" +
+	"createOnly\"m\n" +
 	"\x14CreateTenantResponse\x12*\n" +
 	"\x06tenant\x18\x01 \x01(\v2\x12.slipway.v1.TenantR\x06tenant\x12\x1d\n" +
 	"\achanged\x18n \x01(\bH\x00R\achanged\x88\x01\x01B\n" +
@@ -1950,11 +1969,13 @@ const file_slipway_v1_identity_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06shared\x18\x03 \x01(\bR\x06shared\x12\x16\n" +
-	"\x06agents\x18\x04 \x01(\x05R\x06agents\"W\n" +
+	"\x06agents\x18\x04 \x01(\x05R\x06agents\"y\n" +
 	"\x11CreatePoolRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
-	"\x06shared\x18\x03 \x01(\bR\x06shared\"e\n" +
+	"\x06shared\x18\x03 \x01(\bR\x06shared\x12 \n" +
+	"\vcreate_only\x18\xbe\x01 \x01(\bR\n" +
+	"createOnly\"e\n" +
 	"\x12CreatePoolResponse\x12$\n" +
 	"\x04pool\x18\x01 \x01(\v2\x10.slipway.v1.PoolR\x04pool\x12\x1d\n" +
 	"\achanged\x18n \x01(\bH\x00R\achanged\x88\x01\x01B\n" +

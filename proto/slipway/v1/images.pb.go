@@ -502,11 +502,12 @@ func (x *CollectImagesResponse) GetFreedBytes() int64 {
 }
 
 type SetImageQuotaRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	QuotaBytes    int64                  `protobuf:"varint,2,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // 0 is the cluster's default
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Tenant         string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	QuotaBytes     int64                  `protobuf:"varint,2,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`                       // 0 is the cluster's default
+	BaseQuotaBytes *int64                 `protobuf:"varint,191,opt,name=base_quota_bytes,json=baseQuotaBytes,proto3,oneof" json:"base_quota_bytes,omitempty"` // the quota in effect as the caller has read it: the request is refused if it has changed since
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SetImageQuotaRequest) Reset() {
@@ -549,6 +550,13 @@ func (x *SetImageQuotaRequest) GetTenant() string {
 func (x *SetImageQuotaRequest) GetQuotaBytes() int64 {
 	if x != nil {
 		return x.QuotaBytes
+	}
+	return 0
+}
+
+func (x *SetImageQuotaRequest) GetBaseQuotaBytes() int64 {
+	if x != nil && x.BaseQuotaBytes != nil {
+		return *x.BaseQuotaBytes
 	}
 	return 0
 }
@@ -784,11 +792,13 @@ const file_slipway_v1_images_proto_rawDesc = "" +
 	"\x06images\x18\x01 \x01(\x05R\x06images\x12\x14\n" +
 	"\x05blobs\x18\x02 \x01(\x05R\x05blobs\x12\x1f\n" +
 	"\vfreed_bytes\x18\x03 \x01(\x03R\n" +
-	"freedBytes\"O\n" +
+	"freedBytes\"\x94\x01\n" +
 	"\x14SetImageQuotaRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1f\n" +
 	"\vquota_bytes\x18\x02 \x01(\x03R\n" +
-	"quotaBytes\"{\n" +
+	"quotaBytes\x12.\n" +
+	"\x10base_quota_bytes\x18\xbf\x01 \x01(\x03H\x00R\x0ebaseQuotaBytes\x88\x01\x01B\x13\n" +
+	"\x11_base_quota_bytes\"{\n" +
 	"\x15SetImageQuotaResponse\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1f\n" +
 	"\vquota_bytes\x18\x02 \x01(\x03R\n" +
@@ -870,6 +880,7 @@ func file_slipway_v1_images_proto_init() {
 		return
 	}
 	file_slipway_v1_options_proto_init()
+	file_slipway_v1_images_proto_msgTypes[7].OneofWrappers = []any{}
 	file_slipway_v1_images_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

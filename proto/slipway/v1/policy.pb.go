@@ -27,10 +27,12 @@ const (
 type ApplyPolicyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Cluster       bool                   `protobuf:"varint,2,opt,name=cluster,proto3" json:"cluster,omitempty"`             // overrides tenant
-	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`                    // YAML
-	File          string                 `protobuf:"bytes,4,opt,name=file,proto3" json:"file,omitempty"`                    // names the file in problems
-	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // store nothing
+	Cluster       bool                   `protobuf:"varint,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                           // overrides tenant
+	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`                                  // YAML
+	File          string                 `protobuf:"bytes,4,opt,name=file,proto3" json:"file,omitempty"`                                  // names the file in problems
+	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`               // store nothing
+	CreateOnly    bool                   `protobuf:"varint,190,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"` // refuse the request if the policy exists
+	Base          *Policy                `protobuf:"bytes,191,opt,name=base,proto3" json:"base,omitempty"`                                // the policy as the caller has read it: the request is refused if it has changed since, or if text names another policy
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -98,6 +100,20 @@ func (x *ApplyPolicyRequest) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *ApplyPolicyRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+func (x *ApplyPolicyRequest) GetBase() *Policy {
+	if x != nil {
+		return x.Base
+	}
+	return nil
 }
 
 type ApplyPolicyResponse struct {
@@ -881,13 +897,16 @@ var File_slipway_v1_policy_proto protoreflect.FileDescriptor
 const file_slipway_v1_policy_proto_rawDesc = "" +
 	"\n" +
 	"\x17slipway/v1/policy.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x18slipway/v1/removal.proto\x1a\x16slipway/v1/types.proto\"\x87\x01\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18slipway/v1/options.proto\x1a\x18slipway/v1/removal.proto\x1a\x16slipway/v1/types.proto\"\xd2\x01\n" +
 	"\x12ApplyPolicyRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\bR\acluster\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x12\n" +
 	"\x04file\x18\x04 \x01(\tR\x04file\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\xbd\x01\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12 \n" +
+	"\vcreate_only\x18\xbe\x01 \x01(\bR\n" +
+	"createOnly\x12'\n" +
+	"\x04base\x18\xbf\x01 \x01(\v2\x12.slipway.v1.PolicyR\x04base\"\xbd\x01\n" +
 	"\x13ApplyPolicyResponse\x12*\n" +
 	"\x06policy\x18\x01 \x01(\v2\x12.slipway.v1.PolicyR\x06policy\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\bR\achanged\x12/\n" +
@@ -999,30 +1018,31 @@ var file_slipway_v1_policy_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
 }
 var file_slipway_v1_policy_proto_depIdxs = []int32{
-	8,  // 0: slipway.v1.ApplyPolicyResponse.policy:type_name -> slipway.v1.Policy
-	12, // 1: slipway.v1.ApplyPolicyResponse.warnings:type_name -> slipway.v1.Problem
-	13, // 2: slipway.v1.ApplyPolicyResponse.effects:type_name -> slipway.v1.Dependent
-	8,  // 3: slipway.v1.ListPoliciesResponse.policies:type_name -> slipway.v1.Policy
-	8,  // 4: slipway.v1.GetPolicyResponse.policy:type_name -> slipway.v1.Policy
-	8,  // 5: slipway.v1.GetPolicyResponse.history:type_name -> slipway.v1.Policy
-	14, // 6: slipway.v1.Policy.applied_at:type_name -> google.protobuf.Timestamp
-	10, // 7: slipway.v1.Verdict.conditions:type_name -> slipway.v1.Condition
-	14, // 8: slipway.v1.Condition.changes_at:type_name -> google.protobuf.Timestamp
-	11, // 9: slipway.v1.Condition.links:type_name -> slipway.v1.ConditionLink
-	14, // 10: slipway.v1.Condition.verified_at:type_name -> google.protobuf.Timestamp
-	0,  // 11: slipway.v1.PolicyService.ApplyPolicy:input_type -> slipway.v1.ApplyPolicyRequest
-	2,  // 12: slipway.v1.PolicyService.ListPolicies:input_type -> slipway.v1.ListPoliciesRequest
-	4,  // 13: slipway.v1.PolicyService.GetPolicy:input_type -> slipway.v1.GetPolicyRequest
-	6,  // 14: slipway.v1.PolicyService.RemovePolicy:input_type -> slipway.v1.RemovePolicyRequest
-	1,  // 15: slipway.v1.PolicyService.ApplyPolicy:output_type -> slipway.v1.ApplyPolicyResponse
-	3,  // 16: slipway.v1.PolicyService.ListPolicies:output_type -> slipway.v1.ListPoliciesResponse
-	5,  // 17: slipway.v1.PolicyService.GetPolicy:output_type -> slipway.v1.GetPolicyResponse
-	7,  // 18: slipway.v1.PolicyService.RemovePolicy:output_type -> slipway.v1.RemovePolicyResponse
-	15, // [15:19] is the sub-list for method output_type
-	11, // [11:15] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	8,  // 0: slipway.v1.ApplyPolicyRequest.base:type_name -> slipway.v1.Policy
+	8,  // 1: slipway.v1.ApplyPolicyResponse.policy:type_name -> slipway.v1.Policy
+	12, // 2: slipway.v1.ApplyPolicyResponse.warnings:type_name -> slipway.v1.Problem
+	13, // 3: slipway.v1.ApplyPolicyResponse.effects:type_name -> slipway.v1.Dependent
+	8,  // 4: slipway.v1.ListPoliciesResponse.policies:type_name -> slipway.v1.Policy
+	8,  // 5: slipway.v1.GetPolicyResponse.policy:type_name -> slipway.v1.Policy
+	8,  // 6: slipway.v1.GetPolicyResponse.history:type_name -> slipway.v1.Policy
+	14, // 7: slipway.v1.Policy.applied_at:type_name -> google.protobuf.Timestamp
+	10, // 8: slipway.v1.Verdict.conditions:type_name -> slipway.v1.Condition
+	14, // 9: slipway.v1.Condition.changes_at:type_name -> google.protobuf.Timestamp
+	11, // 10: slipway.v1.Condition.links:type_name -> slipway.v1.ConditionLink
+	14, // 11: slipway.v1.Condition.verified_at:type_name -> google.protobuf.Timestamp
+	0,  // 12: slipway.v1.PolicyService.ApplyPolicy:input_type -> slipway.v1.ApplyPolicyRequest
+	2,  // 13: slipway.v1.PolicyService.ListPolicies:input_type -> slipway.v1.ListPoliciesRequest
+	4,  // 14: slipway.v1.PolicyService.GetPolicy:input_type -> slipway.v1.GetPolicyRequest
+	6,  // 15: slipway.v1.PolicyService.RemovePolicy:input_type -> slipway.v1.RemovePolicyRequest
+	1,  // 16: slipway.v1.PolicyService.ApplyPolicy:output_type -> slipway.v1.ApplyPolicyResponse
+	3,  // 17: slipway.v1.PolicyService.ListPolicies:output_type -> slipway.v1.ListPoliciesResponse
+	5,  // 18: slipway.v1.PolicyService.GetPolicy:output_type -> slipway.v1.GetPolicyResponse
+	7,  // 19: slipway.v1.PolicyService.RemovePolicy:output_type -> slipway.v1.RemovePolicyResponse
+	16, // [16:20] is the sub-list for method output_type
+	12, // [12:16] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_policy_proto_init() }

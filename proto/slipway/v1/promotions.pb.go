@@ -45,7 +45,7 @@ type Promotion struct {
 	Done    bool     `protobuf:"varint,14,opt,name=done,proto3" json:"done,omitempty"`
 	Message string   `protobuf:"bytes,15,opt,name=message,proto3" json:"message,omitempty"` // one line that explains the state
 	Verdict *Verdict `protobuf:"bytes,16,opt,name=verdict,proto3" json:"verdict,omitempty"` // current while it waits; afterwards the one under which it started
-	// revision identifies the release with its digest, the configuration and policies. Pass it to ApprovePromotion.
+	// revision identifies the release with its digest, the configuration, policies and removed commits. Pass it to ApprovePromotion.
 	Revision           string                 `protobuf:"bytes,17,opt,name=revision,proto3" json:"revision,omitempty"`
 	Approvals          []*PromotionApproval   `protobuf:"bytes,18,rep,name=approvals,proto3" json:"approvals,omitempty"`
 	Changes            *ShippedChanges        `protobuf:"bytes,19,opt,name=changes,proto3" json:"changes,omitempty"`
@@ -1417,7 +1417,7 @@ func (x *GetPromotionResponse) GetVersion() string {
 type ApprovePromotionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Revision      string                 `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"` // the revision that the user reviewed; if set, it must match the current one
+	Revision      string                 `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"` // the revision that the user reviewed; if set, it must match the current one, and the approval confirms the removed commits
 	Note          string                 `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

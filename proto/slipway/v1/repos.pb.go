@@ -332,6 +332,8 @@ type AddForgeRequest struct {
 	AppPrivateKey  string                 `protobuf:"bytes,6,opt,name=app_private_key,json=appPrivateKey,proto3" json:"app_private_key,omitempty"`  // PEM
 	CaCertificates string                 `protobuf:"bytes,7,opt,name=ca_certificates,json=caCertificates,proto3" json:"ca_certificates,omitempty"` // PEM, for a private CA
 	WebhookSecret  string                 `protobuf:"bytes,8,opt,name=webhook_secret,json=webhookSecret,proto3" json:"webhook_secret,omitempty"`    // default: the current one, or a random one
+	CreateOnly     bool                   `protobuf:"varint,190,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"`          // refuse the request if the forge exists
+	Base           *Forge                 `protobuf:"bytes,191,opt,name=base,proto3" json:"base,omitempty"`                                         // the forge as the caller has read it: the request is refused if it has changed since, and empty ca_certificates keep the stored ones
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -420,6 +422,20 @@ func (x *AddForgeRequest) GetWebhookSecret() string {
 		return x.WebhookSecret
 	}
 	return ""
+}
+
+func (x *AddForgeRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+func (x *AddForgeRequest) GetBase() *Forge {
+	if x != nil {
+		return x.Base
+	}
+	return nil
 }
 
 type AddForgeResponse struct {
@@ -965,6 +981,8 @@ type LinkRepoRequest struct {
 	LeaveOutUnsupported *bool             `protobuf:"varint,60,opt,name=leave_out_unsupported,json=leaveOutUnsupported,proto3,oneof" json:"leave_out_unsupported,omitempty"` // skip their jobs for other systems, and run the rest; unset keeps the setting
 	ToolCache           *ToolCacheSetting `protobuf:"bytes,61,opt,name=tool_cache,json=toolCache,proto3" json:"tool_cache,omitempty"`                                        // for their jobs; unset keeps the setting
 	LeaveOut            *LeaveOutSetting  `protobuf:"bytes,62,opt,name=leave_out,json=leaveOut,proto3" json:"leave_out,omitempty"`                                           // unset keeps the setting
+	CreateOnly          bool              `protobuf:"varint,190,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"`                                   // refuse the request if the link exists
+	Base                *Repo             `protobuf:"bytes,191,opt,name=base,proto3" json:"base,omitempty"`                                                                  // the link as the caller has read it: only what differs from it changes, and a concurrent change of that is refused
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -1086,6 +1104,20 @@ func (x *LinkRepoRequest) GetToolCache() *ToolCacheSetting {
 func (x *LinkRepoRequest) GetLeaveOut() *LeaveOutSetting {
 	if x != nil {
 		return x.LeaveOut
+	}
+	return nil
+}
+
+func (x *LinkRepoRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+func (x *LinkRepoRequest) GetBase() *Repo {
+	if x != nil {
+		return x.Base
 	}
 	return nil
 }
@@ -1921,7 +1953,7 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\x16ListRateLimitsResponse\x126\n" +
 	"\vrate_limits\x18\x01 \x03(\v2\x15.slipway.v1.RateLimitR\n" +
 	"rateLimits\x12&\n" +
-	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\xf0\x01\n" +
+	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\xba\x02\n" +
 	"\x0fAddForgeRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x10\n" +
@@ -1930,7 +1962,10 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\x06app_id\x18\x05 \x01(\tR\x05appId\x12&\n" +
 	"\x0fapp_private_key\x18\x06 \x01(\tR\rappPrivateKey\x12'\n" +
 	"\x0fca_certificates\x18\a \x01(\tR\x0ecaCertificates\x12%\n" +
-	"\x0ewebhook_secret\x18\b \x01(\tR\rwebhookSecret\"f\n" +
+	"\x0ewebhook_secret\x18\b \x01(\tR\rwebhookSecret\x12 \n" +
+	"\vcreate_only\x18\xbe\x01 \x01(\bR\n" +
+	"createOnly\x12&\n" +
+	"\x04base\x18\xbf\x01 \x01(\v2\x11.slipway.v1.ForgeR\x04base\"f\n" +
 	"\x10AddForgeResponse\x12'\n" +
 	"\x05forge\x18\x01 \x01(\v2\x11.slipway.v1.ForgeR\x05forge\x12\x1d\n" +
 	"\achanged\x18n \x01(\bH\x00R\achanged\x88\x01\x01B\n" +
@@ -1980,7 +2015,7 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04cron\x18\x03 \x01(\tR\x04cron\x12\x1a\n" +
 	"\btimezone\x18\x04 \x01(\tR\btimezone\x123\n" +
-	"\anext_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x06nextAt\"\xf9\x03\n" +
+	"\anext_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x06nextAt\"\xc2\x04\n" +
 	"\x0fLinkRepoRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url\x12\x14\n" +
@@ -1998,7 +2033,10 @@ const file_slipway_v1_repos_proto_rawDesc = "" +
 	"\x15leave_out_unsupported\x18< \x01(\bH\x01R\x13leaveOutUnsupported\x88\x01\x01\x12;\n" +
 	"\n" +
 	"tool_cache\x18= \x01(\v2\x1c.slipway.v1.ToolCacheSettingR\ttoolCache\x128\n" +
-	"\tleave_out\x18> \x01(\v2\x1b.slipway.v1.LeaveOutSettingR\bleaveOutB\n" +
+	"\tleave_out\x18> \x01(\v2\x1b.slipway.v1.LeaveOutSettingR\bleaveOut\x12 \n" +
+	"\vcreate_only\x18\xbe\x01 \x01(\bR\n" +
+	"createOnly\x12%\n" +
+	"\x04base\x18\xbf\x01 \x01(\v2\x10.slipway.v1.RepoR\x04baseB\n" +
 	"\n" +
 	"\b_actionsB\x18\n" +
 	"\x16_leave_out_unsupported\"%\n" +
@@ -2149,43 +2187,45 @@ var file_slipway_v1_repos_proto_goTypes = []any{
 var file_slipway_v1_repos_proto_depIdxs = []int32{
 	26, // 0: slipway.v1.RateLimit.resets_at:type_name -> google.protobuf.Timestamp
 	1,  // 1: slipway.v1.ListRateLimitsResponse.rate_limits:type_name -> slipway.v1.RateLimit
-	0,  // 2: slipway.v1.AddForgeResponse.forge:type_name -> slipway.v1.Forge
-	0,  // 3: slipway.v1.ListForgesResponse.forges:type_name -> slipway.v1.Forge
-	11, // 4: slipway.v1.Repo.schedules:type_name -> slipway.v1.RepoSchedule
-	26, // 5: slipway.v1.Repo.created_at:type_name -> google.protobuf.Timestamp
-	26, // 6: slipway.v1.RepoSchedule.next_at:type_name -> google.protobuf.Timestamp
-	14, // 7: slipway.v1.LinkRepoRequest.tool_cache:type_name -> slipway.v1.ToolCacheSetting
-	13, // 8: slipway.v1.LinkRepoRequest.leave_out:type_name -> slipway.v1.LeaveOutSetting
-	10, // 9: slipway.v1.LinkRepoResponse.repo:type_name -> slipway.v1.Repo
-	10, // 10: slipway.v1.ListReposResponse.repos:type_name -> slipway.v1.Repo
-	10, // 11: slipway.v1.UnlinkRepoResponse.repo:type_name -> slipway.v1.Repo
-	26, // 12: slipway.v1.Delivery.received_at:type_name -> google.protobuf.Timestamp
-	20, // 13: slipway.v1.ListDeliveriesResponse.deliveries:type_name -> slipway.v1.Delivery
-	24, // 14: slipway.v1.RunRepoRequest.params:type_name -> slipway.v1.RunRepoRequest.ParamsEntry
-	25, // 15: slipway.v1.RunRepoRequest.labels:type_name -> slipway.v1.RunRepoRequest.LabelsEntry
-	4,  // 16: slipway.v1.ForgeService.AddForge:input_type -> slipway.v1.AddForgeRequest
-	6,  // 17: slipway.v1.ForgeService.ListForges:input_type -> slipway.v1.ListForgesRequest
-	8,  // 18: slipway.v1.ForgeService.RemoveForge:input_type -> slipway.v1.RemoveForgeRequest
-	2,  // 19: slipway.v1.RateLimitService.ListRateLimits:input_type -> slipway.v1.ListRateLimitsRequest
-	12, // 20: slipway.v1.RepoService.LinkRepo:input_type -> slipway.v1.LinkRepoRequest
-	16, // 21: slipway.v1.RepoService.ListRepos:input_type -> slipway.v1.ListReposRequest
-	18, // 22: slipway.v1.RepoService.UnlinkRepo:input_type -> slipway.v1.UnlinkRepoRequest
-	21, // 23: slipway.v1.RepoService.ListDeliveries:input_type -> slipway.v1.ListDeliveriesRequest
-	23, // 24: slipway.v1.RepoService.RunRepo:input_type -> slipway.v1.RunRepoRequest
-	5,  // 25: slipway.v1.ForgeService.AddForge:output_type -> slipway.v1.AddForgeResponse
-	7,  // 26: slipway.v1.ForgeService.ListForges:output_type -> slipway.v1.ListForgesResponse
-	9,  // 27: slipway.v1.ForgeService.RemoveForge:output_type -> slipway.v1.RemoveForgeResponse
-	3,  // 28: slipway.v1.RateLimitService.ListRateLimits:output_type -> slipway.v1.ListRateLimitsResponse
-	15, // 29: slipway.v1.RepoService.LinkRepo:output_type -> slipway.v1.LinkRepoResponse
-	17, // 30: slipway.v1.RepoService.ListRepos:output_type -> slipway.v1.ListReposResponse
-	19, // 31: slipway.v1.RepoService.UnlinkRepo:output_type -> slipway.v1.UnlinkRepoResponse
-	22, // 32: slipway.v1.RepoService.ListDeliveries:output_type -> slipway.v1.ListDeliveriesResponse
-	27, // 33: slipway.v1.RepoService.RunRepo:output_type -> slipway.v1.SubmitRunResponse
-	25, // [25:34] is the sub-list for method output_type
-	16, // [16:25] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	0,  // 2: slipway.v1.AddForgeRequest.base:type_name -> slipway.v1.Forge
+	0,  // 3: slipway.v1.AddForgeResponse.forge:type_name -> slipway.v1.Forge
+	0,  // 4: slipway.v1.ListForgesResponse.forges:type_name -> slipway.v1.Forge
+	11, // 5: slipway.v1.Repo.schedules:type_name -> slipway.v1.RepoSchedule
+	26, // 6: slipway.v1.Repo.created_at:type_name -> google.protobuf.Timestamp
+	26, // 7: slipway.v1.RepoSchedule.next_at:type_name -> google.protobuf.Timestamp
+	14, // 8: slipway.v1.LinkRepoRequest.tool_cache:type_name -> slipway.v1.ToolCacheSetting
+	13, // 9: slipway.v1.LinkRepoRequest.leave_out:type_name -> slipway.v1.LeaveOutSetting
+	10, // 10: slipway.v1.LinkRepoRequest.base:type_name -> slipway.v1.Repo
+	10, // 11: slipway.v1.LinkRepoResponse.repo:type_name -> slipway.v1.Repo
+	10, // 12: slipway.v1.ListReposResponse.repos:type_name -> slipway.v1.Repo
+	10, // 13: slipway.v1.UnlinkRepoResponse.repo:type_name -> slipway.v1.Repo
+	26, // 14: slipway.v1.Delivery.received_at:type_name -> google.protobuf.Timestamp
+	20, // 15: slipway.v1.ListDeliveriesResponse.deliveries:type_name -> slipway.v1.Delivery
+	24, // 16: slipway.v1.RunRepoRequest.params:type_name -> slipway.v1.RunRepoRequest.ParamsEntry
+	25, // 17: slipway.v1.RunRepoRequest.labels:type_name -> slipway.v1.RunRepoRequest.LabelsEntry
+	4,  // 18: slipway.v1.ForgeService.AddForge:input_type -> slipway.v1.AddForgeRequest
+	6,  // 19: slipway.v1.ForgeService.ListForges:input_type -> slipway.v1.ListForgesRequest
+	8,  // 20: slipway.v1.ForgeService.RemoveForge:input_type -> slipway.v1.RemoveForgeRequest
+	2,  // 21: slipway.v1.RateLimitService.ListRateLimits:input_type -> slipway.v1.ListRateLimitsRequest
+	12, // 22: slipway.v1.RepoService.LinkRepo:input_type -> slipway.v1.LinkRepoRequest
+	16, // 23: slipway.v1.RepoService.ListRepos:input_type -> slipway.v1.ListReposRequest
+	18, // 24: slipway.v1.RepoService.UnlinkRepo:input_type -> slipway.v1.UnlinkRepoRequest
+	21, // 25: slipway.v1.RepoService.ListDeliveries:input_type -> slipway.v1.ListDeliveriesRequest
+	23, // 26: slipway.v1.RepoService.RunRepo:input_type -> slipway.v1.RunRepoRequest
+	5,  // 27: slipway.v1.ForgeService.AddForge:output_type -> slipway.v1.AddForgeResponse
+	7,  // 28: slipway.v1.ForgeService.ListForges:output_type -> slipway.v1.ListForgesResponse
+	9,  // 29: slipway.v1.ForgeService.RemoveForge:output_type -> slipway.v1.RemoveForgeResponse
+	3,  // 30: slipway.v1.RateLimitService.ListRateLimits:output_type -> slipway.v1.ListRateLimitsResponse
+	15, // 31: slipway.v1.RepoService.LinkRepo:output_type -> slipway.v1.LinkRepoResponse
+	17, // 32: slipway.v1.RepoService.ListRepos:output_type -> slipway.v1.ListReposResponse
+	19, // 33: slipway.v1.RepoService.UnlinkRepo:output_type -> slipway.v1.UnlinkRepoResponse
+	22, // 34: slipway.v1.RepoService.ListDeliveries:output_type -> slipway.v1.ListDeliveriesResponse
+	27, // 35: slipway.v1.RepoService.RunRepo:output_type -> slipway.v1.SubmitRunResponse
+	27, // [27:36] is the sub-list for method output_type
+	18, // [18:27] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_repos_proto_init() }

@@ -181,6 +181,8 @@ type SetSecretRequest struct {
 	Path          string                     `protobuf:"bytes,9,opt,name=path,proto3" json:"path,omitempty"`                                      // selects one of the repository's linked directories
 	RegistryRole  string                     `protobuf:"bytes,10,opt,name=registry_role,json=registryRole,proto3" json:"registry_role,omitempty"` // IAM role that replaces the user name and password of registry; needs a cluster administrator
 	Revoke        bool                       `protobuf:"varint,11,opt,name=revoke,proto3" json:"revoke,omitempty"`                                // no deployment receives an older version from now on, not even a rollback
+	CreateOnly    bool                       `protobuf:"varint,190,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"`     // refuse the request if the secret exists
+	Base          *Secret                    `protobuf:"bytes,191,opt,name=base,proto3" json:"base,omitempty"`                                    // the secret as the caller has read it: the request is refused if it has changed since
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -303,6 +305,20 @@ func (x *SetSecretRequest) GetRevoke() bool {
 		return x.Revoke
 	}
 	return false
+}
+
+func (x *SetSecretRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+func (x *SetSecretRequest) GetBase() *Secret {
+	if x != nil {
+		return x.Base
+	}
+	return nil
 }
 
 type isSetSecretRequest_Content interface {
@@ -855,7 +871,7 @@ const file_slipway_v1_secrets_proto_rawDesc = "" +
 	" \x01(\tR\x04repo\x12\x18\n" +
 	"\awarning\x18\v \x01(\tR\awarning\x12\x12\n" +
 	"\x04role\x18\f \x01(\tR\x04role\x126\n" +
-	"\boutdated\x18\r \x03(\v2\x1a.slipway.v1.OutdatedSecretR\boutdated\"\x81\x03\n" +
+	"\boutdated\x18\r \x03(\v2\x1a.slipway.v1.OutdatedSecretR\boutdated\"\xcc\x03\n" +
 	"\x10SetSecretRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
@@ -868,7 +884,10 @@ const file_slipway_v1_secrets_proto_rawDesc = "" +
 	"\x04path\x18\t \x01(\tR\x04path\x12#\n" +
 	"\rregistry_role\x18\n" +
 	" \x01(\tR\fregistryRole\x12\x16\n" +
-	"\x06revoke\x18\v \x01(\bR\x06revokeB\t\n" +
+	"\x06revoke\x18\v \x01(\bR\x06revoke\x12 \n" +
+	"\vcreate_only\x18\xbe\x01 \x01(\bR\n" +
+	"createOnly\x12'\n" +
+	"\x04base\x18\xbf\x01 \x01(\v2\x12.slipway.v1.SecretR\x04baseB\t\n" +
 	"\acontentB\f\n" +
 	"\n" +
 	"_protected\"\x86\x01\n" +
@@ -957,24 +976,25 @@ var file_slipway_v1_secrets_proto_depIdxs = []int32{
 	12, // 1: slipway.v1.Secret.outdated:type_name -> slipway.v1.OutdatedSecret
 	13, // 2: slipway.v1.SetSecretRequest.git:type_name -> slipway.v1.GitCredential
 	14, // 3: slipway.v1.SetSecretRequest.registry:type_name -> slipway.v1.RegistryLogin
-	0,  // 4: slipway.v1.SetSecretResponse.secret:type_name -> slipway.v1.Secret
-	0,  // 5: slipway.v1.ListSecretsResponse.secrets:type_name -> slipway.v1.Secret
-	15, // 6: slipway.v1.SetGrantResponse.tenant:type_name -> slipway.v1.Tenant
-	1,  // 7: slipway.v1.SecretService.SetSecret:input_type -> slipway.v1.SetSecretRequest
-	3,  // 8: slipway.v1.SecretService.ListSecrets:input_type -> slipway.v1.ListSecretsRequest
-	5,  // 9: slipway.v1.SecretService.RemoveSecret:input_type -> slipway.v1.RemoveSecretRequest
-	7,  // 10: slipway.v1.SecretService.RotateSecretsKey:input_type -> slipway.v1.RotateSecretsKeyRequest
-	9,  // 11: slipway.v1.GrantService.SetGrant:input_type -> slipway.v1.SetGrantRequest
-	2,  // 12: slipway.v1.SecretService.SetSecret:output_type -> slipway.v1.SetSecretResponse
-	4,  // 13: slipway.v1.SecretService.ListSecrets:output_type -> slipway.v1.ListSecretsResponse
-	6,  // 14: slipway.v1.SecretService.RemoveSecret:output_type -> slipway.v1.RemoveSecretResponse
-	8,  // 15: slipway.v1.SecretService.RotateSecretsKey:output_type -> slipway.v1.RotateSecretsKeyResponse
-	10, // 16: slipway.v1.GrantService.SetGrant:output_type -> slipway.v1.SetGrantResponse
-	12, // [12:17] is the sub-list for method output_type
-	7,  // [7:12] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	0,  // 4: slipway.v1.SetSecretRequest.base:type_name -> slipway.v1.Secret
+	0,  // 5: slipway.v1.SetSecretResponse.secret:type_name -> slipway.v1.Secret
+	0,  // 6: slipway.v1.ListSecretsResponse.secrets:type_name -> slipway.v1.Secret
+	15, // 7: slipway.v1.SetGrantResponse.tenant:type_name -> slipway.v1.Tenant
+	1,  // 8: slipway.v1.SecretService.SetSecret:input_type -> slipway.v1.SetSecretRequest
+	3,  // 9: slipway.v1.SecretService.ListSecrets:input_type -> slipway.v1.ListSecretsRequest
+	5,  // 10: slipway.v1.SecretService.RemoveSecret:input_type -> slipway.v1.RemoveSecretRequest
+	7,  // 11: slipway.v1.SecretService.RotateSecretsKey:input_type -> slipway.v1.RotateSecretsKeyRequest
+	9,  // 12: slipway.v1.GrantService.SetGrant:input_type -> slipway.v1.SetGrantRequest
+	2,  // 13: slipway.v1.SecretService.SetSecret:output_type -> slipway.v1.SetSecretResponse
+	4,  // 14: slipway.v1.SecretService.ListSecrets:output_type -> slipway.v1.ListSecretsResponse
+	6,  // 15: slipway.v1.SecretService.RemoveSecret:output_type -> slipway.v1.RemoveSecretResponse
+	8,  // 16: slipway.v1.SecretService.RotateSecretsKey:output_type -> slipway.v1.RotateSecretsKeyResponse
+	10, // 17: slipway.v1.GrantService.SetGrant:output_type -> slipway.v1.SetGrantResponse
+	13, // [13:18] is the sub-list for method output_type
+	8,  // [8:13] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_secrets_proto_init() }

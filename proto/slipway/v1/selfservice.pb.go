@@ -80,6 +80,7 @@ type ReserveDomainRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Domain        string                 `protobuf:"bytes,1,opt,name=domain,proto3" json:"domain,omitempty"` // such as shop.example.com, without a wildcard
 	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	CreateOnly    bool                   `protobuf:"varint,190,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"` // refuse the request if the reservation exists
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -126,6 +127,13 @@ func (x *ReserveDomainRequest) GetTenant() string {
 		return x.Tenant
 	}
 	return ""
+}
+
+func (x *ReserveDomainRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
 }
 
 type ReserveDomainResponse struct {
@@ -532,7 +540,8 @@ func (x *TenantTemplate) GetImageQuotaBytes() int64 {
 
 type CreateOwnTenantRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // 1 to 63 lower-case letters, digits and hyphens
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                  // 1 to 63 lower-case letters, digits and hyphens
+	CreateOnly    bool                   `protobuf:"varint,190,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"` // refuse the request if the tenant exists
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -572,6 +581,13 @@ func (x *CreateOwnTenantRequest) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *CreateOwnTenantRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
 }
 
 type CreateOwnTenantResponse struct {
@@ -995,6 +1011,7 @@ type SetQuotaRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Limit         *Quota                 `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	Base          *Quota                 `protobuf:"bytes,191,opt,name=base,proto3" json:"base,omitempty"` // the limit as the caller has read it: only what differs from it changes, and a concurrent change of that is refused
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1039,6 +1056,13 @@ func (x *SetQuotaRequest) GetTenant() string {
 func (x *SetQuotaRequest) GetLimit() *Quota {
 	if x != nil {
 		return x.Limit
+	}
+	return nil
+}
+
+func (x *SetQuotaRequest) GetBase() *Quota {
+	if x != nil {
+		return x.Base
 	}
 	return nil
 }
@@ -1111,10 +1135,12 @@ const file_slipway_v1_selfservice_proto_rawDesc = "" +
 	"slipway.v1\x1a\x19slipway/v1/identity.proto\x1a\x18slipway/v1/options.proto\"@\n" +
 	"\x0eReservedDomain\x12\x16\n" +
 	"\x06domain\x18\x01 \x01(\tR\x06domain\x12\x16\n" +
-	"\x06tenant\x18\x02 \x01(\tR\x06tenant\"F\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\"h\n" +
 	"\x14ReserveDomainRequest\x12\x16\n" +
 	"\x06domain\x18\x01 \x01(\tR\x06domain\x12\x16\n" +
-	"\x06tenant\x18\x02 \x01(\tR\x06tenant\"v\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12 \n" +
+	"\vcreate_only\x18\xbe\x01 \x01(\bR\n" +
+	"createOnly\"v\n" +
 	"\x15ReserveDomainResponse\x122\n" +
 	"\x06domain\x18\x01 \x01(\v2\x1a.slipway.v1.ReservedDomainR\x06domain\x12\x1d\n" +
 	"\achanged\x18n \x01(\bH\x00R\achanged\x88\x01\x01B\n" +
@@ -1145,9 +1171,11 @@ const file_slipway_v1_selfservice_proto_rawDesc = "" +
 	"\x10tenants_per_user\x18\x03 \x01(\x05R\x0etenantsPerUser\x12\x1d\n" +
 	"\n" +
 	"own_agents\x18\x04 \x01(\bR\townAgents\x12*\n" +
-	"\x11image_quota_bytes\x18\x05 \x01(\x03R\x0fimageQuotaBytes\",\n" +
+	"\x11image_quota_bytes\x18\x05 \x01(\x03R\x0fimageQuotaBytes\"N\n" +
 	"\x16CreateOwnTenantRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xad\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
+	"\vcreate_only\x18\xbe\x01 \x01(\bR\n" +
+	"createOnly\"\xad\x01\n" +
 	"\x17CreateOwnTenantResponse\x12*\n" +
 	"\x06tenant\x18\x01 \x01(\v2\x12.slipway.v1.TenantR\x06tenant\x12'\n" +
 	"\x05quota\x18\x02 \x01(\v2\x11.slipway.v1.QuotaR\x05quota\x12\x12\n" +
@@ -1176,10 +1204,11 @@ const file_slipway_v1_selfservice_proto_rawDesc = "" +
 	"\vimage_bytes\x18\x01 \x01(\x03R\n" +
 	"imageBytes\x12!\n" +
 	"\fbackup_bytes\x18\x02 \x01(\x03R\vbackupBytes\x12%\n" +
-	"\x0eretained_bytes\x18\x03 \x01(\x03R\rretainedBytes\"R\n" +
+	"\x0eretained_bytes\x18\x03 \x01(\x03R\rretainedBytes\"z\n" +
 	"\x0fSetQuotaRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12'\n" +
-	"\x05limit\x18\x02 \x01(\v2\x11.slipway.v1.QuotaR\x05limit\"~\n" +
+	"\x05limit\x18\x02 \x01(\v2\x11.slipway.v1.QuotaR\x05limit\x12&\n" +
+	"\x04base\x18\xbf\x01 \x01(\v2\x11.slipway.v1.QuotaR\x04base\"~\n" +
 	"\x10SetQuotaResponse\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12'\n" +
 	"\x05limit\x18\x02 \x01(\v2\x11.slipway.v1.QuotaR\x05limit\x12\x1d\n" +
@@ -1250,28 +1279,29 @@ var file_slipway_v1_selfservice_proto_depIdxs = []int32{
 	7,  // 9: slipway.v1.GetQuotaResponse.used:type_name -> slipway.v1.Quota
 	17, // 10: slipway.v1.GetQuotaResponse.storage:type_name -> slipway.v1.StorageQuota
 	7,  // 11: slipway.v1.SetQuotaRequest.limit:type_name -> slipway.v1.Quota
-	7,  // 12: slipway.v1.SetQuotaResponse.limit:type_name -> slipway.v1.Quota
-	9,  // 13: slipway.v1.TenantService.CreateOwnTenant:input_type -> slipway.v1.CreateOwnTenantRequest
-	11, // 14: slipway.v1.TenantService.GetTenantTemplate:input_type -> slipway.v1.GetTenantTemplateRequest
-	13, // 15: slipway.v1.TenantService.SetTenantTemplate:input_type -> slipway.v1.SetTenantTemplateRequest
-	15, // 16: slipway.v1.TenantService.GetQuota:input_type -> slipway.v1.GetQuotaRequest
-	18, // 17: slipway.v1.TenantService.SetQuota:input_type -> slipway.v1.SetQuotaRequest
-	1,  // 18: slipway.v1.DomainService.ReserveDomain:input_type -> slipway.v1.ReserveDomainRequest
-	3,  // 19: slipway.v1.DomainService.ReleaseDomain:input_type -> slipway.v1.ReleaseDomainRequest
-	5,  // 20: slipway.v1.DomainService.ListDomains:input_type -> slipway.v1.ListDomainsRequest
-	10, // 21: slipway.v1.TenantService.CreateOwnTenant:output_type -> slipway.v1.CreateOwnTenantResponse
-	12, // 22: slipway.v1.TenantService.GetTenantTemplate:output_type -> slipway.v1.GetTenantTemplateResponse
-	14, // 23: slipway.v1.TenantService.SetTenantTemplate:output_type -> slipway.v1.SetTenantTemplateResponse
-	16, // 24: slipway.v1.TenantService.GetQuota:output_type -> slipway.v1.GetQuotaResponse
-	19, // 25: slipway.v1.TenantService.SetQuota:output_type -> slipway.v1.SetQuotaResponse
-	2,  // 26: slipway.v1.DomainService.ReserveDomain:output_type -> slipway.v1.ReserveDomainResponse
-	4,  // 27: slipway.v1.DomainService.ReleaseDomain:output_type -> slipway.v1.ReleaseDomainResponse
-	6,  // 28: slipway.v1.DomainService.ListDomains:output_type -> slipway.v1.ListDomainsResponse
-	21, // [21:29] is the sub-list for method output_type
-	13, // [13:21] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	7,  // 12: slipway.v1.SetQuotaRequest.base:type_name -> slipway.v1.Quota
+	7,  // 13: slipway.v1.SetQuotaResponse.limit:type_name -> slipway.v1.Quota
+	9,  // 14: slipway.v1.TenantService.CreateOwnTenant:input_type -> slipway.v1.CreateOwnTenantRequest
+	11, // 15: slipway.v1.TenantService.GetTenantTemplate:input_type -> slipway.v1.GetTenantTemplateRequest
+	13, // 16: slipway.v1.TenantService.SetTenantTemplate:input_type -> slipway.v1.SetTenantTemplateRequest
+	15, // 17: slipway.v1.TenantService.GetQuota:input_type -> slipway.v1.GetQuotaRequest
+	18, // 18: slipway.v1.TenantService.SetQuota:input_type -> slipway.v1.SetQuotaRequest
+	1,  // 19: slipway.v1.DomainService.ReserveDomain:input_type -> slipway.v1.ReserveDomainRequest
+	3,  // 20: slipway.v1.DomainService.ReleaseDomain:input_type -> slipway.v1.ReleaseDomainRequest
+	5,  // 21: slipway.v1.DomainService.ListDomains:input_type -> slipway.v1.ListDomainsRequest
+	10, // 22: slipway.v1.TenantService.CreateOwnTenant:output_type -> slipway.v1.CreateOwnTenantResponse
+	12, // 23: slipway.v1.TenantService.GetTenantTemplate:output_type -> slipway.v1.GetTenantTemplateResponse
+	14, // 24: slipway.v1.TenantService.SetTenantTemplate:output_type -> slipway.v1.SetTenantTemplateResponse
+	16, // 25: slipway.v1.TenantService.GetQuota:output_type -> slipway.v1.GetQuotaResponse
+	19, // 26: slipway.v1.TenantService.SetQuota:output_type -> slipway.v1.SetQuotaResponse
+	2,  // 27: slipway.v1.DomainService.ReserveDomain:output_type -> slipway.v1.ReserveDomainResponse
+	4,  // 28: slipway.v1.DomainService.ReleaseDomain:output_type -> slipway.v1.ReleaseDomainResponse
+	6,  // 29: slipway.v1.DomainService.ListDomains:output_type -> slipway.v1.ListDomainsResponse
+	22, // [22:30] is the sub-list for method output_type
+	14, // [14:22] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_selfservice_proto_init() }

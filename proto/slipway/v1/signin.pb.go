@@ -1503,9 +1503,11 @@ type SetRoleBindingRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	AllTenants    bool                   `protobuf:"varint,2,opt,name=all_tenants,json=allTenants,proto3" json:"all_tenants,omitempty"`
-	User          string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`   // name of a user who has signed in before
-	Group         string                 `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"` // PROVIDER:GROUP; PROVIDER: is optional while the cluster has one provider
-	Role          string                 `protobuf:"bytes,5,opt,name=role,proto3" json:"role,omitempty"`   // default: member
+	User          string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`                                  // name of a user who has signed in before
+	Group         string                 `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"`                                // PROVIDER:GROUP; PROVIDER: is optional while the cluster has one provider
+	Role          string                 `protobuf:"bytes,5,opt,name=role,proto3" json:"role,omitempty"`                                  // default: member
+	CreateOnly    bool                   `protobuf:"varint,190,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"` // refuse the request if the binding exists
+	Base          *RoleBinding           `protobuf:"bytes,191,opt,name=base,proto3" json:"base,omitempty"`                                // the binding as the caller has read it: only what differs from it changes, and a concurrent change of that is refused
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1573,6 +1575,20 @@ func (x *SetRoleBindingRequest) GetRole() string {
 		return x.Role
 	}
 	return ""
+}
+
+func (x *SetRoleBindingRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+func (x *SetRoleBindingRequest) GetBase() *RoleBinding {
+	if x != nil {
+		return x.Base
+	}
+	return nil
 }
 
 type SetRoleBindingResponse struct {
@@ -2262,7 +2278,9 @@ type SetProviderRequest struct {
 	ClientSecret string                 `protobuf:"bytes,2,opt,name=client_secret,json=clientSecret,proto3" json:"client_secret,omitempty"`
 	// Required if the URL changes and the provider has users. With "same", they keep their names, roles and removals.
 	// With "different", everyone who signs in is a new user.
-	ExistingUsers string `protobuf:"bytes,3,opt,name=existing_users,json=existingUsers,proto3" json:"existing_users,omitempty"`
+	ExistingUsers string    `protobuf:"bytes,3,opt,name=existing_users,json=existingUsers,proto3" json:"existing_users,omitempty"`
+	CreateOnly    bool      `protobuf:"varint,190,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"` // refuse the request if the provider exists
+	Base          *Provider `protobuf:"bytes,191,opt,name=base,proto3" json:"base,omitempty"`                                // the provider as the caller has read it: only what differs from it changes, and a concurrent change of that is refused
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2316,6 +2334,20 @@ func (x *SetProviderRequest) GetExistingUsers() string {
 		return x.ExistingUsers
 	}
 	return ""
+}
+
+func (x *SetProviderRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+func (x *SetProviderRequest) GetBase() *Provider {
+	if x != nil {
+		return x.Base
+	}
+	return nil
 }
 
 type SetProviderResponse struct {
@@ -2673,14 +2705,17 @@ const file_slipway_v1_signin_proto_rawDesc = "" +
 	"page_token\x18e \x01(\tR\tpageToken\"w\n" +
 	"\x18ListRoleBindingsResponse\x123\n" +
 	"\bbindings\x18\x01 \x03(\v2\x17.slipway.v1.RoleBindingR\bbindings\x12&\n" +
-	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\x8e\x01\n" +
+	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\xde\x01\n" +
 	"\x15SetRoleBindingRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1f\n" +
 	"\vall_tenants\x18\x02 \x01(\bR\n" +
 	"allTenants\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x14\n" +
 	"\x05group\x18\x04 \x01(\tR\x05group\x12\x12\n" +
-	"\x04role\x18\x05 \x01(\tR\x04role\"v\n" +
+	"\x04role\x18\x05 \x01(\tR\x04role\x12 \n" +
+	"\vcreate_only\x18\xbe\x01 \x01(\bR\n" +
+	"createOnly\x12,\n" +
+	"\x04base\x18\xbf\x01 \x01(\v2\x17.slipway.v1.RoleBindingR\x04base\"v\n" +
 	"\x16SetRoleBindingResponse\x121\n" +
 	"\abinding\x18\x01 \x01(\v2\x17.slipway.v1.RoleBindingR\abinding\x12\x1d\n" +
 	"\achanged\x18n \x01(\bH\x00R\achanged\x88\x01\x01B\n" +
@@ -2730,11 +2765,14 @@ const file_slipway_v1_signin_proto_rawDesc = "" +
 	"\x0eallowed_groups\x18\b \x03(\tR\rallowedGroups\x12\x14\n" +
 	"\x05forge\x18\t \x01(\bR\x05forge\x12!\n" +
 	"\fredirect_url\x18\n" +
-	" \x01(\tR\vredirectUrl\"\x92\x01\n" +
+	" \x01(\tR\vredirectUrl\"\xdf\x01\n" +
 	"\x12SetProviderRequest\x120\n" +
 	"\bprovider\x18\x01 \x01(\v2\x14.slipway.v1.ProviderR\bprovider\x12#\n" +
 	"\rclient_secret\x18\x02 \x01(\tR\fclientSecret\x12%\n" +
-	"\x0eexisting_users\x18\x03 \x01(\tR\rexistingUsers\"r\n" +
+	"\x0eexisting_users\x18\x03 \x01(\tR\rexistingUsers\x12 \n" +
+	"\vcreate_only\x18\xbe\x01 \x01(\bR\n" +
+	"createOnly\x12)\n" +
+	"\x04base\x18\xbf\x01 \x01(\v2\x14.slipway.v1.ProviderR\x04base\"r\n" +
 	"\x13SetProviderResponse\x120\n" +
 	"\bprovider\x18\x01 \x01(\v2\x14.slipway.v1.ProviderR\bprovider\x12\x1d\n" +
 	"\achanged\x18n \x01(\bH\x00R\achanged\x88\x01\x01B\n" +
@@ -2857,55 +2895,57 @@ var file_slipway_v1_signin_proto_depIdxs = []int32{
 	14, // 11: slipway.v1.ListPersonalTokensResponse.tokens:type_name -> slipway.v1.PersonalToken
 	43, // 12: slipway.v1.RoleBinding.created_at:type_name -> google.protobuf.Timestamp
 	21, // 13: slipway.v1.ListRoleBindingsResponse.bindings:type_name -> slipway.v1.RoleBinding
-	21, // 14: slipway.v1.SetRoleBindingResponse.binding:type_name -> slipway.v1.RoleBinding
-	3,  // 15: slipway.v1.ListUsersResponse.users:type_name -> slipway.v1.User
-	3,  // 16: slipway.v1.RemoveUserResponse.user:type_name -> slipway.v1.User
-	3,  // 17: slipway.v1.ReinstateUserResponse.user:type_name -> slipway.v1.User
-	43, // 18: slipway.v1.CreateSignInLinkResponse.expires_at:type_name -> google.protobuf.Timestamp
-	36, // 19: slipway.v1.SetProviderRequest.provider:type_name -> slipway.v1.Provider
-	36, // 20: slipway.v1.SetProviderResponse.provider:type_name -> slipway.v1.Provider
-	36, // 21: slipway.v1.ListProvidersResponse.providers:type_name -> slipway.v1.Provider
-	1,  // 22: slipway.v1.SessionService.ListSignInOptions:input_type -> slipway.v1.ListSignInOptionsRequest
-	6,  // 23: slipway.v1.SessionService.GetCurrentUser:input_type -> slipway.v1.GetCurrentUserRequest
-	8,  // 24: slipway.v1.SessionService.SignOut:input_type -> slipway.v1.SignOutRequest
-	10, // 25: slipway.v1.SessionService.ApproveLogin:input_type -> slipway.v1.ApproveLoginRequest
-	12, // 26: slipway.v1.SessionService.RedeemLogin:input_type -> slipway.v1.RedeemLoginRequest
-	15, // 27: slipway.v1.PersonalTokenService.CreatePersonalToken:input_type -> slipway.v1.CreatePersonalTokenRequest
-	17, // 28: slipway.v1.PersonalTokenService.ListPersonalTokens:input_type -> slipway.v1.ListPersonalTokensRequest
-	19, // 29: slipway.v1.PersonalTokenService.RevokePersonalToken:input_type -> slipway.v1.RevokePersonalTokenRequest
-	22, // 30: slipway.v1.MemberService.ListRoleBindings:input_type -> slipway.v1.ListRoleBindingsRequest
-	24, // 31: slipway.v1.MemberService.SetRoleBinding:input_type -> slipway.v1.SetRoleBindingRequest
-	26, // 32: slipway.v1.MemberService.RemoveRoleBinding:input_type -> slipway.v1.RemoveRoleBindingRequest
-	28, // 33: slipway.v1.UserService.ListUsers:input_type -> slipway.v1.ListUsersRequest
-	30, // 34: slipway.v1.UserService.RemoveUser:input_type -> slipway.v1.RemoveUserRequest
-	32, // 35: slipway.v1.UserService.ReinstateUser:input_type -> slipway.v1.ReinstateUserRequest
-	34, // 36: slipway.v1.UserService.CreateSignInLink:input_type -> slipway.v1.CreateSignInLinkRequest
-	37, // 37: slipway.v1.ProviderService.SetProvider:input_type -> slipway.v1.SetProviderRequest
-	39, // 38: slipway.v1.ProviderService.ListProviders:input_type -> slipway.v1.ListProvidersRequest
-	41, // 39: slipway.v1.ProviderService.RemoveProvider:input_type -> slipway.v1.RemoveProviderRequest
-	2,  // 40: slipway.v1.SessionService.ListSignInOptions:output_type -> slipway.v1.ListSignInOptionsResponse
-	7,  // 41: slipway.v1.SessionService.GetCurrentUser:output_type -> slipway.v1.GetCurrentUserResponse
-	9,  // 42: slipway.v1.SessionService.SignOut:output_type -> slipway.v1.SignOutResponse
-	11, // 43: slipway.v1.SessionService.ApproveLogin:output_type -> slipway.v1.ApproveLoginResponse
-	13, // 44: slipway.v1.SessionService.RedeemLogin:output_type -> slipway.v1.RedeemLoginResponse
-	16, // 45: slipway.v1.PersonalTokenService.CreatePersonalToken:output_type -> slipway.v1.CreatePersonalTokenResponse
-	18, // 46: slipway.v1.PersonalTokenService.ListPersonalTokens:output_type -> slipway.v1.ListPersonalTokensResponse
-	20, // 47: slipway.v1.PersonalTokenService.RevokePersonalToken:output_type -> slipway.v1.RevokePersonalTokenResponse
-	23, // 48: slipway.v1.MemberService.ListRoleBindings:output_type -> slipway.v1.ListRoleBindingsResponse
-	25, // 49: slipway.v1.MemberService.SetRoleBinding:output_type -> slipway.v1.SetRoleBindingResponse
-	27, // 50: slipway.v1.MemberService.RemoveRoleBinding:output_type -> slipway.v1.RemoveRoleBindingResponse
-	29, // 51: slipway.v1.UserService.ListUsers:output_type -> slipway.v1.ListUsersResponse
-	31, // 52: slipway.v1.UserService.RemoveUser:output_type -> slipway.v1.RemoveUserResponse
-	33, // 53: slipway.v1.UserService.ReinstateUser:output_type -> slipway.v1.ReinstateUserResponse
-	35, // 54: slipway.v1.UserService.CreateSignInLink:output_type -> slipway.v1.CreateSignInLinkResponse
-	38, // 55: slipway.v1.ProviderService.SetProvider:output_type -> slipway.v1.SetProviderResponse
-	40, // 56: slipway.v1.ProviderService.ListProviders:output_type -> slipway.v1.ListProvidersResponse
-	42, // 57: slipway.v1.ProviderService.RemoveProvider:output_type -> slipway.v1.RemoveProviderResponse
-	40, // [40:58] is the sub-list for method output_type
-	22, // [22:40] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	21, // 14: slipway.v1.SetRoleBindingRequest.base:type_name -> slipway.v1.RoleBinding
+	21, // 15: slipway.v1.SetRoleBindingResponse.binding:type_name -> slipway.v1.RoleBinding
+	3,  // 16: slipway.v1.ListUsersResponse.users:type_name -> slipway.v1.User
+	3,  // 17: slipway.v1.RemoveUserResponse.user:type_name -> slipway.v1.User
+	3,  // 18: slipway.v1.ReinstateUserResponse.user:type_name -> slipway.v1.User
+	43, // 19: slipway.v1.CreateSignInLinkResponse.expires_at:type_name -> google.protobuf.Timestamp
+	36, // 20: slipway.v1.SetProviderRequest.provider:type_name -> slipway.v1.Provider
+	36, // 21: slipway.v1.SetProviderRequest.base:type_name -> slipway.v1.Provider
+	36, // 22: slipway.v1.SetProviderResponse.provider:type_name -> slipway.v1.Provider
+	36, // 23: slipway.v1.ListProvidersResponse.providers:type_name -> slipway.v1.Provider
+	1,  // 24: slipway.v1.SessionService.ListSignInOptions:input_type -> slipway.v1.ListSignInOptionsRequest
+	6,  // 25: slipway.v1.SessionService.GetCurrentUser:input_type -> slipway.v1.GetCurrentUserRequest
+	8,  // 26: slipway.v1.SessionService.SignOut:input_type -> slipway.v1.SignOutRequest
+	10, // 27: slipway.v1.SessionService.ApproveLogin:input_type -> slipway.v1.ApproveLoginRequest
+	12, // 28: slipway.v1.SessionService.RedeemLogin:input_type -> slipway.v1.RedeemLoginRequest
+	15, // 29: slipway.v1.PersonalTokenService.CreatePersonalToken:input_type -> slipway.v1.CreatePersonalTokenRequest
+	17, // 30: slipway.v1.PersonalTokenService.ListPersonalTokens:input_type -> slipway.v1.ListPersonalTokensRequest
+	19, // 31: slipway.v1.PersonalTokenService.RevokePersonalToken:input_type -> slipway.v1.RevokePersonalTokenRequest
+	22, // 32: slipway.v1.MemberService.ListRoleBindings:input_type -> slipway.v1.ListRoleBindingsRequest
+	24, // 33: slipway.v1.MemberService.SetRoleBinding:input_type -> slipway.v1.SetRoleBindingRequest
+	26, // 34: slipway.v1.MemberService.RemoveRoleBinding:input_type -> slipway.v1.RemoveRoleBindingRequest
+	28, // 35: slipway.v1.UserService.ListUsers:input_type -> slipway.v1.ListUsersRequest
+	30, // 36: slipway.v1.UserService.RemoveUser:input_type -> slipway.v1.RemoveUserRequest
+	32, // 37: slipway.v1.UserService.ReinstateUser:input_type -> slipway.v1.ReinstateUserRequest
+	34, // 38: slipway.v1.UserService.CreateSignInLink:input_type -> slipway.v1.CreateSignInLinkRequest
+	37, // 39: slipway.v1.ProviderService.SetProvider:input_type -> slipway.v1.SetProviderRequest
+	39, // 40: slipway.v1.ProviderService.ListProviders:input_type -> slipway.v1.ListProvidersRequest
+	41, // 41: slipway.v1.ProviderService.RemoveProvider:input_type -> slipway.v1.RemoveProviderRequest
+	2,  // 42: slipway.v1.SessionService.ListSignInOptions:output_type -> slipway.v1.ListSignInOptionsResponse
+	7,  // 43: slipway.v1.SessionService.GetCurrentUser:output_type -> slipway.v1.GetCurrentUserResponse
+	9,  // 44: slipway.v1.SessionService.SignOut:output_type -> slipway.v1.SignOutResponse
+	11, // 45: slipway.v1.SessionService.ApproveLogin:output_type -> slipway.v1.ApproveLoginResponse
+	13, // 46: slipway.v1.SessionService.RedeemLogin:output_type -> slipway.v1.RedeemLoginResponse
+	16, // 47: slipway.v1.PersonalTokenService.CreatePersonalToken:output_type -> slipway.v1.CreatePersonalTokenResponse
+	18, // 48: slipway.v1.PersonalTokenService.ListPersonalTokens:output_type -> slipway.v1.ListPersonalTokensResponse
+	20, // 49: slipway.v1.PersonalTokenService.RevokePersonalToken:output_type -> slipway.v1.RevokePersonalTokenResponse
+	23, // 50: slipway.v1.MemberService.ListRoleBindings:output_type -> slipway.v1.ListRoleBindingsResponse
+	25, // 51: slipway.v1.MemberService.SetRoleBinding:output_type -> slipway.v1.SetRoleBindingResponse
+	27, // 52: slipway.v1.MemberService.RemoveRoleBinding:output_type -> slipway.v1.RemoveRoleBindingResponse
+	29, // 53: slipway.v1.UserService.ListUsers:output_type -> slipway.v1.ListUsersResponse
+	31, // 54: slipway.v1.UserService.RemoveUser:output_type -> slipway.v1.RemoveUserResponse
+	33, // 55: slipway.v1.UserService.ReinstateUser:output_type -> slipway.v1.ReinstateUserResponse
+	35, // 56: slipway.v1.UserService.CreateSignInLink:output_type -> slipway.v1.CreateSignInLinkResponse
+	38, // 57: slipway.v1.ProviderService.SetProvider:output_type -> slipway.v1.SetProviderResponse
+	40, // 58: slipway.v1.ProviderService.ListProviders:output_type -> slipway.v1.ListProvidersResponse
+	42, // 59: slipway.v1.ProviderService.RemoveProvider:output_type -> slipway.v1.RemoveProviderResponse
+	42, // [42:60] is the sub-list for method output_type
+	24, // [24:42] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_signin_proto_init() }

@@ -41,8 +41,16 @@ type StartTryRequest struct {
 	NoCache        bool                   `protobuf:"varint,14,opt,name=no_cache,json=noCache,proto3" json:"no_cache,omitempty"`               // as in SubmitRunRequest
 	DryRun         bool                   `protobuf:"varint,15,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                  // select and check the workflows, but start none
 	IdempotencyKey string                 `protobuf:"bytes,16,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	ParentSha      string                 `protobuf:"bytes,17,opt,name=parent_sha,json=parentSha,proto3" json:"parent_sha,omitempty"`     // as in SubmitRunRequest
-	LinkedOnly     bool                   `protobuf:"varint,18,opt,name=linked_only,json=linkedOnly,proto3" json:"linked_only,omitempty"` // select nothing if the repository has links, but none for path
+	ParentSha      string                 `protobuf:"bytes,17,opt,name=parent_sha,json=parentSha,proto3" json:"parent_sha,omitempty"`                                                                                    // as in SubmitRunRequest
+	LinkedOnly     bool                   `protobuf:"varint,18,opt,name=linked_only,json=linkedOnly,proto3" json:"linked_only,omitempty"`                                                                                // select nothing if the repository has links, but none for path
+	Selected       []string               `protobuf:"bytes,19,rep,name=selected,proto3" json:"selected,omitempty"`                                                                                                       // WORKFLOW or WORKFLOW/JOB: run only those and the jobs that they need, whatever their triggers
+	Matrix         []string               `protobuf:"bytes,20,rep,name=matrix,proto3" json:"matrix,omitempty"`                                                                                                           // KEY=VALUE: leave out the combinations that have the key with another value
+	SecretValues   map[string][]byte      `protobuf:"bytes,21,rep,name=secret_values,json=secretValues,proto3" json:"secret_values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by name; they are stored encrypted with the runs
+	StoredSecrets  []string               `protobuf:"bytes,22,rep,name=stored_secrets,json=storedSecrets,proto3" json:"stored_secrets,omitempty"`                                                                        // the tenant's secrets and registry credentials that the runs may read
+	TargetBranch   string                 `protobuf:"bytes,23,opt,name=target_branch,json=targetBranch,proto3" json:"target_branch,omitempty"`                                                                           // the base of the pull request, whose commit is then base_sha; default: the default branch
+	MergeBaseSha   string                 `protobuf:"bytes,24,opt,name=merge_base_sha,json=mergeBaseSha,proto3" json:"merge_base_sha,omitempty"`                                                                         // jobs that ask for the pull request's files get the changes since that commit
+	BranchCommits  []*BranchCommit        `protobuf:"bytes,25,rep,name=branch_commits,json=branchCommits,proto3" json:"branch_commits,omitempty"`                                                                        // as in SubmitRunRequest
+	OwnBranch      string                 `protobuf:"bytes,26,opt,name=own_branch,json=ownBranch,proto3" json:"own_branch,omitempty"`                                                                                    // the user's branch; a workflow that only its push starts is untried
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -203,13 +211,71 @@ func (x *StartTryRequest) GetLinkedOnly() bool {
 	return false
 }
 
+func (x *StartTryRequest) GetSelected() []string {
+	if x != nil {
+		return x.Selected
+	}
+	return nil
+}
+
+func (x *StartTryRequest) GetMatrix() []string {
+	if x != nil {
+		return x.Matrix
+	}
+	return nil
+}
+
+func (x *StartTryRequest) GetSecretValues() map[string][]byte {
+	if x != nil {
+		return x.SecretValues
+	}
+	return nil
+}
+
+func (x *StartTryRequest) GetStoredSecrets() []string {
+	if x != nil {
+		return x.StoredSecrets
+	}
+	return nil
+}
+
+func (x *StartTryRequest) GetTargetBranch() string {
+	if x != nil {
+		return x.TargetBranch
+	}
+	return ""
+}
+
+func (x *StartTryRequest) GetMergeBaseSha() string {
+	if x != nil {
+		return x.MergeBaseSha
+	}
+	return ""
+}
+
+func (x *StartTryRequest) GetBranchCommits() []*BranchCommit {
+	if x != nil {
+		return x.BranchCommits
+	}
+	return nil
+}
+
+func (x *StartTryRequest) GetOwnBranch() string {
+	if x != nil {
+		return x.OwnBranch
+	}
+	return ""
+}
+
 type StartTryResponse struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	Event             string                 `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"` // pull_request if that selects a workflow, else push if that does, else empty
 	BaseBranch        string                 `protobuf:"bytes,2,opt,name=base_branch,json=baseBranch,proto3" json:"base_branch,omitempty"`
-	Workflows         []*TryWorkflow         `protobuf:"bytes,3,rep,name=workflows,proto3" json:"workflows,omitempty"`                                             // those of the directory, except the reusable ones that run; or the one of the request
+	Workflows         []*TryWorkflow         `protobuf:"bytes,3,rep,name=workflows,proto3" json:"workflows,omitempty"`                                             // those of the directory, except the reusable ones that run; or the one of the request. Each event that starts a file has an entry
 	LacksWorkflow     bool                   `protobuf:"varint,4,opt,name=lacks_workflow,json=lacksWorkflow,proto3" json:"lacks_workflow,omitempty"`               // neither event starts a workflow, whichever files change
 	UsesDefaultRunner bool                   `protobuf:"varint,5,opt,name=uses_default_runner,json=usesDefaultRunner,proto3" json:"uses_default_runner,omitempty"` // a selected GitHub Actions job would run in the default image, because no runner has its labels
+	Names             []string               `protobuf:"bytes,6,rep,name=names,proto3" json:"names,omitempty"`                                                     // with selected: each WORKFLOW and WORKFLOW/JOB of the directory
+	Matched           []string               `protobuf:"bytes,7,rep,name=matched,proto3" json:"matched,omitempty"`                                                 // the entries of selected that name a workflow or a job here
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -279,15 +345,32 @@ func (x *StartTryResponse) GetUsesDefaultRunner() bool {
 	return false
 }
 
+func (x *StartTryResponse) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *StartTryResponse) GetMatched() []string {
+	if x != nil {
+		return x.Matched
+	}
+	return nil
+}
+
 // TryWorkflow is the decision on one workflow file.
 type TryWorkflow struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	File          string                 `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
-	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`   // selected, left_out, invalid or refused
-	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"` // unless it is selected
-	Run           *Run                   `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`       // if it is selected, except in a dry run
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	File            string                 `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
+	State           string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`                                            // selected, left_out, untried (left out, although it may be a test), invalid or refused
+	Reason          string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                                          // unless it is selected
+	Run             *Run                   `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`                                                // if it is selected, except in a dry run
+	Event           string                 `protobuf:"bytes,5,opt,name=event,proto3" json:"event,omitempty"`                                            // pull_request or push, if one starts the file
+	Jobs            []*TryJob              `protobuf:"bytes,6,rep,name=jobs,proto3" json:"jobs,omitempty"`                                              // what is known before the run starts; without the jobs of the other event's run
+	WithheldSecrets []string               `protobuf:"bytes,7,rep,name=withheld_secrets,json=withheldSecrets,proto3" json:"withheld_secrets,omitempty"` // the tenant's secrets that its GitHub Actions jobs read, and find empty
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *TryWorkflow) Reset() {
@@ -348,12 +431,118 @@ func (x *TryWorkflow) GetRun() *Run {
 	return nil
 }
 
+func (x *TryWorkflow) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *TryWorkflow) GetJobs() []*TryJob {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *TryWorkflow) GetWithheldSecrets() []string {
+	if x != nil {
+		return x.WithheldSecrets
+	}
+	return nil
+}
+
+// TryJob is a step of a native workflow, or a combination of a GitHub Actions job.
+type TryJob struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Id             string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`         // of its step
+	Name           string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`     // WORKFLOW/JOB, as selected takes it
+	State          string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`   // selected, left_out or untried
+	Reason         string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"` // unless it is selected
+	Matrix         map[string]string      `protobuf:"bytes,5,rep,name=matrix,proto3" json:"matrix,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	ComputesMatrix bool                   `protobuf:"varint,6,opt,name=computes_matrix,json=computesMatrix,proto3" json:"computes_matrix,omitempty"` // its combinations are known only when it runs
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *TryJob) Reset() {
+	*x = TryJob{}
+	mi := &file_slipway_v1_try_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TryJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TryJob) ProtoMessage() {}
+
+func (x *TryJob) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_try_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TryJob.ProtoReflect.Descriptor instead.
+func (*TryJob) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_try_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *TryJob) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *TryJob) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TryJob) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *TryJob) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *TryJob) GetMatrix() map[string]string {
+	if x != nil {
+		return x.Matrix
+	}
+	return nil
+}
+
+func (x *TryJob) GetComputesMatrix() bool {
+	if x != nil {
+		return x.ComputesMatrix
+	}
+	return false
+}
+
 var File_slipway_v1_try_proto protoreflect.FileDescriptor
 
 const file_slipway_v1_try_proto_rawDesc = "" +
 	"\n" +
 	"\x14slipway/v1/try.proto\x12\n" +
-	"slipway.v1\x1a\x14slipway/v1/api.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xba\x04\n" +
+	"slipway.v1\x1a\x14slipway/v1/api.proto\x1a\x18slipway/v1/options.proto\x1a\x16slipway/v1/types.proto\"\xd5\a\n" +
 	"\x0fStartTryRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\aarchive\x18\x02 \x01(\tR\aarchive\x12\x10\n" +
@@ -376,19 +565,46 @@ const file_slipway_v1_try_proto_rawDesc = "" +
 	"\n" +
 	"parent_sha\x18\x11 \x01(\tR\tparentSha\x12\x1f\n" +
 	"\vlinked_only\x18\x12 \x01(\bR\n" +
-	"linkedOnly\"\xd7\x01\n" +
+	"linkedOnly\x12\x1a\n" +
+	"\bselected\x18\x13 \x03(\tR\bselected\x12\x16\n" +
+	"\x06matrix\x18\x14 \x03(\tR\x06matrix\x12R\n" +
+	"\rsecret_values\x18\x15 \x03(\v2-.slipway.v1.StartTryRequest.SecretValuesEntryR\fsecretValues\x12%\n" +
+	"\x0estored_secrets\x18\x16 \x03(\tR\rstoredSecrets\x12#\n" +
+	"\rtarget_branch\x18\x17 \x01(\tR\ftargetBranch\x12$\n" +
+	"\x0emerge_base_sha\x18\x18 \x01(\tR\fmergeBaseSha\x12?\n" +
+	"\x0ebranch_commits\x18\x19 \x03(\v2\x18.slipway.v1.BranchCommitR\rbranchCommits\x12\x1d\n" +
+	"\n" +
+	"own_branch\x18\x1a \x01(\tR\townBranch\x1a?\n" +
+	"\x11SecretValuesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\x87\x02\n" +
 	"\x10StartTryResponse\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x1f\n" +
 	"\vbase_branch\x18\x02 \x01(\tR\n" +
 	"baseBranch\x125\n" +
 	"\tworkflows\x18\x03 \x03(\v2\x17.slipway.v1.TryWorkflowR\tworkflows\x12%\n" +
 	"\x0elacks_workflow\x18\x04 \x01(\bR\rlacksWorkflow\x12.\n" +
-	"\x13uses_default_runner\x18\x05 \x01(\bR\x11usesDefaultRunner\"r\n" +
+	"\x13uses_default_runner\x18\x05 \x01(\bR\x11usesDefaultRunner\x12\x14\n" +
+	"\x05names\x18\x06 \x03(\tR\x05names\x12\x18\n" +
+	"\amatched\x18\a \x03(\tR\amatched\"\xdb\x01\n" +
 	"\vTryWorkflow\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12!\n" +
-	"\x03run\x18\x04 \x01(\v2\x0f.slipway.v1.RunR\x03run2Y\n" +
+	"\x03run\x18\x04 \x01(\v2\x0f.slipway.v1.RunR\x03run\x12\x14\n" +
+	"\x05event\x18\x05 \x01(\tR\x05event\x12&\n" +
+	"\x04jobs\x18\x06 \x03(\v2\x12.slipway.v1.TryJobR\x04jobs\x12)\n" +
+	"\x10withheld_secrets\x18\a \x03(\tR\x0fwithheldSecrets\"\xf6\x01\n" +
+	"\x06TryJob\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x126\n" +
+	"\x06matrix\x18\x05 \x03(\v2\x1e.slipway.v1.TryJob.MatrixEntryR\x06matrix\x12'\n" +
+	"\x0fcomputes_matrix\x18\x06 \x01(\bR\x0ecomputesMatrix\x1a9\n" +
+	"\vMatrixEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012Y\n" +
 	"\n" +
 	"TryService\x12K\n" +
 	"\bStartTry\x12\x1b.slipway.v1.StartTryRequest\x1a\x1c.slipway.v1.StartTryResponse\"\x04\xa8\xf4#\x04B\x9d\x01\n" +
@@ -408,25 +624,33 @@ func file_slipway_v1_try_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_try_proto_rawDescData
 }
 
-var file_slipway_v1_try_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_slipway_v1_try_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_slipway_v1_try_proto_goTypes = []any{
 	(*StartTryRequest)(nil),  // 0: slipway.v1.StartTryRequest
 	(*StartTryResponse)(nil), // 1: slipway.v1.StartTryResponse
 	(*TryWorkflow)(nil),      // 2: slipway.v1.TryWorkflow
-	(*ChangedFiles)(nil),     // 3: slipway.v1.ChangedFiles
-	(*Run)(nil),              // 4: slipway.v1.Run
+	(*TryJob)(nil),           // 3: slipway.v1.TryJob
+	nil,                      // 4: slipway.v1.StartTryRequest.SecretValuesEntry
+	nil,                      // 5: slipway.v1.TryJob.MatrixEntry
+	(*ChangedFiles)(nil),     // 6: slipway.v1.ChangedFiles
+	(*BranchCommit)(nil),     // 7: slipway.v1.BranchCommit
+	(*Run)(nil),              // 8: slipway.v1.Run
 }
 var file_slipway_v1_try_proto_depIdxs = []int32{
-	3, // 0: slipway.v1.StartTryRequest.changes:type_name -> slipway.v1.ChangedFiles
-	2, // 1: slipway.v1.StartTryResponse.workflows:type_name -> slipway.v1.TryWorkflow
-	4, // 2: slipway.v1.TryWorkflow.run:type_name -> slipway.v1.Run
-	0, // 3: slipway.v1.TryService.StartTry:input_type -> slipway.v1.StartTryRequest
-	1, // 4: slipway.v1.TryService.StartTry:output_type -> slipway.v1.StartTryResponse
-	4, // [4:5] is the sub-list for method output_type
-	3, // [3:4] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	6, // 0: slipway.v1.StartTryRequest.changes:type_name -> slipway.v1.ChangedFiles
+	4, // 1: slipway.v1.StartTryRequest.secret_values:type_name -> slipway.v1.StartTryRequest.SecretValuesEntry
+	7, // 2: slipway.v1.StartTryRequest.branch_commits:type_name -> slipway.v1.BranchCommit
+	2, // 3: slipway.v1.StartTryResponse.workflows:type_name -> slipway.v1.TryWorkflow
+	8, // 4: slipway.v1.TryWorkflow.run:type_name -> slipway.v1.Run
+	3, // 5: slipway.v1.TryWorkflow.jobs:type_name -> slipway.v1.TryJob
+	5, // 6: slipway.v1.TryJob.matrix:type_name -> slipway.v1.TryJob.MatrixEntry
+	0, // 7: slipway.v1.TryService.StartTry:input_type -> slipway.v1.StartTryRequest
+	1, // 8: slipway.v1.TryService.StartTry:output_type -> slipway.v1.StartTryResponse
+	8, // [8:9] is the sub-list for method output_type
+	7, // [7:8] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_try_proto_init() }
@@ -443,7 +667,7 @@ func file_slipway_v1_try_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_try_proto_rawDesc), len(file_slipway_v1_try_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -57,7 +57,7 @@ type Run struct {
 	ConcurrencyGroup string                 `protobuf:"bytes,27,opt,name=concurrency_group,json=concurrencyGroup,proto3" json:"concurrency_group,omitempty"`
 	Environment      string                 `protobuf:"bytes,40,opt,name=environment,proto3" json:"environment,omitempty"`                                                                  // chosen at submit; empty for none
 	Warnings         []*Problem             `protobuf:"bytes,41,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                        // likely mistakes in the workflow file; not in lists
-	IdleSeconds      float64                `protobuf:"fixed64,70,opt,name=idle_seconds,json=idleSeconds,proto3" json:"idle_seconds,omitempty"`                                             // the pauses before manual retries, which its duration leaves out
+	IdleSeconds      float64                `protobuf:"fixed64,70,opt,name=idle_seconds,json=idleSeconds,proto3" json:"idle_seconds,omitempty"`                                             // the pauses before manual retries, which are a part of its waits
 	Failure          *RunFailure            `protobuf:"bytes,130,opt,name=failure,proto3" json:"failure,omitempty"`                                                                         // set once a step has failed; also in lists
 	WaitReason       *WaitReason            `protobuf:"bytes,131,opt,name=wait_reason,json=waitReason,proto3" json:"wait_reason,omitempty"`                                                 // why a run with no step at work waits for an agent or its group; only in lists, for the first 20 such runs
 	CriticalPath     *CriticalPath          `protobuf:"bytes,132,opt,name=critical_path,json=criticalPath,proto3" json:"critical_path,omitempty"`                                           // only from GetRun, on request
@@ -75,8 +75,13 @@ type Run struct {
 	Debug            *DebugRun              `protobuf:"bytes,120,opt,name=debug,proto3" json:"debug,omitempty"`                                                                             // set for a run that `slipway step shell` has started
 	Labels           map[string]string      `protobuf:"bytes,150,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // given at submit; also in lists
 	IsTry            bool                   `protobuf:"varint,160,opt,name=is_try,json=isTry,proto3" json:"is_try,omitempty"`                                                               // `slipway try` has started it, and event is the one that it imitates
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// How long at least one step has been at work. The rest of the time since created_at is waiting: for an agent, an approval or a retry.
+	DurationSeconds *float64               `protobuf:"fixed64,190,opt,name=duration_seconds,json=durationSeconds,proto3,oneof" json:"duration_seconds,omitempty"`
+	WorkingSince    *timestamppb.Timestamp `protobuf:"bytes,191,opt,name=working_since,json=workingSince,proto3" json:"working_since,omitempty"` // set while a step is at work; add the time since then to duration_seconds
+	WorkflowKey     string                 `protobuf:"bytes,192,opt,name=workflow_key,json=workflowKey,proto3" json:"workflow_key,omitempty"`    // identifies its workflow within the tenant, by repository and file
+	WorkflowFile    string                 `protobuf:"bytes,193,opt,name=workflow_file,json=workflowFile,proto3" json:"workflow_file,omitempty"` // path in the repository, if that is known
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Run) Reset() {
@@ -436,6 +441,34 @@ func (x *Run) GetIsTry() bool {
 		return x.IsTry
 	}
 	return false
+}
+
+func (x *Run) GetDurationSeconds() float64 {
+	if x != nil && x.DurationSeconds != nil {
+		return *x.DurationSeconds
+	}
+	return 0
+}
+
+func (x *Run) GetWorkingSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.WorkingSince
+	}
+	return nil
+}
+
+func (x *Run) GetWorkflowKey() string {
+	if x != nil {
+		return x.WorkflowKey
+	}
+	return ""
+}
+
+func (x *Run) GetWorkflowFile() string {
+	if x != nil {
+		return x.WorkflowFile
+	}
+	return ""
 }
 
 // ActionsRun describes a run of a GitHub Actions workflow.
@@ -1968,9 +2001,10 @@ func (x *AttemptCache) GetWarning() string {
 // AttemptWorkspace describes the directory that an attempt started in.
 type AttemptWorkspace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Mode          string                 `protobuf:"bytes,1,opt,name=mode,proto3" json:"mode,omitempty"`       // continue or incremental
-	Origin        string                 `protobuf:"bytes,2,opt,name=origin,proto3" json:"origin,omitempty"`   // as in the log: the steps that it continues, and the earlier run with the number of changed sources, or why it built clean
-	Warning       string                 `protobuf:"bytes,3,opt,name=warning,proto3" json:"warning,omitempty"` // why the step could not pass on its files
+	Mode          string                 `protobuf:"bytes,1,opt,name=mode,proto3" json:"mode,omitempty"`                               // continue or incremental
+	Origin        string                 `protobuf:"bytes,2,opt,name=origin,proto3" json:"origin,omitempty"`                           // as in the log: the steps that it continues, and the earlier run with the number of changed sources, or why it built clean
+	Warning       string                 `protobuf:"bytes,3,opt,name=warning,proto3" json:"warning,omitempty"`                         // why the step could not pass on its files
+	EarlierRun    string                 `protobuf:"bytes,4,opt,name=earlier_run,json=earlierRun,proto3" json:"earlier_run,omitempty"` // ID of the run that origin names, if the attempt has started from its files
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2022,6 +2056,13 @@ func (x *AttemptWorkspace) GetOrigin() string {
 func (x *AttemptWorkspace) GetWarning() string {
 	if x != nil {
 		return x.Warning
+	}
+	return ""
+}
+
+func (x *AttemptWorkspace) GetEarlierRun() string {
+	if x != nil {
+		return x.EarlierRun
 	}
 	return ""
 }
@@ -4274,12 +4315,105 @@ func (x *PathSegment) GetSeconds() float64 {
 	return 0
 }
 
+// BranchState is the state of a workflow on a branch: that of its newest commit's complete run.
+type BranchState struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           *Run                   `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`            // the complete run of the newest commit that has one; it may be unfinished; without steps
+	Failure       *Run                   `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`    // set if the newest result is a failure; without steps
+	Failures      int32                  `protobuf:"varint,3,opt,name=failures,proto3" json:"failures,omitempty"` // in a row
+	Removed       bool                   `protobuf:"varint,4,opt,name=removed,proto3" json:"removed,omitempty"`   // the default branch no longer has the workflow's file, so there is no run
+	Branch        string                 `protobuf:"bytes,5,opt,name=branch,proto3" json:"branch,omitempty"`
+	Tenant        string                 `protobuf:"bytes,6,opt,name=tenant,proto3" json:"tenant,omitempty"`                              // only in ListRunsResponse
+	WorkflowKey   string                 `protobuf:"bytes,7,opt,name=workflow_key,json=workflowKey,proto3" json:"workflow_key,omitempty"` // only in ListRunsResponse
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BranchState) Reset() {
+	*x = BranchState{}
+	mi := &file_slipway_v1_types_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BranchState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BranchState) ProtoMessage() {}
+
+func (x *BranchState) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BranchState.ProtoReflect.Descriptor instead.
+func (*BranchState) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *BranchState) GetRun() *Run {
+	if x != nil {
+		return x.Run
+	}
+	return nil
+}
+
+func (x *BranchState) GetFailure() *Run {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
+}
+
+func (x *BranchState) GetFailures() int32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *BranchState) GetRemoved() bool {
+	if x != nil {
+		return x.Removed
+	}
+	return false
+}
+
+func (x *BranchState) GetBranch() string {
+	if x != nil {
+		return x.Branch
+	}
+	return ""
+}
+
+func (x *BranchState) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *BranchState) GetWorkflowKey() string {
+	if x != nil {
+		return x.WorkflowKey
+	}
+	return ""
+}
+
 var File_slipway_v1_types_proto protoreflect.FileDescriptor
 
 const file_slipway_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/types.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x90\x0e\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe2\x0f\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
@@ -4333,7 +4467,11 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\rsaved_seconds\x18i \x01(\x01R\fsavedSeconds\x12*\n" +
 	"\x05debug\x18x \x01(\v2\x14.slipway.v1.DebugRunR\x05debug\x124\n" +
 	"\x06labels\x18\x96\x01 \x03(\v2\x1b.slipway.v1.Run.LabelsEntryR\x06labels\x12\x16\n" +
-	"\x06is_try\x18\xa0\x01 \x01(\bR\x05isTry\x1a9\n" +
+	"\x06is_try\x18\xa0\x01 \x01(\bR\x05isTry\x12/\n" +
+	"\x10duration_seconds\x18\xbe\x01 \x01(\x01H\x00R\x0fdurationSeconds\x88\x01\x01\x12@\n" +
+	"\rworking_since\x18\xbf\x01 \x01(\v2\x1a.google.protobuf.TimestampR\fworkingSince\x12\"\n" +
+	"\fworkflow_key\x18\xc0\x01 \x01(\tR\vworkflowKey\x12$\n" +
+	"\rworkflow_file\x18\xc1\x01 \x01(\tR\fworkflowFile\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
@@ -4342,7 +4480,8 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"M\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x13\n" +
+	"\x11_duration_seconds\"M\n" +
 	"\n" +
 	"ActionsRun\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12)\n" +
@@ -4515,11 +4654,13 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x16\n" +
 	"\x06origin\x18\x03 \x01(\tR\x06origin\x12\x18\n" +
-	"\awarning\x18\x04 \x01(\tR\awarning\"X\n" +
+	"\awarning\x18\x04 \x01(\tR\awarning\"y\n" +
 	"\x10AttemptWorkspace\x12\x12\n" +
 	"\x04mode\x18\x01 \x01(\tR\x04mode\x12\x16\n" +
 	"\x06origin\x18\x02 \x01(\tR\x06origin\x12\x18\n" +
-	"\awarning\x18\x03 \x01(\tR\awarning\"\xb9\x01\n" +
+	"\awarning\x18\x03 \x01(\tR\awarning\x12\x1f\n" +
+	"\vearlier_run\x18\x04 \x01(\tR\n" +
+	"earlierRun\"\xb9\x01\n" +
 	"\x0fPreparationPart\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x129\n" +
@@ -4739,7 +4880,15 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x05phase\x18\x03 \x01(\tR\x05phase\x12\x14\n" +
 	"\x05cause\x18\x04 \x01(\tR\x05cause\x12%\n" +
 	"\x0eoffset_seconds\x18\x05 \x01(\x01R\roffsetSeconds\x12\x18\n" +
-	"\aseconds\x18\x06 \x01(\x01R\asecondsB\x9f\x01\n" +
+	"\aseconds\x18\x06 \x01(\x01R\aseconds\"\xe4\x01\n" +
+	"\vBranchState\x12!\n" +
+	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\x12)\n" +
+	"\afailure\x18\x02 \x01(\v2\x0f.slipway.v1.RunR\afailure\x12\x1a\n" +
+	"\bfailures\x18\x03 \x01(\x05R\bfailures\x12\x18\n" +
+	"\aremoved\x18\x04 \x01(\bR\aremoved\x12\x16\n" +
+	"\x06branch\x18\x05 \x01(\tR\x06branch\x12\x16\n" +
+	"\x06tenant\x18\x06 \x01(\tR\x06tenant\x12!\n" +
+	"\fworkflow_key\x18\a \x01(\tR\vworkflowKeyB\x9f\x01\n" +
 	"\x0ecom.slipway.v1B\n" +
 	"TypesProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
@@ -4757,7 +4906,7 @@ func file_slipway_v1_types_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_types_proto_rawDescData
 }
 
-var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_slipway_v1_types_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: slipway.v1.Run
 	(*ActionsRun)(nil),            // 1: slipway.v1.ActionsRun
@@ -4802,21 +4951,22 @@ var file_slipway_v1_types_proto_goTypes = []any{
 	(*ExcerptLine)(nil),           // 40: slipway.v1.ExcerptLine
 	(*CriticalPath)(nil),          // 41: slipway.v1.CriticalPath
 	(*PathSegment)(nil),           // 42: slipway.v1.PathSegment
-	nil,                           // 43: slipway.v1.Run.ParamsEntry
-	nil,                           // 44: slipway.v1.Run.VarsEntry
-	nil,                           // 45: slipway.v1.Run.LabelsEntry
-	nil,                           // 46: slipway.v1.Step.OutputsEntry
-	nil,                           // 47: slipway.v1.Step.MatrixEntry
-	nil,                           // 48: slipway.v1.BlockApproval.FieldsEntry
-	nil,                           // 49: slipway.v1.Agent.TagsEntry
-	nil,                           // 50: slipway.v1.Upgrade.BinariesEntry
-	(*timestamppb.Timestamp)(nil), // 51: google.protobuf.Timestamp
+	(*BranchState)(nil),           // 43: slipway.v1.BranchState
+	nil,                           // 44: slipway.v1.Run.ParamsEntry
+	nil,                           // 45: slipway.v1.Run.VarsEntry
+	nil,                           // 46: slipway.v1.Run.LabelsEntry
+	nil,                           // 47: slipway.v1.Step.OutputsEntry
+	nil,                           // 48: slipway.v1.Step.MatrixEntry
+	nil,                           // 49: slipway.v1.BlockApproval.FieldsEntry
+	nil,                           // 50: slipway.v1.Agent.TagsEntry
+	nil,                           // 51: slipway.v1.Upgrade.BinariesEntry
+	(*timestamppb.Timestamp)(nil), // 52: google.protobuf.Timestamp
 }
 var file_slipway_v1_types_proto_depIdxs = []int32{
-	43, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
-	51, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
-	51, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
-	51, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
+	44, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
+	52, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
+	52, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
+	52, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
 	7,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
 	37, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
 	38, // 6: slipway.v1.Run.failure:type_name -> slipway.v1.RunFailure
@@ -4824,71 +4974,74 @@ var file_slipway_v1_types_proto_depIdxs = []int32{
 	41, // 8: slipway.v1.Run.critical_path:type_name -> slipway.v1.CriticalPath
 	6,  // 9: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
 	3,  // 10: slipway.v1.Run.change:type_name -> slipway.v1.ChangeSummary
-	44, // 11: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
+	45, // 11: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
 	1,  // 12: slipway.v1.Run.actions:type_name -> slipway.v1.ActionsRun
 	5,  // 13: slipway.v1.Run.debug:type_name -> slipway.v1.DebugRun
-	45, // 14: slipway.v1.Run.labels:type_name -> slipway.v1.Run.LabelsEntry
-	2,  // 15: slipway.v1.ActionsRun.pins:type_name -> slipway.v1.ActionPin
-	4,  // 16: slipway.v1.ChangeSummary.pull_request:type_name -> slipway.v1.PullSummary
-	51, // 17: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
-	23, // 18: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
-	46, // 19: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
-	51, // 20: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
-	51, // 21: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
-	14, // 22: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
-	47, // 23: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
-	11, // 24: slipway.v1.Step.block:type_name -> slipway.v1.Block
-	10, // 25: slipway.v1.Step.services:type_name -> slipway.v1.StepService
-	39, // 26: slipway.v1.Step.excerpt:type_name -> slipway.v1.LogExcerpt
-	8,  // 27: slipway.v1.Step.reuse:type_name -> slipway.v1.StepReuse
-	9,  // 28: slipway.v1.StepReuse.from:type_name -> slipway.v1.ReusedAttempt
-	12, // 29: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
-	13, // 30: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
-	51, // 31: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
-	48, // 32: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
-	51, // 33: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
-	51, // 34: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	51, // 35: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	21, // 36: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
-	22, // 37: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
-	20, // 38: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
-	9,  // 39: slipway.v1.Attempt.reused:type_name -> slipway.v1.ReusedAttempt
-	19, // 40: slipway.v1.Attempt.tool_caches:type_name -> slipway.v1.ToolCacheUse
-	18, // 41: slipway.v1.Attempt.preparation:type_name -> slipway.v1.PreparationPart
-	16, // 42: slipway.v1.Attempt.caches:type_name -> slipway.v1.AttemptCache
-	15, // 43: slipway.v1.Attempt.images:type_name -> slipway.v1.AttemptImage
-	17, // 44: slipway.v1.Attempt.workspace:type_name -> slipway.v1.AttemptWorkspace
-	51, // 45: slipway.v1.PreparationPart.started_at:type_name -> google.protobuf.Timestamp
-	51, // 46: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
-	51, // 47: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
-	49, // 48: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
-	33, // 49: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
-	33, // 50: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
-	51, // 51: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
-	51, // 52: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
-	26, // 53: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
-	25, // 54: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
-	51, // 55: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
-	51, // 56: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
-	51, // 57: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
-	51, // 58: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
-	28, // 59: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
-	51, // 60: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
-	50, // 61: slipway.v1.Upgrade.binaries:type_name -> slipway.v1.Upgrade.BinariesEntry
-	30, // 62: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
-	31, // 63: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
-	51, // 64: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
-	51, // 65: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
-	51, // 66: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	51, // 67: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
-	37, // 68: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
-	40, // 69: slipway.v1.LogExcerpt.lines:type_name -> slipway.v1.ExcerptLine
-	42, // 70: slipway.v1.CriticalPath.segments:type_name -> slipway.v1.PathSegment
-	71, // [71:71] is the sub-list for method output_type
-	71, // [71:71] is the sub-list for method input_type
-	71, // [71:71] is the sub-list for extension type_name
-	71, // [71:71] is the sub-list for extension extendee
-	0,  // [0:71] is the sub-list for field type_name
+	46, // 14: slipway.v1.Run.labels:type_name -> slipway.v1.Run.LabelsEntry
+	52, // 15: slipway.v1.Run.working_since:type_name -> google.protobuf.Timestamp
+	2,  // 16: slipway.v1.ActionsRun.pins:type_name -> slipway.v1.ActionPin
+	4,  // 17: slipway.v1.ChangeSummary.pull_request:type_name -> slipway.v1.PullSummary
+	52, // 18: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
+	23, // 19: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
+	47, // 20: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
+	52, // 21: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
+	52, // 22: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
+	14, // 23: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
+	48, // 24: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
+	11, // 25: slipway.v1.Step.block:type_name -> slipway.v1.Block
+	10, // 26: slipway.v1.Step.services:type_name -> slipway.v1.StepService
+	39, // 27: slipway.v1.Step.excerpt:type_name -> slipway.v1.LogExcerpt
+	8,  // 28: slipway.v1.Step.reuse:type_name -> slipway.v1.StepReuse
+	9,  // 29: slipway.v1.StepReuse.from:type_name -> slipway.v1.ReusedAttempt
+	12, // 30: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
+	13, // 31: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
+	52, // 32: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
+	49, // 33: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
+	52, // 34: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
+	52, // 35: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	52, // 36: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	21, // 37: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
+	22, // 38: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
+	20, // 39: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
+	9,  // 40: slipway.v1.Attempt.reused:type_name -> slipway.v1.ReusedAttempt
+	19, // 41: slipway.v1.Attempt.tool_caches:type_name -> slipway.v1.ToolCacheUse
+	18, // 42: slipway.v1.Attempt.preparation:type_name -> slipway.v1.PreparationPart
+	16, // 43: slipway.v1.Attempt.caches:type_name -> slipway.v1.AttemptCache
+	15, // 44: slipway.v1.Attempt.images:type_name -> slipway.v1.AttemptImage
+	17, // 45: slipway.v1.Attempt.workspace:type_name -> slipway.v1.AttemptWorkspace
+	52, // 46: slipway.v1.PreparationPart.started_at:type_name -> google.protobuf.Timestamp
+	52, // 47: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
+	52, // 48: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
+	50, // 49: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
+	33, // 50: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
+	33, // 51: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
+	52, // 52: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
+	52, // 53: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
+	26, // 54: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
+	25, // 55: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
+	52, // 56: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
+	52, // 57: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
+	52, // 58: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
+	52, // 59: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
+	28, // 60: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
+	52, // 61: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
+	51, // 62: slipway.v1.Upgrade.binaries:type_name -> slipway.v1.Upgrade.BinariesEntry
+	30, // 63: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
+	31, // 64: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
+	52, // 65: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
+	52, // 66: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
+	52, // 67: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	52, // 68: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
+	37, // 69: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
+	40, // 70: slipway.v1.LogExcerpt.lines:type_name -> slipway.v1.ExcerptLine
+	42, // 71: slipway.v1.CriticalPath.segments:type_name -> slipway.v1.PathSegment
+	0,  // 72: slipway.v1.BranchState.run:type_name -> slipway.v1.Run
+	0,  // 73: slipway.v1.BranchState.failure:type_name -> slipway.v1.Run
+	74, // [74:74] is the sub-list for method output_type
+	74, // [74:74] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_types_proto_init() }
@@ -4896,6 +5049,7 @@ func file_slipway_v1_types_proto_init() {
 	if File_slipway_v1_types_proto != nil {
 		return
 	}
+	file_slipway_v1_types_proto_msgTypes[0].OneofWrappers = []any{}
 	file_slipway_v1_types_proto_msgTypes[12].OneofWrappers = []any{}
 	file_slipway_v1_types_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
@@ -4904,7 +5058,7 @@ func file_slipway_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_types_proto_rawDesc), len(file_slipway_v1_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   51,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -114,8 +114,10 @@ type SetVariableRequest struct {
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"` // default: the caller's
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`     // in any case
 	Value         string                 `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
-	Repo          string                 `protobuf:"bytes,4,opt,name=repo,proto3" json:"repo,omitempty"` // limits the variable to the runs of a linked repository
-	Path          string                 `protobuf:"bytes,5,opt,name=path,proto3" json:"path,omitempty"` // selects one of the repository's linked directories
+	Repo          string                 `protobuf:"bytes,4,opt,name=repo,proto3" json:"repo,omitempty"`                                  // limits the variable to the runs of a linked repository
+	Path          string                 `protobuf:"bytes,5,opt,name=path,proto3" json:"path,omitempty"`                                  // selects one of the repository's linked directories
+	CreateOnly    bool                   `protobuf:"varint,190,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"` // refuse the request if the variable exists
+	Base          *Variable              `protobuf:"bytes,191,opt,name=base,proto3" json:"base,omitempty"`                                // the variable as the caller has read it: only what differs from it changes, and a concurrent change of that is refused
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -183,6 +185,20 @@ func (x *SetVariableRequest) GetPath() string {
 		return x.Path
 	}
 	return ""
+}
+
+func (x *SetVariableRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+func (x *SetVariableRequest) GetBase() *Variable {
+	if x != nil {
+		return x.Base
+	}
+	return nil
 }
 
 type SetVariableResponse struct {
@@ -465,13 +481,16 @@ const file_slipway_v1_variables_proto_rawDesc = "" +
 	"\x05value\x18\x03 \x01(\tR\x05value\x12\x15\n" +
 	"\x06set_by\x18\x04 \x01(\tR\x05setBy\x121\n" +
 	"\x06set_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05setAt\x12\x12\n" +
-	"\x04repo\x18\x06 \x01(\tR\x04repo\"~\n" +
+	"\x04repo\x18\x06 \x01(\tR\x04repo\"\xcb\x01\n" +
 	"\x12SetVariableRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\tR\x05value\x12\x12\n" +
 	"\x04repo\x18\x04 \x01(\tR\x04repo\x12\x12\n" +
-	"\x04path\x18\x05 \x01(\tR\x04path\"r\n" +
+	"\x04path\x18\x05 \x01(\tR\x04path\x12 \n" +
+	"\vcreate_only\x18\xbe\x01 \x01(\bR\n" +
+	"createOnly\x12)\n" +
+	"\x04base\x18\xbf\x01 \x01(\v2\x14.slipway.v1.VariableR\x04base\"r\n" +
 	"\x13SetVariableResponse\x120\n" +
 	"\bvariable\x18\x01 \x01(\v2\x14.slipway.v1.VariableR\bvariable\x12\x1d\n" +
 	"\achanged\x18n \x01(\bH\x00R\achanged\x88\x01\x01B\n" +
@@ -525,19 +544,20 @@ var file_slipway_v1_variables_proto_goTypes = []any{
 }
 var file_slipway_v1_variables_proto_depIdxs = []int32{
 	7, // 0: slipway.v1.Variable.set_at:type_name -> google.protobuf.Timestamp
-	0, // 1: slipway.v1.SetVariableResponse.variable:type_name -> slipway.v1.Variable
-	0, // 2: slipway.v1.ListVariablesResponse.variables:type_name -> slipway.v1.Variable
-	1, // 3: slipway.v1.VariableService.SetVariable:input_type -> slipway.v1.SetVariableRequest
-	3, // 4: slipway.v1.VariableService.ListVariables:input_type -> slipway.v1.ListVariablesRequest
-	5, // 5: slipway.v1.VariableService.RemoveVariable:input_type -> slipway.v1.RemoveVariableRequest
-	2, // 6: slipway.v1.VariableService.SetVariable:output_type -> slipway.v1.SetVariableResponse
-	4, // 7: slipway.v1.VariableService.ListVariables:output_type -> slipway.v1.ListVariablesResponse
-	6, // 8: slipway.v1.VariableService.RemoveVariable:output_type -> slipway.v1.RemoveVariableResponse
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	0, // 1: slipway.v1.SetVariableRequest.base:type_name -> slipway.v1.Variable
+	0, // 2: slipway.v1.SetVariableResponse.variable:type_name -> slipway.v1.Variable
+	0, // 3: slipway.v1.ListVariablesResponse.variables:type_name -> slipway.v1.Variable
+	1, // 4: slipway.v1.VariableService.SetVariable:input_type -> slipway.v1.SetVariableRequest
+	3, // 5: slipway.v1.VariableService.ListVariables:input_type -> slipway.v1.ListVariablesRequest
+	5, // 6: slipway.v1.VariableService.RemoveVariable:input_type -> slipway.v1.RemoveVariableRequest
+	2, // 7: slipway.v1.VariableService.SetVariable:output_type -> slipway.v1.SetVariableResponse
+	4, // 8: slipway.v1.VariableService.ListVariables:output_type -> slipway.v1.ListVariablesResponse
+	6, // 9: slipway.v1.VariableService.RemoveVariable:output_type -> slipway.v1.RemoveVariableResponse
+	7, // [7:10] is the sub-list for method output_type
+	4, // [4:7] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_variables_proto_init() }

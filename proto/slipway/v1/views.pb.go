@@ -1041,6 +1041,7 @@ type RepeatRunRequest struct {
 	Params         map[string]string      `protobuf:"bytes,2,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // override those of the earlier run
 	IdempotencyKey string                 `protobuf:"bytes,3,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	NoCache        *bool                  `protobuf:"varint,4,opt,name=no_cache,json=noCache,proto3,oneof" json:"no_cache,omitempty"` // as in SubmitRunRequest; default: as the earlier run
+	Labels         *RunLabels             `protobuf:"bytes,5,opt,name=labels,proto3" json:"labels,omitempty"`                         // default: those of the earlier run
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1103,6 +1104,58 @@ func (x *RepeatRunRequest) GetNoCache() bool {
 	return false
 }
 
+func (x *RepeatRunRequest) GetLabels() *RunLabels {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+// RunLabels is a set of labels, which may be empty.
+type RunLabels struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Values        map[string]string      `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunLabels) Reset() {
+	*x = RunLabels{}
+	mi := &file_slipway_v1_views_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunLabels) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunLabels) ProtoMessage() {}
+
+func (x *RunLabels) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_views_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunLabels.ProtoReflect.Descriptor instead.
+func (*RunLabels) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *RunLabels) GetValues() map[string]string {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
 type RepeatRunResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           *Run                   `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -1112,7 +1165,7 @@ type RepeatRunResponse struct {
 
 func (x *RepeatRunResponse) Reset() {
 	*x = RepeatRunResponse{}
-	mi := &file_slipway_v1_views_proto_msgTypes[15]
+	mi := &file_slipway_v1_views_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1177,7 @@ func (x *RepeatRunResponse) String() string {
 func (*RepeatRunResponse) ProtoMessage() {}
 
 func (x *RepeatRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[15]
+	mi := &file_slipway_v1_views_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1190,7 @@ func (x *RepeatRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepeatRunResponse.ProtoReflect.Descriptor instead.
 func (*RepeatRunResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RepeatRunResponse) GetRun() *Run {
@@ -1156,7 +1209,7 @@ type GetHomeRequest struct {
 
 func (x *GetHomeRequest) Reset() {
 	*x = GetHomeRequest{}
-	mi := &file_slipway_v1_views_proto_msgTypes[16]
+	mi := &file_slipway_v1_views_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1168,7 +1221,7 @@ func (x *GetHomeRequest) String() string {
 func (*GetHomeRequest) ProtoMessage() {}
 
 func (x *GetHomeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[16]
+	mi := &file_slipway_v1_views_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1181,7 +1234,7 @@ func (x *GetHomeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHomeRequest.ProtoReflect.Descriptor instead.
 func (*GetHomeRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetHomeRequest) GetWorkflows() bool {
@@ -1204,7 +1257,7 @@ type GetHomeResponse struct {
 
 func (x *GetHomeResponse) Reset() {
 	*x = GetHomeResponse{}
-	mi := &file_slipway_v1_views_proto_msgTypes[17]
+	mi := &file_slipway_v1_views_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1216,7 +1269,7 @@ func (x *GetHomeResponse) String() string {
 func (*GetHomeResponse) ProtoMessage() {}
 
 func (x *GetHomeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[17]
+	mi := &file_slipway_v1_views_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1229,7 +1282,7 @@ func (x *GetHomeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHomeResponse.ProtoReflect.Descriptor instead.
 func (*GetHomeResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetHomeResponse) GetMine() []*Run {
@@ -1267,19 +1320,21 @@ func (x *GetHomeResponse) GetOmittedWorkflows() int32 {
 	return 0
 }
 
-// WorkflowSummary describes one workflow of one repository. Its latest run has its tenant, repository, directory and name.
+// WorkflowSummary describes one workflow file of one repository. Its latest run has its tenant, repository, directory and name.
 type WorkflowSummary struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	History       *RunHistory            `protobuf:"bytes,1,opt,name=history,proto3" json:"history,omitempty"`                                  // of all branches
-	Broken        *BrokenBranch          `protobuf:"bytes,2,opt,name=broken,proto3" json:"broken,omitempty"`                                    // set if its latest result on the default branch, within its last 200 runs, is a failure
-	DefaultBranch *Run                   `protobuf:"bytes,3,opt,name=default_branch,json=defaultBranch,proto3" json:"default_branch,omitempty"` // its latest run on the default branch that was not canceled, within the same runs; without steps
+	Broken        *BrokenBranch          `protobuf:"bytes,2,opt,name=broken,proto3" json:"broken,omitempty"`                                    // set if its state on the default branch is a failure
+	DefaultBranch *Run                   `protobuf:"bytes,3,opt,name=default_branch,json=defaultBranch,proto3" json:"default_branch,omitempty"` // BranchState.run of the default branch
+	WorkflowKey   string                 `protobuf:"bytes,4,opt,name=workflow_key,json=workflowKey,proto3" json:"workflow_key,omitempty"`       // as in Run
+	Removed       bool                   `protobuf:"varint,5,opt,name=removed,proto3" json:"removed,omitempty"`                                 // as in BranchState
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WorkflowSummary) Reset() {
 	*x = WorkflowSummary{}
-	mi := &file_slipway_v1_views_proto_msgTypes[18]
+	mi := &file_slipway_v1_views_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1291,7 +1346,7 @@ func (x *WorkflowSummary) String() string {
 func (*WorkflowSummary) ProtoMessage() {}
 
 func (x *WorkflowSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[18]
+	mi := &file_slipway_v1_views_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1304,7 +1359,7 @@ func (x *WorkflowSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkflowSummary.ProtoReflect.Descriptor instead.
 func (*WorkflowSummary) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WorkflowSummary) GetHistory() *RunHistory {
@@ -1328,19 +1383,34 @@ func (x *WorkflowSummary) GetDefaultBranch() *Run {
 	return nil
 }
 
+func (x *WorkflowSummary) GetWorkflowKey() string {
+	if x != nil {
+		return x.WorkflowKey
+	}
+	return ""
+}
+
+func (x *WorkflowSummary) GetRemoved() bool {
+	if x != nil {
+		return x.Removed
+	}
+	return false
+}
+
 // RunHistory has the last 30 runs of a workflow or of one of its branches, without debug runs.
 type RunHistory struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Latest        *Run                   `protobuf:"bytes,1,opt,name=latest,proto3" json:"latest,omitempty"` // without steps
 	Runs          []*RunResult           `protobuf:"bytes,2,rep,name=runs,proto3" json:"runs,omitempty"`     // newest first
 	Stats         *RunStats              `protobuf:"bytes,3,opt,name=stats,proto3" json:"stats,omitempty"`   // of those runs
+	State         *BranchState           `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`   // in the history of a branch, if that has a complete run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RunHistory) Reset() {
 	*x = RunHistory{}
-	mi := &file_slipway_v1_views_proto_msgTypes[19]
+	mi := &file_slipway_v1_views_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1352,7 +1422,7 @@ func (x *RunHistory) String() string {
 func (*RunHistory) ProtoMessage() {}
 
 func (x *RunHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[19]
+	mi := &file_slipway_v1_views_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1365,7 +1435,7 @@ func (x *RunHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunHistory.ProtoReflect.Descriptor instead.
 func (*RunHistory) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RunHistory) GetLatest() *Run {
@@ -1389,6 +1459,13 @@ func (x *RunHistory) GetStats() *RunStats {
 	return nil
 }
 
+func (x *RunHistory) GetState() *BranchState {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
 // RunResult is a run in a RunHistory.
 type RunResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1397,14 +1474,14 @@ type RunResult struct {
 	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
 	Branch        string                 `protobuf:"bytes,4,opt,name=branch,proto3" json:"branch,omitempty"` // empty for a run of an uploaded work tree
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	Seconds       float64                `protobuf:"fixed64,6,opt,name=seconds,proto3" json:"seconds,omitempty"` // from its first step to its end, without the pauses before manual retries; 0 until it has finished
+	Seconds       float64                `protobuf:"fixed64,6,opt,name=seconds,proto3" json:"seconds,omitempty"` // as Run.duration_seconds; 0 until it has finished
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RunResult) Reset() {
 	*x = RunResult{}
-	mi := &file_slipway_v1_views_proto_msgTypes[20]
+	mi := &file_slipway_v1_views_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1416,7 +1493,7 @@ func (x *RunResult) String() string {
 func (*RunResult) ProtoMessage() {}
 
 func (x *RunResult) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[20]
+	mi := &file_slipway_v1_views_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1429,7 +1506,7 @@ func (x *RunResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunResult.ProtoReflect.Descriptor instead.
 func (*RunResult) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RunResult) GetId() string {
@@ -1486,7 +1563,7 @@ type BrokenBranch struct {
 
 func (x *BrokenBranch) Reset() {
 	*x = BrokenBranch{}
-	mi := &file_slipway_v1_views_proto_msgTypes[21]
+	mi := &file_slipway_v1_views_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1498,7 +1575,7 @@ func (x *BrokenBranch) String() string {
 func (*BrokenBranch) ProtoMessage() {}
 
 func (x *BrokenBranch) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[21]
+	mi := &file_slipway_v1_views_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1511,7 +1588,7 @@ func (x *BrokenBranch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokenBranch.ProtoReflect.Descriptor instead.
 func (*BrokenBranch) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *BrokenBranch) GetRun() *Run {
@@ -1544,14 +1621,15 @@ type GetRunStatsRequest struct {
 	UtcOffsetMinutes int32                  `protobuf:"varint,5,opt,name=utc_offset_minutes,json=utcOffsetMinutes,proto3" json:"utc_offset_minutes,omitempty"` // of the time zone in which days start
 	Repository       *string                `protobuf:"bytes,6,opt,name=repository,proto3,oneof" json:"repository,omitempty"`                                  // as in ChangeSummary; empty selects the runs without one
 	Directory        *string                `protobuf:"bytes,7,opt,name=directory,proto3,oneof" json:"directory,omitempty"`                                    // of a monorepo; empty selects the root
-	Details          bool                   `protobuf:"varint,8,opt,name=details,proto3" json:"details,omitempty"`                                             // also return details; it needs a workflow
+	Details          bool                   `protobuf:"varint,8,opt,name=details,proto3" json:"details,omitempty"`                                             // also return details; it needs workflow or workflow_key
+	WorkflowKey      string                 `protobuf:"bytes,9,opt,name=workflow_key,json=workflowKey,proto3" json:"workflow_key,omitempty"`                   // as in Run
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetRunStatsRequest) Reset() {
 	*x = GetRunStatsRequest{}
-	mi := &file_slipway_v1_views_proto_msgTypes[22]
+	mi := &file_slipway_v1_views_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1563,7 +1641,7 @@ func (x *GetRunStatsRequest) String() string {
 func (*GetRunStatsRequest) ProtoMessage() {}
 
 func (x *GetRunStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[22]
+	mi := &file_slipway_v1_views_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1576,7 +1654,7 @@ func (x *GetRunStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunStatsRequest.ProtoReflect.Descriptor instead.
 func (*GetRunStatsRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetRunStatsRequest) GetTenant() string {
@@ -1635,6 +1713,13 @@ func (x *GetRunStatsRequest) GetDetails() bool {
 	return false
 }
 
+func (x *GetRunStatsRequest) GetWorkflowKey() string {
+	if x != nil {
+		return x.WorkflowKey
+	}
+	return ""
+}
+
 type GetRunStatsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Total         *RunStats              `protobuf:"bytes,1,opt,name=total,proto3" json:"total,omitempty"`
@@ -1648,7 +1733,7 @@ type GetRunStatsResponse struct {
 
 func (x *GetRunStatsResponse) Reset() {
 	*x = GetRunStatsResponse{}
-	mi := &file_slipway_v1_views_proto_msgTypes[23]
+	mi := &file_slipway_v1_views_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1660,7 +1745,7 @@ func (x *GetRunStatsResponse) String() string {
 func (*GetRunStatsResponse) ProtoMessage() {}
 
 func (x *GetRunStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[23]
+	mi := &file_slipway_v1_views_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1673,7 +1758,7 @@ func (x *GetRunStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunStatsResponse.ProtoReflect.Descriptor instead.
 func (*GetRunStatsResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetRunStatsResponse) GetTotal() *RunStats {
@@ -1724,7 +1809,7 @@ type WorkflowDetails struct {
 
 func (x *WorkflowDetails) Reset() {
 	*x = WorkflowDetails{}
-	mi := &file_slipway_v1_views_proto_msgTypes[24]
+	mi := &file_slipway_v1_views_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1736,7 +1821,7 @@ func (x *WorkflowDetails) String() string {
 func (*WorkflowDetails) ProtoMessage() {}
 
 func (x *WorkflowDetails) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[24]
+	mi := &file_slipway_v1_views_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1749,7 +1834,7 @@ func (x *WorkflowDetails) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkflowDetails.ProtoReflect.Descriptor instead.
 func (*WorkflowDetails) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *WorkflowDetails) GetRuns() []*Run {
@@ -1790,13 +1875,14 @@ type StepStats struct {
 	LastFlakyRun  string                 `protobuf:"bytes,5,opt,name=last_flaky_run,json=lastFlakyRun,proto3" json:"last_flaky_run,omitempty"`
 	MedianSeconds float64                `protobuf:"fixed64,6,opt,name=median_seconds,json=medianSeconds,proto3" json:"median_seconds,omitempty"` // of the runs in which it passed; of a matrix, its slowest combination
 	P95Seconds    float64                `protobuf:"fixed64,7,opt,name=p95_seconds,json=p95Seconds,proto3" json:"p95_seconds,omitempty"`
+	Name          string                 `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"` // for display, as in the latest run; empty if the step has only its ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StepStats) Reset() {
 	*x = StepStats{}
-	mi := &file_slipway_v1_views_proto_msgTypes[25]
+	mi := &file_slipway_v1_views_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +1894,7 @@ func (x *StepStats) String() string {
 func (*StepStats) ProtoMessage() {}
 
 func (x *StepStats) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[25]
+	mi := &file_slipway_v1_views_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +1907,7 @@ func (x *StepStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepStats.ProtoReflect.Descriptor instead.
 func (*StepStats) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *StepStats) GetStep() string {
@@ -1873,6 +1959,13 @@ func (x *StepStats) GetP95Seconds() float64 {
 	return 0
 }
 
+func (x *StepStats) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // RunStats counts the runs that were created in a period.
 type RunStats struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1880,7 +1973,7 @@ type RunStats struct {
 	Passed        int32                  `protobuf:"varint,2,opt,name=passed,proto3" json:"passed,omitempty"`
 	Failed        int32                  `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`                                     // including timed out and expired
 	Other         int32                  `protobuf:"varint,4,opt,name=other,proto3" json:"other,omitempty"`                                       // canceled or unfinished
-	MedianSeconds float64                `protobuf:"fixed64,5,opt,name=median_seconds,json=medianSeconds,proto3" json:"median_seconds,omitempty"` // duration of the passed and failed runs, without the pauses before manual retries
+	MedianSeconds float64                `protobuf:"fixed64,5,opt,name=median_seconds,json=medianSeconds,proto3" json:"median_seconds,omitempty"` // of Run.duration_seconds of the passed and failed runs
 	P95Seconds    float64                `protobuf:"fixed64,6,opt,name=p95_seconds,json=p95Seconds,proto3" json:"p95_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1888,7 +1981,7 @@ type RunStats struct {
 
 func (x *RunStats) Reset() {
 	*x = RunStats{}
-	mi := &file_slipway_v1_views_proto_msgTypes[26]
+	mi := &file_slipway_v1_views_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1900,7 +1993,7 @@ func (x *RunStats) String() string {
 func (*RunStats) ProtoMessage() {}
 
 func (x *RunStats) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[26]
+	mi := &file_slipway_v1_views_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1913,7 +2006,7 @@ func (x *RunStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunStats.ProtoReflect.Descriptor instead.
 func (*RunStats) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RunStats) GetStart() *timestamppb.Timestamp {
@@ -1971,7 +2064,7 @@ type ListQueueRequest struct {
 
 func (x *ListQueueRequest) Reset() {
 	*x = ListQueueRequest{}
-	mi := &file_slipway_v1_views_proto_msgTypes[27]
+	mi := &file_slipway_v1_views_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1983,7 +2076,7 @@ func (x *ListQueueRequest) String() string {
 func (*ListQueueRequest) ProtoMessage() {}
 
 func (x *ListQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[27]
+	mi := &file_slipway_v1_views_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1996,7 +2089,7 @@ func (x *ListQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueRequest.ProtoReflect.Descriptor instead.
 func (*ListQueueRequest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListQueueRequest) GetTenant() string {
@@ -2047,7 +2140,7 @@ type ListQueueResponse struct {
 
 func (x *ListQueueResponse) Reset() {
 	*x = ListQueueResponse{}
-	mi := &file_slipway_v1_views_proto_msgTypes[28]
+	mi := &file_slipway_v1_views_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2059,7 +2152,7 @@ func (x *ListQueueResponse) String() string {
 func (*ListQueueResponse) ProtoMessage() {}
 
 func (x *ListQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[28]
+	mi := &file_slipway_v1_views_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2072,7 +2165,7 @@ func (x *ListQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueResponse.ProtoReflect.Descriptor instead.
 func (*ListQueueResponse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{28}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListQueueResponse) GetSteps() []*QueuedStep {
@@ -2127,7 +2220,7 @@ type QueueWaits struct {
 
 func (x *QueueWaits) Reset() {
 	*x = QueueWaits{}
-	mi := &file_slipway_v1_views_proto_msgTypes[29]
+	mi := &file_slipway_v1_views_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2139,7 +2232,7 @@ func (x *QueueWaits) String() string {
 func (*QueueWaits) ProtoMessage() {}
 
 func (x *QueueWaits) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[29]
+	mi := &file_slipway_v1_views_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2152,7 +2245,7 @@ func (x *QueueWaits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueWaits.ProtoReflect.Descriptor instead.
 func (*QueueWaits) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{29}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *QueueWaits) GetStart() *timestamppb.Timestamp {
@@ -2223,7 +2316,7 @@ type QueuedStep struct {
 
 func (x *QueuedStep) Reset() {
 	*x = QueuedStep{}
-	mi := &file_slipway_v1_views_proto_msgTypes[30]
+	mi := &file_slipway_v1_views_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2235,7 +2328,7 @@ func (x *QueuedStep) String() string {
 func (*QueuedStep) ProtoMessage() {}
 
 func (x *QueuedStep) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_views_proto_msgTypes[30]
+	mi := &file_slipway_v1_views_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2248,7 +2341,7 @@ func (x *QueuedStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuedStep.ProtoReflect.Descriptor instead.
 func (*QueuedStep) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_views_proto_rawDescGZIP(), []int{30}
+	return file_slipway_v1_views_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *QueuedStep) GetTenant() string {
@@ -2427,16 +2520,22 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\x19ListRepoWorkflowsResponse\x12\x10\n" +
 	"\x03sha\x18\x01 \x01(\tR\x03sha\x12A\n" +
 	"\tworkflows\x18\x02 \x03(\v2#.slipway.v1.InspectWorkflowResponseR\tworkflows\x12&\n" +
-	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\xf7\x01\n" +
+	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"\xa6\x02\n" +
 	"\x10RepeatRunRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12@\n" +
 	"\x06params\x18\x02 \x03(\v2(.slipway.v1.RepeatRunRequest.ParamsEntryR\x06params\x12'\n" +
 	"\x0fidempotency_key\x18\x03 \x01(\tR\x0eidempotencyKey\x12\x1e\n" +
-	"\bno_cache\x18\x04 \x01(\bH\x00R\anoCache\x88\x01\x01\x1a9\n" +
+	"\bno_cache\x18\x04 \x01(\bH\x00R\anoCache\x88\x01\x01\x12-\n" +
+	"\x06labels\x18\x05 \x01(\v2\x15.slipway.v1.RunLabelsR\x06labels\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\v\n" +
-	"\t_no_cache\"6\n" +
+	"\t_no_cache\"\x81\x01\n" +
+	"\tRunLabels\x129\n" +
+	"\x06values\x18\x01 \x03(\v2!.slipway.v1.RunLabels.ValuesEntryR\x06values\x1a9\n" +
+	"\vValuesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"6\n" +
 	"\x11RepeatRunResponse\x12!\n" +
 	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\".\n" +
 	"\x0eGetHomeRequest\x12\x1c\n" +
@@ -2446,16 +2545,19 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\x06broken\x18\x02 \x03(\v2\x18.slipway.v1.BrokenBranchR\x06broken\x12)\n" +
 	"\ablocked\x18\x03 \x03(\v2\x0f.slipway.v1.RunR\ablocked\x129\n" +
 	"\tworkflows\x18\x04 \x03(\v2\x1b.slipway.v1.WorkflowSummaryR\tworkflows\x12+\n" +
-	"\x11omitted_workflows\x18\x05 \x01(\x05R\x10omittedWorkflows\"\xad\x01\n" +
+	"\x11omitted_workflows\x18\x05 \x01(\x05R\x10omittedWorkflows\"\xea\x01\n" +
 	"\x0fWorkflowSummary\x120\n" +
 	"\ahistory\x18\x01 \x01(\v2\x16.slipway.v1.RunHistoryR\ahistory\x120\n" +
 	"\x06broken\x18\x02 \x01(\v2\x18.slipway.v1.BrokenBranchR\x06broken\x126\n" +
-	"\x0edefault_branch\x18\x03 \x01(\v2\x0f.slipway.v1.RunR\rdefaultBranch\"\x8c\x01\n" +
+	"\x0edefault_branch\x18\x03 \x01(\v2\x0f.slipway.v1.RunR\rdefaultBranch\x12!\n" +
+	"\fworkflow_key\x18\x04 \x01(\tR\vworkflowKey\x12\x18\n" +
+	"\aremoved\x18\x05 \x01(\bR\aremoved\"\xbb\x01\n" +
 	"\n" +
 	"RunHistory\x12'\n" +
 	"\x06latest\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x06latest\x12)\n" +
 	"\x04runs\x18\x02 \x03(\v2\x15.slipway.v1.RunResultR\x04runs\x12*\n" +
-	"\x05stats\x18\x03 \x01(\v2\x14.slipway.v1.RunStatsR\x05stats\"\xb6\x01\n" +
+	"\x05stats\x18\x03 \x01(\v2\x14.slipway.v1.RunStatsR\x05stats\x12-\n" +
+	"\x05state\x18\x04 \x01(\v2\x17.slipway.v1.BranchStateR\x05state\"\xb6\x01\n" +
 	"\tRunResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x05R\x06number\x12\x14\n" +
@@ -2467,7 +2569,7 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\fBrokenBranch\x12!\n" +
 	"\x03run\x18\x01 \x01(\v2\x0f.slipway.v1.RunR\x03run\x12\x1a\n" +
 	"\bfailures\x18\x02 \x01(\x05R\bfailures\x120\n" +
-	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\xa1\x02\n" +
+	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\xc4\x02\n" +
 	"\x12GetRunStatsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1a\n" +
 	"\bworkflow\x18\x02 \x01(\tR\bworkflow\x12\x16\n" +
@@ -2478,7 +2580,8 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"repository\x18\x06 \x01(\tH\x00R\n" +
 	"repository\x88\x01\x01\x12!\n" +
 	"\tdirectory\x18\a \x01(\tH\x01R\tdirectory\x88\x01\x01\x12\x18\n" +
-	"\adetails\x18\b \x01(\bR\adetailsB\r\n" +
+	"\adetails\x18\b \x01(\bR\adetails\x12!\n" +
+	"\fworkflow_key\x18\t \x01(\tR\vworkflowKeyB\r\n" +
 	"\v_repositoryB\f\n" +
 	"\n" +
 	"_directory\"\xdc\x01\n" +
@@ -2492,7 +2595,7 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\x04runs\x18\x01 \x03(\v2\x0f.slipway.v1.RunR\x04runs\x122\n" +
 	"\bbranches\x18\x02 \x03(\v2\x16.slipway.v1.RunHistoryR\bbranches\x12)\n" +
 	"\x10omitted_branches\x18\x03 \x01(\x05R\x0fomittedBranches\x12+\n" +
-	"\x05steps\x18\x04 \x03(\v2\x15.slipway.v1.StepStatsR\x05steps\"\xcf\x01\n" +
+	"\x05steps\x18\x04 \x03(\v2\x15.slipway.v1.StepStatsR\x05steps\"\xe3\x01\n" +
 	"\tStepStats\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\tR\x04step\x12\x12\n" +
 	"\x04runs\x18\x02 \x01(\x05R\x04runs\x12\x16\n" +
@@ -2501,7 +2604,8 @@ const file_slipway_v1_views_proto_rawDesc = "" +
 	"\x0elast_flaky_run\x18\x05 \x01(\tR\flastFlakyRun\x12%\n" +
 	"\x0emedian_seconds\x18\x06 \x01(\x01R\rmedianSeconds\x12\x1f\n" +
 	"\vp95_seconds\x18\a \x01(\x01R\n" +
-	"p95Seconds\"\xca\x01\n" +
+	"p95Seconds\x12\x12\n" +
+	"\x04name\x18\b \x01(\tR\x04name\"\xca\x01\n" +
 	"\bRunStats\x120\n" +
 	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12\x16\n" +
 	"\x06passed\x18\x02 \x01(\x05R\x06passed\x12\x16\n" +
@@ -2585,7 +2689,7 @@ func file_slipway_v1_views_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_views_proto_rawDescData
 }
 
-var file_slipway_v1_views_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_slipway_v1_views_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_slipway_v1_views_proto_goTypes = []any{
 	(*SearchLogRequest)(nil),          // 0: slipway.v1.SearchLogRequest
 	(*SearchLogResponse)(nil),         // 1: slipway.v1.SearchLogResponse
@@ -2602,99 +2706,105 @@ var file_slipway_v1_views_proto_goTypes = []any{
 	(*ListRepoWorkflowsRequest)(nil),  // 12: slipway.v1.ListRepoWorkflowsRequest
 	(*ListRepoWorkflowsResponse)(nil), // 13: slipway.v1.ListRepoWorkflowsResponse
 	(*RepeatRunRequest)(nil),          // 14: slipway.v1.RepeatRunRequest
-	(*RepeatRunResponse)(nil),         // 15: slipway.v1.RepeatRunResponse
-	(*GetHomeRequest)(nil),            // 16: slipway.v1.GetHomeRequest
-	(*GetHomeResponse)(nil),           // 17: slipway.v1.GetHomeResponse
-	(*WorkflowSummary)(nil),           // 18: slipway.v1.WorkflowSummary
-	(*RunHistory)(nil),                // 19: slipway.v1.RunHistory
-	(*RunResult)(nil),                 // 20: slipway.v1.RunResult
-	(*BrokenBranch)(nil),              // 21: slipway.v1.BrokenBranch
-	(*GetRunStatsRequest)(nil),        // 22: slipway.v1.GetRunStatsRequest
-	(*GetRunStatsResponse)(nil),       // 23: slipway.v1.GetRunStatsResponse
-	(*WorkflowDetails)(nil),           // 24: slipway.v1.WorkflowDetails
-	(*StepStats)(nil),                 // 25: slipway.v1.StepStats
-	(*RunStats)(nil),                  // 26: slipway.v1.RunStats
-	(*ListQueueRequest)(nil),          // 27: slipway.v1.ListQueueRequest
-	(*ListQueueResponse)(nil),         // 28: slipway.v1.ListQueueResponse
-	(*QueueWaits)(nil),                // 29: slipway.v1.QueueWaits
-	(*QueuedStep)(nil),                // 30: slipway.v1.QueuedStep
-	nil,                               // 31: slipway.v1.StepOverride.ParamsEntry
-	nil,                               // 32: slipway.v1.WorkflowEnvironment.ParamsEntry
-	nil,                               // 33: slipway.v1.RepeatRunRequest.ParamsEntry
-	nil,                               // 34: slipway.v1.ListQueueResponse.ReasonsEntry
-	nil,                               // 35: slipway.v1.QueuedStep.TagsEntry
-	(*LogExcerpt)(nil),                // 36: slipway.v1.LogExcerpt
-	(*timestamppb.Timestamp)(nil),     // 37: google.protobuf.Timestamp
-	(*Problem)(nil),                   // 38: slipway.v1.Problem
-	(*Run)(nil),                       // 39: slipway.v1.Run
-	(*WaitReason)(nil),                // 40: slipway.v1.WaitReason
-	(*Resources)(nil),                 // 41: slipway.v1.Resources
+	(*RunLabels)(nil),                 // 15: slipway.v1.RunLabels
+	(*RepeatRunResponse)(nil),         // 16: slipway.v1.RepeatRunResponse
+	(*GetHomeRequest)(nil),            // 17: slipway.v1.GetHomeRequest
+	(*GetHomeResponse)(nil),           // 18: slipway.v1.GetHomeResponse
+	(*WorkflowSummary)(nil),           // 19: slipway.v1.WorkflowSummary
+	(*RunHistory)(nil),                // 20: slipway.v1.RunHistory
+	(*RunResult)(nil),                 // 21: slipway.v1.RunResult
+	(*BrokenBranch)(nil),              // 22: slipway.v1.BrokenBranch
+	(*GetRunStatsRequest)(nil),        // 23: slipway.v1.GetRunStatsRequest
+	(*GetRunStatsResponse)(nil),       // 24: slipway.v1.GetRunStatsResponse
+	(*WorkflowDetails)(nil),           // 25: slipway.v1.WorkflowDetails
+	(*StepStats)(nil),                 // 26: slipway.v1.StepStats
+	(*RunStats)(nil),                  // 27: slipway.v1.RunStats
+	(*ListQueueRequest)(nil),          // 28: slipway.v1.ListQueueRequest
+	(*ListQueueResponse)(nil),         // 29: slipway.v1.ListQueueResponse
+	(*QueueWaits)(nil),                // 30: slipway.v1.QueueWaits
+	(*QueuedStep)(nil),                // 31: slipway.v1.QueuedStep
+	nil,                               // 32: slipway.v1.StepOverride.ParamsEntry
+	nil,                               // 33: slipway.v1.WorkflowEnvironment.ParamsEntry
+	nil,                               // 34: slipway.v1.RepeatRunRequest.ParamsEntry
+	nil,                               // 35: slipway.v1.RunLabels.ValuesEntry
+	nil,                               // 36: slipway.v1.ListQueueResponse.ReasonsEntry
+	nil,                               // 37: slipway.v1.QueuedStep.TagsEntry
+	(*LogExcerpt)(nil),                // 38: slipway.v1.LogExcerpt
+	(*timestamppb.Timestamp)(nil),     // 39: google.protobuf.Timestamp
+	(*Problem)(nil),                   // 40: slipway.v1.Problem
+	(*Run)(nil),                       // 41: slipway.v1.Run
+	(*BranchState)(nil),               // 42: slipway.v1.BranchState
+	(*WaitReason)(nil),                // 43: slipway.v1.WaitReason
+	(*Resources)(nil),                 // 44: slipway.v1.Resources
 }
 var file_slipway_v1_views_proto_depIdxs = []int32{
 	2,  // 0: slipway.v1.SearchLogResponse.matches:type_name -> slipway.v1.LogMatch
-	36, // 1: slipway.v1.SearchLogResponse.excerpt:type_name -> slipway.v1.LogExcerpt
-	37, // 2: slipway.v1.GetLogDownloadResponse.expires_at:type_name -> google.protobuf.Timestamp
+	38, // 1: slipway.v1.SearchLogResponse.excerpt:type_name -> slipway.v1.LogExcerpt
+	39, // 2: slipway.v1.GetLogDownloadResponse.expires_at:type_name -> google.protobuf.Timestamp
 	5,  // 3: slipway.v1.GetRunWorkflowResponse.params:type_name -> slipway.v1.ParamSpec
 	8,  // 4: slipway.v1.GetRunWorkflowResponse.overrides:type_name -> slipway.v1.StepOverride
-	31, // 5: slipway.v1.StepOverride.params:type_name -> slipway.v1.StepOverride.ParamsEntry
+	32, // 5: slipway.v1.StepOverride.params:type_name -> slipway.v1.StepOverride.ParamsEntry
 	5,  // 6: slipway.v1.InspectWorkflowResponse.params:type_name -> slipway.v1.ParamSpec
-	38, // 7: slipway.v1.InspectWorkflowResponse.problems:type_name -> slipway.v1.Problem
+	40, // 7: slipway.v1.InspectWorkflowResponse.problems:type_name -> slipway.v1.Problem
 	11, // 8: slipway.v1.InspectWorkflowResponse.environments:type_name -> slipway.v1.WorkflowEnvironment
-	32, // 9: slipway.v1.WorkflowEnvironment.params:type_name -> slipway.v1.WorkflowEnvironment.ParamsEntry
+	33, // 9: slipway.v1.WorkflowEnvironment.params:type_name -> slipway.v1.WorkflowEnvironment.ParamsEntry
 	10, // 10: slipway.v1.ListRepoWorkflowsResponse.workflows:type_name -> slipway.v1.InspectWorkflowResponse
-	33, // 11: slipway.v1.RepeatRunRequest.params:type_name -> slipway.v1.RepeatRunRequest.ParamsEntry
-	39, // 12: slipway.v1.RepeatRunResponse.run:type_name -> slipway.v1.Run
-	39, // 13: slipway.v1.GetHomeResponse.mine:type_name -> slipway.v1.Run
-	21, // 14: slipway.v1.GetHomeResponse.broken:type_name -> slipway.v1.BrokenBranch
-	39, // 15: slipway.v1.GetHomeResponse.blocked:type_name -> slipway.v1.Run
-	18, // 16: slipway.v1.GetHomeResponse.workflows:type_name -> slipway.v1.WorkflowSummary
-	19, // 17: slipway.v1.WorkflowSummary.history:type_name -> slipway.v1.RunHistory
-	21, // 18: slipway.v1.WorkflowSummary.broken:type_name -> slipway.v1.BrokenBranch
-	39, // 19: slipway.v1.WorkflowSummary.default_branch:type_name -> slipway.v1.Run
-	39, // 20: slipway.v1.RunHistory.latest:type_name -> slipway.v1.Run
-	20, // 21: slipway.v1.RunHistory.runs:type_name -> slipway.v1.RunResult
-	26, // 22: slipway.v1.RunHistory.stats:type_name -> slipway.v1.RunStats
-	37, // 23: slipway.v1.RunResult.created_at:type_name -> google.protobuf.Timestamp
-	39, // 24: slipway.v1.BrokenBranch.run:type_name -> slipway.v1.Run
-	37, // 25: slipway.v1.BrokenBranch.since:type_name -> google.protobuf.Timestamp
-	26, // 26: slipway.v1.GetRunStatsResponse.total:type_name -> slipway.v1.RunStats
-	26, // 27: slipway.v1.GetRunStatsResponse.days:type_name -> slipway.v1.RunStats
-	24, // 28: slipway.v1.GetRunStatsResponse.details:type_name -> slipway.v1.WorkflowDetails
-	39, // 29: slipway.v1.WorkflowDetails.runs:type_name -> slipway.v1.Run
-	19, // 30: slipway.v1.WorkflowDetails.branches:type_name -> slipway.v1.RunHistory
-	25, // 31: slipway.v1.WorkflowDetails.steps:type_name -> slipway.v1.StepStats
-	37, // 32: slipway.v1.RunStats.start:type_name -> google.protobuf.Timestamp
-	30, // 33: slipway.v1.ListQueueResponse.steps:type_name -> slipway.v1.QueuedStep
-	34, // 34: slipway.v1.ListQueueResponse.reasons:type_name -> slipway.v1.ListQueueResponse.ReasonsEntry
-	29, // 35: slipway.v1.ListQueueResponse.waits:type_name -> slipway.v1.QueueWaits
-	37, // 36: slipway.v1.QueueWaits.start:type_name -> google.protobuf.Timestamp
-	37, // 37: slipway.v1.QueuedStep.queued_at:type_name -> google.protobuf.Timestamp
-	40, // 38: slipway.v1.QueuedStep.reason:type_name -> slipway.v1.WaitReason
-	35, // 39: slipway.v1.QueuedStep.tags:type_name -> slipway.v1.QueuedStep.TagsEntry
-	41, // 40: slipway.v1.QueuedStep.resources:type_name -> slipway.v1.Resources
-	0,  // 41: slipway.v1.LogService.SearchLog:input_type -> slipway.v1.SearchLogRequest
-	3,  // 42: slipway.v1.LogService.GetLogDownload:input_type -> slipway.v1.GetLogDownloadRequest
-	6,  // 43: slipway.v1.WorkflowService.GetRunWorkflow:input_type -> slipway.v1.GetRunWorkflowRequest
-	9,  // 44: slipway.v1.WorkflowService.InspectWorkflow:input_type -> slipway.v1.InspectWorkflowRequest
-	12, // 45: slipway.v1.WorkflowService.ListRepoWorkflows:input_type -> slipway.v1.ListRepoWorkflowsRequest
-	14, // 46: slipway.v1.WorkflowService.RepeatRun:input_type -> slipway.v1.RepeatRunRequest
-	16, // 47: slipway.v1.DashboardService.GetHome:input_type -> slipway.v1.GetHomeRequest
-	22, // 48: slipway.v1.DashboardService.GetRunStats:input_type -> slipway.v1.GetRunStatsRequest
-	27, // 49: slipway.v1.DashboardService.ListQueue:input_type -> slipway.v1.ListQueueRequest
-	1,  // 50: slipway.v1.LogService.SearchLog:output_type -> slipway.v1.SearchLogResponse
-	4,  // 51: slipway.v1.LogService.GetLogDownload:output_type -> slipway.v1.GetLogDownloadResponse
-	7,  // 52: slipway.v1.WorkflowService.GetRunWorkflow:output_type -> slipway.v1.GetRunWorkflowResponse
-	10, // 53: slipway.v1.WorkflowService.InspectWorkflow:output_type -> slipway.v1.InspectWorkflowResponse
-	13, // 54: slipway.v1.WorkflowService.ListRepoWorkflows:output_type -> slipway.v1.ListRepoWorkflowsResponse
-	15, // 55: slipway.v1.WorkflowService.RepeatRun:output_type -> slipway.v1.RepeatRunResponse
-	17, // 56: slipway.v1.DashboardService.GetHome:output_type -> slipway.v1.GetHomeResponse
-	23, // 57: slipway.v1.DashboardService.GetRunStats:output_type -> slipway.v1.GetRunStatsResponse
-	28, // 58: slipway.v1.DashboardService.ListQueue:output_type -> slipway.v1.ListQueueResponse
-	50, // [50:59] is the sub-list for method output_type
-	41, // [41:50] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	34, // 11: slipway.v1.RepeatRunRequest.params:type_name -> slipway.v1.RepeatRunRequest.ParamsEntry
+	15, // 12: slipway.v1.RepeatRunRequest.labels:type_name -> slipway.v1.RunLabels
+	35, // 13: slipway.v1.RunLabels.values:type_name -> slipway.v1.RunLabels.ValuesEntry
+	41, // 14: slipway.v1.RepeatRunResponse.run:type_name -> slipway.v1.Run
+	41, // 15: slipway.v1.GetHomeResponse.mine:type_name -> slipway.v1.Run
+	22, // 16: slipway.v1.GetHomeResponse.broken:type_name -> slipway.v1.BrokenBranch
+	41, // 17: slipway.v1.GetHomeResponse.blocked:type_name -> slipway.v1.Run
+	19, // 18: slipway.v1.GetHomeResponse.workflows:type_name -> slipway.v1.WorkflowSummary
+	20, // 19: slipway.v1.WorkflowSummary.history:type_name -> slipway.v1.RunHistory
+	22, // 20: slipway.v1.WorkflowSummary.broken:type_name -> slipway.v1.BrokenBranch
+	41, // 21: slipway.v1.WorkflowSummary.default_branch:type_name -> slipway.v1.Run
+	41, // 22: slipway.v1.RunHistory.latest:type_name -> slipway.v1.Run
+	21, // 23: slipway.v1.RunHistory.runs:type_name -> slipway.v1.RunResult
+	27, // 24: slipway.v1.RunHistory.stats:type_name -> slipway.v1.RunStats
+	42, // 25: slipway.v1.RunHistory.state:type_name -> slipway.v1.BranchState
+	39, // 26: slipway.v1.RunResult.created_at:type_name -> google.protobuf.Timestamp
+	41, // 27: slipway.v1.BrokenBranch.run:type_name -> slipway.v1.Run
+	39, // 28: slipway.v1.BrokenBranch.since:type_name -> google.protobuf.Timestamp
+	27, // 29: slipway.v1.GetRunStatsResponse.total:type_name -> slipway.v1.RunStats
+	27, // 30: slipway.v1.GetRunStatsResponse.days:type_name -> slipway.v1.RunStats
+	25, // 31: slipway.v1.GetRunStatsResponse.details:type_name -> slipway.v1.WorkflowDetails
+	41, // 32: slipway.v1.WorkflowDetails.runs:type_name -> slipway.v1.Run
+	20, // 33: slipway.v1.WorkflowDetails.branches:type_name -> slipway.v1.RunHistory
+	26, // 34: slipway.v1.WorkflowDetails.steps:type_name -> slipway.v1.StepStats
+	39, // 35: slipway.v1.RunStats.start:type_name -> google.protobuf.Timestamp
+	31, // 36: slipway.v1.ListQueueResponse.steps:type_name -> slipway.v1.QueuedStep
+	36, // 37: slipway.v1.ListQueueResponse.reasons:type_name -> slipway.v1.ListQueueResponse.ReasonsEntry
+	30, // 38: slipway.v1.ListQueueResponse.waits:type_name -> slipway.v1.QueueWaits
+	39, // 39: slipway.v1.QueueWaits.start:type_name -> google.protobuf.Timestamp
+	39, // 40: slipway.v1.QueuedStep.queued_at:type_name -> google.protobuf.Timestamp
+	43, // 41: slipway.v1.QueuedStep.reason:type_name -> slipway.v1.WaitReason
+	37, // 42: slipway.v1.QueuedStep.tags:type_name -> slipway.v1.QueuedStep.TagsEntry
+	44, // 43: slipway.v1.QueuedStep.resources:type_name -> slipway.v1.Resources
+	0,  // 44: slipway.v1.LogService.SearchLog:input_type -> slipway.v1.SearchLogRequest
+	3,  // 45: slipway.v1.LogService.GetLogDownload:input_type -> slipway.v1.GetLogDownloadRequest
+	6,  // 46: slipway.v1.WorkflowService.GetRunWorkflow:input_type -> slipway.v1.GetRunWorkflowRequest
+	9,  // 47: slipway.v1.WorkflowService.InspectWorkflow:input_type -> slipway.v1.InspectWorkflowRequest
+	12, // 48: slipway.v1.WorkflowService.ListRepoWorkflows:input_type -> slipway.v1.ListRepoWorkflowsRequest
+	14, // 49: slipway.v1.WorkflowService.RepeatRun:input_type -> slipway.v1.RepeatRunRequest
+	17, // 50: slipway.v1.DashboardService.GetHome:input_type -> slipway.v1.GetHomeRequest
+	23, // 51: slipway.v1.DashboardService.GetRunStats:input_type -> slipway.v1.GetRunStatsRequest
+	28, // 52: slipway.v1.DashboardService.ListQueue:input_type -> slipway.v1.ListQueueRequest
+	1,  // 53: slipway.v1.LogService.SearchLog:output_type -> slipway.v1.SearchLogResponse
+	4,  // 54: slipway.v1.LogService.GetLogDownload:output_type -> slipway.v1.GetLogDownloadResponse
+	7,  // 55: slipway.v1.WorkflowService.GetRunWorkflow:output_type -> slipway.v1.GetRunWorkflowResponse
+	10, // 56: slipway.v1.WorkflowService.InspectWorkflow:output_type -> slipway.v1.InspectWorkflowResponse
+	13, // 57: slipway.v1.WorkflowService.ListRepoWorkflows:output_type -> slipway.v1.ListRepoWorkflowsResponse
+	16, // 58: slipway.v1.WorkflowService.RepeatRun:output_type -> slipway.v1.RepeatRunResponse
+	18, // 59: slipway.v1.DashboardService.GetHome:output_type -> slipway.v1.GetHomeResponse
+	24, // 60: slipway.v1.DashboardService.GetRunStats:output_type -> slipway.v1.GetRunStatsResponse
+	29, // 61: slipway.v1.DashboardService.ListQueue:output_type -> slipway.v1.ListQueueResponse
+	53, // [53:62] is the sub-list for method output_type
+	44, // [44:53] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_views_proto_init() }
@@ -2706,14 +2816,14 @@ func file_slipway_v1_views_proto_init() {
 	file_slipway_v1_types_proto_init()
 	file_slipway_v1_views_proto_msgTypes[5].OneofWrappers = []any{}
 	file_slipway_v1_views_proto_msgTypes[14].OneofWrappers = []any{}
-	file_slipway_v1_views_proto_msgTypes[22].OneofWrappers = []any{}
+	file_slipway_v1_views_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_views_proto_rawDesc), len(file_slipway_v1_views_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -32,6 +32,8 @@ type Job struct {
 	Workspace string
 	// Inputs has the paths in the workspace that were restored from other steps. Build.Sources does not hide them.
 	Inputs []string
+	// HasSecretFiles means that earlier steps may have left a secret in the workspace.
+	HasSecretFiles bool
 	// Uploaded is set if the workspace holds a user's work tree, not a checkout.
 	Uploaded bool
 	// Report is the file for the step's final report.

@@ -23,6 +23,8 @@ type Report struct {
 	Certificates []Certificate
 	// MissingDrivers are the paths of the scaling drivers that a group uses and this host cannot run.
 	MissingDrivers []string
+	// NoDescriptors says that the process has run out of file descriptors.
+	NoDescriptors bool
 }
 
 // Warnings returns what an operator must repair.
@@ -30,6 +32,9 @@ func (r Report) Warnings(now time.Time) []string {
 	var warnings []string
 	if r.Disk.Low() {
 		warnings = append(warnings, r.Disk.String()+"; the coordinator stops when it is full")
+	}
+	if r.NoDescriptors {
+		warnings = append(warnings, "it has run out of file descriptors and cannot accept connections; raise its limit (LimitNOFILE, ulimit -n) and restart it")
 	}
 	for _, driver := range r.MissingDrivers {
 		warnings = append(warnings, "the scaling driver "+driver+" is missing or not executable; scaling stops while this coordinator leads")

@@ -18,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/smithy-go/middleware"
 	"golang.org/x/sys/unix"
 
 	"github.com/slipway-ci/slipway/shared/base/httptransport"
@@ -35,6 +36,7 @@ const (
 	// The SDK tries a call this often, over one or two seconds, which covers a transient error. The caller handles
 	// outages, because it knows how long it can wait.
 	maxAttempts = 3
+	baseBackoff = 500 * time.Millisecond
 	maxBackoff  = time.Second
 )
 
@@ -131,7 +133,8 @@ func newS3(cfg Config, base *url.URL, client *http.Client, creds aws.Credentials
 		Credentials:  creds,
 		HTTPClient:   client,
 		UsePathStyle: cfg.PathStyle,
-		Retryer:      retryer(maxAttempts, func(o *retry.StandardOptions) { o.MaxBackoff = maxBackoff }),
+		Retryer:      retryer(maxAttempts, func(o *retry.StandardOptions) { o.BaseDelay, o.MaxBackoff = baseBackoff, maxBackoff }),
+		APIOptions:   []func(*middleware.Stack) error{unsignedAcceptEncoding},
 		// Stores other than AWS reject or ignore the newer default checksums.
 		RequestChecksumCalculation: aws.RequestChecksumCalculationWhenRequired,
 		ResponseChecksumValidation: aws.ResponseChecksumValidationWhenRequired,
@@ -154,6 +157,21 @@ func newS3(cfg Config, base *url.URL, client *http.Client, creds aws.Credentials
 			o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		}),
 	}
+}
+
+// unsignedAcceptEncoding makes the SDK set Accept-Encoding after it has signed a request. The front end of Google
+// Cloud Storage changes that header, and so would invalidate the signature.
+func unsignedAcceptEncoding(stack *middleware.Stack) error {
+	const id = "DisableAcceptEncodingGzip"
+	setHeader, found := stack.Finalize.Get(id)
+	if !found { // a presigned URL has no headers
+		return nil
+	}
+	_, err := stack.Finalize.Remove(id)
+	if err != nil {
+		return err
+	}
+	return stack.Finalize.Add(setHeader, middleware.After)
 }
 
 // credentials returns the configured credentials, regardless of the process's AWS variables. Without any, it returns

@@ -10,7 +10,10 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-const payloadHeader = "X-Amz-Content-Sha256"
+const (
+	payloadHeader  = "X-Amz-Content-Sha256"
+	acceptEncoding = "Accept-Encoding"
+)
 
 // Do signs a plain S3 request with this bucket's credentials, and sends it to the store. It keeps the method, query,
 // headers, body and length of req. The URL's path must be /<bucket>/<key>, and its host is ignored. The header
@@ -26,6 +29,7 @@ func (s *S3) Do(ctx context.Context, req *http.Request) (*http.Response, error) 
 	out.URL = s.target(key, req.URL.RawQuery)
 	out.Host = out.URL.Host
 	out.Header.Del("Authorization")
+	out.Header.Del(acceptEncoding) // see unsignedAcceptEncoding
 	hash := out.Header.Get(payloadHeader)
 	if hash == "" {
 		hash = "UNSIGNED-PAYLOAD"
@@ -38,6 +42,7 @@ func (s *S3) Do(ctx context.Context, req *http.Request) (*http.Response, error) 
 	if err = s.signer.SignHTTP(ctx, creds, out, hash, "s3", s.region, time.Now()); err != nil {
 		return nil, ci.Errorf(ci.Internal, "cannot sign a request for bucket %s: %w", s.bucket, err)
 	}
+	out.Header[acceptEncoding] = req.Header[acceptEncoding]
 	resp, err := s.http.Do(out)
 	if err != nil {
 		return nil, s.wrapError(strings.ToLower(req.Method), key, err)

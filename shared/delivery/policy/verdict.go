@@ -33,6 +33,8 @@ const (
 	GateHistory Gate = "history"
 	// GateRename keeps a renamed service from starting beside its former name.
 	GateRename Gate = "rename"
+	// GateData keeps a release from starting without a volume, database or other resource that the service has been using.
+	GateData Gate = "data"
 )
 
 // The gates of a pull request.

@@ -113,7 +113,7 @@ func (s *Set) addStepSources(file string, w *ci.Workflow) {
 	seen := map[string]bool{}
 	for i := range w.Steps {
 		step := &w.Steps[i]
-		key := fmt.Sprintf("%q %q %t %t", step.Sources, step.IfChanged, step.Checkout.Submodules, step.Checkout.LFS)
+		key := fmt.Sprintf("%q %q %t %t", step.Sources, step.IfChanged, step.Checkout.Submodules, step.Checkout.NoLFS)
 		if seen[key] {
 			continue
 		}

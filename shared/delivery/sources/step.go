@@ -46,7 +46,7 @@ func (in Inputs) Configures(file string) bool {
 	case file == ".gitmodules":
 		return in.checkout.Submodules
 	case file == ".lfsconfig":
-		return in.checkout.LFS
+		return !in.checkout.NoLFS
 	case path.Base(file) != ".gitattributes":
 		return false
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 
@@ -15,6 +16,16 @@ const (
 	maxRequest  = 4 << 20
 	maxResponse = 64 << 20
 )
+
+// unknownCallError is the answer of a coordinator that does not know the call, or the agent.
+type unknownCallError string
+
+func (e unknownCallError) Error() string { return string(e) }
+
+func isUnknownCall(err error) bool {
+	_, unknown := errors.AsType[unknownCallError](err)
+	return unknown
+}
 
 // Call is one kind of request from an agent to a coordinator.
 type Call[Request, Response any] struct{ path string }
@@ -52,10 +63,14 @@ func Post(ctx context.Context, client *http.Client, url string, request, respons
 	if err != nil {
 		return err
 	}
-	if res.StatusCode != http.StatusOK {
-		return ci.Errorf(ci.Unavailable, "%s", ci.Cut(string(bytes.TrimSpace(body)), 300))
+	if res.StatusCode == http.StatusOK {
+		return json.Unmarshal(body, response)
 	}
-	return json.Unmarshal(body, response)
+	text := ci.Cut(string(bytes.TrimSpace(body)), 300)
+	if res.StatusCode == http.StatusForbidden || res.StatusCode == http.StatusNotFound {
+		return ci.Errorf(ci.Unavailable, "%w", unknownCallError(text))
+	}
+	return ci.Errorf(ci.Unavailable, "%s", text)
 }
 
 // Mount serves the call on the node port. agentOf authenticates the caller.
@@ -68,17 +83,25 @@ func (c Call[Request, Response]) Mount(
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return
 		}
-		var request Request
-		err = json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&request)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusBadRequest)
-			return
-		}
-		response, err := serve(r.Context(), agent, request)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		_ = json.NewEncoder(w).Encode(response) // the agent asks again
+		c.Serve(w, r, func(ctx context.Context, request Request) (Response, error) { return serve(ctx, agent, request) })
 	})
+}
+
+// Serve answers one request of an authenticated caller.
+func (c Call[Request, Response]) Serve(w http.ResponseWriter, r *http.Request, serve func(context.Context, Request) (Response, error)) {
+	var request Request
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&request)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	response, err := serve(r.Context(), request)
+	switch {
+	case isUnknownCall(err): // of the coordinator behind a relay
+		http.Error(w, err.Error(), http.StatusNotFound)
+	case err != nil:
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	default:
+		_ = json.NewEncoder(w).Encode(response) // the agent asks again
+	}
 }

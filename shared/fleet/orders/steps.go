@@ -43,4 +43,6 @@ type ImageQuery struct {
 	Restricted bool
 	Fork       bool
 	Registries []ci.RegistryLogin
+	// InRun is the digest that the run has for the tag, if any.
+	InRun string `json:",omitempty"`
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -20,7 +21,7 @@ const (
 )
 
 var (
-	pointer = regexp.MustCompile(`^version https://git-lfs\.github\.com/spec/v1\r?\n(ext-.*\n)*oid sha256:[0-9a-f]{64}\r?\nsize \d+\s*$`)
+	pointer = regexp.MustCompile(`^version https://git-lfs\.github\.com/spec/v1\r?\n(ext-.*\n)*oid sha256:([0-9a-f]{64})\r?\nsize \d+\s*$`)
 	filter  = regexp.MustCompile(`(?m)^[ \t]*[^#\s].*[ \t]filter=lfs(\s|$)`)
 )
 
@@ -37,13 +38,27 @@ func IsPointer(fsys fs.FS, name string, entry fs.DirEntry) bool {
 	return err == nil && pointer.Match(data)
 }
 
+// ObjectID returns the object that a pointer file names, or "" for any other file.
+func ObjectID(fsys fs.FS, name string, size int64) string {
+	if size < minPointerSize || size > maxPointerSize {
+		return ""
+	}
+	data, _ := fs.ReadFile(fsys, name) // empty on an error
+	match := pointer.FindSubmatch(data)
+	if match == nil {
+		return ""
+	}
+	return string(match[len(match)-1])
+}
+
 // Pointers returns the pointers in a work tree. It reads files only below a directory that uses Git LFS,
 // follows no symbolic link, and skips what it cannot read.
 func Pointers(fsys fs.FS) []string { return pointersBelow(fsys, ".", false) }
 
 func pointersBelow(fsys fs.FS, dir string, tracked bool) (names []string) {
-	tracked = tracked || tracksIn(fsys, dir)
 	entries, _ := fs.ReadDir(fsys, dir)
+	hasAttributes := slices.ContainsFunc(entries, func(entry fs.DirEntry) bool { return entry.Name() == AttributesFile })
+	tracked = tracked || (hasAttributes && tracksIn(fsys, dir))
 	for _, entry := range entries {
 		name := path.Join(dir, entry.Name())
 		switch {
@@ -81,5 +96,5 @@ func Remedy(uploaded bool) string {
 	if uploaded {
 		return "run `git lfs install` and `git lfs pull` in your work tree"
 	}
-	return "set `checkout: { lfs: true }` on the step, or under `build` in a service file"
+	return "remove `lfs: false` from the checkout, or the files from lfs.fetchexclude in .lfsconfig"
 }

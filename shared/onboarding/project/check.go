@@ -88,9 +88,6 @@ func (p *Project) HasHealthcheck() bool { return p.image.healthcheck }
 // HasEntrypoint reports whether the Dockerfile has an ENTRYPOINT.
 func (p *Project) HasEntrypoint() bool { return p.image.entrypoint }
 
-// UsesLFS reports whether the project has files in Git LFS.
-func (p *Project) UsesLFS() bool { return p.usesLFS }
-
 // Copies reports whether the Dockerfile puts a path of the build context at a path of the image.
 func (p *Project) Copies(from, to string) bool {
 	return slices.ContainsFunc(p.image.copies, func(c copied) bool {

@@ -38,7 +38,7 @@ func TestStarterChecksOutWhatTheProjectNeeds(t *testing.T) {
 	}{
 		"version from tags": {"pyproject.toml", "[tool.setuptools_scm]", nil},
 		"submodules":        {".gitmodules", "", []string{"depth: 1", "submodules: true"}},
-		"large files":       {".gitattributes", "*.bin filter=lfs", []string{"depth: 1", "lfs: true"}},
+		"large files":       {".gitattributes", "*.bin filter=lfs", []string{"depth: 1"}},
 	} {
 		p := Inspect(fstest.MapFS{c.file: {Data: []byte(c.text)}}, []string{c.file}, nil, Options{})
 		got := p.Checkout(&Starter{Dir: "."})

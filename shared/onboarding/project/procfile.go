@@ -46,12 +46,19 @@ func parseProcfile(text string) (p procfile) {
 }
 
 // processes converts the remaining process types. They start with no replicas, as on Heroku,
-// because a Procfile can also list consoles and one-off tasks.
-func (p procfile) processes(text *lines) (notes []string) {
-	var converted, left []string
+// because a Procfile can also list consoles and one-off tasks. A process has no volumes, so each VOLUME of the image is temporary there.
+func (p procfile) processes(text *lines, volumes []string) (notes []string) {
+	var converted, left, dirs []string
+	for _, dir := range volumes {
+		dirs = append(dirs, yamlString(dir))
+	}
+	var temporary string
+	if len(dirs) > 0 {
+		temporary = ", temporary: [" + strings.Join(dirs, ", ") + "]"
+	}
 	for _, kind := range slices.Sorted(maps.Keys(p.others)) {
 		name := strings.ToLower(strings.ReplaceAll(kind, "_", "-"))
-		entry := fmt.Sprintf("  %s: { replicas: 0, command: %s }", yamlString(name), strconv.Quote(p.others[kind]))
+		entry := fmt.Sprintf("  %s: { replicas: 0, command: %s%s }", yamlString(name), strconv.Quote(p.others[kind]), temporary)
 		file, _ := spec.ParseService([]byte("service: a\ndeploy: {}\nprocesses:\n"+entry), spec.Options{})
 		if file == nil || slices.Contains(converted, name) || len(converted) == service.MaxProcesses {
 			left = append(left, kind)
@@ -65,6 +72,9 @@ func (p procfile) processes(text *lines) (notes []string) {
 	if len(converted) > 0 {
 		notes = append(notes, "these process types of the Procfile have 0 replicas and will not run: "+strings.Join(converted, ", ")+
 			"; start one with `slipway service scale ENV 1 --process NAME`")
+	}
+	if len(converted) > 0 && len(volumes) > 0 {
+		notes = append(notes, "those processes do not get the volumes, so they must keep no data in "+strings.Join(volumes, ", "))
 	}
 	if len(left) > 0 {
 		notes = append(notes, "these process types of the Procfile were not converted: "+strings.Join(left, ", ")+

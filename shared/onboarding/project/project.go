@@ -15,8 +15,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/forges/lfs"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -38,7 +38,6 @@ type Project struct {
 	source   source
 	image    image
 	procfile procfile
-	usesLFS  bool
 	// detected is Recipe, or the recipe from which the project's Dockerfile was once written.
 	detected *Recipe
 }
@@ -76,7 +75,11 @@ func OptionsOf(file *service.File, home, top string) Options {
 }
 
 func commandLine(command, args []string) string {
-	return strings.TrimPrefix(strings.Join(slices.Concat(command, args), " "), "/bin/sh -ec ")
+	line, isLine := scriptshell.Line(command)
+	if isLine {
+		return line
+	}
+	return strings.Join(slices.Concat(command, args), " ")
 }
 
 // source is the part of a directory that a build receives, with the user's choices.
@@ -106,7 +109,7 @@ func Inspect(fsys fs.FS, files, tracked []string, o Options) *Project {
 	procs := parseProcfile(s.read("Procfile"))
 	s.web = cmp.Or(o.Command, procs.web)
 	s.commands = strings.Join(slices.Concat([]string{s.web, procs.release}, o.Others, slices.Sorted(maps.Values(procs.others))), "\n")
-	p := &Project{source: s, procfile: procs, usesLFS: usesLFS(s)}
+	p := &Project{source: s, procfile: procs}
 	p.Dockerfile = cmp.Or(o.Build.Dockerfile, s.first(DockerfileNames...))
 	text := s.read(p.Dockerfile)
 	if p.Dockerfile == "" {
@@ -129,10 +132,6 @@ func (p *Project) use(r *Recipe) {
 	p.Recipe = r
 	p.detected = r
 	p.Warnings = r.warnings
-}
-
-func usesLFS(s source) bool {
-	return slices.ContainsFunc(s.files, func(name string) bool { return path.Base(name) == lfs.AttributesFile && lfs.Tracks(s.read(name)) })
 }
 
 func (s source) has(name string) bool {

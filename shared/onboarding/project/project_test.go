@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 	"github.com/slipway-ci/slipway/shared/spec"
@@ -91,7 +92,7 @@ func TestProcfile(t *testing.T) {
 		"Dockerfile": "FROM a\nENTRYPOINT [\"tini\"]",
 		"Procfile":   "# types\r\nweb:" + web + "\r\nrelease: ./manage migrate\r\nworker: a, \"b c\"\r\nThe_clock: b\r\nrun: c\r\n",
 	}))
-	if !slices.Equal(config.Command, []string{"/bin/sh", "-ec", web}) || !slices.Equal(config.Before, []string{"./manage", "migrate"}) {
+	if !slices.Equal(config.Command, scriptshell.ForLine(web, false)) || !slices.Equal(config.Before, []string{"./manage", "migrate"}) {
 		t.Errorf("got %+v", config)
 	}
 	if w := config.Process("worker"); w == nil || !slices.Equal(w.Command, []string{"a,", "b c"}) || w.Replicas != 0 {

@@ -95,7 +95,7 @@ func (p *Project) Service(opt ServiceOptions) (*Service, error) {
 	} else {
 		text.add("deploy:\n%s", strings.TrimSuffix(deploy.String(), "\n"))
 	}
-	s.Notes = append(s.Notes, p.procfile.processes(&text)...)
+	s.Notes = append(s.Notes, p.procfile.processes(&text, p.image.volumes)...)
 	text.add("# After `slipway repo link`, each push moves through the environments that this key lists:\n# pipeline: [beta, prod]")
 	text.add("# Failures, approvals and production results:\n# notify: { slack: \"#deploys\", events: important }")
 	s.Text = text.String()
@@ -119,9 +119,6 @@ func (p *Project) BuildKey() string {
 	var keys []string
 	if p.Dockerfile != "" && p.Dockerfile != "Dockerfile" {
 		keys = append(keys, "dockerfile: "+p.Dockerfile)
-	}
-	if p.usesLFS {
-		keys = append(keys, "checkout: { lfs: true }")
 	}
 	if len(keys) == 0 {
 		return "build: ."

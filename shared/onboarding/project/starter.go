@@ -31,6 +31,8 @@ type Starter struct {
 
 	// output is the directory below Dir that the tool builds or installs into, or "". outputCache names a cache that takes its place.
 	output, outputCache string
+	// outputEnv has the variables that keep all outputs in that directory.
+	outputEnv []string
 }
 
 // StarterCache is a directory in /cache. Tools are pointed there, so that they keep working in an image with another user or home.
@@ -100,9 +102,6 @@ func (p *Project) Checkout(t *Starter) (entries []string) {
 	}
 	if p.source.has(".gitmodules") {
 		entries = append(entries, "submodules: true")
-	}
-	if usesLFS(p.source) {
-		entries = append(entries, "lfs: true")
 	}
 	return entries
 }

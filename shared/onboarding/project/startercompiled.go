@@ -77,8 +77,11 @@ func rustStarter(s source) *Starter {
 	t.cache("CARGO_HOME", StarterCache{Name: "cargo"})
 	t.outputCache = "cargo-target"
 	t.cache("CARGO_TARGET_DIR", StarterCache{Name: t.outputCache, Snapshot: true, Compiled: true})
+	// A project's build.build-dir may lie in CARGO_HOME, which all branches share.
+	t.Env = append(t.Env, "CARGO_BUILD_BUILD_DIR: /cache/"+t.outputCache)
 	if !strings.Contains(s.read(".cargo/config.toml")+s.read(".cargo/config"), "target-dir") {
 		t.output = "target"
+		t.outputEnv = []string{`CARGO_BUILD_BUILD_DIR: "{workspace-root}/target"`}
 	}
 	t.assets(s)
 	t.noteServers(s.read("Cargo.toml"))

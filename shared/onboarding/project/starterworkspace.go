@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// npmReinstall replaces `npm ci`, which would delete the packages of the earlier run. Its dry run still checks the lock file.
+// npmReinstall replaces `npm ci`, which would delete the packages of the earlier run. That run had the same lock file, so
+// `npm install` only repeats the project's own install scripts.
 var npmReinstall = []string{
 	"if [ -d node_modules ]; then # keep the earlier run's packages",
-	"  npm ci --dry-run --ignore-scripts",
 	"  npm install --no-save",
 	"else",
 	"  npm ci",
@@ -31,6 +31,7 @@ func (t *Starter) KeepOutput(ignored func(dir string) bool) {
 		t.Caches = slices.DeleteFunc(t.Caches, func(c StarterCache) bool { return c.Name == t.outputCache })
 		t.Env = slices.DeleteFunc(t.Env, func(entry string) bool { return strings.HasSuffix(entry, ": /cache/"+t.outputCache) })
 	}
+	t.Env = append(t.Env, t.outputEnv...)
 	install := slices.Index(t.Install, "npm ci")
 	if install >= 0 {
 		t.Install = slices.Replace(t.Install, install, install+1, npmReinstall...)

@@ -12,7 +12,7 @@ import (
 // Volumes returns the directories that the final stage of the project's Dockerfile declares with VOLUME.
 func (p *Project) Volumes() []string { return p.image.volumes }
 
-// volumes adds a volume for each VOLUME to the deploy key, because a deployment would otherwise empty it.
+// volumes adds a volume for each VOLUME to the deploy key, because a deployment would otherwise be refused.
 func (p *Project) volumes(deploy *lines) (notes []string) {
 	var entries, names []string
 	for _, dir := range p.image.volumes {
@@ -23,7 +23,7 @@ func (p *Project) volumes(deploy *lines) (notes []string) {
 		all := append(slices.Clone(entries), yamlString(name+":"+dir))
 		file, problems := spec.ParseService([]byte("service: a\ndeploy:\n  volumes: ["+strings.Join(all, ", ")+"]"), spec.Options{})
 		if file == nil {
-			notes = append(notes, fmt.Sprintf("VOLUME %s gets no volume, so a deployment may empty it: %s", dir, problems.Errors()[0].Msg))
+			notes = append(notes, fmt.Sprintf("VOLUME %s gets no volume, so it must be listed under deploy.temporary: %s", dir, problems.Errors()[0].Msg))
 			continue
 		}
 		entries = all

@@ -26,3 +26,10 @@ func TestDockerfileVolumes(t *testing.T) {
 		})
 	}
 }
+
+func TestProcessesCallVolumesTemporary(t *testing.T) {
+	config, _ := configOf(t, inspect(files{"Dockerfile": "FROM a\nVOLUME /data", "Procfile": "web: serve\nworker: work"}))
+	if err := config.CoveredPaths().Check([]string{"/data"}); err != nil || len(config.Processes) != 1 {
+		t.Errorf("the processes are %+v: %v", config.Processes, err)
+	}
+}

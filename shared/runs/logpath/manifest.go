@@ -31,6 +31,16 @@ const (
 type Manifest struct {
 	Files []ManifestFile `json:"files"`
 	Links []ManifestLink `json:"links,omitempty"`
+	// Unmatched has the patterns that should have matched a file, and did not. No step gets such artifacts as an input.
+	Unmatched []string `json:"unmatched,omitempty"`
+}
+
+// CheckComplete returns a ci.Invalid error if the artifacts of a step cannot serve as an input.
+func (m *Manifest) CheckComplete(step string) error {
+	if len(m.Unmatched) == 0 {
+		return nil
+	}
+	return ci.Errorf(ci.Invalid, "the artifact pattern %q of step %s matched no file", m.Unmatched[0], step)
 }
 
 // ManifestFile is one artifact.

@@ -2,6 +2,8 @@ package logpath
 
 import (
 	"bytes"
+	"math"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -11,19 +13,18 @@ import (
 // parser of JSON.
 func parseOwn(line []byte) (Record, bool) {
 	rest, ok := bytes.CutPrefix(line, []byte(`{"t":`))
-	digits := 0
-	for digits < len(rest) && (rest[digits] >= '0' && rest[digits] <= '9' || digits == 0 && rest[0] == '-') {
-		digits++
+	digits, ns := 0, uint64(0)
+	for ; digits < len(rest) && rest[digits]-'0' <= 9; digits++ {
+		ns = 10*ns + uint64(rest[digits]-'0')
 	}
-	if !ok || digits == 0 || digits > 19 {
+	if !ok || digits == 0 || digits > 19 || ns > math.MaxInt64 {
 		return Record{}, false
 	}
-	ns, err := strconv.ParseInt(string(rest[:digits]), 10, 64)
 	rest, ok = bytes.CutPrefix(rest[digits:], []byte(`,"s":"`))
-	if err != nil || !ok || len(rest) < len(`o","m":""}`) {
+	if !ok || len(rest) < len(`o","m":""}`) {
 		return Record{}, false
 	}
-	r := Record{Time: time.Unix(0, ns), Stream: Stream(rest[0])}
+	r := Record{Time: time.Unix(0, int64(ns)), Stream: Stream(rest[0])}
 	if r.Stream != Stdout && r.Stream != Stderr && r.Stream != System {
 		return Record{}, false
 	}
@@ -40,11 +41,11 @@ func parseOwn(line []byte) (Record, bool) {
 	return r, ok
 }
 
-// unescape undoes appendEscaped.
+// unescape undoes appendEscaped. It returns s itself if that has no escape.
 func unescape(s []byte) ([]byte, bool) {
 	at := bytes.IndexByte(s, '\\')
 	if at < 0 {
-		return bytes.Clone(s), bytes.IndexByte(s, '"') < 0
+		return slices.Clip(s), bytes.IndexByte(s, '"') < 0
 	}
 	out := make([]byte, 0, len(s))
 	for ; at >= 0; at = bytes.IndexByte(s, '\\') {

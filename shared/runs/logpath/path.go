@@ -133,6 +133,9 @@ func RunMark(root string, t ci.TenantID, day time.Time, r ci.RunID) string {
 // RunMarks returns what the keys of all RunMarks of a tenant begin with.
 func RunMarks(root string, t ci.TenantID) string { return rootKey(root, "t/"+string(t)+"/runs/") }
 
+// RunIndex returns the prefix of the keys of the index of all tenants' archived runs.
+func RunIndex(root string) string { return rootKey(root, "run-index/") }
+
 // Audit returns what the keys of old audit entries begin with.
 func Audit(root string) string { return rootKey(root, "audit/") }
 

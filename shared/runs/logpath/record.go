@@ -1,6 +1,7 @@
 package logpath
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
@@ -162,6 +163,13 @@ type wireRecord struct {
 
 // ParseRecord reads one line that Writer.Append wrote, with or without its newline.
 func ParseRecord(line []byte) (Record, error) {
+	r, err := ParseRecordInPlace(line)
+	r.Data = bytes.Clone(r.Data)
+	return r, err
+}
+
+// ParseRecordInPlace is ParseRecord without a copy: the record's data may be a part of line.
+func ParseRecordInPlace(line []byte) (Record, error) {
 	if r, ok := parseOwn(line); ok {
 		return r, nil
 	}

@@ -22,6 +22,8 @@ type Status struct {
 	Outputs     map[string]string `json:"outputs"`
 	Artifacts   []ArtifactStatus  `json:"artifacts"`
 	Usage       *UsageStatus      `json:"usage,omitempty"` // absent where nothing is known
+	// WithoutSecrets is the agent's confirmation that the attempt had no secret and has masked no value.
+	WithoutSecrets bool `json:"without_secrets,omitempty"`
 	// Caches lets a coordinator recover the report of a lost agent. Its format is internal.
 	Caches []ci.CacheResult `json:"caches,omitempty"`
 	// Images has the image names that the attempt has left for its dependents.

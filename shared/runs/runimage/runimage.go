@@ -58,10 +58,12 @@ func FullName(name string) string {
 // Digest returns that of REPOSITORY@DIGEST.
 func Digest(pinned string) string { return pinned[strings.LastIndexByte(pinned, '@')+1:] }
 
-// WithinLimits returns results as the state may store them.
+// WithinLimits returns results as the state may store them. A result without a name stands for those that it has dropped,
+// and is Lost if the run has made one of them.
 func WithinLimits(results []ci.ImageResult) []ci.ImageResult {
 	if len(results) > MaxResults {
-		results = append(results[:MaxResults:MaxResults], ci.ImageResult{})
+		dropped := ci.ImageResult{Lost: slices.ContainsFunc(results[MaxResults:], Made)}
+		results = append(results[:MaxResults:MaxResults], dropped)
 	}
 	results = slices.Clone(results)
 	for i := range results {

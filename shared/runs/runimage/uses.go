@@ -100,3 +100,13 @@ func ForBuild(inherited []ci.InheritedImage) map[string]string {
 	}
 	return digests
 }
+
+// CheckAllPassedOn returns an error if a step lacks names that an ancestor has built or pushed. They would mean other images.
+func CheckAllPassedOn(inherited []ci.InheritedImage) error {
+	for _, i := range inherited {
+		if i.Result.Name == "" && i.Result.Lost {
+			return ci.Errorf(ci.Invalid, "step %s has built or pushed more than %d image names, which is all that a step can pass on; split that step", i.Step, MaxResults)
+		}
+	}
+	return nil
+}

@@ -45,3 +45,20 @@ func TestWhatANameMeans(t *testing.T) {
 		})
 	}
 }
+
+func TestDroppedNamesOfTheRunFailLaterSteps(t *testing.T) {
+	for name, c := range map[string]struct {
+		last  ci.ImageResult
+		fails bool
+	}{
+		"built":  {ci.ImageResult{Name: "app:1", ID: "id"}, true},
+		"pulled": {ci.ImageResult{Name: "app:1", ID: "id", Pulled: "app@digest"}, false},
+	} {
+		results := append(make([]ci.ImageResult, MaxResults), c.last)
+		stored := WithinLimits(WithinLimits(results)) // by the agent, and by the coordinator
+		err := CheckAllPassedOn([]ci.InheritedImage{{Step: "build", Result: stored[MaxResults]}})
+		if (err != nil) != c.fails {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}

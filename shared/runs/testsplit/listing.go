@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// listingShells are tried in order. The /bin/sh of Debian 12 has no pipefail.
-var listingShells = []string{"/bin/sh", "bash"}
+// listingShells are tried in order, as for a step's script. The /bin/sh of Debian 12 has no pipefail.
+var listingShells = []string{"bash", "/bin/sh"}
 
 // maxShownLines is how much of a failed listing's output goes to the log.
 const maxShownLines = 40
@@ -48,7 +48,7 @@ func listingCommand(ctx context.Context, shells []string, command string) ([]str
 		return nil, errors.New("the command of --list has a |, but no shell here has pipefail, so a failure could be hidden; " +
 			"install bash, or write to a file, as in --list 'COMMAND > all; grep PATTERN all'")
 	}
-	return []string{shells[0], "-ec", command}, nil
+	return []string{shells[len(shells)-1], "-ec", command}, nil
 }
 
 // capture runs a program and returns its standard output. exec.Cmd would take the init beyond its size limit.

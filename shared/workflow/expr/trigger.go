@@ -29,6 +29,9 @@ func triggerEnv(run *ci.Run) map[string]string {
 		"SLIPWAY_EVENT": string(t.Event), "SLIPWAY_REPO_DIR": "./" + t.Dir,
 		"SLIPWAY_BASE_BRANCH": t.BaseBranch, "SLIPWAY_UPSTREAM_RUN": string(t.Upstream),
 	}
+	if run.Try != nil {
+		env[ci.TryVariable] = "true"
+	}
 	if t.PullRequest != 0 && ci.IsMergeTestRef(run.Source.Ref) { // for other runs, the agent reads the number from the ref
 		env["SLIPWAY_PR"] = strconv.Itoa(t.PullRequest)
 	}

@@ -40,8 +40,8 @@ const (
 
 // TryServiceClient is a client for the slipway.v1.TryService service.
 type TryServiceClient interface {
-	// StartTry starts each workflow of an uploaded work tree as a pull request would, or else as the push
-	// of its new branch would. The runs deploy nothing, set no status and send no notification.
+	// StartTry starts the jobs of an uploaded work tree that a pull request and the push of its new branch would start.
+	// The runs deploy nothing, get only the named secrets, set no status and send no notification.
 	StartTry(context.Context, *v1.StartTryRequest) (*v1.StartTryResponse, error)
 }
 
@@ -81,8 +81,8 @@ func (c *tryServiceClient) StartTry(ctx context.Context, req *v1.StartTryRequest
 
 // TryServiceHandler is an implementation of the slipway.v1.TryService service.
 type TryServiceHandler interface {
-	// StartTry starts each workflow of an uploaded work tree as a pull request would, or else as the push
-	// of its new branch would. The runs deploy nothing, set no status and send no notification.
+	// StartTry starts the jobs of an uploaded work tree that a pull request and the push of its new branch would start.
+	// The runs deploy nothing, get only the named secrets, set no status and send no notification.
 	StartTry(context.Context, *v1.StartTryRequest) (*v1.StartTryResponse, error)
 }
 
