@@ -6,11 +6,13 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
+	"time"
 
 	"github.com/slipway-ci/slipway/agent/fleet/session"
 	"github.com/slipway-ci/slipway/agent/runs/cache"
 	"github.com/slipway-ci/slipway/agent/runs/checkout"
 	"github.com/slipway-ci/slipway/agent/runs/filetimes"
+	"github.com/slipway-ci/slipway/agent/runs/inputcopies"
 	"github.com/slipway-ci/slipway/agent/runs/logship"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/agent/runs/supervisor"
@@ -65,7 +67,7 @@ func (w workspaces) Prepare(ctx context.Context, a *wire.Assignment, git []ci.Gi
 		Access: &checkout.Access{Restricted: a.Restricted, Credentials: git, KeyDir: keyDir}, Limit: limit,
 		ContentTimes: filetimes.ScopeOf(&a.Step, a.ToolCaches),
 	}, logLine)
-	if errors.Is(err, checkout.ErrNoSources) { // a retry would fail too
+	if errors.Is(err, checkout.ErrNoSources) || errors.Is(err, checkout.ErrPointers) { // a retry would fail too
 		err = &runtime.Problem{Reason: ci.ReasonInvalidPath, Err: err}
 	}
 	return supervisor.Workspace(ws), err
@@ -196,9 +198,10 @@ func (l logs) Open(attempt ci.AttemptID, dir string, path logpath.Path) (supervi
 
 // sweeps returns the cleanup tasks that the supervisor runs every minute, in addition to those of the
 // runtimes.
-func sweeps(work *checkout.Manager, caches *cache.Manager, log *slog.Logger) []supervisor.Sweep {
+func sweeps(work *checkout.Manager, caches *cache.Manager, copies *inputcopies.Host, log *slog.Logger) []supervisor.Sweep {
 	return []supervisor.Sweep{
 		{Name: "workspaces", Run: work.Reclaim},
+		{Name: "copies of inputs", Run: func(func(ci.AttemptID) bool) error { return copies.Trim(time.Now()) }},
 		{Name: "caches", Run: func(live func(ci.AttemptID) bool) error {
 			if n := caches.Reclaim(live); n > 0 {
 				log.Warn("released caches that finished attempts still held", "attempts", n)

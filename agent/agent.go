@@ -28,6 +28,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/cache"
 	"github.com/slipway-ci/slipway/agent/runs/checkout"
 	"github.com/slipway-ci/slipway/agent/runs/gateway"
+	"github.com/slipway-ci/slipway/agent/runs/inputcopies"
 	"github.com/slipway-ci/slipway/agent/runs/logship"
 	"github.com/slipway-ci/slipway/agent/runs/supervisor"
 	"github.com/slipway-ci/slipway/shared/base/failpoint"
@@ -186,6 +187,7 @@ type agent struct {
 	sup           *supervisor.Supervisor
 	session       *session.Session
 	disk          *disk.Keeper
+	inputCopies   *inputcopies.Host
 	work          *checkout.Manager
 	caches        *cache.Manager
 	transfers     *cacheTransfers
@@ -216,9 +218,11 @@ func (a *agent) wire(ctx context.Context) error {
 		Dir: cfg.Dir, Env: append(envList(cfg.StepEnv), helperEnv), Archive: a.archive, RemoveAll: a.removeAll(ctx), Log: cfg.Log,
 		Paths: cfg.hasExecutor(ci.ExecutorProcess), // process steps can read the agent's files anyway
 	})
+	a.inputCopies = inputcopies.New(filepath.Join(cfg.Dir, inputcopies.DirName))
 	ship := logship.New(logship.Config{
 		Bucket: a.bucket, Log: cfg.Log, MaxLog: cfg.LogLimit, Quota: cfg.logSpool(host.DiskSize(cfg.Dir), host.DiskFree(cfg.Dir)),
 		Relieve: func() bool { return a.disk.Relieve() }, // a.disk is created below
+		Copies:  a.inputCopies,
 	})
 	takeOver := a.takeOwnership
 	if os.Geteuid() == 0 {
@@ -248,7 +252,7 @@ func (a *agent) wire(ctx context.Context) error {
 		Credentials: adapter.Credentials, UploadSteps: adapter.UploadSteps, SplitTests: adapter.SplitTests, Attach: a.attach, SecretsPrefix: cfg.secretsPrefix(),
 		Session: adapter, Workspaces: workspaces{work}, Caches: cacheLeases{caches, a.transfers},
 		Doors: stepEndpoints{a.link, cfg.Bucket.Region, self.Cluster, a.id(), a.runtimes.engine, a.firewall, a.engines, imageRecords(cfg)}, Logs: logs{ship}, Store: ship, Disk: a.disk, Health: a.health, Trouble: ship.Trouble, TroubleOf: ship.TroubleOf, Refused: ship.Refused, Serves: a.member.checkTenant,
-		Sweeps: sweeps(work, caches, cfg.Log), RemoveAll: a.removeAll(ctx), TakeOver: takeOver,
+		Sweeps: sweeps(work, caches, a.inputCopies, cfg.Log), RemoveAll: a.removeAll(ctx), TakeOver: takeOver,
 		Registry: a.attemptRegistry, JobEndpoint: a.jobEndpoint, Builder: a.builder(),
 		StepEnv: cfg.StepEnv, MaxAttempts: cfg.Life.Steps, UploadDeadline: cfg.UploadDeadline, Boottime: host.Boottime, Log: cfg.Log,
 	}
@@ -381,7 +385,7 @@ func (a *agent) run(ctx context.Context) error {
 }
 
 // runSession maintains the connection to the coordinators. If the session ends permanently and the agent's
-// steps were reassigned, it stops them before returning.
+// work was reassigned, it stops its steps and its services' traffic before returning.
 func (a *agent) runSession(ctx context.Context) error {
 	err := a.session.Run(ctx)
 	end, isEnd := errors.AsType[*session.End](err)
@@ -390,6 +394,7 @@ func (a *agent) runSession(ctx context.Context) error {
 	}
 	a.cfg.Log.Error("this agent cannot continue; stopping its steps, whose results are no longer accepted", "error", err)
 	a.sup.Set(a.sup.Seen(), true, nil, nil)
+	a.stopServing(ctx)
 	a.awaitStepsStopped(ctx, a.sup.CancelAll(ci.ReasonAgentShutdown))
 	return err
 }

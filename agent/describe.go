@@ -2,6 +2,7 @@ package agent
 
 import (
 	"maps"
+	"os/exec"
 
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -24,9 +25,17 @@ func (a *agent) describe() ci.Agent {
 		ID: a.id(), Name: name, BootID: a.host.BootID, Version: a.cfg.Version, Queues: a.cfg.Queues,
 		Tags: tags, Capacity: capacity(a.host.Capacity, a.cfg.Capacity),
 		Slots: a.cfg.Slots, Executors: a.runtimes.offeredExecutors(a.cfg.Executors), Temporary: a.cfg.Temporary,
-		Capabilities: ci.BaselineCapabilities(),
+		Capabilities: append(ci.BaselineCapabilities(), ci.CapIncrementalPaths),
+	}
+	if hasGit() {
+		described.Capabilities = append(described.Capabilities, ci.CapSourceLayers)
 	}
 	a.declareFeatures(&described)
 	a.declareHealth(&described)
 	return described
+}
+
+func hasGit() bool {
+	_, err := exec.LookPath("git")
+	return err == nil
 }

@@ -100,6 +100,14 @@ func (a *agent) liveImages(ctx context.Context) ([]string, error) {
 	return append(names, a.instances.Images()...), err
 }
 
+// stopServing ends the traffic of services on a host that has lost its place in the cluster.
+func (a *agent) stopServing(ctx context.Context) {
+	err := a.instances.DropRoutes(ctx)
+	if err != nil {
+		a.cfg.Log.Error("cannot remove the routes of services; take this host out of DNS and load balancers", "error", err)
+	}
+}
+
 // awaitMoves gives the coordinators time to replace the instances of a stopping agent.
 // Those that remain keep running without it.
 func (a *agent) awaitMoves(ctx context.Context) {

@@ -35,7 +35,7 @@ const (
 // when they run.
 func (a *agent) newDiskKeeper(work *checkout.Manager, caches *cache.Manager) (*disk.Keeper, error) {
 	places := []disk.Place{{Name: placeAgent, Path: a.cfg.Dir}}
-	owners := []disk.Owner{cacheOwner{caches, a.transfers}, treeOwner{work}, attemptOwner{a}, toolCacheOwner{a.toolCaches()}}
+	owners := []disk.Owner{cacheOwner{caches, a.transfers}, treeOwner{work}, attemptOwner{a}, toolCacheOwner{a.toolCaches()}, inputCopyOwner{a.inputCopies}}
 	if root := a.runtimes.root; root != "" {
 		places = append(places, disk.Place{Name: placeDocker, Path: root})
 	}

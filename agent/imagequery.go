@@ -15,5 +15,5 @@ func (o orderHandler) resolveImage(ctx context.Context, q orders.ImageQuery) (di
 	return o.runtimes.engine.Identify(ctx, runtime.Spec{
 		Tenant: q.Tenant, Image: q.Image, Pull: q.Pull, Restricted: q.Restricted, Fork: q.Fork,
 		Registries: q.Registries, Registry: o.tenantRegistry(q.Tenant),
-	})
+	}, q.InRun)
 }

@@ -30,6 +30,7 @@ func (a *agent) openRegistry(ctx context.Context) (stop func(), err error) {
 		Coordinators: a.coordinatorAddrs,
 		Store:        a.bucket.LinkClient(),
 		HasHubMirror: a.runtimes.engine.HasHubMirror,
+		Ask:          a.askCoordinator,
 	})
 	if err != nil {
 		return nil, err
@@ -59,6 +60,14 @@ func (a *agent) coordinatorAddrs() (addrs []string) {
 		return nil // an adopted step may call before gossip has started
 	}
 	return nearestFirst(a.knownCoordinators())
+}
+
+// askCoordinator implements orders.Ask.
+func (a *agent) askCoordinator(ctx context.Context, path string, request, response any) error {
+	if !a.wired.Load() {
+		return ci.Errorf(ci.Unavailable, "the agent is starting")
+	}
+	return a.session.Ask(ctx, path, request, response)
 }
 
 // attemptRegistry implements supervisor.Deps.Registry.

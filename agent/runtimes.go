@@ -76,6 +76,7 @@ func openRuntimes(ctx context.Context, cfg Config, live func(context.Context) ([
 	d, err := docker.New(docker.Config{
 		Host: cfg.DockerHost, Cluster: self.Cluster, Agent: ci.AgentID(self.NodeID), Init: pid1, InitProblem: problem, Sandboxes: min(cfg.Slots, cfg.WarmNetworks),
 		Reclaim: docker.Reclaim(cfg.Reclaim), Records: filepath.Join(cfg.Dir, "images.json"), Live: live, Log: cfg.Log,
+		Probes: filepath.Join(cfg.Dir, "probes"),
 	})
 	if err != nil {
 		return nil, err

@@ -78,6 +78,7 @@ func (d stepEndpoints) Open(ctx context.Context, a *wire.Assignment, e superviso
 			docker.LabelCluster: d.cluster, docker.LabelAgent: string(d.agent), docker.LabelTenant: string(a.Tenant),
 			docker.LabelRun: string(a.Run), docker.LabelStep: a.Step.ID, docker.LabelAttempt: string(a.Attempt), docker.LabelChild: "1",
 		}}
+		want.Docker.Try = a.Try && a.Step.Build == nil // a builder uses only Slipway's own names
 		want.Docker.Names = &dockerproxy.Names{Dir: string(d.images), Record: string(a.Attempt)}
 		if e.Paths != nil {
 			want.Docker.Paths = &dockerproxy.Paths{Mounts: e.Paths.Mounts, Links: e.Paths.Links, Container: docker.ContainerName(a.Attempt)}

@@ -18,6 +18,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/supervisor"
 	"github.com/slipway-ci/slipway/shared/builds/buildjob"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
@@ -33,6 +34,7 @@ type stepImages struct {
 	mover   *imagemover.Mover
 	engines *privateEngines // nil for an agent that runs only processes, which can still have a Docker socket
 	agent   *agent
+	ask     orders.Ask
 }
 
 func imageRecords(cfg Config) imagenames.Dir {
@@ -47,12 +49,12 @@ func (a *agent) newStepImages(coordinators *sessionAdapter) *stepImages {
 	}
 	if a.engines != nil {
 		cfg.Private = a.engines.manager
-		cfg.Arrived = func(ctx context.Context, id string) { a.runtimes.engine.Used(ctx, map[string]string{id: ""}) }
+		cfg.Arrived = func(_ context.Context, id string) { a.runtimes.engine.Arrived(id) }
 	}
 	if a.registry != nil {
 		cfg.Registry = func(run ci.RunID) imagemover.Registry { return a.registry.ForTransfer(run) }
 	}
-	return &stepImages{mover: imagemover.New(cfg), engines: a.engines, agent: a}
+	return &stepImages{mover: imagemover.New(cfg), engines: a.engines, agent: a, ask: coordinators.Ask}
 }
 
 // request returns what an attempt inherits, for the host's engine.
@@ -125,6 +127,10 @@ func readDockerfile(workspace, name string) (text string, ok bool) {
 // Such a step pulls what the run has pushed.
 func (s *stepImages) ForContainers(ctx context.Context, a *wire.Assignment, use supervisor.ImageUse) (map[string]string, error) {
 	req := s.request(a, use)
+	err := runimage.CheckAllPassedOn(req.Images)
+	if err != nil {
+		return nil, err
+	}
 	req.Record.ID += containersSuffix
 	req.Images = runimage.RunBy(&a.Step, req.Images)
 	unpushed := slices.IndexFunc(req.Images, func(i ci.InheritedImage) bool { return runimage.OnlyOnHosts(i.Result) })
@@ -145,6 +151,10 @@ func (s *stepImages) ForContainers(ctx context.Context, a *wire.Assignment, use 
 		}
 	}
 	return ids, err
+}
+
+func (s *stepImages) Tags(attempt ci.AttemptID) runimage.Tags {
+	return orders.AttemptTags{Ask: s.ask, Attempt: attempt}
 }
 
 func (s *stepImages) Notes(attempt ci.AttemptID) []string { return s.mover.Notes(attempt) }

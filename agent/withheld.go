@@ -51,6 +51,17 @@ func probeLoopback(ctx context.Context, engine *docker.Runtime, endpoint *regist
 	if err == nil || ctx.Err() != nil { // a timeout is inconclusive, because the engine may just be busy
 		return nil
 	}
+	return loopbackProblem(err)
+}
+
+// loopbackProblem explains why an engine's login to a registry on loopback has failed.
+func loopbackProblem(err error) *withheld.Reason {
+	if strings.Contains(err.Error(), "HTTP response to HTTPS client") { // since Docker 29.10, any list replaces the default
+		return &withheld.Reason{
+			Cause:  "has a Docker engine that refuses plain HTTP on loopback",
+			Remedy: "add 127.0.0.0/8 to insecure-registries in the engine's daemon.json, reload Docker, and restart the agent",
+		}
+	}
 	return &withheld.Reason{
 		Cause:  "has a Docker engine that cannot reach it on loopback: " + hostprobe.Line(err.Error()),
 		Remedy: "run the agent in the engine's network namespace, and restart it",

@@ -223,6 +223,9 @@ func (a *action) decode(text []byte, file string) error {
 	case runs.Using == "docker" && runs.Image != "", nodeRuntime.MatchString(runs.Using) && runs.Main != "":
 		return nil
 	}
+	if runs.Using == "" {
+		return errors.New("its metadata has no runs.using, as in actions/checkout@v1, which is built into GitHub's runner; use a later version")
+	}
 	return errors.New("runs.using must be composite with steps, docker with an image, or a version such as node24 with main")
 }
 

@@ -17,6 +17,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -92,6 +93,7 @@ func newJob(input *actionsjob.Job, engine *jobdocker.Client, variables []string,
 	log := newJobLog(out)
 	log.onMask = tools.addMask
 	return &job{
+		pulled: new(sync.Map), began: time.Now(),
 		Job: input, log: log, tools: tools, local: host, executor: host, engine: engine, shells: &jobShells{Config: shells},
 		contexts: object{}, jobContext: object{}, env: map[string]string{}, services: map[string]string{}, images: map[string]bool{},
 		stepCount: new(atomic.Int64), executions: new(atomic.Int64), slots: make(chan struct{}, maxBackground),

@@ -15,7 +15,9 @@ import (
 	"github.com/kballard/go-shellquote"
 
 	"github.com/slipway-ci/slipway/agent/actions/jobdocker"
+	"github.com/slipway-ci/slipway/shared/base/lazyregexp"
 	"github.com/slipway-ci/slipway/shared/base/retry"
+	"github.com/slipway-ci/slipway/shared/builds/mirrorref"
 	"github.com/slipway-ci/slipway/shared/network/hostnet"
 )
 
@@ -135,20 +137,34 @@ func (j *job) dockerConfig() string {
 	return cmp.Or(j.env["DOCKER_CONFIG"], j.local.env["DOCKER_CONFIG"], filepath.Join(j.local.env["HOME"], ".docker"))
 }
 
-// pull gives the engine the image of a container.
+// pullRefusal matches the errors of a registry that has answered.
+var pullRefusal = lazyregexp.New(`(?i)unauthorized|denied|authentication required|not found|manifest unknown|no match`)
+
+// pull gives the engine the image of a container. As on GitHub's new machines, a tag means its current image.
 func (j *job) pull(ctx context.Context, c *jobdocker.Container, login jobdocker.Login) error {
+	if c.Pull == "never" {
+		return nil
+	}
 	// A job on another host may have moved a tag of the cluster's registry.
 	always := c.Pull == "always" || strings.HasPrefix(c.Image, j.registryPrefix())
-	if c.Pull == "never" || (!always && j.engine.HasImage(ctx, c.Image, c.Platform)) {
+	hasCopy := !always && j.engine.HasImage(ctx, c.Image, c.Platform)
+	_, checked := j.pulled.LoadOrStore(c.Image, true)
+	if hasCopy && (checked || !j.engine.WasPulledBefore(ctx, c.Image, j.began, j.HostEngine == nil)) {
 		return nil
 	}
 	j.log.say("Pulling %s", c.Image)
 	login.ConfigDir = j.dockerConfig()
 	warn := func(line string) { j.log.say("%s", line) }
-	if err := j.engine.Pull(ctx, c.Image, c.Platform, login, warn); err != nil {
-		return fmt.Errorf("cannot pull %s: %w", c.Image, err)
+	err := j.engine.Pull(ctx, c.Image, c.Platform, login, warn)
+	switch {
+	case err == nil:
+		return nil
+	case hasCopy && ctx.Err() == nil && !pullRefusal.MatchString(err.Error()):
+		warn(mirrorref.Outdated(c.Image, "using its last known digest: "+err.Error()))
+		return nil
 	}
-	return nil
+	j.pulled.Delete(c.Image)
+	return fmt.Errorf("cannot pull %s: %w", c.Image, err)
 }
 
 // startContainer completes c from the flags in args and from s, starts it and returns its ID.

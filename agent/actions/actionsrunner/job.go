@@ -15,7 +15,9 @@ import (
 	goruntime "runtime"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/slipway-ci/slipway/agent/actions/actionsjob"
 	"github.com/slipway-ci/slipway/agent/actions/jobdocker"
@@ -52,13 +54,16 @@ type job struct {
 	*actionsjob.Job
 	shared, body definition
 	// stop ends when the job is canceled.
-	stop      context.Context
-	log       *jobLog
-	shells    *jobShells
-	tools     *toolConditions
-	local     *local
-	executor  executor
-	engine    *jobdocker.Client
+	stop     context.Context
+	log      *jobLog
+	shells   *jobShells
+	tools    *toolConditions
+	local    *local
+	executor executor
+	engine   *jobdocker.Client
+	// pulled is the set of the images that the job has checked since it began.
+	pulled    *sync.Map
+	began     time.Time
 	actions   actionSource
 	workspace string
 	// forgeAPI is the URL of the forge's own API, or empty.
@@ -304,7 +309,7 @@ func (j *job) outputs(ctx context.Context) (outputs map[string]string, err error
 		if invalid != nil {
 			err = cmp.Or(err, fmt.Errorf("output %s: %w", name, invalid))
 		}
-		if j.log.masks().Data(value) != value {
+		if j.log.masks().Hides(value) {
 			j.log.say("Warning: output %s is empty, because it contains a secret or a masked value", name)
 			value = ""
 		}

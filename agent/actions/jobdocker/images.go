@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/distribution/reference"
 	"github.com/docker/cli/cli/config"
@@ -53,6 +54,26 @@ func (l Login) forRegistry(host string) (any, error) {
 func (c *Client) HasImage(ctx context.Context, image, platform string) bool {
 	found, err := c.api.ImageInspect(ctx, image)
 	return err == nil && (platform == "" || slices.Contains(strings.Split(platform, "/"), found.Architecture))
+}
+
+// WasPulledBefore reports whether the engine has a tag from a pull that preceded a time, so that it may have moved since.
+// The containerd store gives every tag a digest, which shows a pull only if the engine keeps no other names.
+func (c *Client) WasPulledBefore(ctx context.Context, image string, t time.Time, keepsOnlyPulls bool) bool {
+	name, err := reference.ParseDockerRef(image)
+	_, isTag := name.(reference.Tagged)
+	if err != nil || !isTag {
+		return false
+	}
+	found, err := c.api.ImageInspect(ctx, image)
+	if err != nil || !found.Metadata.LastTagTime.Before(t) {
+		return false
+	}
+	return slices.ContainsFunc(found.RepoDigests, func(entry string) bool {
+		origin := mirrorref.Origin(entry)
+		repository, digest, _ := strings.Cut(origin, "@")
+		showsPull := keepsOnlyPulls || digest != found.ID || origin != entry
+		return showsPull && (repository == name.Name() || repository == reference.FamiliarName(name))
+	})
 }
 
 // Pull pulls an image. It calls warn if the tag may be out of date.

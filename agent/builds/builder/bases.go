@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slipway-ci/slipway/shared/builds/buildjob"
+	"github.com/slipway-ci/slipway/shared/builds/mirrorref"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -116,10 +117,28 @@ func (b *builder) resolve(ctx context.Context, base base) (digest string, err er
 	if isBuilt {
 		return "", nil
 	}
+	if !b.job.PrivateEngine && !isClusterImage(base.name) {
+		repository, _ := splitName(base.name)
+		tagged, _ := b.engine.inspect(ctx, base.name) // nil if the engine has no such image
+		if tagged != nil && tagged.notFrom(repository) {
+			return "", nil
+		}
+	}
+	if !strings.Contains(base.name, "@") {
+		return b.resolveTag(ctx, base)
+	}
+	digest, _, err = b.lookUp(ctx, base, b.askMirror(ctx, base))
+	return digest, err
+}
+
+func isClusterImage(name string) bool { return strings.HasPrefix(name, ci.RegistryHost+"/") }
+
+// lookUp asks a base's registry, as a runimage.LookUp. offer is the answer of the cluster's mirror.
+func (b *builder) lookUp(ctx context.Context, base base, offer mirrorref.Image) (digest, outdated string, err error) {
 	repository, version := splitName(base.name)
 	path, inCluster := strings.CutPrefix(repository, ci.RegistryHost+"/")
 	if !inCluster {
-		return b.resolveExternal(ctx, base)
+		return b.lookUpExternal(ctx, base, offer)
 	}
 	// There is no fallback, because the build could not push without this registry.
 	err = b.retry(ctx, func() error {
@@ -127,24 +146,20 @@ func (b *builder) resolve(ctx context.Context, base base) (digest string, err er
 		digest = manifest.digest
 		return err
 	}, unavailable)
-	return digest, err
+	return digest, "", err
 }
 
-func (b *builder) resolveExternal(ctx context.Context, base base) (digest string, err error) {
+func (b *builder) lookUpExternal(ctx context.Context, base base, offer mirrorref.Image) (digest, outdated string, err error) {
 	repository, _ := splitName(base.name)
 	// Both are nil if the engine has no such image.
 	tagged, _ := b.engine.inspect(ctx, base.name)
 	record, _ := b.engine.inspect(ctx, b.recordName(base))
 	onHost := tagged != nil && !b.job.PrivateEngine
-	if onHost && tagged.notFrom(repository) {
-		return "", nil
-	}
-	offer, offered := b.askMirror(ctx, base)
-	unconfirmed := offered && offer.Warning != ""
-	if offered && !unconfirmed {
+	unconfirmed := offer.Warning != ""
+	if isConfirmed(offer) {
 		fetched := b.fetchMirrored(ctx, base, offer)
 		if fetched {
-			return offer.Digest, nil
+			return offer.Digest, "", nil
 		}
 	}
 	recorded := recordedDigest(base.name, record)
@@ -167,7 +182,7 @@ func (b *builder) resolveExternal(ctx context.Context, base base) (digest string
 		}
 		fetched := b.fetchUnconfirmed(ctx, base, offer, own)
 		if fetched {
-			return offer.Digest, nil
+			return offer.Digest, offer.Warning, nil
 		}
 	}
 	switch {
@@ -175,19 +190,19 @@ func (b *builder) resolveExternal(ctx context.Context, base base) (digest string
 		if digest != recorded {
 			b.record(ctx, base, repository+"@"+digest)
 		}
-		return digest, nil
+		return digest, "", nil
 	case errors.Is(err, errEngineLost), ctx.Err() != nil:
-		return "", err
+		return "", "", err
 	case recorded != "" && outage(err, base.name):
 		b.say("warning: cannot check %s for a newer version; using the last recorded digest %s: %s",
 			base.name, recorded, withRemedy(err.Error(), registryRemedy(err.Error(), base.name)))
 		b.noteRecorded(base, record, recorded)
-		return recorded, nil
+		return recorded, fmt.Sprintf("using its last known digest %s: %s", recorded, err), nil
 	case hostProvided:
 		b.say("warning: cannot check %s for a newer version; using the image on this host: %s", base.name, err)
-		return "", nil
+		return "", "", nil
 	default:
-		return "", err
+		return "", "", err
 	}
 }
 

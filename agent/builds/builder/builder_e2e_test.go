@@ -107,7 +107,7 @@ func testPointers(t *testing.T, h *testHost) {
 		writeFiles(t, job.Workspace, map[string]string{"Dockerfile": from + "COPY " + c.copied + " /app/\n", ".dockerignore": c.ignored})
 		job.Build.Args = map[string]string{allowPointersArg: c.allow}
 		r := h.try(t, job)
-		const finding = "content of www/logo.png; set `checkout: { lfs: true }`"
+		const finding = "content of www/logo.png; remove `lfs: false`"
 		named := strings.Contains(fmt.Sprint(r.err), finding)
 		if (r.err != nil) != c.fails || named != c.fails || strings.Contains(r.log, finding) != c.warns {
 			t.Errorf("%s: %v\n%s", c.name, r.err, r.log)

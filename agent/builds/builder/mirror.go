@@ -8,14 +8,20 @@ import (
 	"github.com/slipway-ci/slipway/shared/builds/mirrorref"
 )
 
-// askMirror reports whether the cluster's mirror offers a base.
-func (b *builder) askMirror(ctx context.Context, base base) (mirrorref.Image, bool) {
-	if base.foreign {
-		return mirrorref.Image{}, false // BuildKit pulls it, and could not fall back to the origin
+// askMirror returns what the cluster's mirror offers for a base, which is empty if it offers nothing.
+func (b *builder) askMirror(ctx context.Context, base base) mirrorref.Image {
+	if base.foreign || isClusterImage(base.name) {
+		return mirrorref.Image{} // BuildKit pulls it, and could not fall back to the origin
 	}
 	repository, version := splitName(base.name)
-	return mirrorref.Resolve(ctx, b.registry.client, b.registry.login, repository, version)
+	offer, offered := mirrorref.Resolve(ctx, b.registry.client, b.registry.login, repository, version)
+	if !offered {
+		return mirrorref.Image{}
+	}
+	return offer
 }
+
+func isConfirmed(offer mirrorref.Image) bool { return offer.Digest != "" && offer.Warning == "" }
 
 // fetchMirrored pulls a base through the cluster's mirror, and reports whether the build can use it.
 func (b *builder) fetchMirrored(ctx context.Context, base base, offer mirrorref.Image) bool {

@@ -76,10 +76,12 @@ func openSource(job *buildjob.Job) (*source, error) {
 		return nil, fmt.Errorf("cannot read %s: %w", s.path, err)
 	}
 	s.dockerfile = parseDockerfile(string(text))
-	s.caches = s.dockerfile.stageCaches(job.Build.Target, func(name string) bool {
-		_, info, err := resolve(contextDir, path.Join(".", name))
-		return err == nil && info.IsDir()
-	})
+	if !job.HasSecretFiles { // a stage may copy one, and every member can pull its cache
+		s.caches = s.dockerfile.stageCaches(job.Build.Target, func(name string) bool {
+			_, info, err := resolve(contextDir, path.Join(".", name))
+			return err == nil && info.IsDir()
+		})
+	}
 	s.lines = s.dockerfile.withRegistry(job.Registry)
 	s.ignore, err = readFile(workspace, s.path+".dockerignore")
 	if err != nil && !errors.Is(err, errAbsent) {

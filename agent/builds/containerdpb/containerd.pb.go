@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: containerdpb/containerd.proto
 
-// The messages of containerd that the layer guard reads and sends. Its Go module would link gRPC.
+// The messages of containerd that the agent reads and sends. Its Go module would link gRPC.
 
 package containerdpb
 
@@ -262,6 +262,139 @@ func (x *DiffRequest) GetRight() []*Mount {
 	return nil
 }
 
+// From containerd.services.content.v1.
+type InfoRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digest        string                 `protobuf:"bytes,1,opt,name=digest" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InfoRequest) Reset() {
+	*x = InfoRequest{}
+	mi := &file_containerdpb_containerd_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InfoRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InfoRequest) ProtoMessage() {}
+
+func (x *InfoRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_containerdpb_containerd_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
+func (*InfoRequest) Descriptor() ([]byte, []int) {
+	return file_containerdpb_containerd_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *InfoRequest) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+type InfoResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Info          *Info                  `protobuf:"bytes,1,opt,name=info" json:"info,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InfoResponse) Reset() {
+	*x = InfoResponse{}
+	mi := &file_containerdpb_containerd_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InfoResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InfoResponse) ProtoMessage() {}
+
+func (x *InfoResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_containerdpb_containerd_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
+func (*InfoResponse) Descriptor() ([]byte, []int) {
+	return file_containerdpb_containerd_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *InfoResponse) GetInfo() *Info {
+	if x != nil {
+		return x.Info
+	}
+	return nil
+}
+
+type Info struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Labels        map[string]string      `protobuf:"bytes,5,rep,name=labels" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Info) Reset() {
+	*x = Info{}
+	mi := &file_containerdpb_containerd_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Info) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Info) ProtoMessage() {}
+
+func (x *Info) ProtoReflect() protoreflect.Message {
+	mi := &file_containerdpb_containerd_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Info.ProtoReflect.Descriptor instead.
+func (*Info) Descriptor() ([]byte, []int) {
+	return file_containerdpb_containerd_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Info) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
 var File_containerdpb_containerd_proto protoreflect.FileDescriptor
 
 const file_containerdpb_containerd_proto_rawDesc = "" +
@@ -278,7 +411,16 @@ const file_containerdpb_containerd_proto_rawDesc = "" +
 	"\x0eMountsResponse\x12+\n" +
 	"\x06mounts\x18\x01 \x03(\v2\x13.containerdpb.MountR\x06mounts\"8\n" +
 	"\vDiffRequest\x12)\n" +
-	"\x05right\x18\x02 \x03(\v2\x13.containerdpb.MountR\x05rightB@Z7github.com/slipway-ci/slipway/agent/builds/containerdpb\x92\x03\x04\b\x02 \x03b\beditionsp\xe8\a"
+	"\x05right\x18\x02 \x03(\v2\x13.containerdpb.MountR\x05right\"%\n" +
+	"\vInfoRequest\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\tR\x06digest\"6\n" +
+	"\fInfoResponse\x12&\n" +
+	"\x04info\x18\x01 \x01(\v2\x12.containerdpb.InfoR\x04info\"y\n" +
+	"\x04Info\x126\n" +
+	"\x06labels\x18\x05 \x03(\v2\x1e.containerdpb.Info.LabelsEntryR\x06labels\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B@Z7github.com/slipway-ci/slipway/agent/builds/containerdpb\x92\x03\x04\b\x02 \x03b\beditionsp\xe8\a"
 
 var (
 	file_containerdpb_containerd_proto_rawDescOnce sync.Once
@@ -292,22 +434,28 @@ func file_containerdpb_containerd_proto_rawDescGZIP() []byte {
 	return file_containerdpb_containerd_proto_rawDescData
 }
 
-var file_containerdpb_containerd_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_containerdpb_containerd_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_containerdpb_containerd_proto_goTypes = []any{
 	(*Mount)(nil),                 // 0: containerdpb.Mount
 	(*CommitSnapshotRequest)(nil), // 1: containerdpb.CommitSnapshotRequest
 	(*MountsRequest)(nil),         // 2: containerdpb.MountsRequest
 	(*MountsResponse)(nil),        // 3: containerdpb.MountsResponse
 	(*DiffRequest)(nil),           // 4: containerdpb.DiffRequest
+	(*InfoRequest)(nil),           // 5: containerdpb.InfoRequest
+	(*InfoResponse)(nil),          // 6: containerdpb.InfoResponse
+	(*Info)(nil),                  // 7: containerdpb.Info
+	nil,                           // 8: containerdpb.Info.LabelsEntry
 }
 var file_containerdpb_containerd_proto_depIdxs = []int32{
 	0, // 0: containerdpb.MountsResponse.mounts:type_name -> containerdpb.Mount
 	0, // 1: containerdpb.DiffRequest.right:type_name -> containerdpb.Mount
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	7, // 2: containerdpb.InfoResponse.info:type_name -> containerdpb.Info
+	8, // 3: containerdpb.Info.labels:type_name -> containerdpb.Info.LabelsEntry
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_containerdpb_containerd_proto_init() }
@@ -321,7 +469,7 @@ func file_containerdpb_containerd_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_containerdpb_containerd_proto_rawDesc), len(file_containerdpb_containerd_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// patchContainer applies the attempt's settings to a container create request.
-func (p *Proxy) patchContainer(ctx context.Context, o *object, version string) error {
+// patchContainer applies the attempt's settings to a container create request. name is for namespace.patchContainer.
+func (p *Proxy) patchContainer(ctx context.Context, o *object, version, name string) error {
 	err := p.patchImage(ctx, o)
 	if err != nil {
 		return err
@@ -44,6 +44,10 @@ func (p *Proxy) patchContainer(ctx context.Context, o *object, version string) e
 	if err != nil {
 		return err
 	}
+	err = p.own.patchContainer(ctx, o, &host, name)
+	if err != nil {
+		return err
+	}
 	err = p.patchMounts(ctx, *o, &host, version)
 	if err != nil {
 		return err
@@ -67,7 +71,7 @@ func (p *Proxy) patchMounts(ctx context.Context, o object, host *object, version
 	if err != nil {
 		return err
 	}
-	err = eachMount(host, func(m *object) error { return p.patchMount(m, plan) })
+	err = eachMount(host, func(m *object) error { return p.patchMount(ctx, m, plan) })
 	if err != nil {
 		return err
 	}
@@ -236,7 +240,7 @@ func (p *Proxy) patchService(o *object) error {
 	return nil
 }
 
-func (p *Proxy) patchMount(m *object, plan *mountPlan) error {
+func (p *Proxy) patchMount(ctx context.Context, m *object, plan *mountPlan) error {
 	kind, err := m.text("Type")
 	if err != nil {
 		return err
@@ -250,6 +254,9 @@ func (p *Proxy) patchMount(m *object, plan *mountPlan) error {
 		return err
 	}
 	plan.used.add(target)
+	if kind == "image" {
+		return p.patchImageMount(ctx, m, source)
+	}
 	if kind != "bind" || !path.IsAbs(source) {
 		return p.labelVolume(m)
 	}

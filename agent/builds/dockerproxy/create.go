@@ -2,7 +2,6 @@ package dockerproxy
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -43,7 +42,7 @@ func (p *Proxy) create(r *http.Request, version, noun string) error {
 		return errHosted
 	}
 	if len(bytes.TrimSpace(body)) > 0 { // the engine decides how to handle an empty body
-		if body, err = p.patch(r.Context(), body, version, noun); err != nil {
+		if body, err = p.patch(r, body, version, noun); err != nil {
 			return err
 		}
 	}
@@ -51,9 +50,13 @@ func (p *Proxy) create(r *http.Request, version, noun string) error {
 	if platform != "" && r.URL.Query().Get("platform") == "" {
 		r.URL.RawQuery = "platform=" + url.QueryEscape(platform) + "&" + r.URL.RawQuery
 	}
+	setRequestBody(r, body)
+	return nil
+}
+
+func setRequestBody(r *http.Request, body []byte) {
 	r.Body, r.ContentLength, r.TransferEncoding = io.NopCloser(bytes.NewReader(body)), int64(len(body)), nil
 	r.Header.Del("Content-Length") // r.ContentLength takes precedence
-	return nil
 }
 
 // update preserves the labels of an object that the attempt created, because a new spec replaces all labels.
@@ -65,13 +68,17 @@ func (p *Proxy) update(r *http.Request, version, noun, id string) error {
 	return p.create(r, version, noun)
 }
 
-func (p *Proxy) patch(ctx context.Context, body []byte, version, noun string) ([]byte, error) {
+func (p *Proxy) patch(r *http.Request, body []byte, version, noun string) ([]byte, error) {
+	ctx := r.Context()
 	o, rest, err := parseObject(body)
 	if err == nil {
 		err = p.label(&o)
 	}
+	if err == nil {
+		err = p.own.patchCreation(ctx, &o, noun)
+	}
 	if err == nil && noun == "containers" {
-		err = p.patchContainer(ctx, &o, version)
+		err = p.patchContainer(ctx, &o, version, p.own.chosenName(r.URL.Query().Get("name")))
 	}
 	if err == nil && noun == "networks" {
 		err = p.patchNetwork(ctx, &o, version)
@@ -79,13 +86,19 @@ func (p *Proxy) patch(ctx context.Context, body []byte, version, noun string) ([
 	if err == nil && noun == "services" {
 		err = p.patchService(&o)
 	}
-	if _, ok := asEngineError(err); ok || ci.KindOf(err) == ci.Unavailable {
-		return nil, err
-	}
 	if err != nil {
-		return nil, ci.Errorf(ci.Invalid, "slipway: cannot read the create or update request: %w", err)
+		return nil, asUnreadable(err)
 	}
 	return append(o.encode(), rest...), nil
+}
+
+// asUnreadable blames a request's body for an error, unless that is the engine's.
+func asUnreadable(err error) error {
+	_, answered := asEngineError(err)
+	if err == nil || answered || ci.KindOf(err) == ci.Unavailable {
+		return err
+	}
+	return ci.Errorf(ci.Invalid, "slipway: cannot read the create or update request: %w", err)
 }
 
 // label replaces the io.slipway.* entries of o's Labels field with the attempt's labels.

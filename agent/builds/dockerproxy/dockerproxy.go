@@ -22,6 +22,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/builds/engineapi"
 	"github.com/slipway-ci/slipway/agent/runs/imagelinks"
+	"github.com/slipway-ci/slipway/shared/base/lazyregexp"
 	"github.com/slipway-ci/slipway/shared/base/reverseproxy"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -46,6 +47,8 @@ type Config struct {
 	Private *Private
 	// Job is set if a GitHub Actions job uses the host's engine.
 	Job *Job
+	// Try is set if a step of `slipway try` uses the host's engine. Like a Job, it has a namespace. It also deletes no image.
+	Try bool
 	// Interrupted is set if an earlier proxy of the step has died, and with it any request in flight.
 	Interrupted bool
 	// Undo, if set, learns of changes to the host's images. Debug is the step's attempt if they must be undone.
@@ -68,6 +71,7 @@ type Proxy struct {
 	relay  *httputil.ReverseProxy
 	images images
 	names  *nameTable            // nil without Config.Names
+	own    *namespace            // nil without Config.Job and Config.Try
 	paths  atomic.Pointer[Paths] // the result of stepPaths
 	links  imagelinks.Resolver
 	// unhosted holds the IDs of containers and networks that are known not to belong to a service.
@@ -102,6 +106,7 @@ func New(cfg Config) (*Proxy, error) {
 	}
 	p := &Proxy{cfg: cfg, api: api, address: api.DaemonHost(), dialEngine: api.Dialer(), images: images{names: Images{}, named: Images{}}, createGrace: createGrace, restart: restartTime}
 	p.names = newNameTable(p)
+	p.own = newNamespace(p)
 	p.engine = engineapi.New(p.dial)
 	p.relay = &httputil.ReverseProxy{
 		Rewrite:        toEngine,
@@ -120,6 +125,7 @@ func New(cfg Config) (*Proxy, error) {
 }
 
 func (p *Proxy) modifyResponse(res *http.Response) error {
+	p.own.leave(res)
 	err := p.filterList(res)
 	if err != nil {
 		return err
@@ -176,6 +182,8 @@ var (
 	buildPath  = regexp.MustCompile(`^(/v[0-9.]+)?/build$`)
 	commitPath = regexp.MustCompile(`^(/v[0-9.]+)?/commit$`)
 	hijackPath = regexp.MustCompile(`^(/v[0-9.]+)?/(containers/[^/]+/attach|exec/[^/]+/start)$`)
+
+	buildPrunePath = lazyregexp.New(`^(/v[0-9.]+)?/build/prune$`)
 )
 
 // ServeHTTP implements http.Handler.
@@ -190,6 +198,9 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = http.NewResponseController(w).EnableFullDuplex() // HTTP/1.0 has none
 	if p.cfg.Private == nil {                            // a private engine has no hosted services
 		err := p.guardHosted(r)
+		if err == nil {
+			err = p.own.enter(r)
+		}
 		if err != nil {
 			p.refuse(w, r, err)
 			return
@@ -226,11 +237,16 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case post && prunePath.MatchString(path):
 		p.prune(w, r)
 		return
+	// These prunes would delete only the host's data. The engine would also refuse one while another job's is running.
+	case post && p.cfg.Try && buildPrunePath.MatchString(path), post && p.cfg.Job != nil && imagePrunePath.MatchString(path):
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write([]byte("{}\n")) // the client may have disconnected
+		return
 	case r.Header.Get("Upgrade") != "", post && hijackPath.MatchString(path):
 		p.tunnel(w, r)
 		return
 	default:
-		r = prepareList(r)
+		r = p.prepareList(r)
 		p.installCA(r)
 		err = p.adaptJobRequest(r)
 	}

@@ -6,11 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
-	"maps"
 	"net"
 	"net/http"
-	"net/url"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -26,6 +23,7 @@ var solvePath = lazyregexp.New(`^(/v[0-9.]+)?/grpc$`)
 const (
 	solveMethod  = "/moby.buildkit.v1.Control/Solve"
 	statusMethod = "/moby.buildkit.v1.Control/Status"
+	pruneMethod  = "/moby.buildkit.v1.Control/Prune"
 	// solveDelay is how long a Status call waits for the Solve call that its client sends concurrently.
 	solveDelay = 5 * time.Second
 	// bridgeService has the calls with which a client drives a build that it has begun without a frontend.
@@ -33,8 +31,6 @@ const (
 	buildHeader   = "Buildkit-Controlapi-Buildid"
 	// maxSolve is BuildKit's limit for a message.
 	maxSolve = 16<<20 + 5
-	// codeAborted is a gRPC status that no client retries.
-	codeAborted = "10"
 )
 
 // grpcRelay passes on the calls in one tunnel to BuildKit separately, so that one can wait or fail without the others.
@@ -44,8 +40,6 @@ type grpcRelay struct {
 
 	mu     sync.Mutex
 	builds map[string]*buildCall
-	calls  sync.WaitGroup
-	closed bool
 }
 
 // buildCall is a build in progress.
@@ -62,66 +56,34 @@ type buildCall struct {
 	err     error
 }
 
-// relayCalls returns when the client or the engine has closed its connection, and all calls have ended.
-func (p *Proxy) relayCalls(ctx context.Context, client, engine net.Conn) error {
-	var protocols http.Protocols
-	protocols.SetUnencryptedHTTP2(true)
-	transport := &http.Transport{
-		Protocols: &protocols, DisableCompression: true,
-		DialContext: func(context.Context, string, string) (net.Conn, error) { return engine, nil },
-	}
-	conn, err := transport.NewClientConn(ctx, "http", "docker:80")
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	conn.SetStateHook(func(conn *http.ClientConn) {
-		if conn.Err() != nil {
-			_ = client.Close() // the client then connects again
-		}
+// relayBuilds relays the calls of a client to BuildKit.
+func (p *Proxy) relayBuilds(ctx context.Context, client, engine net.Conn) error {
+	return p.relayCalls(ctx, client, engine, func(conn *http.ClientConn) callHandler {
+		return (&grpcRelay{p: p, engine: conn, builds: map[string]*buildCall{}}).serve
 	})
-	relay := &grpcRelay{p: p, engine: conn, builds: map[string]*buildCall{}}
-	defer relay.close()
-	server := &http.Server{Protocols: &protocols, Handler: relay, ErrorLog: slog.NewLogLogger(p.cfg.Log.Handler(), slog.LevelDebug)}
-	return ignoreClosed(server.Serve(newConnListener(client)))
 }
 
-func (g *grpcRelay) close() {
-	g.mu.Lock()
-	g.closed = true
-	g.mu.Unlock()
-	g.calls.Wait()
-}
-
-func (g *grpcRelay) enter() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if !g.closed {
-		g.calls.Add(1)
-	}
-	return !g.closed
-}
-
-// ServeHTTP implements http.Handler.
-func (g *grpcRelay) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if !g.enter() {
-		return
-	}
-	defer g.calls.Done()
-	var err error
+func (g *grpcRelay) serve(w http.ResponseWriter, r *http.Request) error {
 	switch r.URL.Path {
 	case solveMethod:
-		err = g.solve(w, r)
+		return g.solve(w, r)
 	case statusMethod:
-		err = g.status(w, r)
+		return g.status(w, r)
+	case pruneMethod:
+		return g.prune(w, r)
 	default:
-		err = g.call(w, r)
+		return g.call(w, r)
 	}
-	if err != nil {
-		w.Header().Set("Content-Type", "application/grpc")
-		w.Header().Set("Grpc-Status", codeAborted)
-		w.Header().Set("Grpc-Message", url.PathEscape(err.Error()))
+}
+
+// prune reports that it has deleted nothing if a try asks, because the build cache is the developer's.
+func (g *grpcRelay) prune(w http.ResponseWriter, r *http.Request) error {
+	if !g.p.cfg.Try {
+		return g.call(w, r)
 	}
+	w.Header().Set("Content-Type", "application/grpc")
+	w.Header().Set("Grpc-Status", "0")
+	return nil
 }
 
 // call relays any other call. A build waits for its names at the first call that can read an image, because
@@ -190,7 +152,7 @@ func (g *grpcRelay) buildOf(ref string) *buildCall {
 
 // forward also writes the response to log.
 func (g *grpcRelay) forward(w http.ResponseWriter, r *http.Request, body io.ReadCloser, log io.Writer) error {
-	res, err := g.send(r, body)
+	res, err := sendCall(g.engine, r, body)
 	if err != nil {
 		return err
 	}
@@ -224,7 +186,7 @@ func (g *grpcRelay) solve(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	res, err := g.send(r, io.NopCloser(bytes.NewReader(withPlan(call, build.plan))))
+	res, err := sendCall(g.engine, r, io.NopCloser(bytes.NewReader(withPlan(call, build.plan))))
 	if err != nil {
 		return err
 	}
@@ -269,79 +231,4 @@ func (g *grpcRelay) finish(ctx context.Context, build *buildCall) error {
 		}
 	}
 	return build.plan.finish(ctx, build.x.progress.results)
-}
-
-func (g *grpcRelay) send(r *http.Request, body io.ReadCloser) (*http.Response, error) {
-	out := r.Clone(r.Context())
-	out.RequestURI = ""
-	out.URL.Scheme = "http"
-	out.URL.Host = "docker"
-	out.Body = body
-	out.ContentLength = -1 // a Solve call may have grown
-	out.Header.Del("Content-Length")
-	return g.engine.RoundTrip(out)
-}
-
-// copyResponse sends a response with its trailers. One that has its status in the header must remain a single frame.
-func copyResponse(w http.ResponseWriter, res *http.Response, body io.Reader) {
-	maps.Copy(w.Header(), res.Header)
-	w.Header().Del("Trailer")
-	w.WriteHeader(res.StatusCode)
-	if res.Header.Get("Grpc-Status") != "" {
-		return
-	}
-	err := http.NewResponseController(w).Flush()
-	if err == nil {
-		_, err = io.Copy(flusher{w}, body)
-	}
-	if err != nil {
-		panic(http.ErrAbortHandler) // resets the stream
-	}
-	for name, list := range res.Trailer {
-		w.Header()[http.TrailerPrefix+name] = list
-	}
-}
-
-// bufferedConn is a connection whose first bytes have been read into a buffer.
-type bufferedConn struct {
-	net.Conn
-	from io.Reader
-}
-
-// Read implements io.Reader.
-func (c bufferedConn) Read(b []byte) (int, error) { return c.from.Read(b) }
-
-// connListener yields one connection, and is closed when that is.
-type connListener struct {
-	net.Conn
-	accepted bool
-	closed   chan struct{}
-	once     sync.Once
-}
-
-func newConnListener(c net.Conn) *connListener {
-	return &connListener{Conn: c, closed: make(chan struct{})}
-}
-
-// Accept implements net.Listener.
-func (l *connListener) Accept() (net.Conn, error) {
-	if !l.accepted {
-		l.accepted = true
-		return l, nil
-	}
-	<-l.closed
-	return nil, net.ErrClosed
-}
-
-// Addr implements net.Listener.
-func (l *connListener) Addr() net.Addr { return l.LocalAddr() }
-
-// Close closes both the listener and its connection.
-func (l *connListener) Close() error {
-	l.once.Do(func() { close(l.closed) })
-	err := l.Conn.Close()
-	if errors.Is(err, net.ErrClosed) {
-		return nil
-	}
-	return err
 }

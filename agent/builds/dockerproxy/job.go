@@ -17,7 +17,7 @@ import (
 )
 
 // Job describes a GitHub Actions job on the host's engine. Workflows assume a machine of their own,
-// so the proxy keeps the job's ports, lists and prunes apart from those of the host.
+// so the proxy gives the job a namespace, and keeps its ports apart from those of the host.
 type Job struct {
 	// Container runs the job's runner, on Network.
 	Container string `json:"container"`
@@ -27,18 +27,14 @@ type Job struct {
 }
 
 var (
-	// scopedPath matches the requests that would select objects of the whole host.
-	scopedPath = lazyregexp.New(`^(/v[0-9.]+)?/(containers/json|volumes/?|images/prune)$`)
-	startPath  = regexp.MustCompile(`^(/v[0-9.]+)?/containers/([^/]+)/(re)?start$`)
+	imagePrunePath = lazyregexp.New(`^(/v[0-9.]+)?/images/prune$`)
+	startPath      = regexp.MustCompile(`^(/v[0-9.]+)?/containers/([^/]+)/(re)?start$`)
 )
 
-// adaptJobRequest prepares a job's list, prune or start. It does nothing for other steps.
+// adaptJobRequest prepares a job's start of a container. It does nothing for other steps.
 func (p *Proxy) adaptJobRequest(r *http.Request) error {
 	if p.cfg.Job == nil {
 		return nil
-	}
-	if scopedPath.MatchString(r.URL.Path) {
-		return p.scopeToAttempt(r)
 	}
 	start := startPath.FindStringSubmatch(r.URL.Path)
 	if start == nil || r.Method != http.MethodPost {
@@ -47,7 +43,7 @@ func (p *Proxy) adaptJobRequest(r *http.Request) error {
 	return p.connectToRunner(r.Context(), start[2])
 }
 
-// scopeToAttempt limits a list or a prune to what the attempt has created. Images have no labels, so none is pruned.
+// scopeToAttempt limits a prune to what the attempt has created.
 func (p *Proxy) scopeToAttempt(r *http.Request) error {
 	query := r.URL.Query()
 	args, err := filters.FromJSON(query.Get("filters"))

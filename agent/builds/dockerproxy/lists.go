@@ -60,13 +60,13 @@ func (c *creationTime) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// hides reports whether an object belongs to Slipway or to another attempt. Lists and prunes omit those.
+// hides reports whether an object belongs to Slipway or to another attempt, or is outside the step's namespace. Lists and prunes omit those.
 func (p *Proxy) hides(ctx context.Context, o *listed) bool {
 	switch {
 	case p.cfg.Private == nil && (o.hosted() || o.Labels[service.DockerLabel] != ""):
 		return true
 	case o.Labels[labelCluster] == "":
-		return p.isOtherBuild(ctx, o)
+		return p.own.excludes(o) || p.isOtherBuild(ctx, o)
 	case p.cfg.Job != nil && o.Name == p.cfg.Job.Network:
 		return false // it stands for the default bridge
 	}
@@ -98,13 +98,15 @@ type listRequest struct {
 	filters filters.Args
 	limit   int // 0 without one
 	volumes bool
+	// byName is set if the proxy applies the filter name.
+	byName bool
 }
 
 type listRequestKey struct{}
 
 // prepareList marks a list request for filterList. It takes over the limit of `docker ps --last`, which must not
-// count hidden containers.
-func prepareList(r *http.Request) *http.Request {
+// count hidden containers. In a namespace, it also takes over the filter name, which must not see the suffix.
+func (p *Proxy) prepareList(r *http.Request) *http.Request {
 	match := listPath.FindStringSubmatch(r.URL.Path)
 	if match == nil || r.Method != http.MethodGet {
 		return r
@@ -113,6 +115,16 @@ func prepareList(r *http.Request) *http.Request {
 	query := r.URL.Query()
 	asked := &listRequest{volumes: strings.HasPrefix(noun, "volumes")}
 	asked.filters, _ = filters.FromJSON(query.Get("filters")) // the engine refuses invalid parameters
+	if p.own != nil && asked.filters.Contains("name") {
+		asked.byName = true
+		others := asked.filters.Clone()
+		for _, pattern := range others.Get("name") {
+			others.Del("name", pattern)
+		}
+		text, _ := filters.ToJSON(others) // strings always encode
+		query.Set("filters", text)
+		r.URL.RawQuery = query.Encode()
+	}
 	limit, _ := strconv.Atoi(query.Get("limit"))
 	if limit > 0 && noun == "containers/json" {
 		asked.limit = limit
@@ -121,6 +133,14 @@ func prepareList(r *http.Request) *http.Request {
 		r.URL.RawQuery = query.Encode()
 	}
 	return r.WithContext(context.WithValue(r.Context(), listRequestKey{}, asked))
+}
+
+// matchesName applies the filter name as the engine does. A container's name matches with and without its slash.
+func (l *listRequest) matchesName(o *listed) bool {
+	matches := func(name string) bool {
+		return name != "" && (l.filters.Match("name", name) || l.filters.Match("name", strings.TrimPrefix(name, "/")))
+	}
+	return matches(o.Name) || slices.ContainsFunc(o.Names, matches)
 }
 
 // identifies reports whether the filters have an object's ID or its complete name.
@@ -193,6 +213,9 @@ func (p *Proxy) visibleItems(ctx context.Context, asked *listRequest, array []by
 		err = json.Unmarshal(item, &o)
 		if err != nil {
 			return nil, err
+		}
+		if asked.byName && !asked.matchesName(&o) {
+			continue
 		}
 		lookedUp := o.Labels[labelAttempt] == p.cfg.Labels[labelAttempt] && asked.identifies(&o)
 		if lookedUp || !p.hides(ctx, &o) {

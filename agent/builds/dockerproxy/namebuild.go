@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -162,7 +163,10 @@ func (plan *buildPlan) finish(ctx context.Context, ids []string) error {
 	ctx, cancel := afterRequest(ctx)
 	defer cancel()
 	err := plan.checkBases(ctx)
-	if err == nil && len(plan.writes) == 0 {
+	if err != nil {
+		return errors.Join(err, plan.discard(ctx, ids))
+	}
+	if len(plan.writes) == 0 {
 		return plan.t.noteUnnamed(ids...)
 	}
 	for _, e := range plan.exporters {
@@ -172,6 +176,24 @@ func (plan *buildPlan) finish(ctx context.Context, ids []string) error {
 	}
 	if plan.needsCanonical() {
 		plan.dropCanonical(ctx, ids)
+	}
+	return err
+}
+
+// discard takes a refused build's names off its image. As after any failed build, the run's earlier image keeps such a name.
+func (plan *buildPlan) discard(ctx context.Context, ids []string) error {
+	if plan.needsCanonical() {
+		plan.dropCanonical(ctx, ids)
+	}
+	r, err := plan.t.record()
+	if err != nil {
+		return err
+	}
+	for _, name := range plan.writes {
+		failure := plan.t.restore(ctx, name, r.Names[name].ID)
+		if failure != nil {
+			err = errors.Join(err, plan.t.lose([]string{name}, failure))
+		}
 	}
 	return err
 }
@@ -337,5 +359,11 @@ func (q imageRequest) create(ctx context.Context) error {
 		}
 		return q.bindFirst(ctx, names, origin{built: true}, q.x.progress.lastResult()...)
 	}
-	return q.await(ctx, q.x, setting(names))
+	c := setting(names)
+	// The containerd store fails one of two concurrent commits that move the same name.
+	c.reads = map[string]string{}
+	for _, name := range names {
+		c.reads[name] = anyImage
+	}
+	return q.await(ctx, q.x, c)
 }

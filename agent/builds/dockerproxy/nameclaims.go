@@ -249,3 +249,16 @@ func (p *Proxy) patchImage(ctx context.Context, o *object) error {
 	}
 	return o.setAny("Image", resolved)
 }
+
+// patchImageMount gives a mount of the type image the step's image.
+func (p *Proxy) patchImageMount(ctx context.Context, m *object, source string) error {
+	p.images.note(source, "")
+	if p.names == nil {
+		return nil
+	}
+	resolved, err := p.names.resolve(ctx, exchangeOf(ctx), source)
+	if err != nil || resolved == source {
+		return asRefusal(err)
+	}
+	return m.setAny("Source", resolved)
+}

@@ -24,7 +24,7 @@ type unusedImage struct {
 // prune removes images one by one, because no filter of the engine spares an ID. It deletes none while another
 // attempt's request is unfinished, which may be using images that have no name yet.
 func (q imageRequest) prune(ctx context.Context) error {
-	if q.p.cfg.Job != nil { // adaptJobRequest limits it
+	if q.p.cfg.Job != nil { // ServeHTTP answers it
 		return nil
 	}
 	asked, all, err := q.pruneFilters()
@@ -33,7 +33,7 @@ func (q imageRequest) prune(ctx context.Context) error {
 	}
 	q.holding.Lock()
 	defer q.holding.Unlock()
-	mayDelete := q.try(ctx, q.x, &claim{deletes: []string{anyImage}})
+	mayDelete := !q.p.cfg.Try && q.try(ctx, q.x, &claim{deletes: []string{anyImage}})
 	unused, err := q.unusedImages(ctx, all)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package dockerproxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,16 +79,14 @@ func matchingNames(r *imagenames.Record, ref string) (matching []string) {
 	return matching
 }
 
-// selectPlatform limits a push or a save to the run's only platform of an image, if other runs have pulled further ones.
+// selectPlatform limits a push or a save to the run's only platform of its images, if other runs have pulled further ones.
 // It returns the prefix for the request's path.
-func (q imageRequest) selectPlatform(ctx context.Context, query url.Values, id string) (version string, _ error) {
-	r, err := q.record()
-	if err != nil {
-		return "", err
+func (q imageRequest) selectPlatform(ctx context.Context, query url.Values, refs ...string) (version string, _ error) {
+	if query.Has("platform") {
+		return q.version, nil
 	}
-	image, err := q.p.inspect(ctx, id)
-	platform := r.Contents[id].Selection(image)
-	if err != nil || platform == "" || query.Has("platform") {
+	platform, err := q.sharedSelection(ctx, refs)
+	if err != nil || platform == "" {
 		return q.version, err
 	}
 	query.Set("platform", engineapi.PlatformParameter(platform))
@@ -95,6 +94,29 @@ func (q imageRequest) selectPlatform(ctx context.Context, query url.Values, id s
 		return "/v" + platformAPI, nil
 	}
 	return q.version, nil
+}
+
+// sharedSelection returns the platform to which one of several images must be limited, or "". The engine applies it to all of them.
+func (q imageRequest) sharedSelection(ctx context.Context, refs []string) (platform string, _ error) {
+	r, err := q.record()
+	if err != nil {
+		return "", err
+	}
+	var contents []imagenames.Content
+	for _, ref := range refs {
+		image, err := q.p.inspect(ctx, ref)
+		if err != nil || image.ID == "" { // the engine reports a missing image
+			return "", err
+		}
+		platform = cmp.Or(platform, r.Contents[image.ID].Selection(image))
+		contents = append(contents, cmp.Or(r.Contents[image.ID], imagenames.ContentOf(image)))
+	}
+	losesParts := func(c imagenames.Content) bool { return c.Platforms != platform || c.Attested }
+	if platform != "" && len(refs) > 1 && slices.ContainsFunc(contents, losesParts) {
+		return "", &engineError{http.StatusConflict, "slipway: cannot save these images together, because another run has pulled " +
+			"further platforms of one of them, and the engine can only limit all of them to " + platform + "; save each one separately"}
+	}
+	return platform, nil
 }
 
 func (q imageRequest) save(ctx context.Context) error {
@@ -106,9 +128,11 @@ func (q imageRequest) save(ctx context.Context) error {
 	if err != nil || len(reads) == 0 {
 		return err
 	}
-	if len(names) == 1 {
-		q.version, err = q.selectPlatform(ctx, q.query, reads[names[0]])
+	var images []string
+	for _, name := range names {
+		images = append(images, cmp.Or(reads[name], name))
 	}
+	q.version, err = q.selectPlatform(ctx, q.query, images...)
 	if err != nil {
 		return err
 	}

@@ -84,6 +84,8 @@ func (q imageRequest) remove(ctx context.Context) error {
 	switch {
 	case bound && b.ID == "" && b.Lost == "":
 		err = missing(name, b)
+	case q.p.cfg.Try:
+		removals, err = q.removeFromView(r, name, image)
 	case q.query.Has("platforms"):
 		removals, err = q.removePlatforms(ctx, r)
 	case bound || slices.Contains(image.RepoTags, name):
@@ -103,6 +105,23 @@ func (q imageRequest) answer(body any) error {
 	q.w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(q.w).Encode(body) // the client may have disconnected
 	return errAnswered
+}
+
+// removeFromView is a try's removal. Any image may be the developer's, even one that the run has built from the
+// layer cache, so only the step's names change. The UndoLog removes those that the step has added to the engine.
+func (q imageRequest) removeFromView(r *imagenames.Record, name string, image engineapi.Image) ([]engineapi.Removal, error) {
+	_, bound := r.Names[name]
+	switch {
+	case q.query.Has("platforms"):
+		return nil, &engineError{http.StatusForbidden, fmt.Sprintf("slipway: a try cannot remove a platform of %s from the host's Docker engine", q.ref)}
+	case bound || slices.Contains(image.RepoTags, name):
+		return q.unbind(name)
+	case image.ID == "":
+		return nil, missing(q.ref, imagenames.Binding{})
+	default:
+		shown := shownImage{ID: image.ID, RepoTags: image.RepoTags}
+		return q.unbind(tagNames(shown.tagsIn(r, r.NamesOf(image.ID))...)...)
+	}
 }
 
 // removeName relies on the holds of others, which keep their images.

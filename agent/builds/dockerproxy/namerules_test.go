@@ -96,6 +96,24 @@ func TestNameRules(t *testing.T) {
 			pushAndRemove, otherPushes,
 			`mine: case $(docker version -f '{{.Server.Version}}') in 20.*) fails 'from its registry' derive buildx $app ;; *) derive buildx $app; says $app:derived one ;; esac`,
 		},
+		"a refused build leaves no name": {
+			"mine: build buildx $app:earlier three; build buildx $app one; docker push $app", otherPushes,
+			`mine: DOCKER_BUILDKIT=1; export DOCKER_BUILDKIT
+			if dockerfile $app 'LABEL derived=1' | docker build -q --pull -t $app:derived -t $app:earlier -; then says $app:derived one; exit; fi
+			fails 'o such' docker image inspect $app:derived; says $app:earlier three`,
+		},
+		"a mounted image is the step's own": {
+			"mine: build buildx $app one", "other: build buildx $app two",
+			`mine: case $(docker version -f '{{.Server.Version}}') in 20.*) exit ;; esac
+			[ $(docker run --rm --network none --mount type=image,src=$app,dst=/app $BASE cat /app/word) = one ]`,
+		},
+		"a file replaces one of the same size and time": {
+			`mine: mkdir context; echo one $label >context/a; echo two $label >context/b; touch -r context/a context/b
+			dockerfile $BASE 'COPY a /word' >context/Dockerfile; echo 'COPY b /word' >>context/Dockerfile
+			head -c 9000000 /dev/urandom >context/large; echo 'COPY large /' >>context/Dockerfile
+			$BUILDX build -q -t $app context
+			docker run --rm --network none $app cat /word | cmp - context/b; docker run --rm --network none $app cat /large | cmp - context/large`,
+		},
 		"a removed name is the source of a copy": {
 			pushAndRemove, "mine: copy $app; says $app:derived one", otherPushes,
 			`mine: case $(docker version -f '{{.Server.Version}}') in 20.*) fails 'from its registry' copy $app; fails 'from its registry' copy $app ;; *) copy $app; says $app:derived one ;; esac`,

@@ -94,7 +94,7 @@ func (q *pruneRequest) selects(o *listed) bool {
 // prune serves a prune of containers, networks or volumes.
 func (p *Proxy) prune(w http.ResponseWriter, r *http.Request) {
 	serve := p.pruneVisible
-	if p.cfg.Private != nil || p.cfg.Job != nil {
+	if p.cfg.Private != nil || p.own != nil {
 		serve = p.pruneOwn
 	}
 	err := serve(w, r)

@@ -110,9 +110,13 @@ func (p *Proxy) join(w http.ResponseWriter, r *http.Request, resp *http.Response
 	if err != nil {
 		return err
 	}
-	if solvePath.MatchString(r.URL.Path) {
-		ahead := io.LimitReader(buffered, int64(buffered.Reader.Buffered()))
-		return p.relayCalls(r.Context(), bufferedConn{down, io.MultiReader(ahead, down)}, bufferedConn{up, from})
+	ahead := io.LimitReader(buffered, int64(buffered.Reader.Buffered()))
+	client, engine := bufferedConn{down, io.MultiReader(ahead, down)}, bufferedConn{up, from}
+	switch {
+	case solvePath.MatchString(r.URL.Path):
+		return p.relayBuilds(r.Context(), client, engine)
+	case p.needsDistinctTimes(r):
+		return p.relaySession(r.Context(), client, engine)
 	}
 	var input errgroup.Group
 	input.Go(func() error {

@@ -17,6 +17,10 @@ import (
 // hijacked is an engine that answers with head, and then hands its side over.
 func hijacked(t *testing.T, head string, then func(io.Reader, *net.UnixConn) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/info" { // the classic image store, whose sessions are relayed as they are
+			_, _ = io.WriteString(w, "{}")
+			return
+		}
 		if _, err := io.Copy(io.Discard, r.Body); err != nil {
 			t.Errorf("body: %v", err)
 		}

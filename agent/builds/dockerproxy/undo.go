@@ -23,7 +23,7 @@ import (
 // undoWait bounds one call of Undo.
 const undoWait = time.Minute
 
-// UndoLog records what debug runs do to the host's images, and reverts it when they end.
+// UndoLog records what debug runs and tries do to the host's images, and reverts it when they end.
 // All proxies of a gateway share one. It is safe for concurrent use.
 type UndoLog struct {
 	path string
@@ -31,6 +31,9 @@ type UndoLog struct {
 
 	mu      sync.Mutex
 	changes []*change // oldest first
+	// reverted has the latest changes that were undone, oldest first, and revertedCount counts all of them.
+	reverted      []*change
+	revertedCount int
 }
 
 // change is what one attempt did to a tag. Without a Tag, the attempt has created the image After.
@@ -80,11 +83,24 @@ func (u *UndoLog) ofTag(tag string) []*change {
 	return slices.DeleteFunc(slices.Clone(u.changes), func(c *change) bool { return c.Tag != tag })
 }
 
-// begin records that an attempt is about to change a tag, which has the image id.
-func (u *UndoLog) begin(attempt ci.AttemptID, tag, id string) *change {
+// mark identifies the present moment for begin.
+func (u *UndoLog) mark() int {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.revertedCount
+}
+
+// begin records that an attempt is about to change a tag, which had the image id at some time after mark.
+func (u *UndoLog) begin(attempt ci.AttemptID, tag, id string, mark int) *change {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	defer u.save()
+	// The image may have been that of an attempt which has ended since, and must not return.
+	for _, c := range u.reverted[max(len(u.reverted)-(u.revertedCount-mark), 0):] {
+		if c.Tag == tag && c.explains(id) {
+			id = c.Before
+		}
+	}
 	earlier := u.ofTag(tag)
 	if len(earlier) > 0 {
 		last := earlier[len(earlier)-1]
@@ -174,6 +190,8 @@ func (u *UndoLog) Undo(ctx context.Context, host string, ended func(ci.AttemptID
 			continue
 		}
 		u.changes = slices.DeleteFunc(u.changes, func(other *change) bool { return other == c })
+		u.reverted = append(u.reverted[max(len(u.reverted)-maxImages, 0):], c)
+		u.revertedCount++
 	}
 	return errors.Join(errs...)
 }

@@ -122,3 +122,28 @@ func (h *undoHost) run(actor, script string) string {
 	}
 	return strings.TrimSpace(string(out))
 }
+
+// A load learns its names late, so another attempt can end between its list of images and its record of a change.
+func TestUndoBetweenListAndChange(t *testing.T) {
+	testkit.Integration(t)
+	needs.Program(t, "docker")
+	needs.Image(t, testImage)
+	h := &undoHost{t: t, dir: t.TempDir(), repo: "undo-" + id.New()}
+	t.Cleanup(func() { h.run("user", "docker images -q --filter label=undo=$R | sort -u | xargs -r docker rmi -f") })
+	for _, move := range []string{"gateway: restart", "user: build latest old", "a: build latest x"} {
+		h.move(move)
+	}
+	watch, err := open(t, Config{Undo: h.undo, Debug: "b"}).Proxy.newWatch(t.Context(), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.move("a: end")
+	h.move("user: docker tag " + testImage + " $R") // as the load would
+	watch.name(h.repo)
+	watch.finish(t.Context(), nil, false)
+	h.move("b: end")
+	got := h.run("user", "images")
+	if got != "latest=old" {
+		t.Errorf("the host has %q, want latest=old", got)
+	}
+}

@@ -20,28 +20,34 @@ type imageWatch struct {
 	// Both are nil for other requests.
 	before  map[string]string
 	existed map[string]bool
+	mark    int // of the UndoLog, from before both were read
+
+	// isPull is set for a try's pull, which keeps its images and its new tags for the next try.
+	isPull bool
 
 	changes map[string]*change // by tag; the values are nil if the request is not undone
 }
 
 // newWatch returns the watch of a request that can change images. The caller must finish it.
 // A pull is kept: it gives a tag the registry's image, and a tag must not move backwards.
+// Only a try restores a tag that it has moved, which the developer may have built.
 func (p *Proxy) newWatch(ctx context.Context, isPull bool) (*imageWatch, error) {
 	if p.cfg.Undo == nil {
 		return nil, nil
 	}
-	w := &imageWatch{proxy: p, changes: map[string]*change{}}
-	if p.cfg.Debug == "" || isPull {
+	w := &imageWatch{proxy: p, isPull: isPull, changes: map[string]*change{}}
+	if p.cfg.Debug == "" || (isPull && !p.cfg.Try) {
 		return w, nil
 	}
 	err := w.snapshot(ctx)
 	if err != nil {
-		return nil, ci.Errorf(ci.Unavailable, "slipway: cannot list the host's images, which a debug run must restore: %w", err)
+		return nil, ci.Errorf(ci.Unavailable, "slipway: cannot list the host's images, which the step must restore: %w", err)
 	}
 	return w, nil
 }
 
 func (w *imageWatch) snapshot(ctx context.Context) error {
+	w.mark = w.proxy.cfg.Undo.mark()
 	var all []engineapi.Image
 	err := w.proxy.engine.List(ctx, "", url.Values{"all": {"1"}}, &all)
 	w.before = map[string]string{}
@@ -65,8 +71,9 @@ func (w *imageWatch) name(name string) {
 		return
 	}
 	w.changes[tag] = nil
-	if w.before != nil {
-		w.changes[tag] = w.proxy.cfg.Undo.begin(w.proxy.cfg.Debug, tag, w.before[tag])
+	isNewPull := w.isPull && w.before[tag] == ""
+	if w.before != nil && !isNewPull {
+		w.changes[tag] = w.proxy.cfg.Undo.begin(w.proxy.cfg.Debug, tag, w.before[tag], w.mark)
 	}
 }
 
@@ -93,7 +100,7 @@ func (w *imageWatch) finish(ctx context.Context, results []string, failed bool) 
 		}
 	}
 	for _, id := range results {
-		if w.existed != nil && id != "" && !w.existed[id] {
+		if w.existed != nil && !w.isPull && id != "" && !w.existed[id] {
 			w.existed[id] = true
 			p.cfg.Undo.created(p.cfg.Debug, id)
 		}

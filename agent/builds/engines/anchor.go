@@ -26,8 +26,8 @@ func disableTimeWait() error {
 	return os.WriteFile("/proc/sys/net/ipv4/tcp_max_tw_buckets", []byte("0"), 0o600)
 }
 
-// Anchor starts a container of the host's engine in the network of an exclusive attempt's engine, and returns
-// its ID. Detach removes it. The ID is empty if the host's engine cannot do that.
+// Anchor returns the ID of a container of the host's engine in the network of an exclusive attempt's engine.
+// It lasts as long as that engine. The ID is empty if the host's engine cannot do that.
 // The keeper then forwards the attempt's published ports.
 func (m *Manager) Anchor(ctx context.Context, key Key, id ci.AttemptID) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, startWait)

@@ -58,7 +58,7 @@ type Config struct {
 type Uplinks interface {
 	// StartUplink replaces any container of that name.
 	StartUplink(ctx context.Context, name string) (id string, pid int, gateway netip.Addr, err error)
-	// StartAnchor does too. Its container enters a network namespace. The id is empty if the host cannot do that.
+	// StartAnchor does too, unless it can reuse that one. Its container enters a network namespace. The id is empty if the host cannot do that.
 	StartAnchor(ctx context.Context, name, namespace, nameServer string, hosts []string) (id string, pid int, err error)
 	// RemoveUplink removes a container of either kind.
 	RemoveUplink(ctx context.Context, name string) error
@@ -251,13 +251,7 @@ func (m *Manager) Attach(ctx context.Context, key Key, a Attempt, say func(strin
 // Detach removes what an attempt has in its engine. The step's own container must be gone. An
 // attempt that is not attached is no error.
 func (m *Manager) Detach(ctx context.Context, key Key, id ci.AttemptID) error {
-	// Without its reservation, an attempt gets the paths of the first engine of scripts, which has no anchor.
 	p := m.pathsOf(key, id)
-	if key.Pool == Jobs {
-		if err := m.cfg.Uplinks.RemoveUplink(ctx, anchorName(p)); err != nil {
-			return err
-		}
-	}
 	if err := m.detach(ctx, p, id); err != nil {
 		return err
 	}

@@ -128,6 +128,12 @@ func (s settings) daemonConfig(mtu, version int, storage string) map[string]any 
 		insecure = append(insecure, "http://"+mirrorref.HubAddress)
 		mirrors = mirrorref.HubMirrors(mirrorref.HubFallbackAddress)
 	}
+	// Since Docker 29.10, any list replaces the default, which is the loopback networks.
+	for _, loopback := range []string{"127.0.0.0/8", "::1/128"} {
+		if !slices.Contains(s.Insecure, loopback) {
+			insecure = append(insecure, loopback)
+		}
+	}
 	config := map[string]any{
 		"storage-driver": storage,
 		"experimental":   storage == pluginDriver, // required for storage plugins

@@ -77,7 +77,7 @@ func (p *provider) bindAll(ctx context.Context) (map[string]imagenames.Binding, 
 		bindings[i] = imagenames.Binding{Pulled: p.localName(result.Pulled), Pushed: p.localName(result.Pushed), PushedBefore: p.localName(result.PushedBefore)}
 		switch {
 		case result.Name == "":
-			p.Say(fmt.Sprintf("warning: step %s has set more than %d image names, and this step starts without the others", image.Step, runimage.MaxResults))
+			p.Say(fmt.Sprintf("warning: step %s has set more than %d image names, and this step pulls the others again", image.Step, runimage.MaxResults))
 		case result.Lost:
 			p.lose(&bindings[i], image, "it was gone when its command ended")
 		case image.Foreign != "":

@@ -28,6 +28,7 @@ import (
 
 	"github.com/slipway-ci/slipway/shared/base/atomicfile"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/runimage"
 )
 
@@ -54,6 +55,8 @@ type Config struct {
 	// HasHubMirror reports whether the host's engine has its own mirror of Docker Hub, which takes
 	// precedence over the cluster's. It may be nil.
 	HasHubMirror func(context.Context) bool
+	// Ask makes a builder's calls about the tags of its run. It may be nil.
+	Ask orders.Ask
 }
 
 // saved is the content of Config.File.
@@ -109,9 +112,13 @@ func Open(cfg Config) (*Endpoint, error) {
 	}
 	images, jobs := e.handler(cfg.Log), e.jobHandler(cfg.Log)
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if forJob(r) {
+		call, aboutTags := tagCall(r)
+		switch {
+		case forJob(r):
 			jobs.ServeHTTP(w, r)
-		} else {
+		case aboutTags && cfg.Ask != nil:
+			e.serveTags(w, r, call, cfg.Ask)
+		default:
 			images.ServeHTTP(w, r)
 		}
 	})

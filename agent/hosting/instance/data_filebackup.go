@@ -91,8 +91,10 @@ func (m *Manager) pauseUser(ctx context.Context, volumeID string) (resume func()
 			w.pausing.Unlock()
 			return func() {}, "the instance could not be paused safely: " + err.Error()
 		}
+		release := w.holdTraffic(ctx)
 		err = m.engine.pause(ctx, w.id)
 		if errdefs.IsNotFound(err) || errdefs.IsConflict(err) { // it is not running
+			release()
 			dismiss()
 			w.pausing.Unlock()
 			continue
@@ -103,10 +105,26 @@ func (m *Manager) pauseUser(ctx context.Context, volumeID string) (resume func()
 		return sync.OnceFunc(func() {
 			defer w.pausing.Unlock()
 			m.engine.unpause(ctx, w.id)
+			release()
 			dismiss()
 		}), obstacle
 	}
 	return func() {}, "the instance was starting"
+}
+
+// holdTraffic has the proxy hold the instance's new requests and connections until release is called.
+func (w *worker) holdTraffic(ctx context.Context) (release func()) {
+	set := func(paused bool) {
+		w.mu.Lock()
+		w.paused = paused
+		w.mu.Unlock()
+		signal(w.m.router.dirty)
+	}
+	set(true)
+	if err := w.m.router.publish(ctx); err != nil {
+		w.log.Warn("the proxy may not hold requests during the pause for a backup", "error", err)
+	}
+	return func() { set(false) }
 }
 
 func (m *Manager) guardPause(id service.InstanceID) (dismiss func(), err error) {

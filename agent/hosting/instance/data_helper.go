@@ -181,9 +181,14 @@ func (h *helper) putDirectory(ctx context.Context, dir string, o ownership) erro
 	return h.engine.api.CopyToContainer(ctx, h.name, path.Dir(dir), &archive, container.CopyToContainerOptions{})
 }
 
-// replace makes a directory a copy of one in another helper. The engine locks a container during
-// an archive call, so one helper cannot be both ends. A large directory has no time limit.
+// replace makes a directory a copy of one in another helper.
 func (h *helper) replace(ctx context.Context, dir string, from *helper, source string) error {
+	return h.copyInto(ctx, dir, from, source, true)
+}
+
+// copyInto copies a directory of another helper into dir. With wipe, it first deletes dir, which cannot be the top of a volume then.
+// The engine locks a container during an archive call, so one helper cannot be both ends. A large directory has no time limit.
+func (h *helper) copyInto(ctx context.Context, dir string, from *helper, source string, wipe bool) error {
 	body, _, err := h.engine.api.CopyFromContainer(ctx, from.name, source)
 	if err != nil {
 		return err
@@ -193,7 +198,7 @@ func (h *helper) replace(ctx context.Context, dir string, from *helper, source s
 	var wg sync.WaitGroup
 	var readErr error
 	wg.Go(func() {
-		readErr = from.rename(tar.NewWriter(writer), tar.NewReader(body), path.Base(dir))
+		readErr = from.rename(tar.NewWriter(writer), tar.NewReader(body), path.Base(dir), wipe)
 		_ = writer.CloseWithError(readErr) // it never fails
 	})
 	err = h.engine.api.CopyToContainer(ctx, h.name, path.Dir(dir), reader, container.CopyToContainerOptions{AllowOverwriteDirWithFile: true})
@@ -205,11 +210,13 @@ func (h *helper) replace(ctx context.Context, dir string, from *helper, source s
 	return readErr
 }
 
-// rename copies the archive of a directory under another name. A file of that name comes first:
+// rename copies the archive of a directory under another name. With wipe, a file of that name comes first:
 // extracting it deletes what is there, so that nothing of an interrupted copy remains.
-func (h *helper) rename(out *tar.Writer, in *tar.Reader, name string) error {
-	if err := out.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: name}); err != nil {
-		return err
+func (h *helper) rename(out *tar.Writer, in *tar.Reader, name string, wipe bool) error {
+	if wipe {
+		if err := out.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: name}); err != nil {
+			return err
+		}
 	}
 	rebase := func(file string) string {
 		_, rest, _ := strings.Cut(file, "/")

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/mount"
 
@@ -183,4 +184,22 @@ func (l *layout) bind(ctx context.Context, n nested) ([]mount.Mount, error) {
 	}
 	source := path.Join(cmp.Or(v.Options["device"], v.Mountpoint), n.sub)
 	return []mount.Mount{{Type: mount.TypeBind, Source: source, Target: n.path}}, nil
+}
+
+// checkImageVolumes refuses an image with a VOLUME that the assignment does not cover.
+func (w *worker) checkImageVolumes(ctx context.Context, a *service.Assignment) error {
+	if a.Covered == nil {
+		return nil
+	}
+	img, err := w.m.engine.inspectImage(ctx, w.snapshot().ImageID)
+	if errdefs.IsNotFound(err) {
+		w.note(func(r *record) { r.ImageID = "" }) // the next try pulls it
+	}
+	if err != nil {
+		return temporary{fmt.Errorf("cannot inspect the image: %w", err)}
+	}
+	if img.Config == nil {
+		return nil
+	}
+	return a.Covered.Check(slices.Collect(maps.Keys(img.Config.Volumes)))
 }

@@ -1,11 +1,13 @@
 package instance
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/slipway-ci/slipway/shared/base/atomicfile"
 	"github.com/slipway-ci/slipway/shared/base/id"
@@ -58,13 +60,65 @@ func TestImageVolumesAreOnTheVolume(t *testing.T) {
 			if got := h.sh(first, "echo 1 >/data/db/t; echo 2 >/data/a/b/t; cat /data/db/seed; stat -c %u:%g:%a /data/db"); got != "seed 7:8:750" {
 				t.Errorf("a new volume has %s", got)
 			}
+			cache := h.anonymousVolume(first, "/cache")
 			h.replace(first, plain)
+			h.docker("volume", "rm", cache)
 			// The last command lets a test that is not root delete the directory.
 			if got := h.sh(plain, "cat /data/db/t /data/a/b/t; rm -r /data/*"); got != "1 2" {
 				t.Errorf("the volume has %q", got)
 			}
 		})
 	}
+}
+
+func (h *host) anonymousVolume(a service.Assignment, dir string) string {
+	h.t.Helper()
+	return h.docker("inspect", "-f", `{{range .Mounts}}{{if eq .Destination "`+dir+`"}}{{.Name}}{{end}}{{end}}`, containerName(a.ID))
+}
+
+func TestUncoveredImageVolumeIsRefused(t *testing.T) {
+	testkit.Integration(t)
+	t.Parallel()
+	h := newHost(t)
+	refused := wanting(stateful(derive(t, "true", "VOLUME /data/db /cache"), "", id.New()), service.WantPrepare)
+	accepted := wanting(stateful(refused.Image, "", id.New()), service.WantPrepare)
+	refused.Covered = service.CoveredPaths{service.MainProcess: {"/data"}}
+	accepted.Covered = service.CoveredPaths{service.MainProcess: {"/data", "/cache"}}
+	h.assign(refused, accepted)
+	h.await(refused, service.StateFailed, "the image declares VOLUME /cache,")
+	h.await(accepted, service.StatePrepared, "")
+}
+
+// 0.8.0 ran an image whose VOLUMEs were on no volume. The corrected file has a volume for one of them.
+func TestFirstVolumeGetsTheDataOfTheImageVolume(t *testing.T) {
+	testkit.Integration(t)
+	t.Parallel()
+	image := derive(t, "mkdir /data; touch /data/seed", "VOLUME /data /other")
+	h := newHost(t)
+	old, next := assignment("exec sleep 600"), stateful(image, "", id.New())
+	old.Image = image
+	h.assign(old)
+	h.await(old, service.StateHealthy, "")
+	h.sh(old, "cd /data; rm seed; echo tea >orders; chown -R 7:8 .")
+	data, other := h.anonymousVolume(old, "/data"), h.anonymousVolume(old, "/other")
+	warnings := h.replace(old, next)
+	if got := h.sh(next, "cd /data; ls; cat orders; stat -c %u:%g . orders"); got != "orders tea 7:8 7:8" {
+		t.Errorf("the volume has %q", got)
+	}
+	if !strings.Contains(warnings, "VOLUME /other is in the Docker volume "+other) || strings.Contains(warnings, data) {
+		t.Errorf("warnings: %s", warnings)
+	}
+
+	for _, l := range h.m.leftovers.missedBy(&next) {
+		l.Until = time.Now()
+		if err := errors.Join(h.m.leftovers.put(l), h.m.expireLeftovers(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if left := h.docker("volume", "ls", "-q"); strings.Contains(left, other) || !strings.Contains(left, data) {
+		t.Errorf("only %s has expired, and the volumes are %s", other, left)
+	}
+	h.docker("volume", "rm", data)
 }
 
 // The engine would follow a link on the host, so a path with one is not bound.
@@ -141,7 +195,7 @@ func (h *host) olderInstance(a service.Assignment) {
 		args = append(args, "--label", name+"="+value)
 	}
 	h.docker(append(args, "-v", volumeName(a.Volumes[0].ID)+":/data", a.Image, "sleep", "600")...)
-	anonymous := h.docker("inspect", "-f", `{{range .Mounts}}{{if eq .Destination "/data/db"}}{{.Name}}{{end}}{{end}}`, containerName(a.ID))
+	anonymous := h.anonymousVolume(a, "/data/db")
 	h.t.Cleanup(func() { h.docker("volume", "rm", anonymous) })
 	err := atomicfile.WriteJSON(filepath.Join(h.cfg.Dir, "instances", fileName(a.ID)), map[string]any{
 		"Assignment": a, "Status": map[string]any{"State": "healthy", "Restarts": 1}, "Secrets": map[string][]byte{"token": []byte(secret)},

@@ -58,6 +58,7 @@ func (s dbScript) Command(args ...string) []string {
 }
 
 // withPipefail returns a volume's own dump or restore command such that each part of a pipeline can fail it.
+// The parser does that itself, but stored releases from before 0.9.0 have this form.
 func withPipefail(command []string) []string {
 	isLine := len(command) == 3 && command[0] == "/bin/sh" && command[1] == "-ec"
 	if !isLine || !strings.Contains(command[2], "|") {

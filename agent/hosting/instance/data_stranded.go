@@ -10,6 +10,8 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
+
+	"github.com/slipway-ci/slipway/shared/service"
 )
 
 // storage is where a container keeps its files, as the engine reports it.
@@ -48,12 +50,22 @@ func (s storage) bindsAmong(mounts []mount.Mount) bool {
 	})
 }
 
+// undeclared returns the sorted paths of the anonymous volumes that a configuration does not call temporary.
+func (s storage) undeclared(c *service.Config) []string {
+	return service.Uncovered(slices.Collect(maps.Keys(s.anonymous)), c.Temporary)
+}
+
+func (s storage) isStranded(dir string) bool {
+	return slices.ContainsFunc(s.stranded, func(n nested) bool { return n.path == dir })
+}
+
 // warnings names the paths whose data does not outlive the container.
-func (s storage) warnings() (all []string) {
-	for _, dir := range slices.Sorted(maps.Keys(s.anonymous)) {
-		if !slices.ContainsFunc(s.stranded, func(n nested) bool { return n.path == dir }) {
-			all = append(all, fmt.Sprintf("the image declares VOLUME %s, and no volume is mounted at that path, so data there is lost "+
-				"when the instance is replaced; to keep it, mount a volume at exactly that path", dir))
+// A new rollout has none, unless a link on a volume has made one.
+func (s storage) warnings(c *service.Config) (all []string) {
+	for _, dir := range s.undeclared(c) {
+		if !s.isStranded(dir) {
+			all = append(all, fmt.Sprintf("the image declares VOLUME %s, and its data is on no volume; "+
+				"mount a volume at exactly that path, or list it under `temporary`", dir))
 			continue
 		}
 		all = append(all, fmt.Sprintf("the data in %s, a VOLUME of the image, is not on the service's volume yet; "+

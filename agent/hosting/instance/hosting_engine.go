@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/slipway-ci/slipway/shared/base/retry"
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -45,6 +46,9 @@ const (
 	// labelRevision is absent from the containers of older agents, which left the image's
 	// VOLUMEs to the engine and sent only the plain health request.
 	labelRevision = service.DockerLabel + ".revision"
+	// labelHealthcheck marks a container that has had to pass the image's HEALTHCHECK by default since its
+	// start. An upgrade of the agent must not change the health of a running instance.
+	labelHealthcheck = service.DockerLabel + ".healthcheck"
 )
 
 // callTimeout bounds an engine call that does not wait for a container.
@@ -160,6 +164,8 @@ type containerState struct {
 	stopSignal  unix.Signal // 0 if unknown
 	healthcheck []string    // the command of the image's HEALTHCHECK
 	older       bool        // see labelRevision
+
+	countsHealthcheck bool // see labelHealthcheck
 }
 
 func (e *engine) inspect(ctx context.Context, a *service.Assignment) (containerState, error) {
@@ -182,7 +188,7 @@ func (e *engine) inspectID(ctx context.Context, key service.Key, id service.Inst
 		id:     c.ID, image: c.Image, pid: c.State.Pid, storage: describeStorage(c.Mounts, c.Config.Labels),
 		argv: slices.Concat(c.Config.Entrypoint, c.Config.Cmd), withInit: c.HostConfig.Init != nil && *c.HostConfig.Init,
 		stopSignal: parseSignal(c.Config.StopSignal), healthcheck: healthCommand(c.Config.Healthcheck),
-		older: c.Config.Labels[labelRevision] == "",
+		older: c.Config.Labels[labelRevision] == "", countsHealthcheck: c.Config.Labels[labelHealthcheck] == "true",
 	}
 	s.started, _ = time.Parse(time.RFC3339Nano, c.State.StartedAt)
 	if s.running && c.NetworkSettings != nil {
@@ -210,7 +216,7 @@ func (s containerState) ending() string {
 	case s.oom && s.exitCode != 0:
 		return fmt.Sprintf("exited with code %d: out of memory", s.exitCode)
 	default:
-		return fmt.Sprintf("exited with code %d", s.exitCode)
+		return strings.TrimSuffix(fmt.Sprintf("exited with code %d: %s", s.exitCode, scriptshell.ExplainExit(s.exitCode)), ": ")
 	}
 }
 
@@ -243,6 +249,7 @@ func (e *engine) create(
 	cfg.Labels[labelTenant], cfg.Labels[labelInstance], cfg.Labels[labelRelease] = string(a.Tenant), string(a.ID), a.Release
 	cfg.Labels[labelEpoch], cfg.Labels[labelTask] = strconv.FormatUint(a.Epoch, 10), strconv.FormatBool(a.Task)
 	cfg.Labels[labelRevision] = "1"
+	cfg.Labels[labelHealthcheck] = strconv.FormatBool(a.Config.Health.ImageTimeout > 0)
 	grace := seconds(a.Config.Stop.Grace)
 	cfg.StopTimeout = &grace // for a shutdown of the engine
 	argv := setCommand(cfg, a, img)

@@ -199,10 +199,11 @@ func (k *checker) check(ctx context.Context) (err error) {
 		err = within(ctx, checkTimeout(cfg), func(ctx context.Context) error { return checkTCP(ctx, k.http.address) })
 	case len(command) > 0:
 		what = "`" + strings.Join(command, " ") + "`"
-		err = within(ctx, checkTimeout(cfg), func(ctx context.Context) error {
-			_, err := k.w.m.engine.output(ctx, k.a.ID, command, k.w.passwordEnv()...)
-			return err
-		})
+		err = k.run(ctx, checkTimeout(cfg), command)
+	}
+	if err == nil && k.c.countsHealthcheck && len(k.c.healthcheck) > 0 {
+		what = "`" + strings.Join(k.c.healthcheck, " ") + "`, the image's HEALTHCHECK,"
+		err = k.run(ctx, cfg.ImageTimeout, k.c.healthcheck)
 	}
 	if err == nil {
 		return k.checkLogin(ctx)
@@ -216,6 +217,14 @@ func (k *checker) check(ctx context.Context) (err error) {
 	return fmt.Errorf("health check %s failed: %w", what, err)
 }
 
+// run runs the command of a check in the container.
+func (k *checker) run(ctx context.Context, timeout time.Duration, command []string) error {
+	return within(ctx, timeout, func(ctx context.Context) error {
+		_, err := k.w.m.engine.output(ctx, k.a.ID, command, k.w.passwordEnv()...)
+		return err
+	})
+}
+
 func (k *checker) explainRefusal(ctx context.Context) string {
 	if time.Now().After(k.nextHint) {
 		k.hint, k.nextHint = refusalHint(k.w.listeners(ctx, k.c), k.port), time.Now().Add(hintInterval)
@@ -226,10 +235,8 @@ func (k *checker) explainRefusal(ctx context.Context) string {
 // warnings returns the problems of a container that do not fail its check.
 func (k *checker) warnings(ctx context.Context, healthy bool) []string {
 	cfg := &k.a.Config
-	all := slices.Concat(k.database, k.c.warnings(), k.w.snapshot().VolumeWarnings, []string{k.http.warning()})
-	if h := &cfg.Health; len(k.c.healthcheck) > 0 && h.HTTP == "" && len(h.Command) == 0 && !h.Image {
-		all = append(all, "the image has a HEALTHCHECK, which this service does not use; set `health: image` to use it")
-	}
+	all := slices.Concat(k.database, k.c.warnings(cfg), k.w.snapshot().VolumeWarnings, k.w.m.leftovers.warnings(k.a),
+		[]string{k.http.warning()})
 	portChecked := (cfg.Health.HTTP != "" || cfg.Health.TCP) && k.port == cfg.Port
 	if healthy && k.loopback == nil && cfg.Port != 0 && !portChecked {
 		k.loopback = new(loopbackHint(k.w.listeners(ctx, k.c), cfg.Port))

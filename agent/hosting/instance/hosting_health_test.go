@@ -101,9 +101,11 @@ func TestHealthOptionsAndHints(t *testing.T) {
 	sidePort.Config.Health.TCP, sidePort.Config.Health.Port, sidePort.Config.Shm = true, 9090, 128<<20
 	ignores, uses, lacks := serve("8080"), serve("8080"), serve("8080")
 	ignores.Image, uses.Image, uses.Config.Health.Image, lacks.Config.Health.Image = checked, checked, true, true
+	byDefault, plain := serve("8080"), serve("8080")
+	byDefault.Image, byDefault.Config.Health.ImageTimeout, plain.Config.Health.ImageTimeout = checked, time.Minute, time.Minute
 	redis := assignment(`exec nc -ll -p 8080 -e sh -c 'read -r line; echo "-ERR unknown command"; cat >/dev/null'`)
 	redis.Config.Health.HTTP = "/"
-	h.assign(loopback, wrongPort, sidePort, ignores, uses, lacks, redis)
+	h.assign(loopback, wrongPort, sidePort, ignores, uses, lacks, redis, byDefault, plain)
 
 	h.await(loopback, service.StateStarting, "listens on 127.0.0.1:8080, which only its own container can reach")
 	h.await(wrongPort, service.StateStarting, ":3000, and not on port 8080")
@@ -115,9 +117,13 @@ func TestHealthOptionsAndHints(t *testing.T) {
 	if got := h.sh(sidePort, "grep /dev/shm /proc/mounts"); !strings.Contains(got, "size=131072k") {
 		t.Errorf("/dev/shm: %s", got)
 	}
-	if s := h.await(ignores, service.StateHealthy, ""); !strings.Contains(s.Warnings, "`health: image`") {
+	if s := h.await(ignores, service.StateHealthy, ""); s.Warnings != "" {
 		t.Errorf("an unused HEALTHCHECK: %+v", s)
 	}
+	h.await(plain, service.StateHealthy, "")
+	h.await(byDefault, service.StateStarting, "the image's HEALTHCHECK, failed")
+	h.sh(byDefault, "touch /tmp/ready")
+	h.await(byDefault, service.StateHealthy, "")
 	h.await(uses, service.StateStarting, "test -e /tmp/ready` failed")
 	h.sh(uses, "touch /tmp/ready")
 	if s := h.await(uses, service.StateHealthy, ""); s.Warnings != "" {

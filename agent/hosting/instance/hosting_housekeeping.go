@@ -71,6 +71,7 @@ func (m *Manager) housekeep(ctx context.Context) error {
 			if m.router.wanted() {
 				err = m.inventory(ctx)
 			}
+			err = errors.Join(err, m.expireLeftovers(ctx))
 			m.measureRetired(ctx)
 		}
 		err = errors.Join(err, m.volumes.marks.save(), m.volumes.delete(ctx, m.doomedVolumes()), m.networks.prune(ctx, m.uses))

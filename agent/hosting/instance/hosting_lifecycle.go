@@ -85,6 +85,9 @@ func (w *worker) prepare(ctx scope, a *service.Assignment) (Attachment, error) {
 		w.note(func(r *record) { r.Resolved, r.ImageID, r.Status.Digest = a.Image, image.ID, image.Digest })
 		image.Release()
 	}
+	if err := w.checkImageVolumes(ctx, a); err != nil {
+		return Attachment{}, err
+	}
 	if err := w.m.volumes.ensure(ctx.agent, a, rec.Started); err != nil {
 		return Attachment{}, err
 	}
@@ -142,6 +145,9 @@ func (w *worker) ensureContainer(ctx context.Context, a *service.Assignment, c c
 	}
 	img, err := w.m.engine.inspectImage(ctx, w.snapshot().ImageID)
 	if err != nil {
+		return err
+	}
+	if err := w.adoptLeftovers(ctx, a, img.ID); err != nil {
 		return err
 	}
 	mounts, err := w.arrangeVolumes(ctx, a, img)
@@ -437,7 +443,7 @@ func (w *worker) halt(ctx context.Context, grace time.Duration) error {
 	return err
 }
 
-// discard removes a stopped container, and keeps the end of its output and its stranded data.
+// discard removes a stopped container, and keeps the end of its output and the data that is on no volume of the service.
 func (w *worker) discard(ctx context.Context) error {
 	c, err := w.m.engine.inspectID(ctx, w.key, w.id)
 	if err != nil {
@@ -450,5 +456,6 @@ func (w *worker) discard(ctx context.Context) error {
 		}
 	}
 	w.saveLog(ctx)
-	return w.m.engine.removeContainer(ctx, containerName(w.id), !hasData) // the original stays as a backup
+	keep := w.keepLeftovers(c) || hasData // the original of rescued data stays as a backup
+	return w.m.engine.removeContainer(ctx, containerName(w.id), !keep)
 }

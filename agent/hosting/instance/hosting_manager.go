@@ -96,6 +96,7 @@ type Manager struct {
 	egress   *enforcer
 	names    *imageNames
 
+	leftovers leftovers
 	transfers *transfers
 	departure departure
 
@@ -126,6 +127,8 @@ func New(cfg Config) (*Manager, error) {
 	m.volumes = &volumes{engine: m.engine, dir: cfg.VolumeDir, removeAll: cfg.RemoveAll}
 	m.volumes.marks = marks{path: filepath.Join(cfg.Dir, "volumes.json"), byID: map[string]service.VolumeMark{}}
 	m.store.load(m.volumes.marks.path, &m.volumes.marks.byID)
+	m.leftovers.path = filepath.Join(cfg.Dir, "leftovers.json")
+	m.store.load(m.leftovers.path, &m.leftovers.all)
 	m.router = &router{m: m, dirty: make(chan struct{}, 1)}
 	m.console = &console{m: m}
 	m.names = newImageNames(m)

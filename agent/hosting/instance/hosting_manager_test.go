@@ -204,6 +204,36 @@ func TestRemoveOnExit(t *testing.T) {
 }
 
 // A container whose record is lost keeps running, and its output stays hidden until it can be masked.
+func TestDroppedRoutesDoNotReturn(t *testing.T) {
+	testkit.Integration(t)
+	t.Parallel()
+	h := newHost(t)
+	a := assignment(webServer)
+	h.assign(a)
+	routes := func() int {
+		current := h.proxy.current()
+		if current == nil {
+			return 0
+		}
+		return len(current.Routing.Routes)
+	}
+	h.await(a, service.StateHealthy, "")
+	h.eventually("the proxy has the route", func() bool { return routes() == 1 })
+	err := h.m.DropRoutes(t.Context())
+	if err != nil || routes() != 0 {
+		t.Fatalf("the proxy has %d routes: %v", routes(), err)
+	}
+	h.stop()
+	h.start()
+	err = h.m.router.publish(t.Context())
+	if err != nil || routes() != 0 {
+		t.Errorf("after a restart, the proxy has %d routes: %v", routes(), err)
+	}
+	if len(h.objects("container")) != 1 {
+		t.Errorf("the containers are %v", h.objects("container"))
+	}
+}
+
 func TestLostRecords(t *testing.T) {
 	testkit.Integration(t)
 	t.Parallel()

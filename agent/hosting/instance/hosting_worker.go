@@ -55,6 +55,7 @@ type worker struct {
 	dismissed bool
 	ip        netip.Addr // valid while the container runs
 	draining  bool
+	paused    bool // by a backup
 	pursuing  goal
 	interrupt context.CancelFunc // ends the pursuit of that goal
 }
@@ -224,7 +225,7 @@ func (w *worker) endpoint() (table.Instance, bool) {
 	defer w.mu.Unlock()
 	a := &w.rec.Assignment
 	return table.Instance{
-		ID: w.id, Key: w.key, IP: w.ip, Port: a.Config.Port, Protocol: a.Config.Protocol, Draining: w.draining,
+		ID: w.id, Key: w.key, IP: w.ip, Port: a.Config.Port, Protocol: a.Config.Protocol, Draining: w.draining, Paused: w.paused,
 		Unhealthy: w.rec.Status.State == service.StateUnhealthy || w.rec.Status.State == service.StateRestarting ||
 			w.rec.Status.State == service.StateStarting && w.rec.WasHealthy,
 	}, w.ip.IsValid() && !a.Task

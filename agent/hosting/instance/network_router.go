@@ -2,6 +2,7 @@ package instance
 
 import (
 	"context"
+	"errors"
 	"reflect"
 	"slices"
 	"sync"
@@ -133,6 +134,21 @@ func (r *router) publish(ctx context.Context) error {
 		signal(r.m.changed)
 	}
 	return nil
+}
+
+// DropRoutes makes the proxy stop serving, also after a restart, because the cluster will send this host no further routes.
+// The old ones would lead clients to replaced releases and data. Containers, volumes and egress rules stay.
+func (m *Manager) DropRoutes(ctx context.Context) error {
+	r := m.router
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.wanted() {
+		return nil
+	}
+	m.mu.Lock()
+	m.routing = service.Routing{}
+	m.mu.Unlock()
+	return errors.Join(r.save(service.Routing{}), m.cfg.Proxy.Apply(ctx, table.Table{}))
 }
 
 // backends returns the local instances that their routes list.

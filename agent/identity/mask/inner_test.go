@@ -75,19 +75,6 @@ func TestValuesInsideStructuredSecrets(t *testing.T) {
 	}
 }
 
-func TestDataKeepsInnerValues(t *testing.T) {
-	t.Parallel()
-	const secret = "postgres://postgres:postgres@postgres.internal/it's"
-	for in, want := range map[string]string{
-		"postgres.internal": "postgres.internal", "url=" + secret: "url=***", b64(secret): "***",
-		strings.ReplaceAll(secret, "'", `'"'"'`): "***",
-	} {
-		if got := New(secret).Data(in); got != want {
-			t.Errorf("%q became %q, want %q", in, got, want)
-		}
-	}
-}
-
 // A restarted agent must derive the same patterns, and each inner value must be masked.
 func FuzzInnerValues(f *testing.F) {
 	for _, c := range structured {

@@ -6,7 +6,6 @@
 package mask
 
 import (
-	"maps"
 	"slices"
 	"strings"
 	"unicode"
@@ -33,30 +32,28 @@ const (
 // Masker knows what to mask. It is immutable, and a nil Masker masks nothing.
 type Masker struct {
 	all    *index
-	whole  *index    // only complete secrets and their lines
 	values *[]string // a pointer keeps Masker comparable
 }
 
 // New returns a Masker for the values, or nil if they are all blank. The order of the values
 // does not matter.
 func New(values ...string) *Masker {
-	var whole, all []string
+	var all []string
 	for _, v := range values {
 		if strings.TrimSpace(v) == "" {
 			continue
 		}
 		set := patternSet{has: map[string]bool{}}
 		set.addWhole(v)
-		whole = slices.AppendSeq(whole, maps.Keys(set.has))
 		set.addParts(v)
 		for p := range set.has {
 			all = appendPieces(all, p)
 		}
 	}
-	if len(whole) == 0 {
+	if len(all) == 0 {
 		return nil
 	}
-	return &Masker{all: newIndex(all), whole: newIndex(whole), values: new(slices.Clone(values))}
+	return &Masker{all: newIndex(all), values: new(slices.Clone(values))}
 }
 
 // With returns a Masker for more values.
@@ -75,14 +72,10 @@ func (m *Masker) String(text string) string {
 	return m.all.mask(text)
 }
 
-// Data masks a complete text that programs read, such as a step's output. It leaves the values
-// inside structured secrets intact: they are found by heuristics, and a wrong guess would
-// corrupt the data.
-func (m *Masker) Data(text string) string {
-	if m == nil {
-		return text
-	}
-	return m.whole.mask(text)
+// Hides reports whether String would change a text. A text that programs read, such as a step's
+// output, must then be withheld, because masking would corrupt it.
+func (m *Masker) Hides(text string) bool {
+	return m.String(text) != text
 }
 
 // patternSet collects the patterns of one secret.

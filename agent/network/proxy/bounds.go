@@ -72,5 +72,5 @@ func resolveEndpoint(caller *service.Route, name string, port int) (peer, error)
 	if !slices.Contains(caller.Egress.Endpoints, endpoint) {
 		return peer{}, failf(denied, "no resource of %s listens on %s", caller.Key, endpoint)
 	}
-	return peer{external: &url.URL{Scheme: "tcp", Host: endpoint}}, nil
+	return peer{external: &url.URL{Scheme: "tcp", Host: endpoint}, isResource: true}, nil
 }

@@ -239,10 +239,6 @@ func (c *Client) start(ctx context.Context) (st *status, err error) {
 	if err := atomicfile.WriteJSON(filepath.Join(c.dir, setupFile), c.setup, 0o600); err != nil {
 		return nil, err
 	}
-	if s := c.setup.Settings; len(s.TrustedProxies) > 0 && len(s.TrustedHeaders) == 0 {
-		c.cfg.Log.Warn("clients can forge the forwarding headers that the load balancer does not set: " +
-			"list those that it sets in proxy.trusted_headers")
-	}
 	exited, err := c.launcher.launch(ctx)
 	if err != nil {
 		return nil, err

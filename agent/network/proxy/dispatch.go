@@ -127,6 +127,7 @@ func (s *search) tryInstance(id service.InstanceID, lastResort bool) {
 	if s.done || in == nil || in.key != s.call.target || in.tcp != s.call.tcp || slices.Contains(s.tried, id) || !in.acquire(lastResort) {
 		return
 	}
+	in.awaitResume(s.ctx)
 	err := s.send.toInstance(in)
 	if err != nil {
 		in.release()
@@ -172,8 +173,8 @@ func (s *search) record(err error) {
 	}
 }
 
-// dispatchLocal delivers another proxy's call to an instance on this host. It
-// never waits or forwards: the refusal tells the other proxy where else to try.
+// dispatchLocal delivers another proxy's call to an instance on this host. It waits
+// only for a paused one, and never forwards: the refusal tells the other proxy where else to try.
 func (s *server) dispatchLocal(ctx context.Context, fingerprint string, c call, send sender) error {
 	rs := s.routes.Load()
 	if err := rs.authorizeRemote(fingerprint, c); err != nil {

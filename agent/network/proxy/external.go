@@ -157,11 +157,14 @@ func (s *server) forwardExternal(w http.ResponseWriter, req *http.Request, p pee
 	})
 }
 
-func (s *server) tunnelExternal(ctx context.Context, client net.Conn, p peer) {
+func (s *server) tunnelExternal(ctx context.Context, client net.Conn, caller service.Key, p peer) {
 	upstream, err := s.egress.dial(ctx, "tcp", p.external.Host, p.limits)
 	if err != nil {
 		s.refuse(client, err)
 		return
 	}
+	to := addrOf(upstream.RemoteAddr())
+	ctx, release := s.whilePermitted(ctx, func(rs *routes) bool { return !p.isResource && rs.exceedsBounds(caller, to) })
+	defer release()
 	splice(ctx, client, upstream)
 }

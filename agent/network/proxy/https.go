@@ -91,7 +91,7 @@ func (s *server) forwardedScheme(req *http.Request) string {
 		return ""
 	}
 	header := func(name string) string {
-		if managed := s.settings.TrustedHeaders; len(managed) > 0 && !slices.Contains(managed, name) {
+		if !s.settings.trustsHeader(name) {
 			return ""
 		}
 		return req.Header.Get(name)

@@ -73,8 +73,8 @@ func hostName(host string) string {
 // setForwardingHeaders describes the client. What the request itself claims counts only from a trusted proxy,
 // and only in the headers that this proxy manages: it passes the others on from its own clients.
 func (s *server) setForwardingHeaders(r *httputil.ProxyRequest) {
-	trusted, managed := s.trusts(r.In.RemoteAddr), s.settings.TrustedHeaders
-	kept := func(name string) bool { return trusted && (len(managed) == 0 || slices.Contains(managed, name)) }
+	trusted := s.trusts(r.In.RemoteAddr)
+	kept := func(name string) bool { return trusted && s.settings.trustsHeader(name) }
 	for name := range r.Out.Header {
 		if isForwardingHeader(name) && !kept(name) {
 			delete(r.Out.Header, name)
@@ -90,6 +90,17 @@ func (s *server) setForwardingHeaders(r *httputil.ProxyRequest) {
 			r.Out.Header[name] = r.In.Header[name]
 		}
 	}
+}
+
+// defaultTrustedHeaders are the forwarding headers that common load balancers set. Many pass the others on from their clients.
+var defaultTrustedHeaders = []string{"X-Forwarded-For", "X-Forwarded-Proto"}
+
+// trustsHeader reports whether a forwarding header counts in a request from a trusted proxy.
+func (s *Settings) trustsHeader(name string) bool {
+	if len(s.TrustedHeaders) == 0 {
+		return slices.Contains(defaultTrustedHeaders, name)
+	}
+	return slices.Contains(s.TrustedHeaders, name)
 }
 
 // ParseTrustedHeader returns the form of a header name that Settings.TrustedHeaders needs,

@@ -38,8 +38,8 @@ func TestHostNamesAndHealth(t *testing.T) {
 func TestForwardingHeaders(t *testing.T) {
 	trust := func(s *Settings) { s.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")} }
 	for want, configure := range map[string]func(*Settings){
-		"200 127.0.0.1|http|api.test||||":                          func(*Settings) {},
-		"200 203.0.113.9, 127.0.0.1|https|api.test|203.0.113.9|||": trust,
+		"200 127.0.0.1|http|api.test||||":               func(*Settings) {},
+		"200 203.0.113.9, 127.0.0.1|https|api.test||||": trust,
 	} {
 		c := newCluster(t, 2, configure)
 		c.nodes[0].run(c.service("api", service.ProtocolHTTP, 8080), "api-1", func(w http.ResponseWriter, r *http.Request) {
@@ -50,7 +50,7 @@ func TestForwardingHeaders(t *testing.T) {
 		c.apply()
 		for _, n := range c.nodes {
 			got := get(n.public(), "http://api.test/", "X-Forwarded-For", "203.0.113.9", "X-Forwarded-Proto", "https", "X-Real-Ip", "203.0.113.9",
-				callerHeader, "beta/admin", "Slipway_Caller", "beta/admin", callHeader, "beta/other;;;")
+				"X-Forwarded-Host", "forged", callerHeader, "beta/admin", "Slipway_Caller", "beta/admin", callHeader, "beta/other;;;")
 			if got != want {
 				t.Errorf("got %q, want %q", got, want)
 			}

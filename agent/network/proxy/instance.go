@@ -22,6 +22,8 @@ const (
 	// instanceCooldown is how long an instance is avoided after a failed connection.
 	instanceCooldown = 2 * time.Second
 	maxIdleConns     = 1024
+	// maxPause ends a pause that the agent does not, because it has died. It is above the agent's limit, and below tunnelTimeout.
+	maxPause = 8 * time.Second
 )
 
 // instance is a local container and the count of requests and connections open to it.
@@ -41,6 +43,13 @@ type instance struct {
 	drained   bool          // takes nothing more
 	idle      chan struct{} // non-nil while drain waits
 	failedAt  time.Time
+	pause     *pause // nil unless the table says Paused
+}
+
+// pause is a time in which an instance answers nothing.
+type pause struct {
+	until   time.Time
+	resumed chan struct{}
 }
 
 // transports are the connection pools to one instance or host.
@@ -94,6 +103,29 @@ func (in *instance) update(spec table.Instance) {
 	defer in.mu.Unlock()
 	in.unhealthy, in.draining, in.labels = spec.Unhealthy, spec.Draining, spec.Labels
 	in.drained = in.drained && in.draining
+	switch {
+	case spec.Paused && in.pause == nil:
+		in.pause = &pause{until: time.Now().Add(maxPause), resumed: make(chan struct{})}
+	case !spec.Paused && in.pause != nil:
+		close(in.pause.resumed)
+		in.pause = nil
+	}
+}
+
+// awaitResume waits while the instance is paused. Its listen queue would overflow meanwhile, and it
+// would wake up to close the idle connection on which a request has just arrived.
+func (in *instance) awaitResume(ctx context.Context) {
+	in.mu.Lock()
+	p := in.pause
+	in.mu.Unlock()
+	if p == nil {
+		return
+	}
+	select {
+	case <-p.resumed:
+	case <-time.After(time.Until(p.until)):
+	case <-ctx.Done():
+	}
 }
 
 // describe returns the series of the instance's metrics, and the number of open requests and connections.

@@ -30,6 +30,8 @@ type peer struct {
 	http     bool     // also set with an error, if the caller probably speaks HTTP
 	// limits are the caller's, if their bounds apply to external.
 	limits *service.EgressLimits
+	// isResource is set if external is a cloud resource of the caller, to which no bounds apply.
+	isResource bool
 	// change is set if the request must get its token.
 	change *change
 }
@@ -105,8 +107,10 @@ func (s *server) acceptPeer(ctx context.Context, raw net.Conn) {
 	case err != nil:
 		s.refuse(conn, err)
 	case p.external != nil:
-		s.tunnelExternal(ctx, conn, p)
+		s.tunnelExternal(ctx, conn, network.Key, p)
 	default:
+		ctx, release := s.whilePermitted(ctx, p.call.revokedBy)
+		defer release()
 		s.tunnel(ctx, conn, p.call)
 	}
 }
@@ -128,7 +132,9 @@ func (s *server) servePeer(w http.ResponseWriter, req *http.Request, conn *peerC
 	case p.external != nil:
 		s.forwardExternal(w, req, p)
 	default:
-		s.forward(w, req, p.call, "", p.change.marking(keepForwardingHeaders))
+		ctx, release := s.whilePermitted(req.Context(), p.call.revokedBy)
+		defer release()
+		s.forward(w, req.WithContext(ctx), p.call, "", p.change.marking(keepForwardingHeaders))
 	}
 }
 

@@ -48,7 +48,8 @@ type Settings struct {
 	HTTPPort, HTTPSPort, MeshPort int
 	// TrustedProxies are the load balancers whose forwarding headers are kept.
 	TrustedProxies []netip.Prefix
-	// TrustedHeaders are the forwarding headers that those load balancers set, from ParseTrustedHeader. Empty means all.
+	// TrustedHeaders are the forwarding headers that those load balancers set, from ParseTrustedHeader.
+	// Empty means defaultTrustedHeaders.
 	TrustedHeaders []string `json:",omitempty"`
 	// AllowExternal are otherwise forbidden addresses that external peers may have.
 	AllowExternal []netip.Prefix

@@ -57,6 +57,7 @@ type server struct {
 	handshakes         *connlimit.Limiter
 	egress             *egress
 	flusher            flusher
+	permits            permits
 	meters             *meters
 
 	httpLog        *log.Logger
@@ -86,6 +87,7 @@ func newServer(ctx context.Context, dir string, logger *slog.Logger) (*server, e
 		return nil, err
 	}
 	s.flusher.waiting = map[*relay]struct{}{}
+	s.permits.open = map[*permit]struct{}{}
 	s.meters = newMeters(dir)
 	s.settings = &s.setup.Settings
 	s.routes.Store(&routes{replaced: make(chan struct{})})
@@ -148,6 +150,7 @@ func (s *server) reload(ctx context.Context) error {
 	old := s.routes.Load()
 	next := newRoutes(s.setup.Agent, s.identity, &t, old)
 	s.routes.Store(next)
+	s.permits.revoke(next)
 	s.meters.track(next)
 	close(old.replaced)
 	old.closeUnused(next)

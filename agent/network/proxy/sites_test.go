@@ -135,6 +135,7 @@ func TestRedirectAndChallenge(t *testing.T) {
 		c := newCluster(t, 1, func(s *Settings) {
 			if trusted {
 				s.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/24")}
+				s.TrustedHeaders = []string{"X-Forwarded-Proto", "Forwarded"}
 			}
 		})
 		pair := keyPair("shop.example.com")

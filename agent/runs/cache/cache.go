@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slipway-ci/slipway/agent/runs/preparation"
+	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/agent/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
@@ -45,7 +46,7 @@ type Manager struct {
 	cfg   Config
 	gates gates
 	sizes sizes
-	// missing has a ci.CacheResult for each attempt that lacks required files.
+	// missing has a ci.CacheResult for each attempt that lacks the files of an ancestor.
 	missing sync.Map
 
 	mu       sync.Mutex // guards the following fields, and all records
@@ -114,8 +115,10 @@ const concurrentRestores = 4
 func (m *Manager) Acquire(ctx context.Context, req Request, tell func(string)) ([]Mount, error) {
 	m.catchUp(req)
 	tell = serialized(tell)
-	wanted, added := m.addUses(req, tell)
-	err := prepareAll(ctx, added, tell)
+	wanted, added, err := m.addUses(req)
+	if err == nil {
+		err = prepareAll(ctx, added, tell)
+	}
 	if err != nil {
 		m.noteMissing(req.Attempt, err)
 		m.release(added)
@@ -133,7 +136,8 @@ func (m *Manager) Acquire(ctx context.Context, req Request, tell func(string)) (
 }
 
 // addUses returns the attempt's use of each cache of a request, and those among them that are new.
-func (m *Manager) addUses(req Request, tell func(string)) (wanted, added []*use) {
+// With an error, the caller must release those.
+func (m *Manager) addUses(req Request) (wanted, added []*use, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, spec := range req.Caches {
@@ -147,25 +151,16 @@ func (m *Manager) addUses(req Request, tell func(string)) (wanted, added []*use)
 		u := m.uses[req.Attempt][i]
 		wanted = append(wanted, u)
 		if slices.Contains(added, u) {
-			u.spec = strictest(u.spec, spec)
+			u.spec.Remote = u.spec.Remote || spec.Remote
 		}
 		// The parser separates keys that are written alike; these became equal when they were rendered.
-		if u.spec.Path != spec.Path {
-			tell(fmt.Sprintf("warning: the caches at %s and %s are one directory, because both have the key %q; "+
-				"give them different keys, or list both paths in one cache", u.spec.Path, spec.Path, spec.Key))
+		// Download stores can be one directory.
+		if u.spec.Path != spec.Path && (u.spec.OwnCopy() || spec.OwnCopy()) {
+			err = &runtime.Problem{Reason: ci.ReasonInvalidPath, Err: fmt.Errorf("the caches at %s and %s would be one directory, "+
+				"because both have the key %q; give them different keys, or list both paths in one cache", u.spec.Path, spec.Path, spec.Key)}
 		}
 	}
-	return wanted, added
-}
-
-// strictest combines two caches with one key.
-func strictest(spec, other ci.CacheSpec) ci.CacheSpec {
-	spec.Remote = spec.Remote || other.Remote
-	spec.Required = spec.Required || other.Required
-	if other.OwnCopy() && spec.Mode != ci.CacheExclusive {
-		spec.Mode = other.Mode
-	}
-	return spec
+	return wanted, added, err
 }
 
 // prepareAll takes the locks in an order that is the same for all attempts, and fills the copies concurrently.
@@ -217,7 +212,7 @@ func (m *Manager) usesOf(attempt ci.AttemptID) []*use {
 
 // Adopt resumes the uses of an attempt that an earlier agent process has started.
 func (m *Manager) Adopt(req Request) {
-	_, added := m.addUses(req, quiet)
+	_, added, _ := m.addUses(req) // the attempt has already started with these directories
 	for _, u := range added {
 		u.adopt()
 		close(u.prepared)
@@ -230,9 +225,6 @@ func (m *Manager) Commit(ctx context.Context, attempt ci.AttemptID, how caches.E
 	results = m.missingOf(attempt)
 	for _, u := range m.usesOf(attempt) {
 		results = append(results, u.end(ctx, how, tell))
-	}
-	if len(results) > caches.MaxResults {
-		tell(fmt.Sprintf("warning: only %d caches of a step are passed to its dependents; cache fewer, larger directories", caches.MaxResults))
 	}
 	return results
 }

@@ -230,12 +230,13 @@ func TestRestoreBeforeRelease(t *testing.T) {
 	step("3", "2")
 }
 
-func TestKeysThatRenderAlikeAreAnnounced(t *testing.T) {
+func TestKeysThatRenderAlike(t *testing.T) {
 	t.Parallel()
-	var said string
-	req := request("1", "a", ci.CacheSpec{Path: "lib", Key: "k"}, ci.CacheSpec{Path: "bin", Key: "k"})
-	_, err := New(Config{Dir: t.TempDir()}).Acquire(t.Context(), req, func(line string) { said += line })
-	if err != nil || !strings.Contains(said, "the caches at lib and bin are one directory") {
-		t.Errorf("said %q, %v", said, err)
+	for mode, refused := range map[string]bool{ci.CacheSnapshot: true, ci.CacheShared: false} {
+		req := request("1", "a", ci.CacheSpec{Path: "lib", Key: "k", Mode: ci.CacheShared}, ci.CacheSpec{Path: "bin", Key: "k", Mode: mode})
+		_, err := New(Config{Dir: t.TempDir()}).Acquire(t.Context(), req, quiet)
+		if (err != nil) != refused || (refused && !strings.Contains(err.Error(), "the caches at lib and bin would be one directory")) {
+			t.Errorf("%s: %v", mode, err)
+		}
 	}
 }

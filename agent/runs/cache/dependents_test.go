@@ -131,7 +131,7 @@ func TestFullDiskLosesOnlyTheVersion(t *testing.T) {
 	f.pass(f.submit(snapshot, "install"), "install", "a", writes(t, "old"))
 	r := f.submit(snapshot, "install", "test install")
 	wantLog(t, f.pass(r, "install", "a", writes(t, strings.Repeat(rand.Text(), 25_000))), "no space left")
-	wantLog(t, f.pass(r, "test", "a", expects(t, "")), "slipway runs retry r1 --from install")
+	wantLog(t, f.cannotStart(r, "test", "a").Message, "also repeats step install")
 	f.pass(f.submit(snapshot, "install"), "install", "a", expects(t, "old"))
 }
 
@@ -144,7 +144,7 @@ func TestPowerFailureGivesNoCorruptFile(t *testing.T) {
 	must(t, err, os.WriteFile(packs[0], make([]byte, 6), 0o600))
 	f.hosts["a"].cfg.BootID = "next"
 	f.restart("a")
-	wantLog(t, f.pass(r, "test", "a", expects(t, "")), "--from install")
+	wantLog(t, f.cannotStart(r, "test", "a").Message, "also repeats step install")
 }
 
 func TestParallelFirstStepsStartAlike(t *testing.T) {

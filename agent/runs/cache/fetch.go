@@ -19,7 +19,7 @@ import (
 const maxDownloads = 3
 
 // fetchAll stores the versions of ancestors in the volume, and returns the IDs of those that it could get.
-// For a required cache, the first that it cannot get is an error.
+// Unless the cache is shared, the first that it cannot get is an error.
 func (p *preparer) fetchAll(ctx context.Context, ancestors []ci.InheritedCache) (ids []string, _ error) {
 	for _, c := range ancestors {
 		err := p.fetch(ctx, c)
@@ -29,11 +29,10 @@ func (p *preparer) fetchAll(ctx context.Context, ancestors []ci.InheritedCache) 
 			ids = append(ids, c.Result.Version)
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
-		case p.spec.Required:
+		case p.spec.OwnCopy():
 			return nil, p.missing(c, err)
 		default:
 			p.Lacks = true
-			p.Result.Provisional = p.Result.Provisional || p.spec.OwnCopy()
 			p.warn(p.tell, fmt.Sprintf("the step starts without the files that step %s left on %s: %s; to get them, run `slipway runs retry %s --from %[1]s`",
 				c.Step, c.Host, ci.Cut(err.Error(), maxCause), p.remote.Run))
 		}

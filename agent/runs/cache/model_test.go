@@ -25,12 +25,11 @@ func TestContract(t *testing.T) {
 	t.Parallel()
 	seed := testkit.Seed(t)
 	for name, spec := range map[string]ci.CacheSpec{
-		"snapshot":          {Mode: ci.CacheSnapshot},
-		"remote snapshot":   {Mode: ci.CacheSnapshot, Remote: true},
-		"required snapshot": {Mode: ci.CacheSnapshot, Required: true},
-		"remote exclusive":  {Mode: ci.CacheExclusive, Remote: true},
-		"shared":            {Mode: ci.CacheShared},
-		"remote shared":     {Mode: ci.CacheShared, Remote: true},
+		"snapshot":         {Mode: ci.CacheSnapshot},
+		"remote snapshot":  {Mode: ci.CacheSnapshot, Remote: true},
+		"remote exclusive": {Mode: ci.CacheExclusive, Remote: true},
+		"shared":           {Mode: ci.CacheShared},
+		"remote shared":    {Mode: ci.CacheShared, Remote: true},
 	} {
 		for n := range *histories {
 			t.Run(fmt.Sprint(name, " ", n), func(t *testing.T) {
@@ -158,10 +157,10 @@ func (m *model) startStep() {
 	m.note("%s starts on %s in %s, and writes %v: %s", j.ID, host, filepath.Base(j.dir), m.facts[j.ID].wrote, strings.TrimSpace(j.log))
 }
 
-// rejectStep ends the run of a step whose required files are lost, and lets any other try again.
+// rejectStep ends the run of a step whose ancestors' files are lost, and lets any other try again.
 func (m *model) rejectStep(j *job, err error) {
 	hasCause := m.down || m.exposed[j.run.ID]
-	if !m.spec.Required || !hasCause {
+	if !m.spec.OwnCopy() || !hasCause {
 		m.fail(j, "it does not start: %v", err)
 	}
 	m.reject(j, err)
@@ -249,7 +248,7 @@ func (m *model) checkStart(j *job) {
 	if strings.Contains(j.log, "warning") && !m.down && !m.exposed[j.run.ID] {
 		m.fail(j, "it warns without a fault")
 	}
-	if m.facts[j.ID].warned && !m.spec.Required {
+	if m.facts[j.ID].warned && !m.spec.OwnCopy() {
 		return
 	}
 	var sources []*job
@@ -312,8 +311,6 @@ func (m *model) checkWriters(j *job, got map[string]string, ancestors []*job) {
 		case slices.Contains(ancestors, writer):
 		case m.spec.OwnCopy() && !passed:
 			m.fail(j, "it has %s of %s, which has not passed", name, content)
-		case m.spec.OwnCopy() && writer.run != j.run && m.facts[j.ID].warned && len(ancestors) == 1:
-			m.fail(j, "it has %s of %s as a substitute", name, content)
 		case known.ending == caches.Killed && len(ancestors) == 0:
 			m.fail(j, "it has %s of %s, which was killed", name, content)
 		}

@@ -12,13 +12,12 @@ func TestInstalledPackagesStayOnTheirPlatform(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			f := newFleet(t, "x86", "x86-new", "arm", "arm-new")
 			spec := ci.CacheSpec{Path: "deps", Key: "deps-1", Restore: []string{"deps-"}, Mode: mode, Remote: true}
-			r := f.submit(spec, "install", "cross install", "test install cross")
+			r := f.submit(spec, "install", "cross", "test install cross")
 			f.pass(r, "install", "x86", writes(t, "for x86"))
-			log := f.pass(r, "cross", "arm", func(dir string) {
+			f.pass(r, "cross", "arm", func(dir string) {
 				expects(t, "")(dir)
 				writes(t, "for arm")(dir)
 			})
-			wantLog(t, log, "step install left this cache on linux/amd64, and this step runs on linux/arm64")
 			f.pass(r, "test", "x86", expects(t, "for x86"))
 
 			spec.Key = "deps-2"

@@ -281,7 +281,7 @@ func (p *preparer) latest(ctx context.Context) (string, error) {
 			p.Result.Restored = from.restored
 			return id, ctx.Err()
 		}
-		if from.ancestors != nil && p.spec.Required {
+		if from.ancestors != nil && p.spec.OwnCopy() {
 			return "", err
 		}
 		p.tell(fmt.Sprintf("warning: cannot restore the cache %q %v", p.spec.Key, err))

@@ -243,7 +243,7 @@ func (c *sharedCopy) noteCommit(id string, run ci.RunID, changed bool) {
 const (
 	maxForRetry = 10
 	maxForRerun = 3
-	maxForLater = 10
+	maxForLater = 20
 )
 
 // expireHolds drops the holds that no step is likely to need.

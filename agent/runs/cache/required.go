@@ -11,7 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
-// missingFiles is why a step with a required cache does not start.
+// missingFiles is why a step with a copy of its own does not start.
 type missingFiles struct {
 	// result names the version in the attempt's report, so that coordinators can wait for its host or repeat its step.
 	result ci.CacheResult
@@ -22,7 +22,7 @@ type missingFiles struct {
 func (e *missingFiles) Error() string { return e.text }
 func (e *missingFiles) Unwrap() error { return e.cause }
 
-// missing returns the error for an ancestor's version that a required cache cannot get.
+// missing returns the error for an ancestor's version that a step cannot get.
 func (p *preparer) missing(c ci.InheritedCache, cause error) error {
 	reason := ci.ReasonFilesUnavailable
 	text := "cannot get the files that step %[1]s left on %[2]s: %[3]s"
@@ -52,7 +52,7 @@ func (p *preparer) checkPlatform() error {
 		text := fmt.Sprintf("step %s left this cache on %s, and this step runs on %s", c.Step, c.Platform, own)
 		keys := caches.WithinLimits([]ci.CacheResult{c.Result, p.Result})
 		sameCache := p.spec.Scope != "step" && keys[0].Key == keys[1].Key
-		if p.spec.Required && c.Result.Changed && sameCache {
+		if p.spec.OwnCopy() && c.Result.Changed && sameCache {
 			err := errors.New(text + "; give both steps the same tag arch, or add ${{ host.platform }} to the key if it needs none of those files")
 			return &runtime.Problem{Reason: ci.ReasonInvalidPath, Err: err}
 		}

@@ -11,8 +11,6 @@ import (
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 )
 
-var required = ci.CacheSpec{Path: "deps", Key: "deps-1", Mode: ci.CacheSnapshot, Required: true}
-
 // reject ends an attempt as the supervisor does after an error of Acquire.
 func (f *fleet) reject(j *job, err error) {
 	f.t.Helper()
@@ -52,8 +50,8 @@ func TestStepDoesNotStartWithoutRequiredFiles(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFleet(t, "a", "b")
-				f.pass(f.submit(required, "install"), "install", "b", writes(t, "of another run"))
-				r := f.submit(required, "install", "test install")
+				f.pass(f.submit(snapshot, "install"), "install", "b", writes(t, "of another run"))
+				r := f.submit(snapshot, "install", "test install")
 				f.pass(r, "install", "a", writes(t, "own"))
 				c.fault(f, r)
 				j := f.cannotStart(r, "test", "b")
@@ -75,7 +73,7 @@ func TestStepDoesNotStartWithoutRequiredFiles(t *testing.T) {
 func TestRequiredFilesOfAnotherPlatformStopAStep(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, "x86", "arm")
-	r := f.submit(required, "build", "publish build", "cross build")
+	r := f.submit(snapshot, "build", "publish build", "cross build")
 	r.Workflow.Steps[2].Caches[0].Key = "deps-arm"
 	f.pass(r, "build", "x86", writes(t, "built"))
 	wantLog(t, f.cannotStart(r, "publish", "arm").Message, "give both steps the same tag arch")

@@ -3,6 +3,7 @@ package cache
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"io"
 	"strings"
 	"sync"
@@ -117,10 +118,9 @@ func TestWaitsOfParallelStepsDoNotAddUp(t *testing.T) {
 		for _, j := range jobs {
 			steps.Go(func() {
 				_, err := f.hosts["b"].Acquire(t.Context(), j.req, j.say)
-				if err != nil {
-					t.Error(err)
+				if !errors.Is(err, errRestarting) {
+					t.Errorf("got %v, want %v", err, errRestarting)
 				}
-				wantLog(t, j.log, errRestarting.Error())
 			})
 		}
 		steps.Wait()

@@ -60,9 +60,9 @@ func (u *use) uploadNewest(ctx context.Context, tell func(string)) error {
 		return err
 	case rec.outdatedBy(u.m.removalsOf(rec.Tenant)):
 		return errRemoved
-	case u.Result.Provisional && !u.Lacks:
+	case u.Result.Provisional:
 		return errProvisional
-	case u.Result.Provisional || rec.Newest == "":
+	case rec.Newest == "":
 		return nil
 	}
 	timeout := warmTimeout

@@ -66,8 +66,19 @@ func (m *Manager) openRemote(req Request) (*remote, error) {
 		return cmp.Compare(len(ci.CanonicalRepo(a.URL)), len(ci.CanonicalRepo(b.URL)))
 	})
 	r.access.Credentials = creds
+	return r.configure()
+}
 
-	env, config := m.hostEnv(), m.baseConfig()
+// withoutHostLogins returns a remote that has only r's passwords. The caller must call close.
+func (r *remote) withoutHostLogins() (*remote, error) {
+	passwords := slices.DeleteFunc(slices.Clone(r.access.Credentials), func(c ci.GitCredential) bool { return !isPassword(c) })
+	other := &remote{m: r.m, repo: r.repo, sha256: r.sha256, access: Access{Restricted: true, Credentials: passwords}}
+	return other.configure()
+}
+
+// configure builds the environment from the remote's access.
+func (r *remote) configure() (*remote, error) {
+	env, config := r.m.hostEnv(), r.m.baseConfig()
 	if r.access.Restricted {
 		env, config = isolatedEnv(env), append(config, isolatedConfig()...)
 	}

@@ -87,7 +87,7 @@ func servePrivate(t *testing.T) *private {
 func request(repo, sha string, access Access) Request {
 	return Request{
 		Attempt: "a", Tenant: "t", Workflow: "w", Step: "s", Access: &access,
-		Source: ci.Source{Repo: repo, SHA: sha}, Checkout: ci.Checkout{Submodules: true},
+		Source: ci.Source{Repo: repo, SHA: sha}, Checkout: ci.Checkout{Submodules: true, NoLFS: true},
 	}
 }
 
@@ -121,7 +121,7 @@ func TestPasswordsReachSubmodulesAndLFS(t *testing.T) {
 		// The host's helper would store whatever git uses.
 		dir := t.TempDir()
 		write(t, filepath.Join(dir, ".gitconfig"), "[credential]\n\thelper = store\n")
-		req.Checkout.LFS = true
+		req.Checkout = ci.Checkout{Submodules: true}
 		ws, err := New(Config{Dir: dir, Env: []string{"HOME=" + dir}}).Prepare(t.Context(), req, func(line string) {
 			if strings.Contains(line, "canary") {
 				t.Errorf("%s: the log has %q", name, line)
@@ -201,11 +201,14 @@ func TestRestrictedCheckoutFollowsNoLocalPath(t *testing.T) {
 	write(t, filepath.Join(public, ".gitattributes"), "*.bin filter=lfs -text\n")
 	write(t, filepath.Join(public, ".lfsconfig"), "[lfs]\n\turl = file://"+other+"\n")
 	sha, url := commit(t, public), serve(t, public).url
-	for _, checkout := range []ci.Checkout{{Submodules: true}, {LFS: true}} {
+	for _, checkout := range []ci.Checkout{{Submodules: true, NoLFS: true}, {LFS: true}, {}} {
 		for _, restricted := range []bool{false, true} {
 			req := request(url, sha, Access{Restricted: restricted})
 			req.Checkout = checkout
-			if _, err := New(Config{Dir: t.TempDir(), Paths: true}).Prepare(t.Context(), req, quiet); (err != nil) != restricted {
+			// Less trusted runs may get the results of a step with the default checkout, so that one has no access of the host.
+			refused := restricted || checkout == ci.Checkout{}
+			_, err := New(Config{Dir: t.TempDir(), Paths: true}).Prepare(t.Context(), req, quiet)
+			if (err != nil) != refused {
 				t.Errorf("%+v, restricted %t: %v", checkout, restricted, err)
 			}
 		}
@@ -218,7 +221,7 @@ func TestMirrorIsNotSharedWithoutTheCredential(t *testing.T) {
 	p := servePrivate(t)
 	m := New(Config{Dir: t.TempDir(), Env: []string{"HOME=" + t.TempDir()}})
 	req := request(p.url+"/acme/app.git", p.sha, Access{Credentials: []ci.GitCredential{{URL: p.url, Username: "admin", Password: appPassword}}})
-	req.Checkout = ci.Checkout{}
+	req.Checkout = ci.Checkout{NoLFS: true}
 	if _, err := m.Prepare(t.Context(), req, quiet); err != nil {
 		t.Fatal(err)
 	}

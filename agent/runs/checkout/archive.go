@@ -10,13 +10,16 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"os"
 	"path"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runs/filetimes"
 	"github.com/slipway-ci/slipway/agent/runs/preparation"
+	"github.com/slipway-ci/slipway/agent/runs/scratchgit"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/sourcearchive"
@@ -35,21 +38,27 @@ const storeTimeout = 10 * time.Minute
 // so that no name and no link leads out of the workspace.
 func (m *Manager) unpack(ctx context.Context, req Request, target string, logLine func(string)) error {
 	begun := time.Now()
-	kept, err := m.cacheArchive(ctx, req, logLine)
-	if err != nil {
-		return fmt.Errorf("cannot fetch the source archive: %w", err)
+	var kept string
+	layers := 0
+	open := func(sum string) (_ io.ReadCloser, err error) {
+		layers++
+		kept, err = m.cacheArchive(ctx, req, sum, logLine)
+		if err != nil {
+			return nil, fmt.Errorf("cannot fetch the source archive: %w", err)
+		}
+		return os.Open(packed(kept))
 	}
-	in, err := os.Open(packed(kept))
-	if err != nil {
-		return fmt.Errorf("cannot open the source archive: %w", err)
-	}
-	defer in.Close()
 	root, err := os.OpenRoot(target)
 	if err != nil {
 		return fmt.Errorf("cannot open the workspace: %w", err)
 	}
 	defer root.Close()
-	files, err := extract(ctx, root, in, submoduleFilter(req.Checkout.Submodules, logLine))
+	var size int64
+	wanted := submoduleFilter(req.Checkout.Submodules, logLine)
+	files, err := extract(ctx, root, sourcearchive.Entries(open, req.Source.Archive, sourcearchive.Limits{}), func(h *tar.Header) bool {
+		size += h.Size
+		return wanted(h)
+	})
 	if err != nil {
 		return fmt.Errorf("cannot unpack the source archive: %w", err)
 	}
@@ -58,17 +67,40 @@ func (m *Manager) unpack(ctx context.Context, req Request, target string, logLin
 	if err != nil {
 		return fmt.Errorf("cannot limit the uploaded history to depth %d: %w", req.Checkout.Depth, err)
 	}
-	return nil
+	if layers > 1 { // an index changes with every file, so a layer has none
+		err = scratchgit.CreateIndex(ctx, target, req.Source.SHA)
+		if err != nil {
+			return fmt.Errorf("cannot create the index of the uploaded repository: %w", err)
+		}
+	}
+	return m.completeRepository(ctx, req.Attempt, root, size)
+}
+
+// completeRepository gives an uploaded repository what a checkout has: its configuration, and an index with the files' times.
+func (m *Manager) completeRepository(ctx context.Context, attempt ci.AttemptID, tree *os.Root, size int64) error {
+	config, err := tree.OpenFile(".git/config", os.O_APPEND|os.O_WRONLY, 0)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return nil
+	}
+	if err == nil {
+		_, err = config.WriteString("\n" + workspaceConfig + lfsConfig)
+		err = errors.Join(err, config.Close())
+	}
+	if err != nil {
+		return fmt.Errorf("cannot configure the uploaded repository: %w", err)
+	}
+	m.noteTree(attempt, checkedOut{dir: tree.Name()})
+	return m.RefreshIndex(ctx, attempt, size)
 }
 
 // cacheArchive returns the directory in which this host caches the archive for all steps. It waits for an unavailable
 // store, because the step would probably fail on another host too. The wait is limited, because only this host's
 // connection may be broken.
-func (m *Manager) cacheArchive(ctx context.Context, req Request, logLine func(string)) (string, error) {
-	kept := filepath.Join(m.cfg.Dir, "mirrors", string(req.Tenant), safeName(req.Source.Archive)+archived)
+func (m *Manager) cacheArchive(ctx context.Context, req Request, sum string, logLine func(string)) (string, error) {
+	kept := filepath.Join(m.cfg.Dir, "mirrors", string(req.Tenant), safeName(sum)+archived)
 	pause := retry.Spread(500*time.Millisecond, storeMaxBackoff)
 	for n, begun := 1, time.Now(); ; n++ {
-		err := m.download(ctx, req, kept)
+		err := m.download(ctx, req, sum, kept)
 		if ci.KindOf(err) != ci.Unavailable || time.Since(begun) > storeTimeout {
 			return kept, err
 		}
@@ -82,7 +114,7 @@ func (m *Manager) cacheArchive(ctx context.Context, req Request, logLine func(st
 }
 
 // download fetches the archive, unless it is cached.
-func (m *Manager) download(ctx context.Context, req Request, kept string) error {
+func (m *Manager) download(ctx context.Context, req Request, sum, kept string) error {
 	unlock, err := m.lock(ctx, kept, req.Attempt)
 	if err != nil {
 		return err
@@ -95,7 +127,7 @@ func (m *Manager) download(ctx context.Context, req Request, kept string) error 
 	if m.cfg.Archive == nil {
 		return errors.New("this agent has no bucket")
 	}
-	in, err := m.cfg.Archive(ctx, req.Tenant, req.Source.Archive)
+	in, err := m.cfg.Archive(ctx, req.Tenant, sum)
 	if err != nil {
 		return err
 	}
@@ -105,7 +137,7 @@ func (m *Manager) download(ctx context.Context, req Request, kept string) error 
 		return err
 	}
 	defer os.RemoveAll(part)
-	if err := save(packed(part), in, req.Source.Archive); err != nil {
+	if err := save(packed(part), in, sum); err != nil {
 		return err
 	}
 	info, err := os.Stat(packed(part))
@@ -138,22 +170,17 @@ func save(name string, in io.Reader, want string) error {
 	return out.Sync()
 }
 
-func extract(ctx context.Context, root *os.Root, packed io.Reader, wanted func(*tar.Header) bool) (files int, _ error) {
-	archive, err := sourcearchive.NewReader(packed, sourcearchive.Limits{})
-	if err != nil {
-		return 0, err
-	}
-	defer archive.Close()
-	for h, err := range archive.All() {
+func extract(ctx context.Context, root *os.Root, entries iter.Seq2[sourcearchive.Entry, error], wanted func(*tar.Header) bool) (files int, _ error) {
+	for entry, err := range entries {
 		err = cmp.Or(err, ctx.Err())
 		if err != nil {
 			return files, err
 		}
-		if wanted(h) {
-			err = extractOne(root, archive, h)
+		if wanted(entry.Header) {
+			err = extractOne(root, entry.Reader, entry.Header)
 		}
 		if err != nil {
-			return files, fmt.Errorf("%s: %w", h.Name, err)
+			return files, fmt.Errorf("%s: %w", entry.Name, err)
 		}
 		files++
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore/objectstoretest"
+	"github.com/slipway-ci/slipway/shared/runs/sourcearchive"
 )
 
 // sent returns a manager whose bucket has the archive of a work tree, and a request for it.
@@ -47,7 +48,8 @@ func TestUnpackedFilesHaveTimesOfTheirOwn(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer root.Close()
-	_, err = extract(t.Context(), root, bytes.NewReader(data), func(*tar.Header) bool { return true })
+	open := func(string) (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil }
+	_, err = extract(t.Context(), root, sourcearchive.Entries(open, "", sourcearchive.Limits{}), func(*tar.Header) bool { return true })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -169,6 +169,9 @@ func (m *Manager) Prepare(ctx context.Context, req Request, logLine func(string)
 	switch {
 	case req.Source.Archive != "":
 		err = m.unpack(ctx, req, target, logLine)
+		if err == nil {
+			err = m.refusePointers(ctx, req, target)
+		}
 	case req.Source.Repo != "" && req.Source.SHA != "":
 		ws.Mirror, err = m.checkout(ctx, req, target, logLine)
 	}
@@ -181,9 +184,6 @@ func (m *Manager) Prepare(ctx context.Context, req Request, logLine func(string)
 	}
 	if err == nil {
 		err = m.setContentTimes(ctx, req, target)
-	}
-	if err == nil && req.Shown {
-		warnOfPointers(req, target, logLine)
 	}
 	return ws, err
 }

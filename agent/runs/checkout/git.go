@@ -53,16 +53,13 @@ func (m *Manager) checkout(ctx context.Context, req Request, target string, logL
 			return "", fmt.Errorf("cannot check out the submodules of %s: %w", req.Source.Repo, err)
 		}
 	}
-	if req.Checkout.LFS {
-		if err := largeFiles(ctx, req, origin, target); err != nil {
-			return "", fmt.Errorf("cannot fetch the large files of %s: %w", req.Source.Repo, err)
-		}
+	err = fetchLargeFiles(ctx, req, origin, target)
+	if err != nil {
+		return "", fmt.Errorf("cannot fetch the Git LFS files of %s: %w", req.Source.Repo, err)
 	}
-	tree := checkedOut{target, configOf(target)}
-	m.mu.Lock()
-	m.trees[req.Attempt] = tree
-	m.mu.Unlock()
-	return mirror, nil
+	config, err := os.ReadFile(filepath.Join(target, ".git", "config"))
+	m.noteTree(req.Attempt, checkedOut{target, string(config)})
+	return mirror, err
 }
 
 // fetchInto fetches the commit into its mirror, and checks it out in target.
@@ -340,7 +337,7 @@ func (m *Manager) baseConfig() []setting {
 func gitEnv(env []string, config []setting) []string {
 	env = append(env, "GIT_TERMINAL_PROMPT=0", "LC_ALL=C", fmt.Sprint("GIT_CONFIG_COUNT=", len(config)),
 		"GIT_DEFAULT_REF_FORMAT=files", // refs writes packed-refs, and a step's git may not know reftable
-		"GIT_LFS_SKIP_SMUDGE=1")        // only a checkout with lfs fetches large files
+		"GIT_LFS_SKIP_SMUDGE=1")        // fetchLargeFiles uses the host's copies
 	for i, s := range config {
 		env = append(env, fmt.Sprintf("GIT_CONFIG_KEY_%d=%s", i, s.key), fmt.Sprintf("GIT_CONFIG_VALUE_%d=%s", i, s.value))
 	}

@@ -2,10 +2,14 @@ package checkout
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/shared/delivery/sources"
 	"github.com/slipway-ci/slipway/shared/forges/lfs"
 )
 
@@ -19,12 +23,74 @@ const (
 		`then git cat-file blob :%f; else cat "$t"; fi; rm -f "$t"`
 )
 
-// largeFiles fetches the files of Git LFS, also in the checked-out submodules.
-func largeFiles(ctx context.Context, req Request, origin *remote, target string) error {
+// lfsConfig has those filters as git configuration. An uploaded commit has pointers, and its files have the content.
+var lfsConfig = fmt.Sprintf("[filter \"lfs\"]\n\tclean = %q\n\tsmudge = %q\n", lfsClean, lfsSmudge)
+
+// ErrPointers means that an uploaded work tree lacks the content of its Git LFS files.
+var ErrPointers = errors.New("the uploaded work tree is incomplete")
+
+// pointersIn returns the Git LFS files that a step should have in its checkout, and lacks.
+// It starts no process for a repository without any.
+func (m *Manager) pointersIn(ctx context.Context, req Request, target string) ([]string, error) {
+	if req.Checkout.NoLFS {
+		return nil, nil
+	}
+	pointers := lfs.Pointers(os.DirFS(target))
+	if req.Limit != nil {
+		selected := sources.InputsOf(req.Limit.Sources, req.Checkout)
+		pointers = slices.DeleteFunc(pointers, func(name string) bool { return !selected.Selects(name) })
+	}
+	_, err := os.Stat(filepath.Join(target, ".git"))
+	hasRepository := err == nil
+	if len(pointers) == 0 || !hasRepository {
+		return pointers, nil
+	}
+	// A pointer without the attribute is an ordinary file, such as a test's fixture.
+	var tracked []string
+	for names := range slices.Chunk(pointers, maxCheckedNames) {
+		out, err := m.gitOutput(ctx, target, slices.Concat([]string{"check-attr", "-z", "filter", "--"}, names)...)
+		if err != nil {
+			return nil, err
+		}
+		for record := range slices.Chunk(strings.Split(out, "\x00"), 3) { // path, attribute, value
+			if len(record) == 3 && record[2] == "lfs" {
+				tracked = append(tracked, record[0])
+			}
+		}
+	}
+	return tracked, nil
+}
+
+// maxCheckedNames keeps a command line within the kernel's limit.
+const maxCheckedNames = 400
+
+// refusePointers checks an uploaded work tree, whose Git LFS files only its user can fetch.
+func (m *Manager) refusePointers(ctx context.Context, req Request, target string) error {
+	pointers, err := m.pointersIn(ctx, req, target)
+	if err != nil || len(pointers) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: it has %s; %s, or set `checkout: { lfs: false }`", ErrPointers, lfs.Describe(pointers), lfs.Remedy(true))
+}
+
+// fetchLargeFiles replaces the Git LFS pointers of a checkout, also in its submodules.
+func fetchLargeFiles(ctx context.Context, req Request, origin *remote, target string) error {
+	m := origin.m
+	pointers, err := m.pointersIn(ctx, req, target)
+	if err != nil || len(pointers) == 0 {
+		return err
+	}
+	err = m.git(ctx, target, "lfs", "version")
+	if err != nil {
+		return fmt.Errorf("the commit has %s, and this host cannot run git-lfs; install it, or set `checkout: { lfs: false }`: %w", lfs.Describe(pointers), err)
+	}
+	if !req.Checkout.LFS && !req.Checkout.Submodules {
+		return fetchWithOwnAccess(ctx, req, origin, target)
+	}
 	submodules := ""
-	err := largeFilesIn(ctx, req, origin, target)
+	err = largeFilesIn(ctx, req, origin, target)
 	if err == nil && req.Checkout.Submodules {
-		submodules, err = origin.m.gitOutput(ctx, target, "submodule", "--quiet", "foreach", "--recursive", `printf '%s\0' "$PWD"`)
+		submodules, err = m.gitOutput(ctx, target, "submodule", "--quiet", "foreach", "--recursive", `printf '%s\0' "$PWD"`)
 	}
 	for dir := range strings.SplitSeq(submodules, "\x00") {
 		if err == nil && dir != "" {
@@ -34,13 +100,30 @@ func largeFiles(ctx context.Context, req Request, origin *remote, target string)
 	return err
 }
 
+// fetchWithOwnAccess fetches only what every reader of the repository can read, because less trusted runs may get the
+// results of such a step. A server that .lfsconfig names therefore gets none of the host's logins.
+func fetchWithOwnAccess(ctx context.Context, req Request, origin *remote, target string) error {
+	namesServer := origin.m.git(ctx, target, "config", "--blob", "HEAD:.lfsconfig", "--get-regexp", `url$`) == nil
+	if !namesServer {
+		return largeFilesIn(ctx, req, origin, target)
+	}
+	limited, err := origin.withoutHostLogins()
+	if err != nil {
+		return err
+	}
+	err = largeFilesIn(ctx, req, limited, target)
+	if err != nil {
+		err = fmt.Errorf("%w; if the server in .lfsconfig needs a login of its own, set `checkout: { lfs: true }`", err)
+	}
+	return errors.Join(err, limited.close())
+}
+
 // largeFilesIn installs the filter first: without one, git lfs pull leaves the pointers and reports success.
 func largeFilesIn(ctx context.Context, req Request, origin *remote, dir string) error {
 	err := origin.git(ctx, dir, "lfs", "install", "--local", "--skip-repo")
-	if err != nil {
-		return fmt.Errorf("%w (is git-lfs on this host?)", err)
+	if err == nil {
+		err = origin.pullLFS(ctx, req, dir)
 	}
-	err = origin.pullLFS(ctx, req, dir)
 	for _, args := range [][]string{
 		{"config", "--remove-section", "filter.lfs"},
 		{"config", "filter.lfs.clean", lfsClean},
@@ -51,13 +134,4 @@ func largeFilesIn(ctx context.Context, req Request, origin *remote, dir string) 
 		}
 	}
 	return err
-}
-
-// warnOfPointers reports the files whose content is missing from a workspace from which a script can build an image.
-func warnOfPointers(req Request, target string, logLine func(string)) {
-	pointers := lfs.Pointers(os.DirFS(target))
-	if len(pointers) > 0 {
-		logLine("warning: the workspace has " + lfs.Describe(pointers) + ", and `docker build` would copy them; " +
-			lfs.Remedy(req.Source.Archive != ""))
-	}
 }

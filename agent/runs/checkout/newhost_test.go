@@ -104,7 +104,7 @@ func TestSubmodulesAndLargeFilesAreKept(t *testing.T) {
 		{URL: p.url + "/acme/app", Username: "app", Password: appPassword},
 		{URL: p.url + "/acme/lib", Username: "lib", Password: libPassword},
 	}})
-	req.Checkout.LFS = true
+	req.Checkout.NoLFS = false
 	check := func(when string, want int) {
 		t.Helper()
 		dir, bytes := measured(t, m, req)

@@ -2,12 +2,9 @@ package checkout
 
 import (
 	"context"
-	"crypto/sha256"
-	"io"
-	"os"
-	"path/filepath"
 
 	"github.com/slipway-ci/slipway/agent/runs/filetimes"
+	"github.com/slipway-ci/slipway/agent/runs/scratchgit"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -33,38 +30,30 @@ func (m *Manager) setContentTimes(ctx context.Context, req Request, target strin
 	return m.RefreshIndex(ctx, req.Attempt, size)
 }
 
-// checkedOut is a work tree, with its git configuration as the checkout left it.
+// checkedOut is a work tree, with the git configuration that the agent has written. That of an upload is not trusted.
 type checkedOut struct{ dir, config string }
 
-// configOf returns the hash of a work tree's configuration, or "" if git would read another file.
-func configOf(dir string) string {
-	_, err := os.Lstat(filepath.Join(dir, ".git", "commondir"))
-	if err == nil {
-		return ""
-	}
-	f, err := os.OpenInRoot(dir, ".git/config")
-	if err != nil {
-		return ""
-	}
-	defer f.Close()
-	sum := sha256.New()
-	_, err = io.Copy(sum, f)
-	if err != nil {
-		return ""
-	}
-	return string(sum.Sum(nil))
+// noteTree records the work tree whose index RefreshIndex updates.
+func (m *Manager) noteTree(attempt ci.AttemptID, tree checkedOut) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.trees[attempt] = tree
 }
 
-// RefreshIndex tells git that files of this total size are unchanged. It does nothing if the step's inputs
-// have replaced the configuration, whose filters would run on the host.
+// RefreshIndex tells git that files of this total size are unchanged. Commands such as `git diff-index` would otherwise report them.
+// It returns only the error of ctx, because an upload needs neither a repository nor git.
 func (m *Manager) RefreshIndex(ctx context.Context, attempt ci.AttemptID, size int64) error {
 	m.mu.Lock()
-	tree := m.trees[attempt]
+	tree, known := m.trees[attempt]
 	m.mu.Unlock()
-	if tree.config == "" || size > maxRefreshedBytes || configOf(tree.dir) != tree.config {
+	if !known || size > maxRefreshedBytes {
 		return nil
 	}
-	return m.git(ctx, tree.dir, "--git-dir=.git", "update-index", "-q", "--refresh")
+	err := scratchgit.RefreshIndex(ctx, tree.dir, tree.config, "")
+	if err != nil {
+		m.cfg.Log.Debug("cannot refresh the index", "directory", tree.dir, "error", err)
+	}
+	return ctx.Err()
 }
 
 // maxRefreshedBytes is the size of the largest work tree whose index is refreshed after its times have changed, which

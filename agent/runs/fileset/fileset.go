@@ -47,6 +47,8 @@ type Link struct {
 type Set struct {
 	Files []File
 	Links []Link
+	// Unmatched has the patterns that should select files, and have found none.
+	Unmatched []string
 }
 
 // Find returns the files below root that patterns select, in the order of the patterns.
@@ -57,6 +59,7 @@ type Set struct {
 // for each pattern that matches nothing and for each file that cannot be used.
 func Find(ctx context.Context, root *os.Root, patterns []string, warn func(string)) (Set, error) {
 	f := finder{root: root, warn: warn, chosen: map[string]bool{}}
+	var unmatched []string
 	first := max(slices.IndexFunc(patterns, func(p string) bool { return !strings.HasPrefix(p, "!") }), 0)
 	for _, pattern := range slices.Concat(patterns[first:], patterns[:first]) {
 		text, exclude := strings.CutPrefix(pattern, "!")
@@ -64,6 +67,9 @@ func Find(ctx context.Context, root *os.Root, patterns []string, warn func(strin
 		switch {
 		case !ok:
 			warn(pattern + " is outside of the workspace and is left out")
+			if !exclude {
+				unmatched = append(unmatched, pattern)
+			}
 		case !glob.Valid(text):
 			return Set{}, ci.Errorf(ci.Invalid, "%q is not a valid file pattern", pattern)
 		case exclude:
@@ -78,10 +84,13 @@ func Find(ctx context.Context, root *os.Root, patterns []string, warn func(strin
 			}
 			if !f.matched {
 				warn(pattern + " matches no file")
+				unmatched = append(unmatched, pattern)
 			}
 		}
 	}
-	return f.set(), nil
+	set := f.set()
+	set.Unmatched = unmatched
+	return set, nil
 }
 
 // entry is a path that a pattern selected.

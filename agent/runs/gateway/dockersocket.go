@@ -56,14 +56,14 @@ func (d *dockerEndpoint) releaseImages(ctx context.Context) {
 	_ = d.proxy.End(ctx, 0) // it logs a failure, and the agent removes the containers too
 }
 
-// undoImages reverts what the debug runs among the ended attempts did to the host's images.
+// undoImages reverts what the debug runs and tries among the ended attempts did to the host's images.
 func (s *Server) undoImages(ctx context.Context, ended func(ci.AttemptID) bool) {
 	s.mu.Lock()
 	engine := s.setup.Engine
 	s.mu.Unlock()
 	err := s.undo.Undo(context.WithoutCancel(ctx), engine, ended)
 	if err != nil {
-		s.cfg.Log.Warn("cannot restore the images that a debug run has changed; retrying when the next step ends", "error", err)
+		s.cfg.Log.Warn("cannot restore the images that a debug run or a try has changed; retrying when the next step ends", "error", err)
 	}
 }
 
@@ -71,16 +71,18 @@ func (s *Server) undoImages(ctx context.Context, ended func(ci.AttemptID) bool) 
 // caller holds mu.
 func (s *Server) openDocker(attempt ci.AttemptID, path string, d Docker) (*dockerEndpoint, error) {
 	inherited := !missing(path) // also true if the agent died too and has no listener to lend
-	var debug ci.AttemptID
-	if d.Debug && d.Private == nil {
-		debug = attempt
+	isDebug := d.Debug && d.Private == nil
+	isTry := d.Try && d.Private == nil
+	var undone ci.AttemptID
+	if isDebug || isTry {
+		undone = attempt
 	}
 	var claims *dockerproxy.Claims
 	if d.Private == nil { // a private engine has one attempt
 		claims = &s.claims
 	}
 	p, err := dockerproxy.New(dockerproxy.Config{
-		Host: cmp.Or(d.Engine, s.setup.Engine), Private: d.Private, Job: d.Job, Undo: s.undo, Debug: debug,
+		Host: cmp.Or(d.Engine, s.setup.Engine), Private: d.Private, Job: d.Job, Try: isTry, Undo: s.undo, Debug: undone,
 		Labels: d.Labels, CgroupParent: d.Cgroup, Socket: path, Log: s.cfg.Log, Interrupted: inherited,
 		Paths: d.Paths, StepHost: s.setup.Engine, Names: d.Names, Claims: claims,
 	})
@@ -99,7 +101,7 @@ func (s *Server) openDocker(attempt ci.AttemptID, path string, d Docker) (*docke
 		Most: maxConns, Type: "application/json", Text: `{"message":"slipway: the step has too many connections to the Docker engine open"}`, Log: s.cfg.Log,
 	}
 	ctx, stop := context.WithCancel(context.Background()) //nolint:forbidigo // the socket outlives this call and closes with its attempt
-	ep := &dockerEndpoint{listener: l, proxy: p, inherited: inherited, private: d.Private != nil, debug: debug != "", stop: stop, done: make(chan struct{})}
+	ep := &dockerEndpoint{listener: l, proxy: p, inherited: inherited, private: d.Private != nil, debug: isDebug, stop: stop, done: make(chan struct{})}
 	ok := s.tasks.Go("Docker socket "+path, func(taskCtx context.Context) {
 		defer close(ep.done)
 		defer context.AfterFunc(taskCtx, stop)()

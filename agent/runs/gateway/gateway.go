@@ -108,6 +108,8 @@ type Docker struct {
 	Job *dockerproxy.Job `json:"job,omitempty"`
 	// Debug is set for a debug run, whose changes to the host's images are undone when it closes.
 	Debug bool `json:"debug,omitempty"`
+	// Try is set for a step of `slipway try`. Those changes are undone too, and it cannot reach the host's other objects.
+	Try bool `json:"try,omitempty"`
 }
 
 // Opened holds the locations of an attempt's endpoints.

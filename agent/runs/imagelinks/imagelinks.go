@@ -8,10 +8,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sync"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/client"
+
+	"github.com/slipway-ci/slipway/agent/runs/probecache"
 )
 
 // Image is an image whose files an engine can read.
@@ -24,11 +25,9 @@ type Image struct {
 
 // Resolver remembers the paths that it has read. Its zero value is ready, and safe for concurrent use.
 type Resolver struct {
-	paths sync.Map // of imagePath to pathInfo
+	// Paths has the end of each path of an image, or "" if the image lacks it. No parent directory of such a path is a symbolic link.
+	Paths probecache.Cache
 }
-
-// imagePath is a path in an image. None of its parent directories is a symbolic link.
-type imagePath struct{ image, path string }
 
 var errPathUnknown = errors.New("the path has not been read from the image")
 
@@ -47,10 +46,10 @@ func (r *Resolver) Resolve(ctx context.Context, image Image, points MountPoints)
 
 // stat reads a path once, through a container of the image. Without a container, it returns errPathUnknown.
 func (r *Resolver) stat(ctx context.Context, image Image, container, name string) (pathInfo, error) {
-	key := imagePath{image.ID, name}
-	known, ok := r.paths.Load(key)
-	if ok {
-		return known.(pathInfo), nil
+	key := probecache.Key{"path", image.ID, name}
+	var end string
+	if r.Paths.Load(key, &end) {
+		return pathInfo{absent: end == "", resolved: cmp.Or(end, name)}, nil
 	}
 	if container == "" {
 		return pathInfo{}, errPathUnknown
@@ -60,6 +59,9 @@ func (r *Resolver) stat(ctx context.Context, image Image, container, name string
 	if err != nil && !info.absent {
 		return pathInfo{}, err
 	}
-	r.paths.Store(key, info)
+	if !info.absent {
+		end = info.resolved
+	}
+	r.Paths.Store(key, end)
 	return info, nil
 }

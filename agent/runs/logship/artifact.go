@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slipway-ci/slipway/agent/runs/fileset"
+	"github.com/slipway-ci/slipway/agent/runs/inputcopies"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
@@ -42,6 +43,9 @@ func (s *Shipper) Artifacts(
 	return s.saveArtifacts(ctx, at, workspace, specs, nil, mask, warn)
 }
 
+// KeepCopies makes the upload of an attempt's artifacts keep copies, which Inputs uses in place of the bucket.
+func (s *Shipper) KeepCopies(at logpath.Path) { s.copies.Create(at.String()) }
+
 // saveArtifacts also lists the files in uploaded, which are in the bucket already.
 func (s *Shipper) saveArtifacts(
 	ctx context.Context, at logpath.Path, workspace string, specs []ci.ArtifactSpec, uploaded []logpath.ManifestFile,
@@ -57,6 +61,7 @@ func (s *Shipper) saveArtifacts(
 		return nil, err
 	}
 	reports := reportFormats(specs, m, sources)
+	copies := s.copies.Find(at.String())
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxSmallFiles)
 	for i := range m.Files {
@@ -68,7 +73,7 @@ func (s *Shipper) saveArtifacts(
 				maskFile := func(data []byte) ([]byte, bool) { return mask(data, isXML) }
 				err = s.uploadMasked(gctx, at.Artifact(f.Path), root, sources[i], f, maskFile)
 			} else {
-				err = s.upload(gctx, at.Artifact(f.Path), root, sources[i], f)
+				err = s.upload(gctx, at.Artifact(f.Path), root, sources[i], f, copies)
 			}
 			if err != nil {
 				return ci.Errorf(ci.KindOf(err), "cannot save artifact %s: %w", f.Path, err)
@@ -110,6 +115,9 @@ func collect(ctx context.Context, root *os.Root, specs []ci.ArtifactSpec, warn f
 		set, err := fileset.Find(ctx, root, spec.Paths, func(line string) { warn("artifacts: %s", line) })
 		if err != nil {
 			return nil, nil, fmt.Errorf("cannot collect artifacts: %w", err)
+		}
+		if spec.Report() == "" && spec.When != "failed" { // what a failure leaves cannot be foreseen
+			m.Unmatched = append(m.Unmatched, set.Unmatched...)
 		}
 		for _, f := range set.Files {
 			file := logpath.ManifestFile{Path: path.Join(spec.Name, f.Path), Size: f.Size, Mode: f.Mode, Expires: expires}
@@ -168,7 +176,7 @@ func (s *Shipper) putManifest(ctx context.Context, at logpath.Path, m *logpath.M
 
 // upload puts one file and sets its size and checksum. It reads a file that changes during the
 // upload again, a few times.
-func (s *Shipper) upload(ctx context.Context, key string, root *os.Root, name string, file *logpath.ManifestFile) error {
+func (s *Shipper) upload(ctx context.Context, key string, root *os.Root, name string, file *logpath.ManifestFile, copies *inputcopies.Set) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -188,7 +196,9 @@ func (s *Shipper) upload(ctx context.Context, key string, root *os.Root, name st
 		}
 		defer func() { _ = f.Close() }()
 		sum := sha256.New()
-		in := &readErrorTracker{r: io.TeeReader(f, sum)}
+		local := copies.NewWriter(size)
+		defer local.Discard()
+		in := &readErrorTracker{r: io.TeeReader(f, io.MultiWriter(sum, local))}
 		_, err = s.bucket.Put(ctx, key, in, size, objectstore.PutOptions{})
 		if in.err != nil {
 			return &finalError{fmt.Errorf("cannot read %s: %w", name, in.err)}
@@ -200,6 +210,7 @@ func (s *Shipper) upload(ctx context.Context, key string, root *os.Root, name st
 		}
 		if err == nil {
 			file.Size, file.SHA256 = size, hex.EncodeToString(sum.Sum(nil))
+			local.Keep(file.SHA256)
 		}
 		return err
 	})

@@ -22,6 +22,7 @@ import (
 	"github.com/docker/go-units"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slipway-ci/slipway/agent/runs/inputcopies"
 	"github.com/slipway-ci/slipway/agent/runs/preparation"
 	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -47,10 +48,11 @@ type storeWait struct {
 type inputFile struct {
 	logpath.ManifestFile
 	step, key string
+	copies    *inputcopies.Set
 }
 
-// Inputs downloads the artifacts of other steps to their paths in workspace, verifies them and
-// sets their modes. They replace files of the checkout. A ci.Invalid error is a mistake in the
+// Inputs restores the artifacts of other steps to their paths in workspace, from this host's copies or the bucket.
+// It verifies them and sets their modes. They replace files of the checkout. A ci.Invalid error is a mistake in the
 // workflow, such as two steps that provide different files at one path.
 //
 // It fails once a download has made no progress for timeout, because only this host may have lost its route to the
@@ -97,7 +99,6 @@ func (s *Shipper) Inputs(ctx context.Context, timeout time.Duration, inputs []ci
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	preparation.Downloaded(ctx, size)
 	restored := slices.AppendSeq(slices.Collect(maps.Keys(files)), maps.Keys(links))
 	if hasCheckout && hasPacked {
 		refs, err := s.restorePackedRefs(ctx, root, packed, files, waiting, say)
@@ -137,6 +138,11 @@ func (s *Shipper) planInputs(ctx context.Context, inputs []ci.Input, say func(st
 		if err != nil {
 			return nil, nil, fmt.Errorf("cannot restore the artifacts of step %s: %w", in.Step, err)
 		}
+		err = m.CheckComplete(in.Step)
+		if err != nil {
+			return nil, nil, fmt.Errorf("cannot restore inputs: %w", err)
+		}
+		copies := s.copies.Create(at.String())
 		for _, f := range m.Files {
 			name := cmp.Or(f.Source, f.Path)
 			if spec := (ci.ArtifactSpec{Name: strings.TrimSuffix(f.Path, "/"+f.Source)}); f.Source != "" && spec.Report() != "" {
@@ -146,7 +152,7 @@ func (s *Shipper) planInputs(ctx context.Context, inputs []ci.Input, say func(st
 				return nil, nil, ci.Errorf(ci.Invalid,
 					"cannot restore inputs: steps %s and %s kept different files at %s; write them to different paths", other.step, in.Step, name)
 			}
-			files[name] = inputFile{f, in.Step, at.Artifact(f.Path)}
+			files[name] = inputFile{f, in.Step, at.Artifact(f.Path), copies}
 		}
 		for _, l := range m.Links {
 			links[l.Path] = l.Target
@@ -209,9 +215,65 @@ func (s *Shipper) download(ctx context.Context, root *os.Root, name string, f in
 		return err
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
-	sum, buf := sha256.New(), make([]byte, min(f.Size+1, smallFile))
+	if f.Expired(time.Now()) {
+		f.copies = nil // the bucket decides, as on any other host
+	}
+	buf := make([]byte, min(f.Size+1, smallFile))
+	restored, err := restoreCopy(out, f, buf)
+	if err == nil && !restored {
+		err = s.fetchOnce(ctx, out, f, buf, waiting)
+	}
+	if err != nil {
+		return err
+	}
+	return out.Chmod(f.Mode.Perm())
+}
+
+// restoreCopy writes this host's copy of a file to out. It leaves out empty if that is missing or damaged.
+func restoreCopy(out *os.File, f inputFile, buf []byte) (restored bool, _ error) {
+	local, err := f.copies.Open(f.SHA256)
+	if err != nil {
+		return false, nil //nolint:nilerr // the bucket has the file
+	}
+	defer func() { _ = local.Close() }()
+	sum := sha256.New()
+	_, err = io.CopyBuffer(io.MultiWriter(out, sum), io.LimitReader(local, f.Size), buf)
+	if err == nil && hex.EncodeToString(sum.Sum(nil)) == f.SHA256 {
+		return true, nil
+	}
+	_, err = out.Seek(0, io.SeekStart)
+	return false, errors.Join(err, out.Truncate(0))
+}
+
+// fetchOnce downloads a file, unless another step of this host is doing so.
+func (s *Shipper) fetchOnce(ctx context.Context, out *os.File, f inputFile, buf []byte, waiting storeWait) error {
+	// The other step may wait for an outage much longer than this one should.
+	patient, cancel := context.WithTimeout(ctx, max(waiting.timeout, minInputStall))
+	defer cancel()
+	unlock, err := f.copies.Lock(patient, f.SHA256)
+	if err != nil {
+		f.copies, unlock = nil, func() {}
+	}
+	defer unlock()
+	restored, err := restoreCopy(out, f, buf)
+	if err != nil || restored {
+		return err
+	}
+	local := f.copies.NewWriter(f.Size)
+	defer local.Discard()
+	err = s.fetch(ctx, io.MultiWriter(out, local), f, buf, waiting)
+	if err == nil {
+		local.Keep(f.SHA256)
+		preparation.Downloaded(ctx, f.Size)
+	}
+	return err
+}
+
+// fetch downloads a file and verifies it.
+func (s *Shipper) fetch(ctx context.Context, out io.Writer, f inputFile, buf []byte, waiting storeWait) error {
+	sum := sha256.New()
 	var got int64
-	err = s.read(ctx, f.key, func() int64 { return got }, waiting, func(r io.Reader) error {
+	err := s.read(ctx, f.key, func() int64 { return got }, waiting, func(r io.Reader) error {
 		in := &readErrorTracker{r: io.LimitReader(r, f.Size+1-got)}
 		n, err := io.CopyBuffer(io.MultiWriter(out, sum), in, buf)
 		if got += n; in.err != nil {
@@ -228,7 +290,7 @@ func (s *Shipper) download(ctx context.Context, root *os.Root, name string, f in
 	if have := hex.EncodeToString(sum.Sum(nil)); have != f.SHA256 {
 		return fmt.Errorf("the bucket returned a file with SHA-256 %s, not %s; run step %s again", have, f.SHA256, f.step)
 	}
-	return out.Chmod(f.Mode.Perm())
+	return nil
 }
 
 func link(root *os.Root, name, target string) error {

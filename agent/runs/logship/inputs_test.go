@@ -225,3 +225,33 @@ func TestInputsKeepTheCheckoutsHistory(t *testing.T) {
 		})
 	}
 }
+
+func TestInputWithAnUnmatchedPattern(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		other ci.ArtifactSpec
+		fails bool
+	}{
+		"missing":          {ci.ArtifactSpec{Paths: []string{"dist"}, When: "passed"}, true},
+		"an alternative":   {ci.ArtifactSpec{Paths: []string{"{dist,build.log}"}, When: "passed"}, false},
+		"an exclusion":     {ci.ArtifactSpec{Paths: []string{"build.log", "!dist"}, When: "passed"}, false},
+		"a report":         {ci.ArtifactSpec{Name: ci.ReportJUnit.ArtifactName(), Paths: []string{"junit.xml"}, When: "always"}, false},
+		"only for failure": {ci.ArtifactSpec{Paths: []string{"core"}, When: "failed"}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newShipper(t, objectstoretest.Memory())
+			specs := []ci.ArtifactSpec{{Paths: []string{"build.log"}}, c.other}
+			list, err := s.Artifacts(t.Context(), testPath, workspace(t, map[string]string{"build.log": "ok"}), specs, nil, func(string, ...any) {})
+			if err != nil {
+				t.Fatal(err)
+			}
+			input := ci.Input{Step: "build", LogPath: testPath.String(), Digest: logpath.ArtifactDigest(list)}
+			_, err = s.Inputs(t.Context(), inputWait, []ci.Input{input}, t.TempDir(), func(string) {})
+			refused := ci.KindOf(err) == ci.Invalid && strings.Contains(fmt.Sprint(err), `"dist" of step build matched no file`)
+			if (err != nil) != c.fails || refused != c.fails {
+				t.Errorf("got %v", err)
+			}
+		})
+	}
+}

@@ -38,26 +38,29 @@ type Log struct {
 	file    *segments
 
 	mu            sync.Mutex
-	batch         []byte         // records that are not on disk yet
-	encoder       logpath.Writer // encodes records as NDJSON
-	last          trailer        // as of the last record, on disk or not; Hash as of the last batch
-	size          int64          // offset of the spool's end
-	lines         int64          // records on disk
-	sum           logpath.Sum    // of every record
-	marks         []mark         // sparse, ascending
-	overflow      *overflow      // nil while records go to the spool
-	ring          ringPosition   // how far the overflow is replayed; the next overflow starts here
-	granted       bool           // Room has admitted the next batch, even if the quota fills first
-	exitedAt      time.Time      // when Ending was called
-	sealed        bool           // no more records are accepted
-	diskFull      bool           // the last batch did not fit on disk and is being retried
-	diskWaitSince time.Time      // when a caller began to wait for disk space
-	failed        error          // permanent failure of the spool
-	changed       chan struct{}  // closed and replaced when anything above changes
-	dirty         chan struct{}  // capacity 1: a batch has begun
-	shipped       shipped        // owned by the ship loop, read under mu
-	resumed       bool           // an earlier agent process started the log
-	done          chan struct{}  // closed when the upload is complete, or Run has failed
+	batch         []byte          // records that are not on disk yet
+	encoder       logpath.Writer  // encodes records as NDJSON
+	last          trailer         // as of the last record, on disk or not; Hash as of the last batch
+	size          int64           // offset of the spool's end
+	lines         int64           // records on disk
+	sum           logpath.Sum     // of every record
+	marks         []mark          // sparse, ascending
+	overflow      *overflow       // nil while records go to the spool
+	ring          ringPosition    // how far the overflow is replayed; the next overflow starts here
+	granted       bool            // Room has admitted the next batch, even if the quota fills first
+	exitedAt      time.Time       // when Ending was called
+	sealed        bool            // no more records are accepted
+	diskFull      bool            // the last batch did not fit on disk and is being retried
+	diskWaitSince time.Time       // when a caller began to wait for disk space
+	failed        error           // permanent failure of the spool
+	changed       chan struct{}   // closed and replaced when anything above changes
+	dirty         chan struct{}   // capacity 1: a batch has begun
+	shipped       shipped         // owned by the ship loop, read under mu
+	resumed       bool            // an earlier agent process started the log
+	rebooted      bool            // the host has restarted since then
+	openedLines   int64           // the records that were on disk when this process opened the log
+	final         *ci.LogManifest // set if the bucket had the complete log before a reboot
+	done          chan struct{}   // closed when the upload is complete, or Run has failed
 	clock         func() time.Time
 }
 
@@ -110,7 +113,7 @@ func (l *Log) recover() error {
 	if l.sum, err = logpath.ResumeSum(l.last.Lines, l.last.Bytes, l.last.Hash); err != nil {
 		return fmt.Errorf("cannot resume the log of %s: %w", l.path, err)
 	}
-	l.lines = l.last.Lines
+	l.lines, l.openedLines = l.last.Lines, l.last.Lines
 	if l.resumed = l.size > 0; l.resumed {
 		l.ship.log.Debug("resumed a step's log", "path", l.path.String(), "records", l.lines)
 	}
@@ -300,6 +303,9 @@ func (l *Log) wake() {
 func (l *Log) Manifest() (ci.LogManifest, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.final != nil {
+		return *l.final, nil
+	}
 	_ = l.flushAll()
 	return l.sum.Manifest(len(l.shipped.index.Chunks), l.last.Cut), l.failed
 }

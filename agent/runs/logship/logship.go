@@ -16,7 +16,7 @@
 //     that the agent reports to the coordinator.
 //
 // After a restart, Shipper.Open truncates the spool to its last trailer. Reading resumes at
-// Log.Cursor, and uploading after the last listed chunk.
+// Log.Cursor, and uploading after the last chunk in the bucket (resume.go).
 //
 // A log that exceeds its disk quota blocks its writer while uploads make progress
 // (backpressure.go). If the store is unavailable, or the log passes half of its size limit, new
@@ -33,6 +33,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/slipway-ci/slipway/agent/runs/inputcopies"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
@@ -60,6 +61,8 @@ type Config struct {
 	Uploads int
 	// Relieve is called when the disk is full, and tries to free some space. It may be nil.
 	Relieve func() bool
+	// Copies has the artifacts that this host need not download. It may be nil.
+	Copies *inputcopies.Host
 }
 
 // Shipper opens the logs of attempts and uploads what belongs to them. It is
@@ -70,6 +73,7 @@ type Shipper struct {
 	maxLog      int64
 	quota       *quota
 	relieve     func() bool
+	copies      *inputcopies.Host
 	slots       chan struct{} // semaphore for chunk uploads
 	files       chan struct{} // semaphore for artifacts; separate because they can take hours
 	compressors sync.Pool
@@ -100,8 +104,8 @@ func New(cfg Config) *Shipper {
 	}
 	s := &Shipper{
 		bucket: cfg.Bucket, log: cfg.Log, maxLog: cfg.MaxLog, quota: newQuota(cfg.Quota), relieve: cfg.Relieve,
-		failureTimeout: defaultFailureTimeout,
-		slots:          make(chan struct{}, cfg.Uploads), files: make(chan struct{}, maxFiles), logs: map[ci.AttemptID]*Log{},
+		failureTimeout: defaultFailureTimeout, copies: cfg.Copies,
+		slots: make(chan struct{}, cfg.Uploads), files: make(chan struct{}, maxFiles), logs: map[ci.AttemptID]*Log{},
 	}
 	s.compressors.New = func() any {
 		// One worker and a small window keep memory flat with several busy logs, and no goroutine

@@ -41,6 +41,16 @@ func uploadIntervals(chunks int) (chunk, index time.Duration) {
 func (l *Log) shipLoop(ctx context.Context) error {
 	list := &chunkList{name: filepath.Join(l.dir, shippedFile)}
 	defer list.close()
+	if l.resumed {
+		err := l.adoptUploads(ctx, list)
+		if err != nil {
+			return err
+		}
+	}
+	if l.final != nil {
+		close(l.done)
+		return nil
+	}
 	target, since, indexed := int64(minChunk), l.clock(), l.clock()
 	stale := false // the index in the bucket lacks a chunk
 	for {
@@ -130,14 +140,13 @@ func (l *Log) putChunk(ctx context.Context, list *chunkList, limit int64) error 
 	if err != nil {
 		return err
 	}
-	// Record earlier chunks first. A restart uploads an unrecorded chunk again, extended by later
-	// data, so no chunk should follow it in the bucket. Entries that cannot be written stay
-	// pending.
+	// Record earlier chunks first, because a restart reads unrecorded ones back. Entries that cannot
+	// be written stay pending.
 	_ = list.flush()
 	if err := l.ship.putWithRetry(ctx, l.path.Chunk(c.N), data, objectstore.PutOptions{ContentType: "application/zstd"}); err != nil {
 		return err
 	}
-	// A restart needs the spool to upload an unrecorded chunk again, so only recorded chunks are
+	// A restart needs the spool to recognize an unrecorded chunk, so only recorded chunks are
 	// deleted. The first is recorded only once there is a second, or space to free. Most logs never
 	// need the list.
 	list.add(c)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/runs/runimage"
 )
 
 // Runtime runs one attempt of a step. Every method may be repeated after a
@@ -138,6 +139,8 @@ type Spec struct {
 	Join *Network `json:",omitempty"`
 	// Registry is the access to the cluster's registry. It is nil if the engine cannot reach that.
 	Registry Registry `json:"-"`
+	// Tags has the digests that tags mean in the step's run. Without it, a tag that the host has is not looked up.
+	Tags runimage.Tags `json:"-"`
 	// Fork marks a fork's run, which must not use the cached cluster images of its tenant.
 	Fork bool `json:",omitempty"`
 	// CgroupParent is the control group that the step's container shares with its private engine.

@@ -13,9 +13,15 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 )
 
 func eachShell(t *testing.T, test func(t *testing.T, shell []string)) {
+	t.Run("default", func(t *testing.T) {
+		t.Parallel()
+		needs.Program(t, "bash")
+		test(t, scriptshell.Command(nil, false))
+	})
 	for _, line := range []string{"dash -e", "busybox sh -eu", "bash -Eeuo pipefail", "bash --posix -e"} {
 		t.Run(line, func(t *testing.T) {
 			t.Parallel()
@@ -39,14 +45,14 @@ func newStep(t *testing.T, shell []string, text string) *Step {
 		t.Fatal(err)
 	}
 	find := func(name string, _ Local) string {
-		if name != shell[0] {
+		if name != scriptshell.Plain(shell)[0] {
 			return ""
 		}
 		path, _ := exec.LookPath(name)
 		return path
 	}
 	local := Local{Env: []string{"PATH=/usr/bin:/bin", "HOME=" + dir, "OLD=old", "ENV=ci"}, Dir: dir, Find: find, Spawn: SpawnChild}
-	return &Step{Local: local, Argv: append(slices.Clone(shell), file), Prelude: PreludeFor(shell)}
+	return &Step{Local: local, Argv: append(slices.Clone(shell), file), Prelude: PreludeFor(scriptshell.Plain(shell))}
 }
 
 func typeInto(t *testing.T, s *Step, terminal *Size, line string) string {

@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/identity/mask"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/stepmask"
 )
 
@@ -20,8 +22,10 @@ type addedMasks struct {
 	seen   fileStamp
 	values []string
 	err    error // why the values are unknown
+	// inherited has the values that the files of a continued workspace may contain.
+	inherited []string
 
-	// extended is base with the values.
+	// extended is base with all those values.
 	base, extended *mask.Masker
 }
 
@@ -45,11 +49,11 @@ func createMasksFile(reportDir string) error {
 // extend returns base with all values that the step has added by now.
 func (a *addedMasks) extend(base *mask.Masker) (*mask.Masker, error) {
 	grown := a.read()
-	if len(a.values) == 0 {
+	if len(a.values)+len(a.inherited) == 0 {
 		return base, a.err
 	}
 	if grown || base != a.base || a.extended == nil {
-		a.base, a.extended = base, base.With(a.values...)
+		a.base, a.extended = base, base.With(slices.Concat(a.inherited, a.values)...)
 	}
 	return a.extended, a.err
 }
@@ -92,6 +96,31 @@ func (m *masking) hasAdded() bool {
 	defer m.mu.Unlock()
 	_, err := m.added.extend(m.masker)
 	return err != nil || len(m.added.values) > 0
+}
+
+// addedValues returns the values of `slipway step mask`.
+func (m *masking) addedValues() ([]string, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, err := m.added.extend(m.masker)
+	return m.added.values, err
+}
+
+// inherit sets the values that have come with the workspace, or the reason why they are unknown.
+func (m *masking) inherit(values []string, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.added.inherited = values
+	m.added.extended = nil
+	m.added.err = cmp.Or(m.added.err, err)
+}
+
+// hasValues reports whether a step masks anything of its users: a secret, or an added or inherited value.
+func (m *masking) hasValues(step *ci.Step) bool {
+	m.mu.Lock()
+	inherited := len(m.added.inherited) > 0
+	m.mu.Unlock()
+	return inherited || hasSecrets(step) || m.hasAdded()
 }
 
 // growingSink masks a step's output with the values that are known when each batch arrives.

@@ -10,10 +10,13 @@ import (
 // are stored as they are, and coordinators hide them from viewers.
 func (w *worker) putArtifacts(ctx context.Context, e *Entry, specs []ci.ArtifactSpec) ([]ci.Artifact, error) {
 	var mask func(data []byte, isXML bool) ([]byte, bool)
-	if (e.Assignment.Step.ReceivesSecrets() || w.secrets.hasAdded()) && w.secrets.isKnown() {
+	if w.secrets.hasValues(&e.Assignment.Step) && w.secrets.isKnown() {
 		if masker, lost := w.secrets.current(); lost == nil {
 			mask = masker.Report
 		}
+	}
+	if e.Assignment.ProvidesInputs {
+		w.sup.deps.Store.KeepCopies(w.path)
 	}
 	if e.Assignment.Step.Actions != nil {
 		return w.sup.deps.Store.JobArtifacts(ctx, w.path, e.Workspace.Dir, specs, mask, w.log.Say)

@@ -68,6 +68,7 @@ func (w *worker) runBuilder(e *Entry, creds *ci.Credentials, spec *runtime.Spec)
 		Uploaded: a.Source.Archive != "", PrivateEngine: dockerMode(a) == ci.DockerPrivate,
 		RegistrySocket: filepath.Join(endpoint.Target, jobendpoint.SocketName),
 		Inputs:         w.restored,
+		HasSecretFiles: w.carrying != nil && len(w.carrying.Masked()) > 0,
 		HostProxy:      w.network(a).Proxy,
 		RunImages:      runimage.ForBuild(inheritedImages(a)),
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // deliverCachedInputs puts inputs into the caches that would otherwise hide them behind an earlier run's files.
-func (w *worker) deliverCachedInputs(ctx context.Context, e *Entry, logLine func(string)) error {
+func (w *worker) deliverCachedInputs(ctx context.Context, e *Entry) error {
 	for _, c := range e.Caches {
 		var names []string
 		for _, name := range w.restored {
@@ -27,6 +27,10 @@ func (w *worker) deliverCachedInputs(ctx context.Context, e *Entry, logLine func
 		if len(names) == 0 {
 			continue
 		}
+		if !c.Spec.OwnCopy() {
+			err := fmt.Errorf("cannot restore inputs into the shared cache at %s, where other runs can replace them; remove mode: shared", c.Target)
+			return withReason(ci.ReasonInvalidPath, err)
+		}
 		mount := cacheMount(e, c)
 		err := w.withCacheAccess(ctx, c, func() error { return mount.CopyIn(ctx, names) })
 		if err == nil {
@@ -34,9 +38,6 @@ func (w *worker) deliverCachedInputs(ctx context.Context, e *Entry, logLine func
 		}
 		if err != nil {
 			return withReason(ci.ReasonCache, fmt.Errorf("cannot restore inputs into the cache at %s: %w; keep artifacts outside the cache", c.Target, err))
-		}
-		if !c.Spec.OwnCopy() {
-			logLine(fmt.Sprintf("warning: concurrent steps can replace the inputs in the cache at %s; set mode: snapshot", c.Target))
 		}
 	}
 	return nil

@@ -80,10 +80,9 @@ func TestInputsReplaceCachedFiles(t *testing.T) {
 		}
 		before, _ := os.Stat(cached)
 		w.restored = []string{"web/out/bin/app", "web/out/link", "web/outer"}
-		warn := func(line string) { t.Errorf("%s: %s", name, line) }
-		err = w.deliverCachedInputs(t.Context(), &w.entry, warn)
+		err = w.deliverCachedInputs(t.Context(), &w.entry)
 		if err == nil {
-			err = checkCachePaths(&w.entry, warn)
+			err = checkCachePaths(&w.entry)
 		}
 		after, _ := os.Stat(cached)
 		data, _ := os.ReadFile(source + "/link")
@@ -91,5 +90,21 @@ func TestInputsReplaceCachedFiles(t *testing.T) {
 		if (err != nil) != c.fails || delivered == c.fails || os.SameFile(before, after) != c.kept {
 			t.Errorf("%s: the cache has %q: %v", name, data, err)
 		}
+	}
+}
+
+func TestInputsStayOutOfSharedCaches(t *testing.T) {
+	t.Parallel()
+	w, target, source := cachingWorker(t, ci.ExecutorDocker)
+	w.entry.Caches[0].Spec.Mode = ci.CacheShared
+	w.restored = []string{"web/out/app"}
+	err := writeBelow(target+"/app", "new")
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = w.deliverCachedInputs(t.Context(), &w.entry)
+	_, missing := os.Stat(source + "/app")
+	if err == nil || reasonOf(err) != ci.ReasonInvalidPath || missing == nil {
+		t.Errorf("got %v, and the cache has the file: %t", err, missing == nil)
 	}
 }

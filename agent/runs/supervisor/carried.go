@@ -42,13 +42,7 @@ func (w *worker) beginCarrying(a *wire.Assignment) error {
 	if a.Inheritance == nil {
 		return ci.Errorf(ci.Unsupported, "this agent cannot run a step with workspace: %s", a.Step.Workspace)
 	}
-	var reports []string
-	for _, spec := range a.Step.Artifacts {
-		if spec.Report() != "" {
-			reports = append(reports, spec.Paths...)
-		}
-	}
-	start, err := workspacefiles.NewStart(w.id, a.Step.ID, a.Inheritance, reports)
+	start, err := workspacefiles.NewStart(w.id, &a.Step, a.Inheritance, a.CacheSeed)
 	if err != nil {
 		return withReason(ci.ReasonInfra, err)
 	}
@@ -80,10 +74,11 @@ func (w *worker) checkOutCarried(ctx context.Context, e *Entry, checkOut func(co
 	}
 	err = w.carrying.MoveIn(ctx, workingCopy)
 	if err == nil {
+		w.secrets.inherit(w.carrying.Masked(), nil)
 		return nil
 	}
 	reason := ci.ReasonCache
-	if errors.Is(err, workspacefiles.ErrOtherCheckout) {
+	if errors.Is(err, workspacefiles.ErrOtherCheckout) || errors.Is(err, workspacefiles.ErrGitConflict) {
 		reason = ci.ReasonInvalidPath
 	}
 	return withReason(reason, fmt.Errorf("cannot continue the workspace: %w", err))
@@ -105,7 +100,11 @@ func (w *worker) dateCarried(ctx context.Context, e *Entry, logLine func(string)
 	if err != nil {
 		return withReason(ci.ReasonInfra, err)
 	}
-	return withReason(ci.ReasonCheckout, w.sup.deps.Workspaces.RefreshIndex(ctx, w.id, size))
+	err = w.sup.deps.Workspaces.RefreshIndex(ctx, w.id, size)
+	if err == nil {
+		err = w.carrying.NoteRepository(ctx)
+	}
+	return withReason(ci.ReasonCheckout, err)
 }
 
 func inWorkspace(c CacheLease) bool { return !c.Spec.InHome() && filepath.IsLocal(c.Target) }
@@ -147,7 +146,7 @@ func seenAt(e *Entry) string {
 }
 
 // finishCarrying completes the preparation, once the step's images are known.
-func (w *worker) finishCarrying(e *Entry) error {
+func (w *worker) finishCarrying(e *Entry, creds *ci.Credentials) error {
 	if w.carrying == nil {
 		return nil
 	}
@@ -160,7 +159,7 @@ func (w *worker) finishCarrying(e *Entry) error {
 		w.unfit = unfit
 		return errUnfit
 	}
-	err = w.carrying.Finish(conditions, w.restored)
+	err = w.carrying.Finish(conditions, w.restored, secretValues(creds))
 	if err != nil {
 		return withReason(ci.ReasonCache, fmt.Errorf("cannot record the workspace: %w", err))
 	}

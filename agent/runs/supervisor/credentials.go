@@ -68,14 +68,19 @@ func checkComplete(s *ci.Step, c *ci.Credentials) error {
 }
 
 func maskerOf(c *ci.Credentials, others ...string) *mask.Masker {
-	values := slices.AppendSeq(slices.Clip(others), maps.Values(c.IDTokens))
+	return mask.New(append(secretValues(c), others...)...)
+}
+
+// secretValues returns the credentials that a step can see.
+func secretValues(c *ci.Credentials) []string {
+	values := slices.Collect(maps.Values(c.IDTokens))
 	for _, v := range c.Secrets {
 		values = append(values, string(v))
 	}
 	for _, r := range c.Registries {
 		values = append(values, r.Password, r.Username+":"+r.Password)
 	}
-	return mask.New(values...)
+	return values
 }
 
 // restoreMasking fetches the values of a step that an earlier agent process started. Until

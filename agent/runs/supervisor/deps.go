@@ -231,6 +231,7 @@ type Logs interface {
 type Log interface {
 	runtime.Sink
 	Room(ctx context.Context) error                     // blocks until a slow store has caught up with the spool
+	Rebooted()                                          // signals that the files may be older than the uploads
 	Ending()                                            // signals that the step has ended; only buffered output follows
 	Cursor() runtime.Cursor                             // the position after the last record written
 	Say(format string, args ...any)                     // appends a line from the agent
@@ -248,6 +249,8 @@ type Store interface {
 	// Inputs restores the artifacts of other steps into a workspace, and returns their paths. It waits at most for
 	// timeout while the bucket is unavailable. A ci.Invalid error is a mistake in the workflow.
 	Inputs(ctx context.Context, timeout time.Duration, inputs []ci.Input, workspace string, logLine func(string)) ([]string, error)
+	// KeepCopies makes the upload of an attempt's artifacts keep copies, which Inputs uses in place of the bucket.
+	KeepCopies(at logpath.Path)
 	// Artifacts uploads a step's files. It passes test reports and annotations through mask, unless that is nil.
 	Artifacts(
 		ctx context.Context, at logpath.Path, workspace string, specs []ci.ArtifactSpec,

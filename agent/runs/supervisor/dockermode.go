@@ -70,6 +70,16 @@ func (d *Deps) chooseEngine(a *wire.Assignment) {
 	}
 }
 
+// confineTry sends a try's step through the Docker proxy if it would otherwise reach the host's engine directly:
+// with docker: raw, or as a process, whose Docker client finds the engine's own socket.
+func (d *Deps) confineTry(a *wire.Assignment) {
+	step := &a.Step
+	isPlainProcess := executorOf(step) == ci.ExecutorProcess && dockerMode(a) != ci.DockerPrivate
+	if a.Try && d.Containers != nil && (step.Docker == ci.DockerRaw || isPlainProcess) {
+		step.Docker = ci.DockerHost
+	}
+}
+
 // dockerMode returns which Docker engine an attempt reaches, after chooseEngine.
 func dockerMode(a *wire.Assignment) ci.DockerMode {
 	switch {

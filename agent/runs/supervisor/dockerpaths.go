@@ -53,7 +53,9 @@ func (w *worker) createTempDir(a *wire.Assignment) error {
 // useTempDir makes that directory the step's TMPDIR, unless the workflow or the agent's step_env sets one.
 func (w *worker) useTempDir(a *wire.Assignment, spec *runtime.Spec) {
 	dir := w.tempDir(a)
-	if dir == "" {
+	// The host's engine sees a process's usual temporary directory, and confineTry must not change that.
+	keepsOwn := a.Try && w.executor() == ci.ExecutorProcess && UsesHostEngine(a)
+	if dir == "" || keepsOwn {
 		return
 	}
 	if w.executor() == ci.ExecutorDocker {

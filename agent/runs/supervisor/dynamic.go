@@ -67,8 +67,8 @@ func (w *worker) uploadSteps(ctx context.Context, o *Outcome, files *reportDir) 
 		refusal = errors.New("this agent cannot upload steps")
 	case unmaskable != nil:
 		refusal = unmaskable
-	case masker.Data(string(text)) != string(text):
-		refusal = errors.New("they contain the value of a secret; name it under secrets instead")
+	case masker.Hides(string(text)):
+		refusal = errors.New("they contain a secret or a masked value; name a secret under secrets instead")
 	default:
 		err := w.sup.retryForever(ctx, "upload the steps of attempt "+string(w.id), func() (err error) {
 			added, err = upload(ctx, w.id, w.entry.Assignment.Fence, text)

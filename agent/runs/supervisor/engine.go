@@ -101,10 +101,11 @@ const detachWait = 10 * time.Second
 
 // awaitDetach keeps the next step from using the engine before this attempt has left. That step may reuse the
 // names and ports of its containers, and a private engine is reset only when it has no attempts. A build step
-// has no bind mounts, so it leaves no files there.
+// has no bind mounts, so it leaves no files there. A job on the host's engine has names and ports of its own.
 func (w *worker) awaitDetach(ctx context.Context) {
 	a := &w.entry.Assignment
-	if a.Step.Docker != ci.DockerPrivate && !UsesHostEngine(a) {
+	sharesNames := UsesHostEngine(a) && a.Step.Actions == nil
+	if a.Step.Docker != ci.DockerPrivate && !sharesNames {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, detachWait)

@@ -70,11 +70,11 @@ func (w *worker) fetchAll(ctx context.Context, e *Entry, creds *ci.Credentials, 
 		return err
 	}
 	e.Caches = leases
-	err = w.deliverCachedInputs(ctx, e, logLine)
+	err = w.deliverCachedInputs(ctx, e)
 	if err != nil {
 		return err
 	}
-	return checkCachePaths(e, logLine)
+	return checkCachePaths(e)
 }
 
 // pullAhead gets the images of the step's own containers, if the step has other parts to wait for.

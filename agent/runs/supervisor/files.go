@@ -3,6 +3,7 @@ package supervisor
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -14,10 +15,10 @@ import (
 )
 
 // checkCachePaths checks what the step's caches would cover in its workspace.
-func checkCachePaths(e *Entry, logLine func(string)) error {
+func checkCachePaths(e *Entry) error {
 	step := &e.Assignment.Step
 	for _, c := range step.Caches {
-		if err := checkCachePath(e.Workspace.Dir, c.Path, executorOf(step), logLine); err != nil {
+		if err := checkCachePath(e.Workspace.Dir, c.Path, executorOf(step)); err != nil {
 			return withReason(ci.ReasonInvalidPath, err)
 		}
 	}
@@ -51,8 +52,8 @@ func inputTimeout(a *wire.Assignment) time.Duration {
 	}
 }
 
-// checkCachePath warns of files that a cache hides, and refuses a cache that cannot be mounted.
-func checkCachePath(workspace, name, executor string, logLine func(string)) error {
+// checkCachePath refuses a cache that would hide files, or cannot be mounted.
+func checkCachePath(workspace, name, executor string) error {
 	if _, home := ci.HomePath(name); home || filepath.IsAbs(name) {
 		return nil
 	}
@@ -64,15 +65,19 @@ func checkCachePath(workspace, name, executor string, logLine func(string)) erro
 	if info, err := f.Stat(); err == nil && !info.IsDir() {
 		return fmt.Errorf("cannot mount the cache at %s: the workspace has a file there, and a cache is a directory", name)
 	}
-	hidden, _ := f.Readdirnames(1)
-	switch {
-	case len(hidden) == 0:
-	case executor == ci.ExecutorProcess:
-		return fmt.Errorf("cannot mount the cache at %s: the workspace has files there, such as %s; cache a directory without committed files", name, hidden[0])
-	default:
-		logLine(fmt.Sprintf("warning: the cache at %s hides the workspace's files there, such as %s; cache a directory without committed files", name, hidden[0]))
-	}
-	return nil
+	return fs.WalkDir(os.DirFS(f.Name()), ".", func(hidden string, entry fs.DirEntry, err error) error {
+		// A mount can cover a placeholder, but the link of a process step cannot.
+		if err != nil || hidden == "." || (executor != ci.ExecutorProcess && isPlaceholder(entry)) {
+			return err
+		}
+		return fmt.Errorf("cannot mount the cache at %s: the workspace has files there, such as %s; cache a directory without committed files", name, hidden)
+	})
+}
+
+// isPlaceholder reports whether an entry is a directory, or a file that only keeps its directory in git.
+func isPlaceholder(entry fs.DirEntry) bool {
+	info, err := entry.Info()
+	return entry.IsDir() || entry.Name() == ".gitignore" || (err == nil && info.Size() == 0)
 }
 
 // bypassedCaches returns a warning for each cache whose files the step wrote to the workspace instead.
@@ -81,7 +86,7 @@ func bypassedCaches(e *Entry) []string {
 	for _, c := range e.Caches {
 		if isBypassed(e, c) {
 			warnings = append(warnings, fmt.Sprintf("warning: the files written to %s are not in the cache: "+
-				"the step replaced the directory, so delete only its contents, or set mode: snapshot", c.Target))
+				"the step replaced the directory, so delete only its contents, or remove mode: shared", c.Target))
 		}
 	}
 	return warnings

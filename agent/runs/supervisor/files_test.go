@@ -15,18 +15,21 @@ import (
 func TestCheckCachePath(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	if err := errors.Join(os.Mkdir(dir+"/empty", 0o755), os.Mkdir(dir+"/tools", 0o755), os.WriteFile(dir+"/tools/config", nil, 0o644)); err != nil {
+	if err := errors.Join(os.Mkdir(dir+"/empty", 0o755), os.Mkdir(dir+"/tools", 0o755), os.WriteFile(dir+"/tools/config", []byte("text"), 0o644),
+		os.MkdirAll(dir+"/tmp/pids", 0o755), os.WriteFile(dir+"/tmp/pids/.keep", nil, 0o644), os.WriteFile(dir+"/tmp/.gitignore", []byte("*"), 0o644)); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ path, executor, want string }{
 		{"new", ci.ExecutorDocker, ""},
 		{"empty", ci.ExecutorProcess, ""},
-		{"./tools/", ci.ExecutorDocker, "warning: the cache at ./tools/ hides"},
+		{"./tools/", ci.ExecutorDocker, "cannot mount the cache at ./tools/: the workspace has files there, such as config"},
+		{"tmp", ci.ExecutorDocker, ""},
+		{"tmp", ci.ExecutorProcess, "cannot mount the cache at tmp"},
 		{"tools", ci.ExecutorProcess, "cannot mount the cache at tools"},
 		{"tools/config", ci.ExecutorDocker, "cannot mount the cache at tools/config"},
 	} {
 		got := ""
-		if err := checkCachePath(dir, c.path, c.executor, func(line string) { got = line }); err != nil {
+		if err := checkCachePath(dir, c.path, c.executor); err != nil {
 			got = err.Error()
 		}
 		if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {

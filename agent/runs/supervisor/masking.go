@@ -6,9 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 	"sync"
 
 	"github.com/slipway-ci/slipway/agent/identity/mask"
@@ -107,66 +104,18 @@ func parseMasked[T any](masker *mask.Masker, data []byte, parse func([]byte) (T,
 	return v, err
 }
 
-// outputs parses a step's file of outputs. The values are not masked yet; see maskOutputs.
+// outputs parses a step's file of outputs. They may still contain secrets; see collectOutputs.
 // With the error of a malformed line, it returns the outputs before that line.
 func (m *masking) outputs(data []byte) (map[string]string, error) {
 	masker, lost := m.current()
 	if lost != nil {
 		return nil, fmt.Errorf("cannot use outputs: %w", lost)
 	}
-	outputs, malformed := parseMasked(masker, data, logpath.ParseOutputs)
-	if err := checkOutputNames(masker, outputs); err != nil {
-		return nil, err
-	}
-	return outputs, malformed
-}
-
-func checkOutputNames(masker *mask.Masker, outputs map[string]string) error {
-	for name := range outputs {
-		if masked := masker.Data(name); masked != name {
-			return fmt.Errorf("cannot use output %q: its name contains a secret", masked)
-		}
-	}
-	return nil
-}
-
-// maskOutputs returns the outputs without secrets, and a warning for the user about each kind
-// of secret that it found in them.
-func maskOutputs(masker *mask.Masker, outputs map[string]string) (masked map[string]string, warnings []string) {
-	masked = maps.Clone(outputs)
-	var changed, suspect []string
-	for _, name := range slices.Sorted(maps.Keys(outputs)) {
-		switch masked[name] = masker.Data(outputs[name]); {
-		case masked[name] != outputs[name]:
-			changed = append(changed, name)
-		case masker.String(outputs[name]) != outputs[name]:
-			suspect = append(suspect, name)
-		}
-	}
-	if len(changed) > 0 {
-		warnings = append(warnings, fmt.Sprintf("%s a secret, which later steps receive as %s; "+
-			"give those steps the secret itself, or use env for a value that is not secret", outputsContain(changed), mask.Replacement))
-	}
-	if len(suspect) > 0 {
-		warnings = append(warnings, outputsContain(suspect)+" a part of a secret, which is stored and passed on unmasked")
-	}
-	return masked, warnings
-}
-
-func outputsContain(names []string) string {
-	const listed = 5
-	switch {
-	case len(names) == 1:
-		return "output " + names[0] + " contains"
-	case len(names) > listed:
-		return fmt.Sprintf("outputs %s and %d more contain", strings.Join(names[:listed], ", "), len(names)-listed)
-	default:
-		return "outputs " + strings.Join(names, ", ") + " contain"
-	}
+	return parseMasked(masker, data, logpath.ParseOutputs)
 }
 
 // report parses a step's report, and returns the masked bytes to store for it. The Report has a
-// masked message, but its outputs are not masked yet; see maskOutputs.
+// masked message, but its outputs may still contain secrets; see collectOutputs.
 func (m *masking) report(data []byte) (logpath.Report, []byte, error) {
 	masker, lost := m.current()
 	if lost != nil {
@@ -178,14 +127,24 @@ func (m *masking) report(data []byte) (logpath.Report, []byte, error) {
 	}
 	r := raw
 	r.Message = masker.String(raw.Message)
-	if err := checkOutputNames(masker, raw.Outputs); err != nil {
-		return logpath.Report{}, nil, err
-	}
-	outputs, _ := maskOutputs(masker, raw.Outputs) // the warnings come with the outcome
-	if r.Message != raw.Message || !maps.Equal(outputs, raw.Outputs) || masker.String(string(data)) != string(data) {
+	outputs, hidden := withoutHidden(masker, raw.Outputs)
+	if r.Message != raw.Message || len(hidden) > 0 || masker.Hides(string(data)) {
 		data, err = json.Marshal(map[string]any{"state": r.State, "message": r.Message, "progress": r.Progress, "outputs": outputs})
 	}
 	return r, data, err
+}
+
+// remask returns a report's file without the values that the step has masked since it was read.
+// It returns nil if those are unknown.
+func (m *masking) remask(file *FileReport) *FileReport {
+	if file == nil {
+		return nil
+	}
+	_, data, err := m.report(file.Data)
+	if err != nil {
+		return nil
+	}
+	return &FileReport{file.Name, data}
 }
 
 // maskedLog masks the agent's own lines, which may quote the step.

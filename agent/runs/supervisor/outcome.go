@@ -1,14 +1,13 @@
 package supervisor
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"maps"
-	"strings"
 	"syscall"
 
-	"github.com/slipway-ci/slipway/agent/identity/mask"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
@@ -27,8 +26,9 @@ func exitOutcome(e runtime.Exit, c ci.Completion, r *logpath.Report) Outcome {
 		o.State, o.Reason, o.Message = ci.AttemptFailed, e.Reason, e.Message
 	case e.Code != 0:
 		o.State, o.Reason, o.Message = ci.AttemptFailed, ci.ReasonExitCode, fmt.Sprintf("exit code %d", e.Code)
-		if e.Message != "" { // the runtime knows the cause, such as a missing executable
-			o.Message += ": " + e.Message
+		cause := cmp.Or(e.Message, scriptshell.ExplainExit(e.Code)) // the runtime may know it, such as a missing executable
+		if cause != "" {
+			o.Message += ": " + cause
 		}
 	case c == ci.CompletionReport:
 		o.State, o.Reason, o.Message = ci.AttemptFailed, ci.ReasonNoReport,
@@ -91,38 +91,4 @@ func reasonOf(err error) ci.Reason {
 	default:
 		return ci.ReasonInfra
 	}
-}
-
-// mergeOutputs sets the masked outputs from the step's outputs file and its last report, and returns lines
-// for the step's log. Unreadable or oversized outputs fail a step that passed, because later steps would run
-// without them.
-func (o *Outcome) mergeOutputs(masker *mask.Masker, files map[string]string, unreadable error, r *logpath.Report) (notes []string) {
-	o.Outputs = map[string]string{}
-	maps.Copy(o.Outputs, files)
-	if r != nil {
-		maps.Copy(o.Outputs, r.Outputs)
-	}
-	o.Outputs, notes = maskOutputs(masker, o.Outputs)
-	if size := outputSize(o.Outputs); size > logpath.MaxOutputs {
-		o.Outputs, notes = map[string]string{}, nil
-		unreadable = fmt.Errorf("cannot use outputs: the file and the report have %d bytes of outputs together, and the limit is %d", size, logpath.MaxOutputs)
-	}
-	if unreadable != nil && o.State == ci.AttemptSucceeded {
-		o.State, o.Reason, o.Message = ci.AttemptFailed, ci.ReasonReportedFailure, unreadable.Error()
-	}
-	for i, warning := range notes {
-		notes[i] = "warning: " + warning
-		o.Message = strings.TrimPrefix(o.Message+"; "+notes[i], "; ")
-	}
-	if unreadable != nil {
-		notes = append(notes, unreadable.Error())
-	}
-	return notes
-}
-
-func outputSize(outputs map[string]string) (size int) {
-	for k, v := range outputs {
-		size += len(k) + len(v)
-	}
-	return size
 }

@@ -218,7 +218,7 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 		return withReason(ci.ReasonInfra, err)
 	}
 	w.updateProgress(func(p *wire.Progress) { p.ImageDigest = e.Handle.ImageDigest })
-	err = w.finishCarrying(e)
+	err = w.finishCarrying(e, creds)
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -27,7 +29,7 @@ type reportDir struct {
 	path    string
 	secrets *masking
 	seen    map[string]fileStamp
-	bad     map[string]error // files that could not be read or parsed so far
+	bad     map[string]error // the reports that could not be read or parsed so far, by the path that the step knows
 }
 
 type fileStamp struct {
@@ -74,9 +76,7 @@ func (d *reportDir) poll() []parsedReport {
 		if !errors.Is(err, fs.ErrPermission) { // access can be granted without changing the size or time
 			d.seen[name] = now
 		}
-		if d.bad[name] = err; err == nil {
-			delete(d.bad, name)
-		}
+		d.record("$SLIPWAY_REPORT_DIR/"+name, err)
 	}
 	return found
 }
@@ -86,11 +86,20 @@ type parsedReport struct {
 	file FileReport
 }
 
-// problems lists the report files that never became readable.
+// record notes the result of the latest attempt to read a report.
+func (d *reportDir) record(path string, err error) {
+	if err == nil {
+		delete(d.bad, path)
+		return
+	}
+	d.bad[path] = err
+}
+
+// problems lists the reports that never became readable.
 func (d *reportDir) problems() []error {
 	var all []error
-	for name, err := range d.bad {
-		all = append(all, fmt.Errorf("$SLIPWAY_REPORT_DIR/%s is not used: %w", name, err))
+	for _, path := range slices.Sorted(maps.Keys(d.bad)) {
+		all = append(all, fmt.Errorf("%s is not used: %w", path, d.bad[path]))
 	}
 	return all
 }

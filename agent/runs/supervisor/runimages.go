@@ -18,6 +18,8 @@ type Images interface {
 	Provide(ctx, keep context.Context, a *wire.Assignment, use ImageUse) error
 	// ForContainers gives the host's engine those of the images that the step's own containers run, and returns their IDs by name.
 	ForContainers(ctx context.Context, a *wire.Assignment, use ImageUse) (map[string]string, error)
+	// Tags returns the record of the tags of an attempt's run.
+	Tags(attempt ci.AttemptID) runimage.Tags
 	// Notes returns the lines for the step's log that its Docker socket has produced.
 	Notes(attempt ci.AttemptID) []string
 	// Commit returns the names that the step has left, even with an error. Its Docker socket must be closed.
@@ -71,7 +73,11 @@ func (w *worker) findOwnImages(ctx context.Context, a *wire.Assignment, use Imag
 }
 
 // useOwnImages replaces the names that the run has set by IDs and digests, which no other run can move.
+// The runtime resolves all other tags through the run's record.
 func (w *worker) useOwnImages(spec *runtime.Spec) {
+	if w.sup.deps.Images != nil {
+		spec.Tags = w.sup.deps.Images.Tags(w.id)
+	}
 	inherited := inheritedImages(&w.entry.Assignment)
 	spec.Image, spec.Pull = runimage.ForContainer(spec.Image, spec.Pull, inherited, w.ownImages)
 	for i := range spec.Services {

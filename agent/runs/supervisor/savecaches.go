@@ -74,7 +74,7 @@ func (w *worker) commitCaches(ctx context.Context, e *Entry, o *Outcome) {
 	limited, cancel := context.WithTimeout(ctx, max(w.timeForCaches(e), minCommitTime))
 	defer cancel()
 	results := w.sup.deps.Caches.Commit(limited, w.id, endingOf(e, o), w.say)
-	describeCarried(e, results)
+	w.describeCarried(e, results)
 	w.left.Store(&results)
 	if removed && ctx.Err() == nil { // the next step can then have the same copy
 		w.sup.deps.Caches.Unmount(w.id)

@@ -36,12 +36,15 @@ func (w *fixture) credentials(ctx context.Context, _ ci.AttemptID, _ uint64) (cr
 }
 
 // secretWorld has a step with the secret canary in the variable TOKEN.
-func newSecretFixture(t *testing.T, program func(p *proc)) *fixture {
+func newSecretFixture(t *testing.T, program func(p *proc), changes ...func(a *wire.Assignment)) *fixture {
 	t.Helper()
 	w := newFixture(t, program)
 	w.creds = &ci.Credentials{Secrets: map[string][]byte{"token": []byte(canary)}}
 	w.set = []wire.Assignment{assignment(func(a *wire.Assignment) {
 		a.Credentials, a.Step.Secrets = true, []ci.SecretRef{{Name: "token", Env: "TOKEN"}}
+		for _, change := range changes {
+			change(a)
+		}
 	})}
 	return w
 }
@@ -86,7 +89,7 @@ func TestSecretsAreMaskedWhereverTheAgentIsKilled(t *testing.T) {
 					p.printPart("key=" + canary[:20])
 					p.sleep(time.Second)
 					p.print("%s;", canary[20:])
-					p.report(outputsName, "url=https://u:"+canary+"@host\n")
+					p.report(outputsName, "url=https://u:"+canary+"@host\nhost=db\n")
 					p.report("report.json", `{"state":"failed","message":"bad `+canary+`"}`)
 					p.printPart("can")
 					p.end(runtime.Exit{Code: 1})
@@ -100,7 +103,7 @@ func TestSecretsAreMaskedWhereverTheAgentIsKilled(t *testing.T) {
 				calls = max(calls, len(w.calls))
 				r := w.final(wire.PhaseFinal)
 				status := w.status(t)
-				if !strings.HasPrefix(r.Message, "bad ***; warning: output url") || status.Outputs["url"] != "https://u:***@host" {
+				if r.Message != "bad ***" || fmt.Sprint(status.Outputs) != "map[host:db]" {
 					t.Errorf("killed at call %d: %+v, %+v", n, r, status)
 				}
 				if log := w.log(t); !strings.Contains(log, "key=\n***;\ncan\n") || strings.Contains(log, "canary") {
@@ -138,7 +141,7 @@ func TestOutputWaitsUntilItCanBeMasked(t *testing.T) {
 				p.print("%s;", canary[20:])
 				p.print("again %s", canary)
 				p.report("report.json", `{"state":"running","message":"`+canary+`"}`)
-				p.report(outputsName, "key="+canary)
+				p.report(outputsName, "key=value")
 				p.sleep(time.Minute)
 				p.end(runtime.Exit{})
 				time.Sleep(10 * time.Minute) // longer than a log may stall
@@ -165,33 +168,6 @@ func TestOutputWaitsUntilItCanBeMasked(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestSecretsInOutputsAreAnnounced(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		const secret = `{"project":"shop-prod","password":"sesame"}`
-		w := newSecretFixture(t, func(p *proc) {
-			p.print("shop-prod sesame")
-			p.report(outputsName, "file="+secret+"\nproject=shop-prod\nhost=sesame.example\n")
-			p.report("report.json", fmt.Sprintf(`{"state":"running","outputs":{"report":%q}}`, secret))
-			p.end(runtime.Exit{})
-		})
-		w.creds.Secrets["token"] = []byte(secret)
-		w.runAgent()
-		status, log := w.status(t), w.log(t)
-		if got := fmt.Sprint(status.Outputs); got != "map[file:*** host:sesame.example project:shop-prod report:***]" {
-			t.Errorf("the outputs are %s", got)
-		}
-		for _, want := range []string{"warning: outputs file, report contain a secret", "warning: output host contains a part of a secret"} {
-			if r := w.final(wire.PhaseFinal); r.Outcome != ci.AttemptSucceeded || !strings.Contains(r.Message, want) || !strings.Contains(log, want) {
-				t.Errorf("want %q in the result %+v and in the log %q", want, r, log)
-			}
-		}
-		if !strings.Contains(log, "shop-prod ***\n") {
-			t.Errorf("the log is %q", log)
-		}
-	})
 }
 
 func TestMalformedOutputNamesItsLine(t *testing.T) {

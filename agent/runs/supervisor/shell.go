@@ -9,6 +9,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/stepshell"
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/base/retry"
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/service"
@@ -29,7 +30,7 @@ func (w *worker) shellConfig(e *Entry) stepshell.Config {
 		cfg.Timeout = debug.Timeout
 	}
 	if cfg.Debug && e.Assignment.Step.Run != "" {
-		cfg.Prelude = stepshell.PreludeFor(e.Assignment.Step.Shell)
+		cfg.Prelude = stepshell.PreludeFor(scriptshell.Plain(e.Assignment.Step.Shell))
 	}
 	return cfg
 }

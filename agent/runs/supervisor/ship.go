@@ -251,7 +251,9 @@ func (w *worker) upload(ctx context.Context, e *Entry, artifactsDone chan<- Entr
 	}
 	e.Manifest = manifest
 	failpoint.Hit("before status")
-	err = d.Store.PutStatus(ctx, w.path, statusOf(e))
+	status := statusOf(e)
+	status.WithoutSecrets = !w.secrets.hasValues(&e.Assignment.Step)
+	err = d.Store.PutStatus(ctx, w.path, status)
 	failpoint.Hit("after status")
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
@@ -58,6 +59,7 @@ func (m *monitor) handleExit(ctx context.Context, verdict *Outcome, exit runtime
 	o.FinishedAt = exit.At
 	m.w.attributeToJob(&o)
 	m.checkAfter(&o)
+	m.w.checkIncremental(&o)
 	m.w.checkSplit(&o, m.files)
 	if err := m.w.checkShare(ctx, &o, m.files); err != nil {
 		return err
@@ -172,6 +174,7 @@ func (w *worker) stopStep(ctx context.Context) error {
 		return ctx.Err()
 	}
 	m.checkAfter(&o)
+	w.checkIncremental(&o)
 	w.checkSplit(&o, m.files)
 	if err := w.checkShare(ctx, &o, m.files); err != nil {
 		return err
@@ -189,7 +192,8 @@ func (m *monitor) readFinalReports(ctx context.Context) error {
 	w := m.w
 	if takeOver := w.sup.deps.TakeOver; takeOver != nil && w.executor() != ci.ExecutorProcess {
 		dirs := []string{w.reportDir()}
-		if len(w.entry.Assignment.Step.Artifacts) > 0 || w.entry.Carried != nil {
+		mayExist := func(spec ci.ArtifactSpec) bool { return !unwrittenReport(&w.entry, spec) }
+		if slices.ContainsFunc(w.entry.Assignment.Step.Artifacts, mayExist) || w.entry.Carried != nil {
 			dirs = append(dirs, w.entry.Workspace.Dir)
 		}
 		err := takeOver(ctx, dirs...)
@@ -243,14 +247,7 @@ func (w *worker) finish(ctx context.Context, o Outcome, m *monitor) error {
 	attributeToBaseImage(&w.entry.Assignment.Step, &o)
 	if m != nil {
 		w.stageNotes(ctx, m.files)
-		outputs, unreadable := m.files.outputs()
-		for _, err := range m.files.problems() {
-			w.log.Say("%v", err)
-		}
-		masker, _ := w.secrets.current() // without the secrets, no outputs were read
-		for _, note := range o.mergeOutputs(masker, outputs, unreadable, m.last) {
-			w.log.Say("%s", note)
-		}
+		m.collectOutputs(&o)
 	}
 	if m != nil {
 		for _, warning := range bypassedCaches(&w.entry) {
@@ -278,7 +275,7 @@ func (w *worker) finish(ctx context.Context, o Outcome, m *monitor) error {
 		e.Outcome, e.Manifest, e.Usage = &o, manifest, used
 		e.StartedAt = w.startByCurrentClock(e)
 		if m != nil {
-			e.Report = m.file
+			e.Report = w.secrets.remask(m.file)
 		}
 	})
 }

@@ -211,6 +211,7 @@ func (s *Supervisor) assign(a wire.Assignment) {
 	default:
 		s.taken++
 		s.deps.chooseEngine(&a)
+		s.deps.confineTry(&a)
 		w = newWorker(s, Entry{Assignment: a, BootID: s.deps.BootID})
 		w.unjournaled = a.State >= ci.AttemptAccepted || s.prevFinished.has(a.Attempt)
 		if w.unjournaled {

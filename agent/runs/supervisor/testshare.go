@@ -20,27 +20,33 @@ import (
 // maxAbsentInLog is how many tests without a result the log names.
 const maxAbsentInLog = 20
 
+var errNoShare = errors.New("the shard did not take its share of the tests; call `slipway step split` in every shard, or remove tests.missing")
+
 // checkShare compares the share of an attempt that would pass with its JUnit reports. It logs the tests
-// without a result, and fails the attempt if the step requires results. It returns only the error of ctx.
+// without a result, and fails the attempt unless the reports allow that. It returns only the error of ctx.
 func (w *worker) checkShare(ctx context.Context, o *Outcome, files *reportDir) error {
 	step := &w.entry.Assignment.Step
 	junit := slices.IndexFunc(step.Artifacts, func(a ci.ArtifactSpec) bool { return a.Report() == ci.ReportJUnit })
 	if o.State != ci.AttemptSucceeded || junit < 0 {
 		return nil
 	}
+	spec := step.Artifacts[junit]
 	fail := func(problem string) {
-		if step.RequireResults {
+		if !spec.AllowsMissingTests {
 			o.State = ci.AttemptFailed
 			o.Reason = ci.ReasonMissingTests
 			o.Message = problem
 		}
 	}
 	req, answer, err := files.share()
+	if errors.Is(err, errNoShare) && !step.RequireResults { // the runner may divide the tests itself
+		return nil
+	}
 	if err != nil {
 		fail(err.Error())
 		return nil
 	}
-	reports, err := readJUnit(ctx, w.entry.Workspace.Dir, seenAt(&w.entry), step.Artifacts[junit].Paths)
+	reports, err := readJUnit(ctx, w.entry.Workspace.Dir, seenAt(&w.entry), spec.Paths)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -57,18 +63,16 @@ func (w *worker) checkShare(ctx context.Context, o *Outcome, files *reportDir) e
 }
 
 func (w *worker) logAbsentTests(v shardcheck.Verdict) {
-	level := "warning"
-	if v.Doubt != "" {
-		level = "note"
-	}
-	w.log.Say("%s: %s:", level, v.Summary())
+	w.log.Say("tests: %s:", v.Summary())
 	for _, name := range v.Absent[:min(len(v.Absent), maxAbsentInLog)] {
 		w.log.Say("  %s", name)
 	}
 	if len(v.Absent) > maxAbsentInLog {
 		w.log.Say("  and %d more, which `slipway tests --plan` lists", len(v.Absent)-maxAbsentInLog)
 	}
-	if v.Doubt == "" {
+	if v.Doubt != "" {
+		w.log.Say("list the tests by the names that the reports have, or set `tests.missing: warn`")
+	} else {
 		w.log.Say("if these are files with no selected test, let the runner list its tests with `slipway step split --list`")
 	}
 }
@@ -84,7 +88,7 @@ func (d *reportDir) share() (req testsplit.Request, answer testsplit.Answer, _ e
 	}
 	err := errors.Join(read(testsplit.RequestFile, &req), read(testsplit.AnswerFile, &answer))
 	if errors.Is(err, fs.ErrNotExist) {
-		return req, answer, errors.New("the shard did not take its share of the tests; call `slipway step split` in every shard, or remove tests.missing")
+		return req, answer, errNoShare
 	}
 	if err != nil || len(answer.Shards) != len(req.Tests) {
 		return req, answer, errors.New("cannot read the shard's share; the step must not change the files split.* in $SLIPWAY_REPORT_DIR")

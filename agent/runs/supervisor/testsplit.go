@@ -25,7 +25,7 @@ func (m *monitor) serveSplit() {
 	}
 	m.splitting = true
 	w, files := m.w, m.files
-	mask := hasSecrets(&w.entry.Assignment.Step) || w.secrets.hasAdded()
+	mask := w.secrets.hasValues(&w.entry.Assignment.Step)
 	m.tasks.Go("test split", func(ctx context.Context) {
 		_ = w.sup.retryForever(ctx, "split the tests of attempt "+string(w.id), func() error { // it fails only when the step has ended
 			answer, err := w.requestSplit(ctx, files, mask)

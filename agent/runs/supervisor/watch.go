@@ -391,11 +391,10 @@ func (m *monitor) fetchReports(ctx context.Context, puts map[string][]byte) (mis
 			}
 		}
 		r, _, err := w.secrets.report(body)
-		if err != nil {
-			w.log.Say("$LOG_PATH/%s is not used: %v", name, err)
-			continue
+		m.files.record("$LOG_PATH/"+name, err)
+		if err == nil {
+			m.applyReport(r, nil)
 		}
-		m.applyReport(r, nil)
 	}
 	return missing
 }

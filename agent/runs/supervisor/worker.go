@@ -91,7 +91,9 @@ type worker struct {
 	restored []string
 	// carrying prepares a workspace that is not fresh. unfit is why it must do without the earlier run's files.
 	carrying *workspacefiles.Start
-	unfit    string
+	// doubts is known once the step has left its workspace.
+	doubts workspacefiles.Doubts
+	unfit  string
 }
 
 // errUnwanted is the cause of wantCtx when the attempt is canceled or timed out.
@@ -110,6 +112,9 @@ func newWorker(s *Supervisor, e Entry) *worker {
 	w.pathErr = err
 	w.secrets, w.repoKnown, w.endpointsClosed = newMasking(), make(chan struct{}), make(chan struct{})
 	w.secrets.added.dir = w.reportDir()
+	if e.Carried != nil {
+		w.secrets.inherit(e.Carried.Masks.Open(e.Assignment.CacheSeed))
+	}
 	w.removed = make(chan struct{})
 	w.committed = make(chan struct{})
 	w.imagesCommitted = make(chan struct{})
@@ -396,6 +401,9 @@ func (w *worker) ensureLog() error {
 	w.log = maskedLog{log, w.secrets}
 	if ran && !rebooted && !w.secrets.isKnown() {
 		w.restoreMasking()
+	}
+	if w.entry.BootID != w.sup.deps.BootID {
+		log.Rebooted()
 	}
 	if rebooted && ran {
 		log.Lacks("the host was restarted: the step's last output may be missing")

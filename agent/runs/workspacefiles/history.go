@@ -1,36 +1,54 @@
 package workspacefiles
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path"
 	"slices"
 	"strings"
-
-	"github.com/slipway-ci/slipway/shared/base/glob"
 )
 
 // The functions in this file decide the times of sources, and which files of an earlier run return. They have no side effects.
 
-// whyClean returns the change of the sources after which no file of an earlier run may return, or "".
-func whyClean(earlier, now []source, index map[string]int) string {
-	unchanged := map[string]bool{}
+// whyClean returns the change of the checkout after which no file of an earlier run may return, or "".
+func whyClean(earlier, now []source, index map[string]int, incremental incrementalPaths) string {
 	for i := range earlier {
 		old := &earlier[i]
 		at, exists := index[old.Path]
 		if !isDir(old.Mode) && (!exists || isDir(now[at].Mode)) {
 			return fmt.Sprintf("%q has been deleted or renamed", old.Path)
 		}
-		if path.Base(old.Path) == ignoreFile {
-			unchanged[old.Path] = exists && old.equals(&now[at])
-		}
 	}
+	before := indexOf(earlier)
 	for i := range now {
-		if path.Base(now[i].Path) == ignoreFile && !unchanged[now[i].Path] {
-			return fmt.Sprintf("%q has changed", now[i].Path)
+		s := &now[i]
+		at, existed := before[s.Path]
+		switch {
+		case isDir(s.Mode) || (existed && s.equals(&earlier[at])):
+		case isLink(s.Mode) || (existed && isLink(earlier[at].Mode)): // build tools see only the time of its target
+			return fmt.Sprintf("the symbolic link %q has changed", s.Path)
+		case path.Base(s.Path) == ignoreFile:
+			return fmt.Sprintf("%q has changed", s.Path)
+		case !incremental.has(s.Path):
+			return fmt.Sprintf("%q is not in incremental_paths, and has changed", s.Path)
 		}
 	}
 	return ""
+}
+
+// hasTimeAfter reports whether any source has a later time.
+func hasTimeAfter(sources []source, limit int64) bool {
+	return slices.ContainsFunc(sources, func(s source) bool { return max(s.First, s.Changed) > limit })
+}
+
+func countFiles(sources []source) (files int) {
+	for i := range sources {
+		if !isDir(sources[i].Mode) {
+			files++
+		}
+	}
+	return files
 }
 
 // followEarlier gives the unchanged sources their times of an earlier run, and marks the others as changed in this one.
@@ -68,6 +86,9 @@ func (s *state) followAncestor(ancestor *state) error {
 	s.Floor = max(s.Floor, ancestor.Floor)
 	s.Dated = slices.Compact(slices.Sorted(slices.Values(append(s.Dated, ancestor.Dated...))))
 	maps.Copy(s.Conditions, ancestor.Conditions)
+	maps.Copy(s.InheritedEdits, ancestor.Edits)
+	s.EarlierRun = cmp.Or(s.EarlierRun, ancestor.EarlierRun)
+	s.EarlierCache = cmp.Or(s.EarlierCache, ancestor.EarlierCache)
 	if ancestor.Path != "" {
 		s.Path = ancestor.Path
 	}
@@ -76,24 +97,22 @@ func (s *state) followAncestor(ancestor *state) error {
 
 // returning selects the files of an earlier run that may return to a checkout.
 type returning struct {
-	sources []source
-	index   map[string]int
-	ignored map[string]bool
-	inputs  map[string]bool
-	reports []glob.Pattern
+	sources  []source
+	index    map[string]int
+	ignored  map[string]bool
+	inputs   map[string]bool
+	withheld withheld
 }
 
-func newReturning(earlier *state, sources []source, index map[string]int, reports []string) returning {
-	r := returning{sources: sources, index: index, ignored: setOf(earlier.Ignored), inputs: setOf(earlier.Inputs)}
-	for _, pattern := range reports {
-		if !strings.HasPrefix(pattern, "!") {
-			r.reports = append(r.reports, glob.Compile(path.Clean(pattern)))
-		}
+// newReturning takes the patterns of each artifact and report.
+func newReturning(earlier *state, sources []source, index map[string]int, uploaded [][]string) returning {
+	return returning{
+		sources: sources, index: index, ignored: setOf(earlier.Ignored), inputs: setOf(earlier.Inputs),
+		withheld: newWithheld(uploaded, earlier.Artifacts),
 	}
-	return r
 }
 
-// selects takes a path in a version. Inputs are restored again, and a tool must write its reports again.
+// selects takes a path in a version. Inputs are restored again, and a tool must write its artifacts and reports again.
 func (r returning) selects(stored string) (ignored bool) {
 	name, isFile := strings.CutPrefix(stored, filesDir+"/")
 	if !isFile || r.inputs[name] {
@@ -106,7 +125,7 @@ func (r returning) selects(stored string) (ignored bool) {
 		}
 		ignored = ignored || r.ignored[up]
 	}
-	return ignored && !slices.ContainsFunc(r.reports, func(p glob.Pattern) bool { return p.MatchTree(name) })
+	return ignored && !r.withheld.has(name)
 }
 
 func setOf(names []string) map[string]bool {

@@ -4,35 +4,28 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
-	"time"
+
+	"github.com/slipway-ci/slipway/agent/runs/scratchgit"
 )
 
-const (
-	ignoreFile = ".gitignore"
-	// gitTimeout ends a git that a step has left a pipe to read.
-	gitTimeout = time.Minute
-)
+const ignoreFile = ".gitignore"
 
-// ignored returns the outermost paths that git ignores, among some paths of the workspace and all below them. git gets
-// an empty repository below scratch, because it must not read a configuration that a step has written.
+// ignored returns the outermost paths that git ignores, among some paths of the workspace and all below them.
+// A repository that a step has created in a source directory is not among them.
 func (s *scanner) ignored(ctx context.Context, repository, scratch string, names []string) (found []string, _ error) {
-	empty := filepath.Join(scratch, "git")
-	defer os.RemoveAll(empty)
-	err := errors.Join(
-		os.MkdirAll(filepath.Join(empty, "objects"), 0o700), os.MkdirAll(filepath.Join(empty, "refs"), 0o700),
-		os.WriteFile(filepath.Join(empty, "HEAD"), []byte("ref: refs/heads/main\n"), 0o600),
-	)
+	git, err := scratchgit.New(scratch)
 	if err != nil {
 		return nil, err
 	}
+	defer git.Close()
+	names = slices.DeleteFunc(names, func(name string) bool { return path.Base(name) == gitDir })
 	for len(names) > 0 {
-		ignored, err := s.checkIgnore(ctx, repository, empty, names)
+		ignored, err := s.checkIgnore(ctx, repository, git, names)
 		if err != nil {
 			return nil, err
 		}
@@ -52,28 +45,22 @@ func (s *scanner) ignored(ctx context.Context, repository, scratch string, names
 	return found, nil
 }
 
-func (s *scanner) checkIgnore(ctx context.Context, repository, gitDir string, names []string) (map[string]bool, error) {
-	var in, problems bytes.Buffer
+func (s *scanner) checkIgnore(ctx context.Context, repository string, git *scratchgit.Repository, names []string) (map[string]bool, error) {
+	var in, out bytes.Buffer
 	for _, name := range names {
 		inner, err := filepath.Rel(repository, name)
 		if err == nil && inner != "." && filepath.IsLocal(inner) {
 			in.WriteString("./" + inner + "\x00") // a leading colon would be a pathspec's magic
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, gitTimeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "git", "-c", "core.excludesFile="+os.DevNull, "check-ignore", "--no-index", "--stdin", "-z")
-	cmd.Dir = filepath.Join(s.dir, repository)
-	cmd.Env = []string{"GIT_DIR=" + gitDir, "GIT_WORK_TREE=.", "GIT_CONFIG_NOSYSTEM=1", "GIT_FLUSH=0"}
-	cmd.Stdin = &in
-	cmd.Stderr = &problems
-	out, err := cmd.Output()
-	noneIgnored := cmd.ProcessState != nil && cmd.ProcessState.ExitCode() == 1
+	err := git.Run(ctx, filepath.Join(s.dir, repository), &in, &out, "check-ignore", "--no-index", "--stdin", "-z")
+	exit, exited := errors.AsType[*exec.ExitError](err)
+	noneIgnored := exited && exit.ExitCode() == 1
 	if err != nil && !noneIgnored {
-		return nil, fmt.Errorf("%w: %s", err, strings.TrimSpace(problems.String()))
+		return nil, err
 	}
 	ignored := map[string]bool{}
-	for name := range strings.SplitSeq(string(out), "\x00") {
+	for name := range strings.SplitSeq(out.String(), "\x00") {
 		if name != "" {
 			ignored[path.Join(repository, name)] = true
 		}

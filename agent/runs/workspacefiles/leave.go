@@ -27,21 +27,59 @@ type Leaving struct {
 	// Save is called while the workspace is still complete, with the time at which the step got it.
 	Save func(since time.Time) error
 	Warn func(string)
+	// Masked has the values of `slipway step mask`, and Seed is that of the attempt's caches.
+	Masked []string
+	Seed   string
 }
 
 // Leave moves all that differs from the checkout to the working copy, once the step has ended. It can be repeated.
-func (w Workspace) Leave(ctx context.Context, how Leaving) error {
-	if CheckLeft(w.Copy) == nil {
-		return nil
-	}
+func (w Workspace) Leave(ctx context.Context, how Leaving) (Doubts, error) {
 	s, err := readState(w.statePath())
 	if err == nil && s.Left == nil {
 		err = w.compare(ctx, s, how)
 	}
 	if err != nil {
+		return Doubts{}, err
+	}
+	if CheckLeft(w.Copy) == nil {
+		return s.Doubts, nil
+	}
+	return s.Doubts, w.open(func(m mover) error {
+		err := m.moveRepositoryOut(&s.Repository)
+		if err != nil {
+			return err
+		}
+		return m.moveOut(s.Left)
+	})
+}
+
+// describeEnd adds the masks, the artifacts, the edits and the repository's changes to the state.
+func (w Workspace) describeEnd(ctx context.Context, c *comparer, how Leaving) (err error) {
+	s := c.state
+	s.Masks, err = w.Masks.with(how.Seed, how.Masked)
+	if err != nil {
 		return err
 	}
-	return w.open(func(m mover) error { return m.moveOut(s.Left) })
+	var present map[string]bool
+	present, s.Artifacts, err = w.findArtifacts(ctx, s)
+	if err != nil {
+		return err
+	}
+	s.Edits, err = c.edits()
+	if err != nil {
+		return err
+	}
+	err = w.open(func(m mover) error {
+		left, err := m.listRepository(ctx, &s.Repository)
+		s.Repository.record(left, w.Attempt, s.Step)
+		m.addStaged(ctx, s, c.index)
+		return err
+	})
+	if s.Expected != nil {
+		s.Doubts.Edited = editedFile(s.Expected.Edits, s.Edits, s.incrementalPaths())
+		s.Doubts.Skipped = skippedArtifact(s.Expected.Artifacts, s.Artifacts, present, s.Expected.AddedSource)
+	}
+	return err
 }
 
 // compare completes and stores the state.
@@ -64,6 +102,10 @@ func (w Workspace) compare(ctx context.Context, s *state, how Leaving) error {
 		return err
 	}
 	c.noteMissing()
+	err = w.describeEnd(ctx, c, how)
+	if err != nil {
+		return err
+	}
 	s.Left = &c.difference
 	if how.Repository != "" {
 		s.Ignored, err = c.ignored(ctx, how.Repository, w.Copy, c.added)
@@ -133,9 +175,10 @@ func (c *comparer) visitDir(ctx context.Context, name string, st *unix.Stat_t, c
 	dirs := len(c.Dirs)
 	moved := len(c.Moved)
 	c.Dirs = append(c.Dirs, directory{Path: name, Mode: st.Mode, Modified: st.Mtim.Nano()})
-	_, isSource := c.index[name]
+	at, isSource := c.index[name]
+	hasGit := isSource && !c.state.Sources[at].NoGit
 	for _, child := range names {
-		if child == gitDir && isSource {
+		if child == gitDir && hasGit {
 			continue
 		}
 		err = c.visit(ctx, path.Join(name, child))

@@ -49,6 +49,9 @@ type result struct {
 	writers []string
 	origin  string
 	unfit   string
+	doubts  Doubts
+	masked  []string // what it has inherited
+	refusal error
 }
 
 type step struct {
@@ -60,6 +63,13 @@ type step struct {
 	earlier    *result
 	caches     []Cache
 	run        func(dir string)
+
+	checkOut         func(dir string) // in addition to sources
+	defaultPaths     bool             // otherwise every file is in incremental_paths
+	artifacts        []string
+	secrets, masking []string
+	seed             string
+	mayBeRefused     bool
 }
 
 type stored struct {
@@ -101,7 +111,14 @@ func (h *host) run(s step) result {
 	dir := filepath.Join(h.dir, string(left.attempt))
 	workingCopy := filepath.Join(h.dir, fmt.Sprint("data-", h.steps%2))
 	write(t, dir, s.sources)
-	plan := ci.WorkspacePlan{Time: s.time}
+	if s.checkOut != nil {
+		s.checkOut(dir)
+	}
+	def := &ci.Step{ID: s.id, Artifacts: []ci.ArtifactSpec{{Paths: []string{"out/reports"}}}}
+	if !s.defaultPaths {
+		def.IncrementalPaths = ci.Filter{"**"}
+	}
+	plan := ci.WorkspacePlan{Time: s.time, Artifacts: [][]string{s.artifacts}}
 	if s.earlier != nil {
 		plan.Earlier = &ci.EarlierWorkspace{Name: "ci#1", Attempt: s.earlier.attempt}
 	}
@@ -116,19 +133,33 @@ func (h *host) run(s step) result {
 		must(t, err)
 		versions.start = merged.ID
 	}
-	start, err := NewStart(left.attempt, s.id, &ci.Inheritance{Workspace: plan.Encode()}, []string{"out/reports"})
+	inheritance := &ci.Inheritance{Workspace: plan.Encode()}
+	for _, writer := range left.writers {
+		inheritance.Writers = append(inheritance.Writers, ci.AttemptID(writer))
+	}
+	start, err := NewStart(left.attempt, def, inheritance, s.seed)
 	must(t, err)
 	must(t, start.Scan(ctx, dir))
 	must(t, start.UseEarlier(ctx, versions))
 	must(t, h.store.Checkout(ctx, versions.start, workingCopy))
-	must(t, start.MoveIn(ctx, workingCopy))
+	left.refusal = start.MoveIn(ctx, workingCopy)
+	if left.refusal != nil && s.mayBeRefused {
+		return left
+	}
+	must(t, left.refusal)
+	left.masked = slices.Compact(slices.Sorted(slices.Values(start.Masked())))
 	start.Outdate(s.caches)
 	_, err = start.SetTimes(ctx, func(string) {})
 	left.unfit = start.WhyUnfit(s.conditions)
-	must(t, errors.Join(err, start.Finish(s.conditions, nil)))
+	must(t, errors.Join(err, start.NoteRepository(ctx), start.Finish(s.conditions, nil, s.secrets)))
 	s.run(dir)
-	how := Leaving{Repository: ".", Save: func(time.Time) error { return nil }, Warn: func(text string) { t.Error(text) }}
-	must(t, errors.Join(start.Leave(ctx, how), start.Leave(ctx, how)))
+	how := Leaving{
+		Repository: ".", Save: func(time.Time) error { return nil }, Warn: func(text string) { t.Error(text) }, Masked: s.masking, Seed: s.seed,
+	}
+	for range 2 {
+		left.doubts, err = start.Leave(ctx, how)
+		must(t, err)
+	}
 	committed, err := h.store.Commit(ctx, versionstore.Change{
 		Copy: workingCopy, Base: versions.start, Writer: string(left.attempt), Earlier: left.writers, OthersSince: versionstore.Never,
 	})

@@ -23,6 +23,8 @@ type source struct {
 	First, Changed int64
 	// Replaced means that the step started with another file. Dirty means that it ended with another content or time.
 	Replaced, Dirty bool
+	// NoGit is set for a directory in which the checkout has no .git.
+	NoGit bool
 
 	scanned identity
 }
@@ -59,7 +61,7 @@ func (s *source) allowsMode(found uint32) bool {
 	return found == s.Mode || found == opened
 }
 
-// gitDir is no source in any directory of a checkout, and does not travel.
+// gitDir is no source in any directory of a checkout. See repository.go.
 const gitDir = ".git"
 
 // scanner reads a workspace in which no process is running.
@@ -124,6 +126,7 @@ func (s *scanner) scan(ctx context.Context, sources []source, name string) ([]so
 	if err != nil {
 		return nil, err
 	}
+	found.NoGit = !slices.Contains(names, gitDir)
 	names = slices.DeleteFunc(names, func(child string) bool { return child == gitDir })
 	found.Sum = xxh3.HashString128(strings.Join(names, "/"))
 	sources = append(sources, found)

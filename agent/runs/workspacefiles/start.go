@@ -9,9 +9,11 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/slipway-ci/slipway/agent/runs/versionstore"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -24,10 +26,11 @@ var ErrOtherCheckout = errors.New("an earlier step had other sources; give both 
 // UseEarlier runs concurrently with the checkout and Scan.
 type Start struct {
 	Workspace
-	step      string
+	step      *ci.Step
+	seed      string
 	plan      ci.WorkspacePlan
 	ancestors []ci.InheritedCache
-	reports   []string
+	writers   []ci.AttemptID
 
 	scanned chan struct{} // closed when state has the sources
 	state   state
@@ -37,17 +40,31 @@ type Start struct {
 	// earlier is the state of the earlier run, if its files have returned.
 	earlier *state
 	changed int
-	dated   string // the cache that has made all sources new
+	// returned means that any of those files was selected.
+	returned bool
+	masked   []string // the values of the masks of all files
+	dated    string   // the cache that has made all sources new
 }
 
-// NewStart takes what the coordinator has sent, and the patterns of the step's reports.
-func NewStart(attempt ci.AttemptID, step string, left *ci.Inheritance, reports []string) (*Start, error) {
+// NewStart takes what the coordinator has sent: the rendered step, its inheritance and the seed of its caches.
+func NewStart(attempt ci.AttemptID, step *ci.Step, left *ci.Inheritance, seed string) (*Start, error) {
 	plan, err := left.WorkspacePlan()
 	if err != nil {
 		return nil, err
 	}
-	s := &Start{Workspace: Workspace{Attempt: attempt}, step: step, plan: plan, reports: reports, scanned: make(chan struct{})}
-	s.state.Conditions = map[string]map[string]string{}
+	s := &Start{Workspace: Workspace{Attempt: attempt}, step: step, seed: seed, plan: plan, writers: left.Writers, scanned: make(chan struct{})}
+	s.state = state{
+		Format: stateFormat, Step: step.ID, Conditions: map[string]map[string]string{}, InheritedEdits: map[string]edit{},
+		IncrementalPaths: step.IncrementalPaths, CheckoutPath: step.Checkout.Path, ArtifactPatterns: plan.Artifacts,
+	}
+	s.state.Repository.Changes = map[string]gitChange{}
+	ahead := time.Until(plan.Time)
+	if ahead > maxClockWait { // only a comparison with the earlier run needs the coordinator's time
+		s.plan.Time = time.Now()
+		if plan.Earlier != nil {
+			s.BuildClean(fmt.Sprintf("the run was created %s ahead of this host's clock; synchronize the clocks", ahead.Round(time.Second)))
+		}
+	}
 	for _, c := range left.Caches {
 		if c.Result.Path == ci.WorkspaceCachePath {
 			s.ancestors = append(s.ancestors, c)
@@ -76,6 +93,10 @@ func (s *Start) Scan(ctx context.Context, dir string) (err error) {
 		s.state.Sources[i].First = s.plan.Time.UnixNano() + int64(i)*tick
 	}
 	s.index = indexOf(s.state.Sources)
+	root, exists := s.index[path.Clean(s.step.Checkout.Path)]
+	if exists && !s.state.Sources[root].NoGit {
+		s.state.Repository.Dir = path.Join(s.step.Checkout.Path, gitDir)
+	}
 	close(s.scanned)
 	return nil
 }
@@ -106,7 +127,7 @@ func (s *Start) UseEarlier(ctx context.Context, stored Stored) error {
 	case err != nil:
 		s.BuildClean(fmt.Sprintf("the files of run %s are unavailable: %s", name, ci.Cut(err.Error(), maxCause)))
 	case reason != "":
-		s.BuildClean(reason + " since run " + name)
+		s.BuildClean(reason)
 	}
 	return nil
 }
@@ -130,16 +151,49 @@ func (s *Start) restore(ctx context.Context, stored Stored) (whyNot string, _ er
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
-	whyNot = whyClean(earlier.Sources, s.state.Sources, s.index)
+	whyNot = s.whyNotFrom(earlier)
 	if whyNot != "" {
 		return whyNot, nil
 	}
-	err = stored.Restore(ctx, newReturning(earlier, s.state.Sources, s.index, s.reports).selects, s.plan.Time.UnixNano())
+	masked, err := earlier.Masks.Open(s.seed)
+	if err != nil {
+		return "", err
+	}
+	uploaded := slices.Clone(s.plan.Artifacts)
+	for _, spec := range s.step.Artifacts {
+		uploaded = append(uploaded, spec.Paths)
+	}
+	returning := newReturning(earlier, s.state.Sources, s.index, uploaded)
+	selects := func(name string) bool {
+		selected := returning.selects(name)
+		s.returned = s.returned || selected
+		return selected
+	}
+	err = stored.Restore(ctx, selects, s.plan.Time.UnixNano())
 	if err != nil {
 		return "", err
 	}
 	s.earlier = earlier
+	s.masked = masked
 	return "", nil
+}
+
+// whyNotFrom returns why the step cannot use the earlier run, or "".
+func (s *Start) whyNotFrom(earlier *state) string {
+	name := s.plan.Earlier.Name
+	change := whyClean(earlier.Sources, s.state.Sources, s.index, s.state.incrementalPaths())
+	lastTime := s.plan.Time.UnixNano() + int64(len(earlier.Sources))*tick
+	switch {
+	case earlier.Format < stateFormat:
+		return fmt.Sprintf("the agent of run %s did not record which of its files are secret", name)
+	case change != "":
+		return change + " since run " + name
+	case hasTimeAfter(earlier.Sources, lastTime):
+		return fmt.Sprintf("the sources of run %s have a time in the future; check the clocks of the coordinators", name)
+	case len(earlier.Masks) > maxEarlierMasks:
+		return fmt.Sprintf("the runs up to %s have masked more than %d KiB", name, maxEarlierMasks>>10)
+	}
+	return ""
 }
 
 // MoveIn applies the difference in a working copy to the checkout.
@@ -148,6 +202,11 @@ func (s *Start) MoveIn(ctx context.Context, workingCopy string) error {
 	if s.earlier != nil {
 		s.changed = followEarlier(s.earlier.Sources, s.state.Sources)
 		s.state.Path = s.earlier.Path
+		s.state.EarlierRun = s.plan.Earlier.Name
+		if s.returned {
+			added := countFiles(s.state.Sources) > countFiles(s.earlier.Sources)
+			s.state.Expected = &expectation{Artifacts: s.earlier.Artifacts, Edits: s.earlier.Edits, AddedSource: added}
+		}
 	}
 	err := s.followAncestors()
 	if err != nil {
@@ -159,9 +218,16 @@ func (s *Start) MoveIn(ctx context.Context, workingCopy string) error {
 		if err != nil {
 			return err
 		}
+		err = m.moveRepositoryIn(&s.state.Repository)
+		if err != nil {
+			return err
+		}
 		return m.moveIn(ctx, s.dirs)
 	})
 }
+
+// Masked returns the values that the steps which have written the workspace's files had to mask.
+func (s *Start) Masked() []string { return s.masked }
 
 func (s *Start) followAncestors() error {
 	dir := filepath.Join(s.Copy, stateDir)
@@ -173,7 +239,7 @@ func (s *Start) followAncestors() error {
 		var ancestor *state
 		ancestor, err = readState(filepath.Join(dir, f.Name()))
 		if err == nil {
-			err = s.state.followAncestor(ancestor)
+			err = s.follow(ancestor)
 		}
 		if err == nil {
 			err = os.Remove(filepath.Join(dir, f.Name()))
@@ -183,6 +249,27 @@ func (s *Start) followAncestors() error {
 		}
 	}
 	return err
+}
+
+func (s *Start) follow(ancestor *state) error {
+	err := s.state.followAncestor(ancestor)
+	if err != nil {
+		return err
+	}
+	masked, err := ancestor.Masks.Open(s.seed)
+	if err != nil {
+		return err
+	}
+	s.masked = append(s.masked, masked...)
+	return s.state.Repository.follow(&ancestor.Repository, s.writers)
+}
+
+// NoteRepository records the checkout's .git directory, once the agent has stopped changing it.
+func (s *Start) NoteRepository(ctx context.Context) error {
+	return s.open(func(m mover) (err error) {
+		s.state.Repository.Found, err = m.listRepository(ctx, &s.state.Repository)
+		return err
+	})
 }
 
 // EarlierPath returns where the process steps before this one have seen the workspace, or "".
@@ -196,7 +283,11 @@ func (s *Start) WhyUnfit(conditions map[string]string) string {
 	if s.earlier == nil {
 		return ""
 	}
-	differs := firstDifference(s.earlier.Conditions[s.step], conditions)
+	edited := editedFile(s.earlier.InheritedEdits, s.state.InheritedEdits, s.state.incrementalPaths())
+	if edited != "" {
+		return fmt.Sprintf("an earlier step has left %q different from run %s", edited, s.plan.Earlier.Name)
+	}
+	differs := firstDifference(s.earlier.Conditions[s.step.ID], conditions)
 	if differs != "" {
 		return fmt.Sprintf("%s differs from run %s", differs, s.plan.Earlier.Name)
 	}
@@ -210,58 +301,23 @@ func (s *Start) WhyUnfit(conditions map[string]string) string {
 	return ""
 }
 
-// Finish stores what Leave needs, and sets Origin.
-func (s *Start) Finish(conditions map[string]string, inputs []string) error {
-	s.state.Conditions[s.step] = conditions
+// Finish stores what Leave needs, and sets Origin and Masks. secrets has the values that the step receives.
+func (s *Start) Finish(conditions map[string]string, inputs, secrets []string) (err error) {
+	s.Masks, err = sealMasks(s.seed, slices.Concat(s.masked, secrets))
+	if err != nil {
+		return err
+	}
+	s.state.Conditions[s.step.ID] = conditions
 	s.state.Inputs = inputs
 	if s.Path != ci.WorkspaceContainerPath {
 		s.state.Path = hex.EncodeToString([]byte(s.Path))
 	}
 	s.Origin = s.origin()
 	if s.earlier == nil {
-		err := os.WriteFile(filepath.Join(s.Copy, UnawareName), nil, 0o644)
+		err = os.WriteFile(filepath.Join(s.Copy, UnawareName), nil, 0o644)
 		if err != nil {
 			return err
 		}
 	}
 	return s.writeState(&s.state)
-}
-
-// maxNamed is the number of ancestors that Origin names.
-const maxNamed = 4
-
-func (s *Start) origin() string {
-	var parts []string
-	switch {
-	case s.earlier != nil:
-		files := 0
-		for i := range s.state.Sources {
-			if !isDir(s.state.Sources[i].Mode) {
-				files++
-			}
-		}
-		parts = append(parts, fmt.Sprintf("incremental from run %s; %d of %d sources changed", s.plan.Earlier.Name, s.changed, files))
-		if len(s.earlier.Ignored) == 0 {
-			parts = append(parts, "no file has returned, because git ignores none that the step left")
-		}
-	case s.plan.Clean != "":
-		parts = append(parts, "clean build, because "+s.plan.Clean)
-	}
-	var steps []string
-	for _, c := range s.ancestors[:min(len(s.ancestors), maxNamed)] {
-		steps = append(steps, fmt.Sprintf("step %s on %s", c.Step, c.Host))
-	}
-	if len(s.ancestors) > maxNamed {
-		steps = append(steps, fmt.Sprintf("and %d more", len(s.ancestors)-maxNamed))
-	}
-	if len(steps) > 0 {
-		parts = append(parts, "continues "+strings.Join(steps, ", "))
-	}
-	if len(parts) == 0 {
-		parts = append(parts, "starts with the checkout")
-	}
-	if s.dated != "" {
-		parts = append(parts, fmt.Sprintf("all sources count as new, because the cache at %s has files of another run", s.dated))
-	}
-	return strings.Join(parts, "; ")
 }

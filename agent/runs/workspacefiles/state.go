@@ -22,6 +22,8 @@ const (
 	filesDir = "files"
 	// removedDir has a symbolic link to each source that has been deleted.
 	removedDir = "removed"
+	// repositoryDir has the changed files of the checkout's .git, below the attempt that has written each.
+	repositoryDir = "repository"
 	// stateDir has a file for each of the last attempts. There are several after a merge.
 	stateDir = "state"
 	// UnawareName is a file that a step leaves, and all after it, if it has started without an earlier run's files.
@@ -35,10 +37,15 @@ type Workspace struct {
 	Copy    string // the working copy of its cache
 	Path    string // at which the step sees Dir
 	Origin  string // what it started with, for users
+	// Masks has the step's secrets, and the masks of the files that it started with.
+	Masks Masks `json:",omitempty"`
 }
 
 // state describes an attempt's workspace. It is a stored format, in gob.
 type state struct {
+	// Format is 0 if the agent has recorded neither masks nor artifacts, as in 0.8.0.
+	Format  int
+	Step    string
 	Sources []source
 	// Floor, if set, replaces the times of all sources in this run. Dated names the caches that the times account for.
 	Floor int64
@@ -51,11 +58,48 @@ type state struct {
 	Since  int64
 	Inputs []string
 
+	Masks      Masks
+	Repository repository
+	// EarlierRun names the run from which files have returned to the step or to an ancestor.
+	// EarlierCache is the path of a cache that has brought files of another run.
+	EarlierRun, EarlierCache string
+	// IncrementalPaths and CheckoutPath are those of the step, and ArtifactPatterns is ci.WorkspacePlan.Artifacts.
+	IncrementalPaths ci.Filter
+	CheckoutPath     string
+	ArtifactPatterns [][]string
+	// InheritedEdits has the Edits of the ancestors.
+	InheritedEdits map[string]edit
+	// Expected is set if files of the earlier run have returned to the step.
+	Expected *expectation
+
 	// Left is nil until the step has ended.
 	Left *difference
 	// Ignored has the outermost of its new paths that git ignores.
 	Ignored []string
+	// Artifacts has the files that the step has written and that match ArtifactPatterns.
+	Artifacts []string
+	// Edits has the tracked files that differ from the checkout.
+	Edits  map[string]edit
+	Doubts Doubts
 }
+
+// expectation describes the end of the step in the earlier run.
+type expectation struct {
+	Artifacts []string
+	Edits     map[string]edit
+	// AddedSource means that the checkout has a file that the earlier run's had not.
+	AddedSource bool
+}
+
+// Doubts are the signs that an incremental build may differ from a clean one, which show only when the step has ended.
+type Doubts struct {
+	// Edited is a file that is no source, and that the step has changed in another way than in the earlier run.
+	Edited string
+	// Skipped is an artifact of the earlier run that the step has not written again.
+	Skipped string
+}
+
+const stateFormat = 1
 
 // tick separates the times of two sources.
 const tick = int64(time.Microsecond)

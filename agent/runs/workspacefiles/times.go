@@ -32,6 +32,9 @@ func (s *Start) Outdate(caches []Cache) {
 		}
 		s.state.Dated = append(s.state.Dated, name)
 		latest := latestFile(c.Dir)
+		if latest > 0 {
+			s.state.EarlierCache = c.Path
+		}
 		if latest < s.oldestTime() {
 			continue
 		}
@@ -122,9 +125,12 @@ func setTime(name string, modified int64) error {
 // clockTick is how far the times of files can lag behind the clock.
 const clockTick = 10 * time.Millisecond
 
+// maxClockWait allows for the ticks between the sources.
+const maxClockWait = ci.MaxWorkspaceClockWait + time.Second
+
 func awaitClock(ctx context.Context, latest time.Time, say func(string)) error {
 	ahead := time.Until(latest)
-	if ahead > ci.MaxWorkspaceClockWait+time.Second {
+	if ahead > maxClockWait {
 		return fmt.Errorf("this host's clock is %s behind the times of the workspace, so a build could skip changed files; "+
 			"synchronize the clocks of the agents and coordinators", ahead.Round(time.Second))
 	}

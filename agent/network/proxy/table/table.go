@@ -40,6 +40,8 @@ type Instance struct {
 	// Unhealthy and Draining instances receive only requests that no other instance can take.
 	Unhealthy bool `json:",omitempty"`
 	Draining  bool `json:",omitempty"`
+	// Paused has new requests and connections wait, because a backup has frozen the container.
+	Paused bool `json:",omitempty"`
 
 	Labels Labels `json:",omitzero"`
 }

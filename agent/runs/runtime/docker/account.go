@@ -18,6 +18,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/slipway-ci/slipway/agent/runs/passwd"
+	"github.com/slipway-ci/slipway/agent/runs/probecache"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 )
 
@@ -29,8 +30,11 @@ type account struct {
 	parents []string
 }
 
-// accountKey is everything that an account depends on.
-type accountKey struct{ image, user, home, caches string }
+// storedAccount is an account among the results of probes.
+type storedAccount struct {
+	Owner, Home string
+	Parents     []string
+}
 
 // account resolves the image's user. It reads the image only if the user is a name or the step
 // has a cache that depends on the user, and then only once.
@@ -49,16 +53,17 @@ func (r *Runtime) account(ctx context.Context, s runtime.Spec, img localImage) (
 	if numeric && !inHome && (uid == 0 || len(caches) == 0) {
 		return a, nil
 	}
-	key := accountKey{img.id, img.user, a.home, strings.Join(caches, "\x00")}
-	if known, ok := r.accounts.Load(key); ok {
-		return known.(account), nil
+	key := append(probecache.Key{"account", img.id, img.user, a.home}, caches...)
+	var known storedAccount
+	if r.probes.Load(key, &known) {
+		return account{owner: known.Owner, home: known.Home, parents: known.Parents}, nil
 	}
 	ctx, cancel := r.withRequestTimeout(ctx)
 	defer cancel()
 	if err := r.withFiles(ctx, img.id, func(name string) error { return r.readAccount(ctx, name, &a, caches) }); err != nil {
 		return a, infra(err, "look up the user of image %s", s.Image)
 	}
-	r.accounts.Store(key, a)
+	r.probes.Store(key, storedAccount{Owner: a.owner, Home: a.home, Parents: a.parents})
 	return a, nil
 }
 

@@ -44,7 +44,7 @@ func bind(source, target string) mount.Mount {
 // asRoot runs slipway-init with args as root, in a container that sees only mounts. what describes
 // the action in errors.
 func (r *Runtime) asRoot(ctx context.Context, what string, args []string, mounts ...mount.Mount) error {
-	code, lastLine, err := r.runHelper(ctx, what, args, &container.Config{User: "0:0"}, &container.HostConfig{
+	code, lastLine, err := r.runHelper(ctx, what, args, &container.Config{User: "0:0", NetworkDisabled: true}, &container.HostConfig{
 		UsernsMode:  "host", // root of a remapped user namespace is unprivileged on the host
 		NetworkMode: network.NetworkNone, Mounts: mounts,
 	})

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 
@@ -68,7 +69,7 @@ func (r *Runtime) createAttemptNetwork(ctx context.Context, s runtime.Spec) erro
 		}
 		within, subnet := freeSubnet(ranges, used)
 		if !subnet.IsValid() {
-			if within, err = r.newRange(ctx, s); err != nil {
+			if within, err = r.unusedRange(ctx, s, used); err != nil {
 				return err
 			}
 			subnet = netip.PrefixFrom(within.Addr(), max(within.Bits(), attemptBits))
@@ -95,6 +96,23 @@ func (r *Runtime) createNetwork(ctx context.Context, s runtime.Spec, opt network
 	}
 	made, err := r.api().NetworkCreate(ctx, attemptNetwork(s.Attempt), opt)
 	return made.ID, err
+}
+
+// unusedRange returns the range that the engine has picked last, unless a network or a route has taken it since.
+func (r *Runtime) unusedRange(ctx context.Context, s runtime.Spec, used []netip.Prefix) (netip.Prefix, error) {
+	key := r.engineKey("address range")
+	var last netip.Prefix
+	if r.probes.Load(key, &last) {
+		routes, err := os.ReadFile(routesFile)
+		if err == nil && !slices.ContainsFunc(slices.Concat(used, directRoutes(string(routes))), last.Overlaps) {
+			return last, nil
+		}
+	}
+	picked, err := r.newRange(ctx, s)
+	if err == nil {
+		r.probes.Store(key, picked)
+	}
+	return picked, err
 }
 
 // newRange asks the engine for an unused range, by creating a network and removing it again.

@@ -72,11 +72,11 @@ func (r *Runtime) checkCreation(ctx context.Context, s runtime.Spec) error {
 	return errors.Join(err, r.removeContainer(cleanup, containerName(s.Attempt)))
 }
 
-// ReachRegistry asks the registry for the image of s, if Prepare would. It pulls nothing.
+// ReachRegistry asks the registry for the image of s, unless the host has one that the step could run. It pulls nothing.
 func (r *Runtime) ReachRegistry(ctx context.Context, s runtime.Spec) error {
 	canonical, inCluster := clusterName(s, s.Image)
 	if !inCluster {
-		_, err := r.Identify(ctx, s)
+		_, err := r.identifyByPolicy(ctx, s)
 		return err
 	}
 	named, err := reference.ParseDockerRef(canonical)

@@ -38,8 +38,7 @@ func (r *Runtime) resolveCluster(ctx context.Context, s runtime.Spec, name strin
 		return localImage{}, pullProblem(ci.Errorf(ci.Invalid, "cannot use the image name %q: %w", name, err))
 	}
 	if s.Registry == nil {
-		return localImage{}, pullProblem(ci.Errorf(ci.Unsupported,
-			"cannot pull image %s: this host's Docker engine cannot reach the agent's registry endpoint on loopback", name))
+		return localImage{}, noEndpoint(name)
 	}
 	endpoint := s.Registry.Login()
 	repository := reference.Path(named)
@@ -56,13 +55,14 @@ func (r *Runtime) resolveCluster(ctx context.Context, s runtime.Spec, name strin
 	} else if tagged, ok := named.(reference.Tagged); ok {
 		digest = tagged.Tag()
 	}
-	if digest, err = s.Registry.Resolve(ctx, repository, digest); err != nil {
-		return localImage{}, pullProblem(fmt.Errorf("cannot pull image %s: %w", name, err))
+	digest, err = clusterDigest(ctx, s, named, digest)
+	if err != nil {
+		return localImage{}, err
 	}
 	s.Image, s.Registries = local(digest), []ci.RegistryLogin{endpoint}
 	f, err := r.inspect(ctx, s.Image)
 	if errdefs.IsNotFound(err) && s.Pull != ci.PullNever {
-		if _, err := r.pull(ctx, s); err != nil {
+		if _, err := r.pull(ctx, s, pullStall); err != nil {
 			return localImage{}, err
 		}
 		f, err = r.inspect(ctx, s.Image)
@@ -79,6 +79,23 @@ func (r *Runtime) resolveCluster(ctx context.Context, s runtime.Spec, name strin
 	// Disk clean-up may delete what the registry can replace, unless the operator has a name for it.
 	f.digest, f.pulled = named.Name()+"@"+digest, onlyBelow(f.names, endpoint.Registry+"/")
 	return f, nil
+}
+
+// clusterDigest asks the cluster's registry for a tag or a digest of an image's repository.
+func clusterDigest(ctx context.Context, s runtime.Spec, named reference.Named, version string) (string, error) {
+	if s.Registry == nil {
+		return "", noEndpoint(named.String())
+	}
+	digest, err := s.Registry.Resolve(ctx, reference.Path(named), version)
+	if err != nil {
+		return "", pullProblem(fmt.Errorf("cannot pull image %s: %w", named, err))
+	}
+	return digest, nil
+}
+
+func noEndpoint(image string) error {
+	return pullProblem(ci.Errorf(ci.Unsupported,
+		"cannot pull image %s: this host's Docker engine cannot reach the agent's registry endpoint on loopback", image))
 }
 
 // ofOtherTenant reports whether an image is on the host only as a cluster image of other tenants.

@@ -40,6 +40,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/slipway-ci/slipway/agent/runs/imagelinks"
+	"github.com/slipway-ci/slipway/agent/runs/probecache"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/agent/runs/runtime/cgroup"
 	"github.com/slipway-ci/slipway/agent/runs/stepinit"
@@ -89,6 +90,8 @@ type Config struct {
 	Reclaim Reclaim
 	// Records is the file that stores image usage. Empty disables persistence.
 	Records string
+	// Probes is the directory that stores the results of probes of the engine and its images. Empty disables persistence.
+	Probes string
 	// Live lists the images that running steps have created or used through their Docker sockets.
 	// With an error, the list may be incomplete. Live may be nil.
 	Live func(ctx context.Context) ([]string, error)
@@ -110,7 +113,8 @@ type Runtime struct {
 	remapped     atomic.Bool            // the engine maps container users, including root, to other host users
 	swarmManager atomic.Bool            // the engine managed a swarm when last checked
 
-	ledger *imageLedger // image usage
+	ledger     *imageLedger                       // image usage
+	containerd atomic.Pointer[containerdEndpoint] // nil until an image needs it
 
 	watches stepinit.Watches // inotify watches on step logs
 
@@ -137,9 +141,11 @@ type Runtime struct {
 	mu       sync.Mutex
 	attempts map[ci.AttemptID]*attemptState
 
-	accounts  sync.Map // of accountKey to account
-	links     imagelinks.Resolver
-	originals sync.Map // of originalKey to a small tar archive
+	probes   probecache.Cache
+	links    imagelinks.Resolver
+	identity atomic.Pointer[string] // see engineKey
+
+	anchors sync.Map // container ID to *anchor
 
 	lastUsers sync.Map // shared directory to the image user that last used it
 
@@ -212,6 +218,8 @@ func New(cfg Config) (*Runtime, error) {
 		pool: newSandboxPool(cfg.Sandboxes), subnetTurn: make(chan struct{}, 1), openFilesTurn: make(chan struct{}, 1),
 		tasks: lifecycle.NewTasks(context.Background()), //nolint:forbidigo // until Close
 	}
+	r.probes.Dir = cfg.Probes
+	r.links.Paths.Dir = cfg.Probes
 	r.pool.servers = hostDNSConfig
 	r.engine.Store(api)
 	return r, nil
@@ -262,6 +270,8 @@ func (r *Runtime) Ping(ctx context.Context) (Info, error) {
 		return Info{}, ci.Errorf(ci.Unavailable, "cannot reach the Docker engine at %s: %w", r.api().DaemonHost(), err)
 	}
 	r.notePlatform(info.Architecture)
+	boot, _ := os.ReadFile(bootIDFile) // without it, the other parts identify the engine
+	r.identity.Store(new(fmt.Sprintf("%s %s %s %v", boot, info.ID, info.ServerVersion, info.DefaultAddressPools)))
 	r.remapped.Store(slices.Contains(info.SecurityOptions, "name=userns"))
 	r.selinux.Store(slices.Contains(info.SecurityOptions, "name=selinux"))
 	config, _ := os.ReadFile(containerdConfig) // the defaults apply if it is missing
@@ -273,6 +283,13 @@ func (r *Runtime) Ping(ctx context.Context) (Info, error) {
 	}
 	r.openBudgets(ctx, found)
 	return found, nil
+}
+
+const bootIDFile = "/proc/sys/kernel/random/boot_id"
+
+// engineKey identifies the result of a probe that holds until the host reboots or the engine changes.
+func (r *Runtime) engineKey(probe string) probecache.Key {
+	return probecache.Key{probe, *cmp.Or(r.identity.Load(), new(""))}
 }
 
 // Close removes the sandboxes that no step has joined, the network unless a

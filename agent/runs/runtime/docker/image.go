@@ -19,6 +19,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/builds/mirrorref"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/hosting/releaseimage"
+	"github.com/slipway-ci/slipway/shared/runs/runimage"
 )
 
 // localImage describes an image on the host.
@@ -37,6 +38,9 @@ type localImage struct {
 	platform string // such as linux/arm64; empty if the image does not say
 	// repoDigests are as the engine lists them, with the mirror's names.
 	repoDigests []string
+	loaded      bool // the containerd store has it from `docker load`
+	// outdated says why its registry has not confirmed that the tag still means this image.
+	outdated string
 }
 
 // resolve returns the step's image, and pulls it if the pull policy or access rules require that.
@@ -44,6 +48,9 @@ func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (localImage, erro
 	name, policy := s.Image, s.Pull
 	if s.Builder {
 		return r.resolveBuilder(ctx)
+	}
+	if s.Tags != nil && runimage.FollowsTag(name, policy) {
+		return r.resolveTag(ctx, s)
 	}
 	if canonical, ok := clusterName(s, name); ok {
 		return r.resolveCluster(ctx, s, canonical)
@@ -65,10 +72,16 @@ func (r *Runtime) resolve(ctx context.Context, s runtime.Spec) (localImage, erro
 				"cannot find image %s on this host, and `pull: never` forbids pulling it; build it there first, or allow the pull", name))
 		}
 	}
+	return r.pullImage(ctx, s, pullStall)
+}
+
+// pullImage pulls the step's image and returns it. wait limits the time until the registry's first answer.
+func (r *Runtime) pullImage(ctx context.Context, s runtime.Spec, wait time.Duration) (localImage, error) {
+	name := s.Image
 	before, _ := r.find(ctx, s) // an image that the operator pulled must not count as the agent's
 	previous := ""
 	for range maxResolves {
-		got, unconfirmed, err := r.fetch(ctx, s)
+		got, unconfirmed, err := r.fetch(ctx, s, wait)
 		if unconfirmed != nil {
 			return r.useUnconfirmed(ctx, s, *unconfirmed, err)
 		}
@@ -131,6 +144,7 @@ func (r *Runtime) inspect(ctx context.Context, name string) (localImage, error) 
 	if i.Os != "" && i.Architecture != "" {
 		f.platform = i.Os + "/" + i.Architecture
 	}
+	f.loaded = i.Descriptor != nil && i.Descriptor.Annotations[loadedAnnotation] != ""
 	if i.Config != nil {
 		f.user, f.home = i.Config.User, homeIn(i.Config.Env)
 		f.argv = slices.Concat(i.Config.Entrypoint, i.Config.Cmd)
@@ -167,20 +181,20 @@ func pickDigest(name string, digests []string, id string) string {
 
 // pull has the engine fetch the step's image. The proof is empty if the engine may not
 // have asked the registry: the classic store answers a pull by digest from its cache, whatever the login.
-func (r *Runtime) pull(ctx context.Context, s runtime.Spec) (pullResult, error) {
-	got, err := r.pullWithin(ctx, s, pullStall)
+func (r *Runtime) pull(ctx context.Context, s runtime.Spec, wait time.Duration) (pullResult, error) {
+	got, err := r.pullWithin(ctx, s, wait)
 	// The registry proxy has noticed a damaged layer too, and now avoids the bucket. The containerd store resumes
 	// the damaged download until its garbage collector has run, which the failure has scheduled.
 	for _, pause := range []time.Duration{time.Second, 3 * time.Second} {
 		if !isDamagedLayer(err) || !retry.Pause(ctx, pause) {
 			break
 		}
-		got, err = r.pullWithin(ctx, s, pullStall)
+		got, err = r.pullWithin(ctx, s, wait)
 	}
 	return got, err
 }
 
-// pullWithin is pull with a limit on the wait for the registry's first answer.
+// pullWithin is one try of pull. wait limits the time until the registry's first answer.
 func (r *Runtime) pullWithin(ctx context.Context, s runtime.Spec, wait time.Duration) (pullResult, error) {
 	name := s.Image
 	named, err := reference.ParseNormalizedNamed(name)

@@ -102,7 +102,7 @@ func TestPull(t *testing.T) {
 	_, err := prepare(image, ci.PullNever)
 	problem(t, err, ci.ReasonImagePull, image, "pull: never")
 	for _, policy := range []ci.PullPolicy{ci.PullIfNotPresent, ci.PullNever, ci.PullAlways} {
-		foreseen, unknown := r.Identify(t.Context(), runtime.Spec{Image: image, Pull: policy})
+		foreseen, unknown := r.Identify(t.Context(), runtime.Spec{Image: image, Pull: policy}, "")
 		h, err := prepare(image, policy)
 		if unknown != nil || foreseen != h.ImageDigest {
 			t.Errorf("pull %s: Identify gives %q, %v, and Prepare %q", policy, foreseen, unknown, h.ImageDigest)

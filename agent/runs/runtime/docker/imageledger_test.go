@@ -113,24 +113,25 @@ func TestLedgerPersists(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "images.json")
 	b := newTestLedger(path)
-	for _, id := range []string{"pulled", "used"} {
+	for _, id := range []string{"pulled", "used", "built"} {
 		if _, ok, err := b.hold(t.Context(), id, 0, id == "pulled"); !ok || err != nil {
 			t.Fatal(ok, err)
 		}
 	}
-	b.reconcile(map[string]bool{"pulled": true, "used": true, "seen": true}, time.Now())
+	b.noteNamed("built", "app:1")
+	b.reconcile(map[string]bool{"pulled": true, "used": true, "built": true, "seen": true}, time.Now())
 	again := newTestLedger(path)
-	got := again.reconcile(map[string]bool{"pulled": true, "used": true, "seen": true, "new": true}, time.Now())
+	got := again.reconcile(map[string]bool{"pulled": true, "used": true, "built": true, "seen": true, "new": true}, time.Now())
 	if !got["pulled"].Pulled || got["used"].Pulled || got["used"].Used.IsZero() || !got["seen"].Used.IsZero() || !got["seen"].Seen.Equal(b.images["seen"].Seen) || got["new"].Seen.IsZero() {
 		t.Errorf("%+v", got)
 	}
 	for _, c := range []struct {
 		what Reclaim
 		mine string
-	}{{ReclaimPulled, "pulled"}, {ReclaimUsed, "pulled used"}, {ReclaimAll, "pulled used seen"}} {
+	}{{ReclaimPulled, "pulled"}, {ReclaimUsed, "pulled built"}, {ReclaimAll, "pulled used built seen"}} {
 		mine := ""
-		for _, id := range []string{"pulled", "used", "seen"} {
-			if !c.what.foreign(got[id], false) {
+		for _, id := range []string{"pulled", "used", "built", "seen"} {
+			if !c.what.foreign(got[id], []string{"app:1"}) {
 				mine += " " + id
 			}
 		}
@@ -138,7 +139,7 @@ func TestLedgerPersists(t *testing.T) {
 			t.Errorf("%s: may delete%s", c.what, mine)
 		}
 	}
-	if !ReclaimPulled.foreign(imageRecord{}, true) || ReclaimUsed.foreign(imageRecord{}, true) {
+	if !ReclaimPulled.foreign(imageRecord{}, nil) || ReclaimUsed.foreign(imageRecord{}, nil) {
 		t.Error("images without a name")
 	}
 }

@@ -104,9 +104,36 @@ func TestUsedImage(t *testing.T) {
 		before  string
 		foreign bool
 	}{{"sha256:1", true}, {"", false}} {
-		r.Used(t.Context(), map[string]string{"app:dev": c.before})
+		names := map[string]string{"app:dev": c.before}
+		r.Used(t.Context(), names)
+		err := r.Named(t.Context(), names)
+		if err != nil {
+			t.Fatal(err)
+		}
 		if k, ok := findKept(t, r, e.id); !ok || k.Foreign != c.foreign {
 			t.Errorf("%q had the name: %+v, %t", c.before, k, ok)
 		}
+	}
+}
+
+func TestCleanupSparesOperatorsImageThatStepsRun(t *testing.T) {
+	t.Parallel()
+	e := &oneImage{id: "sha256:1", tags: []string{"toolchain:1"}}
+	r := openOne(t, e, nil)
+	r.Used(t.Context(), map[string]string{"toolchain:1": ""})
+	k, ok := findKept(t, r, e.id)
+	if !ok || !k.Foreign {
+		t.Errorf("after a step has run the image: %+v, %t", k, ok)
+	}
+}
+
+func TestCleanupCoversImageFromAnotherHost(t *testing.T) {
+	t.Parallel()
+	e := &oneImage{id: "sha256:1", tags: []string{"app:dev"}}
+	r := openOne(t, e, nil)
+	r.Arrived(e.id)
+	k, ok := findKept(t, r, e.id)
+	if !ok || k.Foreign {
+		t.Errorf("%+v, %t", k, ok)
 	}
 }

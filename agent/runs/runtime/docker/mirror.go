@@ -18,7 +18,7 @@ import (
 // The agent does not configure the host's engine. It pulls a public image by digest under the mirror's name, and
 // adds the origin's tag. An engine cannot add a name with a digest, so inspect and find translate those.
 
-// originWait is how long a step waits for a silent registry if the mirror has an unconfirmed image.
+// originWait is how long a step waits for a silent registry if the mirror or the host has an unconfirmed image.
 const originWait = 20 * time.Second
 
 // loopbackClient uses no proxy.
@@ -35,7 +35,7 @@ func askMirror(ctx context.Context, s runtime.Spec, named reference.Named) (mirr
 
 // fetch is pull, through the cluster's mirror if the origin has confirmed its image. If the origin is
 // unavailable to the step's own login too, fetch returns that error with the mirror's unconfirmed image.
-func (r *Runtime) fetch(ctx context.Context, s runtime.Spec) (got pullResult, unconfirmed *mirrorref.Image, err error) {
+func (r *Runtime) fetch(ctx context.Context, s runtime.Spec, wait time.Duration) (got pullResult, unconfirmed *mirrorref.Image, err error) {
 	var image mirrorref.Image
 	offered := false
 	named, err := reference.ParseDockerRef(s.Image)
@@ -63,7 +63,7 @@ func (r *Runtime) fetch(ctx context.Context, s runtime.Spec) (got pullResult, un
 		}
 		return pullResult{}, &image, err
 	}
-	got, err = r.pull(ctx, s)
+	got, err = r.pull(ctx, s, wait)
 	return got, nil, err
 }
 
@@ -97,7 +97,7 @@ func (r *Runtime) useUnconfirmed(ctx context.Context, s runtime.Spec, image mirr
 	}
 	fromRegistry := own.digest != own.id
 	if fromRegistry && r.mayUse(s, own) && !image.MayReplace(own.repoDigests) {
-		s.Say(mirrorref.Outdated(s.Image, image.Warning+"; using the image on this host"))
+		own.outdated = image.Warning + "; using the image on this host"
 		return own, nil
 	}
 	img, err := r.pullMirrored(ctx, s, named, image.Digest)
@@ -106,7 +106,7 @@ func (r *Runtime) useUnconfirmed(ctx context.Context, s runtime.Spec, image mirr
 		return localImage{}, cause
 	}
 	r.ledger.notePull(img.id, pullProof(s, named, login{}))
-	s.Say(mirrorref.Outdated(s.Image, image.Warning))
+	img.outdated = image.Warning
 	now, _ := r.inspect(ctx, s.Image) // another pull may have moved the tag
 	if now.id == own.id && image.MayReplace(now.repoDigests) {
 		err = r.tagMirrored(ctx, img, named)
@@ -123,7 +123,7 @@ func (r *Runtime) pullMirrored(ctx context.Context, s runtime.Spec, named refere
 	if !errdefs.IsNotFound(err) {
 		return img, err
 	}
-	_, err = r.pull(ctx, s)
+	_, err = r.pull(ctx, s, pullStall)
 	if err != nil {
 		return localImage{}, err
 	}
@@ -134,6 +134,10 @@ func (r *Runtime) pullMirrored(ctx context.Context, s runtime.Spec, named refere
 
 func (r *Runtime) tagMirrored(ctx context.Context, img localImage, tag reference.Named) error {
 	r.ledger.note(img.id, reference.FamiliarString(tag), func(r *imageRecord) *[]string { return &r.MirroredTags })
+	return r.tag(ctx, img, tag)
+}
+
+func (r *Runtime) tag(ctx context.Context, img localImage, tag reference.Named) error {
 	ctx, cancel := r.withRequestTimeout(ctx)
 	defer cancel()
 	err := r.api().ImageTag(ctx, img.id, tag.String())

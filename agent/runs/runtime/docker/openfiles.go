@@ -19,6 +19,8 @@ const (
 	// openFilesTimeout bounds the probe, and openFilesRetry is the pause after a failed one.
 	openFilesTimeout = time.Minute
 	openFilesRetry   = time.Minute
+
+	openFilesProbe = "open files"
 )
 
 // openFiles is the result of probing the engine's hard limit of open files.
@@ -55,7 +57,7 @@ func (r *Runtime) Ulimits(ctx context.Context) []*container.Ulimit {
 	if known.current() || r.initPath() == "" {
 		return known.ulimits()
 	}
-	hard, err := r.probeOpenFiles(ctx)
+	hard, err := r.openFilesLimit(ctx)
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -71,8 +73,22 @@ func (r *Runtime) Ulimits(ctx context.Context) []*container.Ulimit {
 // restarted with lower ones, and the next call reads them again.
 func (r *Runtime) StartFailed(err error) {
 	if strings.Contains(err.Error(), "rlimit") {
+		r.probes.Delete(r.engineKey(openFilesProbe))
 		r.openFiles.Store(nil)
 	}
+}
+
+// openFilesLimit probes the engine, unless an earlier agent process has.
+func (r *Runtime) openFilesLimit(ctx context.Context) (hard int64, err error) {
+	key := r.engineKey(openFilesProbe)
+	if r.probes.Load(key, &hard) {
+		return hard, nil
+	}
+	hard, err = r.probeOpenFiles(ctx)
+	if err == nil {
+		r.probes.Store(key, hard)
+	}
+	return hard, err
 }
 
 func (r *Runtime) probeOpenFiles(ctx context.Context) (int64, error) {

@@ -16,19 +16,25 @@ import (
 
 // giveDirs lets the image's user write the directories of Spec.Writable, and the mount points that they need.
 // The user also owns the workspace under an agent without root, because git and other tools refuse another user's files.
-func (r *Runtime) giveDirs(ctx context.Context, s runtime.Spec, user string) error {
+// If owners is not nil, the caller completes that with extractOwners.
+func (r *Runtime) giveDirs(ctx context.Context, s runtime.Spec, user string) (owners []byte, err error) {
 	dirs := append(createWritableMountPoints(s.Writable, s.Mounts), s.Writable...)
 	remapped := r.remapped.Load()
 	uid, gid, numeric := parseUser(user)
 	needsHelper := os.Geteuid() != 0 && s.Workspace != "" && numeric && !remapped && r.initPath() != ""
 	if needsHelper {
-		err := r.chownAsRoot(ctx, s.Workspace, uid, gid)
+		if len(s.Replaced) > 0 { // the container is prepared for copies anyway
+			owners = ownerArchive(s.Workspace, uid, gid)
+		}
+		if owners == nil {
+			err = r.chownAsRoot(ctx, s.Workspace, uid, gid)
+		}
 		if err != nil {
-			return err
+			return nil, err
 		}
 		dirs = slices.DeleteFunc(dirs, func(dir string) bool { return isWithin(dir, s.Workspace) })
 	}
-	return makeWritable(ctx, dirs, user, remapped)
+	return owners, makeWritable(ctx, dirs, user, remapped)
 }
 
 // makeWritable makes directories writable for the image's user. A root agent changes their owner to

@@ -79,7 +79,8 @@ func (r *Runtime) prepareWith(ctx context.Context, s runtime.Spec, img localImag
 	img.user, s.Mounts = user.owner, user.mounts(s.Mounts)
 	s.Replaced = replaceable(user.mounts(s.Replaced), s.Mounts)
 	s.Mounts = append(s.Mounts, s.Replaced...)
-	if err := r.giveDirs(ctx, s, img.user); err != nil {
+	owners, err := r.giveDirs(ctx, s, img.user)
+	if err != nil {
 		return runtime.Handle{}, infra(err, "give the step's directories to the image's user %s", img.user)
 	}
 	s.Mounts = withAliases(s.Mounts, s.Aliases)
@@ -118,7 +119,7 @@ func (r *Runtime) prepareWith(ctx context.Context, s runtime.Spec, img localImag
 		if h, err := r.adopt(ctx, s, cfg.Env, err); !errors.Is(err, errOutdated) {
 			if err == nil && len(s.Replaced)+len(user.parents) > 0 && !r.hasStarted(ctx, h.ID) {
 				r.createCacheParents(ctx, s, h.ID, user)
-				err = r.fillReplaced(copying, s, img, h.ID)
+				err = r.fillReplaced(copying, s, img, h.ID, owners)
 			}
 			if err == nil {
 				err = containerca.Install(ctx, r.api(), networkOf(s), h.ID)
@@ -131,7 +132,7 @@ func (r *Runtime) prepareWith(ctx context.Context, s runtime.Spec, img localImag
 	if err != nil {
 		return runtime.Handle{}, infra(err, "create the container of step %s", s.Step)
 	}
-	if err := r.fillReplaced(copying, s, img, created.ID); err != nil {
+	if err := r.fillReplaced(copying, s, img, created.ID, owners); err != nil {
 		return runtime.Handle{}, err
 	}
 	r.createCacheParents(ctx, s, created.ID, user)

@@ -57,7 +57,7 @@ var pullCauses = []pullCause{
 	{
 		ci.Unavailable,
 		[]string{"server gave http response to https client"},
-		"%s speaks plain HTTP; list it under insecure-registries in the engine's daemon.json",
+		"%s speaks plain HTTP; list it and 127.0.0.0/8 under insecure-registries in the engine's daemon.json",
 	},
 	{
 		ci.Unavailable,

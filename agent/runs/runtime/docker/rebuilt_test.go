@@ -190,7 +190,7 @@ func TestReleaseNameProtectsAndGrantsNothing(t *testing.T) {
 		t.Errorf("disk clean-up lists the image as %+v, and its deletion returns %v", kept, err)
 	}
 	for _, image := range []string{name, id} {
-		_, err = r.Identify(t.Context(), runtime.Spec{Image: image, Tenant: "other", Restricted: true, Pull: ci.PullNever})
+		_, err = r.Identify(t.Context(), runtime.Spec{Image: image, Tenant: "other", Restricted: true, Pull: ci.PullNever}, "")
 		if err == nil {
 			t.Errorf("a restricted tenant may use %s", image)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/image"
 
+	"github.com/slipway-ci/slipway/agent/builds/imagenames"
 	"github.com/slipway-ci/slipway/agent/runs/preparation"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -26,7 +27,7 @@ type Reclaim string
 // Reclaim policies.
 const (
 	ReclaimPulled Reclaim = "pulled" // images that the agent pulled; for engines shared with other users
-	ReclaimUsed   Reclaim = "used"   // also images that steps used, unnamed images, and the build cache
+	ReclaimUsed   Reclaim = "used"   // also images that steps created or pulled, unnamed images, and the build cache
 	ReclaimAll    Reclaim = "all"    // everything
 )
 
@@ -38,13 +39,18 @@ const danglingGrace = 10 * time.Minute
 
 var _ runtime.Reclaimer = (*Runtime)(nil)
 
-// foreign reports whether the policy forbids deleting an image.
-func (c Reclaim) foreign(r imageRecord, dangling bool) bool {
+// foreign reports whether the policy forbids deleting an image with these names. An operator's image may exist
+// nowhere else, so a step that only runs it does not make it the agent's.
+func (c Reclaim) foreign(r imageRecord, names []string) bool {
 	switch c {
 	case ReclaimAll:
 		return false
 	case ReclaimUsed:
-		return !dangling && !r.Pulled && r.Used.IsZero()
+		if len(names) == 0 || r.Pulled {
+			return false
+		}
+		isOperators := len(r.NamedBySteps) == 0 && slices.ContainsFunc(names, func(name string) bool { return !imagenames.Internal(name) })
+		return isOperators || r.Used.IsZero()
 	default:
 		return !r.Pulled
 	}
@@ -105,7 +111,7 @@ func (r *Runtime) images(ctx context.Context) ([]runtime.Kept, error) {
 			k.Kind, k.Name = runtime.KeptDangling, i.ID
 			k.InUse = k.InUse || r.ledger.now().Sub(rec.Seen) < danglingGrace
 		}
-		k.Foreign = r.cfg.Reclaim.foreign(rec, len(refs) == 0)
+		k.Foreign = r.cfg.Reclaim.foreign(rec, refs)
 		k.Only = !rec.Pulled && len(refs) > 0 && r.cfg.Reclaim != ReclaimAll
 		out = append(out, k)
 	}
@@ -196,6 +202,7 @@ func (r *Runtime) acquireImage(ctx context.Context, s runtime.Spec) (img localIm
 			return img, nil, err
 		}
 		if ok {
+			warnIfOutdated(s, img)
 			return img, release, nil
 		}
 	}
@@ -242,6 +249,12 @@ func (r *Runtime) Used(ctx context.Context, before map[string]string) {
 			r.ledger.noteUse(i.ID, i.ID != old)
 		}
 	}
+}
+
+// Arrived records an image that a step has created on another engine, and that the agent has copied to this one.
+func (r *Runtime) Arrived(id string) {
+	r.ledger.noteUse(id, true)
+	r.ledger.noteNamed(id, id)
 }
 
 // parseReclaim applies the default and rejects unknown policies.

@@ -55,7 +55,7 @@ func findKept(t *testing.T, r *docker.Runtime, id string) (runtime.Kept, bool) {
 	return runtime.Kept{}, false
 }
 
-// An operator's image is not reclaimable until a step uses it. It stays while a container uses it,
+// An image is not reclaimable until a step has named it. It stays while a container uses it,
 // and is then deleted with all its names.
 func TestReclaimImage(t *testing.T) {
 	testkit.Integration(t)
@@ -71,6 +71,13 @@ func TestReclaimImage(t *testing.T) {
 		t.Fatalf("before its use: %+v, %t", k, ok)
 	}
 	h, err := r.Prepare(t.Context(), runtime.Spec{Attempt: ci.AttemptID("test-" + random()), Dir: t.TempDir(), Image: name + ":one", Pull: ci.PullNever})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if k, _ = findKept(t, r, id); !k.Foreign {
+		t.Errorf("a step only runs it: %+v", k)
+	}
+	err = r.Named(t.Context(), map[string]string{name + ":one": ""})
 	if err != nil {
 		t.Fatal(err)
 	}

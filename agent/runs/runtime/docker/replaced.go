@@ -11,13 +11,12 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/slipway-ci/slipway/agent/runs/probecache"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 )
 
-// maxKeptOriginal is the size up to which the archive of an image's directory stays in memory.
+// maxKeptOriginal is the size up to which the archive of an image's directory is stored.
 const maxKeptOriginal = 1 << 20
-
-type originalKey struct{ image, dir string }
 
 // replaceable leaves out the mounts whose target is taken, or is the home of a user who has none.
 func replaceable(wanted, others []runtime.Mount) (mounts []runtime.Mount) {
@@ -36,9 +35,14 @@ func (r *Runtime) hasStarted(ctx context.Context, id string) bool {
 }
 
 // fillReplaced copies the image's files into the mounts of Spec.Replaced, through a container that has not started.
-func (r *Runtime) fillReplaced(ctx context.Context, s runtime.Spec, img localImage, id string) error {
+// owners is the result of giveDirs.
+func (r *Runtime) fillReplaced(ctx context.Context, s runtime.Spec, img localImage, id string, owners []byte) error {
+	err := r.extractOwners(ctx, id, s.Workspace, owners)
+	if err != nil {
+		return err
+	}
 	for _, m := range s.Replaced {
-		err := r.readOriginal(ctx, originalKey{img.id, m.Target}, func(archive io.Reader) error {
+		err := r.readOriginal(ctx, img.id, m.Target, func(archive io.Reader) error {
 			return r.api().CopyToContainer(ctx, id, m.Target, archive, container.CopyToContainerOptions{})
 		})
 		if err != nil {
@@ -49,7 +53,7 @@ func (r *Runtime) fillReplaced(ctx context.Context, s runtime.Spec, img localIma
 }
 
 // readOriginal calls use with the files in a directory of an image, unless it has none.
-func (r *Runtime) readOriginal(ctx context.Context, key originalKey, use func(io.Reader) error) error {
+func (r *Runtime) readOriginal(ctx context.Context, image, dir string, use func(io.Reader) error) error {
 	useKept := func(archive []byte) error {
 		entries := tar.NewReader(bytes.NewReader(archive))
 		_, _ = entries.Next() // the directory itself
@@ -58,13 +62,15 @@ func (r *Runtime) readOriginal(ctx context.Context, key originalKey, use func(io
 		}
 		return use(bytes.NewReader(archive))
 	}
-	if kept, ok := r.originals.Load(key); ok {
-		return useKept(kept.([]byte))
+	key := probecache.Key{"directory", image, dir}
+	var kept []byte
+	if r.probes.Load(key, &kept) {
+		return useKept(kept)
 	}
-	return r.withFiles(ctx, key.image, func(name string) error {
-		body, _, err := r.api().CopyFromContainer(ctx, name, key.dir+"/.")
+	return r.withFiles(ctx, image, func(name string) error {
+		body, _, err := r.api().CopyFromContainer(ctx, name, dir+"/.")
 		if errdefs.IsNotFound(err) {
-			r.originals.Store(key, []byte{})
+			r.probes.Store(key, []byte{})
 			return nil
 		}
 		if err != nil {
@@ -78,7 +84,7 @@ func (r *Runtime) readOriginal(ctx context.Context, key originalKey, use func(io
 		if len(start) == maxKeptOriginal {
 			return use(io.MultiReader(bytes.NewReader(start), body))
 		}
-		r.originals.Store(key, start)
+		r.probes.Store(key, start)
 		return useKept(start)
 	})
 }

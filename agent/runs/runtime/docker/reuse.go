@@ -127,14 +127,19 @@ func (r *Runtime) openSandbox(ctx context.Context, name string) (*sandbox, error
 	if err != nil || !strings.Contains(string(groups), c.ID) {
 		return s, ci.Errorf(ci.Unavailable, "its process %d is not visible on this host: %w", c.State.Pid, err)
 	}
+	s.etcFiles, err = readEtcFiles(c)
+	return s, err
+}
+
+func readEtcFiles(c container.InspectResponse) (files []etcFile, _ error) {
 	for target, path := range map[string]string{"/etc/hosts": c.HostsPath, "/etc/hostname": c.HostnamePath, "/etc/resolv.conf": c.ResolvConfPath} {
 		f, err := readEtcFile(target, path)
 		if err != nil {
-			return s, err
+			return nil, err
 		}
-		s.etcFiles = append(s.etcFiles, f)
+		files = append(files, f)
 	}
-	return s, nil
+	return files, nil
 }
 
 func readEtcFile(target, path string) (etcFile, error) {
@@ -153,7 +158,7 @@ func readEtcFile(target, path string) (etcFile, error) {
 // etcFilesDir holds an attempt's etcFile copies, below its directory.
 const etcFilesDir = "runtime/names"
 
-// mountEtcFiles mounts private copies of a reusable sandbox's etcFiles, so that a step cannot
+// mountEtcFiles mounts private copies of the etcFiles of a reusable sandbox or anchor, so that a step cannot
 // change them for later steps.
 func (r *Runtime) mountEtcFiles(s runtime.Spec, name string, host *container.HostConfig) error {
 	r.pool.mu.Lock()
@@ -162,6 +167,10 @@ func (r *Runtime) mountEtcFiles(s runtime.Spec, name string, host *container.Hos
 		files = box.etcFiles
 	}
 	r.pool.mu.Unlock()
+	joined, isAnchor := r.anchors.Load(s.NetworkOf)
+	if isAnchor {
+		files = joined.(*anchor).etcFiles
+	}
 	for _, f := range files {
 		taken := func(m mount.Mount) bool { return m.Target == f.target }
 		if slices.ContainsFunc(host.Mounts, taken) {

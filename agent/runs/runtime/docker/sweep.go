@@ -29,6 +29,7 @@ func (r *Runtime) agentFilter(labels ...string) filters.Args {
 // refills the pool. It keeps those that a step's container has joined.
 func (r *Runtime) Sweep(ctx context.Context) error {
 	defer r.maintainPool()
+	r.probes.Prune()
 	if err := r.checkAPIVersion(ctx); err != nil {
 		return err
 	}
