@@ -27,7 +27,7 @@ type logReader struct{ *logs.Reader }
 func (r logReader) Read(ctx context.Context, q api.LogQuery) (api.LogPage, error) {
 	page, err := r.Reader.Read(ctx,
 		logs.Log{Path: q.Path, Attempt: q.Attempt, Over: q.Over},
-		logs.Query{From: q.From, Tail: q.Tail, Limit: q.Limit, Wait: q.Wait})
+		logs.Query{From: q.From, Tail: q.Tail, Limit: q.Limit, Wait: q.Wait, AcceptChunk: q.AcceptChunk})
 	return api.LogPage(page), err
 }
 
@@ -105,4 +105,20 @@ func (c *coordinator) appendSteps(ctx context.Context, ref state.AttemptRef, fen
 // uploadWarnings adapts trigger.Service.UploadWarnings for the submitter, which is created first.
 func (c *coordinator) uploadWarnings(ctx context.Context, r *ci.Run, uploader string, steps []ci.Step) []ci.Warning {
 	return c.repos.triggers.UploadWarnings(ctx, r, uploader, steps)
+}
+
+// lackedCommits implements submit.Config.Lacks.
+func (c *coordinator) lackedCommits(ctx context.Context, link *ci.Repo, commit, head string) (commits []string) {
+	client, err := c.repos.links.Client(ctx, link)
+	if err != nil {
+		return nil
+	}
+	log, err := client.Log(ctx, link.Name, commit, head)
+	if err != nil || log.Incomplete {
+		return nil
+	}
+	for _, found := range log.Commits {
+		commits = append(commits, found.SHA)
+	}
+	return commits
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func (c *coordinator) cloudIssuer() *cloud.Issuer {
-	return &cloud.Issuer{Store: c.bucket, Cluster: c.identity.Cluster, BucketRole: c.cfg.BucketRole, Accounts: c.aws}
+	return &cloud.Issuer{Store: c.bucket, BucketRole: c.cfg.BucketRole, Accounts: c.aws}
 }
 
 // createBuckets runs on the leader.

@@ -26,6 +26,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/cluster/certs"
 	"github.com/slipway-ci/slipway/coordinator/cluster/clocks"
 	"github.com/slipway-ci/slipway/coordinator/cluster/consensus"
+	"github.com/slipway-ci/slipway/coordinator/cluster/descriptors"
 	"github.com/slipway-ci/slipway/coordinator/cluster/keys"
 	"github.com/slipway-ci/slipway/coordinator/cluster/metrics"
 	"github.com/slipway-ci/slipway/coordinator/delivery/pipeline"
@@ -81,6 +82,7 @@ type coordinator struct {
 	wiredLinks     atomic.Pointer[links.Service] // consensus can ask for the health before repos is set
 	agentSTS       *cloud.Agents                 // nil without Config.AgentSTS
 	apiLn          net.Listener
+	reserve        *descriptors.Listener
 	store          *state.Store
 	mux            *consensus.Mux
 	gossip         *gossip.Gossip
@@ -255,10 +257,12 @@ func (c *coordinator) open(ctx context.Context) error {
 
 // openAPI opens the API's listener.
 func (c *coordinator) openAPI() error {
-	ln, err := c.cfg.listen()
+	plain, err := c.cfg.listen()
 	if err != nil {
 		return err
 	}
+	c.reserve = descriptors.Reserve(plain)
+	ln := c.reserve
 	c.apiLn = ln // so that closeEarly closes it after an error
 	if c.apiAddr, err = certs.Reachable(ln, "", "api_advertise"); err != nil && c.cfg.APIAdvertise == "" {
 		return err
@@ -347,7 +351,8 @@ func (c *coordinator) wire() {
 	c.sched = scheduler.New(scheduler.Deps{Store: c.store, Proposer: c.node, Now: c.node.Now, Log: cfg.Log, Reachable: c.dispatch.Reachable})
 	c.engine = engine.New(engine.Deps{
 		Source: c.store, Proposer: c.node, Now: c.node.Now, NewID: id.New,
-		Heard: c.dispatch.Heard, Status: reader, Root: c.root, LostAfter: cfg.LostAfter, LostAfterStop: cfg.Fencing.LostAfter, Explain: c.waitMessage, Log: cfg.Log,
+		Heard: c.dispatch.Heard, Status: reader, Root: c.root, LostAfter: cfg.LostAfter, LostAfterStop: cfg.Fencing.LostAfter,
+		StoppedWithin: cfg.Fencing.Least(), Explain: c.waitMessage, Log: cfg.Log,
 	})
 	c.rollout = rollout.New(rollout.Deps{Store: c.store, Proposer: c.node, Now: c.node.Now, Ask: c.dispatch.AskProgram, Log: cfg.Log})
 	guard := auth.New(auth.Config{
@@ -363,11 +368,12 @@ func (c *coordinator) wire() {
 		RegistryRoles: c.aws,
 	})
 	c.archive.Archive.Vault = c.vault
+	c.archive.Archive.Term = c.termName
 	issuer := &secrets.Issuer{Vault: c.vault, URL: c.issuerURL}
 	c.releaser = &secrets.Releaser{Vault: c.vault, Issuer: issuer}
 	c.submit = submit.New(submit.Config{
 		Store: c.store, Proposer: c.node, First: c.nextOps, Now: c.node.Now, Uploads: c.bucket, Root: c.root, Seal: c.vault.Seal,
-		UploadWarnings: c.uploadWarnings, Memory: cfg.Memory,
+		UploadWarnings: c.uploadWarnings, Lacks: c.lackedCommits, Memory: cfg.Memory,
 	})
 	c.results = results.New(c.bucket, c.root)
 	c.wireUsage()
@@ -388,6 +394,7 @@ func (c *coordinator) wire() {
 		Results: c.results, TestLists: c.testLists(), Audit: c.archive.Archive, AuditVault: c.vault, Pipelines: c.pipelines, PipelineConfig: c.pipelineConfig, Images: c.images, Signer: issuer,
 		PlainHTTP: c.scheme == "http", Vault: c.vault, Templates: c.cloudFormation(), Backups: c.bucket, StepFiles: c.bucket, Caches: c.bucket,
 		AWSAccounts: c.aws, AWSChecks: c.awsChecks, Scaling: scaling{c}, Mirror: c.mirror, Usage: c.usage, Clocks: c.compareClocks,
+		PreferLevel: c.node.PreferLevel,
 		Diagnostics: c.diagnostics, Metrics: c.metricSet.Handler(),
 		Public: map[string]http.Handler{
 			api.SchemaPattern:              api.SchemaHandler(),

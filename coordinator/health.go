@@ -8,7 +8,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/cluster/memberhealth"
 )
 
-// hostCheckInterval is how often a coordinator checks its disk, certificates and scaling drivers.
+// hostCheckInterval is how often a coordinator checks its disk, file descriptors, certificates and scaling drivers.
 const hostCheckInterval = 2 * time.Second
 
 // watchHost keeps the report of this host current until ctx ends. Its readers must not wait for a disk that hangs.
@@ -18,7 +18,9 @@ func (c *coordinator) watchHost(ctx context.Context) error {
 		if err != nil {
 			c.cfg.Log.Debug("the free disk space is unknown", "error", err)
 		}
-		c.host.Store(&memberhealth.Report{Disk: disk, Certificates: c.certs.Watched(time.Now()), MissingDrivers: scaling{c}.missingDrivers()})
+		c.host.Store(&memberhealth.Report{
+			Disk: disk, Certificates: c.certs.Watched(time.Now()), MissingDrivers: scaling{c}.missingDrivers(), NoDescriptors: c.reserve.Exhausted(),
+		})
 	}
 	check()
 	return lifecycle.Every(ctx, hostCheckInterval, check)

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/slipway-ci/slipway/coordinator/hosting"
 	"github.com/slipway-ci/slipway/coordinator/hosting/servicehealth"
@@ -46,6 +47,7 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("failing requests", (&servicehealth.Requests{Store: c.store, Proposer: c.node, Orders: c.dispatch, Now: c.node.Now, Log: c.cfg.Log}).Run)
 	g.Add("traces", c.loops.Bind(c.traces.Run))
 	g.Add("archive", c.archive.Run)
+	g.Add("archive index", c.archive.KeepIndex)
 	g.Add("usage history", c.usage.Run)
 	g.Add("remote caches", c.archive.PruneCaches)
 	g.Add("expired artifacts", c.archive.ExpireArtifacts)
@@ -59,6 +61,11 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("keys", c.rotator.Lead)
 	g.Add("upgrades of agents", c.rollout.Run)
 	return g.Run(ctx)
+}
+
+// termName identifies a leader's term across restores, which can repeat Raft's numbers.
+func (c *coordinator) termName(ctx context.Context) string {
+	return fmt.Sprintf("%d-%d", c.store.View().Cluster().Epoch, c.node.Term(ctx))
 }
 
 // transferOnShutdown waits until ctx ends, and then transfers leadership to another voter.

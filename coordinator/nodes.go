@@ -11,6 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/fleet/install"
 	"github.com/slipway-ci/slipway/coordinator/hosting/localimages"
 	"github.com/slipway-ci/slipway/coordinator/runs/cachetransfer"
+	"github.com/slipway-ci/slipway/coordinator/runs/runtags"
 	"github.com/slipway-ci/slipway/coordinator/runs/shardplan"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/builds/mirrorref"
@@ -32,6 +33,7 @@ func (c *coordinator) serveNodes(ctx context.Context) error {
 	mux.Handle(c.dispatch.InstanceHandler(countedInstanceSecrets{c.vault, c.metrics}))
 	mux.Handle(c.dispatch.UploadHandler(c.appendSteps))
 	cachetransfer.Service{View: c.store.View, Proposer: c.node, Orders: c.dispatch, AgentOf: c.dispatch.AgentOf, Seed: dispatch.CacheSeed, Root: c.root}.Mount(mux)
+	runtags.Service{Store: c.store, Proposer: c.node, Now: c.node.Now}.Mount(mux, c.dispatch.AgentOf)
 	localimages.Service{View: c.store.View, CatchUp: c.node.CatchUp, AgentOf: c.dispatch.AgentOf}.Mount(mux)
 	mux.Handle(c.dispatch.StoreCredentialHandler(c.issueToAgents))
 	mux.Handle("/v2/", c.images.AgentHandler())

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/x509"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/base/reseal"
@@ -26,6 +27,11 @@ func (s actionsService) GetActionsSettings(context.Context, *pb.GetActionsSettin
 
 // SetActionsSettings changes the settings that the request names.
 func (s actionsService) SetActionsSettings(ctx context.Context, req *pb.SetActionsSettingsRequest) (*pb.SetActionsSettingsResponse, error) {
+	defer s.a.editing.lock("actions")()
+	err := s.mergeSettings(req)
+	if err != nil {
+		return nil, err
+	}
 	settings := state.ActionsSettingsOf(s.a.cfg.Store.View())
 	if host := cmp.Or(strings.TrimRight(req.GetHost(), "/"), state.DefaultActionsHost); req.Host != nil && host != settings.Host {
 		settings = state.ActionsSettings{Host: host, Allow: settings.Allow, Runners: settings.Runners}
@@ -53,13 +59,9 @@ func (s actionsService) SetActionsSettings(ctx context.Context, req *pb.SetActio
 		settings.Allow = req.GetAllow().GetPatterns()
 	}
 	if req.Runners != nil {
-		settings.Runners = nil
-		for i, m := range req.GetRunners().GetRunners() {
-			r, err := actionsRunner(m)
-			if err != nil {
-				return nil, ci.FieldErrorf(ci.Invalid, "runners", "runner %d: %w", i+1, err)
-			}
-			settings.Runners = append(settings.Runners, r)
+		settings.Runners, err = actionsRunners(req.GetRunners().GetRunners(), settings.Runners)
+		if err != nil {
+			return nil, err
 		}
 	}
 	if err := settings.Check(); err != nil {
@@ -70,6 +72,48 @@ func (s actionsService) SetActionsSettings(ctx context.Context, req *pb.SetActio
 		return nil, err
 	}
 	return &pb.SetActionsSettingsResponse{Settings: s.message(), Changed: changed}, nil
+}
+
+// mergeSettings enforces base.
+func (s actionsService) mergeSettings(req *pb.SetActionsSettingsRequest) error {
+	const what = "the configuration of Actions"
+	current := s.message()
+	hasCredential := req.Token != nil || req.PublicToken != nil || req.CaPem != nil
+	if hasCredential && req.GetBase() != nil && req.GetBase().GetHost() != current.GetHost() {
+		return errChangedSinceRead(what + " (host)") // a token must not reach another host than the caller has read
+	}
+	settingsOf := func(m *pb.ActionsSettings) *pb.SetActionsSettingsRequest {
+		return &pb.SetActionsSettingsRequest{
+			Host: new(m.GetHost()), Username: new(m.GetUsername()), Runners: &pb.ActionsRunners{Runners: m.GetRunners()},
+			Shared: &pb.ActionPatterns{Patterns: m.GetShared()}, Allow: &pb.ActionPatterns{Patterns: m.GetAllow()},
+		}
+	}
+	return mergeEdit(req, req.GetBase(), current, settingsOf, what)
+}
+
+// actionsRunners converts the runners that replace stored. It refuses to add one with the labels of another, because
+// only the first would get jobs.
+func actionsRunners(messages []*pb.ActionsRunner, stored []ci.ActionsRunner) (runners []ci.ActionsRunner, _ error) {
+	labelsOf := func(r ci.ActionsRunner) string { return strings.Join(slices.Sorted(slices.Values(r.Labels)), ", ") }
+	allowed := map[string]int{}
+	for _, r := range stored {
+		allowed[labelsOf(r)]++
+	}
+	count := map[string]int{}
+	for i, m := range messages {
+		r, err := actionsRunner(m)
+		if err != nil {
+			return nil, ci.FieldErrorf(ci.Invalid, "runners", "runner %d: %w", i+1, err)
+		}
+		labels := labelsOf(r)
+		count[labels]++
+		err = checkNew(true, count[labels] > max(allowed[labels], 1), "a runner with the labels "+ci.Cut(labels, maxLabel))
+		if err != nil {
+			return nil, err
+		}
+		runners = append(runners, r)
+	}
+	return runners, nil
 }
 
 func (s actionsService) setToken(ctx context.Context, settings *state.ActionsSettings, token string) (err error) {

@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/slipway-ci/slipway/coordinator/aws/awscheck"
+	"github.com/slipway-ci/slipway/coordinator/base/memcache"
 	"github.com/slipway-ci/slipway/coordinator/builds/mirror"
 	"github.com/slipway-ci/slipway/coordinator/builds/registry"
 	"github.com/slipway-ci/slipway/coordinator/cluster/clocks"
@@ -58,22 +59,25 @@ type Caller struct {
 
 // LogQuery says which part of an attempt's log to read.
 type LogQuery struct {
-	Path    logpath.Path
-	Attempt ci.AttemptID
-	From    int64 // record number
-	Tail    int   // begin this many records before the end instead
-	Limit   int   // records
-	Wait    time.Duration
+	Path        logpath.Path
+	Attempt     ci.AttemptID
+	From        int64 // record number
+	Tail        int   // begin this many records before the end instead
+	Limit       int   // records
+	Wait        time.Duration
+	AcceptChunk bool // see logs.Query
 	// Over reports whether the attempt has finished; see logs.Log.
 	Over func() (whole ci.LogManifest, over bool)
 }
 
 // LogPage is a part of a log.
 type LogPage struct {
-	Records []logpath.Record
-	Next    int64
-	End     bool
-	Missing int64 // see logs.Page
+	Records       []logpath.Record
+	Next          int64
+	End           bool
+	Missing       int64 // see logs.Page
+	Chunk         []byte
+	Skip, InChunk int64
 }
 
 // Logs reads the logs and artifacts of attempts.
@@ -84,6 +88,8 @@ type Logs interface {
 	PresignArtifact(ctx context.Context, p logpath.Path, name string, ttl time.Duration) (string, error)
 	// Manifest returns ci.NotFound for an attempt without one.
 	Manifest(ctx context.Context, p logpath.Path, digest string) (*logpath.Manifest, error)
+	// Status returns an attempt's status.json, and whether it has one.
+	Status(ctx context.Context, p logpath.Path) (logpath.Status, bool, error)
 }
 
 // Auth authenticates and authorizes calls, and provides the result of Config.Caller.
@@ -220,6 +226,8 @@ type Config struct {
 	TrustedProxies []netip.Prefix
 	// PlainHTTP says that the API's listener has no TLS.
 	PlainHTTP bool
+	// PreferLevel raises the log level if every coordinator supports it. It may be nil.
+	PreferLevel func(ctx context.Context, level int) error
 	// Web serves the web UI at every path that the API does not use.
 	Web http.Handler
 }
@@ -231,6 +239,10 @@ type API struct {
 	search  *search.Index
 	parsed  parseCache
 	history historyCache
+	// intactArchives has the versions of the source archives whose checksums are right, by key.
+	intactArchives *memcache.Cache[string, objectstore.Object]
+	editing        editLocks
+	sent           *sentSteps
 	// revoking keeps the last two admin tokens from being revoked concurrently.
 	revoking sync.Mutex
 	// sendTimeout is how long a stream's client may take to read one message. The stream is then closed, and the
@@ -248,7 +260,11 @@ var (
 
 // New returns an API.
 func New(cfg Config) *API {
-	return &API{cfg: cfg, changes: newChanges(), search: search.New(cfg.Store), sendTimeout: 20 * time.Second, receiveTimeout: 5 * time.Minute}
+	return &API{
+		cfg: cfg, changes: newChanges(), search: search.New(cfg.Store), sendTimeout: 20 * time.Second, receiveTimeout: 5 * time.Minute,
+		intactArchives: memcache.New[string, objectstore.Object](maxIntactArchives),
+		sent:           newSentSteps(),
+	}
 }
 
 // Run wakes long polls until ctx ends, and then makes them return their current results.

@@ -78,7 +78,7 @@ type adapter struct{ *logs.Reader }
 
 func (a adapter) Read(ctx context.Context, q LogQuery) (LogPage, error) {
 	p, err := a.Reader.Read(ctx, logs.Log{Path: q.Path, Attempt: q.Attempt, Over: q.Over},
-		logs.Query{From: q.From, Tail: q.Tail, Limit: q.Limit, Wait: q.Wait})
+		logs.Query{From: q.From, Tail: q.Tail, Limit: q.Limit, Wait: q.Wait, AcceptChunk: q.AcceptChunk})
 	return LogPage(p), err
 }
 

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"net/http"
 	"strings"
@@ -177,6 +178,7 @@ func (a *API) Serve(ctx context.Context, ln net.Listener) error {
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    maxHeaders,
 		Protocols:         new(http.Protocols),
+		ErrorLog:          slog.NewLogLogger(a.cfg.Log.Handler(), slog.LevelInfo), // the default would block on standard error
 	}
 	srv.Protocols.SetHTTP1(true)
 	srv.Protocols.SetHTTP2(true) // if ln is a TLS listener

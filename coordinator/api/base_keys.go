@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -66,7 +67,7 @@ func isRefusal(err error) bool {
 	return err != nil && !slices.Contains([]ci.Kind{ci.Unavailable, ci.Canceled, ci.Internal}, ci.KindOf(err))
 }
 
-// digestOf hashes a request. It omits the login in a repository's URL, which a digest must not help to guess.
+// digestOf hashes a request. It omits the login in a repository's URL and the secrets of a try, which a digest must not help to guess.
 func digestOf(procedure string, msg proto.Message) (string, error) {
 	source, hasRepo := msg.(interface{ GetRepo() string })
 	if hasRepo {
@@ -76,6 +77,11 @@ func digestOf(procedure string, msg proto.Message) (string, error) {
 			fields := msg.ProtoReflect()
 			fields.Set(fields.Descriptor().Fields().ByName("repo"), protoreflect.ValueOfString(repo))
 		}
+	}
+	try, isTry := msg.(*pb.StartTryRequest)
+	if isTry {
+		try = proto.CloneOf(try)
+		try.SecretValues, msg = nil, try
 	}
 	data, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend([]byte(procedure+"\x00"), msg)
 	if err != nil {

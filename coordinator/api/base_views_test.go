@@ -264,17 +264,15 @@ func TestRunTallyPercentiles(t *testing.T) {
 	t.Parallel()
 	var tally runTally
 	start := time.Unix(1e9, 0)
-	for s := 20; s > 0; s-- {
-		tally.add(&ci.Run{State: ci.RunPassed, Round: 1, StartedAt: start, FinishedAt: start.Add(time.Duration(s) * time.Second)})
+	add := func(end ci.RunState, took time.Duration) {
+		step := &ci.StepRun{FinishedAt: start.Add(took), Attempts: []*ci.Attempt{{Fence: 1, QueuedAt: start}}}
+		tally.add(&ci.Run{State: end, StartedAt: start, FinishedAt: start.Add(time.Hour), Steps: []*ci.StepRun{step}})
 	}
-	end := start.Add(time.Hour)
-	retried := &ci.StepRun{Attempts: []*ci.Attempt{ // for 10 seconds in all
-		{Generation: 1, QueuedAt: start, FinishedAt: start.Add(5 * time.Second)},
-		{Generation: 2, QueuedAt: end.Add(-5 * time.Second), FinishedAt: end},
-	}}
-	tally.add(&ci.Run{State: ci.RunPassed, Round: 2, StartedAt: start, FinishedAt: end, Steps: []*ci.StepRun{retried}})
-	tally.add(&ci.Run{State: ci.RunCanceled, Round: 1, StartedAt: start, FinishedAt: start.Add(time.Hour)})
-	if s := tally.stats(start); s.GetMedianSeconds() != 10 || s.GetP95Seconds() != 19 || s.GetPassed() != 21 || s.GetOther() != 1 {
+	for s := range time.Duration(20) {
+		add(ci.RunPassed, (20-s)*time.Second)
+	}
+	add(ci.RunCanceled, time.Hour)
+	if s := tally.stats(start); s.GetMedianSeconds() != 10.5 || s.GetP95Seconds() != 19 || s.GetPassed() != 20 || s.GetOther() != 1 {
 		t.Errorf("got %v", s)
 	}
 }

@@ -76,9 +76,13 @@ func (s imageService) CollectImages(ctx context.Context, req *pb.CollectImagesRe
 
 // SetImageQuota limits the size of a tenant's images, and returns the limit that now applies.
 func (s imageService) SetImageQuota(ctx context.Context, req *pb.SetImageQuotaRequest) (*pb.SetImageQuotaResponse, error) {
-	t, err := s.tenant(ctx, req.GetTenant())
+	t, unlock, err := s.lockTenant(ctx, req.GetTenant())
 	if err != nil {
 		return nil, err
+	}
+	defer unlock()
+	if req.BaseQuotaBytes != nil && req.GetBaseQuotaBytes() != s.cfg.Images.Quota(t) {
+		return nil, errChangedSinceRead("the image quota of " + string(t.ID))
 	}
 	changed, err := s.save(ctx, &state.SetImageQuota{Tenant: t.ID, Bytes: req.GetQuotaBytes()})
 	if err != nil {

@@ -190,8 +190,8 @@ func renderServiceData(v *state.View, s *service.Service) *pb.ServiceData {
 			schedule.RecoveryPoint = timestamppb.New(point)
 		}
 		switch {
-		case status.Failed != nil:
-			schedule.State, schedule.Error = "failed", valid(status.Failed.Error)
+		case status.Failure(now) != "":
+			schedule.State, schedule.Error = "failed", valid(status.Failure(now))
 		case status.Refuted != nil:
 			schedule.State = "failed"
 			schedule.Error = "the trial restore failed: " + valid(status.Refuted.Trial.Error)
@@ -225,7 +225,7 @@ func (w *serviceWarnings) data(v *state.View, d *service.Deployment) {
 		volume := service.VolumeRef{Key: row.Key, Name: service.DatabaseVolume}
 		switch s := v.Service(row.Key); {
 		case d.Config.Database(row.Key.Resource()) == nil && d.Key.Sandbox == "" && v.Volume(row.Key, volume.Name) != nil:
-			w.add("database_removed", "resource %s is no longer in the service file, and a renamed one starts empty; add it again, "+
+			w.add("database_removed", "resource %s is not in the service file, and keeps its data; add it again, "+
 				"or delete its data with `slipway volume rm %s`", row.Key.Resource(), volume)
 		case s != nil && s.Target == 0 && servicehealth.DatabaseProblem(v, row.Key) != "":
 			w.add("database_down", "%s", servicehealth.DatabaseProblem(v, row.Key))
@@ -235,11 +235,7 @@ func (w *serviceWarnings) data(v *state.View, d *service.Deployment) {
 	for _, m := range d.Config.Volumes {
 		w.backups(v, d.Tenant, service.VolumeRef{Key: d.Key, Name: m.Name})
 	}
-	env := v.Environment(d.Key.Environment)
 	for _, db := range d.Config.Databases {
-		if env != nil && env.Tier == service.TierProduction && db.Type == service.Postgres && d.Config.Backup(db.Name, true) == nil {
-			w.add("backup_missing", "resource %s has no backups, and its data is on one host; add `backup: daily`", db.Name)
-		}
 		if from := (service.Deployment{Key: d.Key.Companion(db.Name), Tenant: d.Tenant, Config: d.Config}); d.Config.DataFrom != "" &&
 			data.Seed(&from, service.DatabaseVolume) == nil {
 			w.add("seed_missing", "resource %s has no backup in %s, so it starts empty", db.Name, d.Config.DataFrom)

@@ -137,7 +137,7 @@ func (a *API) renderPromotion(ctx context.Context, p *promotion.Promotion) *pb.P
 		Id: p.ID, Tenant: string(p.Tenant), Service: p.Key.Service, Environment: p.Key.Environment, Sandbox: p.Key.Sandbox,
 		Release: p.ReleaseName(), Image: p.Image, Commit: p.Commit, Via: string(p.Via), Automatic: p.Automatic, RequestedBy: p.By.Name, Note: p.Note,
 		State: string(p.State), Done: p.State.Final(), Message: p.Message,
-		Verdict: a.renderGates(ctx, v, p.Decision.Verdict, p.Key.Service, p.Release), Revision: p.Decision.Revision,
+		Verdict: a.renderGates(ctx, v, p.Decision.Verdict, p.Key.Service, p.Release), Revision: p.Decision.Reviewed(),
 		Changes:    renderChanges(p.Decision.Changes, pipeline.Diff(v, p)),
 		Deployment: int32(p.Deployment), RollbackDeployment: int32(p.RollbackDeployment),
 		BuildRun: string(p.BuildRun), DeployRun: string(p.DeployRun.ID), VerifyRun: string(p.VerifyRun.ID), NeedsApproval: pipeline.NeedsApproval(p),

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -63,7 +64,13 @@ func (s policyService) ApplyPolicy(ctx context.Context, req *pb.ApplyPolicyReque
 		return nil, err
 	}
 	owner := p.Tenant
+	unlock := sync.OnceFunc(s.api.editing.lock("policy", string(owner), p.Name))
+	defer unlock()
 	current := s.api.cfg.Store.View().Policy(owner, p.Name)
+	err = checkPolicyEdit(req, p, current)
+	if err != nil {
+		return nil, err
+	}
 	res := &pb.ApplyPolicyResponse{Warnings: messages(problems), Changed: current == nil || current.Text != req.GetText()}
 	res.Warnings = append(res.Warnings, unguardedWarnings(s.api.cfg.Store.View(), p, req.GetFile())...)
 	res.Warnings = append(res.Warnings, egressWarnings(s.api.cfg.Store.View(), p, req.GetFile())...)
@@ -74,6 +81,7 @@ func (s policyService) ApplyPolicy(ctx context.Context, req *pb.ApplyPolicyReque
 	}
 	visible := s.api.cfg.Caller(ctx).knows
 	if req.GetDryRun() {
+		unlock() // the effects may wait for a forge
 		res.Effects = renderDependents(trial.Effects(ctx, visible))
 		res.Policy = renderPolicy(&policy.Revision{Policy: p, Text: req.GetText()})
 		return res, nil
@@ -82,6 +90,7 @@ func (s policyService) ApplyPolicy(ctx context.Context, req *pb.ApplyPolicyReque
 		return nil, err
 	}
 	stored := s.api.cfg.Store.View().Policy(owner, p.Name)
+	unlock()
 	if stored == nil {
 		return nil, ci.Errorf(ci.Conflict, "policy %s was stored and has since been removed", p.Name)
 	}
@@ -90,6 +99,21 @@ func (s policyService) ApplyPolicy(ctx context.Context, req *pb.ApplyPolicyReque
 		res.Effects = renderDependents(trial.Effects(ctx, visible))
 	}
 	return res, nil
+}
+
+// checkPolicyEdit enforces create_only and base.
+func checkPolicyEdit(req *pb.ApplyPolicyRequest, p *policy.Policy, stored *policy.Revision) error {
+	base := req.GetBase()
+	if base != nil && base.GetName() != p.Name {
+		return ci.FieldErrorf(ci.Invalid, "text", "an edit cannot rename policy %s; add %s, and then remove %[1]s", ci.Cut(base.GetName(), maxLabel), p.Name)
+	}
+	var current *pb.Policy
+	if stored != nil {
+		current = renderPolicy(stored)
+	}
+	textOf := func(m *pb.Policy) *pb.Policy { return &pb.Policy{Text: m.GetText()} }
+	what := "policy " + p.Name
+	return cmp.Or(checkNew(req.GetCreateOnly(), stored != nil, what), checkUnchanged(base, current, textOf, what))
 }
 
 // selectableNames returns what the files of a tenant can select, or with "" those of the cluster.
@@ -197,6 +221,7 @@ func (s policyService) RemovePolicy(ctx context.Context, req *pb.RemovePolicyReq
 	if r := v.Policy("", name); owner != "" && r != nil && r.Policy.Covers(owner) && v.Policy(owner, name) == nil {
 		return nil, ci.Errorf(ci.Forbidden, "%s is a cluster policy; a cluster administrator can remove it with --cluster", name)
 	}
+	defer s.api.editing.lock("policy", string(owner), name)()
 	return &pb.RemovePolicyResponse{}, s.api.propose(ctx, "", &state.RemovePolicy{Tenant: owner, Policy: name})
 }
 

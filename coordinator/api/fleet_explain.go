@@ -97,7 +97,7 @@ func (a *API) ExplainStep(ctx context.Context, req *pb.ExplainStepRequest) (*pb.
 		return nil, err
 	}
 	c := a.runContext(ctx, v)
-	explanation := slices.Concat(a.explain(r, s, c), absentAgent(v, s.Last()), a.bucketWarnings(ctx), a.stsWarnings(ctx))
+	explanation := slices.Concat(a.explain(r, s, c), absentAgent(v, s.Last()), absentHolders(v, r, s), a.bucketWarnings(ctx), a.stsWarnings(ctx))
 	return &pb.ExplainStepResponse{Step: wire.Step(r, s, c), Explanation: explanation}, nil
 }
 
@@ -201,8 +201,9 @@ func attemptSentence(at *ci.Attempt, c wire.RunContext) string {
 	if at.Exited && !strings.Contains(text, "exit code") { // the agent's message may have it already
 		text += fmt.Sprintf(", exit code %d", at.ExitCode)
 	}
-	// Before the step runs, the note is what its agent waits for, such as secrets.
-	if at.State < ci.AttemptRunning && at.Note != "" {
+	// Before and after the step runs, the note is what its agent waits for, such as secrets or the bucket.
+	waits := at.State < ci.AttemptRunning || at.State == ci.AttemptReporting
+	if waits && at.Note != "" {
 		text += ", " + at.Note
 	}
 	return text

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -37,5 +38,47 @@ func TestBucketOutageIsReported(t *testing.T) {
 		if err != nil || !strings.Contains(strings.Join(why.GetExplanation(), "\n"), want) {
 			t.Errorf("step why for tenant %q: %q, %v", tenant, why.GetExplanation(), err)
 		}
+	}
+}
+
+func TestWhyNamesWhatAnAgentWaitsFor(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	run := b.submit(func(req *pb.SubmitRunRequest) {
+		req.WorkflowYaml = "defaults: {executor: process, timeout: 1m, cache: {key: deps, path: deps}}\n" +
+			"steps: [{id: build, run: make}, {id: test, needs: [build], run: make test}]\n"
+	}).GetId()
+	report := func(step string, at *ci.Attempt, agent ci.AgentID, now ci.AttemptState, note string) {
+		b.do(&state.Progress{Items: []state.ProgressItem{{
+			Run: ci.RunID(run), Step: step, Attempt: at.ID, Fence: at.Fence, Agent: agent, State: now, Note: note,
+		}}})
+	}
+	says := func(step, text string) bool {
+		why, err := b.runs.ExplainStep(t.Context(), &pb.ExplainStepRequest{Run: run, Step: step})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Contains(strings.Join(why.GetExplanation(), "\n"), text)
+	}
+
+	build := b.attempt(run, "build")
+	report("build", build, "a1", ci.AttemptReporting, "the bucket refuses writes")
+	if !says("build", "reporting, the bucket refuses writes") {
+		t.Error("it does not say why the upload waits")
+	}
+
+	b.do(&state.ReportAttempt{
+		Run: ci.RunID(run), Step: "build", Attempt: build.ID, Fence: build.Fence, Agent: "a1", Phase: state.PhaseFinal,
+		Outcome: ci.AttemptSucceeded, Exited: true, Caches: []ci.CacheResult{{Key: "deps", Path: "deps", Name: "name", Version: "version"}},
+	})
+	b.do(&state.EndStep{Run: ci.RunID(run), Step: "build", Generation: 1, State: ci.StepPassed, Result: build.ID})
+	report("test", b.attempt(run, "test"), "a1", ci.AttemptPreparing, "")
+	const absent = "it starts with what step build left on"
+	if says("test", absent) {
+		t.Error("it blames a host that is connected")
+	}
+	b.do(&state.AgentSilent{ID: "a1"})
+	if !says("test", absent) {
+		t.Error("it does not name the host that has the files")
 	}
 }

@@ -31,15 +31,36 @@ func (s forgeService) AddForge(ctx context.Context, req *pb.AddForgeRequest) (*p
 	if err != nil || app && appID <= 0 {
 		return nil, ci.FieldErrorf(ci.Invalid, "app_id", "the App ID is the number on the App's settings page, not %q", ci.Cut(req.GetAppId(), 40))
 	}
+	name := cmp.Or(req.GetName(), req.GetKind())
+	defer s.a.editing.lock("forge", name)()
 	before := s.a.cfg.Store.View()
+	caCertificates := req.GetCaCertificates()
+	var current *pb.Forge
+	old := before.Forge(name)
+	if old != nil {
+		current = s.message(old)
+	}
+	what := "forge " + ci.Cut(name, maxLabel)
+	err = cmp.Or(checkNew(req.GetCreateOnly(), old != nil, what), checkUnchanged(req.GetBase(), current, forgeAccount, what))
+	if err != nil {
+		return nil, err
+	}
+	if req.GetBase() != nil {
+		caCertificates = cmp.Or(caCertificates, old.CACert)
+	}
 	f, err := s.a.cfg.Links.AddForge(ctx, links.ForgeRequest{
-		Actor: s.a.cfg.Caller(ctx).Actor, Name: req.GetName(), Kind: req.GetKind(), URL: req.GetUrl(), CACert: req.GetCaCertificates(),
+		Actor: s.a.cfg.Caller(ctx).Actor, Name: req.GetName(), Kind: req.GetKind(), URL: req.GetUrl(), CACert: caCertificates,
 		AppID: appID, Credential: cmp.Or(req.GetToken(), req.GetAppPrivateKey()), WebhookSecret: req.GetWebhookSecret(),
 	})
 	if err != nil {
 		return nil, err
 	}
 	return &pb.AddForgeResponse{Forge: s.message(f), Changed: new(before.Forge(f.Name) != s.a.cfg.Store.View().Forge(f.Name))}, nil
+}
+
+// forgeAccount returns the server and the account of a forge's credentials.
+func forgeAccount(m *pb.Forge) *pb.Forge {
+	return &pb.Forge{Kind: m.GetKind(), Url: m.GetUrl(), Account: m.GetAccount(), AppId: m.GetAppId()}
 }
 
 // ListForges lists the forges.
@@ -53,6 +74,7 @@ func (s forgeService) ListForges(context.Context, *pb.ListForgesRequest) (*pb.Li
 
 // RemoveForge removes a forge that no repository uses.
 func (s forgeService) RemoveForge(ctx context.Context, req *pb.RemoveForgeRequest) (*pb.RemoveForgeResponse, error) {
+	defer s.a.editing.lock("forge", req.GetName())()
 	if err := s.a.propose(ctx, "", &state.RemoveForge{Forge: ci.Cut(req.GetName(), maxName)}); err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -57,7 +58,31 @@ func (s repoService) LinkRepo(ctx context.Context, req *pb.LinkRepoRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
+	located, err := s.a.cfg.Links.Locate(link.Tenant, link.URL, link.Forge, link.ClusterAdmin)
+	if err != nil {
+		return nil, err
+	}
+	located.Dir, err = links.CleanDir(link.Dir)
+	if err != nil {
+		return nil, err
+	}
+	defer s.lock(located)()
 	before := s.a.cfg.Store.View()
+	var current *pb.Repo
+	old := before.SameRepo(located)
+	if old != nil {
+		current = repoMessage(before, old)
+	}
+	err = mergeEdit(req, req.GetBase(), current, linkSettings, "the link of "+located.String())
+	if err != nil {
+		return nil, err
+	}
+	link, err = s.linkRequest(ctx, req) // with the merged settings
+	if err != nil {
+		return nil, err
+	}
+	// Only the forge knows whether the URL names a repository that is linked under another spelling.
+	link.Check = func(r, old *ci.Repo) error { return checkNew(req.GetCreateOnly(), old != nil, "a link of "+r.String()) }
 	r, err := s.a.cfg.Links.Link(ctx, link)
 	if err != nil {
 		return nil, err
@@ -74,6 +99,20 @@ func (s repoService) LinkRepo(ctx context.Context, req *pb.LinkRepoRequest) (*pb
 			"the forge cannot reach %s, so only polling, every %s, finds events; set public_url on the coordinators, or link with --no-webhook", r.Webhook, r.Poll))
 	}
 	return res, nil
+}
+
+// lock orders the changes of a link.
+func (s repoService) lock(r *ci.Repo) (unlock func()) {
+	name := strings.TrimSuffix(path.Base(strings.ToLower(r.Name)), ".git") // the same for each URL of the repository
+	return s.a.editing.lock("link", string(r.Tenant), name, r.Dir)
+}
+
+func linkSettings(m *pb.Repo) *pb.LinkRepoRequest {
+	return &pb.LinkRepoRequest{
+		PollSeconds: m.GetPollSeconds(), NoWebhook: m.GetWebhookUrl() == "", Protected: m.GetProtected(), Upstreams: m.GetUpstreams(),
+		Actions: new(m.GetActions()), LeaveOutUnsupported: new(m.GetLeaveOutUnsupported()),
+		ToolCache: &pb.ToolCacheSetting{Tools: m.GetToolCache()}, LeaveOut: &pb.LeaveOutSetting{Jobs: m.GetLeaveOut()},
+	}
 }
 
 func loopback(address string) bool {
@@ -146,6 +185,7 @@ func (s repoService) unlink(ctx context.Context, req *pb.UnlinkRepoRequest) (*ci
 		}
 		return nil, ci.FieldErrorf(ci.Invalid, "repo", "%s has several links; choose one by its id, --tenant or --path: %s", repos[0].Name, names(choices))
 	}
+	defer s.lock(repos[0])()
 	return repos[0], s.a.propose(ctx, "", &state.UnlinkRepo{ID: repos[0].ID})
 }
 

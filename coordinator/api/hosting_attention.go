@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/data/backupstatus"
 	"github.com/slipway-ci/slipway/coordinator/delivery/pipeline"
 	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/coordinator/hosting/servicehealth"
@@ -53,6 +54,7 @@ func (s overviewService) attend(ctx context.Context, v *state.View, name string)
 	for _, environment := range stageOrder(v, name) {
 		k := service.Key{Environment: environment, Service: name}
 		failures := slices.Concat(availability(v, k), missingPeers(v, k), missingDependencies(v, k), failingJobs(state.JobsOf(v).List(k)))
+		failures = append(failures, missingBackups(v, k)...)
 		for _, item := range append(failures, results.Attend(v, k, time.Now())...) {
 			list = append(list, s.renderAttention(ctx, v, k, item))
 		}
@@ -101,7 +103,7 @@ func availability(v *state.View, k service.Key) []pipeline.Attention {
 	}
 	item := pipeline.Attention{
 		Kind: "unhealthy", Failure: true, Release: status.GetRelease(),
-		Title:   fmt.Sprintf("%s is %s in %s", k.Service, verdict.GetState(), k.Environment),
+		Title:   fmt.Sprintf("%s is %s in %s with %s", k.Service, verdict.GetState(), k.Environment, status.GetRelease()),
 		Detail:  cmp.Or(verdict.GetMessage(), fmt.Sprintf("%d of %d instances are healthy", status.GetHealthy(), status.GetReplicas())),
 		Remedy:  "read its logs; a member can roll back if the release is at fault",
 		Actions: []pipeline.Action{pipeline.RollbackAction(v, k, verdict.GetState() != servicehealth.Degraded)},
@@ -131,6 +133,19 @@ func missingPeers(v *state.View, k service.Key) []pipeline.Attention {
 		Detail: strings.Join(warnings.texts(), "; "),
 		Remedy: "ask the peer's team to deploy it and allow this service, or remove it from `peers`",
 	}}
+}
+
+// missingBackups reports the scheduled backups that have failed, cannot start or are overdue.
+func missingBackups(v *state.View, k service.Key) (list []pipeline.Attention) {
+	for _, status := range backupstatus.Of(v, k) {
+		if problem := status.Problem(time.Now()); problem != "" {
+			list = append(list, pipeline.Attention{
+				Kind: "backup", Failure: true, Since: status.Since(), Title: fmt.Sprintf("%s lacks a backup in %s", k.Service, k.Environment),
+				Detail: problem, Remedy: "remove the cause; a backup that succeeds clears it",
+			})
+		}
+	}
+	return list
 }
 
 // failingJobs reports the scheduled jobs whose latest result is a failure.

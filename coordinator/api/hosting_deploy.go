@@ -40,9 +40,13 @@ func (s deployService) Deploy(ctx context.Context, req *pb.DeployRequest) (*pb.D
 	if release.File.For(key.Environment).Config.Workflow == "" && release.Image == "" {
 		return nil, ci.FieldErrorf(ci.Invalid, "image", "name the image to deploy with --image, or an existing release with --release")
 	}
-	p, err := s.a.requestPromotion(ctx, pipeline.Request{
-		Key: key, Via: promotion.ViaDeploy, NewRelease: release, BreakGlass: req.GetBreakGlass(), Note: req.GetNote(), IdempotencyKey: req.GetIdempotencyKey(),
-	})
+	request := pipeline.Request{
+		Key: key, Via: promotion.ViaDeploy, Release: release.ID, BreakGlass: req.GetBreakGlass(), Note: req.GetNote(), IdempotencyKey: req.GetIdempotencyKey(),
+	}
+	if req.GetRelease() == "" {
+		request.NewRelease = release
+	}
+	p, err := s.a.requestPromotion(ctx, request)
 	if err != nil {
 		return nil, err
 	}
@@ -145,10 +149,6 @@ func (s deployService) Rollback(ctx context.Context, req *pb.RollbackRequest) (*
 	res := &pb.RollbackResponse{Deployment: deploymentOf(s.a.cfg.Store.View(), p), Promotion: s.a.renderPromotion(ctx, p)}
 	// The rollback has not waited for the forge, and may already be complete.
 	res.Promotion.Dependents = s.a.brokenBy(ctx, before, svc.Key, p.Release)
-	warning := pipeline.RollbackWarning(before, request)
-	if warning != "" && before.Promotion(p.ID) == nil {
-		res.Promotion.Warnings = append(res.Promotion.Warnings, warning)
-	}
 	return res, nil
 }
 

@@ -32,8 +32,9 @@ func TestCreateReplacesTheUnusedImplicitEnvironment(t *testing.T) {
 	const method, staging = "EnvironmentService/CreateEnvironment", `,"settings":{"tier":"staging"}}`
 	b.api.cfg.ImplicitEnvironment = "dev"
 	for _, name := range []string{"dev", "other"} {
-		ask(b, method, `{"name":"`+name+`"}`, &pb.CreateEnvironmentResponse{})
+		ask(b, method, `{"name":"`+name+`","settings":{"tier":"development"}}`, &pb.CreateEnvironmentResponse{})
 	}
+	b.answer("ada", method, `{"name":"dev"}`, `"tier":"development"`, `"changed":false`)
 	b.refuses(method, `{"name":"other"`+staging, "already exists")
 	if res := ask(b, method, `{"name":"dev"`+staging, &pb.CreateEnvironmentResponse{}); res.GetEnvironment().GetTier() != "staging" {
 		t.Errorf("got %v", res)

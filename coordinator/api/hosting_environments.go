@@ -49,14 +49,22 @@ func environmentOrder(v *state.View) (order []string) {
 	return order
 }
 
-// CreateEnvironment creates an environment.
+// CreateEnvironment creates an environment. Without a tier it is production, so that no policy for production misses it.
 func (s environmentService) CreateEnvironment(ctx context.Context, req *pb.CreateEnvironmentRequest) (*pb.CreateEnvironmentResponse, error) {
 	if err := service.CheckName("environment", req.GetName()); err != nil {
 		return nil, err
 	}
-	op := &state.PutEnvironment{Environment: service.Environment{Name: req.GetName()}, Create: !s.replaceable(req.GetName())}
+	defer s.a.editing.lock("environment", req.GetName())()
+	op := &state.PutEnvironment{
+		Environment: service.Environment{Name: req.GetName(), Tier: service.TierProduction},
+		Create:      !s.replaceable(req.GetName()),
+	}
 	old := s.a.cfg.Store.View().Environment(req.GetName())
-	if old != nil && op.Create {
+	err := checkNew(req.GetCreateOnly(), old != nil, "environment "+req.GetName())
+	if err != nil {
+		return nil, err
+	}
+	if old != nil {
 		op.Environment = *old // only the settings that the request names can conflict
 	}
 	res, err := s.put(ctx, op, req.GetSettings())
@@ -79,18 +87,33 @@ func (s environmentService) replaceable(name string) bool {
 
 // UpdateEnvironment changes the settings that the request sets.
 func (s environmentService) UpdateEnvironment(ctx context.Context, req *pb.UpdateEnvironmentRequest) (*pb.UpdateEnvironmentResponse, error) {
-	old, err := findEnvironment(s.a.cfg.Store.View(), req.GetName())
+	defer s.a.editing.lock("environment", req.GetName())()
+	v := s.a.cfg.Store.View()
+	old, err := findEnvironment(v, req.GetName())
 	if err != nil {
 		return nil, err
 	}
-	return s.put(ctx, &state.PutEnvironment{Environment: *old}, req.GetSettings())
+	settings := cmp.Or(req.GetSettings(), &pb.EnvironmentSettings{})
+	err = mergeEdit(settings, req.GetBase(), renderEnvironment(v, old, s.a.cfg.Caller(ctx).knows), environmentSettings, "environment "+old.Name)
+	if err != nil {
+		return nil, err
+	}
+	return s.put(ctx, &state.PutEnvironment{Environment: *old}, settings)
+}
+
+// environmentSettings has no roles, because a request changes only the entries that it names.
+func environmentSettings(e *pb.Environment) *pb.EnvironmentSettings {
+	return &pb.EnvironmentSettings{
+		Tier: new(e.GetTier()), Pools: e.GetPools(), Reserved: new(e.GetReserved()), Domain: new(e.GetDomain()), ExternalTls: new(e.GetExternalTls()),
+		AwsRole: new(e.GetAws().GetRole()), AwsRegion: new(e.GetAws().GetRegion()),
+	}
 }
 
 var roleARN = lazyregexp.New(`^arn:[\w-]{1,20}:iam:[\w-]{0,30}:\d{0,12}:role/[\w+=,.@/-]{1,512}$`)
 
 func (s environmentService) put(ctx context.Context, op *state.PutEnvironment, set *pb.EnvironmentSettings) (*pb.UpdateEnvironmentResponse, error) {
 	e, set := &op.Environment, cmp.Or(set, &pb.EnvironmentSettings{})
-	if set.Tier != nil {
+	if set.GetTier() != "" {
 		e.Tier = service.Tier(set.GetTier())
 	}
 	if len(set.GetPools()) > 0 {
@@ -305,6 +328,7 @@ func (s environmentService) DiffEnvironments(ctx context.Context, req *pb.DiffEn
 
 // RemoveEnvironment removes an environment that has no services or volumes.
 func (s environmentService) RemoveEnvironment(ctx context.Context, req *pb.RemoveEnvironmentRequest) (*pb.RemoveEnvironmentResponse, error) {
+	defer s.a.editing.lock("environment", req.GetName())()
 	if _, err := findEnvironment(s.a.cfg.Store.View(), req.GetName()); err != nil {
 		return nil, err
 	}

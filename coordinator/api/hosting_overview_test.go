@@ -89,7 +89,7 @@ func TestAttentionSaysWhyAnActionIsRefused(t *testing.T) {
 		}
 		item := res.GetItems()[0]
 		refusal := item.GetActions()[0].GetRefusal()
-		if item.GetTitle() != "web is down in beta" || item.GetMine() || !strings.Contains(refusal, want) {
+		if item.GetTitle() != "web is down in beta with r1" || item.GetMine() || !strings.Contains(refusal, want) {
 			t.Errorf("%s sees %s, want a refusal with %q", user, body, want)
 		}
 		if user == "mia" && !strings.Contains(refused, refusal) {

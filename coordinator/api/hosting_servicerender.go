@@ -92,7 +92,7 @@ func renderServiceDetails(v *state.View, s *service.Service) *pb.Service {
 	out.Egress = renderEgress(v, s)
 	out.OutdatedSecrets = renderOutdatedSecrets(v, s, nil)
 	out.Warnings = deploymentWarnings(v, v.Deployment(s.Key, cmp.Or(s.Target, s.Current))).texts()
-	if d := pipeline.RollbackTarget(v, s.Key, pipeline.SecretsPrevious); d != nil {
+	if d := pipeline.RollbackTarget(v, s.Key, pipeline.SecretsCurrent); d != nil {
 		out.RollbackTarget = int32(d.Number)
 	}
 	for _, d := range []*pb.Deployment{out.GetCurrent(), out.GetLatest()} {

@@ -109,7 +109,7 @@ func (w *serviceWarnings) peers(v *state.View, d *service.Deployment) {
 	}
 }
 
-// volumes names the data that a user could wrongly expect on a volume.
+// volumes names the volumes that a deployment has left behind or has moved.
 func (w *serviceWarnings) volumes(v *state.View, d *service.Deployment) {
 	mounts := d.Config.Volumes
 	for _, volume := range v.VolumesOf(d.Key) {
@@ -117,20 +117,9 @@ func (w *serviceWarnings) volumes(v *state.View, d *service.Deployment) {
 		if mounted || !volume.Current() || !volume.Created || volume.Tenant != d.Tenant {
 			continue
 		}
-		remedy := fmt.Sprintf("mount %s again, or delete it with `slipway volume rm %s/%[1]s`", volume.Name, d.Key)
-		path := lastMountPath(v, volume)
-		if i := slices.IndexFunc(mounts, func(m service.Mount) bool { return m.Path == path }); i >= 0 {
-			w.add("volume_unmounted", "volume %s at %s does not have the data of volume %s, which was mounted there: "+
-				"a renamed volume starts empty; %s", mounts[i].Name, path, volume.Name, remedy)
-		} else {
-			w.add("volume_unmounted", "volume %s is no longer mounted, so the service does not see its data; %s", volume.Name, remedy)
-		}
+		w.add("volume_unmounted", "volume %s is not mounted, and keeps its data; mount it again, or delete it with `slipway volume rm %s/%[1]s`", volume.Name, d.Key)
 	}
 	w.movedVolumes(v, d)
-	if len(mounts) > 0 && d.Config.HasBefore() && !d.Config.Update.BeforeVolumes {
-		w.add("before_without_volumes", "the `before` command runs without volumes, so it neither sees nor changes the data in %s; "+
-			"set `before.volumes: true`, or migrate that data in `command`", mounts[0].Path)
-	}
 }
 
 // previousDeployment returns the last successful deployment before d, or nil.
@@ -157,16 +146,6 @@ func (w *serviceWarnings) movedVolumes(v *state.View, d *service.Deployment) {
 			}
 		}
 	}
-}
-
-// lastMountPath returns where the latest deployment with a volume has mounted it, or "".
-func lastMountPath(v *state.View, volume *service.Volume) string {
-	for _, d := range v.Deployments(volume.Key) {
-		if i := slices.IndexFunc(d.Config.Volumes, func(m service.Mount) bool { return m.Name == volume.Name }); i >= 0 {
-			return d.Config.Volumes[i].Path
-		}
-	}
-	return ""
 }
 
 // instances adds what the hosts have observed.

@@ -50,7 +50,7 @@ func TestConfigurationWarnings(t *testing.T) {
 		"port: 6379":                   {"usually Redis"},
 		"port: 6379, protocol: tcp":    nil,
 		"port: 6379, health: /up":      nil,
-		"before: up, volumes: 'db:/d'": {"runs without volumes"},
+		"before: up, volumes: 'db:/d'": nil,
 	} {
 		b.rollOut("test", keys, 0)
 		wantWarnings(t, keys, b.showAPI().GetWarnings(), want...)
@@ -66,11 +66,14 @@ func TestVolumeWarnings(t *testing.T) {
 	wantWarnings(t, "mounted", b.showAPI().GetWarnings())
 	b.rollOut("test", "volumes: 'old:/e'", 1)
 	wantWarnings(t, "moved", b.showAPI().GetWarnings(), "volume old has moved from /d to /e")
-	b.rollOut("test", "volumes: 'old:/d'", 1)
-	b.rollOut("test", "volumes: 'new:/d'", 1)
-	wantWarnings(t, "renamed", b.showAPI().GetWarnings(), "volume new at /d does not have the data of volume old")
-	b.rollOut("test", "", 1)
-	wantWarnings(t, "dropped", b.showAPI().GetWarnings(), "`slipway volume rm test/api/old`")
+	const renamed = `{"environment":"test","image":"api:1","service_yaml":"{service: api, deploy: {volumes: 'new:/e'}}"}`
+	waiting := ask(b, "DeployService/Deploy", renamed, &pb.DeployResponse{}).GetPromotion()
+	if waiting.GetState() != "waiting" {
+		t.Fatalf("with a renamed volume, the promotion is %s", waiting.GetState())
+	}
+	ask(b, "DeployService/Deploy", `{"environment":"test","service":"api","release":"r3"}`, &pb.DeployResponse{})
+	b.endRollout("test", 1)
+	wantWarnings(t, "left behind", b.showAPI().GetWarnings(), "`slipway volume rm test/api/old`")
 }
 
 func TestPromotionsWarnAboutPeers(t *testing.T) {

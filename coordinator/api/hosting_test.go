@@ -59,6 +59,11 @@ func (b *fixture) refuses(method, body, want string) {
 func (b *fixture) rollOut(environment, keys string, healthy int) {
 	b.t.Helper()
 	ask(b, "DeployService/Deploy", fmt.Sprintf(`{"environment":%q,"image":"api:1","service_yaml":"service: api\ndeploy: {%s}"}`, environment, keys), &pb.DeployResponse{})
+	b.endRollout(environment, healthy)
+}
+
+func (b *fixture) endRollout(environment string, healthy int) {
+	b.t.Helper()
 	s := b.store.View().Service(service.Key{Environment: environment, Service: "api"})
 	op := &state.ReconcileService{Key: s.Key, Version: s.Version, Phase: service.PhaseSucceeded}
 	for range healthy {
@@ -74,7 +79,7 @@ func hostingBed(t *testing.T) *fixture {
 	b := newFixture(t)
 	b.do(&state.RegisterAgent{Agent: ci.Agent{ID: "a1", Name: "host", BootID: "b", Slots: 1}})
 	ask(b, "EnvironmentService/CreateEnvironment", `{"name":"live","settings":{"tier":"production"}}`, &pb.CreateEnvironmentResponse{})
-	ask(b, "EnvironmentService/CreateEnvironment", `{"name":"test"}`, &pb.CreateEnvironmentResponse{})
+	ask(b, "EnvironmentService/CreateEnvironment", `{"name":"test","settings":{"tier":"development"}}`, &pb.CreateEnvironmentResponse{})
 	return b
 }
 

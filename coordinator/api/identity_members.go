@@ -51,8 +51,25 @@ func (s memberService) ListRoleBindings(ctx context.Context, req *pb.ListRoleBin
 
 // SetRoleBinding adds a member or changes a member's role.
 func (s memberService) SetRoleBinding(ctx context.Context, req *pb.SetRoleBindingRequest) (*pb.SetRoleBindingResponse, error) {
+	b, err := s.binding(ctx, req, req.GetUser(), req.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	defer s.a.editing.lock("member", string(b.Tenant), b.Member())()
 	before := s.a.cfg.Store.View()
-	b, err := s.set(ctx, req, req.GetUser(), req.GetGroup(), cmp.Or(ci.Role(req.GetRole()), ci.RoleMember))
+	var current *pb.RoleBinding
+	old := before.RoleBinding(&b)
+	if old != nil {
+		current = wire.RoleBinding(old, before.User(b.User))
+	}
+	settingsOf := func(m *pb.RoleBinding) *pb.SetRoleBindingRequest { return &pb.SetRoleBindingRequest{Role: m.GetRole()} }
+	what := "member " + cmp.Or(b.User, b.Group)
+	err = cmp.Or(checkNew(req.GetCreateOnly(), old != nil, what), mergeEdit(req, req.GetBase(), current, settingsOf, what))
+	if err != nil {
+		return nil, err
+	}
+	b.Role = cmp.Or(ci.Role(req.GetRole()), ci.RoleMember)
+	err = s.set(ctx, b)
 	if err != nil {
 		return nil, err
 	}
@@ -64,25 +81,35 @@ func (s memberService) SetRoleBinding(ctx context.Context, req *pb.SetRoleBindin
 
 // RemoveRoleBinding removes a member.
 func (s memberService) RemoveRoleBinding(ctx context.Context, req *pb.RemoveRoleBindingRequest) (*pb.RemoveRoleBindingResponse, error) {
-	_, err := s.set(ctx, req, req.GetUser(), req.GetGroup(), "")
-	return &pb.RemoveRoleBindingResponse{}, err
+	b, err := s.binding(ctx, req, req.GetUser(), req.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	defer s.a.editing.lock("member", string(b.Tenant), b.Member())()
+	return &pb.RemoveRoleBindingResponse{}, s.set(ctx, b)
 }
 
-func (s memberService) set(ctx context.Context, req scopedRequest, user, group string, role ci.Role) (b ci.RoleBinding, err error) {
-	b = ci.RoleBinding{User: userName(user), Group: strings.TrimSpace(group), Role: role}
-	if b.Tenant, err = s.scope(ctx, req); err != nil {
+// binding returns the binding that a request names, without a role.
+func (s memberService) binding(ctx context.Context, req scopedRequest, user, group string) (b ci.RoleBinding, err error) {
+	b = ci.RoleBinding{User: userName(user), Group: strings.TrimSpace(group)}
+	b.Tenant, err = s.scope(ctx, req)
+	if err != nil {
 		return b, err
 	}
-	who, v := s.a.cfg.Caller(ctx), s.a.cfg.Store.View()
+	v := s.a.cfg.Store.View()
 	// An existing binding may name a provider that has been removed.
 	if b.Group != "" && v.RoleBinding(&b) == nil {
-		if b.Group, err = qualifyGroup(v, b.Group); err != nil {
-			return b, err
-		}
+		b.Group, err = qualifyGroup(v, b.Group)
 	}
+	return b, err
+}
+
+// set stores a binding, or removes one without a role.
+func (s memberService) set(ctx context.Context, b ci.RoleBinding) error {
+	who := s.a.cfg.Caller(ctx)
 	// Only a token without an owner is sure to keep its access once the last cluster admin is gone.
 	keepAdmin := !who.sees("") || b.Tenant == "" && who.owner() != ""
-	return b, s.a.propose(ctx, "", &state.SetRoleBinding{Binding: b, KeepAdmin: keepAdmin, EndGuests: b.Role == ""})
+	return s.a.propose(ctx, "", &state.SetRoleBinding{Binding: b, KeepAdmin: keepAdmin, EndGuests: b.Role == ""})
 }
 
 // userName accepts a user's name also as runs and audit entries show it.

@@ -64,6 +64,11 @@ func (s secretService) SetSecret(ctx context.Context, req *pb.SetSecretRequest) 
 			return nil, err
 		}
 	}
+	defer s.api.editing.lock("secret", string(tenant.ID), in.Name)()
+	err = s.checkReplacement(ctx, req, in)
+	if err != nil {
+		return nil, err
+	}
 	before := s.api.cfg.Store.View()
 	id, err := s.api.cfg.Vault.Set(ctx, s.api.cfg.Caller(ctx).Actor, in)
 	if err != nil {
@@ -89,6 +94,25 @@ func (s secretService) SetSecret(ctx context.Context, req *pb.SetSecretRequest) 
 		res.Warnings = append(res.Warnings, "the value is too short to be masked in logs")
 	}
 	return res, nil
+}
+
+// checkReplacement enforces create_only and base. A value cannot be compared, so any new version is a conflict.
+func (s secretService) checkReplacement(ctx context.Context, req *pb.SetSecretRequest, in ci.SecretInput) error {
+	if !req.GetCreateOnly() && req.GetBase() == nil {
+		return nil
+	}
+	op, err := s.api.cfg.Vault.Draft(ctx, in)
+	if err != nil {
+		return err
+	}
+	var current *pb.Secret
+	stored := s.api.cfg.Store.View().Secret(op.ID)
+	if stored != nil {
+		current = wire.Secret(stored)
+	}
+	versionOf := func(m *pb.Secret) *pb.Secret { return &pb.Secret{Version: m.GetVersion(), SetAt: m.GetSetAt()} }
+	what := op.ID.String()
+	return cmp.Or(checkNew(req.GetCreateOnly(), stored != nil, what), checkUnchanged(req.GetBase(), current, versionOf, what))
 }
 
 // secretMessage describes a secret, and warns of a protected one that several links receive.
@@ -171,6 +195,7 @@ func (s secretService) RemoveSecret(ctx context.Context, req *pb.RemoveSecretReq
 	case link != "":
 		kind = ci.LinkSecret(link)
 	}
+	defer s.api.editing.lock("secret", string(tenant.ID), req.GetName())()
 	op := &state.RemoveSecret{ID: ci.SecretID{Tenant: tenant.ID, Kind: kind, Name: req.GetName()}}
 	return &pb.RemoveSecretResponse{}, s.api.propose(ctx, "", op)
 }

@@ -1,8 +1,11 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -25,6 +28,13 @@ func (s tenantService) CreateOwnTenant(ctx context.Context, req *pb.CreateOwnTen
 		return nil, err
 	}
 	id := ci.TenantID(req.GetName())
+	defer s.a.editing.lock("tenant", req.GetName())()
+	// The op refuses the name of a tenant that the caller cannot see, after it has checked that the caller may create one.
+	exists := s.a.cfg.Store.View().Tenant(id) != nil && s.a.cfg.Caller(ctx).knows(id)
+	err = checkNew(req.GetCreateOnly(), exists, "tenant "+req.GetName())
+	if err != nil {
+		return nil, err
+	}
 	changed, err := s.a.save(ctx, &state.CreateOwnTenant{Tenant: id, User: session.User})
 	if err != nil {
 		return nil, err
@@ -91,13 +101,22 @@ func (s tenantService) GetQuota(ctx context.Context, req *pb.GetQuotaRequest) (*
 
 // SetQuota replaces a tenant's limits.
 func (s tenantService) SetQuota(ctx context.Context, req *pb.SetQuotaRequest) (*pb.SetQuotaResponse, error) {
-	t, err := s.a.tenant(ctx, req.GetTenant())
+	t, unlock, err := s.a.lockTenant(ctx, req.GetTenant())
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	limit := cmp.Or(req.GetLimit(), &pb.Quota{})
+	err = mergeEdit(limit, req.GetBase(), wire.TenantQuota(t), quotaSettings, "the quota of "+string(t.ID))
 	if err != nil {
 		return nil, err
 	}
 	updated := *t
-	updated.Quota, updated.MaxQueued = wire.QuotaFrom(req.GetLimit())
-	updated.MaxStepTime, err = stepTimeOf(req.GetLimit(), t.MaxStepTime)
+	updated.Quota, updated.MaxQueued = wire.QuotaFrom(limit)
+	if req.GetBase() != nil && limit.GetQueuedSteps() == wire.TenantQuota(t).GetQueuedSteps() {
+		updated.MaxQueued = t.MaxQueued // the cluster's default stays a default
+	}
+	updated.MaxStepTime, err = stepTimeOf(limit, t.MaxStepTime)
 	if err != nil {
 		return nil, err
 	}
@@ -106,4 +125,21 @@ func (s tenantService) SetQuota(ctx context.Context, req *pb.SetQuotaRequest) (*
 		return nil, err
 	}
 	return &pb.SetQuotaResponse{Tenant: string(t.ID), Limit: wire.TenantQuota(&updated), Changed: changed}, nil
+}
+
+// quotaSettings states every limit, because a request without a time limit keeps the current one.
+func quotaSettings(q *pb.Quota) *pb.Quota {
+	settings := proto.CloneOf(q)
+	settings.MaxStepSeconds = new(q.GetMaxStepSeconds())
+	return settings
+}
+
+// lockTenant is tenant for a call that changes the tenant's limits. It returns them as they are under the lock.
+func (a *API) lockTenant(ctx context.Context, name string) (t *ci.Tenant, unlock func(), err error) {
+	t, err = a.tenant(ctx, name)
+	if err != nil {
+		return nil, nil, err
+	}
+	unlock = a.editing.lock("tenant", string(t.ID))
+	return cmp.Or(a.cfg.Store.View().Tenant(t.ID), t), unlock, nil
 }

@@ -21,23 +21,37 @@ func checkName(field, name string) error {
 	return nil
 }
 
-// CreateTenant creates a tenant. It succeeds if the tenant already exists with the grants and the quota that the request names.
+// CreateTenant creates a tenant, which has host access only if the request names that grant. It succeeds if the tenant
+// already exists with the grants and the quota that the request names.
 func (a *API) CreateTenant(ctx context.Context, req *pb.CreateTenantRequest) (*pb.CreateTenantResponse, error) {
 	if err := checkName("id", req.GetId()); err != nil {
 		return nil, err
 	}
-	t := ci.Tenant{ID: ci.TenantID(req.GetId()), MaxQueued: int(req.GetMaxQueued()), Restricted: req.GetRestricted()}
+	t := ci.Tenant{ID: ci.TenantID(req.GetId()), MaxQueued: int(req.GetMaxQueued()), Restricted: true}
+	defer a.editing.lock("tenant", req.GetId())()
 	old := a.cfg.Store.View().Tenant(t.ID)
+	err := checkNew(req.GetCreateOnly(), old != nil, "tenant "+req.GetId())
+	if err != nil {
+		return nil, err
+	}
+	if old != nil && old.CreatedBy != "" {
+		return nil, ci.FieldErrorf(ci.Conflict, "tenant", "there is a tenant %s already, which user %s has created; choose another name", t.ID, old.CreatedBy)
+	}
+	if old != nil && !req.GetRestricted() {
+		t.Restricted = old.Restricted // only the settings that the request names can conflict
+	}
 	for _, g := range req.GetGrants() {
 		switch err := checkGrant("grants", g); {
 		case err != nil:
 			return nil, err
 		case g != ci.GrantHostAccess:
 			t.Grants = append(t.Grants, g)
-		case t.Restricted:
+		case req.GetRestricted():
 			return nil, ci.FieldErrorf(ci.Invalid, "grants", "a restricted tenant cannot hold the grant %s", g)
 		case old != nil && old.Restricted:
 			return nil, ci.FieldErrorf(ci.Conflict, "tenant", "there is a tenant %s already, without %s; add that with `slipway tenant grant`", t.ID, g)
+		default:
+			t.Restricted = false
 		}
 	}
 	changed, err := a.save(ctx, &state.CreateTenant{Tenant: t, New: true})
@@ -69,6 +83,7 @@ func (a *API) ListTenants(ctx context.Context, _ *pb.ListTenantsRequest) (*pb.Li
 // SetTenantQuota replaces a tenant's quota.
 func (a *API) SetTenantQuota(ctx context.Context, req *pb.SetTenantQuotaRequest) (*pb.SetTenantQuotaResponse, error) {
 	id := ci.TenantID(req.GetTenant())
+	defer a.editing.lock("tenant", req.GetTenant())()
 	changed, err := a.save(ctx, &state.SetQuota{Tenant: id, MaxQueued: int(req.GetMaxQueued())})
 	if err != nil {
 		return nil, err
@@ -82,6 +97,11 @@ func (a *API) CreatePool(ctx context.Context, req *pb.CreatePoolRequest) (*pb.Cr
 		return nil, err
 	}
 	p := ci.Pool{Name: req.GetName(), Tenant: ci.TenantID(req.GetTenant()), Shared: req.GetShared()}
+	defer a.editing.lock("pool", p.Name)()
+	err := checkNew(req.GetCreateOnly(), a.cfg.Store.View().Pool(p.Name) != nil, "pool "+p.Name)
+	if err != nil {
+		return nil, err
+	}
 	changed, err := a.save(ctx, &state.CreatePool{Pool: p})
 	if err != nil {
 		return nil, err

@@ -78,6 +78,7 @@ func (s auditService) TraceCommit(ctx context.Context, req *pb.TraceCommitReques
 	if slices.ContainsFunc(search.shipments, func(s shipment) bool { return !slices.Contains(commits, s.commit) }) {
 		search.scan(ctx, commits...)
 	}
+	res.Change = search.change(sha)
 	res.Reviewers = search.reviewers()
 	res.Deployments = search.deployments(ctx, commits)
 	res.Events = search.events(ctx)

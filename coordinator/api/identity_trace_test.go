@@ -10,8 +10,11 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/delivery/policy"
+	"github.com/slipway-ci/slipway/shared/service"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -157,5 +160,50 @@ func TestTraceHasTheDeploymentOfALaterRelease(t *testing.T) {
 	}
 	if d := res.GetDeployments()[0]; d.GetEnvironment() != "prod" || !slices.Equal(d.GetApprovers(), []string{"bob"}) {
 		t.Errorf("the deployment is %v", d)
+	}
+}
+
+func TestARollbackErasesNoApproval(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.withOldEntries([]*ci.AuditEntry{
+		{Action: "promotion.approve", SHA: someSHA, Actor: ci.Actor{Kind: ci.ActorUser, Name: "bob"}, After: "api r2 to prod, promotion p-1: approved by bob"},
+		{Action: "policy.allow", SHA: someSHA, After: "api r2 to prod, promotion p-1: the gates are open"},
+		{Action: "policy.allow", SHA: someSHA, After: "api r2 to prod, promotion p-3: the gates are open"},
+	})
+	res, _ := b.trace("ada", `{"sha":"`+someSHA+`"}`)
+	if len(res.GetDeployments()) != 1 || !slices.Equal(res.GetDeployments()[0].GetApprovers(), []string{"bob"}) {
+		t.Errorf("the deployments are %v", res.GetDeployments())
+	}
+}
+
+func TestTraceOfACommitThatOnlyAPromotionLists(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.do(&state.RaiseLevel{Level: state.Level})
+	b.hostShop()
+	middle := strings.Repeat("c", 40)
+	verified := policy.Condition{Gate: policy.GateUpstream, Met: true, Why: "verified in dev"}
+	decision := promotion.Decision{
+		Verdict: policy.Verdict{Conditions: []policy.Condition{verified, verified}},
+		Changes: promotion.Changes{Commits: []promotion.Commit{{SHA: middle, Subject: "Round prices down", Author: "Ada"}}},
+	}
+	key := service.Key{Environment: "beta", Service: "shop-api"}
+	b.do(&state.RequestPromotion{Request: promotion.Request{ID: "p-1", Key: key, Via: promotion.ViaPromote, Release: "rel"}, Decision: decision})
+	v := b.store.View()
+	p := v.Promotion("p-1")
+	b.do(&state.AdvancePromotion{ID: p.ID, From: p.State, Version: p.Version, Command: "c", To: promotion.Deploying, Decision: &decision, Inputs: v.GateInputs(p)})
+
+	res, _ := b.trace("ada", `{"sha":"`+middle+`"}`)
+	if res.GetChange().GetSubject() != "Round prices down" || res.GetChange().GetAuthor() != "Ada" {
+		t.Errorf("the commit is %v", res.GetChange())
+	}
+	if strings.Count(res.String(), verified.Why) != 1 {
+		t.Errorf("the trace does not give the reason once: %v", res)
+	}
+	b.as("sam", ci.RoleAdmin, ci.DefaultTenant)
+	foreign, _ := b.trace("sam", `{"sha":"`+middle+`"}`)
+	if foreign.GetChange() != nil {
+		t.Errorf("another tenant sees %v", foreign.GetChange())
 	}
 }

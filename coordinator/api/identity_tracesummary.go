@@ -6,8 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
+	"github.com/slipway-ci/slipway/shared/wire"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -67,10 +69,25 @@ func (s *commitSearch) deployments(ctx context.Context, commits []string) (list 
 		}
 		list = append(list, &pb.CommitDeployment{
 			Service: each.key.Service, Environment: each.key.Environment, Release: each.release, Promotion: each.promotion,
-			Approvers: s.approvers(each), Running: s.running(ctx, each.key, commits),
+			Approvers: s.approversAt(each.key), Running: s.running(ctx, each.key, commits),
 		})
 	}
 	return list
+}
+
+// approversAt returns the approvers of all shipments to a key. A rollback needs no approval, and erases none.
+func (s *commitSearch) approversAt(k service.Key) (users []string) {
+	for _, each := range s.shipments {
+		if each.key != k {
+			continue
+		}
+		for _, user := range s.approvers(each) {
+			if !slices.Contains(users, user) {
+				users = append(users, user)
+			}
+		}
+	}
+	return users
 }
 
 // approvers returns the users whose approvals of a shipment were not voided.
@@ -101,4 +118,49 @@ func (s *commitSearch) running(ctx context.Context, k service.Key, commits []str
 		}
 	}
 	return ""
+}
+
+// change returns a commit's subject and author as the server has read them from the repository, or nil. A commit in
+// the middle of a push has no run, but the promotions that have shipped it list it.
+func (s *commitSearch) change(sha string) (found *pb.ChangeSummary) {
+	if sha == "" {
+		return nil
+	}
+	s.view.MatchingRuns(s.visible, state.RunFilter{SHA: sha}, "", func(r *ci.Run) bool {
+		if r.Change != nil && r.Change.Verified {
+			found = wire.Change(r.Source, &ci.Change{Subject: r.Change.Subject, Author: r.Change.Author, Verified: true})
+		}
+		return found == nil
+	})
+	if found != nil {
+		return found
+	}
+	for _, svc := range s.view.Pipelines() {
+		if !s.visible(s.view.ServiceOwner(svc.Service)) {
+			continue
+		}
+		for _, env := range s.view.Environments() {
+			found = s.listedChange(service.Key{Service: svc.Service, Environment: env.Name}, sha)
+			if found != nil {
+				return found
+			}
+		}
+	}
+	return nil
+}
+
+// listedChange returns a commit that a promotion to a key adds or removes, or nil.
+func (s *commitSearch) listedChange(k service.Key, sha string) *pb.ChangeSummary {
+	for _, p := range s.view.Promotions(k) {
+		release := s.view.Release(p.Request.Release)
+		if release == nil || !s.visible(release.Tenant) {
+			continue
+		}
+		for _, c := range slices.Concat(p.Decision.Changes.Commits, p.Decision.Changes.Removed) {
+			if c.SHA == sha {
+				return wire.Change(release.Source, ci.NewChange(ci.Change{Subject: c.Subject, Author: c.Author, Verified: true}))
+			}
+		}
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -144,6 +145,11 @@ func (s providerService) SetProvider(ctx context.Context, req *pb.SetProviderReq
 	if proto.Size(req) > maxProvider {
 		return nil, ci.FieldErrorf(ci.Invalid, "provider", "the provider's settings exceed the limit of %d bytes", maxProvider)
 	}
+	defer s.a.editing.lock("provider", m.GetName())()
+	err := s.mergeProvider(req)
+	if err != nil {
+		return nil, err
+	}
 	p := ci.Provider{
 		Name: m.GetName(), Kind: ci.ProviderKind(m.GetKind()), DisplayName: strings.TrimSpace(m.GetDisplayName()),
 		URL: strings.TrimSpace(m.GetUrl()), ClientID: strings.TrimSpace(m.GetClientId()), Scopes: m.GetScopes(),
@@ -163,6 +169,28 @@ func (s providerService) SetProvider(ctx context.Context, req *pb.SetProviderReq
 	return &pb.SetProviderResponse{Provider: wire.Provider(&p, s.a.cfg.SignIn.RedirectURL(p.Name)), Changed: changed}, nil
 }
 
+// mergeProvider enforces create_only and base.
+func (s providerService) mergeProvider(req *pb.SetProviderRequest) error {
+	var current *pb.Provider
+	old := s.a.cfg.Store.View().Provider(req.GetProvider().GetName())
+	if old != nil {
+		current = wire.Provider(old, "")
+	}
+	// The request's client secret belongs to the client that the caller has read.
+	clientOf := func(m *pb.Provider) *pb.Provider { return &pb.Provider{Url: m.GetUrl(), ClientId: m.GetClientId()} }
+	settingsOf := func(m *pb.Provider) *pb.Provider {
+		settings := proto.CloneOf(m)
+		settings.RedirectUrl = ""
+		return settings
+	}
+	what := "provider " + req.GetProvider().GetName()
+	return cmp.Or(
+		checkNew(req.GetCreateOnly(), old != nil, what),
+		checkUnchanged(req.GetBase(), current, clientOf, what),
+		mergeEdit(req.GetProvider(), req.GetBase(), current, settingsOf, what),
+	)
+}
+
 // ListProviders lists the sign-in providers.
 func (s providerService) ListProviders(context.Context, *pb.ListProvidersRequest) (*pb.ListProvidersResponse, error) {
 	res := &pb.ListProvidersResponse{}
@@ -174,5 +202,6 @@ func (s providerService) ListProviders(context.Context, *pb.ListProvidersRequest
 
 // RemoveProvider removes a sign-in provider.
 func (s providerService) RemoveProvider(ctx context.Context, req *pb.RemoveProviderRequest) (*pb.RemoveProviderResponse, error) {
+	defer s.a.editing.lock("provider", req.GetName())()
 	return &pb.RemoveProviderResponse{}, s.a.propose(ctx, "", &state.RemoveProvider{Provider: ci.Cut(req.GetName(), maxLabel)})
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
 
@@ -18,6 +19,12 @@ func (s domainService) ReserveDomain(ctx context.Context, req *pb.ReserveDomainR
 		return nil, err
 	}
 	domain := state.CanonicalDomain(req.GetDomain())
+	defer s.a.editing.lock("domain", domain)()
+	reserved := slices.ContainsFunc(s.a.cfg.Store.View().ReservedDomains(), func(d *state.ReservedDomain) bool { return d.Domain == domain })
+	err = checkNew(req.GetCreateOnly(), reserved, "a reservation of "+domain)
+	if err != nil {
+		return nil, err
+	}
 	changed, err := s.a.save(ctx, &state.ReserveDomain{Domain: domain, Tenant: t.ID})
 	if err != nil {
 		return nil, err

@@ -54,10 +54,14 @@ func (a *API) WatchRun(ctx context.Context, req *pb.WatchRunRequest) (*pb.WatchR
 			return nil, err
 		}
 	}
-	return &pb.WatchRunResponse{Run: a.render(ctx, a.cfg.Store.View(), r), Index: index(r), Changed: r.Index > after}, nil
+	res := &pb.WatchRunResponse{Run: a.render(ctx, a.cfg.Store.View(), r), Index: index(r), Changed: r.Index > after}
+	if req.GetFinal() {
+		return res, nil
+	}
+	return res, a.sent.omitKnown(res, req.GetKnownSteps())
 }
 
-// coalesceDelay returns how long WatchRun collects further changes of a large run. A response contains every step, so
+// coalesceDelay returns how long WatchRun collects further changes of a large run. A response renders every step, so
 // one response per change would have quadratic cost. Small runs have no delay.
 func coalesceDelay(r *ci.Run) time.Duration {
 	const ordinary, limit = 20, 200 * time.Millisecond

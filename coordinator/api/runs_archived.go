@@ -30,6 +30,9 @@ type ArchiveQuery struct {
 	Before  ci.RunID                   // only older ones; empty for all
 	After   ci.RunID                   // only newer ones; empty for all
 	Want    func(*ci.Run) bool
+	// Want must refuse a run that lacks one of Labels, or matches none of Filters. They spare reading its record.
+	Filters []state.RunFilter
+	Labels  map[string]string
 	Limit   int
 }
 

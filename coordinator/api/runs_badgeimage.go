@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 const (
@@ -33,17 +34,22 @@ func (a *API) serveBadge(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "there is no such badge", http.StatusNotFound)
 		return
 	}
-	status, color := badgeStatus(b)
+	status, color := badgeStatus(v.Repo(b.Repo), b)
 	image := badgeImage(badgeLabel(v.Repo(b.Repo), b.File), status, color)
 	h.Set("Content-Type", "image/svg+xml; charset=utf-8")
 	h.Set("ETag", fmt.Sprintf(`"%.12x"`, sha256.Sum256(image)))
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(image))
 }
 
-func badgeStatus(b *state.Badge) (text, color string) {
+func badgeStatus(repo *ci.Repo, b *state.Badge) (text, color string) {
+	const gray = "#6e7781"
 	switch {
 	case b.Run == "":
-		return "no runs", "#6e7781"
+		return "no runs", gray
+	case state.HasRemovedWorkflow(repo, b.File):
+		return "removed", gray
+	case b.Incomplete:
+		return "incomplete", gray
 	case b.Passed:
 		return "passing", "#1a7f37"
 	}

@@ -112,7 +112,7 @@ func (s badgeService) render(v *state.View, repo *ci.Repo, file string) *pb.Badg
 		return out
 	}
 	out.Enabled, out.Path = true, badgePath+badges[i].ID+".svg"
-	out.Status, _ = badgeStatus(badges[i])
+	out.Status, _ = badgeStatus(repo, badges[i])
 	base := s.a.cfg.SignIn.PublicURL()
 	out.Url = base + out.GetPath()
 	filter := url.Values{

@@ -12,8 +12,10 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/delivery/contributors"
 	"github.com/slipway-ci/slipway/coordinator/fleet/scale"
+	"github.com/slipway-ci/slipway/coordinator/runs/branchstate"
 	"github.com/slipway-ci/slipway/coordinator/runs/usage"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/base/median"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/paging"
 	"github.com/slipway-ci/slipway/shared/wire"
@@ -24,8 +26,6 @@ import (
 
 const (
 	homeRuns = 20 // in each list of GetHome
-	// branchDepth is how many runs of a default branch are checked for broken workflows.
-	branchDepth = 200
 
 	defaultStatsDays = 14
 	maxStatsDays     = 90
@@ -54,18 +54,16 @@ func (s dashboardService) GetHome(ctx context.Context, req *pb.GetHomeRequest) (
 		}
 		return len(res.GetBlocked()) < homeRuns
 	})
-	for _, t := range v.Tenants() {
-		if !who.sees(t.ID) {
-			continue
-		}
-		for _, branch := range defaultBranches(v, t.ID) {
-			res.Broken = append(res.Broken, brokenOn(v, t.ID, branch)...)
+	workflows := visibleWorkflows(v, who)
+	for _, w := range workflows {
+		if w.state.Failures > 0 {
+			res.Broken = append(res.Broken, brokenBranch(w.state))
 		}
 	}
 	slices.SortFunc(res.GetBroken(), func(a, b *pb.BrokenBranch) int { return cmp.Compare(b.GetRun().GetId(), a.GetRun().GetId()) })
 	res.Broken = res.GetBroken()[:min(len(res.GetBroken()), homeRuns)]
 	if req.GetWorkflows() {
-		s.addWorkflows(ctx, v, res)
+		s.addWorkflows(ctx, v, workflows, res)
 	}
 	return res, nil
 }
@@ -119,76 +117,6 @@ func onlyTenant(id ci.TenantID) func(ci.TenantID) bool {
 	return func(t ci.TenantID) bool { return t == id }
 }
 
-// defaultBranches returns the names that the default branches of a tenant may have.
-func defaultBranches(v *state.View, tenant ci.TenantID) []string {
-	names := []string{"main", "master"}
-	for _, repo := range v.ReposOf(tenant) {
-		if repo.DefaultBranch != "" && !slices.Contains(names, repo.DefaultBranch) {
-			names = append(names, repo.DefaultBranch)
-		}
-	}
-	return names
-}
-
-// onDefaultBranch reports whether a run built a commit of its repository's default branch.
-// Without a link that branch is unknown, and taken to be main or master.
-func onDefaultBranch(v *state.View, r *ci.Run) bool {
-	if r.Trigger == nil {
-		return r.Source.Archive == "" && (r.Source.Branch == "main" || r.Source.Branch == "master")
-	}
-	repo := v.Repo(r.Trigger.Repo)
-	return repo != nil && r.Event() != ci.OnPullRequest && r.Source.Branch == repo.DefaultBranch
-}
-
-func runFailed(r *ci.Run) bool {
-	return r.State == ci.RunFailed || r.State == ci.RunTimedOut || r.State == ci.RunExpired
-}
-
-// brokenOn returns the workflows whose latest result on a default branch is a failure.
-func brokenOn(v *state.View, tenant ci.TenantID, branch string) []*pb.BrokenBranch {
-	streaks := newFailureStreaks(v)
-	seen := 0
-	v.MatchingRuns(onlyTenant(tenant), state.RunFilter{Branch: branch}, "", func(r *ci.Run) bool {
-		streaks.add(r)
-		seen++
-		return seen < branchDepth
-	})
-	return streaks.broken
-}
-
-// failureStreaks counts the failures of each workflow on a default branch since its last pass. Add the runs newest
-// first. Canceled and unfinished runs are not results.
-type failureStreaks struct {
-	v      *state.View
-	broken []*pb.BrokenBranch // by their latest failure, newest first
-	open   map[ci.WorkflowID]*pb.BrokenBranch
-	passed map[ci.WorkflowID]bool
-}
-
-func newFailureStreaks(v *state.View) *failureStreaks {
-	return &failureStreaks{v: v, open: map[ci.WorkflowID]*pb.BrokenBranch{}, passed: map[ci.WorkflowID]bool{}}
-}
-
-func (f *failureStreaks) add(r *ci.Run) {
-	w := r.WorkflowID()
-	switch {
-	case f.passed[w] || !onDefaultBranch(f.v, r):
-	case r.State == ci.RunPassed:
-		f.passed[w] = true
-		delete(f.open, w)
-	case runFailed(r):
-		if f.open[w] == nil {
-			f.open[w] = &pb.BrokenBranch{Run: summaryRow(r)}
-			f.broken = append(f.broken, f.open[w])
-		}
-		f.open[w].Failures++
-		f.open[w].Since = timestamppb.New(r.CreatedAt)
-	}
-}
-
-// ended reports whether there was a result, and a pass before each failure.
-func (f *failureStreaks) ended() bool { return len(f.passed) > 0 && len(f.open) == 0 }
-
 // GetRunStats returns pass rates and durations by day.
 func (s dashboardService) GetRunStats(ctx context.Context, req *pb.GetRunStatsRequest) (*pb.GetRunStatsResponse, error) {
 	const day = 24 * time.Hour
@@ -203,7 +131,7 @@ func (s dashboardService) GetRunStats(ctx context.Context, req *pb.GetRunStatsRe
 	if offset.Abs() >= day {
 		return nil, ci.FieldErrorf(ci.Invalid, "utc_offset_minutes", "the UTC offset of %d minutes is a day or more", req.GetUtcOffsetMinutes())
 	}
-	if req.GetDetails() && req.GetWorkflow() == "" {
+	if req.GetDetails() && req.GetWorkflow() == "" && req.GetWorkflowKey() == "" {
 		return nil, ci.FieldErrorf(ci.Invalid, "details", "details needs a workflow")
 	}
 	start := time.Now().Add(offset).Truncate(day).Add(-offset - time.Duration(n-1)*day)
@@ -242,7 +170,15 @@ func inRepository(req *pb.GetRunStatsRequest, r *ci.Run) bool {
 	if req.Directory != nil && req.GetDirectory() != r.Directory() {
 		return false
 	}
-	return req.Repository == nil || req.GetRepository() == ci.RepoName(r.Source, r.Change)
+	if req.Repository != nil && req.GetRepository() != ci.RepoName(r.Source, r.Change) {
+		return false
+	}
+	return inWorkflow(req.GetWorkflowKey(), r)
+}
+
+// inWorkflow applies the filter workflow_key.
+func inWorkflow(key string, r *ci.Run) bool {
+	return key == "" || ci.WorkflowKey(key).Includes(r.WorkflowKey())
 }
 
 func suggest(names []string, name string) []string {
@@ -261,7 +197,7 @@ func (t *runTally) add(r *ci.Run) {
 	switch {
 	case r.State == ci.RunPassed:
 		t.passed++
-	case runFailed(r):
+	case branchstate.IsFailure(r.State):
 		t.failed++
 	default:
 		t.other++
@@ -272,8 +208,11 @@ func (t *runTally) add(r *ci.Run) {
 	}
 }
 
-// runSeconds returns the duration of a finished run, without the time until a user retried it.
-func runSeconds(r *ci.Run) float64 { return (r.FinishedAt.Sub(r.StartedAt) - r.Idle()).Seconds() }
+// runSeconds returns the duration of a finished run.
+func runSeconds(r *ci.Run) float64 {
+	duration, _ := r.Duration()
+	return duration.Seconds()
+}
 
 func (t *runTally) stats(start time.Time) *pb.RunStats {
 	s := &pb.RunStats{Start: timestamppb.New(start), Passed: t.passed, Failed: t.failed, Other: t.other}
@@ -281,14 +220,13 @@ func (t *runTally) stats(start time.Time) *pb.RunStats {
 	return s
 }
 
-// percentiles sorts its argument. It returns zeros without a value.
-func percentiles(seconds []float64) (median, p95 float64) {
+// percentiles returns the median and the 95th percentile, or zeros without a value. It sorts its argument.
+func percentiles(seconds []float64) (p50, p95 float64) {
 	if len(seconds) == 0 {
 		return 0, 0
 	}
 	slices.Sort(seconds)
-	rank := func(p float64) float64 { return seconds[int(math.Ceil(p*float64(len(seconds))))-1] }
-	return rank(0.5), rank(0.95)
+	return median.Of(seconds), seconds[int(math.Ceil(0.95*float64(len(seconds))))-1]
 }
 
 // ListQueue lists queued steps. The leader answers it, since only its scheduler has the reasons.

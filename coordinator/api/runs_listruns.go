@@ -37,6 +37,7 @@ type runQuery struct {
 	sha              string
 	creators         []string // any of them; an empty name matches all
 	repository       string
+	workflowKey      string
 	before           ci.RunID
 	limit            int
 	onAgent          func(*ci.Run) bool // nil without that filter
@@ -54,7 +55,7 @@ func (a *API) runQuery(ctx context.Context, req *pb.ListRunsRequest) (*runQuery,
 		who: a.cfg.Caller(ctx), tenant: ci.TenantID(req.GetTenant()), state: ci.RunState(req.GetState()),
 		workflow: req.GetWorkflow(), branch: req.GetBranch(), sha: strings.ToLower(req.GetSha()),
 		before: ci.RunID(strings.ToLower(req.GetBefore())), limit: limit, creators: []string{req.GetCreatedBy()},
-		repository: req.GetRepository(), labels: req.GetLabels(),
+		repository: req.GetRepository(), labels: req.GetLabels(), workflowKey: req.GetWorkflowKey(),
 	}
 	if req.GetForgeLogins() && req.GetCreatedBy() != "" {
 		for _, f := range a.cfg.Store.View().Forges() {
@@ -149,7 +150,7 @@ func (q *runQuery) passesUnindexed(r *ci.Run) bool {
 		}
 	}
 	tooNew := !q.until.IsZero() && !r.CreatedAt.Before(q.until)
-	if tooNew || r.CreatedAt.Before(q.since) {
+	if tooNew || r.CreatedAt.Before(q.since) || !inWorkflow(q.workflowKey, r) {
 		return false
 	}
 	return q.onAgent == nil || q.onAgent(r)
@@ -183,6 +184,9 @@ func (a *API) ListRuns(ctx context.Context, req *pb.ListRunsRequest) (*pb.ListRu
 	}
 	if req.GetCommitState() {
 		res.CommitState = commitState(v, q, runs)
+	}
+	if req.GetBranchStates() {
+		res.BranchStates = branchStatesOf(v, runs)
 	}
 	size := 0
 	services := servicesByLink(v)
@@ -219,9 +223,15 @@ func servicesByLink(v *state.View) map[ci.RepoID]string {
 // the newest of them. Its Tenants is empty if there are none.
 func archiveQuery(v *state.View, q *runQuery, runs []*ci.Run) (old ArchiveQuery, newest ci.RunID) {
 	old = ArchiveQuery{
-		Tenants: map[ci.TenantID]state.Span{}, Before: q.before, After: q.after, Limit: q.limit + 1,
+		Tenants: map[ci.TenantID]state.Span{}, Before: q.before, After: q.after, Limit: q.limit + 1, Labels: q.labels,
 		// For an unarchived run, the version in the state takes precedence.
 		Want: func(r *ci.Run) bool { return v.Run(r.ID) == nil && q.wants(r) },
+	}
+	if q.state != "" && !q.state.Terminal() { // only finished runs are archived
+		return old, ""
+	}
+	for _, creator := range q.creators {
+		old.Filters = append(old.Filters, q.filter(creator))
 	}
 	if len(runs) > q.limit {
 		old.After = runs[q.limit].ID

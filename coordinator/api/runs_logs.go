@@ -27,6 +27,7 @@ type logRead struct {
 	limit    int
 	tail     int
 	waits    bool
+	chunks   bool // the caller accepts a chunk
 	deadline time.Time
 }
 
@@ -42,7 +43,7 @@ func (a *API) ReadLog(ctx context.Context, req *pb.ReadLogRequest) (*pb.ReadLogR
 		if err != nil || read.pinned || !res.GetEnd() {
 			return res, err
 		}
-		hasRecords := len(res.GetRecords()) > 0
+		hasRecords := len(res.GetRecords()) > 0 || res.GetChunk() != nil
 		wait := time.Until(read.deadline)
 		if hasRecords {
 			wait = 0
@@ -92,7 +93,7 @@ func (a *API) beginLogRead(ctx context.Context, req *pb.ReadLogRequest) (*logRea
 		}
 	}
 	read := &logRead{
-		run: r, step: req.GetStep(), cursor: cursor, pinned: req.GetAttempt() != 0, limit: limit,
+		run: r, step: req.GetStep(), cursor: cursor, pinned: req.GetAttempt() != 0, limit: limit, chunks: req.GetAcceptChunk(),
 		waits: req.GetWaitSeconds() > 0, deadline: time.Now().Add(seconds(req.GetWaitSeconds())),
 	}
 	if req.GetCursor() == "" {
@@ -122,7 +123,7 @@ func (a *API) readAttempt(ctx context.Context, read *logRead) (*pb.ReadLogRespon
 	q := LogQuery{
 		Path: a.path(r, read.step, at), Attempt: at.ID,
 		Over: func() (ci.LogManifest, bool) { return a.attemptFinished(r.ID, read.step, at) },
-		From: read.cursor.records, Tail: read.tail, Limit: read.limit, Wait: max(0, time.Until(read.deadline)),
+		From: read.cursor.records, Tail: read.tail, Limit: read.limit, Wait: max(0, time.Until(read.deadline)), AcceptChunk: read.chunks,
 	}
 	reading, done := a.changes.whileOpen(ctx)
 	defer done()
@@ -136,6 +137,9 @@ func (a *API) readAttempt(ctx context.Context, read *logRead) (*pb.ReadLogRespon
 	}
 	if err != nil {
 		return nil, err
+	}
+	if page.Chunk != nil {
+		res.Chunk = &pb.LogChunk{Data: page.Chunk, Skip: int32(page.Skip), Records: int32(page.InChunk)}
 	}
 	read.cursor.records = page.Next
 	res.Records = logRecords(page.Records)

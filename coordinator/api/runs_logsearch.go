@@ -1,12 +1,11 @@
 package api
 
 import (
-	"bytes"
 	"context"
-	"regexp"
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/runs/logmatch"
 	"github.com/slipway-ci/slipway/shared/ci"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
@@ -19,6 +18,8 @@ const (
 	// logSearchFor is how long one call scans. The caller continues from the cursor, so it
 	// can show progress and abandon the search of a large log.
 	logSearchFor = time.Second
+	// clockEvery is how many bytes are searched between two checks of that time. An expression may be slow.
+	clockEvery = 4 << 10
 	// A match's text has at most maxExcerpt bytes. In a longer record it starts
 	// excerptLead bytes before the match.
 	maxExcerpt, excerptLead = 300, 60
@@ -40,7 +41,7 @@ func (s logService) SearchLog(ctx context.Context, req *pb.SearchLogRequest) (*p
 	if err != nil {
 		return nil, err
 	}
-	find, err := logMatcher(req)
+	matcher, err := logMatcher(req)
 	if err != nil {
 		return nil, err
 	}
@@ -54,6 +55,7 @@ func (s logService) SearchLog(ctx context.Context, req *pb.SearchLogRequest) (*p
 	}
 	q.From = cursor.records
 	res, deadline := &pb.SearchLogResponse{}, time.Now().Add(logSearchFor)
+	unclocked := 0
 	for stop := false; !stop && !res.GetDone(); {
 		page, err := s.page(ctx, q)
 		if err != nil {
@@ -61,12 +63,16 @@ func (s logService) SearchLog(ctx context.Context, req *pb.SearchLogRequest) (*p
 		}
 		for _, record := range page.Records {
 			q.From++
-			text := stripANSI(record.Data)
-			if at := find(text); at >= 0 {
+			text, at := matcher.Find(record.Data)
+			if at >= 0 {
 				res.Matches = append(res.Matches, &pb.LogMatch{Line: float64(q.From), Text: excerpt(text, at)})
 			}
-			// The clock is read per record: an expression may be slow on long ones.
-			if stop = len(res.GetMatches()) == limit || time.Now().After(deadline); stop {
+			unclocked += len(record.Data) + 1
+			if unclocked >= clockEvery {
+				unclocked, stop = 0, time.Now().After(deadline)
+			}
+			stop = stop || len(res.GetMatches()) == limit
+			if stop {
 				break
 			}
 		}
@@ -105,45 +111,16 @@ func (s logService) page(ctx context.Context, q LogQuery) (LogPage, error) {
 	return page, err
 }
 
-// logMatcher returns a function that finds the offset of the query in a record, or -1.
-func logMatcher(req *pb.SearchLogRequest) (func([]byte) int, error) {
+func logMatcher(req *pb.SearchLogRequest) (*logmatch.Matcher, error) {
 	query := req.GetQuery()
-	switch {
-	case query == "" || len(query) > maxQuery:
+	if query == "" || len(query) > maxQuery {
 		return nil, ci.FieldErrorf(ci.Invalid, "query", "the query has %d bytes; it must have 1 to %d", len(query), maxQuery)
-	case req.GetRegex():
-		re, err := regexp.Compile(query)
-		if err == nil && !req.GetCaseSensitive() {
-			re, err = regexp.Compile("(?i)" + query)
-		}
-		if err != nil {
-			return nil, ci.FieldErrorf(ci.Invalid, "query", "the query is not an RE2 expression: %w", err)
-		}
-		return func(text []byte) int {
-			if at := re.FindIndex(text); at != nil {
-				return at[0]
-			}
-			return -1
-		}, nil
-	case req.GetCaseSensitive():
-		want := []byte(query)
-		return func(text []byte) int { return bytes.Index(text, want) }, nil
-	default:
-		// Many times faster than a case-insensitive expression. Lowercasing changes the
-		// length of a few characters, so the offset is approximate.
-		want := bytes.ToLower([]byte(query))
-		return func(text []byte) int { return bytes.Index(bytes.ToLower(text), want) }, nil
 	}
-}
-
-// ansiEscape matches CSI sequences, OSC strings and two-character escapes.
-var ansiEscape = regexp.MustCompile(`\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)?|[ -/]*[0-~])`)
-
-func stripANSI(text []byte) []byte {
-	if bytes.IndexByte(text, '\x1b') < 0 {
-		return text
+	m, err := logmatch.New(query, req.GetRegex(), req.GetCaseSensitive())
+	if err != nil {
+		return nil, ci.FieldErrorf(ci.Invalid, "query", "the query is not an RE2 expression: %w", err)
 	}
-	return ansiEscape.ReplaceAll(text, nil)
+	return m, nil
 }
 
 func excerpt(text []byte, at int) string {

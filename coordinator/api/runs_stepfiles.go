@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/slipway-ci/slipway/coordinator/runs/inherit"
 	"github.com/slipway-ci/slipway/shared/base/lazyregexp"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
@@ -30,13 +31,13 @@ var agentObject = lazyregexp.New(`^(status\.json|state\.json|artifacts\.json|log
 // stepFile is an object that a step wrote to its LOG_PATH.
 type stepFile struct {
 	step    string
-	attempt int
+	attempt *ci.Attempt
 	name    string
 	object  objectstore.Object
 }
 
 func (f stepFile) proto() *pb.Artifact {
-	return &pb.Artifact{Step: f.step, Attempt: int32(f.attempt), Path: f.name, Size: float64(f.object.Size)}
+	return &pb.Artifact{Step: f.step, Attempt: int32(f.attempt.Number), Path: f.name, Size: float64(f.object.Size)}
 }
 
 // plainName reports whether a name is a relative path that every store reads in the same way.
@@ -76,13 +77,40 @@ func checkStepFilePath(field, name string) error {
 	return nil
 }
 
-// checkStepFileAccess refuses a viewer the files of a step with secrets. Nothing in LOG_PATH is
-// masked, so they may be the very reports that hideReports keeps back.
-func (a *API) checkStepFileAccess(ctx context.Context, r *ci.Run, step string) error {
-	if a.cfg.Caller(ctx).roleIn(r.Tenant) == ci.RoleViewer && r.Workflow.Step(step).ReceivesSecrets() {
-		return ci.Errorf(ci.Forbidden, "step %s receives secrets and its files in LOG_PATH are not masked, so downloading them needs the role member", step)
+// checkStepFileAccess refuses a viewer the files of an attempt that may have had a secret. Nothing in LOG_PATH is
+// masked, so they may be the very reports that hideReports keeps back. Only the final status shows whether a step has
+// masked a value of its own.
+func (a *API) checkStepFileAccess(ctx context.Context, r *ci.Run, f stepFile) error {
+	if a.cfg.Caller(ctx).roleIn(r.Tenant) != ci.RoleViewer {
+		return nil
 	}
-	return nil
+	status, _, err := a.cfg.Logs.Status(ctx, a.path(r, f.step, f.attempt))
+	if err != nil {
+		return err
+	}
+	if status.WithoutSecrets && !inherit.SeesSecrets(r, f.step) {
+		return nil
+	}
+	return ci.Errorf(ci.Forbidden, "files in LOG_PATH are not masked, so downloading those of step %s needs the role member, "+
+		"unless the step has finished without secrets and masked values", f.step)
+}
+
+// accessibleStepFiles returns the files that the caller may download. If the request names a step, a refusal is an error.
+func (a *API) accessibleStepFiles(ctx context.Context, r *ci.Run, all []stepFile, namesStep bool) ([]stepFile, error) {
+	refused := map[*ci.Attempt]bool{}
+	for _, f := range all {
+		_, checked := refused[f.attempt]
+		if checked {
+			continue
+		}
+		err := a.checkStepFileAccess(ctx, r, f)
+		isSkipped := !namesStep && ci.KindOf(err) == ci.Forbidden
+		if err != nil && !isSkipped {
+			return nil, err
+		}
+		refused[f.attempt] = err != nil
+	}
+	return slices.DeleteFunc(all, func(f stepFile) bool { return refused[f.attempt] }), nil
 }
 
 // listStepFiles is ListArtifacts with log_path.
@@ -92,12 +120,6 @@ func (a *API) listStepFiles(ctx context.Context, r *ci.Run, req *pb.ListArtifact
 	if err != nil {
 		return nil, err
 	}
-	if req.GetWithUrls() && req.GetStep() != "" && r.Step(req.GetStep()) != nil {
-		err = a.checkStepFileAccess(ctx, r, req.GetStep())
-		if err != nil {
-			return nil, err
-		}
-	}
 	all, err := a.searchSteps(ctx, r, req.GetStep(), int(req.GetAttempt()), func(ctx context.Context, step string, at *ci.Attempt) ([]stepFile, error) {
 		return a.filesBelow(ctx, r, step, at, dir, maxListedArtifacts+1)
 	})
@@ -105,7 +127,10 @@ func (a *API) listStepFiles(ctx context.Context, r *ci.Run, req *pb.ListArtifact
 		return nil, err
 	}
 	if req.GetWithUrls() {
-		all = slices.DeleteFunc(all, func(f stepFile) bool { return a.checkStepFileAccess(ctx, r, f.step) != nil })
+		all, err = a.accessibleStepFiles(ctx, r, all, req.GetStep() != "")
+		if err != nil {
+			return nil, err
+		}
 		return a.stepFileDownloads(ctx, all, int(req.GetOffset()))
 	}
 	res := &pb.ListArtifactsResponse{}
@@ -160,7 +185,7 @@ func (a *API) getStepFile(ctx context.Context, r *ci.Run, req *pb.GetArtifactReq
 		if ci.KindOf(err) == ci.NotFound {
 			return nil, nil
 		}
-		return []stepFile{{step: step, attempt: at.Number, name: name, object: object}}, err
+		return []stepFile{{step: step, attempt: at, name: name, object: object}}, err
 	})
 	switch {
 	case err != nil:
@@ -170,7 +195,7 @@ func (a *API) getStepFile(ctx context.Context, r *ci.Run, req *pb.GetArtifactReq
 	case len(found) > 1:
 		return nil, ci.FieldErrorf(ci.Invalid, "step", "steps %s and %s both wrote %q to LOG_PATH: name one of them", found[0].step, found[1].step, name)
 	}
-	err = a.checkStepFileAccess(ctx, r, found[0].step)
+	err = a.checkStepFileAccess(ctx, r, found[0])
 	if err != nil {
 		return nil, err
 	}
@@ -266,7 +291,7 @@ func (a *API) filesBelow(ctx context.Context, r *ci.Run, step string, at *ci.Att
 		for _, object := range objects {
 			name := strings.TrimPrefix(object.Key, root)
 			if isStepFile(name) {
-				files = append(files, stepFile{step: step, attempt: at.Number, name: name, object: object})
+				files = append(files, stepFile{step: step, attempt: at, name: name, object: object})
 			}
 		}
 		if len(objects) < objectstore.ListPage || len(files) >= enough {

@@ -129,6 +129,44 @@ func TestStepFilesOfAStepWithSecrets(t *testing.T) {
 	}
 }
 
+func TestViewerGetsOnlyStepFilesWithoutSecrets(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		status  string // empty while the step runs
+		allowed bool
+	}{
+		"a running step":                 {},
+		"a step that has masked a value": {status: `{"state":"succeeded"}`},
+		"a step without secrets":         {status: `{"state":"succeeded","without_secrets":true}`, allowed: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newFixture(t)
+			run := b.submit().GetId()
+			at := b.attempt(run, "build")
+			b.writeFiles(run, "build", at, "dump")
+			if c.status != "" {
+				b.put(b.api.path(b.store.View().Run(ci.RunID(run)), "build", at).Status(), []byte(c.status))
+				b.finish(run, "build", at, 0)
+			}
+			viewer, _ := b.as("vic", ci.RoleViewer, ci.DefaultTenant)
+			all, err := viewer.ListArtifacts(t.Context(), &pb.ListArtifactsRequest{Run: run, LogPath: true, WithUrls: true})
+			if err != nil || (len(all.GetUrls()) == 1) != c.allowed {
+				t.Errorf("the run's URLs: %v, %v", all, err)
+			}
+			_, listErr := viewer.ListArtifacts(t.Context(), &pb.ListArtifactsRequest{Run: run, Step: "build", LogPath: true, WithUrls: true})
+			_, getErr := viewer.GetArtifact(t.Context(), &pb.GetArtifactRequest{Run: run, Path: "dump", LogPath: true})
+			for what, err := range map[string]error{"the step's URLs": listErr, "the file": getErr} {
+				if !c.allowed {
+					wantErr(t, what, err, ci.Forbidden, "role member")
+				} else if err != nil {
+					t.Errorf("%s: %v", what, err)
+				}
+			}
+		})
+	}
+}
+
 func TestStepFilesAmongArtifacts(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -46,13 +47,17 @@ func (a *API) SubmitRun(ctx context.Context, req *pb.SubmitRunRequest) (*pb.Subm
 			Repo: req.GetRepo(), SHA: req.GetSha(), Ref: req.GetRef(),
 			Branch: req.GetBranch(), Tag: req.GetTag(), Archive: req.GetArchive(), Dirty: req.GetDirty(),
 		},
-		Params: req.GetParams(), Only: req.GetOnly(), Skip: req.GetSkip(), Dir: directoryOf(req.GetFile()),
+		Params: req.GetParams(), Only: req.GetOnly(), Skip: req.GetSkip(), Dir: directoryOf(req.GetFile()), File: fileInRepository(req.GetFile()),
 		Environment: req.GetEnvironment(), Changes: sentChanges(req.GetChanges()), NoCache: req.GetNoCache(),
 		ExcludeUnsupported: req.GetLeaveOutUnsupported(), Labels: req.GetLabels(), Parent: req.GetParentSha(),
 		Change: ci.NewChange(ci.Change{Subject: req.GetCommitSubject(), Author: req.GetCommitAuthor(), Repo: req.GetRepositoryName()}),
 	}
 	if req.GetCheckTriggers() && triggerfilter.ExcludesRef(w, run.Source) {
 		return nil, excludedRef(req.GetFile(), run.Source)
+	}
+	err = a.distrustBranch(ctx, &run, req.GetBranchCommits())
+	if err != nil {
+		return nil, err
 	}
 	return a.submit(ctx, req.GetFile(), warnings, run)
 }
@@ -207,4 +212,13 @@ func directoryOf(file string) string {
 		return ""
 	}
 	return clean
+}
+
+// fileInRepository returns the path of a submitted workflow if that is in a directory for workflows, or "".
+func fileInRepository(file string) string {
+	isWorkflow := path.Base(path.Dir(file)) == ".slipway" || ci.ActionsPath(file) != ""
+	if !isWorkflow || !filepath.IsLocal(file) {
+		return ""
+	}
+	return path.Clean(file)
 }

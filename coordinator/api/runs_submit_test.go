@@ -170,7 +170,7 @@ func TestProblemsTravel(t *testing.T) {
 func TestWarningsTravel(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
-	res, err := b.runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{WorkflowYaml: "steps: [{ id: a, run: x, executor: process }]"})
+	res, err := b.runs.SubmitRun(t.Context(), &pb.SubmitRunRequest{WorkflowYaml: "steps: [{ id: a, run: x, executor: process, if: '1 == 1' }]"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -66,8 +66,8 @@ func (s usageService) GetUsage(ctx context.Context, req *pb.GetUsageRequest) (*p
 func usageFigures(r *usage.Row) *pb.UsageFigures {
 	m := &pb.UsageFigures{
 		Attempts: int32(r.Attempts), Passed: int32(r.Passed), Failed: int32(r.Failed), Reused: int32(r.Reused), SlotSeconds: r.Slot,
-		WaitSeconds: r.Wait, WaitP50Seconds: r.Waits.Percentile(50), WaitP95Seconds: r.Waits.Percentile(95),
-		DurationSeconds: r.Duration, DurationP50Seconds: r.Durations.Percentile(50), DurationP95Seconds: r.Durations.Percentile(95),
+		WaitSeconds: r.Wait, WaitP50Seconds: r.Waits.Median(), WaitP95Seconds: r.Waits.Percentile(95),
+		DurationSeconds: r.Duration, DurationP50Seconds: r.Durations.Median(), DurationP95Seconds: r.Durations.Percentile(95),
 		ReuseSavedSeconds: r.ReuseSaved, CacheSavedSeconds: r.CacheSaved, MemoryMeasured: int32(r.Measured),
 	}
 	if r.Passed+r.Failed > 0 {

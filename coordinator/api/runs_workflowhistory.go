@@ -3,9 +3,9 @@ package api
 import (
 	"cmp"
 	"context"
-	"iter"
 	"maps"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -60,42 +60,19 @@ func builtBranch(r *ci.Run) string {
 	return r.Source.Branch
 }
 
-// summarizeWorkflow reads at most branchDepth of a workflow's runs, which come newest first.
-func summarizeWorkflow(v *state.View, runs iter.Seq[*ci.Run]) *pb.WorkflowSummary {
-	var history runHistory
-	streaks := newFailureStreaks(v)
-	summary := &pb.WorkflowSummary{}
-	read := 0
-	for r := range runs {
-		history.add(r)
-		streaks.add(r)
-		if summary.GetDefaultBranch() == nil && r.State != ci.RunCanceled && onDefaultBranch(v, r) {
-			summary.DefaultBranch = summaryRow(r)
-		}
-		read++
-		complete := history.full() && streaks.ended()
-		if complete || read == branchDepth {
-			break
-		}
+func summarizeWorkflow(v *state.View, w workflowState) *pb.WorkflowSummary {
+	history := runHistory{state.LatestOfWorkflow(v, w.tenant, w.key, recentRuns)}
+	return &pb.WorkflowSummary{
+		WorkflowKey: string(w.key), History: history.render(),
+		Broken: brokenBranch(w.state), DefaultBranch: branchStateMessage(w.state).GetRun(), Removed: w.state.Removed,
 	}
-	summary.History = history.render()
-	if len(streaks.broken) > 0 {
-		summary.Broken = streaks.broken[0]
-	}
-	return summary
 }
 
-// addWorkflows adds the workflows of the tenants that the caller sees.
-func (s dashboardService) addWorkflows(ctx context.Context, v *state.View, res *pb.GetHomeResponse) {
-	who := s.a.cfg.Caller(ctx)
+// addWorkflows adds the summaries of workflows.
+func (s dashboardService) addWorkflows(ctx context.Context, v *state.View, workflows []workflowState, res *pb.GetHomeResponse) {
 	var all []*pb.WorkflowSummary
-	for _, t := range v.Tenants() {
-		if !who.sees(t.ID) {
-			continue
-		}
-		for runs := range state.RunsByWorkflow(v, t.ID) {
-			all = append(all, summarizeWorkflow(v, runs))
-		}
+	for _, w := range workflows {
+		all = append(all, summarizeWorkflow(v, w))
 	}
 	slices.SortFunc(all, func(a, b *pb.WorkflowSummary) int {
 		return cmp.Or(
@@ -117,7 +94,7 @@ type workflowDetails struct {
 	v        *state.View
 	runs     []*pb.Run
 	branches map[string]*runHistory
-	defaults map[string]bool // the default branches among them
+	states   map[string]state.BranchState
 	steps    map[string]*stepTally
 }
 
@@ -129,12 +106,13 @@ type stepTally struct {
 
 // stepOutcome is what a step, or all steps of a matrix, did in one run.
 type stepOutcome struct {
+	name          string // for display; may be empty
 	failed, flaky bool
 	seconds       float64 // of the slowest passed attempt
 }
 
 func newWorkflowDetails(v *state.View) *workflowDetails {
-	return &workflowDetails{v: v, branches: map[string]*runHistory{}, defaults: map[string]bool{}, steps: map[string]*stepTally{}}
+	return &workflowDetails{v: v, branches: map[string]*runHistory{}, states: map[string]state.BranchState{}, steps: map[string]*stepTally{}}
 }
 
 func (d *workflowDetails) add(r *ci.Run) {
@@ -144,14 +122,12 @@ func (d *workflowDetails) add(r *ci.Run) {
 	branch := builtBranch(r)
 	if d.branches[branch] == nil {
 		d.branches[branch] = &runHistory{}
+		d.states[branch] = state.BranchStateOf(d.v, r, branch)
 	}
 	d.branches[branch].add(r)
-	if onDefaultBranch(d.v, r) {
-		d.defaults[branch] = true
-	}
 	for name, outcome := range stepOutcomes(r) {
 		if d.steps[name] == nil {
-			d.steps[name] = &stepTally{counts: &pb.StepStats{Step: name}}
+			d.steps[name] = &stepTally{counts: &pb.StepStats{Step: name, Name: valid(outcome.name)}}
 		}
 		d.steps[name].add(r, outcome)
 	}
@@ -171,9 +147,12 @@ func stepOutcomes(r *ci.Run) map[string]stepOutcome {
 		}
 		name := cmp.Or(r.Workflow.Steps[i].Group(), s.ID)
 		outcome := outcomes[name]
+		outcome.name = groupName(&r.Workflow.Steps[i])
 		if passed {
 			changed := len(s.Override.Params) > 0 || len(s.Override.Env) > 0
-			flaky := !changed && slices.ContainsFunc(s.Attempts, commandFailed)
+			flaky := !changed && slices.ContainsFunc(s.Attempts, func(a *ci.Attempt) bool {
+				return commandFailed(a) && !r.PrecedesCleanRetry(s, a)
+			})
 			outcome.flaky = outcome.flaky || flaky
 			outcome.seconds = max(outcome.seconds, attemptSeconds(last))
 		} else {
@@ -182,6 +161,21 @@ func stepOutcomes(r *ci.Run) map[string]stepOutcome {
 		outcomes[name] = outcome
 	}
 	return outcomes
+}
+
+// groupName returns a step's name without the combination or the shard that follows it in parentheses.
+func groupName(def *ci.Step) string {
+	name, _, _ := strings.Cut(def.Name, " (")
+	if def.Variant == nil {
+		return def.Name
+	}
+	// A name that contains a value of the matrix does not describe the other combinations.
+	for _, value := range def.Variant.Matrix {
+		if strings.Contains(name, value) {
+			return ""
+		}
+	}
+	return name
 }
 
 // commandFailed is false for an attempt that was lost with its host, which is not the step's fault.
@@ -212,16 +206,18 @@ func (t *stepTally) add(r *ci.Run, outcome stepOutcome) {
 func (d *workflowDetails) render() *pb.WorkflowDetails {
 	m := &pb.WorkflowDetails{Runs: d.runs}
 	names := slices.SortedFunc(maps.Keys(d.branches), func(a, b string) int {
-		if d.defaults[a] == d.defaults[b] {
+		if d.states[a].IsDefault == d.states[b].IsDefault {
 			return cmp.Compare(d.branches[b].runs[0].ID, d.branches[a].runs[0].ID)
 		}
-		if d.defaults[a] {
+		if d.states[a].IsDefault {
 			return -1
 		}
 		return 1
 	})
 	for _, name := range names[:min(len(names), detailBranches)] {
-		m.Branches = append(m.Branches, d.branches[name].render())
+		history := d.branches[name].render()
+		history.State = branchStateMessage(d.states[name])
+		m.Branches = append(m.Branches, history)
 	}
 	m.OmittedBranches = int32(len(names) - len(m.GetBranches()))
 	for _, step := range d.steps {

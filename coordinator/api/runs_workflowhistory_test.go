@@ -48,8 +48,8 @@ func (s historyState) add(r ci.Run, workflow string, end ci.RunState) string {
 	}
 	r.ID = ci.RunID(id.New())
 	r.WorkflowHash = hash
+	r.Unchanged = []string{"build"} // skipped, with the result of an earlier commit
 	s.do(&state.CreateRun{Run: r})
-	s.do(&state.EndStep{Run: r.ID, Step: "build", Generation: 1, State: ci.StepSkipped})
 	s.do(&state.SetRun{Run: r.ID, State: end})
 	return string(r.ID)
 }
@@ -144,21 +144,13 @@ func TestOnlyCommitsOfTheDefaultBranchGiveItsState(t *testing.T) {
 func TestHomeReadsAsManyRunsWhateverTheirNumber(t *testing.T) {
 	t.Parallel()
 	s := withFortyWorkflows(t, 40*2*recentRuns)
-	for range 2 * branchDepth {
-		s.add(shopRun("web", "feature"), "never-on-main", ci.RunPassed)
-	}
 	v := s.store.View()
 	read := 0
-	for runs := range state.RunsByWorkflow(v, "shop") {
-		summarizeWorkflow(v, func(yield func(*ci.Run) bool) {
-			runs(func(r *ci.Run) bool {
-				read++
-				return yield(r)
-			})
-		})
+	for _, key := range state.WorkflowsOf(v, "shop") {
+		read += len(state.LatestOfWorkflow(v, "shop", key, recentRuns))
 	}
-	if want := 40*recentRuns + branchDepth; read != want {
-		t.Errorf("read %d of %d runs, want %d", read, v.Runs(), want)
+	if read != 40*recentRuns {
+		t.Errorf("read %d of %d runs, want %d", read, v.Runs(), 40*recentRuns)
 	}
 }
 
@@ -212,6 +204,18 @@ func TestWorkflowDetailsKeepRepositoriesApart(t *testing.T) {
 	}
 	_, err := s.dashboard().GetRunStats(t.Context(), &pb.GetRunStatsRequest{Tenant: "shop", Details: true})
 	wantErr(t, "no workflow", err, ci.Invalid, "needs a workflow")
+}
+
+func TestCleanRetryIsNotFlaky(t *testing.T) {
+	t.Parallel()
+	step := &ci.StepRun{ID: "build", Generation: 2, Attempts: []*ci.Attempt{
+		{Generation: 1, State: ci.AttemptFailed}, {Generation: 2, State: ci.AttemptSucceeded},
+	}}
+	run := &ci.Run{CleanRetry: true, Steps: []*ci.StepRun{step}, Workflow: &ci.Workflow{Steps: []ci.Step{{Name: "Compile (all)"}}}}
+	got := stepOutcomes(run)["build"]
+	if got != (stepOutcome{name: "Compile (all)"}) {
+		t.Errorf("got %+v", got)
+	}
 }
 
 func TestStepOutcomes(t *testing.T) {

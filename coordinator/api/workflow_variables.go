@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -29,6 +30,18 @@ func (s variableService) SetVariable(ctx context.Context, req *pb.SetVariableReq
 		return nil, err
 	}
 	link, err := s.a.findLink(ctx, tenant.ID, req)
+	if err != nil {
+		return nil, err
+	}
+	defer s.a.editing.lock("variable", string(tenant.ID), name)()
+	var current *pb.Variable
+	old := state.VariablesOf(s.a.cfg.Store.View()).OfLink(tenant.ID, name, link.Key())
+	if old != nil {
+		current = variableMessage(old)
+	}
+	settingsOf := func(m *pb.Variable) *pb.SetVariableRequest { return &pb.SetVariableRequest{Value: m.GetValue()} }
+	what := "variable " + name
+	err = cmp.Or(checkNew(req.GetCreateOnly(), old != nil, what), mergeEdit(req, req.GetBase(), current, settingsOf, what))
 	if err != nil {
 		return nil, err
 	}
@@ -80,6 +93,7 @@ func (s variableService) RemoveVariable(ctx context.Context, req *pb.RemoveVaria
 	if err != nil {
 		return nil, err
 	}
+	defer s.a.editing.lock("variable", string(tenant.ID), name)()
 	return &pb.RemoveVariableResponse{}, s.a.propose(ctx, "", &state.RemoveVariable{Tenant: tenant.ID, Key: name, Link: link})
 }
 

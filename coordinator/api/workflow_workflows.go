@@ -118,12 +118,17 @@ func (s workflowService) RepeatRun(ctx context.Context, req *pb.RepeatRunRequest
 	if req.NoCache != nil {
 		noCache = req.GetNoCache()
 	}
+	labels := r.Labels
+	if req.GetLabels() != nil {
+		labels = req.GetLabels().GetValues()
+	}
 	who := s.a.cfg.Caller(ctx)
 	created, err := s.a.cfg.Submitter.Submit(ctx, submit.Request{
 		Tenant: r.Tenant, Actor: who.Actor, Key: req.GetIdempotencyKey(), Digest: requestDigest(ctx), Workflow: r.Workflow, Source: r.Source,
 		Params: params, Only: r.Only, Skip: r.Skip, HostPaths: who.Tenant == "", Trigger: link, Environment: r.Environment,
 		Warnings: r.Warnings, Admin: who.roleIn(r.Tenant) == ci.RoleAdmin, Change: r.Change, Actions: actionsevent.Repeat(r, who.Actor.Name),
-		NoCache: noCache, Labels: r.Labels, Dir: r.Dir, ExcludeUnsupported: r.Actions != nil && r.Actions.ExcludeUnsupported,
+		NoCache: noCache, Labels: labels, Dir: r.Dir, File: r.File, Repeats: r,
+		ExcludeUnsupported: r.Actions != nil && r.Actions.ExcludeUnsupported,
 	})
 	if err != nil {
 		return nil, err

@@ -75,6 +75,7 @@ func (p *planner) placeWith(d *service.Deployment, want service.Want, task bool,
 	var best *candidate
 	for _, a := range hosts {
 		c := p.rate(a, d, placed, task)
+		c.mayHaveData = len(mounts) > 0 && p.servesOn(a.ID)
 		// A host that is full now may have room by the time a prepared instance starts.
 		possible := c.fits || want == service.WantPrepare && service.Fits(d.Config.Resources, a.Capacity)
 		if possible && (best == nil || c.compare(best) < 0) {
@@ -202,6 +203,8 @@ func (p *planner) lacks(a *ci.Agent, d *service.Deployment) string {
 type candidate struct {
 	agent *ci.Agent
 	fits  bool
+	// mayHaveData prefers the host of a running instance for a service's first volume, which gets what that has in the image's VOLUME.
+	mayHaveData bool
 	// inZone and onHost count the deployment's instances; fewer is better.
 	inZone, onHost int
 	free           ci.Resources
@@ -212,6 +215,12 @@ type candidate struct {
 }
 
 func (c *candidate) compare(o *candidate) int {
+	if c.mayHaveData != o.mayHaveData {
+		if c.mayHaveData {
+			return -1
+		}
+		return 1
+	}
 	if c.fits != o.fits {
 		if c.fits {
 			return -1
@@ -219,6 +228,13 @@ func (c *candidate) compare(o *candidate) int {
 		return 1
 	}
 	return cmp.Or(c.keepsAlive-o.keepsAlive, c.inZone-o.inZone, c.onHost-o.onHost, c.transience-o.transience, cmp.Compare(o.free.Memory, c.free.Memory))
+}
+
+// servesOn reports whether an agent runs an instance of the current deployment.
+func (p *planner) servesOn(agent ci.AgentID) bool {
+	return slices.ContainsFunc(p.instances, func(in *service.Instance) bool {
+		return running(in) && in.Agent == agent && in.Deployment == p.service.Current
+	})
 }
 
 // spread counts the instances of one deployment.

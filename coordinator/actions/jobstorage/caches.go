@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -19,16 +20,15 @@ import (
 	"github.com/slipway-ci/slipway/shared/actions/jobendpoint"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
-	"github.com/slipway-ci/slipway/shared/fleet/platform"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
 
 // A cache is one sealed object beside the tenant's native caches, whose retention applies:
 //
-//	t/TENANT/cache/TRUST-actions.REPOSITORY-VERSION-ESCAPEDKEY__KEY
+//	t/TENANT/cache/TRUST-actions.SCOPE-VERSION-ESCAPEDKEY__KEY
 //
-// REPOSITORY, VERSION and KEY are HMACs. The content starts with the key as the job spelled it.
+// SCOPE, which covers the repository and the ref, VERSION and KEY are HMACs. The content starts with the key as the job spelled it.
 const (
 	maxKey     = 512 // characters, as on GitHub
 	maxKeys    = 10
@@ -55,42 +55,6 @@ func (k cacheKey) check() error {
 }
 
 func (k cacheKey) uploadID() int64 { return uploadID("cache", k.Key, k.Version) }
-
-// cacheScope is the prefix of all caches that the job can read or write.
-func (s session) cacheScope() string {
-	scope := ci.CanonicalRepo(s.Run.Source.Repo)
-	if environment := s.environment(); environment != "" { // work that has not passed its gates must not reach its secrets
-		scope += "\x00" + environment
-	}
-	if s.Attempt.Trust == ci.TrustProtected && slices.ContainsFunc(s.Run.ManualInputs(), ci.ManualInput.Unchecked) {
-		scope += "\x00free text" // nobody has reviewed what such a run saves
-	}
-	askedForArm := s.Attempt.Placement != nil && s.Attempt.Placement.Tags[ci.TagArch] == platform.ARM64
-	if s.Attempt.Platform != "" && !askedForArm { // the job's keys were written for x86-64, so they may not name the platform
-		scope += "\x00" + s.Attempt.Platform
-	}
-	repo := s.store.digest("repository", scope)
-	return logpath.Caches(s.cfg.Root, s.Run.Tenant) + s.Attempt.Trust.String() + "-actions." + repo + "-"
-}
-
-// environment returns the environment whose gates the job has passed, or "".
-func (s session) environment() string { return s.Run.JobEnvironment(s.Step.ID) }
-
-// readableScopes returns the session, and for a branch or pull request of a linked repository also one
-// that finds the caches of protected runs. Nothing is saved through the second. A job whose cache-mode
-// forbids restoring has no scope, so each of its lookups is a miss, which all clients accept.
-func (s session) readableScopes() []session {
-	if !actions.CacheAccessOf(s.Step.Actions.CacheMode).Restore {
-		return nil
-	}
-	if s.Attempt.Trust != ci.TrustMember || s.Run.ForReading().Trigger == nil || s.environment() != "" {
-		return []session{s}
-	}
-	protected := s.Job
-	protected.Attempt = new(*s.Attempt)
-	protected.Attempt.Trust = ci.TrustProtected
-	return []session{s, s.session(protected)}
-}
 
 // cachePrefix is the prefix of the caches whose keys start with k.Key. As on GitHub, case does not matter.
 func (s session) cachePrefix(k cacheKey) string {
@@ -173,11 +137,10 @@ func readKey(content io.Reader) (string, error) {
 type cacheHit struct {
 	object objectstore.Object
 	key    string
-	name   string // within its scope
 }
 
 func (s session) cacheURL(hit *cacheHit) string {
-	return s.blobURL("caches/" + hit.name)
+	return s.blobURL("caches/" + path.Base(hit.object.Key))
 }
 
 // findCache returns the best match of the first key that has any, or nil.
@@ -229,7 +192,7 @@ func (s session) matchCache(ctx context.Context, k cacheKey) (*cacheHit, error) 
 		_ = start.Close() // it was only read
 		matches := strings.HasPrefix(strings.ToLower(key), strings.ToLower(k.Key))
 		if err == nil && matches && s.cacheObject(cacheKey{key, k.Version}) == o.Key {
-			return &cacheHit{o, key, strings.TrimPrefix(o.Key, s.cacheScope())}, nil
+			return &cacheHit{o, key}, nil
 		}
 	}
 	return nil, nil
@@ -249,15 +212,17 @@ func (s session) markUse(ctx context.Context, cache objectstore.Object) {
 
 func (s session) downloadCache(w http.ResponseWriter, r *http.Request) error {
 	ctx, name := r.Context(), r.PathValue("name")
+	object := logpath.Caches(s.cfg.Root, s.Run.Tenant) + name
 	scopes := s.readableScopes()
-	if len(scopes) == 0 || strings.ContainsAny(name, "/.") {
+	i := slices.IndexFunc(scopes, func(scope session) bool {
+		rest, inScope := strings.CutPrefix(object, scope.cacheScope())
+		return inScope && !strings.ContainsAny(rest, "/.")
+	})
+	if i < 0 {
 		return ci.Errorf(ci.NotFound, "there is no such cache")
 	}
-	o, err := s.cfg.Bucket.Stat(ctx, s.cacheScope()+name)
-	if ci.KindOf(err) == ci.NotFound && len(scopes) > 1 {
-		s = scopes[1]
-		o, err = s.cfg.Bucket.Stat(ctx, s.cacheScope()+name)
-	}
+	s = scopes[i]
+	o, err := s.cfg.Bucket.Stat(ctx, object)
 	if ci.KindOf(err) == ci.NotFound {
 		return ci.Errorf(ci.NotFound, "there is no such cache")
 	} else if err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/actions/jobrouter"
+	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/actions/jobendpoint"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/objectstore"
@@ -122,8 +123,8 @@ func TestCachesAreSeparate(t *testing.T) {
 			t.Errorf("a later run like %d restores %q", i, got)
 		}
 	}
-	if got := b.job(ci.Run{Source: source("a.git", "refs/heads/topic")}).restore("k"); got != "k=2" {
-		t.Errorf("another branch restores %q", got)
+	if got := b.job(ci.Run{Source: source("a.git", "refs/heads/main")}).restore("k"); got != "k=2" {
+		t.Errorf("another spelling of the repository restores %q", got)
 	}
 }
 
@@ -141,6 +142,63 @@ func TestBranchesReadProtectedCaches(t *testing.T) {
 	for trust, want := range map[ci.Trust]string{ci.TrustProtected: "k=main", ci.TrustMember: "k=topic", ci.TrustUntrusted: ""} {
 		if got := job(trust).restore("k"); got != want {
 			t.Errorf("a %s run restores %q, want %q", trust, got, want)
+		}
+	}
+}
+
+func TestCachesAreScopedByRef(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	const url = "https://git.test/a"
+	b.must(&state.LinkRepo{Repo: ci.Repo{ID: "link", Tenant: "shop", Name: url, URL: url, DefaultBranch: "main"}})
+	push := func(ref string, trust ci.Trust) ci.Run {
+		return ci.Run{Source: ci.Source{Repo: url, Ref: "refs/" + ref}, Trust: trust, Trigger: &ci.Trigger{Repo: "link", Event: ci.OnPush}}
+	}
+	pull := func(number int, head, base string, trust ci.Trust) ci.Run {
+		r := push(fmt.Sprintf("pull/%d/head", number), trust)
+		r.Trigger.PullRequest, r.Trigger.BaseBranch = number, base
+		r.Actions = &ci.ActionsRun{Payload: fmt.Sprintf(`{"pull_request": {"head": {"ref": %q}}}`, head)}
+		return r
+	}
+	runs := []struct {
+		name     string
+		run      ci.Run
+		restores []string // in the order of the search
+	}{
+		{"main", push("heads/main", ci.TrustProtected), []string{"main"}},
+		{"release", push("heads/release", ci.TrustProtected), []string{"release", "main"}},
+		{"first", push("heads/first", ci.TrustMember), []string{"first", "main"}},
+		{"second", push("heads/second", ci.TrustMember), []string{"second", "main"}},
+		{"v1", push("tags/v1", ci.TrustProtected), []string{"v1", "main"}},
+		{"v2", push("tags/v2", ci.TrustProtected), []string{"v2", "main"}},
+		{"stacked", pull(1, "second", "first", ci.TrustMember), []string{"stacked", "second", "first", "main"}},
+		{"backport", pull(2, "fix", "release", ci.TrustMember), []string{"backport", "release", "main"}},
+		{"fork", pull(3, "first", "main", ci.TrustUntrusted), []string{"fork"}},
+		{"submitted", ci.Run{Source: ci.Source{Repo: url, Ref: "refs/heads/main"}}, []string{"submitted"}},
+	}
+	downloads := map[string]string{}
+	for _, c := range runs {
+		job := b.job(c.run)
+		job.saveCache(c.name, c.name)
+		_, downloads[c.name] = job.locate(c.name)
+	}
+	for _, c := range runs {
+		job := b.job(c.run)
+		for _, other := range runs {
+			restored := job.restore(other.name) == other.name+"="+other.name
+			downloaded := job.send("GET", downloads[other.name], "").Code == 200
+			want := slices.Contains(c.restores, other.name)
+			if restored != want || downloaded != want {
+				t.Errorf("%s restores the cache of %s: %v, and by its URL: %v", c.name, other.name, restored, downloaded)
+			}
+		}
+		for i, nearest := range c.restores {
+			keys := slices.Clone(c.restores[i:])
+			slices.Reverse(keys)
+			got, _ := job.locate(keys...)
+			if got != nearest {
+				t.Errorf("of %v, %s restores %q, want %q", keys, c.name, got, nearest)
+			}
 		}
 	}
 }

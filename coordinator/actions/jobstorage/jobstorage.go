@@ -81,10 +81,11 @@ type session struct {
 	*Service
 	jobrouter.Job
 	store sealedStore
+	ref   string // whose caches it has
 }
 
 func (s *Service) session(job jobrouter.Job) session {
-	return session{s, job, sealedStore{s.cfg.Bucket, s.cfg.Seed(job.Run, job.Attempt.Trust)}}
+	return session{s, job, sealedStore{s.cfg.Bucket, s.cfg.Seed(job.Run, job.Attempt.Trust)}, ownRef(job.Run.ForReading())}
 }
 
 func (s *Service) handler(serve func(session, http.ResponseWriter, *http.Request) error) jobrouter.HandlerFunc {

@@ -92,6 +92,9 @@ func (s *Service) serveAPI(r *request, rt route) error {
 	if redirectToPublic(r) {
 		return nil
 	}
+	if rt.path == pullFilesRoute && r.aboutTriedPull() {
+		return s.serveTriedFiles(r)
+	}
 	if err := r.grant.check(write, rt.scopes...); err != nil {
 		return err
 	}

@@ -37,10 +37,13 @@ type lfsAction struct {
 // credential, so the job gets URLs of the job endpoint instead.
 func (s *Service) serveLFS(r *request, m remote, repoPath, route string) error {
 	// The coordinator fetches whichever URL the server names, so an administrator must have added the server.
-	if !m.own || m.upload || r.view.ForgeRepoOf(r.job.Run) == nil {
+	if !m.upload && (!m.own || r.view.ForgeRepoOf(r.job.Run) == nil) {
 		return denied("it can read LFS objects only from the run's repository, if that is linked on a GitHub or Gitea forge")
 	}
 	if oid, ok := strings.CutPrefix(route, "objects/"); ok && r.Method == http.MethodGet {
+		if m.upload {
+			return s.serveUploadedLFS(r, m, oid)
+		}
 		size, _ := strconv.ParseInt(r.URL.Query().Get("size"), 10, 64) // the forge checks it
 		return m.explain(r, s.downloadLFS(r, m, lfsObject{OID: oid, Size: size}))
 	}

@@ -45,7 +45,7 @@ var routes = slices.Concat(
 		"/commits", "/commits/{ref}", "/compare/{ref...}", "/git/ref/{ref...}", "/git/refs", "/git/refs/{ref...}",
 		"/git/matching-refs/{ref...}", "/git/commits/{sha}", "/git/trees/{ref}", "/git/blobs/{sha}", "/git/tags/{sha}"),
 	reads([]string{contents}, noForks, "/releases", "/releases/latest", "/releases/tags/{ref}", "/releases/{id}"),
-	reads([]string{pullRequests}, nil, "/pulls", "/pulls/{id}", "/pulls/{id}/files", "/pulls/{id}/commits", "/pulls/{id}/reviews",
+	reads([]string{pullRequests}, nil, "/pulls", "/pulls/{id}", pullFilesRoute, "/pulls/{id}/commits", "/pulls/{id}/reviews",
 		"/pulls/{id}/comments", "/commits/{sha}/pulls"),
 	reads(conversation, nil, "/issues", "/issues/{id}", "/issues/comments", "/issues/comments/{id}", "/labels", "/milestones"),
 	reads([]string{statuses}, nil, "/statuses/{ref}", "/commits/{ref}/status", "/commits/{ref}/statuses"),

@@ -58,6 +58,7 @@ func checkAgentScopes(t *testing.T, cfg objectstore.Config) {
 		logpath.RunRecord(root, "r", "run"):             {none, none}, // names that resemble the layout
 		logpath.RunRecord(root, "cache", "run"):         {none, none},
 		logpath.RunMark(root, "r", time.Now(), "run"):   {none, none},
+		logpath.RunIndex(root) + "000000000001_1-1":     {none, none},
 		logpath.Audit(root) + "0000000001/page":         {none, none},
 		logpath.ClusterRecord(root):                     {none, none},
 		"ci/c1/images/shop/1/main/tags/r/protected/v1":  {none, none},

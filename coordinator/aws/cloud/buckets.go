@@ -83,14 +83,11 @@ func (b *Buckets) reconcile(ctx context.Context, key service.Key) (reconcile.Res
 			end := &state.EndDeployment{Key: key, Number: d.Number, Phase: service.PhaseFailed, Reason: reason}
 			return reconcile.Done, b.propose(ctx, end)
 		}
-		record := &state.RecordBucket{Tenant: bucket.Tenant, Environment: bucket.Environment, Resource: bucket.Resource, Location: bucket.Location}
-		if err := b.propose(ctx, record); err != nil {
-			return reconcile.Done, err
-		}
 	}
 	return reconcile.Done, nil
 }
 
+// create creates a bucket and records it.
 func (b *Buckets) create(ctx context.Context, v *state.View, key service.Key, bucket service.Bucket) error {
 	if b.Source.View().BucketCount(bucket.Tenant) >= service.MaxBuckets {
 		return ci.Errorf(ci.Exhausted, "tenant %s has reached the limit of %d buckets", bucket.Tenant, service.MaxBuckets)
@@ -102,10 +99,19 @@ func (b *Buckets) create(ctx context.Context, v *state.View, key service.Key, bu
 	if _, err := b.Issuer.Issue(ctx, access); err != nil {
 		return err
 	}
+	var err error
 	if access.Account.Role != "" {
-		return b.Issuer.Accounts.CreateBucket(ctx, key.Environment, access.Account, bucket.Name)
+		err = b.Issuer.Accounts.CreateBucket(ctx, key.Environment, access.Account, bucket.Name)
+	} else {
+		err = b.Issuer.Store.CreateBucket(ctx, bucket.Name)
 	}
-	return b.Issuer.Store.CreateBucket(ctx, bucket.Name)
+	if err != nil {
+		return err
+	}
+	return b.propose(ctx, &state.RecordBucket{
+		Tenant: bucket.Tenant, Environment: bucket.Environment, Resource: bucket.Resource, Location: bucket.Location,
+		Bucket: bucket.Name, Services: bucket.Services, Shared: bucket.Shared,
+	})
 }
 
 func (b *Buckets) propose(ctx context.Context, op state.Op) error {

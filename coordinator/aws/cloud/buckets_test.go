@@ -81,7 +81,7 @@ func TestBucketsAreCreatedOnce(t *testing.T) {
 	second := c.lead(c.deploy("worker", "reports", "uploads"))
 	v := c.state.View()
 	env := v.DeploymentEnv(second)
-	want := []string{env["SLIPWAY_BUCKET_UPLOADS"], env["SLIPWAY_BUCKET_REPORTS"]}
+	want := []string{v.DeploymentEnv(first)["SLIPWAY_BUCKET_UPLOADS"], env["SLIPWAY_BUCKET_REPORTS"], env["SLIPWAY_BUCKET_UPLOADS"]}
 	if !slices.Equal(c.store.created, want) || first.Phase.Terminal() || second.Phase.Terminal() {
 		t.Errorf("created %v, want %v; the deployments are %s and %s", c.store.created, want, first.Phase, second.Phase)
 	}

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -49,8 +50,7 @@ type Accounts interface {
 
 // Issuer gets services' credentials from STS.
 type Issuer struct {
-	Store   Store
-	Cluster string
+	Store Store
 	// BucketRole is assumed, with a session policy, for tenants that have no role of their own.
 	BucketRole string
 	// Accounts is needed for environments with an account, and for services with a role, of their own.
@@ -105,14 +105,24 @@ func (i *Issuer) request(a service.CloudAccess, honorsRoles bool) (objectstore.R
 	r.Policy = sessionPolicy(r.Role, a.Buckets, a.Grants)
 	if len(r.Policy) > maxPolicy && len(a.Buckets) > 0 {
 		// Only a rollout that replaces many resources has this many.
-		prefix := a.Account.Location().BucketPrefix(i.Cluster, a.Tenant, a.Key.Environment)
-		r.Policy = sessionPolicy(r.Role, []string{prefix + "*"}, a.Grants)
+		r.Policy = sessionPolicy(r.Role, abbreviated(a.Buckets), a.Grants)
 	}
 	if len(r.Policy) > maxPolicy {
 		return r, ci.Errorf(ci.Invalid, "the permissions for the resources of %s take %d characters, and STS allows %d; use fewer resources",
 			a.Key, len(r.Policy), maxPolicy)
 	}
 	return r, nil
+}
+
+// abbreviated replaces the sorted names of a service's own buckets by a pattern that matches no other service's.
+func abbreviated(buckets []string) (patterns []string) {
+	for _, name := range buckets {
+		if prefix, own := service.CutServiceBucketPrefix(name); own {
+			name = prefix + "*"
+		}
+		patterns = append(patterns, name)
+	}
+	return slices.Compact(patterns)
 }
 
 func sessionPolicy(role string, buckets []string, grants []service.Grant) string {

@@ -57,7 +57,7 @@ const (
 )
 
 func TestWhatIsAskedOfSTS(t *testing.T) {
-	prefix := service.BucketPrefix("c", "shop", "beta")
+	prefix := service.ServiceBucketPrefix(service.BucketPrefix("c", "shop", "beta"), "api", 0)
 	names := func(n int) (list []string) {
 		for i := range n {
 			list = append(list, service.BucketName(prefix, fmt.Sprint(strings.Repeat("r", 38), i)))
@@ -82,7 +82,7 @@ func TestWhatIsAskedOfSTS(t *testing.T) {
 	} {
 		store := &fakeStore{endpoint: c.endpoint}
 		access := service.CloudAccess{Key: api, Tenant: "shop", Role: c.role, Buckets: c.buckets}
-		got, err := (&Issuer{Store: store, Cluster: "c", BucketRole: c.bucketRole}).Issue(t.Context(), access)
+		got, err := (&Issuer{Store: store, BucketRole: c.bucketRole}).Issue(t.Context(), access)
 		r := store.asked
 		switch {
 		case c.wantError != "":
@@ -144,7 +144,7 @@ func checkStore(t *testing.T, cfg objectstore.Config) (*objectstore.S3, objectst
 			t.Fatal(err)
 		}
 	}
-	c, err := (&Issuer{Store: store, Cluster: "c"}).Issue(t.Context(), service.CloudAccess{Key: api, Tenant: "shop", Role: bound, Buckets: []string{own}})
+	c, err := (&Issuer{Store: store}).Issue(t.Context(), service.CloudAccess{Key: api, Tenant: "shop", Role: bound, Buckets: []string{own}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -49,6 +49,15 @@ func (n *Node) InTerm(ctx context.Context) (bound context.Context, ok bool) {
 	return context.WithValue(ctx, termKey{}, current), true
 }
 
+// Term returns the number of the term that ctx is bound to, or else Raft's current term.
+func (n *Node) Term(ctx context.Context) uint64 {
+	bound := termOf(ctx)
+	if bound != nil {
+		return bound.number
+	}
+	return n.raft.CurrentTerm()
+}
+
 // terms publishes the current term.
 type terms struct {
 	mu      sync.Mutex

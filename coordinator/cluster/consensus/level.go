@@ -37,6 +37,11 @@ func (n *Node) raisePreferred(ctx context.Context, cmds []state.Command) error {
 	for _, c := range cmds {
 		level = max(level, state.Prefers(c.Op))
 	}
+	return n.PreferLevel(ctx, level)
+}
+
+// PreferLevel raises the cluster's level if every member supports that. It is no error if one does not.
+func (n *Node) PreferLevel(ctx context.Context, level int) error {
 	if level == 0 || level <= n.cfg.Store.View().Level() {
 		return nil
 	}

@@ -268,6 +268,10 @@ func (n *Node) startRaft() error {
 	if err != nil {
 		return fmt.Errorf("cannot read the log: %w", err)
 	}
+	usable, err := continuedBy(d.wal, d.snaps, safe.base.Index)
+	if err != nil {
+		return err
+	}
 	if n.cfg.Bootstrap && !exists {
 		alone := raft.Configuration{Servers: []raft.Server{
 			{Suffrage: raft.Voter, ID: conf.LocalID, Address: n.net.LocalAddr()},
@@ -283,7 +287,7 @@ func (n *Node) startRaft() error {
 	n.fastPath.transport = n.net
 	n.fastPath.rpcs = make(chan raft.RPC)
 	n.fastPath.closed = n.ctx.Done()
-	n.raft, err = raft.NewRaft(conf, f, d.wal, d.wal, d.snaps, &n.fastPath)
+	n.raft, err = raft.NewRaft(conf, f, d.wal, d.wal, usable, &n.fastPath)
 	if f.halted != nil {
 		if err == nil { // raft fell back to an older snapshot, and must stop before the log is closed
 			return errors.Join(f.halted, n.raft.Shutdown().Error())
@@ -291,7 +295,7 @@ func (n *Node) startRaft() error {
 		return f.halted // raft only says that it could not load a snapshot
 	}
 	if err != nil {
-		return fmt.Errorf("cannot start raft: %w", err)
+		return usable.explain(err)
 	}
 	n.replayTo = n.raft.LastIndex()
 	if len(saved) > 0 {

@@ -24,7 +24,7 @@ func backups(v *state.View, t totals) {
 	for _, s := range v.Services() {
 		for _, status := range backupstatus.Of(v, s.Key) {
 			labels := []string{string(s.Tenant), s.Key.Environment, status.Volume.Key.Service, status.Volume.Name}
-			t.add(backupFailed, one(status.Failed != nil || status.Refuted != nil), labels...)
+			t.add(backupFailed, one(status.Failure(now) != "" || status.Refuted != nil), labels...)
 			t.add(backupOverdue, one(status.Overdue(now)), labels...)
 			if status.Good != nil {
 				t.oldest(backupAge, now.Sub(status.Good.RecoveryPoint()), labels...)

@@ -93,7 +93,7 @@ func TestBackupThatCannotStartFails(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.deploy(shop, hourly)
 		w.must(&state.SetBackupQuota{Tenant: "shop", Bytes: 100})
-		w.pass(time.Hour + startWithin + blockedPoll)
+		w.pass(time.Hour + backupstatus.StartWithin + blockedPoll)
 		if problem := backupstatus.Of(w.view(), shop)[0].Problem(time.Now()); !strings.Contains(problem, "fill its quota") {
 			w.t.Errorf("the problem is %q", problem)
 		}

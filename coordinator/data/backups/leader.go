@@ -80,6 +80,8 @@ type term struct {
 	unreadable map[string]bool
 	// reminded maps an overdue volume to the time of its last notification.
 	reminded sync.Map
+	// starting admits one start of a scheduled backup at a time, so that each sees the others on its host.
+	starting chan struct{}
 }
 
 // remindEvery is how often an overdue backup is notified.
@@ -89,7 +91,7 @@ const remindEvery = 24 * time.Hour
 func (l *Leader) Run(ctx context.Context, loops *reconcile.Monitor) error {
 	w := l.Store.Watch()
 	defer w.Close()
-	t := &term{Leader: l, unreadable: map[string]bool{}}
+	t := &term{Leader: l, unreadable: map[string]bool{}, starting: make(chan struct{}, 1)}
 	t.queue = reconcile.New(reconcile.Config[job]{
 		Name: "backups", Warning: "cannot advance a backup or restore; retrying", Log: l.Log,
 		Workers: reconcile.ManyWorkers, MinBackoff: 250 * time.Millisecond, MaxBackoff: 10 * time.Second,
@@ -169,6 +171,9 @@ func (t *term) apply(ctx context.Context, v *state.View, key service.Key, op sta
 		if err != nil {
 			return err
 		}
+		if op.Scheduled {
+			return t.startScheduled(ctx, op)
+		}
 	case *state.StartMove:
 		op.ID = id.New()
 		op.Identity, err = NewKey(ctx, t.Vault, v.VolumesOf(key)[0].Tenant, op.ID)
@@ -185,6 +190,17 @@ func (t *term) apply(ctx context.Context, v *state.View, key service.Key, op sta
 			return err
 		}
 		return t.propose(ctx, seedFailure(v.Deployment(key, v.Service(key).Target), err.Error()))
+	}
+	return t.propose(ctx, op)
+}
+
+// startScheduled proposes a scheduled backup, unless one that has started since the plan makes it wait.
+func (t *term) startScheduled(ctx context.Context, op *state.StartBackup) error {
+	t.starting <- struct{}{}
+	defer func() { <-t.starting }()
+	v := t.Store.View()
+	if status := backupstatus.At(v, op.Volume); status != nil && status.Default && mustWait(v, status) {
+		return nil
 	}
 	return t.propose(ctx, op)
 }

@@ -18,9 +18,7 @@ const (
 	// trialInterval is how often a backup is restored on trial. After a failure, it is trialRetry.
 	trialInterval, trialRetry = 7 * day, time.Hour
 	day                       = 24 * time.Hour
-	// startWithin is how long a scheduled backup waits for a rollout or a host before it counts as failed.
-	startWithin = 5 * time.Minute
-	// blockedPoll is how often it checks meanwhile.
+	// blockedPoll is how often a scheduled backup checks whether it can start.
 	blockedPoll = 10 * time.Second
 
 	// keptManual is how many manual backups a volume keeps, and keptRecords how many failures and restores.
@@ -89,20 +87,28 @@ func (s *step) schedule(v *state.View, status *backupstatus.Status, now time.Tim
 			pause = retryBaseAfter
 		}
 	}
+	if status.Failed != nil && status.Default {
+		pause = max(pause, defaultRetryFactor*status.Failed.FinishedAt.Sub(status.Failed.StartedAt))
+	}
 	if status.Failed != nil {
 		at = slices.MaxFunc([]time.Time{at, v.Clock().Past(status.Failed.FinishedAt, now).Add(pause)}, time.Time.Compare)
 	}
 	op := &state.StartBackup{Volume: status.Volume, Scheduled: true}
 	_, obstacle := state.DataOf(v).PlanStart(op)
 	replacing := state.DataOf(v).Replacing(status.Volume.Key) != nil
-	switch holder := v.Service(status.Volume.Key); {
+	// The locks of a dump would hold up the owner's migration, and every query behind that.
+	rollingOut := obstacle == nil && (v.Service(status.Volume.Key).Target != 0 || v.Service(status.Volume.Key.Owner()).Target != 0)
+	switch {
 	case status.Running != nil:
 	case now.Before(at):
 		s.wakeAt(at)
-	case replacing, now.Sub(at) < startWithin && (obstacle != nil || holder.Target != 0):
+	case replacing, now.Sub(at) < backupstatus.StartWithin && (obstacle != nil || rollingOut):
+		s.wakeAt(now.Add(blockedPoll))
+	case status.Default && mustWait(v, status):
 		s.wakeAt(now.Add(blockedPoll))
 	default:
 		s.ops = append(s.ops, op)
+		s.wakeAt(now.Add(blockedPoll)) // another volume's backup may take its turn
 	}
 }
 
@@ -141,7 +147,7 @@ func (s *step) trial(v *state.View, ref service.VolumeRef, now time.Time) {
 	case now.Before(due):
 		s.wakeAt(due)
 	case obstacle != nil:
-		s.wakeAt(now.Add(startWithin))
+		s.wakeAt(now.Add(backupstatus.StartWithin))
 	default:
 		s.ops = append(s.ops, &state.StartTrial{Backup: newest.ID})
 	}
@@ -179,9 +185,13 @@ func seedFailure(d *service.Deployment, reason string) state.Op {
 // keptScheduled returns how many scheduled backups a volume keeps. Without a schedule, as after a service's removal,
 // all stay. A rollback passes fewer gates than a deployment, so it does not lower the number.
 func keptScheduled(v *state.View, ref service.VolumeRef) int {
-	policy := state.DataOf(v).Policy(ref)
-	if policy == nil {
+	status := backupstatus.At(v, ref)
+	if status == nil {
 		return service.MaxKeptBackups
+	}
+	policy := status.Policy
+	if status.Default {
+		return keptByDefault(v, v.ServiceOwner(ref.Key.Service))
 	}
 	for _, d := range v.Deployments(ref.Key.Owner()) {
 		if p := d.Config.Backup(policy.Name, policy.Database); p != nil && d.Kind == service.KindDeploy &&

@@ -9,19 +9,26 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/base/failpoint"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 	"github.com/slipway-ci/slipway/shared/workflow/cron"
 )
 
-// OverdueAfter is how long after its scheduled time a missing backup is overdue.
-const OverdueAfter = time.Hour
+const (
+	// OverdueAfter is how long after its scheduled time a missing backup is overdue.
+	OverdueAfter = time.Hour
+	// StartWithin is how long a scheduled backup waits for a rollout or a host before it counts as failed.
+	StartWithin = 5 * time.Minute
+)
 
 const (
 	// stalledAfter is how far the WAL of a continuous backup may lag.
 	stalledAfter = 2 * time.Minute
 	// minWALBytes is how much WAL follows a base backup at least, before its size causes another.
 	minWALBytes = 4 << 30
+	// firstAfter is the age of a volume at its first default backup. An earlier one would lack even the initial data for a day.
+	firstAfter = 5 * time.Minute
 )
 
 // Status is the health of a volume's scheduled backups.
@@ -32,14 +39,41 @@ type Status struct {
 	Good, Failed, Running *service.Transfer
 	// Verified is the newest backup whose trial restore passed. Refuted is a newer one whose trial restore failed.
 	Verified, Refuted *service.Transfer
-	// Due is when the next backup should start. It is zero while a dump is paused, because the service is scaled to 0.
+	// Due is when the next backup should start. It is zero while the service is scaled to 0, and a dump or the volume is missing.
 	Due time.Time
+
+	// Default says that the service file does not mention this backup. First says that it has not been tried yet.
+	Default, First bool
+	// Obstacle is why a default backup cannot start, such as the quota. The state records that only for other backups, as Failed.
+	Obstacle error
+}
+
+// Failure returns why the backup that is due has failed or cannot start, or "".
+func (s *Status) Failure(now time.Time) string {
+	switch {
+	case s.Obstacle != nil && now.Sub(s.Due) > s.grace():
+		return s.Obstacle.Error()
+	case s.Failed != nil:
+		return s.Failed.Error
+	}
+	return ""
+}
+
+// grace returns how long an obstacle may last before it is an error. Only a user can end that of the quota.
+func (s *Status) grace() time.Duration {
+	if ci.KindOf(s.Obstacle) == ci.Exhausted {
+		return 0
+	}
+	return StartWithin
 }
 
 // Overdue reports whether a scheduled backup is missing, and is not simply taking long.
 func (s *Status) Overdue(now time.Time) bool {
 	if s.stalled(now) {
 		return true
+	}
+	if s.First && s.Obstacle == nil { // after an upgrade, it waits for its turn on the host
+		return false
 	}
 	return !s.Due.IsZero() && now.Sub(s.Due) > OverdueAfter && (s.Running == nil || s.Failed != nil)
 }
@@ -63,8 +97,8 @@ func (s *Status) Problem(now time.Time) string {
 		last = "the last good one is from " + s.Good.RecoveryPoint().UTC().Format("2006-01-02 15:04 UTC")
 	}
 	switch {
-	case s.Failed != nil:
-		return fmt.Sprintf("the backup of volume %s failed, and %s: %s", s.Volume, last, s.Failed.Error)
+	case s.Failure(now) != "":
+		return fmt.Sprintf("the backup of volume %s failed, and %s: %s", s.Volume, last, s.Failure(now))
 	case s.stalled(now):
 		return fmt.Sprintf("the continuous backup of volume %s has uploaded no WAL since %s: %s", s.Volume,
 			s.Good.WAL.Until.UTC().Format(time.RFC3339), cmp.Or(s.Good.WAL.Error, "the database or its host is down"))
@@ -82,7 +116,7 @@ func Of(v *state.View, owner service.Key) (list []Status) {
 	}
 	current := v.Deployment(owner, s.Current)
 	past := func(t time.Time) time.Time { return v.Clock().Past(t, v.Stamp().Wall) }
-	for _, p := range current.Config.Backups {
+	for _, p := range current.Config.BackupSchedules() {
 		status := Status{Volume: service.VolumeRef{Key: owner, Name: p.Name}, Policy: &p, Due: past(current.FinishedAt)}
 		if p.Database {
 			status.Volume = service.VolumeRef{Key: owner.Companion(p.Name), Name: service.DatabaseVolume}
@@ -108,9 +142,48 @@ func Of(v *state.View, owner service.Key) (list []Status) {
 		if len(p.Dump) > 0 && s.Replicas(current) == 0 {
 			status.Due = time.Time{}
 		}
+		if current.Config.Backup(p.Name, p.Database) == nil {
+			status.describeDefault(v)
+		}
 		list = append(list, status)
 	}
 	return list
+}
+
+// describeDefault completes the status of a backup that the service file does not mention.
+func (s *Status) describeDefault(v *state.View) {
+	data := state.DataOf(v)
+	s.Default = true
+	s.First = !slices.ContainsFunc(data.Transfers(s.Volume), func(t *service.Transfer) bool { return t.Scheduled })
+	volume := v.Volume(s.Volume.Key, s.Volume.Name)
+	if volume == nil || volume.Deleting {
+		s.Due = time.Time{}
+		return
+	}
+	if s.Good == nil {
+		s.Due = v.Clock().Past(volume.CreatedAt, v.Stamp().Wall).Add(firstDelay())
+	}
+	if s.Running == nil {
+		_, s.Obstacle = data.PlanStart(&state.StartBackup{Volume: s.Volume, Scheduled: true})
+	}
+}
+
+// firstDelay returns firstAfter, unless a test has replaced it.
+func firstDelay() time.Duration {
+	replaced, err := time.ParseDuration(failpoint.Value("FIRST_BACKUP"))
+	if err != nil {
+		return firstAfter
+	}
+	return replaced
+}
+
+// At returns the status of one volume, or nil if it has no schedule.
+func At(v *state.View, ref service.VolumeRef) *Status {
+	all := Of(v, ref.Key.Owner())
+	if i := slices.IndexFunc(all, func(s Status) bool { return s.Volume == ref }); i >= 0 {
+		return &all[i]
+	}
+	return nil
 }
 
 // Trials returns Status.Verified and Status.Refuted of a volume, which needs no schedule.

@@ -21,14 +21,9 @@ func OfChild(parent *ci.Run, def *ci.Step, child *ci.Run) ci.EvidenceGap {
 	if child == nil {
 		return ci.EvidenceGap{NoWork: "step " + def.ID + " has no run"}
 	}
-	sameLink := parent.Trigger != nil && child.Trigger != nil && parent.Trigger.Repo == child.Trigger.Repo
 	switch {
 	case def.Finally, parent.Promotion() != nil: // they are no evidence anyway
 		return ci.EvidenceGap{}
-	case child.Source.SHA != parent.Source.SHA && sameLink && def.Trigger.Ref == "":
-		// The author may not know the default, and expect the child to test this commit.
-		return ci.EvidenceGap{Missing: "step " + def.ID + " ran the default branch and not this commit; " +
-			"set the trigger's ref to ${{ run.sha }}, or to the branch if that is intended"}
 	case child.Source.SHA != parent.Source.SHA:
 		return ci.EvidenceGap{NoWork: "step " + def.ID + " ran another commit"}
 	}

@@ -16,10 +16,10 @@ func Filtered(w *ci.Workflow) map[string]ci.FilteredStep {
 	if !slices.ContainsFunc(w.Steps, hasFilter) {
 		return nil
 	}
-	// A step whose condition reads another step, as skip_with does, may be skipped together with it.
+	// A step with inputs, or whose condition reads another step, as skip_with does, may be skipped together with it.
 	var followers []string
 	for _, s := range w.Steps {
-		if strings.Contains(s.If, "steps") {
+		if len(s.Inputs) > 0 || strings.Contains(s.If, "steps") {
 			followers = append(followers, hash(withoutPosition(s)))
 		}
 	}

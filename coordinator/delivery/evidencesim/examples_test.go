@@ -131,16 +131,16 @@ func TestBranchContinuesFromItsLastPass(t *testing.T) {
 func TestEvidenceFollowsChildRuns(t *testing.T) {
 	const lint = "  - { id: lint, run: check docs/guide }\n"
 	for name, c := range map[string]struct{ trigger, more, child, lacks string }{
-		"the same commit":            {trigger: `{ workflow: unit, ref: "${{ run.sha }}" }`},
-		"the same branch":            {trigger: `{ workflow: unit, ref: "${{ ref.branch }}" }`},
-		"the default branch":         {trigger: "unit", lacks: "ran the default branch and not this commit"},
-		"the default branch, a test": {trigger: "unit", more: lint, lacks: "ran the default branch and not this commit"},
-		"a named branch":             {trigger: "{ workflow: unit, ref: main }", lacks: "ran another commit"},
-		"a named branch, a test":     {trigger: "{ workflow: unit, ref: main }", more: lint},
-		"not awaited":                {trigger: `{ workflow: unit, ref: "${{ run.sha }}", wait: false }`, lacks: "does not wait"},
-		"all skipped":                {trigger: `{ workflow: unit, ref: "${{ run.sha }}" }`, child: "{ run: prepare, skip: later }", lacks: "every step was skipped"},
-		"not started":                {trigger: "missing, soft_fail: true", lacks: "has no run"},
-		"a grandchild":               {trigger: `{ workflow: unit, ref: "${{ run.sha }}" }`, more: lint, child: "{ id: inner, trigger: leaf }", lacks: "step inner ran the default branch"},
+		"the same commit":          {trigger: `{ workflow: unit, ref: "${{ run.sha }}" }`},
+		"the same branch":          {trigger: `{ workflow: unit, ref: "${{ ref.branch }}" }`},
+		"no ref":                   {trigger: "unit"},
+		"a named branch":           {trigger: "{ workflow: unit, ref: main }", lacks: "ran another commit"},
+		"a named branch, a test":   {trigger: "{ workflow: unit, ref: main }", more: lint},
+		"not awaited":              {trigger: `{ workflow: unit, ref: "${{ run.sha }}", wait: false }`, lacks: "does not wait"},
+		"all skipped":              {trigger: `{ workflow: unit, ref: "${{ run.sha }}" }`, child: "{ run: prepare, skip: later }", lacks: "every step was skipped"},
+		"not started":              {trigger: "missing, soft_fail: true", lacks: "has no run"},
+		"a grandchild":             {trigger: `{ workflow: unit, ref: "${{ run.sha }}" }`, child: "{ id: inner, trigger: leaf }"},
+		"a grandchild on a branch": {trigger: "unit", child: "{ id: inner, trigger: { workflow: leaf, ref: main } }", lacks: "step inner ran another commit"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			const check = "{ run: check api/code }"

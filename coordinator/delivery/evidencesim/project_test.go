@@ -41,7 +41,7 @@ type test struct {
 }
 
 var (
-	forms   = []string{"plain", "plain", "upload", "skip_with", "child", "child of branch", "child of default branch"}
+	forms   = []string{"plain", "plain", "upload", "skip_with", "child", "child of branch", "child without ref"}
 	filters = []string{"", "if_changed", "if_changed", "if_changed", "sources", "sources that exclude", "reuse", "reuse and if_changed"}
 )
 

@@ -88,7 +88,7 @@ func (all Results) Attend(v *state.View, k service.Key, now time.Time) (list []A
 
 // RollbackAction returns the action that restores the last good deployment of a key.
 func RollbackAction(v *state.View, k service.Key, recommended bool) Action {
-	d := RollbackTarget(v, k, SecretsPrevious)
+	d := RollbackTarget(v, k, SecretsCurrent)
 	if d == nil {
 		return Action{Kind: ActionRollback}
 	}
@@ -226,6 +226,13 @@ func (a attender) waiting(p *promotion.Promotion) Attention {
 		item.Actions = []Action{{Kind: ActionApprove, Recommended: good}, {Kind: ActionReject}}
 	}
 	switch {
+	case has(policy.GateData):
+		item.Kind, item.Title = "gate", subject+" would start without some of its data in "+env
+		item.Actions = []Action{{Kind: ActionCancel}}
+		return item
+	case has(policy.GateHistory) && NeedsApproval(p) && p.Decision.Changes.Removal() != "":
+		item.Title = subject + " would remove commits from " + env + " and needs approval"
+		item.Actions[0].Recommended = false
 	case has(policy.GateHistory):
 		item.Kind, item.Title = "gate", subject+" may remove commits from "+env
 		item.Actions = []Action{{Kind: ActionPromote, Release: name}, {Kind: ActionCancel}}

@@ -87,7 +87,7 @@ func TestRolledBackReleaseIsNotRecommended(t *testing.T) {
 	b.judges("r2", "was rolled back in beta")
 	b.attends(beta, "beta is on hold []")
 	b.attends(prod, "r2 is waiting for prod, but was rolled back in beta [approve, reject, *cancel]")
-	if d := RollbackTarget(b.view(), beta, SecretsPrevious); d != nil {
+	if d := RollbackTarget(b.view(), beta, SecretsCurrent); d != nil {
 		t.Errorf("a second rollback would restore deployment %d", d.Number)
 	}
 

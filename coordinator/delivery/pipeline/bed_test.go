@@ -286,6 +286,7 @@ func (b *bed) finish(r *ci.Run, step string, attempt ci.AttemptID) {
 
 // rollOut ends the rollouts of containers.
 func (b *bed) rollOut() {
+	b.startDatabases()
 	for _, s := range b.view().Services() {
 		d := b.view().Deployment(s.Key, s.Target)
 		if d == nil || d.Phase == service.PhaseWorkflow {
@@ -297,6 +298,7 @@ func (b *bed) rollOut() {
 		} else if b.noHost {
 			op.Phase, op.Reason, op.Instances = service.PhaseFailed, service.StalledReason+"5m: no host has capacity", s.Instances
 		} else if s.Replicas(d) > 0 {
+			op.Volumes = b.newVolumes(d)
 			op.Instances = []service.Instance{{
 				ID: service.InstanceID(id.New()), Deployment: d.Number, Agent: "a1", Want: service.WantRun,
 				Status: service.Status{State: service.StateHealthy}, HealthySince: b.clusterTime(),

@@ -10,6 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/delivery/contributors"
 	gates "github.com/slipway-ci/slipway/coordinator/delivery/policy"
+	"github.com/slipway-ci/slipway/coordinator/delivery/presence"
 	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/links"
@@ -32,7 +33,7 @@ type changes struct {
 	commits []forge.LogCommit
 	// head is the release's own commit if the environment already has it, as after a newer release.
 	head []forge.LogCommit
-	// removed are the commits that the environment has and the release lacks.
+	// removed are the commits that the environment has, and of which the release has not even a copy.
 	removed     []forge.LogCommit
 	moreRemoved bool
 	files       []string
@@ -52,6 +53,8 @@ type changes struct {
 	// dependencies are those of the pull requests behind the commits.
 	dependencies []gates.Dependency
 }
+
+func (c changes) removes() bool { return len(c.removed) > 0 || c.moreRemoved }
 
 // span is a range of commits. An empty base stands for a first deployment.
 type span struct {
@@ -201,6 +204,9 @@ func (s *Service) readChanges(ctx context.Context, sp span) (c changes, _ error)
 	if err == nil && sp.base != "" && sp.base != sp.head && !descends {
 		err = c.readRemoved(ctx, client, repo, sp, touches)
 	}
+	if err == nil && !c.moreRemoved {
+		c.removed, err = presence.Missing(ctx, linkHistory{pullHistory{s}, repo}, c.removed, sp.base, sp.head, isSource)
+	}
 	if err == nil && len(log.Commits) == 0 {
 		log, err = client.Log(ctx, repo.Name, "", sp.head)
 		c.head = log.Commits
@@ -227,7 +233,7 @@ func (c *changes) readRemoved(ctx context.Context, client forge.Forge, repo *ci.
 // sourcesOf returns the test for the files that the head of a span is made from.
 func (s *Service) sourcesOf(ctx context.Context, repo *ci.Repo, sp span) (func(string) bool, error) {
 	if repo.Dir == "" || sp.base == "" || s.cfg.Sources == nil {
-		return func(file string) bool { return strings.HasPrefix(file, repo.Dir+"/") }, nil
+		return func(file string) bool { return inDirectory(file, repo.Dir) }, nil
 	}
 	return s.cfg.Sources(ctx, repo, sp.head)
 }

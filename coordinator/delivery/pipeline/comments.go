@@ -68,9 +68,6 @@ func (s *Service) Command(ctx context.Context, c links.Command) (links.Reply, er
 	}
 	summary := fmt.Sprintf("promotion %s of %s: %s", p.ID, p, p.State)
 	headline := fmt.Sprintf("Promotion `%s` of %s: **%s**.", p.ID, p, p.State)
-	if req.Via == promotion.ViaRollback {
-		headline = strings.TrimSuffix(headline+" Warning: "+RollbackWarning(v, req), " Warning: ")
-	}
 	return links.Reply{Summary: summary, Markdown: describe(headline, p.Decision, Diff(s.cfg.Store.View(), p))}, nil
 }
 

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/runs/logpath"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -24,7 +23,7 @@ func (s *Service) loadContents(ctx context.Context, tenant ci.TenantID, link ci.
 			for _, source := range f.Sources() {
 				names = append(names, path.Join(dir, source))
 			}
-			archived, err = s.readArchive(ctx, logpath.Source(s.cfg.Root, tenant, src.Archive), names...)
+			archived, err = s.readArchive(ctx, tenant, src.Archive, names...)
 			fallthrough
 		default:
 			data = archived[path.Join(dir, source)]

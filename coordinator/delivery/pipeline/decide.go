@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -33,7 +34,8 @@ type decider struct {
 	key     service.Key
 	now     time.Time
 	changes func(span) changes
-	lacks   func(link ci.RepoID, head, other string) lacking
+	// deleted is Service.deleted.
+	deleted func(link *ci.Repo, file, base, head string) bool
 	// dependencies reads what the pull requests that a release would ship depend on.
 	dependencies func(release string) []gates.Dependency
 }
@@ -62,35 +64,6 @@ func transition(p *promotion.Promotion, to promotion.State, format string, args 
 	return &state.AdvancePromotion{
 		ID: p.ID, From: p.State, Version: p.Version, Command: fmt.Sprintf("%d-%s", p.Version, to), To: to, Message: fmt.Sprintf(format, args...),
 	}
-}
-
-func (d decider) evaluate(p *promotion.Promotion) (Evaluation, error) {
-	shipped := d.shipped(p.Key, p.Release)
-	if p.Key.Sandbox == "" && p.Via != promotion.ViaRollback {
-		shipped.dependencies = d.dependencies(p.Release)
-	}
-	former := ""
-	if p.Via != promotion.ViaDeploy { // which is how a user asks for a second service
-		former = formerName(d.v, p.Key, d.v.Release(p.Release))
-	}
-	if former == "" {
-		e, err := evaluate(d.v, p, d.now, shipped)
-		if err == nil {
-			e.Verdict.Conditions = append(e.Verdict.Conditions, d.historyGate(p)...)
-		}
-		return e, err
-	}
-	// The former name still holds host names, quota and secrets. The other gates judge what the handover will leave.
-	after, err := state.AfterHandover(d.v, p.Key, former, d.now)
-	if err != nil {
-		return Evaluation{}, err
-	}
-	e, err := evaluate(after, p, d.now, shipped)
-	if err == nil {
-		e.Verdict.Conditions = append(e.Verdict.Conditions, renameGate(d.v, p, former))
-		e.Verdict.Conditions = append(e.Verdict.Conditions, d.historyGate(p)...)
-	}
-	return e, err
 }
 
 // offer requests the promotion of the newest built release that is ready for the environment.
@@ -173,8 +146,10 @@ func (d decider) pending(active *promotion.Promotion) (a action) {
 			return action{op: transition(p, promotion.Failed, "%s", err)}
 		}
 		open := e.Verdict.Open()
+		// The active promotion may lift a hold or supersede this one. The gates are stored first, because a retry reads them.
+		stepFails := p.Via == promotion.ViaStep && !e.waits() && active == nil && sameDecision(p.Decision, e.Decision)
 		switch {
-		case !open && p.Via == promotion.ViaStep && !e.waits():
+		case stepFails:
 			return action{op: transition(p, promotion.Failed, "%s", e.Verdict.Summary())}
 		case open && active != nil && p.Via == promotion.ViaRollback && !rollsBack(active):
 			return action{op: transition(active, promotion.Canceled, "canceled by rollback %s", p.ID)}
@@ -229,7 +204,7 @@ func sameDecision(a, b promotion.Decision) bool {
 	}
 	return a.Revision == b.Revision && slices.EqualFunc(a.Verdict.Conditions, b.Verdict.Conditions, sameCondition) &&
 		a.Changes.From == b.Changes.From && len(a.Changes.Commits) == len(b.Changes.Commits) && (a.Changes.Unknown == "") == (b.Changes.Unknown == "") &&
-		(a.Verify == nil) == (b.Verify == nil) && resolverOf(a) == resolverOf(b)
+		a.Changes.Removal() == b.Changes.Removal() && (a.Verify == nil) == (b.Verify == nil) && resolverOf(a) == resolverOf(b)
 }
 
 func resolverOf(d promotion.Decision) promotion.Resolve {
@@ -344,15 +319,27 @@ func (d decider) verified(p *promotion.Promotion) state.Op {
 	case !p.Decision.AutoRollback:
 		return transition(p, promotion.Failed, "verification failed: %s; %s stays deployed", failure, p.ReleaseName())
 	}
-	target := pickRollback(d.v, p.Key, true, SecretsPrevious)
+	return d.rollBack(p, failure)
+}
+
+// rollBack follows a failed verification.
+func (d decider) rollBack(p *promotion.Promotion, failure string) state.Op {
+	target := pickRollback(d.v, p.Key, true, SecretsCurrent)
 	if target == nil {
 		return transition(p, promotion.Failed, "verification failed: %s; there is no verified release to roll back to", failure)
 	}
 	name := d.v.Release(target.Release).Name()
-	if _, err := d.v.PlanDeployment(&state.StartDeployment{Key: p.Key, Kind: service.KindRollback, Restores: target.Number, Supersede: true}); err != nil {
+	e, err := d.evaluate(&promotion.Promotion{Request: promotion.Request{
+		Key: p.Key, Via: promotion.ViaRollback, Release: target.Release, Restores: target.Number, CurrentSecrets: true, Automatic: true,
+	}})
+	if err == nil && !e.Verdict.Open() {
+		err = errors.New(e.Verdict.Summary())
+	}
+	if err != nil {
 		return transition(p, promotion.Failed, "verification failed: %s; cannot roll back to %s: %s", failure, name, err)
 	}
 	op := transition(p, promotion.RollingBack, "verification failed: %s; rolling back to %s", failure, name)
 	op.Restores = target.Number
+	op.CurrentSecrets = true
 	return op
 }

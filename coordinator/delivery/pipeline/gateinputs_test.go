@@ -123,6 +123,11 @@ var gateCases = []gateCase{
 		b.bed.ship(files{serviceFile: strings.Replace(plainFile, "service: api", "service: shop", 1)})
 		return b.promote(service.ParseKey("beta/shop"), "r1")
 	}},
+	{name: "a renamed volume", gate: policy.GateData, arrange: func(b *teamBed) *promotion.Promotion {
+		b.bed.ship(files{serviceFile: fileWithData("data", "")})
+		b.bed.ship(files{serviceFile: fileWithData("orders", "")})
+		return b.last(beta)
+	}},
 	{name: "a tag", gate: policy.GateDigest, arrange: func(b *teamBed) *promotion.Promotion {
 		b.policy("promote: {approvals: 1}")
 		return b.deploy(service.ParseKey("prod/tool"), "service: tool\ndeploy: {port: 80}\n", "registry.test/tool:1")

@@ -23,11 +23,44 @@ type Evaluation struct {
 	facts gates.Promotion
 	// rules are the distinct approval rules of the service files that apply.
 	rules []*policy.Approvals
+	// deadEnd is set if the request can never open its history or data gate, so that waiting is of no use.
+	deadEnd bool
 }
 
-// evaluate is the only place where a promotion meets its gates. It is pure. It returns an
-// error if the state would refuse the deployment whatever the gates say.
-func evaluate(v *state.View, p *promotion.Promotion, now time.Time, shipped changes) (Evaluation, error) {
+// evaluate decides whether a deployment may go ahead, whatever has started it: the pipeline, a user, a deploy step, a job,
+// a pull request or a failed verification. It returns an error if the state would refuse the deployment whatever the gates say.
+func (d decider) evaluate(p *promotion.Promotion) (Evaluation, error) {
+	var shipped changes
+	isRollback := p.Via == promotion.ViaRollback
+	if !isRollback || !p.Automatic { // a failed release must not wait for the forge
+		shipped = d.shipped(p.Key, p.Release)
+	}
+	if p.Key.Sandbox != "" || isRollback { // a sandbox is disposable, and a rollback returns to earlier code with that code's data
+		return evaluateRules(d.v, p, d.now, shipped)
+	}
+	shipped.dependencies = d.dependencies(p.Release)
+	lost := d.lostData(d.v.Release(p.Release))
+	v := d.v
+	if lost.awaitsHandover(p) {
+		// The former name still holds host names, quota and secrets. The rules judge what the handover will leave.
+		var err error
+		v, err = state.AfterHandover(d.v, p.Key, lost.former, d.now)
+		if err != nil {
+			return Evaluation{}, err
+		}
+	}
+	e, err := evaluateRules(v, p, d.now, shipped)
+	if err != nil {
+		return Evaluation{}, err
+	}
+	e.Verdict.Conditions = append(e.Verdict.Conditions, lost.gates(d.v, p)...)
+	e.addHistoryGate(d.v, p, shipped)
+	e.offerRetry(p)
+	return e, nil
+}
+
+// evaluateRules evaluates the gates of package policy: those of policies and service files, blocks and holds. It is pure.
+func evaluateRules(v *state.View, p *promotion.Promotion, now time.Time, shipped changes) (Evaluation, error) {
 	d, err := v.PlanDeployment(state.DeploymentOf(p))
 	if err != nil {
 		return Evaluation{}, err
@@ -45,6 +78,7 @@ func evaluate(v *state.View, p *promotion.Promotion, now time.Time, shipped chan
 	if !hasGates {
 		e.unguard(p)
 	}
+	e.Changes = shipped.summary(v, p.Key)
 	e.Revision = revision(d, gates.EvaluatePromotion(e.facts).Policies, e.rules)
 	onlyTag := hasGates && unresolved(r, d)
 	if onlyTag { // a release's digest is set once, so from then on its ID stands for it
@@ -73,7 +107,6 @@ func evaluate(v *state.View, p *promotion.Promotion, now time.Time, shipped chan
 	if onlyTag {
 		e.awaitDigest(v, p, r)
 	}
-	e.Changes = shipped.summary(v, p.Key)
 	e.Verify = verification(v, p.Key, r)
 	e.Reverifies = p.Via == promotion.ViaRollback && e.Verify != nil && e.Verify.Repo != ""
 	e.offerResume()
@@ -102,12 +135,13 @@ func (e *Evaluation) offerResume() {
 }
 
 // unguard leaves an environment without a policy or approvals open to direct changes. Only
-// the pipeline and `promote` follow the pipeline's order there.
+// the pipeline and `promote` follow the pipeline's order there. A hold applies everywhere.
 func (e *Evaluation) unguard(p *promotion.Promotion) {
 	if p.Via == promotion.ViaPipeline || p.Via == promotion.ViaPromote {
 		return
 	}
-	e.facts.Upstream, e.facts.Hold, e.facts.Rollback = nil, "", false
+	e.facts.Upstream = nil
+	e.facts.Rollback = e.facts.Rollback && p.Automatic
 	if p.Via == promotion.ViaRollback {
 		e.facts.Unreviewed = nil
 	}
@@ -153,12 +187,14 @@ func (e *Evaluation) HasApproved(name string) bool {
 func NeedsApproval(p *promotion.Promotion) bool { return p.NeedsApproval() }
 
 // waits reports whether a user's request is worth keeping: approvals or time will open every closed gate.
-func (e *Evaluation) waits() bool { return !slices.ContainsFunc(e.Verdict.Unmet(), refuses) }
+func (e *Evaluation) waits() bool {
+	return !e.deadEnd && !slices.ContainsFunc(e.Verdict.Unmet(), refuses)
+}
 
 // refuses reports whether a closed gate refuses a user's request, instead of keeping it waiting.
 func refuses(c policy.Condition) bool {
 	switch c.Gate {
-	case policy.GateApprovals, policy.GateDigest, policy.GateDependency, policy.GateHistory, policy.GateRename:
+	case policy.GateApprovals, policy.GateDigest, policy.GateDependency, policy.GateHistory, policy.GateRename, policy.GateData:
 		return false
 	case policy.GateSoak: // it is running if it changes, and paused if it has no remedy
 		return c.Remedy != "" && c.Changes.IsZero()
@@ -177,7 +213,7 @@ func facts(v *state.View, p *promotion.Promotion, r *service.Release, now time.T
 		Now: now, Policies: v.Policies(r.Tenant), Tenant: r.Tenant, Service: r.Service,
 		Environment: p.Key.Environment, Tier: string(v.Environment(p.Key.Environment).Tier),
 		Automatic: p.Automatic, Requester: user(v, p.Requester, now), Rollback: p.Via == promotion.ViaRollback,
-		BreakGlass: p.BreakGlass, Reason: p.Note, Upstream: upstream(v, p.Key, r), RunsNothing: runsNothing(v, p.Key, r),
+		Retried: !p.Automatic && !chosen(v, p, policy.GateHold), BreakGlass: p.BreakGlass, Reason: p.Note, Upstream: upstream(v, p.Key, r), RunsNothing: runsNothing(v, p.Key, r),
 		Dependencies: shipped.dependencies, WaiveUnreadable: p.WaiveUnreadable,
 		Release: gates.Release{
 			ID: r.Name(), Image: cmp.Or(r.Digest, r.Image), SHA: r.Source.SHA, Ref: r.Source.Ref,

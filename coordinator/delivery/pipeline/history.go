@@ -3,7 +3,6 @@ package pipeline
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
@@ -20,9 +19,7 @@ import (
 
 // lacking is the answer to whether one commit contains another. The zero value means that it does.
 type lacking struct {
-	// commits is how many commits are missing. more is set if the forge lists only some of them.
-	commits int
-	more    bool
+	missing bool
 	// problem says why the answer is unknown. It is temporary if another attempt may succeed.
 	problem   string
 	temporary bool
@@ -43,9 +40,9 @@ func (s *Service) lacks(ctx context.Context, link ci.RepoID, head, other string)
 			return changes{}, err
 		}
 		log, err := client.Log(ctx, repo.Name, head, other)
-		return changes{removed: make([]forge.LogCommit, len(log.Commits)), moreRemoved: log.Incomplete}, err
+		return changes{moreRemoved: log.Incomplete || len(log.Commits) > 0}, err
 	})
-	return lacking{commits: len(c.removed), more: c.moreRemoved, problem: c.problem, temporary: c.temporary}
+	return lacking{missing: c.moreRemoved, problem: c.problem, temporary: c.temporary}
 }
 
 // placeInHistory sets Lacks and Outdated of a new protected release. A commit that the forge no longer has counts as lacking.
@@ -106,7 +103,7 @@ func (s *Service) leftRef(ctx context.Context, r *service.Release) (bool, error)
 }
 
 func hasHistory(r *service.Release) bool {
-	return r.Trust == ci.TrustProtected && r.Repo != "" && !r.OfJobs
+	return r.Trust == ci.TrustProtected && r.Repo != ""
 }
 
 func lacksRelease(r *service.Release, earlier int) bool { return slices.Contains(r.Lacks, earlier) }
@@ -154,60 +151,16 @@ func withRef(v *state.View, p *promotion.Promotion) string {
 
 // lastWithCommit returns the latest release of a linked repository that has rolled out at a key, or nil.
 // Before the handover of a renamed service, it is that of the former name, which next would replace.
+// For a release of jobs, it is one of the same workflow file.
 func lastWithCommit(v *state.View, k service.Key, next *service.Release) *service.Release {
 	k.Service = cmp.Or(formerName(v, k, next), k.Service)
 	for _, d := range v.Deployments(k) {
 		r := v.Release(d.Release)
-		if d.Phase == service.PhaseSucceeded && r.Repo != "" {
+		if d.Phase == service.PhaseSucceeded && r.Repo != "" && jobWorkflow(r) == jobWorkflow(next) {
 			return r
 		}
 	}
 	return nil
-}
-
-// ofRetry reports whether a user's retry has caused a deploy step's promotion. That user has not chosen a release.
-func ofRetry(v *state.View, p *promotion.Promotion) bool {
-	r := v.Run(p.Step.Run)
-	return p.Via == promotion.ViaStep && r != nil && r.Step(p.Step.Step) != nil && r.Step(p.Step.Step).Override.By.Person()
-}
-
-// historyGate returns the closed gate of a promotion that would remove commits, or that might, unless a user has chosen its release.
-// Otherwise it returns nil.
-func (d decider) historyGate(p *promotion.Promotion) []policy.Condition {
-	r := d.v.Release(p.Release)
-	from := lastWithCommit(d.v, p.Key, r)
-	chosen := !p.Automatic && !ofRetry(d.v, p)
-	if chosen || p.Key.Sandbox != "" || r == nil || from == nil || r.Repo == "" || r.OfJobs {
-		return nil
-	}
-	// The deploy steps of unprotected branches may take turns in a test environment.
-	isTest := d.v.Environment(p.Key.Environment).Tier != service.TierProduction && !guarded(d.v, p.Key, r)
-	if p.Via == promotion.ViaStep && isTest && !(hasHistory(r) && hasHistory(from)) {
-		return nil
-	}
-	missing := d.lacks(spanOf(d.v, p.Key, r.ID).repo, r.Source.SHA, from.Source.SHA)
-	if !missing.any() {
-		return nil
-	}
-	c := policy.Condition{
-		Gate: policy.GateHistory, Source: policy.SourceBuiltIn,
-		Remedy: "if that is intended, a member can run `" + promoteCommand(p.Key.Environment, r.Service, r.Name()) + "`",
-	}
-	count := fmt.Sprintf("%d commits", missing.commits)
-	if missing.more {
-		count = "commits"
-	} else if missing.commits == 1 {
-		count = "1 commit"
-	}
-	replaced := from.Name()
-	if from.Service != r.Service {
-		replaced = from.Service + " " + replaced
-	}
-	c.Why = fmt.Sprintf("%s would remove %s of %s from %s", withRef(d.v, p), count, replaced, p.Key.Environment)
-	if missing.problem != "" {
-		c.Why = fmt.Sprintf("%s may remove commits of %s from %s: %s", withRef(d.v, p), replaced, p.Key.Environment, missing.problem)
-	}
-	return []policy.Condition{c}
 }
 
 // closes reports whether a verdict has a closed gate of a kind.

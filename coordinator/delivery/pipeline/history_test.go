@@ -193,17 +193,19 @@ func TestADeployStepOfOldCodeWaits(t *testing.T) {
 	b.expect(beta, "r2", "r1 succeeded, r2 succeeded, r3 waiting")
 	b.promote(beta, "r3")
 	b.settle()
-	b.expect(beta, "r3", "r1 succeeded, r2 succeeded, r3 superseded, r3 succeeded")
-	if b.view().Run(run).State == ci.RunRunning {
-		t.Error("the step still waits")
+	b.expect(beta, "r3", "r1 succeeded, r2 succeeded, r3 succeeded")
+	if got := b.view().Run(run).State; got != ci.RunPassed {
+		t.Errorf("the run of the step is %s", got)
 	}
 
-	// Unprotected branches take turns in a test environment.
+	// Unprotected branches take turns in a test environment, once its hold is lifted.
+	b.promote(beta, "")
+	b.settle()
 	b.start("ship", "topic", b.commitOn(forge.BranchPrefix+"topic", old))
 	b.settle()
 	b.startAt("ship", mainRef, b.commit("main", nil))
 	b.settle()
-	b.expect(beta, "r5", "r1 succeeded, r2 succeeded, r3 superseded, r3 succeeded, r4 succeeded, r5 succeeded")
+	b.expect(beta, "r5", "r1 succeeded, r2 succeeded, r3 succeeded, r2 succeeded, r4 succeeded, r5 succeeded")
 }
 
 func TestARetryOfAnOldRunWaitsAtItsDeployStep(t *testing.T) {

@@ -178,10 +178,11 @@ func (m *model) started(p *promotion.Promotion, at time.Time) {
 func (m *model) rollsBack(p *promotion.Promotion) {
 	got, failed := m.view().Deployment(p.Key, p.RollbackDeployment), m.view().Deployment(p.Key, p.Deployment)
 	for _, want := range slices.Backward(m.good[p.Key]) {
-		if m.blocked[want.Release] {
+		if m.blocked[want.Release] || want.Release == failed.Release {
 			continue
 		}
-		if failed.Kind != service.KindDeploy || got.Release != want.Release || !slices.Equal(got.Secrets, want.Secrets) {
+		current := m.view().Secret(got.Secrets[0].ID).Version
+		if failed.Kind != service.KindDeploy || got.Release != want.Release || got.Secrets[0].Version != current {
 			m.Fatalf("invariant 5: %s restores deployment %d, want %d: %s", p, got.Restores, want.Number, m.history(p.Key))
 		}
 		return

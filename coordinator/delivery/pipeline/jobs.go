@@ -58,7 +58,7 @@ func (s *Service) requestJob(ctx context.Context, r *ci.Run, ref promotion.StepR
 	v := s.cfg.Store.View()
 	environment := r.Step(ref.Step).Environment
 	if v.Environment(environment) == nil {
-		return s.propose(ctx, ci.System, &state.AdmitJob{Step: ref})
+		return missingEnvironment(environment)
 	}
 	if r.Trust == ci.TrustUntrusted {
 		return ci.Errorf(ci.Forbidden, "a pull request from a fork cannot use the environment %s", environment)
@@ -88,6 +88,16 @@ func (s *Service) requestJob(ctx context.Context, r *ci.Run, ref promotion.StepR
 		return err
 	}
 	return s.requestFor(ctx, r, ref, service.Key{Environment: environment, Service: release.File.Service}, release.ID)
+}
+
+// missingEnvironment is the error of a job whose environment does not exist. On GitHub, that environment may need a review.
+func missingEnvironment(name string) error {
+	err := service.CheckName("environment", name)
+	if err != nil {
+		return ci.Errorf(ci.Invalid, "the job cannot use its environment: %w; change its `environment`", err)
+	}
+	return ci.Errorf(ci.NotFound, "there is no environment %s, so the job's gates are unknown; an administrator can run `slipway env create %[1]s`, "+
+		"and then you can retry the job; or name one of `slipway env ls` in its `environment`", name)
 }
 
 // checkJob returns why a promotion cannot deploy a release of jobs, or nil.

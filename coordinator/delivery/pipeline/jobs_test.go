@@ -2,7 +2,7 @@ package pipeline
 
 import (
 	"cmp"
-	"strings"
+	"slices"
 	"testing"
 
 	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
@@ -31,7 +31,7 @@ func (b *bed) startJobs(branch, jobs string, edits ...func(*submit.Request)) job
 	w, problems := actions.Parse([]byte("on: push\njobs: { "+jobs+" }"), spec.Options{File: ".github/workflows/ship.yml"}, nil)
 	b.check(problems.Err())
 	j := jobsBed{bed: b}
-	edits = append(edits, func(r *submit.Request) { r.Workflow = w })
+	edits = slices.Insert(edits, 0, func(r *submit.Request) { r.Workflow = w })
 	j.run = b.start("build", branch, b.commit(branch, nil), edits...)
 	j.key = service.Key{Environment: "prod", Service: jobService(b.view(), b.view().Run(j.run))}
 	j.advance(b.execute)
@@ -41,7 +41,7 @@ func (b *bed) startJobs(branch, jobs string, edits ...func(*submit.Request)) job
 // advance runs the leader and the given agent until nothing changes.
 func (j jobsBed) advance(agent func()) {
 	j.until(func() bool { return false }, j.schedule, agent, j.lead, func() {
-		for _, environment := range []string{"beta", "prod"} {
+		for _, environment := range []string{"beta", "prod", "pages"} {
 			_, err := j.work(j.Context(), job{key: service.Key{Environment: environment, Service: j.key.Service}})
 			j.check(err)
 		}
@@ -76,14 +76,94 @@ func TestJobWaitsForTheGatesOfItsEnvironment(t *testing.T) {
 	}
 }
 
-func TestOnlyAMissingEnvironmentGetsAWarning(t *testing.T) {
+func TestAJobFailsWithoutItsEnvironment(t *testing.T) {
 	b := currentBed(t, plainFile)
-	j := b.startJobs("main", "ship: { environment: '${{ matrix.to }}', strategy: { matrix: { to: [prod, pages] } }, "+jobSteps+" }")
+	j := b.startJobs("main", "ship: { environment: '${{ matrix.to }}', "+
+		"strategy: { fail-fast: false, matrix: { to: [prod, pages, 'west_1'] } }, "+jobSteps+" }")
+	j.wantExecuted("ship-prod", true)
+	j.wantExecuted("ship-pages", false)
+	b.contains(j.step("ship-pages").Message, "there is no environment pages, so the job's gates are unknown; an administrator can run `slipway env create pages`")
+	b.contains(b.view().Run(j.run).Steps[len(b.view().Run(j.run).Steps)-1].Message, "change its `environment`")
+
+	b.must(&state.PutEnvironment{Create: true, Environment: service.Environment{Name: "pages", Tier: service.TierProduction}})
+	j.retry("ship-pages")
 	j.wantExecuted("ship-pages", true)
-	warnings := b.view().Run(j.run).Warnings
-	if len(warnings) != 1 || !strings.Contains(warnings[0].Message, `no environment "pages"`) {
-		t.Errorf("the warnings are %v", warnings)
+}
+
+// deployed returns the commit of the last job that has passed in prod.
+func (j jobsBed) deployed() string { return serving(j.view(), j.key).Source.SHA }
+
+func (j jobsBed) commit() string { return j.view().Run(j.run).Source.SHA }
+
+func (j jobsBed) step(id string) *ci.StepRun { return j.view().Run(j.run).Step(id) }
+
+func (j jobsBed) retry(step string) {
+	j.check(j.do(&state.RetryRun{Run: j.run, Mode: state.RetrySteps, Steps: []string{step}}))
+	j.advance(j.execute)
+}
+
+func (j jobsBed) wantDeployed(when string, want jobsBed) {
+	j.Helper()
+	if j.deployed() != want.commit() {
+		j.Fatalf("%s, prod has another commit: %s", when, j.history(j.key))
 	}
+}
+
+func atCommit(commit string) func(*submit.Request) {
+	return func(r *submit.Request) { r.Source.SHA = commit }
+}
+
+func TestTheJobOfAnOlderCommitDoesNotDeployLast(t *testing.T) {
+	b := currentBed(t, plainFile)
+	old := b.commit("main", nil)
+	newer := b.startJobs("main", productionJob)
+	older := b.startJobs("main", productionJob, atCommit(old))
+	older.wantExecuted("ship", false)
+	b.contains(older.step("ship").Message, "would remove 1 commit of r1 from prod; a retry of this step deploys it anyway")
+	older.wantDeployed("after the older job", newer)
+
+	older.retry("ship")
+	older.wantDeployed("after a retry", older)
+	next := b.startJobs("main", productionJob)
+	b.contains(next.step("ship").Message, "on hold")
+	next.wantDeployed("during the hold", older)
+	next.retry("ship")
+	last := b.startJobs("main", productionJob)
+	last.wantDeployed("after the hold", last)
+}
+
+func TestARetryOfAJobIsAChoiceOnlyIfItHasPassed(t *testing.T) {
+	const failingJob = "probe: { environment: prod, " + jobSteps + " }"
+	b := currentBed(t, plainFile)
+	passed := b.startJobs("main", failingJob)
+	flaky := b.commit("main", nil)
+	b.badTests[flaky] = true
+	failed := b.startJobs("main", failingJob, atCommit(flaky))
+	b.badTests[flaky] = false
+	newest := b.startJobs("main", failingJob)
+	failed.retry("probe")
+	failed.wantDeployed("after a retry of a failed job", newest)
+	passed.retry("probe")
+	passed.wantDeployed("after a retry of a passed job", passed)
+}
+
+func TestEachWorkflowFileHasItsOwnDirection(t *testing.T) {
+	b := currentBed(t, plainFile)
+	old := b.commit("main", nil)
+	b.startJobs("main", productionJob)
+	docs := b.startJobs("main", productionJob, atCommit(old), func(r *submit.Request) { r.Workflow.Actions.Files[0].Path = ".github/workflows/docs.yml" })
+	docs.wantExecuted("ship", true)
+}
+
+func TestAnApprovalLetsTheJobOfAnOlderCommitDeploy(t *testing.T) {
+	b := currentBed(t, plainFile)
+	old := b.commit("main", nil)
+	b.startJobs("main", productionJob)
+	b.policy("promote: { approvals: 1 }")
+	older := b.startJobs("main", productionJob, atCommit(old))
+	p := b.last(older.key)
+	b.check(b.Decide(t.Context(), p, "bob", false, p.Decision.Reviewed(), ""))
+	older.wantExecuted("ship", true)
 }
 
 func TestApprovedJobIsTheDeployment(t *testing.T) {

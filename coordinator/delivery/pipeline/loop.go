@@ -195,7 +195,7 @@ func (s *Service) decider(ctx context.Context, k service.Key) decider {
 	return decider{
 		v: v, key: k, now: s.cfg.Now(),
 		changes:      func(sp span) changes { return s.changes(ctx, sp) },
-		lacks:        func(link ci.RepoID, head, other string) lacking { return s.lacks(ctx, link, head, other) },
+		deleted:      func(link *ci.Repo, file, base, head string) bool { return s.deleted(ctx, link, file, base, head) },
 		dependencies: func(release string) []gates.Dependency { return s.dependencies(ctx, v, k, release) },
 	}
 }

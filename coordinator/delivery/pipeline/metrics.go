@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/base/median"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -21,8 +22,7 @@ func Median(samples []time.Duration) *float64 {
 	if len(samples) == 0 {
 		return nil
 	}
-	sorted := slices.Sorted(slices.Values(samples))
-	return new((sorted[(len(sorted)-1)/2].Seconds() + sorted[len(sorted)/2].Seconds()) / 2)
+	return new(median.Of(samples).Seconds())
 }
 
 // Order returns a service's pipeline: that of the protected branch, or else of the newest release.

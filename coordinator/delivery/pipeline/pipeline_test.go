@@ -18,6 +18,7 @@ const weakFile = "service: api\ndeploy: { port: 80 }"
 
 func TestReleaseMovesThroughThePipeline(t *testing.T) {
 	b := newBed(t, guardedFile)
+	b.must(&state.RaiseLevel{Level: state.Level})
 	commit := b.ship(nil)
 	b.expect(beta, "r1", "r1 succeeded")
 	b.expect(prod, "nothing", "r1 waiting")
@@ -35,7 +36,7 @@ func TestReleaseMovesThroughThePipeline(t *testing.T) {
 		b.refuses(b.do(&state.RetryRun{Run: r.ID, Mode: state.RetryFrom, From: "probe"}), "cannot run again")
 	}
 	const rollout = "policy.allow deployment.start deployment.succeed deployment.verify promotion.succeed"
-	if got, want := strings.Join(b.audit(commit), " "), "release.create promotion.request "+rollout+" promotion.request policy.deny promotion.approve "+rollout; got != want {
+	if got, want := strings.Join(b.audit(commit), " "), "release.create promotion.request "+rollout+" promotion.request policy.wait promotion.approve "+rollout; got != want {
 		t.Errorf("audit: %s\nwant:  %s", got, want)
 	}
 }
@@ -320,7 +321,7 @@ func TestDeployByWorkflow(t *testing.T) {
 		t.Error("only a promotion's run may receive the environment's secret")
 	}
 
-	b.ask("bob", Request{Key: beta, Via: promotion.ViaPromote})
+	b.promote(beta, "r2")
 	stopped := b.last(beta)
 	b.check(b.do(&state.CancelPromotion{ID: stopped.ID}))
 	if p := b.ask("bob", Request{Key: beta, Via: promotion.ViaPromote, Release: "r1"}); p.State != promotion.Queued {

@@ -13,19 +13,24 @@ func (p *Plan) Refusal() string {
 	if p.waits() {
 		return ""
 	}
-	why, remedy := explain(slices.DeleteFunc(p.Verdict.Unmet(), func(c policy.Condition) bool { return !refuses(c) }))
+	why, remedy := explain(slices.DeleteFunc(p.Verdict.Unmet(), func(c policy.Condition) bool { return !refuses(c) && !p.deadEnd }))
 	return strings.TrimSuffix(why+"; "+remedy, "; ")
 }
 
-// askAnotherMember corrects the remedies for an approver, who cannot also make the request that opens a hold or a manual gate.
+// askAnotherMember corrects the remedies for an approver, who cannot also make the request that opens a gate.
 func (e *Evaluation) askAnotherMember(environment string) {
 	for i := range e.Verdict.Conditions {
 		c := &e.Verdict.Conditions[i]
 		if !c.Met && (c.Gate == policy.GateHold || c.Gate == policy.GateManual) {
 			c.Remedy = "your approval would not count for your own request, so another member must run `slipway promote " + environment + "`"
 		}
-		if c.Gate == policy.GateHistory {
+		if c.Gate == policy.GateHistory && !c.Met {
 			c.Remedy = "your approval would not count for your own request, so another member must promote this release"
+			e.deadEnd = true
+		}
+		if c.Gate == policy.GateData && !c.Met {
+			c.Remedy = "your approval would not count for your own request, so another member must confirm this with `slipway deploy --release`"
+			e.deadEnd = true
 		}
 	}
 }

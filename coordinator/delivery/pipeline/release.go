@@ -88,7 +88,7 @@ func (s *Service) readFile(ctx context.Context, tenant ci.TenantID, link ci.Repo
 	switch {
 	case src.Archive != "":
 		var files map[string][]byte
-		files, err = s.readArchive(ctx, logpath.Source(s.cfg.Root, tenant, src.Archive), name)
+		files, err = s.readArchive(ctx, tenant, src.Archive, name)
 		text = files[name]
 	case src.Repo != "":
 		text, err = s.cfg.Repos.ReadSource(ctx, tenant, link, src, name, service.MaxFileSize)
@@ -110,26 +110,19 @@ func (s *Service) readFile(ctx context.Context, tenant ci.TenantID, link ci.Repo
 }
 
 // readArchive returns those of the named regular files that an uploaded work tree has.
-func (s *Service) readArchive(ctx context.Context, key string, names ...string) (map[string][]byte, error) {
-	body, err := s.cfg.Download(ctx, key, 0, -1)
-	if err != nil {
-		return nil, err
+func (s *Service) readArchive(ctx context.Context, tenant ci.TenantID, archive string, names ...string) (map[string][]byte, error) {
+	open := func(sum string) (io.ReadCloser, error) {
+		return s.cfg.Download(ctx, logpath.Source(s.cfg.Root, tenant, sum), 0, -1)
 	}
-	defer func() { _ = body.Close() }()
-	archive, err := sourcearchive.NewReader(body, sourcearchive.Limits{Unpacked: maxArchiveScan})
-	if err != nil {
-		return nil, err
-	}
-	defer archive.Close()
 	const limit = max(service.MaxFileSize, service.MaxContentSize) + 1 // the caller reports the excess
 	files := map[string][]byte{}
-	for h, err := range archive.All() {
+	for entry, err := range sourcearchive.Entries(open, archive, sourcearchive.Limits{Unpacked: maxArchiveScan}) {
 		if err != nil {
 			return nil, err
 		}
-		name := path.Clean(h.Name)
-		if h.Typeflag == tar.TypeReg && slices.Contains(names, name) {
-			files[name], err = io.ReadAll(io.LimitReader(archive, limit))
+		name := path.Clean(entry.Name)
+		if entry.Typeflag == tar.TypeReg && slices.Contains(names, name) {
+			files[name], err = io.ReadAll(io.LimitReader(entry.Reader, limit))
 			if err != nil {
 				return nil, err
 			}
@@ -159,7 +152,12 @@ func (s *Service) BuiltBy(r *ci.Run, f *service.File) bool {
 // ReleaseOf returns the release that a run of the release workflow has built. Its ID
 // depends only on the run and the content, and it is not stored yet.
 func (s *Service) ReleaseOf(r *ci.Run, f *service.File) (*service.Release, error) {
-	return s.release(r, f, "", "")
+	release, err := s.release(r, f, "", "")
+	if err != nil {
+		return nil, err
+	}
+	release.Path = spec.ServicePath
+	return release, nil
 }
 
 // release uses the file's image template unless image is set. step is the deploy step, if there is one.

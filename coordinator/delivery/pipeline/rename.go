@@ -3,46 +3,113 @@ package pipeline
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"path"
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
+	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/delivery/policy"
 	"github.com/slipway-ci/slipway/shared/service"
+	"github.com/slipway-ci/slipway/shared/spec"
 )
 
 // formerName returns the service that a release would start beside, although the same service file has named both.
 // It returns "" once the release's own service has been started at the key, or has received a handover there.
 func formerName(v *state.View, k service.Key, r *service.Release) string {
-	if r == nil || !hasHistory(r) || k.Sandbox != "" || v.Service(k) != nil {
-		return ""
-	}
 	handover := v.Pipeline(k.Service).Stages[k.Environment].Handover
-	switch {
-	case handover.To == k.Service && !handover.Done:
+	if k.Sandbox == "" && handover.To == k.Service && !handover.Done {
 		return handover.From
-	case handover.To == k.Service || state.Occupies(v, k):
+	}
+	others := possibleFormer(v, k, r)
+	i := slices.IndexFunc(others, func(last *service.Release) bool { return sameFile(v, last, r) })
+	if i < 0 {
+		i = slices.IndexFunc(others, func(last *service.Release) bool {
+			return sameSource(v, last, r) && (pathOf(v, last) == "" || pathOf(v, r) == "")
+		})
+	}
+	if i < 0 {
 		return ""
 	}
-	var former *service.Release
-	for _, name := range v.ServiceNames(r.Tenant) {
-		releases := v.Releases(name)
-		i := slices.IndexFunc(releases, hasHistory)
-		if name == k.Service || i < 0 {
+	return others[i].Service
+}
+
+// movedFrom is formerName for a service file that has also moved. It returns a service whose file the release's history has had,
+// and whose file its commit lacks.
+func (d decider) movedFrom(r *service.Release) string {
+	link := releaseLink(d.v, r)
+	for _, last := range possibleFormer(d.v, d.key, r) {
+		source := d.v.SourceOf(last.Service)
+		known := link != nil && source != nil && !source.AnyDir && pathOf(d.v, last) != ""
+		if !known || last.Source.Repo != r.Source.Repo || state.CheckNotRetired(d.v, r.Tenant, last.Service) != nil {
 			continue
 		}
-		last := releases[i]
-		sameFile := last.Path == r.Path && sameSource(v, last, r)
-		if sameFile && (former == nil || last.Run > former.Run) && state.Occupies(v, service.Key{Environment: k.Environment, Service: name}) {
-			former = last
+		if d.deleted(link, path.Join(source.Dir, pathOf(d.v, last)), last.Source.SHA, r.Source.SHA) {
+			return last.Service
 		}
 	}
-	if former == nil {
-		return ""
+	return ""
+}
+
+// deleted reports whether head descends from base and lacks one of its files. It is also true if the forge cannot say.
+func (s *Service) deleted(ctx context.Context, link *ci.Repo, file, base, head string) bool {
+	h := pullHistory{s}
+	gone, err := ask(ctx, h, link, fmt.Sprintln("deleted", file, base, head), func(ctx context.Context, client forge.Forge) (bool, error) {
+		_, err := client.ReadFile(ctx, link.Name, head, file, forge.MaxFileSize)
+		if !errors.Is(err, forge.ErrNotFound) {
+			return false, err
+		}
+		return h.contains(ctx, link, head, base)
+	})
+	return gone || err != nil
+}
+
+// possibleFormer returns the last protected release of each other service that has data or runs where a release,
+// which may be nil, would start its service for the first time. The latest run comes first.
+func possibleFormer(v *state.View, k service.Key, r *service.Release) (list []*service.Release) {
+	if r == nil || !hasHistory(r) || r.OfJobs || k.Sandbox != "" || v.Service(k) != nil {
+		return nil
 	}
-	return former.Service
+	if v.Pipeline(k.Service).Stages[k.Environment].Handover.To == k.Service || state.Occupies(v, k) {
+		return nil
+	}
+	for _, name := range v.ServiceNames(r.Tenant) {
+		last := lastProtected(v, name)
+		if last != nil && !last.OfJobs && state.Occupies(v, service.Key{Environment: k.Environment, Service: name}) {
+			list = append(list, last)
+		}
+	}
+	slices.SortStableFunc(list, func(a, b *service.Release) int { return cmp.Compare(b.Run, a.Run) })
+	return list
+}
+
+// lastProtected returns a service's newest release from a protected ref, or nil.
+func lastProtected(v *state.View, name string) *service.Release {
+	releases := v.Releases(name)
+	i := slices.IndexFunc(releases, hasHistory)
+	if i < 0 {
+		return nil
+	}
+	return releases[i]
+}
+
+// pathOf returns the service file of a release, which may be nil, or "" if that is unknown. The pipeline reads only the usual file.
+func pathOf(v *state.View, r *service.Release) string {
+	switch {
+	case r == nil:
+		return ""
+	case r.Path == "" && slices.Contains(v.Pipeline(r.Service).Built, r.ID):
+		return spec.ServicePath
+	}
+	return r.Path
+}
+
+// sameFile reports whether two releases are known to be from the same service file.
+func sameFile(v *state.View, a, b *service.Release) bool {
+	return pathOf(v, a) != "" && pathOf(v, a) == pathOf(v, b) && sameSource(v, a, b)
 }
 
 // sameSource reports whether two releases are from one linked directory, to which the first one's service still belongs.
@@ -62,10 +129,15 @@ func renameGate(v *state.View, p *promotion.Promotion, former string) policy.Con
 		c.Why = fmt.Sprintf("%s is stopping, and then hands its data and host names over to %s", former, k.Service)
 		return c
 	}
+	r := v.Release(p.Release)
+	handOver := fmt.Sprintf("a tenant admin can run `slipway service hand-over %s --from %s --service %s`", k.Environment, former, k.Service)
+	second := "`" + confirmCommand(k, r.Name()) + "`"
 	c.Why = fmt.Sprintf("service %s was renamed to %s, which would start in %s without its data and host names", former, k.Service, k.Environment)
-	c.Remedy = fmt.Sprintf("a tenant admin can run `slipway service hand-over %[1]s --from %[2]s --service %[3]s`; "+
-		"to start a second service instead, run `slipway deploy %[1]s --service %[3]s --release %[4]s`",
-		k.Environment, former, k.Service, v.Release(p.Release).Name())
+	c.Remedy = handOver + "; to start a second service instead, run " + second
+	if !sameFile(v, lastProtected(v, former), r) {
+		c.Why = fmt.Sprintf("%s is either a new service or a new name for %s, whose service file is gone or unknown", k.Service, former)
+		c.Remedy = "if it is a new service, run " + second + "; only if it replaces " + former + ", " + handOver
+	}
 	return c
 }
 
@@ -117,7 +189,7 @@ func (s *Service) startHandover(ctx context.Context, by ci.Actor, op *state.Hand
 
 // checkHandover returns why a handover would not start a promotion, or nil.
 func (d decider) checkHandover(p *promotion.Promotion, from string) error {
-	former := formerName(d.v, p.Key, d.v.Release(p.Release))
+	former := d.lostData(d.v.Release(p.Release)).former
 	if former != from {
 		return ci.FieldErrorf(ci.Invalid, "from", "the former name of %s is %q, not %q", p.Key, former, ci.Cut(from, 80))
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
@@ -25,9 +26,6 @@ func newRenameBed(t *testing.T, before, after string) renameBed {
 		b.check(b.approve("eve", b.last(prod)))
 		b.settle()
 	}
-	s := b.view().Service(prod)
-	volume := service.Volume{ID: "orders", Key: prod, Name: "data", Tenant: "shop", Agent: "a1", Created: true}
-	b.must(&state.ReconcileService{Key: prod, Version: s.Version, Instances: s.Instances, Volumes: []service.Volume{volume}})
 	b.push(files{serviceFile: strings.Replace(after, "service: api", "service: shop", 1)})
 	b.rest()
 	return b
@@ -56,6 +54,7 @@ func (b renameBed) stop() {
 func TestARenamedServiceWaitsForItsHandover(t *testing.T) {
 	t.Parallel()
 	b := newRenameBed(t, hostedFile, hostedFile)
+	orders := b.view().Volume(prod, "data").ID
 	b.contains(b.last(renamed).Message, "service api was renamed to shop")
 	b.promote(renamed, "r1")
 	b.rest()
@@ -75,7 +74,7 @@ func TestARenamedServiceWaitsForItsHandover(t *testing.T) {
 	b.check(b.handOver())
 	b.expect(renamed, "r1", "r1 succeeded")
 	volume := b.view().Volume(renamed, "data")
-	if volume == nil || volume.ID != "orders" || b.view().Volume(prod, "data") != nil {
+	if volume == nil || volume.ID != orders || b.view().Volume(prod, "data") != nil {
 		t.Errorf("the new name has the volume %+v", volume)
 	}
 	b.contains(strings.Join(b.view().Service(renamed).Claims, " "), "shop.example.com")
@@ -155,4 +154,89 @@ func TestAnotherServiceFileIsNoRename(t *testing.T) {
 	}))
 	b.rest()
 	b.expect(renamed, "r1", "r1 succeeded")
+}
+
+func TestAnUnknownServiceFileIsNotCalledARename(t *testing.T) {
+	t.Parallel()
+	b := renameBed{currentBed(t, plainFile)}
+	step := func(file string) string {
+		return buildSteps + "- { id: prod, deploy: { environment: prod, file: " + file + ", image: '${{ steps.image.outputs.ref }}' } }"
+	}
+	commit := b.commit("main", files{"shop.yaml": "service: shop\ndeploy: { port: 80 }\n", shipFile: step("shop.yaml")})
+	// A release of a deploy step, as an earlier version has stored it.
+	b.must(&state.CreateRelease{Claim: true, Release: service.Release{
+		ID: "old", Tenant: "shop", File: service.File{Service: "api"}, Image: imageOf(commit), Trust: ci.TrustProtected,
+		Repo: link, Source: ci.Source{Repo: b.view().Repo(link).URL, SHA: commit, Ref: mainRef},
+	}})
+	b.ask("bob", Request{Key: prod, Via: promotion.ViaDeploy, Release: "r1"})
+	b.rest()
+	b.start("ship", "main", commit)
+	b.rest()
+	b.expect(renamed, "nothing", "r1 waiting")
+	b.contains(b.last(renamed).Message, "shop is either a new service or a new name for api")
+	b.ask("bob", Request{Key: renamed, Via: promotion.ViaDeploy, Release: "r1"})
+	b.rest()
+	b.expect(renamed, "r1", "r1 succeeded")
+}
+
+func TestARenameWithItsDirectoryWaits(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		former, want string
+	}{
+		"the directory moves": {want: "r1 waiting"},
+		"a copy is added":     {former: hostedFile, want: "r1 succeeded"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := renameBed{newBedIn(t, "api", hostedFile)}
+			b.must(&state.RaiseLevel{Level: state.Level})
+			b.ship(nil)
+			moved := *b.view().Repo(link)
+			moved.ID, moved.Dir = "moved", "shop"
+			b.must(&state.LinkRepo{Repo: moved})
+			commit := b.edit("main", files{
+				"api/" + serviceFile: tt.former, "shop/.slipway/build.yaml": "name: build\n" + buildSteps,
+				"shop/" + serviceFile: strings.NewReplacer("service: api", "service: shop", "shop.example", "new.example").Replace(hostedFile),
+			})
+			req, err := b.cfg.Repos.WorkflowAt(t.Context(), moved.ID, ci.Source{SHA: commit, Ref: mainRef, Branch: "main"}, "build")
+			b.check(err)
+			req.Trigger.Event, req.Trust = ci.OnPush, ci.TrustProtected
+			_, err = b.cfg.Submit(t.Context(), req)
+			b.check(err)
+			b.rest()
+			b.check(b.releaseBuilds(t.Context(), moved.ID))
+			b.rest()
+			if got := b.history(renamed); got != tt.want {
+				t.Fatalf("the promotions are %s", got)
+			}
+			if tt.former != "" {
+				return
+			}
+			orders := b.view().Volume(prod, "data").ID
+			b.check(b.handOver())
+			b.stop()
+			b.expect(renamed, "r1", "r1 succeeded")
+			if b.view().Volume(renamed, "data").ID != orders {
+				t.Error("the new name has another volume")
+			}
+		})
+	}
+}
+
+func TestARenameInAnotherServiceFileWaits(t *testing.T) {
+	t.Parallel()
+	b := renameBed{currentBed(t, plainFile)}
+	ship := buildSteps + "- { id: prod, deploy: { environment: prod, file: web.yaml, image: '${{ steps.image.outputs.ref }}' } }"
+	for _, name := range []string{"api", "shop"} {
+		b.start("ship", "main", b.commit("main", files{"web.yaml": "service: " + name + "\ndeploy: { port: 80 }\n", shipFile: ship}))
+		b.rest()
+	}
+	b.contains(b.last(renamed).Message, "service api was renamed to shop")
+}
+
+func TestAHandoverNeedsTheSameVolumes(t *testing.T) {
+	t.Parallel()
+	b := newRenameBed(t, hostedFile, strings.Replace(hostedFile, "data:/data", "orders:/data", 1))
+	b.refuses(b.handOver(), "without the data of volume data")
 }

@@ -1,7 +1,6 @@
 package pipeline
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"slices"
@@ -51,11 +50,22 @@ type Plan struct {
 	Deployed bool
 
 	request promotion.Request
+	// takesOver is canTakeOver for Open.
+	takesOver bool
 }
 
 // joins reports whether the open promotion serves the request as it is. Otherwise the request takes it over, if there is one.
 func (p *Plan) joins() bool {
-	return p.Open != nil && (p.Open.State.Active() || p.Open.Via != promotion.ViaPipeline || p.request.Automatic)
+	return p.Open != nil && (p.Open.State.Active() || !p.takesOver || p.request.Automatic)
+}
+
+// canTakeOver reports whether a user's request can become a pending promotion's own. A deploy step that waits
+// for a user's decision then gets the result, and its run continues.
+func canTakeOver(v *state.View, p *promotion.Promotion) bool {
+	verdict := p.Decision.Verdict
+	awaitsUser := closes(verdict, policy.GateHistory) || closes(verdict, policy.GateData) || closes(verdict, policy.GateRename)
+	isDeployStep := p.Via == promotion.ViaStep && p.Automatic && jobWorkflow(v.Release(p.Release)) == ""
+	return p.State.Pending() && (p.Via == promotion.ViaPipeline || (isDeployStep && awaitsUser))
 }
 
 // Plan evaluates a request without changing anything.
@@ -80,7 +90,9 @@ func (s *Service) Plan(ctx context.Context, req Request) (*Plan, error) {
 	if open := plan.Open; err == nil && open != nil && open.Automatic && !req.BreakGlass && !req.WaiveUnreadable && d.changesNoOrder(plan, open) {
 		// Taking over would only disqualify the caller as an approver, unless it opens a gate.
 		if same, err := d.evaluate(open); err == nil && len(same.Verdict.Unmet()) <= len(plan.Verdict.Unmet()) {
-			if same.HasApproved(req.User) {
+			// A token also stands for the user that it is named after.
+			losesApproval := closes(plan.Verdict, policy.GateApprovals) && !closes(same.Verdict, policy.GateApprovals)
+			if losesApproval || same.HasApproved(req.User) {
 				same.askAnotherMember(req.Key.Environment)
 			}
 			plan.Evaluation, plan.request = same, open.Request
@@ -128,13 +140,16 @@ func (d decider) resolve(req Request) (*Plan, error) {
 			return nil, err
 		}
 		plan.Release, plan.request.Restores = v.Release(target.Release), target.Number
-		plan.request.CurrentSecrets = req.Secrets == SecretsCurrent
+		plan.request.CurrentSecrets = req.Secrets != SecretsPrevious
 	case req.Release != "":
 		if plan.Release = v.FindRelease(k.Service, req.Release); plan.Release == nil {
 			return nil, ci.FieldErrorf(ci.NotFound, "release", "service %s has no release %q; `slipway release ls` lists them", k.Service, ci.Cut(req.Release, 80))
 		}
 		older := newest != nil && (plan.Release.Number < newest.Number || yields(v, plan.Release, newest.Number))
-		plan.request.Older = older && !plan.request.Automatic
+		// The run of a step is often retried while a later run is on its way, so there only a removal means going back.
+		goesBack := older && (req.Via != promotion.ViaStep || d.changes(spanOf(v, k, plan.Release.ID)).removes())
+		plan.request.Older = goesBack && !plan.request.Automatic
+		plan.request.Leaves = d.confirmedLoss(req, plan.Release)
 	case newest == nil:
 		return nil, ci.FieldErrorf(ci.NotFound, "release", "service %s has no release yet; push to its default branch, or use `slipway deploy`", k.Service)
 	default:
@@ -153,6 +168,11 @@ func (d decider) resolve(req Request) (*Plan, error) {
 			plan.Open = p
 		}
 	}
+	plan.takesOver = plan.Open != nil && canTakeOver(v, plan.Open)
+	if plan.takesOver && plan.Open.Via == promotion.ViaStep {
+		plan.request.Via = promotion.ViaStep
+		plan.request.Step = plan.Open.Step
+	}
 	return plan, nil
 }
 
@@ -163,9 +183,7 @@ func (d decider) repeats(plan *Plan, p *promotion.Promotion) bool {
 	switch {
 	case !sameTarget, p.State.Final(), p.State == promotion.RollingBack:
 		return false
-	case p.State.Active():
-		return true
-	case p.Via == promotion.ViaPipeline: // a user can take it over
+	case p.State.Active(), canTakeOver(d.v, p):
 		return true
 	}
 
@@ -176,71 +194,16 @@ func (d decider) repeats(plan *Plan, p *promotion.Promotion) bool {
 		byUser              = !req.Automatic
 		needsUsersOrder     = byUser && p.Automatic && !d.changesNoOrder(plan, p)
 		heldByHistory       = byUser && closes(p.Decision.Verdict, policy.GateHistory)
-		heldByRename        = req.Via == promotion.ViaDeploy && closes(p.Decision.Verdict, policy.GateRename)
+		lacksConfirmation   = len(req.Leaves) > 0 && !slices.Equal(req.Leaves, p.Leaves)
 		lacksWaiver         = req.WaiveUnreadable && !p.WaiveUnreadable
 		hasOwnBreakGlass    = p.BreakGlass && p.Requester == req.Requester
 		lacksBreakGlass     = req.BreakGlass && !hasOwnBreakGlass
 	)
 	switch {
-	case aboutToBeSuperseded, needsUsersOrder, heldByHistory, heldByRename, lacksWaiver, lacksBreakGlass:
+	case aboutToBeSuperseded, needsUsersOrder, heldByHistory, lacksConfirmation, lacksWaiver, lacksBreakGlass:
 		return false
 	}
 	return true
-}
-
-// Newest returns the newest release that is verified in the environments before a key.
-// Without one it returns the newest release, whose gates then say what is missing.
-// A deleted release counts: otherwise promoting an older one would lift a hold.
-func Newest(v *state.View, k service.Key) *service.Release {
-	var candidates, others []*service.Release
-	for _, r := range v.Releases(k.Service) {
-		built := inPipeline(v, r)
-		from := upstream(v, k, r)
-		verified := len(from) > 0 && !slices.ContainsFunc(from, func(name string) bool { return !ready(v, k, r, name) })
-		if verified || built && len(from) == 0 {
-			candidates = append(candidates, r)
-		} else if built {
-			others = append(others, r)
-		}
-	}
-	return cmp.Or(newestOf(v, k, candidates), newestOf(v, k, others))
-}
-
-// inPipeline reports whether a release follows the pipeline. Once a release workflow
-// builds the service, other releases must be named or have run somewhere.
-func inPipeline(v *state.View, r *service.Release) bool {
-	built := v.Pipeline(r.Service).Built
-	if len(built) == 0 {
-		return ci.PullNumber(r.Source.Ref) == ""
-	}
-	return slices.Contains(built, r.ID)
-}
-
-// checkDefault refuses a request that names no release if it may not mean r, the default. There are three signs of that: r has failed,
-// a newer release exists, and break-glass bypasses the gate that selects r. Each is common alone, so it takes two.
-func checkDefault(v *state.View, req Request, r *service.Release) error {
-	releases := v.Releases(r.Service)
-	i := slices.IndexFunc(releases, func(other *service.Release) bool {
-		return other.Number > r.Number && !yields(v, other, r.Number) && inPipeline(v, other) && other.Deleted == nil && v.BlockOf(other) == nil
-	})
-	hasNewer := i >= 0
-	if !hasNewer && !req.BreakGlass {
-		return nil
-	}
-	failure := ResultsOf(v, r.Service).Failure(r.ID)
-	var doubts []string
-	if failure != "" {
-		doubts = append(doubts, r.Name()+" "+failure)
-	}
-	if hasNewer {
-		newer := releases[i]
-		doubts = append(doubts, "the newer "+newer.Name()+" is not verified in "+strings.Join(upstream(v, req.Key, newer), " and "))
-	}
-	if failure == "" && (!hasNewer || !req.BreakGlass) {
-		return nil
-	}
-	return ci.FieldErrorf(ci.Conflict, "release", "the default release for %s is %s, but %s; name the release with `slipway promote %s --release RELEASE`",
-		req.Key.Environment, r.Name(), strings.Join(doubts, ", and "), req.Key.Environment)
 }
 
 // rollbackTarget returns the deployment that a requested rollback restores.
@@ -259,6 +222,9 @@ func (d decider) rollbackTarget(number int, secrets Secrets) (*service.Deploymen
 	switch {
 	case target != nil && target.Phase == service.PhaseSucceeded:
 		return target, nil
+	case number == 0 && pickRollback(v, k, false, SecretsPrevious) != nil:
+		return nil, ci.FieldErrorf(ci.NotFound, "deployment",
+			"cannot roll back %s: its earlier good deployments differ only in their secrets; to restore those, pass --secrets previous", k)
 	case number == 0:
 		return nil, ci.FieldErrorf(ci.NotFound, "deployment",
 			"cannot roll back %s: it has no earlier good deployment with another release or configuration, "+
@@ -380,7 +346,7 @@ func (s *Service) discoverRules(ctx context.Context, k service.Key) (unread erro
 }
 
 // Decide approves or rejects a promotion for a signed-in user who may operate its tenant.
-// If seen is set, an approval needs it to be the current revision.
+// If seen is set, an approval needs it to be the current Decision.Reviewed, and then confirms the removed commits.
 func (s *Service) Decide(ctx context.Context, p *promotion.Promotion, user string, reject bool, seen, note string) error {
 	op := &state.DecidePromotion{ID: p.ID, User: user, Reject: reject, Note: note}
 	if p.State.Pending() {
@@ -397,9 +363,13 @@ func (s *Service) Decide(ctx context.Context, p *promotion.Promotion, user strin
 		if !reject {
 			op.Resumes = e.hold()
 		}
-		if op.Revision = e.Revision; seen != "" && seen != e.Revision {
+		op.Revision = e.Revision
+		if seen != "" && seen != e.Reviewed() {
 			return ci.FieldErrorf(ci.Conflict, "revision",
-				"the image, the configuration, a secret or a policy has changed since you saw promotion %s; review it again", p.ID)
+				"the image, the configuration, a secret, a policy or the list of removed commits has changed since you saw promotion %s; review it again", p.ID)
+		}
+		if seen != "" {
+			op.Confirms = e.Changes.Removal()
 		}
 	}
 	if err := s.propose(ctx, ci.Actor{Kind: ci.ActorUser, Name: user}, op); err != nil {

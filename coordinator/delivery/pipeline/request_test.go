@@ -12,7 +12,7 @@ func TestADoubtfulDefaultReleaseIsRefused(t *testing.T) {
 		rolledBack, newer, breakGlass bool
 		refusal                       string
 	}{
-		"rolled back":              {rolledBack: true},
+		"rolled back":              {rolledBack: true, refusal: "is r2, but r2 was rolled back in prod; name the release"},
 		"a newer release":          {newer: true},
 		"break-glass":              {breakGlass: true},
 		"rolled back, and a fix":   {rolledBack: true, newer: true, refusal: "is r2, but r2 was rolled back in prod, and the newer r3 is not verified"},

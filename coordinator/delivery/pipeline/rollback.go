@@ -54,7 +54,7 @@ func asRestored(v *state.View, d *service.Deployment, secrets Secrets) *service.
 	out := *d
 	restorable, err := state.RestorableSecrets(v, d)
 	switch {
-	case secrets == SecretsCurrent:
+	case secrets != SecretsPrevious:
 		out.Secrets = nil
 	case err == nil: // otherwise the request fails with that error
 		out.Secrets = restorable

@@ -10,7 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/service"
 )
 
-// Secrets says which secret versions a rollback deploys. Empty is SecretsPrevious.
+// Secrets says which secret versions a rollback deploys. Empty is SecretsCurrent.
 type Secrets string
 
 // The values of Secrets.
@@ -85,9 +85,6 @@ type RollbackOption struct {
 	// To is the deployment that it restores, or 0 if it is impossible.
 	To          int
 	Description string
-
-	// removed are the RemovedSecrets of the restored deployment.
-	removed []ci.SecretID
 }
 
 // RollbackOptions returns the effects of SecretsCurrent and SecretsPrevious, or nil if they are the same.
@@ -119,29 +116,12 @@ func describeRollback(v *state.View, k service.Key, number int, secrets Secrets)
 	for _, s := range OutdatedSecrets(v, d) {
 		older = append(older, s.String())
 	}
-	removed := RemovedSecrets(v, d)
-	for _, id := range removed {
+	for _, id := range RemovedSecrets(v, d) {
 		older = append(older, "the value of the removed "+id.String())
 	}
 	if len(older) == 0 {
 		older = []string{"the current secrets"}
 	}
 	description := v.Release(d.Release).Name() + " with " + strings.Join(older, ", and ")
-	return RollbackOption{Secrets: secrets, To: target.Number, Description: description, removed: removed}
-}
-
-// RollbackWarning warns of a rollback that names no Secrets although they matter, or returns "".
-func RollbackWarning(v *state.View, req Request) string {
-	options := RollbackOptions(v, req.Key, req.Restores)
-	if req.Secrets != "" || options == nil {
-		return ""
-	}
-	current, previous := options[0], options[1]
-	if len(previous.removed) > 0 && current.To == 0 {
-		return fmt.Sprintf("this restores %s; to replace that value, set the secret again and run `slipway service restart`", previous.Description)
-	}
-	if current.To == 0 {
-		return fmt.Sprintf("this restores %s; `slipway service restart` returns to the current secrets", previous.Description)
-	}
-	return fmt.Sprintf("this restores %s; `slipway rollback --secrets current` restores %s", previous.Description, current.Description)
+	return RollbackOption{Secrets: secrets, To: target.Number, Description: description}
 }

@@ -27,15 +27,11 @@ func TestRollbackAfterARotation(t *testing.T) {
 		to      int
 		release string
 		version int
-		warning string
 	}{
-		"current":  {secrets: SecretsCurrent, release: "r1", version: 2},
-		"previous": {secrets: SecretsPrevious, release: "r2", version: 1},
-		"default": {
-			release: "r2", version: 1,
-			warning: "this restores r2 with version 1 of db instead of version 2; `slipway rollback --secrets current` restores r1 with the current secrets",
-		},
-		"default after a revocation":            {revoke: true, release: "r1", version: 2},
+		"current":                               {secrets: SecretsCurrent, release: "r1", version: 2},
+		"previous":                              {secrets: SecretsPrevious, release: "r2", version: 1},
+		"default":                               {release: "r1", version: 2},
+		"previous after a revocation":           {secrets: SecretsPrevious, revoke: true, release: "r1", version: 2},
 		"a named deployment after a revocation": {secrets: SecretsPrevious, revoke: true, to: 1, release: "r1", version: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -51,11 +47,7 @@ func TestRollbackAfterARotation(t *testing.T) {
 				t.Errorf("before the restart, the outdated secrets are %v", outdated)
 			}
 			b.restart(prod)
-			req := Request{Key: prod, Via: promotion.ViaRollback, Secrets: tt.secrets, Restores: tt.to}
-			if got := RollbackWarning(b.view(), req); got != tt.warning {
-				t.Errorf("warning %q, want %q", got, tt.warning)
-			}
-			b.ask("bob", req)
+			b.ask("bob", Request{Key: prod, Via: promotion.ViaRollback, Secrets: tt.secrets, Restores: tt.to})
 			b.settle()
 			release, version := serving(b.view(), prod).Name(), b.current(prod).Secrets[0].Version
 			if release != tt.release || version != tt.version {
@@ -65,12 +57,21 @@ func TestRollbackAfterARotation(t *testing.T) {
 	}
 }
 
-func TestAutomaticRollbackSkipsARevokedVersion(t *testing.T) {
+func TestARotationAloneIsNotRolledBack(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, plainFile)
 	b.ship(nil)
 	b.rotateSecret()
-	b.revokeSecret()
+	b.restart(prod)
+	_, err := b.Request(t.Context(), Request{Key: prod, Via: promotion.ViaRollback, Actor: person("bob")})
+	b.refuses(err, "differ only in their secrets; to restore those, pass --secrets previous")
+}
+
+func TestAutomaticRollbackKeepsTheCurrentSecrets(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, plainFile)
+	b.ship(nil)
+	b.rotateSecret()
 	b.badTests[b.push(nil)] = true
 	b.settle()
 	b.expect(beta, "r1", "r1 succeeded, r2 rolled_back")
@@ -87,7 +88,7 @@ func TestARevokedAndRemovedSecretRefusesARollback(t *testing.T) {
 	b.revokeSecret()
 	b.ship(nil)
 	b.must(&state.RemoveSecret{ID: ci.SecretID{Tenant: "shop", Kind: ci.SecretValue, Name: "db"}})
-	_, err := b.Request(t.Context(), Request{Key: prod, Via: promotion.ViaRollback, Actor: person("bob")})
+	_, err := b.Request(t.Context(), Request{Key: prod, Via: promotion.ViaRollback, Secrets: SecretsPrevious, Actor: person("bob")})
 	b.refuses(err, "version 1 of secret db is revoked")
 }
 
@@ -136,15 +137,16 @@ func TestARollbackDoesNotWaitForTheVerificationOfAnother(t *testing.T) {
 	b.expect(prod, "r1", "r1 succeeded, r2 succeeded, r3 succeeded, r2 canceled, r1 succeeded")
 }
 
-func TestARollbackNamesARemovedSecret(t *testing.T) {
+func TestARollbackRestoresARemovedSecretOnlyOnRequest(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, plainFile)
 	b.ship(nil)
 	b.ship(files{serviceFile: strings.Replace(plainFile, ", secrets: [db]", "", 1)})
 	b.must(&state.RemoveSecret{ID: ci.SecretID{Tenant: "shop", Kind: ci.SecretValue, Name: "db"}})
-	req := Request{Key: prod, Via: promotion.ViaRollback}
-	b.contains(RollbackWarning(b.view(), req), "this restores r1 with the value of the removed secret db; to replace that value, set the secret again")
-	b.ask("bob", req)
+	_, err := b.Request(t.Context(), Request{Key: prod, Via: promotion.ViaRollback, Actor: person("bob")})
+	b.refuses(err, "secret db is missing")
+	b.contains(RollbackOptions(b.view(), prod, 0)[1].Description, "r1 with the value of the removed secret db")
+	b.ask("bob", Request{Key: prod, Via: promotion.ViaRollback, Secrets: SecretsPrevious})
 	b.settle()
 	removed := RemovedSecrets(b.view(), b.current(prod))
 	if len(removed) != 1 {
@@ -166,7 +168,7 @@ func TestRevocationCoversAnOverriddenSecret(t *testing.T) {
 	}
 	b.ship(nil)
 	for k, want := range map[service.Key]ci.SecretKind{prod: override.Kind, beta: ci.SecretValue} {
-		b.ask("bob", Request{Key: k, Via: promotion.ViaRollback})
+		b.ask("bob", Request{Key: k, Via: promotion.ViaRollback, Secrets: SecretsPrevious})
 		b.settle()
 		release := serving(b.view(), k).Name()
 		pinned := b.current(k).Secrets[0].ID

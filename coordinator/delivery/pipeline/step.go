@@ -72,9 +72,7 @@ func (s *Service) requestStep(ctx context.Context, r *ci.Run, ref promotion.Step
 	if err != nil {
 		return err
 	}
-	if path.Clean(name) != spec.ServicePath {
-		release.Path = path.Clean(name)
-	}
+	release.Path = path.Clean(name)
 	if err := s.create(ctx, r.CreatedBy, *release); err != nil {
 		return err
 	}

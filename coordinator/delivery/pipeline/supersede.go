@@ -16,7 +16,7 @@ const maxOvertaken = 10
 // about the environment as it was, so a later decision that changes the release ends it. replaced is the release before next.
 func supersedes(v *state.View, next, waiting *promotion.Promotion, replaced string) bool {
 	sameRun := next.Step.Run != "" && next.Step.Run == waiting.Step.Run
-	if next.ID == waiting.ID || sameRun || jobWorkflow(v, next) != jobWorkflow(v, waiting) {
+	if next.ID == waiting.ID || sameRun || jobWorkflow(v.Release(next.Release)) != jobWorkflow(v.Release(waiting.Release)) {
 		return false
 	}
 	r := v.Release(next.Release)
@@ -34,10 +34,9 @@ func supersedes(v *state.View, next, waiting *promotion.Promotion, replaced stri
 	return waiting.Automatic && waiting.ReleaseNumber <= next.ReleaseNumber
 }
 
-// jobWorkflow returns the GitHub Actions file whose jobs deploy a promotion, or "". The files of a repository share a key,
+// jobWorkflow returns the GitHub Actions file whose jobs deploy a release, or "". The files of a repository share a key,
 // but they deploy different things.
-func jobWorkflow(v *state.View, p *promotion.Promotion) string {
-	r := v.Release(p.Release)
+func jobWorkflow(r *service.Release) string {
 	if r == nil || !r.OfJobs {
 		return ""
 	}
@@ -99,12 +98,19 @@ func OvertakenBy(v *state.View, p *promotion.Promotion) *promotion.Promotion {
 	}
 	for _, newer := range slices.Backward(v.Promotions(p.Key)) {
 		candidate := newer.Via == promotion.ViaPipeline && newer.State.Pending() && newer.ReleaseNumber > p.ReleaseNumber
-		candidate = candidate && !yields(v, v.Release(newer.Release), p.ReleaseNumber)
+		candidate = candidate && takesPlace(v, v.Release(newer.Release), p)
 		if candidate && len(p.Approvals) <= len(newer.Approvals) && !slices.ContainsFunc(newer.Decision.Verdict.Unmet(), onlyItsOwn) {
 			return newer
 		}
 	}
 	return nil
+}
+
+// takesPlace reports whether a later release, which may be nil, makes a promotion unnecessary. The default branch
+// does not take the place of a patch that it lacks.
+func takesPlace(v *state.View, later *service.Release, p *promotion.Promotion) bool {
+	lacksPatch := later != nil && lacksRelease(later, p.ReleaseNumber) && RefOf(v, v.Release(p.Release)) != ""
+	return !lacksPatch && !yields(v, later, p.ReleaseNumber)
 }
 
 // supersede returns the op that ends one of the key's pending promotions, or nil.

@@ -291,10 +291,23 @@ func TestWeekOfDelivery(t *testing.T) {
 	seed := testkit.Seed(t)
 	var mu sync.Mutex
 	seen := map[string]int{}
+	report := func(t *testing.T, b *bed, violations map[string]string, situations map[string]int) {
+		for oracle, violation := range violations {
+			t.Errorf("%s: %s", oracle, violation)
+		}
+		(&model{bed: b}).replay()
+		mu.Lock()
+		defer mu.Unlock()
+		for situation, n := range situations {
+			seen[situation] += n
+		}
+	}
 	t.Cleanup(func() {
 		for _, situation := range []string{
 			"a release branch", "a patch", "a tag", "a rebuild", "a force push",
 			"a repeated request", "a refusal", "a failed rollout", "a deliberate removal of commits",
+			"a cherry-pick", "a renamed volume", "a renamed database", "a rotation",
+			"a return by " + byPipeline, "a return by " + bySteps, "a return by " + byJobs,
 		} {
 			if seen[situation] == 0 {
 				t.Errorf("no week had %s", situation)
@@ -320,17 +333,20 @@ func TestWeekOfDelivery(t *testing.T) {
 			w := newWeek(seeded{t, seed}, rand.New(rand.NewPCG(seed, uint64(i))), tt.rules)
 			w.calm = tt.calm
 			w.live()
-			for oracle, violation := range w.violations {
-				t.Errorf("%s: %s", oracle, violation)
-			}
-			(&model{bed: w.bed}).replay()
+			report(t, w.bed, w.violations, w.seen)
 			if w.seen["a rollout in production"] == 0 {
 				t.Error("nothing reached production, so the oracles have checked nothing")
 			}
-			mu.Lock()
-			defer mu.Unlock()
-			for situation, n := range w.seen {
-				seen[situation] += n
+		})
+	}
+	for i, way := range []string{byPipeline, bySteps, byJobs} {
+		t.Run("default settings, with "+way, func(t *testing.T) {
+			t.Parallel()
+			w := newDefaultWeek(seeded{t, seed}, rand.New(rand.NewPCG(seed, uint64(100+i))), way)
+			w.live()
+			report(t, w.bed, w.violations, w.seen)
+			if w.seen["a rollout by "+way] == 0 {
+				t.Error("nothing reached production, so the oracles have checked nothing")
 			}
 		})
 	}

@@ -27,6 +27,8 @@ type Promotion struct {
 
 	// Automatic is set if the pipeline made the request. Otherwise Requester made it.
 	Automatic bool
+	// Retried is set if Requester has only retried a run, and has not chosen to end Hold.
+	Retried bool
 	// Requester has no name if the request came from an API token.
 	Requester User
 	// Requesters names the other users who may be behind the request, such as the one that its token was issued for.
@@ -229,7 +231,7 @@ func (in *Promotion) builtIn(out *results) {
 		}
 		return
 	}
-	held := in.Hold != "" && in.Automatic
+	held := in.Hold != "" && (in.Automatic || in.Retried)
 	if held && in.ResumedBy != "" {
 		out.add(met(policy.GateHold, "the approval of %s resumes automatic promotion", in.ResumedBy))
 	} else if held {

@@ -269,7 +269,7 @@ func (p *Patch) names(merges []string) []string {
 // copiedBy reports whether a commit is a cherry-pick from the pull request. Without git's note, it
 // keeps only the author and the message, and those count only together with some of the lines.
 func (p *Patch) copiedBy(c forge.LogCommit, merges []string, m match) bool {
-	if slices.ContainsFunc(p.names(merges), func(sha string) bool { return strings.Contains(c.Message, "cherry picked from commit "+sha) }) {
+	if slices.ContainsFunc(p.names(merges), func(sha string) bool { return strings.Contains(c.Message, cherryPickNote+sha) }) {
 		return true
 	}
 	return m.some() && slices.ContainsFunc(p.commits, func(own forge.LogCommit) bool {

@@ -90,6 +90,8 @@ type Request struct {
 	WaiveUnreadable bool `json:",omitempty"`
 	// CurrentSecrets gives ViaRollback the current secret versions instead of those of Restores.
 	CurrentSecrets bool `json:",omitempty"`
+	// Leaves names the data that the requester has agreed to leave behind, such as "volume uploads".
+	Leaves []string `json:",omitempty" level:"10"`
 }
 
 // StepRef identifies one generation of a deploy step.
@@ -200,6 +202,11 @@ type Decision struct {
 	Reverifies bool `json:",omitempty"`
 }
 
+// Reviewed identifies what an approver sees: the revision, and the commits that are removed.
+func (d Decision) Reviewed() string {
+	return strings.TrimSuffix(d.Revision+"-"+d.Changes.Removal(), "-")
+}
+
 // Resolve asks a host for the digest of an image tag.
 type Resolve struct {
 	// Agent is empty while the environment has no usable host.
@@ -232,6 +239,18 @@ type Changes struct {
 	Images []ImageChange `json:",omitempty"`
 }
 
+// Removal identifies the removed commits. It is empty if there are none, or if Removed does not list them all.
+func (c Changes) Removal() string {
+	if len(c.Removed) == 0 || c.MoreRemoved {
+		return ""
+	}
+	var commits []byte
+	for _, commit := range c.Removed {
+		commits = append(commits, commit.SHA...)
+	}
+	return fmt.Sprintf("%.4x", sha256.Sum256(commits))
+}
+
 // ImageChange describes an image that a release was made from, and that the release before it was not.
 type ImageChange struct {
 	Name string
@@ -255,6 +274,8 @@ type Approval struct {
 	At       time.Time
 	// Resumes is the Stage.Hold that the promotion waited for when the user approved it.
 	Resumes string `json:",omitempty"`
+	// Confirms is the Changes.Removal that the user has seen.
+	Confirms string `json:",omitempty" level:"10"`
 }
 
 // Review is the review that a break-glass promotion needs afterwards.

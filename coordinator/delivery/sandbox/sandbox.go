@@ -156,7 +156,7 @@ func (l *Leader) reviewed(ctx context.Context, run *ci.Run, s *state.Sandbox, k 
 // service receives promotions and their secrets.
 func admit(v *state.View, tenant ci.TenantID, k service.Key) error {
 	if v.Environment(k.Environment) == nil {
-		return ci.Errorf(ci.NotFound, "there is no environment %q; an administrator can create it with `slipway env create %s`", k.Environment, k.Environment)
+		return ci.Errorf(ci.NotFound, "there is no environment %q; an administrator can create it with `slipway env create %[1]s --tier development`", k.Environment)
 	}
 	if v.ServiceOwner(k.Service) != tenant {
 		return nil // the state refuses another tenant's name

@@ -63,7 +63,7 @@ func TestPullRequestCannotChooseAPromotedEnvironment(t *testing.T) {
 		file.Service = "api"
 		c.do(&state.RecordBuild{Run: run, Tenant: "shop", Rules: &promotion.Rules{File: file, Repo: "repo", Run: run, Source: ci.Source{SHA: string(run)}, DefaultBranch: true}})
 	}
-	expect("missing", "slipway env create missing")
+	expect("missing", "slipway env create missing --tier development")
 	expect("beta", "")
 	c.deploy(service.Key{Environment: "beta", Service: "api"})
 	expect("beta", "need another environment")

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/coordinator/runs/reuse"
 	"github.com/slipway-ci/slipway/coordinator/runs/stepinputs"
 	"github.com/slipway-ci/slipway/coordinator/state"
@@ -27,7 +28,7 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 	if r.Workflow == nil || r.Workflow.Step(step) == nil {
 		return nil, ci.Errorf(ci.Internal, "run %s has no definition of step %s", r.ID, step)
 	}
-	def, err := expr.RenderStep(r, r.Workflow.Step(step))
+	def, err := expr.RenderStep(r, promotion.Fenced(r, r.Workflow.Step(step)))
 	if err != nil {
 		return nil, err
 	}
@@ -93,8 +94,8 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 	}
 	return wire.AssignmentMessage(&wire.Assignment{
 		WorkflowKey: workflowKey, Partition: partition, CacheRemovals: removals, Platform: platform.UnlessDefault(agent),
-		Inheritance: inherited,
-		ToolCaches:  grants, ToolContext: toolContext,
+		Inheritance: inherited, Try: r.Try != nil,
+		ToolCaches: grants, ToolContext: toolContext,
 		Attempt: at.ID, Fence: at.Fence, Number: at.Number, Generation: at.Generation,
 		Tenant: r.Tenant, Run: r.ID, RunState: ci.RunState(vars["RUN_STATE"]), RunReason: r.Reason,
 		Workflow: r.Workflow.Name, Step: def, Source: r.Source,
@@ -103,8 +104,9 @@ func (s *Service) assignment(v *state.View, r *ci.Run, step string, at *ci.Attem
 		CacheSeed: cacheSeed(v.Cluster().Seed, r.Tenant, cacheScope(r, at.Trust)),
 		Want:      at.Want, WantReason: at.WantReason, State: at.State,
 		Trust: at.Trust, Fork: at.Trust == ci.TrustUntrusted, Restricted: restricted, Requires: requires,
-		Credentials: def.ReceivesSecrets() || r.JobEnvironment(step) != "" || v.NeedsGitCredentials(r, &def),
-		NoCache:     r.NoCache && def.Build != nil,
+		Credentials:    def.ReceivesSecrets() || r.JobEnvironment(step) != "" || v.NeedsGitCredentials(r, &def),
+		NoCache:        r.NoCache && def.Build != nil,
+		ProvidesInputs: stepinputs.Provides(r.Workflow, &def),
 	})
 }
 

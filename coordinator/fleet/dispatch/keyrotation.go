@@ -51,7 +51,8 @@ func (s *Service) RenewKits(ctx context.Context, revision uint64) {
 	g.SetLimit(maxConcurrentRenewals)
 	for _, st := range s.hub.withOlderKeys(revision) {
 		g.Go(func() error {
-			if _, err := s.orderLocal(ctx, st, &pb.AgentOrder{Kind: orders.Renew.Name()}, renewalTimeout); err != nil {
+			_, err := checkAnswer(s.orderLocal(ctx, st, &pb.AgentOrder{Kind: orders.Renew.Name()}, renewalTimeout))
+			if err != nil {
 				if ci.KindOf(err) != ci.Canceled {
 					s.cfg.Log.WarnContext(ctx, "an agent did not get its new keys; trying again", "agent", st.agent, "error", err)
 				}

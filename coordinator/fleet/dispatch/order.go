@@ -27,7 +27,11 @@ type pendingOrder struct {
 // ci.Unavailable if the agent is not connected to any member, disconnects or does not respond within wait. An
 // error that the agent reports keeps its kind.
 func (s *Service) Order(ctx context.Context, agent ci.AgentID, o *pb.AgentOrder, wait time.Duration) (*pb.AnswerRequest, error) {
-	m, err := s.routeOrder(ctx, agent, o, wait)
+	return checkAnswer(s.routeOrder(ctx, agent, o, wait))
+}
+
+// checkAnswer turns the problem that an agent has answered with into an error.
+func checkAnswer(m *pb.AnswerRequest, err error) (*pb.AnswerRequest, error) {
 	if err != nil || m.GetProblem() == "" {
 		return m, err
 	}
@@ -38,7 +42,7 @@ func (s *Service) Order(ctx context.Context, agent ci.AgentID, o *pb.AgentOrder,
 	return nil, ci.Errorf(kind, "%s", m.GetProblem())
 }
 
-// orderLocal sends an order on a local stream and waits for the response.
+// orderLocal sends an order on a local stream and waits for the response, which may have a problem; see checkAnswer.
 func (s *Service) orderLocal(ctx context.Context, st *stream, o *pb.AgentOrder, wait time.Duration) (*pb.AnswerRequest, error) {
 	p := &pendingOrder{agent: st.agent, response: make(chan *pb.AnswerRequest, 1)}
 	o.Id = id.New()

@@ -26,8 +26,8 @@ type Copier interface {
 	// It contacts the server only if it has no copy or refresh is set.
 	Mirror(ctx context.Context, repo, commit string, refresh bool) (Copy, error)
 	// Import returns a repository in which ref names a commit with the files of a source archive, and its history if it has one. It calls
-	// open only for a key and ref that it has not seen. The same archive gives the same commit on every host.
-	Import(ctx context.Context, key, ref string, open func() (io.ReadCloser, error)) (Copy, error)
+	// open only for an archive and ref that it has not seen for that owner. The same archive gives the same commit on every host.
+	Import(ctx context.Context, owner, archive, ref string, open func(archive string) (io.ReadCloser, error)) (Copy, error)
 	// ForCopy returns a client that reads the commits of a copy, whichever repository a call names.
 	ForCopy(local Copy) Forge
 }
@@ -39,4 +39,16 @@ type Copy interface {
 	UploadPack(ctx context.Context, protocol string, request io.Reader, response io.Writer) error
 	// Archive is Archiver.Archive for a commit or a ref of the copy.
 	Archive(ctx context.Context, rev string, opt ArchiveOptions, w io.Writer) error
+	// ChangedFiles lists the files that differ between two commits, and detects renames.
+	ChangedFiles(ctx context.Context, base, head string) ([]ChangedFile, error)
+	// OpenLFSObject returns the content of a Git LFS file of an imported archive, or ErrNotFound.
+	OpenLFSObject(id string) (io.ReadCloser, error)
+}
+
+// ChangedFile is a file of a pull request.
+type ChangedFile struct {
+	Path string
+	// Status is added, removed, renamed or modified, as on GitHub. PreviousPath is set for a renamed file.
+	Status, PreviousPath string
+	Additions, Deletions int
 }

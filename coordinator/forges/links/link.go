@@ -57,6 +57,8 @@ type LinkRequest struct {
 	ToolCache *[]string
 	// LeaveOut is the same for that setting.
 	LeaveOut *[]string
+	// Check, if set, can refuse the link r before anything changes. old is the link that r would replace, or nil.
+	Check func(r, old *ci.Repo) error
 }
 
 // Link checks that the caller may link a repository, installs its webhook and stores the
@@ -96,6 +98,12 @@ func (s *Service) Link(ctx context.Context, req LinkRequest) (*ci.Repo, error) {
 		return nil, err
 	}
 	old := s.cfg.Store.View().SameRepo(r)
+	if req.Check != nil {
+		err = req.Check(r, old)
+		if err != nil {
+			return nil, err
+		}
+	}
 	err = req.actionsSettings(r, old)
 	if err != nil {
 		return nil, err

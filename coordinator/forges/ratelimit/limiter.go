@@ -1,6 +1,7 @@
 package ratelimit
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -53,15 +54,50 @@ const backgroundShare = 0.5
 // which Gitea and most GitHub Enterprise Servers never do. The zero value is ready for concurrent use.
 type Limiter struct {
 	mu sync.Mutex
-	// limit, remaining and reset are the primary limit of the latest response that had one.
-	limit, remaining int
-	reset            time.Time
+	// quotas has the primary limits, by the header X-RateLimit-Resource.
+	quotas map[string]*quota
 
 	refusedAll    refusal
 	refusedWrites [Priorities]refusal
 	// writes has the times of the last hour's writes, oldest first.
 	writes    []time.Time
 	endpoints map[string]*rate.Limiter
+}
+
+// The resources of GitHub that Slipway uses. Each has its own primary limit.
+const (
+	restResource    = "core"
+	graphQLResource = "graphql"
+)
+
+// quota is the primary limit of one resource, as of the latest response that had one.
+type quota struct {
+	limit, remaining int
+	reset            time.Time
+	exhausted        refusal
+}
+
+// spent reports whether more than a share of the hourly requests is used.
+func (q *quota) spent(share float64, now time.Time) bool {
+	return now.Before(q.reset) && float64(q.limit-q.remaining) > share*float64(q.limit)
+}
+
+func (l *Limiter) quota(resource string) *quota {
+	if l.quotas == nil {
+		l.quotas = map[string]*quota{}
+	}
+	if l.quotas[resource] == nil {
+		l.quotas[resource] = &quota{}
+	}
+	return l.quotas[resource]
+}
+
+// resourceOf returns the resource that a request will count against.
+func resourceOf(req *http.Request) string {
+	if req.URL.Path == "/graphql" || req.URL.Path == "/api/graphql" {
+		return graphQLResource
+	}
+	return restResource
 }
 
 // refusal is a limit that the forge has imposed.
@@ -90,12 +126,15 @@ func (l *Limiter) Admit(req *http.Request) error {
 func (l *Limiter) admit(req *http.Request, now time.Time) (*rate.Limiter, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now.Before(l.refusedAll.until) {
-		return nil, &forge.RateLimitError{Until: l.refusedAll.until}
+	q := l.quota(resourceOf(req))
+	for _, refused := range []refusal{q.exhausted, l.refusedAll} {
+		if now.Before(refused.until) {
+			return nil, &forge.RateLimitError{Until: refused.until}
+		}
 	}
 	class := ClassOf(req.Context())
-	if class.Background != nil && l.spent(backgroundShare, now) {
-		return nil, &forge.RateLimitError{Until: l.reset}
+	if class.Background != nil && q.spent(backgroundShare, now) {
+		return nil, &forge.RateLimitError{Until: q.reset}
 	}
 	write, priority := isWrite(req), class.Writes
 	if write {
@@ -108,7 +147,7 @@ func (l *Limiter) admit(req *http.Request, now time.Time) (*rate.Limiter, error)
 		}
 	}
 	switch {
-	case l.limit == 0:
+	case q.limit == 0:
 		return nil, nil
 	case write:
 		l.writes = append(l.writesSince(now.Add(-time.Hour)), now)
@@ -122,11 +161,6 @@ func isWrite(req *http.Request) bool {
 	return req.Method != http.MethodGet && strings.Contains(req.URL.Path, "/repos/")
 }
 
-// spent reports whether more than a share of the hourly requests is used.
-func (l *Limiter) spent(share float64, now time.Time) bool {
-	return now.Before(l.reset) && float64(l.limit-l.remaining) > share*float64(l.limit)
-}
-
 // nextWrite returns the earliest time for a write, which may be in the past.
 func (l *Limiter) nextWrite(p Priority, now time.Time) time.Time {
 	share := shares[p]
@@ -134,8 +168,9 @@ func (l *Limiter) nextWrite(p Priority, now time.Time) time.Time {
 	for _, refused := range l.refusedWrites[:p+1] {
 		times = append(times, refused.until)
 	}
-	if l.spent(share.requests, now) {
-		times = append(times, l.reset)
+	rest := l.quota(restResource)
+	if rest.spent(share.requests, now) {
+		times = append(times, rest.reset)
 	}
 	return slices.MaxFunc(times, time.Time.Compare)
 }
@@ -177,11 +212,12 @@ func (l *Limiter) Observe(req *http.Request, resp *http.Response, message string
 	now, header := time.Now(), resp.Header
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	q := l.quota(cmp.Or(header.Get("X-RateLimit-Resource"), resourceOf(req)))
 	limit, limitErr := strconv.Atoi(header.Get("X-RateLimit-Limit"))
 	remaining, remainingErr := strconv.Atoi(header.Get("X-RateLimit-Remaining"))
 	if limitErr == nil && remainingErr == nil {
-		l.limit, l.remaining = limit, remaining
-		l.reset = now.Add(boundedWait(untilReset(header, now), defaultWait))
+		q.limit, q.remaining = limit, remaining
+		q.reset = now.Add(boundedWait(untilReset(header, now), defaultWait))
 		usage := ClassOf(req.Context()).Background
 		if usage != nil && resp.StatusCode != http.StatusNotModified {
 			usage.Requests.Add(1)
@@ -193,11 +229,14 @@ func (l *Limiter) Observe(req *http.Request, resp *http.Response, message string
 	refused := resp.StatusCode == http.StatusTooManyRequests || (resp.StatusCode == http.StatusForbidden && (namesLimit || exhausted))
 	onlyWrites, priority := isWrite(req) && !exhausted, ClassOf(req.Context()).writePriority()
 	state := &l.refusedAll
-	if onlyWrites {
+	switch {
+	case exhausted:
+		state = &q.exhausted
+	case onlyWrites:
 		state = &l.refusedWrites[priority]
 	}
 	if !refused && !exhausted {
-		state.wait = 0
+		state.wait, q.exhausted.wait = 0, 0
 		return nil
 	}
 
@@ -261,17 +300,18 @@ func (l *Limiter) Budget() (Budget, bool) {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	rest := l.quota(restResource)
 	b := Budget{
-		Requests: l.limit, RequestsLeft: l.limit,
+		Requests: rest.limit, RequestsLeft: rest.limit,
 		Writes: hourlyWrites, WritesLeft: max(0, hourlyWrites-len(l.writesSince(now.Add(-time.Hour)))),
 	}
-	if now.Before(l.reset) {
-		b.RequestsLeft, b.Reset = l.remaining, l.reset
+	if now.Before(rest.reset) {
+		b.RequestsLeft, b.Reset = rest.remaining, rest.reset
 	}
-	for _, refused := range append(l.refusedWrites[:], l.refusedAll) {
+	for _, refused := range append(l.refusedWrites[:], l.refusedAll, rest.exhausted) {
 		if refused.until.After(now) && refused.until.After(b.RefusedUntil) {
 			b.RefusedUntil = refused.until
 		}
 	}
-	return b, l.limit > 0
+	return b, rest.limit > 0
 }

@@ -122,3 +122,34 @@ func TestOnlyAForgeWithLimitsIsPaced(t *testing.T) {
 		}
 	})
 }
+
+func TestEachResourceHasItsOwnLimit(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		exhausted, url        string
+		wantREST, wantGraphQL bool
+	}{
+		"GraphQL on github.com":      {exhausted: "graphql", url: "https://api.github.test/graphql", wantREST: true},
+		"GraphQL on a server":        {exhausted: "graphql", url: "https://github.test/api/graphql", wantREST: true},
+		"REST":                       {exhausted: "core", url: "https://api.github.test/repos/acme/api", wantGraphQL: true},
+		"a repository named graphql": {exhausted: "core", url: "https://api.github.test/repos/api/graphql", wantGraphQL: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := metered(t, 4000)
+			last := response(http.StatusOK, 0)
+			last.Header.Set("X-RateLimit-Resource", c.exhausted)
+			req := httptest.NewRequestWithContext(t.Context(), http.MethodPost, c.url, nil)
+			err := l.Observe(req, last, "")
+			if err != nil || l.Admit(req) == nil {
+				t.Errorf("it admits a request for the exhausted resource (%v)", err)
+			}
+			rest := l.Admit(request(t.Context(), http.MethodGet, ratelimit.Result)) == nil
+			graphQL := l.Admit(httptest.NewRequestWithContext(t.Context(), http.MethodPost, "https://api.github.test/graphql", nil)) == nil
+			budget, _ := l.Budget()
+			if rest != c.wantREST || graphQL != c.wantGraphQL || (budget.RequestsLeft > 0) != c.wantREST {
+				t.Errorf("it admits REST: %t, GraphQL: %t, with the budget %+v", rest, graphQL, budget)
+			}
+		})
+	}
+}

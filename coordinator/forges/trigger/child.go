@@ -41,8 +41,12 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 	}
 	ctx, cancel := context.WithTimeout(ctx, itemTimeout)
 	defer cancel()
+	ref, err := childRef(s.cfg.Store.View(), parent, r, child)
+	if err != nil {
+		return "", err
+	}
 	found, err := s.Find(ctx, Lookup{
-		Tenant: tenant, URL: r.URL, Dir: r.Dir, Ref: child.Ref, Workflow: child.Workflow, LinkedOnly: true, Sender: parent.CreatedBy.Name,
+		Tenant: tenant, URL: r.URL, Dir: r.Dir, Ref: ref, Workflow: child.Workflow, LinkedOnly: true, Sender: parent.CreatedBy.Name,
 		parent: parent,
 	})
 	if reconcile.Temporary(err) {
@@ -52,7 +56,7 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 		return "", err
 	}
 	req := found.Request
-	if req.Source.Ref != "" && req.Source.Ref == parent.Source.Ref && req.Trigger.Repo == linkOf(parent) {
+	if req.Source.Ref != "" && req.Source.Ref == parent.Source.Ref && req.Source.SHA == parent.Source.SHA {
 		req.Source.Branch = parent.Source.Branch // the ref of a pull request does not name it
 	}
 	if parent.Trust != ci.TrustProtected && req.Trust == ci.TrustProtected {
@@ -86,7 +90,8 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 // inheritEvent gives a child of its parent's commit the parent's pr and run.previous_sha. Otherwise a condition on
 // those would skip a test in the child, and the parent would pass without it. An Actions workflow has its own event.
 func inheritEvent(child *submit.Request, parent *ci.Run) {
-	sameCommit := child.Trigger.Repo == linkOf(parent) && child.Source.SHA == parent.Source.SHA
+	sameRepo := linkOf(parent) != "" && (child.Trigger.Repo == linkOf(parent) || child.Source.Repo == parent.Source.Repo)
+	sameCommit := sameRepo && child.Source.SHA == parent.Source.SHA
 	if !sameCommit || child.Workflow.Actions != nil {
 		return
 	}
@@ -102,24 +107,43 @@ func linkOf(r *ci.Run) ci.RepoID {
 	return r.Trigger.Repo
 }
 
-// parentHead returns the parent's commit if a trigger step names that, or the parent's own branch or tag, in the
-// parent's link. The branch may have moved since, and the child must test what the parent may release or merge.
+// childRef returns the revision at which a trigger step runs a workflow of a link. Without a ref, that is the parent's
+// commit in its own repository, and "" for the default branch of another.
+func childRef(v *state.View, parent *ci.Run, r *ci.Repo, child ci.ChildRun) (string, error) {
+	own := parent.Source
+	sameRepo := linkOf(parent) == r.ID || (own.Repo != "" && links.Matches(v, r, own.Repo))
+	if own.Repo == "" && own.Archive != "" { // a work tree without an origin
+		sameRepo = child.Repo == "" && r.Tenant == parent.Tenant
+	}
+	switch {
+	case child.Ref != "" || !sameRepo:
+		return child.Ref, nil
+	case own.Archive != "" && (own.Dirty || own.SHA == ""):
+		return "", ci.Errorf(ci.Invalid, "%s lacks this run's local changes, so %s cannot run on them; "+
+			"push them, or run that workflow by itself with `slipway run %[2]s --local`", r.Name, child.Workflow)
+	default:
+		return own.SHA, nil
+	}
+}
+
+// parentHead returns the parent's commit if a trigger step names that, or the parent's own branch or tag, in a link of
+// the parent's repository. The branch may have moved since, and the child must test what the parent may release or merge.
 // It returns nil otherwise. parent may be nil.
 func parentHead(parent *ci.Run, r *ci.Repo, rev string) *ci.Head {
-	if linkOf(parent) == "" || linkOf(parent) != r.ID || parent.Promotion() != nil {
+	if linkOf(parent) == "" || (linkOf(parent) != r.ID && parent.Source.Repo != r.URL) {
 		return nil
 	}
 	own := parent.Source
 	head := &ci.Head{Ref: own.Ref, Commit: own.SHA}
 	branch := forge.BranchPrefix + own.Branch
 	switch {
-	case own.Ref == "":
+	case own.Ref == "" || rev == "":
 		return nil
-	case rev == "" && own.Ref == forge.BranchPrefix+r.DefaultBranch:
+	case rev == own.SHA:
 		return head
-	case rev == "":
+	case parent.Promotion() != nil: // its release may be far behind the branch
 		return nil
-	case rev == own.SHA, rev == own.Ref, rev == own.Tag:
+	case rev == own.Ref, rev == own.Tag:
 		return head
 	case rev != own.Branch && rev != branch:
 		return nil

@@ -38,6 +38,58 @@ func (b *bed) call(tenant ci.TenantID, trust ci.Trust, options string) (ci.RunID
 	return res.Run, func() *ci.StepRun { return b.store.View().Run(res.Run).Steps[0] }
 }
 
+// openCall opens the first step of a run, and returns it once its child has started or failed to.
+func (b *bed) openCall(parent ci.RunID) *ci.StepRun {
+	b.Helper()
+	b.must(&state.OpenStep{Run: parent, Step: "call", Generation: 1})
+	b.pass(time.Second)
+	return b.store.View().Run(parent).Steps[0]
+}
+
+func TestChildRunsItsParentsCommit(t *testing.T) {
+	t.Parallel()
+	const calls = "\nsteps: [{ id: call, trigger: unit }]"
+	run(t, files{".slipway/ci.yaml": "on: push" + calls, ".slipway/unit.yaml": steps}, func(b *bed) {
+		link := b.link()
+		b.serveChildren()
+		b.push("topic", files{"code": "broken"})
+		pushed := b.last(1)
+		b.push("topic", files{"code": "moved on"})
+		step := b.openCall(pushed.ID)
+		child := b.store.View().Run(step.Child)
+		if child == nil || child.Source != pushed.Source {
+			b.Fatalf("the child of %+v is %+v: %s", pushed.Source, child, step.Message)
+		}
+
+		w, problems := spec.Parse([]byte(calls), spec.Options{})
+		b.check(problems.Err())
+		res, err := submit.New(submit.Config{Store: b.store, Proposer: b}).Submit(b.Context(), submit.Request{
+			Tenant: "shop", Workflow: w, Trust: ci.TrustMember, Source: ci.Source{Repo: link.URL, SHA: pushed.Source.SHA},
+		})
+		b.check(err)
+		step = b.openCall(res.Run)
+		child = b.store.View().Run(step.Child)
+		if child == nil || child.Source.SHA != pushed.Source.SHA {
+			b.Errorf("the child of a run from a clone is %+v: %s", child, step.Message)
+		}
+	})
+}
+
+func TestChildInItsParentsGroupFails(t *testing.T) {
+	t.Parallel()
+	const group = "concurrency: { group: build }\n"
+	run(t, files{".slipway/ci.yaml": group + "on: push\nsteps: [{ id: call, trigger: unit }]", ".slipway/unit.yaml": group + steps}, func(b *bed) {
+		b.link()
+		b.serveChildren()
+		b.push("topic", files{"code": "new"})
+		step := b.openCall(b.last(1).ID)
+		b.contains("the step's message", step.Message, "same concurrency group")
+		if step.State != ci.StepFailed {
+			b.Errorf("the step is %s", step.State)
+		}
+	})
+}
+
 func TestTriggerStepTakesItsChildsResult(t *testing.T) {
 	t.Parallel()
 	run(t, childFiles, func(b *bed) {

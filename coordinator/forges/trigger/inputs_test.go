@@ -146,7 +146,7 @@ func TestUploadSaysWhatItCannotCheck(t *testing.T) {
 func TestRunKeepsTheWarningsOfUploadedScripts(t *testing.T) {
 	t.Parallel()
 	inMonorepo(t, files{"test": workflowOf("push", plans)}, func(b *bed, r *ci.Run) {
-		b.wantOneWarning(b.upload(r.ID, "plan", "{ run: make | tee log }"), "test.yaml: line 1 of the upload of plan: without pipefail")
+		b.wantOneWarning(b.upload(r.ID, "plan", "{ shell: sh -e, run: make | tee log }"), "test.yaml: line 1 of the upload of plan: without pipefail")
 	})
 }
 

@@ -3,22 +3,21 @@ package trigger
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"path"
 	"slices"
+	"strings"
 
-	"github.com/slipway-ci/slipway/coordinator/actions/actionsevent"
-	"github.com/slipway-ci/slipway/coordinator/base/reconcile"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/links"
 	"github.com/slipway-ci/slipway/coordinator/forges/trigger/decide"
+	"github.com/slipway-ci/slipway/coordinator/forges/tryjobs"
 	"github.com/slipway-ci/slipway/coordinator/runs/submit"
-	"github.com/slipway-ci/slipway/shared/actions"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/spec"
 )
 
-// PlanTry decides on each workflow of an uploaded work tree as for a pull request, or else for the push of its new branch.
-// A real pull request gets the runs of both events.
+// PlanTry decides on each workflow of an uploaded work tree. A real pull request gets the runs of two events:
+// its own, and the push of its branch.
 func (s *Service) PlanTry(ctx context.Context, req TryRequest) (*TryPlan, error) {
 	link, unlinked := s.linkOfTry(req)
 	_, files, err := s.cfg.Uploads.Open(ctx, req.Run.Tenant, req.Run.Source)
@@ -30,32 +29,20 @@ func (s *Service) PlanTry(ctx context.Context, req TryRequest) (*TryPlan, error)
 	if err != nil {
 		return nil, err
 	}
-	plan := &TryPlan{BaseBranch: t.upload.DefaultBranch, LacksWorkflow: true}
+	plan := &TryPlan{BaseBranch: t.baseBranch(), LacksWorkflow: len(req.Selected) == 0}
 	for _, f := range t.workflowFiles {
-		plan.Workflows = append(plan.Workflows, TryWorkflow{File: f.Path, State: TryLeftOut})
-	}
-	if unlinked && req.LinkedOnly {
-		return explained(plan, "the repository's links do not include this directory"), nil
-	}
-	for _, head := range t.heads() {
-		err = t.consider(ctx, plan, head)
+		if unlinked && req.LinkedOnly {
+			plan.Workflows = append(plan.Workflows, TryWorkflow{File: f.Path, State: TryLeftOut, Reason: "the repository's links do not include this directory"})
+			continue
+		}
+		err = t.consider(ctx, plan, f)
 		if err != nil {
 			return nil, err
 		}
 	}
 	called := calledFiles(plan)
-	plan.Workflows = slices.DeleteFunc(plan.Workflows, func(w TryWorkflow) bool { return w.State == TryLeftOut && called[w.File] })
-	return explained(plan, "neither a pull request nor a push of a new branch starts it"), nil
-}
-
-// explained gives a reason to the workflows that are left out without one.
-func explained(plan *TryPlan, reason string) *TryPlan {
-	for i, w := range plan.Workflows {
-		if w.State == TryLeftOut && w.Reason == "" {
-			plan.Workflows[i].Reason = reason
-		}
-	}
-	return plan
+	plan.Workflows = slices.DeleteFunc(plan.Workflows, func(w TryWorkflow) bool { return w.State == TryLeftOut && w.Event == "" && called[w.File] })
+	return plan, nil
 }
 
 // calledFiles returns the reusable workflows that run as a part of a selected one.
@@ -84,7 +71,7 @@ type try struct {
 // unlinked means that only other directories of the repository have a link.
 func (s *Service) linkOfTry(req TryRequest) (link *ci.Repo, unlinked bool) {
 	run := req.Run
-	link = &ci.Repo{Tenant: run.Tenant, URL: run.Source.Repo, Dir: run.Dir, Actions: true, DefaultBranch: cmp.Or(req.BaseBranch, "main")}
+	link = &ci.Repo{Tenant: run.Tenant, URL: run.Source.Repo, Dir: run.Dir, Actions: true, DefaultBranch: cmp.Or(req.DefaultBranch, "main")}
 	v := s.cfg.Store.View()
 	for _, stored := range v.ReposOf(run.Tenant) {
 		if run.Source.Repo == "" || !links.Matches(v, stored, run.Source.Repo) {
@@ -116,19 +103,22 @@ func (t *try) read(ctx context.Context) (err error) {
 
 func (t *try) includer() *includer { return newIncluder(t.cfg, t.upload, t.forge, t.commit.SHA) }
 
-// heads returns the events that a try imitates, in the order of preference. No real pull request has the number 0.
-func (t *try) heads() []*ci.Head {
-	pull := &ci.PullHead{HeadBranch: ci.TryBranch, BaseBranch: t.upload.DefaultBranch, Actions: []string{forge.ActionOpened}}
-	return []*ci.Head{
-		{Ref: ci.PullRef(pull.Number), Commit: t.commit.SHA, Pull: pull},
-		{Ref: forge.BranchPrefix + ci.TryBranch, Commit: t.commit.SHA},
-	}
+func (t *try) baseBranch() string { return cmp.Or(t.TargetBranch, t.upload.DefaultBranch) }
+
+// pullHead returns the pull request that a try imitates. No real one has the number 0.
+func (t *try) pullHead() *ci.Head {
+	pull := &ci.PullHead{HeadBranch: ci.TryBranch, BaseBranch: t.baseBranch(), Actions: []string{forge.ActionOpened}}
+	return &ci.Head{Ref: ci.PullRef(pull.Number), Commit: t.commit.SHA, Pull: pull}
 }
 
-// checks returns the verdicts of the triggers, given the changed files or nil.
-func (t *try) checks(h *ci.Head, changes *submit.Changes) []ci.Check {
-	if t.Workflow != nil && t.workflowFiles[0].Workflow != nil {
-		return []ci.Check{{File: t.workflowFiles[0].Path, State: ci.CheckRun}}
+func (t *try) pushHead(branch string) *ci.Head {
+	return &ci.Head{Ref: forge.BranchPrefix + branch, Commit: t.commit.SHA}
+}
+
+// check returns the verdict of a file's trigger, given the changed files or nil. It is the zero value if the file has no such trigger.
+func (t *try) check(f decide.File, h *ci.Head, changes *submit.Changes) ci.Check {
+	if t.Workflow != nil && f.Workflow != nil && h.Pull != nil {
+		return ci.Check{State: ci.CheckRun}
 	}
 	e := decide.Event{Head: h, Changes: decide.Changes{Incomplete: changes == nil}}
 	if changes != nil {
@@ -137,90 +127,83 @@ func (t *try) checks(h *ci.Head, changes *submit.Changes) []ci.Check {
 	if t.files.sources != nil {
 		e.IsSource = t.files.sources.Has
 	}
-	return decide.Checks(t.upload, e, t.workflowFiles)
+	checks := decide.Checks(t.upload, e, []decide.File{f})
+	if len(checks) == 0 || t.Workflow != nil && h.Pull == nil {
+		return ci.Check{}
+	}
+	return checks[0]
 }
 
-// consider adds what one event starts to the plan.
-func (t *try) consider(ctx context.Context, plan *TryPlan, h *ci.Head) error {
-	whateverChanges := t.checks(h, nil)
-	for n, check := range t.checks(h, t.Run.Changes) {
-		i := slices.IndexFunc(t.workflowFiles, func(f decide.File) bool { return f.Path == check.File })
-		if plan.Workflows[i].State != TryLeftOut { // an earlier event has decided
-			continue
-		}
-		w := TryWorkflow{File: check.File, State: TryLeftOut, Reason: check.Message}
-		switch check.State {
-		case ci.CheckInvalid:
-			w.State = TryInvalid
-		case ci.CheckRun:
-			err := t.prepare(ctx, &w, h, t.workflowFiles[i])
-			if err != nil {
-				return err
-			}
-		default:
-		}
-		filteredByPath := check.State != whateverChanges[n].State
-		if filteredByPath || w.State != TryLeftOut {
-			plan.LacksWorkflow = false
-		}
-		if w.State == TrySelected || w.State == TryRefused {
-			plan.Event = cmp.Or(plan.Event, decide.Kind(h))
-		}
-		if w.State != TryLeftOut || plan.Workflows[i].Reason == "" {
-			plan.Workflows[i] = w
+// consider adds the decisions on one file to the plan.
+func (t *try) consider(ctx context.Context, plan *TryPlan, f decide.File) error {
+	file := tryFile{File: f}
+	if f.Workflow != nil {
+		file.jobs = tryjobs.Of(f.Workflow)
+	}
+	var matched []string
+	file.selected, matched = selectJobs(f, file.jobs, t.Selected)
+	if len(t.Selected) > 0 {
+		plan.Names, plan.Matched = append(plan.Names, namesOf(f, file.jobs)...), append(plan.Matched, matched...)
+		if len(matched) == 0 {
+			return nil
 		}
 	}
-	return nil
-}
-
-// prepare selects a workflow that an event starts, unless its run would be refused or do nothing.
-func (t *try) prepare(ctx context.Context, w *TryWorkflow, h *ci.Head, f decide.File) error {
-	w.Run = t.Run
-	w.Run.Workflow, w.Run.Warnings = f.Workflow, f.Warnings
-	w.Run.Source.Ref = h.Ref
-	w.Run.Try = &ci.Try{Event: decide.Kind(h), BaseBranch: t.upload.DefaultBranch}
-	w.Run.Environment = request(t.upload, h, decide.Kind(h), f).Environment
-	if f.Workflow.Actions != nil {
-		text, err := t.forge.ReadFile(ctx, "", h.Commit, f.Path, spec.MaxBytes)
+	heads, without := t.starting(plan, f)
+	if len(heads) == 0 && len(matched) > 0 && f.Workflow == nil {
+		without = TryWorkflow{File: f.Path, State: TryInvalid, Reason: decide.Describe(f)}
+	} else if len(heads) == 0 && len(matched) > 0 {
+		heads, file.byHand = []*ci.Head{t.headByHand(f)}, true
+	}
+	runs := []TryWorkflow{without}
+	if len(heads) > 0 {
+		var err error
+		runs, err = t.planRuns(ctx, file, heads)
 		if err != nil {
-			return links.Explain("archive", err)
+			return err
 		}
-		w.Run.Try.NeedGitHub = actions.NeedGitHub(text, f.Path, t.includer().reusable(ctx))
-		w.Run.Actions = t.event(h, f.Workflow)
-		w.Run.ExcludeUnsupported = true
 	}
-	draft, err := t.cfg.Submitter.Draft(ctx, w.Run)
-	if reconcile.Temporary(err) {
-		return err
+	for _, w := range runs {
+		untried := slices.ContainsFunc(w.Jobs, func(job TryJob) bool { return job.State == TryUntried })
+		plan.LacksWorkflow = plan.LacksWorkflow && w.State == TryLeftOut && !untried
+		starts := w.State == TrySelected || w.State == TryRefused
+		if starts && plan.Event != ci.OnPullRequest {
+			plan.Event = w.Event
+		}
 	}
-	if err != nil {
-		w.State, w.Reason = TryRefused, err.Error()
-		return nil
-	}
-	if f.Workflow.Actions != nil {
-		outlook := actions.OutlookOf(*draft)
-		w.Reason, w.DefaultRunner = outlook.Idle, outlook.DefaultRunner
-	} else if !slices.ContainsFunc(draft.Workflow.Steps, func(s ci.Step) bool { return s.Skip == "" }) {
-		w.Reason = "step " + draft.Workflow.Steps[0].ID + " is skipped: " + draft.Workflow.Steps[0].Skip
-	}
-	if w.Reason == "" {
-		w.State = TrySelected
-	}
+	plan.Workflows = append(plan.Workflows, runs...)
 	return nil
 }
 
-// event returns the event of a GitHub Actions workflow.
-func (t *try) event(h *ci.Head, workflow *ci.Workflow) *ci.ActionsRun {
-	sender := t.Run.Actor.Name
-	name := actions.RepositoryName(&ci.Run{Tenant: t.Run.Tenant, Source: t.Run.Source, Change: t.Run.Change})
-	facts := eventFacts{
-		source:  actionsevent.Source{Link: t.upload, Name: name, Sender: sender},
-		commits: []forge.LogCommit{{Commit: t.commit}},
-		pull: forge.PullRequest{
-			Title: t.commit.Message, Author: forge.User{Login: sender}, BaseCommit: t.BaseCommit, Created: t.commit.Time, Updated: t.commit.Time,
-		},
+// starting returns the events whose triggers start a file, and the decision on the file if there are none.
+func (t *try) starting(plan *TryPlan, f decide.File) (heads []*ci.Head, without TryWorkflow) {
+	without = TryWorkflow{File: f.Path, State: TryLeftOut}
+	for _, h := range []*ci.Head{t.pullHead(), t.pushHead(ci.TryBranch)} {
+		check := t.check(f, h, t.Run.Changes)
+		switch {
+		case check.State == ci.CheckRun:
+			heads = append(heads, h)
+		case check.State == ci.CheckInvalid:
+			without.State, without.Reason = TryInvalid, check.Message
+		default:
+			without.Reason = cmp.Or(without.Reason, strings.ReplaceAll(check.Message, ci.TryBranch, "a new branch"))
+		}
+		filteredByPath := check.State != t.check(f, h, nil).State
+		plan.LacksWorkflow = plan.LacksWorkflow && !filteredByPath
 	}
-	event := facts.event(h, workflow)
-	event.LeaveOut = t.upload.LeaveOut
-	return event
+	// A try imitates no branch by name, because its push may deploy. It may also test.
+	isTopic := t.OwnBranch != "" && t.OwnBranch != t.upload.DefaultBranch && t.OwnBranch != t.baseBranch()
+	if without.State == TryLeftOut && isTopic && t.check(f, t.pushHead(t.OwnBranch), t.Run.Changes).State == ci.CheckRun {
+		without.State = TryUntried
+		without.Reason = fmt.Sprintf("only a push of a branch such as %s starts it; if it does not deploy, run `slipway try %s`", t.OwnBranch, shortName(f))
+	}
+	without.Reason = cmp.Or(without.Reason, "neither a pull request nor a push of a new branch starts it")
+	return heads, without
+}
+
+// headByHand returns the event for a file that the user has named although no trigger starts it.
+func (t *try) headByHand(f decide.File) *ci.Head {
+	if t.check(f, t.pullHead(), nil).State == "" {
+		return t.pushHead(ci.TryBranch)
+	}
+	return t.pullHead()
 }

@@ -33,8 +33,10 @@ func (s Source) Open(ctx context.Context, tenant ci.TenantID, src ci.Source) (fo
 	if err != nil {
 		return nil, nil, err
 	}
-	key := logpath.Source(s.Root, tenant, src.Archive)
-	local, err := git.Import(ctx, key, Ref(src), func() (io.ReadCloser, error) { return s.Bucket.Get(ctx, key, 0, -1) })
+	open := func(archive string) (io.ReadCloser, error) {
+		return s.Bucket.Get(ctx, logpath.Source(s.Root, tenant, archive), 0, -1)
+	}
+	local, err := git.Import(ctx, s.Root+"/"+string(tenant), src.Archive, Ref(src), open)
 	if err != nil {
 		return nil, nil, err
 	}

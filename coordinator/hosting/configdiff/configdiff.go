@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slipway-ci/slipway/shared/base/scriptshell"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/service"
 )
@@ -57,6 +58,11 @@ func (s *settings) duration(key string, d time.Duration) {
 }
 
 func (s *settings) command(key string, args []string) {
+	line, isLine := scriptshell.Line(args)
+	if isLine {
+		s.text(key, line)
+		return
+	}
 	quoted := slices.Clone(args)
 	for i, arg := range args {
 		if arg == "" || strings.ContainsAny(arg, " \t\n\"'\\") {
@@ -114,6 +120,9 @@ func Config(d *service.Deployment, secretVersions bool) []Entry {
 	for _, name := range c.Buckets {
 		s.text("resources."+name+".type", "s3")
 	}
+	for _, name := range c.SharedBuckets {
+		s.text("resources."+name+".shared", "true")
+	}
 	for _, r := range c.Stacks {
 		s.text("resources."+r.Name+".type", r.Type)
 		for _, name := range slices.Sorted(maps.Keys(r.Params)) {
@@ -162,6 +171,7 @@ func (s *settings) container(c *service.Config) {
 	for _, m := range c.Volumes {
 		s.text("volumes."+m.Name, m.Path)
 	}
+	s.text("temporary", strings.Join(c.Temporary, ", "))
 
 	h := &c.Health
 	s.text("health.http", h.HTTP)
@@ -171,6 +181,9 @@ func (s *settings) container(c *service.Config) {
 	}
 	if h.Image {
 		s.text("health.image", "true")
+	}
+	if h.ImageTimeout != 0 {
+		s.text("health.default", "also the image's HEALTHCHECK, within "+h.ImageTimeout.String())
 	}
 	s.number("health.port", h.Port)
 	s.text("health.host", h.Host)

@@ -22,6 +22,10 @@ func (s *settings) data(c *service.Config) {
 		if p.Database {
 			key = "resources." + p.Name + ".backup"
 		}
+		if p.Off {
+			s.text(key, "none")
+			continue
+		}
 		s.text(key+".schedule", p.Frequency())
 		s.text(key+".tz", p.TZ)
 		s.number(key+".keep", p.Keep)

@@ -90,5 +90,6 @@ func observeRequests(v *state.View, s *service.Service, t *traffic, now ci.Clust
 		t.restart(now, s.Current)
 	}
 	t.add(now, samples)
-	return t.judge(now, s.Failing)
+	otherRelease := s.Failing != nil && failingRequests(v, s) == nil
+	return t.judge(now, s.Failing, otherRelease)
 }

@@ -135,3 +135,35 @@ func TestImportantReceiverHearsOfFailingRequests(t *testing.T) {
 		}
 	})
 }
+
+func TestAVerdictBelongsToARelease(t *testing.T) {
+	replace := func(b *served) {
+		b.serve(pollEvery, 1, 0, 10)
+		file := service.File{Service: "api", Default: service.Settings{Config: service.Config{Replicas: 2}}}
+		b.must(&state.CreateRelease{Release: service.Release{ID: "r2", Tenant: "shop", Image: "api:2", File: file}})
+		b.redeploy("r2")
+	}
+	healthy := Status{State: Healthy}
+	for name, tt := range map[string]struct {
+		story   func(b *served)
+		verdict Status
+	}{
+		"another release has just taken over": {replace, healthy},
+		"late errors of the former release":   {func(b *served) { replace(b); b.serve(time.Minute, 1, 0, 10) }, healthy},
+		"one error of the new release":        {func(b *served) { replace(b); b.serve(pollEvery, 2, 1, 1); b.serve(time.Hour, 2, 0, 0) }, healthy},
+		"the new release fails too":           {func(b *served) { replace(b); b.serve(pollEvery, 2, 5, 5) }, Status{Failing, "50% of requests are failing"}},
+		"errors of a canary":                  {func(b *served) { b.serve(time.Minute, 2, 0, 10) }, healthy},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := &served{bed: newBed(t)}
+				tt.story(b)
+				v := b.Store.View()
+				got := Verdict(v, v.Service(api))
+				if got != tt.verdict {
+					t.Errorf("the verdict is %+v, want %+v", got, tt.verdict)
+				}
+			})
+		})
+	}
+}

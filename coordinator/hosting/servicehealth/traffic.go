@@ -49,7 +49,7 @@ func (t *traffic) add(now ci.ClusterTime, samples []telemetry.Sample) {
 		sample := &samples[i]
 		// A request that no instance answered has no deployment, so only its time says whether it belongs here.
 		unanswered := sample.Deployment == 0 && now.Sub(t.since) > sampleLag
-		if unanswered || sample.Deployment >= t.deployment {
+		if unanswered || sample.Deployment == t.deployment {
 			sum.completed += sample.Completed()
 			sum.errors += sample.Requests[telemetry.Error]
 		}
@@ -77,19 +77,24 @@ type finding struct {
 }
 
 // judge returns the finding that replaces the stored one, which may be nil. It reports false if that one stands.
-// A lack of requests ends no failure, because clients may have given up.
-func (t *traffic) judge(now ci.ClusterTime, stored *service.FailingRequests) (finding, bool) {
+// A lack of requests ends no failure, because clients may have given up. If the stored finding is about another release,
+// the present one needs as much evidence to fail as without it.
+func (t *traffic) judge(now ci.ClusterTime, stored *service.FailingRequests, otherRelease bool) (finding, bool) {
 	sum := total(t.counts)
 	rate := float64(sum.errors) / float64(max(sum.completed, 1))
 	failing := finding{percent: max(1, int(math.Round(100*rate)))}
+	fails := sum.errors >= minEvidence && rate >= failingRate
 	switch {
-	case stored == nil:
-		return failing, sum.errors >= minEvidence && rate >= failingRate
+	case stored == nil || (otherRelease && fails):
+		return failing, fails
 	case sum.completed >= minEvidence && rate < workingRate:
 		return finding{why: fmt.Sprintf("%d of the last %d requests have succeeded", sum.completed-sum.errors, sum.completed)}, true
 	case sum.errors == 0:
 		replaced := stored.Deployment != t.deployment && now.Sub(t.since) >= window
 		return finding{why: fmt.Sprintf("no request to deployment %d has failed", t.deployment)}, replaced
+	case otherRelease:
+		why := fmt.Sprintf("only %d of the last %d requests to deployment %d have failed", sum.errors, sum.completed, t.deployment)
+		return finding{why: why}, now.Sub(t.since) >= window
 	}
 	differs := failing.percent != stored.Percent || stored.Deployment != t.deployment
 	return failing, differs && now.Sub(t.updated) >= updateEvery

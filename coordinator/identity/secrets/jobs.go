@@ -44,6 +44,8 @@ func (i *Issuer) IssueToJob(ctx context.Context, r *ci.Run, s *ci.Step, at *ci.A
 	switch {
 	case at.Trust == ci.TrustUntrusted:
 		return "", ci.Errorf(ci.Forbidden, "ID tokens are not available to pull requests from forks or to Dependabot")
+	case r.Try != nil:
+		return "", ci.Errorf(ci.Forbidden, "ID tokens are not available to a try; skip the step there with `if: ${{ !env.ACT }}`")
 	case !s.RequestsIDTokens():
 		return "", ci.Errorf(ci.Forbidden, "job %s needs `permissions: {id-token: write}` to request an ID token", s.ID)
 	case at.Decided() != 0:

@@ -32,7 +32,7 @@ func (l *Releaser) Release(ctx context.Context, v *state.View, r *ci.Run, s *ci.
 	}
 	c := &ci.Credentials{Secrets: map[string][]byte{}, IDTokens: map[string]string{}}
 	for _, ref := range s.AllSecrets() {
-		value, err := l.Vault.open(ctx, v.SecretAt(v.StepSecret(r, ref.Name, at.AssignedAt), at.AssignedAt))
+		value, err := l.Vault.open(ctx, state.RunSecret(v, r, v.StepSecret(r, ref.Name, at.AssignedAt), at.AssignedAt))
 		if err != nil {
 			return nil, undecryptable(err)
 		}

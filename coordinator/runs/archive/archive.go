@@ -14,6 +14,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/slipway-ci/slipway/coordinator/base/memcache"
 	"github.com/slipway-ci/slipway/coordinator/identity/auditkey"
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -35,10 +36,13 @@ const (
 //
 //	t/<tenant>/r/<run>/run.json.zst      the run, its workflow in it
 //	t/<tenant>/runs/<day>/<run>          empty, to list runs by their age
+//	run-index/<sequence>_<term>          a segment of the index of all runs; see DESIGN.md
 //	audit/<epoch>/<first>.ndjson.zst     a thousand entries, named by the first
 type Archive struct {
 	// Vault opens the audit signing key. Set it before the first use.
 	Vault auditkey.Vault
+	// Term names the leader's term that ctx is bound to, or else the current one. Set it before the first use.
+	Term func(ctx context.Context) string
 
 	bucket objectstore.Bucket
 	root   string
@@ -46,8 +50,9 @@ type Archive struct {
 	// Both serve whole buffers to any number of callers. Made anew for each object,
 	// they cost many times what is in it.
 	// The encoders are pooled, because a shared one would keep 1.4 MiB for each CPU permanently.
-	zips  sync.Pool
-	unzip *zstd.Decoder
+	zips     sync.Pool
+	unzip    *zstd.Decoder
+	segments *memcache.Cache[string, *segment] // of the index, by name
 }
 
 // New returns the archive of a cluster, whose root is s3://bucket/prefix/<cluster id>
@@ -57,7 +62,10 @@ func New(b objectstore.Bucket, root string, secret func() []byte) *Archive {
 	if err != nil {
 		panic("zstd refuses fixed options: " + err.Error())
 	}
-	return &Archive{bucket: b, root: root, secret: secret, zips: sync.Pool{New: newEncoder}, unzip: unzip}
+	return &Archive{
+		bucket: b, root: root, secret: secret, zips: sync.Pool{New: newEncoder}, unzip: unzip,
+		segments: memcache.New[string, *segment](indexCacheBytes), Term: func(context.Context) string { return "0" },
+	}
 }
 
 func newEncoder() any {

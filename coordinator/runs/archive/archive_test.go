@@ -181,9 +181,14 @@ func TestRecordKeepsEveryField(t *testing.T) {
 	want, n := new(ci.Run), 0
 	fill(reflect.ValueOf(want).Elem(), &n)
 	want.ID, want.Tenant = ci.RunID(id.New()), "t"
-	// Only triggers read these, from the file. The state does not hold them either.
+	// Only triggers and tries read these, from the file. The state does not hold them either.
 	want.Workflow.Actions.ReleaseTypes = nil
 	want.Workflow.Actions.MergeGroup = nil
+	for _, file := range want.Workflow.Actions.Files {
+		for i := range file.Jobs {
+			file.Jobs[i].NoDeployment = false
+		}
+	}
 	if err := a.put(t.Context(), want); err != nil {
 		t.Fatal(err)
 	}
@@ -346,7 +351,7 @@ func TestNothingIsLostOnTheWay(t *testing.T) {
 	}
 	span, _ := b.s.View().Archived("a")
 	runs, rest, err := b.k.Archive.Runs(t.Context(), Query{Tenants: map[ci.TenantID]state.Span{"a": span}, Want: func(*ci.Run) bool { return true }, Limit: 1000})
-	if err != nil || rest != "" || len(runs) != 2*batch+50 || len(b.bucket.Keys()) != 2*len(runs) {
+	if err != nil || rest != "" || len(runs) != 2*batch+50 || len(b.bucket.Keys()) != 2*len(runs)+1 {
 		t.Errorf("%d runs in %d objects: %v", len(runs), len(b.bucket.Keys()), err)
 	}
 }

@@ -38,6 +38,8 @@ type Keeper struct {
 	Recorder interface {
 		Record(context.Context, []*ci.Run) error
 	}
+
+	index indexWriter
 }
 
 // Run moves until ctx ends.
@@ -82,13 +84,19 @@ func (k *Keeper) runs(ctx context.Context, runs []*ci.Run) error {
 		}
 	}
 	op := &state.ArchiveRuns{Runs: make([]state.ArchivedRun, len(runs))}
+	entries := make([]entry, len(runs))
 	g, putting := errgroup.WithContext(ctx)
 	g.SetLimit(together)
 	for i, r := range runs {
 		op.Runs[i] = state.ArchivedRun{ID: r.ID, Index: r.Index}
+		entries[i] = entryOf(r)
 		g.Go(func() error { return k.Archive.put(putting, r) })
 	}
-	if err := g.Wait(); err != nil {
+	err := g.Wait()
+	if err == nil {
+		err = k.index.add(ctx, k.Archive, entries)
+	}
+	if err != nil {
 		return err
 	}
 	return k.propose(ctx, op)

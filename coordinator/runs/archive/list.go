@@ -29,6 +29,9 @@ type Query struct {
 	Before  ci.RunID                   // only older ones; empty for all
 	After   ci.RunID                   // only newer ones; empty for all
 	Want    func(*ci.Run) bool
+	// Want must refuse a run that lacks one of Labels, or matches none of Filters. They spare reading its record.
+	Filters []state.RunFilter
+	Labels  map[string]string
 	Limit   int
 }
 
@@ -41,9 +44,9 @@ type place struct {
 // Runs lists archived runs, the newest first. It looks for a bounded time: when that
 // is over, rest is the last one it has looked at, from where the next call goes on.
 func (a *Archive) Runs(ctx context.Context, q Query) (found []*ci.Run, rest ci.RunID, err error) {
-	began := time.Now()
+	began, candidates := time.Now(), &lookup{Archive: a}
 	for chunk := min(q.Limit, maxChunk); ; chunk = min(4*chunk, maxChunk) {
-		places, err := a.newest(ctx, q, chunk)
+		places, err := candidates.newest(ctx, q, chunk)
 		if err != nil {
 			return nil, "", err
 		}
@@ -87,8 +90,8 @@ func (a *Archive) read(ctx context.Context, places []place) ([]*ci.Run, error) {
 	return runs, g.Wait()
 }
 
-// newest returns the newest n runs that a query may mean; fewer are all.
-func (a *Archive) newest(ctx context.Context, q Query, n int) ([]place, error) {
+// newestMarked returns the newest n runs of a query's tenants and period; fewer are all.
+func (a *Archive) newestMarked(ctx context.Context, q Query, n int) ([]place, error) {
 	lists, next := make([][]place, len(q.Tenants)), 0 // made whole: each goroutine has a place of its own
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(together)

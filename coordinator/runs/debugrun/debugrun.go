@@ -90,8 +90,8 @@ func check(req Request) error {
 		return ci.Errorf(ci.Conflict, "step %s has not finished; open a shell in the step itself", s.ID)
 	case s.Last() == nil || s.Last().Fence == 0:
 		return ci.Errorf(ci.Conflict, "step %s never started (%s), so there is nothing to repeat; see `slipway step why %s/%[1]s`", s.ID, s.State, r.ID)
-	case r.RepoLogin != nil && r.CreatedBy != req.By && !req.Admin:
-		return ci.Errorf(ci.Forbidden, "run %s has credentials in its repository URL, so only %s or a tenant admin can debug it", r.ID, r.CreatedBy.Name)
+	case r.HasOwnCredentials() && r.CreatedBy != req.By && !req.Admin:
+		return ci.Errorf(ci.Forbidden, "run %s has credentials in its repository URL or from --secret, so only %s or a tenant admin can debug it", r.ID, r.CreatedBy.Name)
 	case deploys && !req.NoRun:
 		return ci.FieldErrorf(ci.Conflict, "no_run", "step %s is part of a deployment, which a debug run does not repeat; add --no-run", s.ID)
 	case def.NoManualRetry != "" && !req.NoRun:
@@ -144,9 +144,10 @@ func newRun(r *ci.Run, at *ci.Attempt, req Request) *ci.Run {
 		debug.Uploaders = uploaders(r, req.Step)
 	}
 	return &ci.Run{
-		Tenant: r.Tenant, Source: r.Source, RepoLogin: r.RepoLogin, Change: r.Change, Dir: r.Directory(),
+		Tenant: r.Tenant, Source: r.Source, RepoLogin: r.RepoLogin, Change: r.Change, Dir: r.Directory(), File: r.WorkflowFile(),
 		Params: expr.Params(r, req.Step), Environment: r.Environment, Actions: r.Actions, NoCache: r.NoCache,
 		Trust: trustOf(r), Debug: debug, Try: r.Try,
+		Tags: slices.DeleteFunc(slices.Clone(r.Tags), func(tag ci.RunTag) bool { return tag.Digest == "" }),
 	}
 }
 
@@ -185,7 +186,7 @@ func render(r *ci.Run, at *ci.Attempt, req Request) (ci.Step, error) {
 		Pull: s.Pull, Run: s.Run, Shell: s.Shell, Command: s.Command, Workdir: s.Workdir, User: s.User, After: s.After, Annotates: s.Annotates,
 		Env: env, Withheld: reuse.Withheld(r, &s), Secrets: s.Secrets, RegistryAuth: s.RegistryAuth,
 		Checkout: s.Checkout, Sources: s.Sources, SkipIfPassed: s.SkipIfPassed, Inputs: stepinputs.Locate(req.Root, r, s.Inputs),
-		Caches: s.Caches, Workspace: s.Workspace, ToolCache: s.ToolCache, Services: s.Services,
+		Caches: s.Caches, Workspace: s.Workspace, IncrementalPaths: s.IncrementalPaths, ToolCache: s.ToolCache, Services: s.Services,
 		Docker: s.Docker, PrivateEngine: s.PrivateEngine, Network: s.Network, RunsIn: s.RunsIn, S3: s.S3, OnDisconnect: s.OnDisconnect,
 		Completion: ci.CompletionExit, Timeout: maxLifetime, QueueTimeout: maxQueued, CancelSignal: "SIGTERM", CancelGrace: stopGrace,
 		Debug: &ci.DebugStep{Timeout: s.Timeout},

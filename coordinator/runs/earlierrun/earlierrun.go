@@ -52,7 +52,6 @@ func Choices(r *ci.Run, defaultBranch string) [][]Line {
 	if WhyClean(r) != "" || r.Debug != nil {
 		return nil
 	}
-	trusted := func(branch string) []Line { return []Line{{ci.TrustMember, branch}, {ci.TrustProtected, branch}} }
 	own := BranchLine(r)
 	choices := [][]Line{trusted(own.Branch)}
 	if r.Trust == ci.TrustUntrusted {
@@ -62,6 +61,32 @@ func Choices(r *ci.Run, defaultBranch string) [][]Line {
 		choices = append(choices, trusted("branch "+defaultBranch))
 	}
 	return append(choices, []Line{{Trust: r.Trust}})
+}
+
+func trusted(branch string) []Line {
+	return []Line{{ci.TrustMember, branch}, {ci.TrustProtected, branch}}
+}
+
+// KeptOfBase is the number of passed runs of a default or protected branch whose files hosts keep. A new branch may be behind.
+const KeptOfBase = 10
+
+// BaseLines returns the lines of the branches on which a run's branch may be based: its pull request's base, and then the default branch.
+func BaseLines(r *ci.Run, defaultBranch string) (lines [][]Line) {
+	if r.Trigger != nil && r.Trigger.BaseBranch != "" {
+		lines = append(lines, trusted("branch "+r.Trigger.BaseBranch))
+	}
+	return append(lines, trusted("branch "+defaultBranch))
+}
+
+// Nearest returns the first of a base branch's runs, which are sorted newest first, whose commit a branch contains.
+// lacks has the base's commits that the branch does not contain. If those have all the runs, it returns the oldest.
+func Nearest(runs []*ci.Run, lacks []string) *ci.Run {
+	for _, r := range runs {
+		if !slices.Contains(lacks, r.Source.SHA) {
+			return r
+		}
+	}
+	return runs[len(runs)-1]
 }
 
 // WhyClean says why a run uses no earlier run's files, or returns "".

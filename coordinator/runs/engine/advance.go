@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/runs/skipwith"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/actions"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -74,6 +75,7 @@ type pass struct {
 	past    map[int][]int    // by skipped step, what it would have waited for
 	slots   map[string][]int // by group, the steps that count against max_parallel
 	holders map[int]int      // see holder
+	skips   *skipwith.Rule   // created on first use
 	copied  bool
 
 	failures  map[string][]matrixFailure // by matrix with fail-fast
@@ -309,6 +311,9 @@ func (p *pass) end(i int, st ci.StepState, reason ci.Reason, message string, res
 	case ci.StepSkipped:
 		s.Outputs = nil
 		p.past = nil // some traversals stopped at this step
+		if p.def(i).Block != nil {
+			p.skips = nil
+		}
 	default: // those of the last passed generation stay
 	}
 	p.run.Steps[i] = &s

@@ -184,6 +184,8 @@ func planRetry(def *ci.Step, s *ci.StepRun) retry {
 			re.again = true
 			re.after = unavailableBackoff.After(unavailable)
 			unavailable++
+		case f.reason == ci.ReasonNeedsCleanBuild && len(def.Retry) > 0: // the next attempt builds clean
+			re.again = true
 		case further && hostfault.Likely(a):
 			re.again = true
 			re.other = true

@@ -42,6 +42,8 @@ type Deps struct {
 	// LostAfter is DefaultLostAfter when zero. LostAfterStop is that of steps with
 	// on_disconnect: stop; zero is the default of ci.Fencing.
 	LostAfter, LostAfterStop time.Duration
+	// StoppedWithin is ci.Fencing.Least: such a step may still run until its agent has been silent for this long.
+	StoppedWithin time.Duration
 	// Heard returns the time from which this leader counts an agent's silence, which can be later than the state's.
 	// It may be nil.
 	Heard func(ci.AgentID) ci.ClusterTime

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/slipway-ci/slipway/coordinator/runs/skipwith"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/workflow/expr"
@@ -34,14 +35,21 @@ func (p *pass) pending(i int) bool {
 		return true
 	}
 	def := p.def(i)
+	wanted := true
+	var err error
 	if def.If != "" {
-		ok, err := expr.Eval(def.If, expr.ForRun(p.run, def.ID))
-		if err != nil {
-			return p.end(i, ci.StepFailed, ci.ReasonExpression, fmt.Sprintf("if: %v", err), "")
-		}
-		if !ok {
-			return p.end(i, ci.StepSkipped, ci.ReasonIfFalse, def.If, "")
-		}
+		wanted, err = expr.Eval(def.If, expr.ForRun(p.run, def.ID))
+	}
+	skippedWith := p.skippedWith(i)
+	switch {
+	case err == nil && !wanted:
+		return p.end(i, ci.StepSkipped, ci.ReasonIfFalse, def.If, "")
+	case skippedWith != "": // the condition may have failed on the skipped step's outputs
+		return p.end(i, ci.StepSkipped, ci.ReasonSkippedWith, skippedWith, "")
+	case err != nil:
+		return p.end(i, ci.StepFailed, ci.ReasonExpression, fmt.Sprintf("if: %v", err), "")
+	case p.endWithoutInputs(i):
+		return true
 	}
 	if p.awaitsLookup(i) || !p.takeSlot(i) {
 		return false
@@ -50,6 +58,14 @@ func (p *pass) pending(i int) bool {
 		return p.openStep(i)
 	}
 	return p.queue(i, retry{})
+}
+
+// skippedWith says why a ready step is skipped together with an earlier one, or returns "".
+func (p *pass) skippedWith(i int) string {
+	if p.skips == nil {
+		p.skips = skipwith.New(p.run, p.find)
+	}
+	return p.skips.Why(i)
 }
 
 // awaitsLookup reports whether a ready step waits for the lookup of an earlier result, and starts that lookup.

@@ -111,12 +111,20 @@ func (s *stage) command(f []string) error {
 		s.must(&state.AcceptAttempt{Run: theRun, Step: step, Attempt: a.ID, Fence: a.Fence, Agent: a.Agent, Incarnation: 1})
 	case "start":
 		return s.start(step)
-	case "exit", "done":
+	case "raise":
+		s.must(&state.RaiseLevel{Level: state.Level})
+	case "exit", "done", "keep":
 		code, err := strconv.Atoi(arg(2))
 		if err != nil {
 			s.t.Fatalf("%v: %v", f, err)
 		}
 		s.exit(step, code, pairs(f[3:]), f[0] == "done")
+		if f[0] == "keep" {
+			a := s.last(step)
+			final := s.report(step, a.Outcome, a.Reason, state.PhaseFinal)
+			final.Artifacts = []ci.Artifact{{Path: "file", Size: 1, SHA256: strings.Repeat("a", 64)}}
+			s.must(final)
+		}
 	case "final":
 		a := s.last(step)
 		s.must(s.report(step, a.Outcome, a.Reason, state.PhaseFinal))

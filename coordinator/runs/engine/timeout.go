@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slipway-ci/slipway/coordinator/delivery/promotion"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
@@ -44,7 +45,7 @@ func Overdue(r *ci.Run, now ci.ClusterTime, silence func(*ci.Step) time.Duration
 	for i, s := range r.Steps {
 		def := &r.Workflow.Steps[i]
 		for _, a := range s.Attempts {
-			at := overdueAt(def.Placed(a), a, silence)
+			at := overdueAt(promotion.Fenced(r, def).Placed(a), a, silence)
 			switch {
 			case at == 0:
 			case at <= now:
@@ -133,7 +134,12 @@ func (e *Engine) watchAgents(v *state.View, ids []ci.AgentID, agents *deadlines[
 
 // silence is how long the agent of a step may be silent.
 func (e *Engine) silence(s *ci.Step) time.Duration {
-	return s.SilenceOf(e.d.LostAfter, e.d.LostAfterStop)
+	silence := s.SilenceOf(e.d.LostAfter, e.d.LostAfterStop)
+	// The parser has not checked the lost_after of a step that promotion.Fenced stops.
+	if s.OnDisconnect == ci.DisconnectStop && silence <= e.d.StoppedWithin {
+		return e.d.LostAfterStop
+	}
+	return silence
 }
 
 // lostEarly reports whether an attempt need not wait for its silent agent, because the scaler has found that
@@ -155,7 +161,7 @@ func (e *Engine) heard(a *ci.Agent) ci.ClusterTime {
 func forEachHeld(v *state.View, id ci.AgentID, f func(r *ci.Run, def *ci.Step, a *ci.Attempt)) {
 	for _, ref := range v.AttemptsOf(id) {
 		r := v.Run(ref.Run)
-		f(r, r.Workflow.Step(ref.Step), r.Step(ref.Step).Attempt(ref.Attempt))
+		f(r, promotion.Fenced(r, r.Workflow.Step(ref.Step)), r.Step(ref.Step).Attempt(ref.Attempt))
 	}
 }
 

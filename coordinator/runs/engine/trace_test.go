@@ -21,6 +21,8 @@ import (
 //	exit STEP CODE [key=value...]        its process ends, the upload goes on
 //	final STEP                           the upload is done as well
 //	done STEP CODE [key=value...]        exit and final
+//	keep STEP CODE                       the same, with an artifact
+//	raise                                the cluster gets the newest state format
 //	report STEP OUTCOME [REASON]         a final report of another end
 //	lose STEP                            its agent is given up
 //	wait DURATION                        time passes; only deadlines wake the engine

@@ -16,7 +16,9 @@ func Of(r *ci.Run, step *ci.Step, attempt *ci.Attempt) *ci.Inheritance {
 	if r.Debug != nil {
 		return r.Debug.Inheritance
 	}
-	usesImages := mayUseImages(step) && hasImages(r.Workflow)
+	// In a try, the agent also gives process steps and those with docker: raw a socket that passes on images.
+	inTry := r.Try != nil && step.Actions == nil
+	usesImages := inTry || (mayUseImages(step) && hasImages(r.Workflow))
 	if !hasCaches(step) && !usesImages {
 		return nil
 	}
@@ -56,6 +58,30 @@ func Lineage(w *ci.Workflow, step string) []*ci.Step {
 		all = append(all, &w.Steps[i])
 	}
 	return all
+}
+
+// Followers returns a step and the steps that follow it, directly or not.
+func Followers(w *ci.Workflow, step string) []*ci.Step {
+	g := graphOf(w)
+	all := []*ci.Step{w.Step(step)}
+	for _, i := range g.descendants(g.index[step]) {
+		all = append(all, &w.Steps[i])
+	}
+	return all
+}
+
+// HasSecrets reports whether a step's workspace may contain a secret. A step that has masked a value counts as having had one.
+func HasSecrets(r *ci.Run, step string) bool {
+	masked := func(a *ci.Attempt) bool { return a.WorkspaceResult() != nil && a.WorkspaceResult().Masked }
+	return slices.ContainsFunc(Lineage(r.Workflow, step), func(s *ci.Step) bool {
+		return s.ReceivesSecrets() || slices.ContainsFunc(r.Step(s.ID).Attempts, masked)
+	})
+}
+
+// SeesSecrets reports whether a step receives a secret, or may find one in its workspace.
+func SeesSecrets(r *ci.Run, step string) bool {
+	def := r.Workflow.Step(step)
+	return def.ReceivesSecrets() || (def.Workspace != "" && HasSecrets(r, step))
 }
 
 // resultBefore returns the attempt of a step that another attempt follows, or nil if the step has left nothing.

@@ -10,7 +10,7 @@ import (
 // Requires reports whether a step does not start without an inherited version. Only an agent can resolve a key, so the path decides.
 func Requires(step *ci.Step, c ci.InheritedCache) bool {
 	hasFiles := (c.Result.Name != "" || c.Result.Lost != "") && c.Result.Version != caches.EmptyVersion
-	return hasFiles && slices.ContainsFunc(step.AllCaches(), func(spec ci.CacheSpec) bool { return spec.Required && spec.Path == c.Result.Path })
+	return hasFiles && slices.ContainsFunc(step.AllCaches(), func(spec ci.CacheSpec) bool { return spec.OwnCopy() && spec.Path == c.Result.Path })
 }
 
 // Missed returns the inherited versions for whose lack an attempt of a step was rejected.

@@ -31,16 +31,16 @@ func TestToRepeat(t *testing.T) {
 			r.Workflow.Step("lint").Caches = nil
 			r.Step("lint").Last().Caches = nil
 		}, "build lint"},
-		"no best-effort cache of the producer": {func(r *ci.Run) {
+		"no shared cache of the producer": {func(r *ci.Run) {
 			r.Step("install").Last().Agent = "build"
-			r.Workflow.Step("build").Caches[0].Required = false
+			r.Workflow.Step("build").Caches[0].Mode = ci.CacheShared
 		}, "build"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := diamond()
 			for i, s := range r.Steps {
-				r.Workflow.Steps[i].Caches[0].Required = true
+				r.Workflow.Steps[i].Caches[0].Mode = ci.CacheSnapshot
 				s.Last().Caches[0].Path = "deps"
 			}
 			r.Step("test").State = ci.StepFailed

@@ -18,11 +18,10 @@ func isMerged(w *ci.Workflow, g *graph, self int) bool {
 }
 
 // MustExecute says why a step may not reuse a result, or returns "". A reused step leaves no files. If it is the first
-// with a snapshot or a required cache, its dependents would get those of another run.
+// with a cache that is not shared, its dependents would get those of another run.
 func MustExecute(w *ci.Workflow, self int) string {
 	for _, own := range w.Steps[self].Caches {
-		passesOn := own.Mode == ci.CacheSnapshot || own.Required
-		if !passesOn || own.Scope == "step" {
+		if !own.OwnCopy() || own.Scope == "step" {
 			continue
 		}
 		uses := func(i int) bool {

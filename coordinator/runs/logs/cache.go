@@ -10,3 +10,9 @@ const maxPassedBytes = 1536 << 10
 
 // entryBytes is added to each chunk's size. It covers the key, and limits the number of entries.
 const entryBytes = 4 << 10
+
+// indexCacheBytes bounds the indexes that are kept, because each page of a log needs its index.
+const indexCacheBytes = 2 << 20
+
+// chunkEntryBytes is the memory that an index takes for each chunk.
+const chunkEntryBytes = 64

@@ -49,9 +49,10 @@ type Config struct {
 // Reader reads logs. It is safe for concurrent use.
 type Reader struct {
 	cfg Config
-	// chunks are by key. A chunk changes once at most: an agent that is killed before
+	// chunks are by key. A chunk changes once at most: an agent of an earlier release that is killed before
 	// it has noted one puts it again, with what came since.
 	chunks    *memcache.Cache[string, *chunk]
+	indexes   *memcache.Cache[string, logpath.Index] // of complete logs, by key and checksum
 	manifests *memcache.Cache[manifestKey, *logpath.Manifest]
 	unpackers sync.Pool
 	reads     chan struct{}
@@ -62,6 +63,7 @@ func New(cfg Config) *Reader {
 	return &Reader{
 		cfg: cfg, unpackers: sync.Pool{New: newUnpacker}, reads: make(chan struct{}, maxReads),
 		chunks:    memcache.New[string, *chunk](cacheBytes),
+		indexes:   memcache.New[string, logpath.Index](indexCacheBytes),
 		manifests: memcache.New[manifestKey, *logpath.Manifest](maxManifests),
 	}
 }
@@ -83,16 +85,21 @@ type Query struct {
 	Tail  int           // begin this many records before the end instead of at From
 	Limit int           // records; at least 1
 	Wait  time.Duration // for a first record, when there is none yet
+	// AcceptChunk allows a page with a Chunk, which costs the coordinator no decoding.
+	AcceptChunk bool
 }
 
 // Page is a part of a log.
 type Page struct {
-	Records []logpath.Record
-	Next    int64 // the cursor behind the last record
-	End     bool  // no more will come
+	Records []logpath.Record // their data is shared, and must not be changed
+	Next    int64            // the cursor behind the last record
+	End     bool             // no more will come
 	// Missing is how many records before Next are left out while the bucket is away. The
 	// page's one record says so.
 	Missing int64
+	// Chunk is a stored chunk in place of Records. It has Skip earlier records, and then the InChunk records of the page.
+	Chunk         []byte
+	Skip, InChunk int64
 }
 
 // Read returns a part of a log: from the agent while the attempt lives, else
@@ -112,7 +119,7 @@ func (r *Reader) Read(ctx context.Context, l Log, q Query) (Page, error) {
 		page, err := r.once(ctx, l, q, max(0, time.Until(deadline)))
 		left := time.Until(deadline)
 		gone := ci.KindOf(err) == ci.NotFound // and does not come back
-		if err == nil && (len(page.Records) > 0 || page.End) || gone || ctx.Err() != nil || left <= 0 {
+		if err == nil && (len(page.Records) > 0 || page.Chunk != nil || page.End) || gone || ctx.Err() != nil || left <= 0 {
 			return page, err
 		}
 		if !retry.Pause(ctx, min(left, pollStored)) {
@@ -137,6 +144,12 @@ func (r *Reader) once(ctx context.Context, l Log, q Query, wait time.Duration) (
 		whole, over = l.Over()
 		if !over && next > q.From {
 			return r.givenBack(ctx, l, q, next, wait)
+		}
+	}
+	if over && q.AcceptChunk {
+		page, err := r.packed(ctx, l.Path, whole, q.From)
+		if err != nil || page.Chunk != nil {
+			return page, err
 		}
 	}
 	s, err := r.stored(ctx, l.Path, whole, q.From, q.Limit)

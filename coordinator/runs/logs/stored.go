@@ -57,11 +57,13 @@ func (r *Reader) stored(ctx context.Context, p logpath.Path, whole ci.LogManifes
 	out := stored{complete: index.Complete}
 	room := maxPageBytes
 	take := func(c *chunk, first int64) (full bool, err error) {
-		for i := max(0, from+int64(len(out.records))-first); i < int64(c.len()); i++ {
+		begin := max(0, from+int64(len(out.records))-first)
+		out.records = slices.Grow(out.records, max(0, min(limit-len(out.records), c.len()-int(begin))))
+		for i := begin; i < int64(c.len()); i++ {
 			if len(out.records) >= limit || room <= 0 && len(out.records) > 0 {
 				return true, nil
 			}
-			rec, err := logpath.ParseRecord(c.line(int(i)))
+			rec, err := logpath.ParseRecordInPlace(c.line(int(i)))
 			if err != nil {
 				return false, err
 			}
@@ -119,7 +121,15 @@ func (r *Reader) index(ctx context.Context, p logpath.Path, whole ci.LogManifest
 		}
 		return x, nil
 	}
+	key := p.Index() + " " + whole.SHA256
+	cached, ok := r.indexes.Get(key)
+	if ok {
+		return cached, nil
+	}
 	err := r.getJSON(ctx, p.Index(), &x)
+	if err == nil && x.Complete && whole.SHA256 != "" && x.SHA256 == whole.SHA256 && x.Lines == whole.Lines {
+		r.indexes.Put(key, x, entryBytes+chunkEntryBytes*len(x.Chunks))
+	}
 	return x, err
 }
 

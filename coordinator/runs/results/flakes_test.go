@@ -82,3 +82,20 @@ func TestNamesakesAreNotReruns(t *testing.T) {
 		})
 	}
 }
+
+func TestCleanRetryMakesNoTestFlaky(t *testing.T) {
+	t.Parallel()
+	for name, clean := range map[string]bool{"a clean retry": true, "a plain retry": false} {
+		run := &ci.Run{Workflow: &ci.Workflow{}, Source: ci.Source{SHA: "a"}, CleanRetry: clean}
+		var reports []*Report
+		for i, result := range []string{"<failure/>", ""} {
+			reports = append(reports, &Report{
+				Run: run, Def: &ci.Step{ID: "unit"}, Step: &ci.StepRun{Generation: 2}, Attempt: &ci.Attempt{Generation: i + 1},
+				Content: parsed(ci.ReportJUnit, `<testsuite><testcase name="t">`+result+"</testcase></testsuite>"),
+			})
+		}
+		if Flakes(reports)(reports[1], &reports[1].Tests[0]) == clean {
+			t.Errorf("after %s, flaky is %t", name, clean)
+		}
+	}
+}

@@ -17,7 +17,7 @@ func (r *Report) setup() string {
 	switch {
 	case r.Attempt.Shell:
 		return fmt.Sprintln("shell", r.Run.ID, r.Def.ID, r.Attempt.Number)
-	case !current && r.followsRetryWithInput():
+	case r.Run.PrecedesCleanRetry(r.Step, r.Attempt), !current && r.followsRetryWithInput():
 		return fmt.Sprintln("replaced", r.Run.ID, r.Def.ID, r.Attempt.Generation)
 	}
 	params, _ := r.Params()

@@ -10,9 +10,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/runs/runtags"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/fleet/orders"
+	"github.com/slipway-ci/slipway/shared/runs/runimage"
 	"github.com/slipway-ci/slipway/shared/runs/stepenv"
 )
 
@@ -43,30 +45,68 @@ func (r *resolver) images(ctx context.Context, step *ci.Step) (digests []string,
 	return digests, nil
 }
 
+// image records the digest of a tag in the run, so that the step gets the same image if it executes.
 func (r *resolver) image(ctx context.Context, step *ci.Step, image string, pull ci.PullPolicy) (string, error) {
+	if !runimage.FollowsTag(image, pull) {
+		return r.identify(ctx, step, image, pull, "")
+	}
+	record := runtags.Record{Service: runtags.Service{Store: r.Store, Proposer: r.Proposer, Now: r.Now}, Run: r.run.ID, Trust: r.run.Trust}
+	found := ""
+	tag, err := runimage.ResolveTag(ctx, record, runimage.Name(image), func(ctx context.Context) (digest, _ string, err error) {
+		found, err = r.identify(ctx, step, image, pull, "")
+		_, digest, _ = strings.Cut(found, "@")
+		return digest, "", err
+	})
+	switch {
+	case err != nil:
+		return "", err
+	case found != "" && (tag.Digest == "" || tag.Digest == runimage.Digest(found)):
+		return found, nil
+	case tag.Outdated != "":
+		return "", errors.New("its registry has not confirmed the run's digest")
+	}
+	return r.identify(ctx, step, image, pull, tag.Digest)
+}
+
+// identify returns REPOSITORY@DIGEST, or the ID of an image that only a host has. inRun is the run's digest for the tag, or "".
+func (r *resolver) identify(ctx context.Context, step *ci.Step, image string, pull ci.PullPolicy, inRun string) (string, error) {
+	pinned := image
+	if inRun != "" {
+		pinned = withDigest(image, inRun)
+	}
 	_, _, inCluster := ci.ClusterImage(image)
 	if inCluster {
-		return r.once(image, func() (string, error) { return r.ClusterImage(ctx, r.run, image) })
+		digest, err := r.once(pinned, func() (string, error) { return r.ClusterImage(ctx, r.run, pinned) })
+		return withDigest(image, digest), err
 	}
 	// A fork may lack the right to an image, and then must not get what another run has made with it.
 	if strings.Contains(image, "@") && r.run.Trust != ci.TrustUntrusted {
 		return image, nil
 	}
-	// A tag means what a host has, or would pull. The coordinator may not even reach the registry.
+	// The operator may have built the image on the host, and the coordinator may not even reach the registry.
 	agents := r.candidates(step)
+	if len(agents) == 0 && inRun != "" && r.run.Trust != ci.TrustUntrusted {
+		return pinned, nil
+	}
 	if len(agents) == 0 {
-		return r.onNewHost(ctx, step, image, pull)
+		digest, err := r.onNewHost(ctx, step, pinned, pull)
+		return withDigest(image, digest), err
 	}
 	var err error
 	for _, agent := range agents {
 		var digest string
-		question := fmt.Sprintf("%q %q %q %q", agent.ID, image, pull, step.RegistryAuth)
-		digest, err = r.once(question, func() (string, error) { return r.ask(ctx, agent, step, image, pull) })
+		question := fmt.Sprintf("%q %q %q %q", agent.ID, pinned, pull, step.RegistryAuth)
+		digest, err = r.once(question, func() (string, error) { return r.ask(ctx, agent, step, image, pull, inRun) })
 		if err == nil || ci.KindOf(err) != ci.Unavailable {
 			return digest, err
 		}
 	}
 	return "", err
+}
+
+func withDigest(image, digest string) string {
+	name, _, _ := strings.Cut(image, "@")
+	return runimage.Repository(runimage.Name(name)) + "@" + runimage.Digest(digest)
 }
 
 // onNewHost returns the digest that a host without images and without logins of its own would pull.
@@ -121,14 +161,14 @@ func (r *resolver) matches(a *ci.Agent, step *ci.Step) bool {
 	return connected && trusted && suits(r.view, r.run.Tenant, a, step)
 }
 
-func (r *resolver) ask(ctx context.Context, agent *ci.Agent, step *ci.Step, image string, pull ci.PullPolicy) (string, error) {
+func (r *resolver) ask(ctx context.Context, agent *ci.Agent, step *ci.Step, image string, pull ci.PullPolicy, inRun string) (string, error) {
 	logins, err := r.Logins(ctx, r.view, r.run, step, r.Now())
 	if err != nil {
 		return "", err
 	}
 	tenant := r.view.Tenant(r.run.Tenant)
 	query := orders.ImageQuery{
-		Tenant: r.run.Tenant, Image: image, Pull: pull, Registries: logins, Fork: r.run.Trust == ci.TrustUntrusted,
+		Tenant: r.run.Tenant, Image: image, Pull: pull, InRun: inRun, Registries: logins, Fork: r.run.Trust == ci.TrustUntrusted,
 		Restricted: tenant == nil || !tenant.HasHostAccess(r.run.Trust, *r.view.Pool(agent.Pool)),
 	}
 	return orders.ResolveImage.Send(ctx, r.Order, agent.ID, query, imageTimeout)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slipway-ci/slipway/coordinator/base/statetest"
 	"github.com/slipway-ci/slipway/coordinator/fleet/scheduler"
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -22,7 +23,11 @@ func TestReusedRunFinishesWithoutAnAgent(t *testing.T) {
 }
 
 func TestImagesOfANewHost(t *testing.T) {
+	// A cluster that cannot record tags makes each step resolve its own.
+	proposer := &statetest.Proposer{Store: state.New()}
+	proposer.SetFault(statetest.Refuse(errors.New("a coordinator is too old")))
 	loop := &Loop{
+		Store: proposer.Store, Proposer: proposer,
 		Platforms: scheduler.Platforms,
 		Now:       func() ci.ClusterTime { return 0 },
 		Logins: func(_ context.Context, _ *state.View, r *ci.Run, s *ci.Step, _ ci.ClusterTime) ([]ci.RegistryLogin, error) {
@@ -49,7 +54,7 @@ func TestImagesOfANewHost(t *testing.T) {
 		step ci.Step
 		want string
 	}{
-		{"with a login", member, ci.Step{Image: "private", RegistryAuth: login}, "[sha256:1]"},
+		{"with a login", member, ci.Step{Image: "private", RegistryAuth: login}, "[private@sha256:1]"},
 		{"a later step without it", member, ci.Step{Image: "private"}, "denied"},
 		{"no pull", member, ci.Step{Image: "private", RegistryAuth: login, Pull: ci.PullNever}, "only a host knows"},
 		{"a fork's digest", resolverFor(ci.TrustUntrusted), ci.Step{Image: "private@sha256:1", RegistryAuth: login}, "denied"},

@@ -114,6 +114,10 @@ func (t *term) inputManifests(ctx context.Context, r *ci.Run, step *ci.Step) (ma
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the artifacts of step %s: %w", s.ID, err)
 		}
+		err = m.CheckComplete(s.ID)
+		if err != nil {
+			return nil, err
+		}
 		manifests[s.ID] = m
 	}
 	return manifests, nil

@@ -16,6 +16,9 @@ import (
 func ToolContext(v *state.View, r *ci.Run, step *ci.Step, at *ci.Attempt) []byte {
 	write, _ := toolScopes(v, r, step, at)
 	conditions := secretConditions(v, r, step, at)
+	if continuesSecrets(r, step) { // a result can contain them, so it stays at the step's trust level
+		conditions[workspaceSecrets] = at.Trust.String()
+	}
 	for name, value := range settings(r, step) {
 		conditions[name] = id.Hash(value)
 	}

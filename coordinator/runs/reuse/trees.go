@@ -3,8 +3,10 @@ package reuse
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"path"
 	"slices"
@@ -108,33 +110,39 @@ func (t *trees) list(ctx context.Context, r *ci.Run) ([]File, error) {
 
 // listUpload reads a source archive. Like the agent, it verifies the archive's checksum.
 func (t *trees) listUpload(ctx context.Context, r *ci.Run) (files []File, _ error) {
-	object, err := t.loop.Bucket.Get(ctx, logpath.Source(t.loop.Root, r.Tenant, r.Source.Archive), 0, -1)
-	if err != nil {
-		return nil, err
+	open := func(sum string) (io.ReadCloser, error) {
+		object, err := t.loop.Bucket.Get(ctx, logpath.Source(t.loop.Root, r.Tenant, sum), 0, -1)
+		return &verifiedReader{ReadCloser: object, want: sum, read: sha256.New()}, err
 	}
-	defer func() { _ = object.Close() }()
-	whole := sha256.New()
-	packed := io.TeeReader(object, whole)
-	archive, err := sourcearchive.NewReader(packed, sourcearchive.Limits{Files: maxCachedFiles, Unpacked: sourcearchive.MaxBytes})
-	if err != nil {
-		return nil, err
-	}
-	defer archive.Close()
-	for h, err := range archive.All() {
+	limits := sourcearchive.Limits{Files: maxCachedFiles, Unpacked: sourcearchive.MaxBytes}
+	for entry, err := range sourcearchive.Entries(open, r.Source.Archive, limits) {
 		if err != nil {
 			return nil, err
 		}
 		data := sha256.New()
-		_, _ = io.WriteString(data, h.Linkname+h.PAXRecords[ci.SubmoduleRecord]) // never fails
-		_, err = io.Copy(data, archive)
+		_, _ = io.WriteString(data, entry.Linkname+entry.PAXRecords[ci.SubmoduleRecord]) // never fails
+		_, err = io.Copy(data, entry.Reader)
 		if err != nil {
 			return nil, err
 		}
-		files = append(files, File{Path: path.Clean(h.Name), Content: fmt.Sprintf("%c %o %x", h.Typeflag, h.Mode, data.Sum(nil))})
+		files = append(files, File{Path: path.Clean(entry.Name), Content: fmt.Sprintf("%c %o %x", entry.Typeflag, entry.Mode, data.Sum(nil))})
 	}
-	_, err = io.Copy(io.Discard, packed)
-	if err == nil && fmt.Sprintf("%x", whole.Sum(nil)) != r.Source.Archive {
+	return files, nil
+}
+
+// verifiedReader fails at its end unless its bytes have the SHA-256 want.
+type verifiedReader struct {
+	io.ReadCloser
+	want string
+	read hash.Hash
+}
+
+// Read implements io.Reader.
+func (v *verifiedReader) Read(p []byte) (int, error) {
+	n, err := v.ReadCloser.Read(p)
+	v.read.Write(p[:n])
+	if errors.Is(err, io.EOF) && hex.EncodeToString(v.read.Sum(nil)) != v.want {
 		err = errors.New("the uploaded work tree is damaged")
 	}
-	return files, err
+	return n, err
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/coordinator/cluster/consensus"
+	"github.com/slipway-ci/slipway/shared/base/median"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/testsplit"
 	"github.com/slipway-ci/slipway/shared/spec"
@@ -75,7 +76,7 @@ func TestOwnTestsAreBalanced(t *testing.T) {
 				}
 				ratios = append(ratios, slowest(b.split("shards: 4", ci.Run{}, names...), names, seconds))
 			}
-			t.Logf("%d tests: the slowest of four shards takes %.3fx the lower bound, at worst %.3fx", len(names), median(ratios), slices.Max(ratios))
+			t.Logf("%d tests: the slowest of four shards takes %.3fx the lower bound, at worst %.3fx", len(names), median.Of(ratios), slices.Max(ratios))
 			if tt.mustMeetGoal && slices.Max(ratios) > 1.1 {
 				t.Error("the goal is 1.1x")
 			}

@@ -2,10 +2,10 @@ package shardplan
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/slipway-ci/slipway/coordinator/runs/results"
+	"github.com/slipway-ci/slipway/shared/base/median"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/shardcheck"
 	"github.com/slipway-ci/slipway/shared/runs/testreport"
@@ -95,7 +95,7 @@ func (t *timings) millis() (expected []int64, timed int) {
 			samples = t.failed[i]
 		}
 		if len(samples) > 0 {
-			expected[i] = max(1, int64(median(samples)*1000+0.5))
+			expected[i] = max(1, int64(median.Of(samples)*1000+0.5))
 			total += expected[i]
 			timed++
 		}
@@ -107,11 +107,6 @@ func (t *timings) millis() (expected []int64, timed int) {
 		}
 	}
 	return expected, timed
-}
-
-func median(samples []float64) float64 {
-	sorted := slices.Sorted(slices.Values(samples))
-	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
 // whyNone explains why no test has a duration.

@@ -2,6 +2,8 @@
 package stepinputs
 
 import (
+	"slices"
+
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 )
@@ -26,4 +28,17 @@ func Locate(root string, r *ci.Run, inputs []ci.Input) (located []ci.Input) {
 		located = append(located, in)
 	}
 	return located
+}
+
+// Provides reports whether another step of the workflow has a step's artifacts as inputs.
+func Provides(w *ci.Workflow, step *ci.Step) bool {
+	if len(step.Artifacts) == 0 {
+		return false
+	}
+	for i := range w.Steps {
+		if slices.ContainsFunc(w.Steps[i].Inputs, func(in ci.Input) bool { return in.Step == step.ID }) {
+			return true
+		}
+	}
+	return false
 }

@@ -4,6 +4,7 @@ package stepsecrets
 import (
 	"crypto/sha256"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -20,7 +21,8 @@ func Versions(v *state.View, run ci.RunID, step *ci.Step) string {
 	now := v.Stamp().Cluster
 	secrets := OfJob(v, r, step, &ci.Attempt{AssignedAt: now, Trust: r.Trust})
 	for _, ref := range step.AllSecrets() {
-		secrets = append(secrets, v.Secret(v.StepSecret(r, ref.Name, now)))
+		const latest = math.MaxInt64
+		secrets = append(secrets, state.RunSecret(v, r, v.StepSecret(r, ref.Name, now), latest))
 	}
 	for _, name := range step.RegistryAuth {
 		secrets = append(secrets, v.Secret(ci.SecretID{Tenant: r.Tenant, Kind: ci.SecretRegistry, Name: name}))
@@ -51,9 +53,22 @@ func OfJob(v *state.View, r *ci.Run, step *ci.Step, at *ci.Attempt) []*ci.Secret
 
 // ofRun returns the secrets of a run's link, and those of the tenant that they do not hide. Jobs ignore the case of names.
 func ofRun(v *state.View, r *ci.Run, at ci.ClusterTime) []*ci.Secret {
+	if r.Try != nil {
+		return ofTry(v, r, at)
+	}
 	own := v.SecretsAt(r.Tenant, ci.LinkSecret(state.LinkOf(v, r.ForReading()).Key()), at)
 	shared := slices.DeleteFunc(v.SecretsAt(r.Tenant, ci.SecretValue, at), func(s *ci.Secret) bool {
 		return slices.ContainsFunc(own, func(o *ci.Secret) bool { return strings.EqualFold(o.ID.Name, s.ID.Name) })
 	})
 	return append(shared, own...)
+}
+
+func ofTry(v *state.View, r *ci.Run, at ci.ClusterTime) (secrets []*ci.Secret) {
+	for _, named := range r.Try.Secrets {
+		secret := state.RunSecret(v, r, ci.SecretID{Tenant: r.Tenant, Kind: ci.SecretValue, Name: named.Name}, at)
+		if secret != nil {
+			secrets = append(secrets, secret)
+		}
+	}
+	return secrets
 }

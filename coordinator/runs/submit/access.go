@@ -32,7 +32,8 @@ func checkHostAccess(v *state.View, req Request, t *ci.Tenant) error {
 				req.Workflow.Name, s.ID, s.Line, need, hint)
 		}
 		return ci.FieldErrorf(ci.Forbidden, "workflow_yaml",
-			"cannot submit a run of %s: step %s (line %d) %s, and tenant %s has neither a pool of its own nor the grant %s%s",
+			"cannot submit a run of %s: step %s (line %d) %s, and tenant %s has neither a pool of its own nor the grant %s%s; "+
+				"an administrator can run `slipway tenant grant %[5]s %[6]s`",
 			req.Workflow.Name, s.ID, s.Line, need, t.ID, ci.GrantHostAccess, hint)
 	}
 	return nil
@@ -55,9 +56,9 @@ func (s *Submitter) sealLogin(ctx context.Context, req Request, src ci.Source, l
 	return &sealed, err
 }
 
-// checkGuards refuses a selection of steps that leaves out a guarded block while
-// a step that waits for it takes part.
-func checkGuards(req Request) error {
+// checkSelection refuses a selection of steps that leaves out a guarded block while
+// a step that waits for it takes part, and one that would skip a selected step.
+func checkSelection(req Request) error {
 	w := req.Workflow
 	if len(req.Only)+len(req.Skip) == 0 {
 		return nil
@@ -73,5 +74,5 @@ func checkGuards(req Request) error {
 			}
 		}
 	}
-	return nil
+	return checkOnly(req, left)
 }

@@ -31,12 +31,32 @@ func group(v *state.View, run ci.Run, w *ci.Workflow) (string, error) {
 		// A fork chooses its group freely, and must not cancel or delay other runs.
 		return fmt.Sprintf("%s (fork %s#%d)", name, run.Trigger.Repo, run.Trigger.PullRequest), nil
 	case run.Try != nil: // nor must a try
-		return name + " (try " + run.Source.SHA + ")", nil
+		return name + " (try " + string(run.ID) + ")", nil
 	case namesWorkflow(w) && run.Source.Repo != "" && run.Source.Archive == "":
 		return name + " (" + identity(v, &run) + ")", nil
 	default:
 		return name, nil
 	}
+}
+
+// checkChildGroup refuses the child of a trigger step in the concurrency group of a run that waits for it.
+// Each would wait for the other.
+func checkChildGroup(v *state.View, child *ci.Run, w *ci.Workflow) error {
+	if child.Group == "" || child.ParallelTest() {
+		return nil
+	}
+	for r := child; r.Event() == ci.OnStep; {
+		parent := v.Run(r.Trigger.Upstream)
+		if parent == nil || !parent.Workflow.Step(r.Trigger.Step).Trigger.Wait {
+			return nil
+		}
+		if parent.Tenant == child.Tenant && parent.Group == child.Group {
+			return ci.Errorf(ci.Invalid, "cannot start %s: run %s waits for it in the same concurrency group %q; give it a group of its own",
+				w.Name, parent.ID, child.Group)
+		}
+		r = parent
+	}
+	return nil
 }
 
 // namesWorkflow reports whether the group uses workflow.name. Such a group means this

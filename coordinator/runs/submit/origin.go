@@ -25,7 +25,7 @@ func withCommitTrust(v *state.View, req Request) Request {
 	if req.Trust == ci.TrustUntrusted && !ofPullRequest && req.Workflow != nil && !slices.ContainsFunc(req.Warnings, dependabot.IsWarning) {
 		req.Warnings = append(slices.Clip(req.Warnings), ci.Warning{
 			File: req.Workflow.Name, Line: 1, Column: 1, Code: "untrusted_commit",
-			Message: "the run is untrusted and gets no secrets, because its commit may be a fork's; push it to a branch of the repository, and run that",
+			Message: "the run is untrusted and gets no secrets, because a commit may be a fork's or Dependabot's; push it to a branch of the repository, and run that",
 		})
 	}
 	return req

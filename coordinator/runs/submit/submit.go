@@ -46,6 +46,8 @@ type Config struct {
 	Seal func(ctx context.Context, tenant ci.TenantID, purpose string, plaintext []byte) (ci.Sealed, error)
 	// UploadWarnings returns the warnings about uploaded steps that need the run's repository. It may be nil.
 	UploadWarnings func(ctx context.Context, r *ci.Run, uploader string, steps []ci.Step) []ci.Warning
+	// Lacks returns the commits of a linked repository that head contains and commit does not, or nil if that is unknown. It may be nil.
+	Lacks func(ctx context.Context, link *ci.Repo, commit, head string) []string
 	// Memory is the coordinator's memory in bytes, which limits the runs that it accepts. Zero counts as 8 GiB.
 	Memory int64
 }
@@ -98,12 +100,18 @@ type Request struct {
 	NoCache bool
 	// Dir is ci.Run.Dir.
 	Dir string
+	// File is ci.Run.File.
+	File string
+	// Repeats is the run that this one repeats, if any.
+	Repeats *ci.Run
 	// Labels is ci.Run.Labels.
 	Labels map[string]string
 	// Parent is the commit to which an upload adds its local changes, or empty.
 	Parent string
-	// Try is ci.Run.Try. Such a run leaves out the steps that deploy, wait for a user or start other runs.
+	// Try is ci.Run.Try. Such a run leaves out the steps that deploy, wait for a user, start other runs or lack a secret.
 	Try *ci.Try
+	// SecretValues has the secrets that the user of a try has supplied, by name.
+	SecretValues map[string][]byte
 }
 
 // Result identifies the run of a request.
@@ -144,13 +152,17 @@ func (s *Submitter) draft(ctx context.Context, req *Request) (ci.Run, error) {
 	*req = withCommitTrust(s.cfg.Store.View(), *req)
 	req.Workflow = withEnvironments(s.cfg.Store.View(), req.Workflow)
 	if req.Try != nil {
-		req.Workflow = forTry(req.Workflow)
+		err := s.prepareTry(ctx, req)
+		if err != nil {
+			return ci.Run{}, err
+		}
 	}
 	run, err := s.check(ctx, *req)
 	if err != nil {
 		return run, err
 	}
 	run.Trigger, run.Warnings, run.Change, run.Try = req.Trigger, req.Warnings, req.Change, req.Try
+	run.CommitRun = state.CommitRunOf(s.cfg.Store.View(), &run, req.Repeats)
 	link := state.LinkOf(s.cfg.Store.View(), &run)
 	run.Vars = state.VariablesOf(s.cfg.Store.View()).Values(run.Tenant, link.Key(), req.Workflow.Vars)
 	recordInput(s.cfg.Store.View(), *req, &run)
@@ -160,7 +172,10 @@ func (s *Submitter) draft(ctx context.Context, req *Request) (ci.Run, error) {
 	} else {
 		run.Group, err = group(s.cfg.Store.View(), run, req.Workflow)
 	}
-	return run, err
+	if err != nil {
+		return run, err
+	}
+	return run, checkChildGroup(s.cfg.Store.View(), &run, req.Workflow)
 }
 
 // createOnce creates the run, unless the request's key belongs to an earlier one.
@@ -224,7 +239,7 @@ func (s *Submitter) check(ctx context.Context, req Request) (ci.Run, error) {
 	if err := checkHostAccess(s.cfg.Store.View(), req, tenant); err != nil {
 		return ci.Run{}, err
 	}
-	if err := checkGuards(req); err != nil {
+	if err := checkSelection(req); err != nil {
 		return ci.Run{}, err
 	}
 	var login string
@@ -246,7 +261,7 @@ func (s *Submitter) check(ctx context.Context, req Request) (ci.Run, error) {
 		ID: ci.RunID(id.New()), Tenant: tenant.ID, WorkflowHash: hash, Source: source,
 		Params: params, Only: req.Only, Skip: req.Skip, Trust: req.Trust, RepoLogin: sealed,
 		Environment: req.Environment, Target: req.Target, Unchanged: skipped, Filtered: filtered, NoCache: req.NoCache, Dir: req.Dir,
-		Labels: req.Labels,
+		Labels: req.Labels, File: req.File,
 	}, nil
 }
 
@@ -292,7 +307,7 @@ func (s *Submitter) storeWorkflow(ctx context.Context, req Request) error {
 
 // commit creates the run and queues its first steps in one log entry.
 func (s *Submitter) commit(ctx context.Context, req Request, run ci.Run) error {
-	create := &state.CreateRun{Run: run, Numbered: run.Debug == nil, Request: req.Digest}
+	create := &state.CreateRun{Run: run, Numbered: run.Debug == nil, Request: req.Digest, Earlier: s.runOfBase(ctx, req, run)}
 	created, now := id.Time(string(run.ID)), time.Now()
 	if walltime.FutureOnAnyNode(created, now) {
 		create.IDLead = created.Sub(now)

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"math"
 	"time"
+
+	"github.com/slipway-ci/slipway/shared/base/median"
 )
 
 // Figures are sums over attempts. Times are in seconds. The order of the fields is stored.
@@ -88,23 +90,41 @@ func (h *Histogram) add(o *Histogram) {
 	}
 }
 
+// Median returns the median in seconds, or nil without any duration.
+func (h *Histogram) Median() *float64 {
+	total := h.total()
+	if total == 0 {
+		return nil
+	}
+	return new(median.OfRanks(total, h.at))
+}
+
 // Percentile returns the seconds that p percent of the durations do not exceed, or nil if there are none.
-func (h *Histogram) Percentile(p int64) *float64 {
-	var total, seen int64
+func (h *Histogram) Percentile(p int) *float64 {
+	total := h.total()
+	if total == 0 {
+		return nil
+	}
+	return new(h.at((p*total+99)/100 - 1))
+}
+
+func (h *Histogram) total() (total int) {
 	for _, n := range &h.counts {
-		total += int64(n)
+		total += int(n)
 	}
-	for bin, n := range &h.counts {
-		seen += int64(n)
-		if n == 0 || 100*seen < p*total {
-			continue
-		}
-		if bin == 0 {
-			return new(0.0)
-		}
-		return new(shortest.Seconds() * math.Exp2((float64(bin)-0.5)/binsPerDoubling))
+	return total
+}
+
+// at returns the seconds of the duration at a position in ascending order. The first is 0.
+func (h *Histogram) at(rank int) float64 {
+	bin := 0
+	for seen := int(h.counts[0]); seen <= rank; seen += int(h.counts[bin]) {
+		bin++
 	}
-	return nil
+	if bin == 0 {
+		return 0
+	}
+	return shortest.Seconds() * math.Exp2((float64(bin)-0.5)/binsPerDoubling)
 }
 
 // MarshalBinary writes the number and the count of each bin that is not empty.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slipway-ci/slipway/shared/base/median"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -66,9 +67,8 @@ func (w *Waits) Periods() []WaitPeriod {
 		if len(waits) == 0 {
 			continue
 		}
-		slices.Sort(waits)
-		periods[i].Median = waits[(len(waits)-1)/2]
-		periods[i].Longest = waits[len(waits)-1]
+		periods[i].Median = median.Of(waits)
+		periods[i].Longest = slices.Max(waits)
 	}
 	return periods
 }

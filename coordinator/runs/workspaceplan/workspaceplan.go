@@ -37,6 +37,7 @@ func Inheritance(v *state.View, r *ci.Run, step *ci.Step, at *ci.Attempt, reader
 	if step.Workspace == ci.WorkspaceIncremental {
 		plan.Earlier, plan.Clean = Earlier(v, r, step.ID, reader)
 		plan.Keep = len(earlierrun.LinesOf(r)) > 0
+		plan.Artifacts = artifactsAfter(step.ID, r, v.Run(r.EarlierRun))
 	}
 	left.Workspace = plan.Encode()
 	return left
@@ -65,15 +66,15 @@ func mayLeave(r *ci.Run, step string, producer *ci.Attempt, reader ci.Trust) boo
 	if r.Promotion() != nil || slices.Index(levels, producer.Trust) < slices.Index(levels, reader) {
 		return false
 	}
-	return !slices.ContainsFunc(inherit.Lineage(r.Workflow, step), func(s *ci.Step) bool {
+	return !inherit.HasSecrets(r, step) && !slices.ContainsFunc(inherit.Lineage(r.Workflow, step), func(s *ci.Step) bool {
 		// Submodules and LFS objects may have been fetched with credentials that the reader does not get.
-		return s.ReceivesSecrets() || s.Checkout.Submodules || s.Checkout.LFS
+		return s.Checkout.Submodules || s.Checkout.LFS
 	})
 }
 
 // Earlier returns what an incremental step has left in the earlier run, or else why it builds clean.
 func Earlier(v *state.View, r *ci.Run, step string, reader ci.Trust) (_ *ci.EarlierWorkspace, whyClean string) {
-	whyClean = cmp.Or(earlierrun.WhyClean(r), whyShips(r))
+	whyClean = cmp.Or(earlierrun.WhyClean(r), whyShips(r), whyRepeated(r.Step(step)))
 	switch {
 	case whyClean != "":
 		return nil, whyClean
@@ -94,7 +95,7 @@ func Earlier(v *state.View, r *ci.Run, step string, reader ci.Trust) (_ *ci.Earl
 	case at.Shell:
 		return nil, fmt.Sprintf("a user opened a shell in the step in run %s", name)
 	case !mayLeave(earlier, step, at, reader):
-		return nil, fmt.Sprintf("the step or an earlier one had secrets, submodules or LFS in run %s, which has another trust level", name)
+		return nil, fmt.Sprintf("the step or an earlier one had secrets, masked values, submodules or lfs: true in run %s, which has another trust level", name)
 	}
 	files := ci.InheritedCache{Result: *at.WorkspaceResult(), Step: step, Host: cmp.Or(at.AgentName, string(at.Agent)), Agents: []ci.AgentID{at.Agent}}
 	return &ci.EarlierWorkspace{Run: earlier.ID, Name: name, Attempt: at.ID, Trust: at.Trust, Files: files}, ""
@@ -112,6 +113,14 @@ func keptAttempt(r *ci.Run, step string) *ci.Attempt {
 		return nil
 	}
 	return at
+}
+
+// whyRepeated returns the reason for a clean build of a step whose incremental attempt has asked for one, or "".
+func whyRepeated(s *ci.StepRun) string {
+	if slices.ContainsFunc(s.Attempts, func(a *ci.Attempt) bool { return a.Reason == ci.ReasonNeedsCleanBuild }) {
+		return "the incremental attempt may have had a wrong result"
+	}
+	return ""
 }
 
 // whyShips names a deploy step that the run may reach, or returns "".

@@ -1,6 +1,7 @@
 package workspaceplan
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -29,9 +30,9 @@ func TestWorkspaceBetweenTrustLevels(t *testing.T) {
 	t.Parallel()
 	secret := []ci.SecretRef{{Name: "KEY"}}
 	for name, c := range map[string]struct {
-		from, to ci.Trust
-		edit     func(steps []ci.Step)
-		gets     bool
+		from, to     ci.Trust
+		edit         func(steps []ci.Step)
+		masked, gets bool
 	}{
 		"to a branch":            {from: ci.TrustProtected, to: ci.TrustMember, gets: true},
 		"to a fork":              {from: ci.TrustMember, to: ci.TrustUntrusted, gets: true},
@@ -40,10 +41,13 @@ func TestWorkspaceBetweenTrustLevels(t *testing.T) {
 		"a secret at one level":  {edit: func(s []ci.Step) { s[1].Secrets = secret }, gets: true},
 		"a secret":               {from: ci.TrustProtected, edit: func(s []ci.Step) { s[1].Secrets = secret }},
 		"an ancestor's secret":   {from: ci.TrustProtected, edit: func(s []ci.Step) { s[0].Secrets = secret }},
+		"a masked value":         {from: ci.TrustProtected, masked: true},
+		"one at the same level":  {masked: true, gets: true},
 		"an ID token":            {from: ci.TrustProtected, edit: func(s []ci.Step) { s[1].IDTokens = []ci.IDToken{{}} }},
 		"submodules":             {to: ci.TrustUntrusted, edit: func(s []ci.Step) { s[1].Checkout.Submodules = true }},
 	} {
 		r := builtRun(c.from)
+		r.Step("build").Last().WorkspaceResult().Masked = c.masked
 		if c.edit != nil {
 			c.edit(r.Workflow.Steps)
 		}
@@ -75,6 +79,7 @@ func TestWhatShipsIsBuiltClean(t *testing.T) {
 		"the merge queue":          {func(r *ci.Run) { r.Source.Ref = ci.MergeTestRefPrefix + "queue/main" }, "merge queue"},
 		"an environment":           {func(r *ci.Run) { r.Environment = "staging" }, "environment"},
 		"a tag":                    {func(r *ci.Run) { r.Source.Tag = "v1" }, "tag"},
+		"a skipped artifact":       {func(r *ci.Run) { r.Step("build").Last().Reason = ci.ReasonNeedsCleanBuild }, "may have had a wrong result"},
 		"--no-cache":               {func(r *ci.Run) { r.NoCache = true }, "--no-cache"},
 		"a deploy step":            {deploy(""), "step login of the run deploys"},
 		"one that may yet deploy":  {deploy(`steps.test.state == "passed"`), "step login of the run deploys"},
@@ -88,5 +93,17 @@ func TestWhatShipsIsBuiltClean(t *testing.T) {
 		if !strings.Contains(why, c.want) {
 			t.Errorf("%s: the reason is %q, want %q", name, why, c.want)
 		}
+	}
+}
+
+func TestArtifactsOfDependentsDoNotReturn(t *testing.T) {
+	t.Parallel()
+	r := builtRun(ci.TrustMember)
+	r.Workflow.Step("login").Artifacts = []ci.ArtifactSpec{{Paths: []string{"before"}}}
+	r.Workflow.Step("build").Artifacts = []ci.ArtifactSpec{{Paths: []string{"build/app"}}}
+	r.Workflow.Step("test").Artifacts = []ci.ArtifactSpec{{Paths: []string{"dist/${{ params.os }}.zip", "!${{ params.os }}", "!dist/a.zip"}}}
+	got := fmt.Sprint(artifactsAfter("build", r, nil))
+	if got != "[[build/app] [dist/**.zip !dist/a.zip]]" {
+		t.Errorf("the patterns are %s", got)
 	}
 }

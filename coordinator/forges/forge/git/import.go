@@ -19,12 +19,25 @@ import (
 	"github.com/slipway-ci/slipway/shared/runs/sourcearchive"
 )
 
-func (c *client) Import(ctx context.Context, key, ref string, open func() (io.ReadCloser, error)) (forge.Copy, error) {
+func (c *client) Import(ctx context.Context, owner, archive, ref string, open func(string) (io.ReadCloser, error)) (forge.Copy, error) {
 	if !forge.IsRef(ref) {
 		return nil, fmt.Errorf("%w: %q is not a full ref name", forge.ErrInvalid, ref)
 	}
-	return c.withCopy(ctx, fmt.Sprintf("import %q %q", key, ref), false, func(dir string, _ bool) error {
-		archive, err := open()
+	importBase := func(base string) (forge.Copy, error) {
+		return c.importArchive(ctx, fmt.Sprintf("base %q", owner), base, baseRef, open, nil)
+	}
+	return c.importArchive(ctx, fmt.Sprintf("import %q", owner), archive, ref, open, importBase)
+}
+
+// baseRef names the commit in the copy of a layer's base. That copy serves no client.
+const baseRef = forge.BranchPrefix + "base"
+
+// importArchive returns the copy of one archive. It refuses a layer if importBase is nil.
+func (c *client) importArchive(
+	ctx context.Context, kind, sum, ref string, open sourcearchive.Opener, importBase func(string) (forge.Copy, error),
+) (forge.Copy, error) {
+	return c.withCopy(ctx, fmt.Sprintf("%s %q %q", kind, sum, ref), false, func(dir string, _ bool) error {
+		archive, err := open(sum)
 		if err != nil {
 			return err
 		}
@@ -46,7 +59,10 @@ func (c *client) Import(ctx context.Context, key, ref string, open func() (io.Re
 			return err
 		}
 		if commit != "" {
-			err = localCopy(dir).importHistory(ctx, entries, ref, commit)
+			err = localCopy(dir).linkBase(first, importBase)
+			if err == nil {
+				err = localCopy(dir).importHistory(ctx, entries, first, ref, commit)
+			}
 		} else {
 			err = localCopy(dir).importFiles(ctx, entries, first, ref)
 		}

@@ -22,12 +22,20 @@ const maxRefsSize = 32 << 20
 
 // importHistory reads the directory .git at the start of an archive, and points ref at commit. It takes only objects,
 // refs and the limits of a shallow clone: a configuration or a hook would run the uploader's commands here.
-func (dir localCopy) importHistory(ctx context.Context, archive *sourcearchive.Reader, ref, commit string) error {
+func (dir localCopy) importHistory(ctx context.Context, archive *sourcearchive.Reader, first *tar.Header, ref, commit string) error {
 	var packedRefs, shallow string
+	hasLFS := first.PAXRecords[sourcearchive.HasLFSRecord] != ""
 	for left := int64(maxCopySize); ; {
 		h, err := archive.Next()
 		if err != nil && !errors.Is(err, io.EOF) {
 			return unreadable(err)
+		}
+		if err == nil && hasLFS && !strings.HasPrefix(h.Name, ".git/") {
+			left, err = dir.keepLFSObject(archive, h, left)
+			if err != nil {
+				return err
+			}
+			continue
 		}
 		if err != nil || !strings.HasPrefix(h.Name, ".git/") {
 			break
@@ -37,6 +45,7 @@ func (dir localCopy) importHistory(ctx context.Context, archive *sourcearchive.R
 		switch {
 		case left < 0:
 			err = fmt.Errorf("the history is %w: the maximum is %d MiB", forge.ErrTooLarge, maxCopySize>>20)
+		case h.Typeflag != tar.TypeReg:
 		case isPack:
 			err = dir.stream(ctx, nil, archive, io.Discard, "index-pack", "--stdin")
 		case h.Name == ".git/packed-refs":

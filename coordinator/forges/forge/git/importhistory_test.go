@@ -55,7 +55,7 @@ func TestImportRefusesAWrongHistory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = client.Import(t.Context(), name, "refs/heads/main", func() (io.ReadCloser, error) { return io.NopCloser(&archive), nil })
+		_, err = client.Import(t.Context(), "tenant", name, "refs/heads/main", func(string) (io.ReadCloser, error) { return io.NopCloser(&archive), nil })
 		left, _ := filepath.Glob(filepath.Join(cache, copyPrefix+"*"))
 		if !errors.Is(err, forge.ErrInvalid) || len(left) > 0 {
 			t.Errorf("%s: got %v, and the copies %v", name, err, left)
