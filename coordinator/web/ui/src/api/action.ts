@@ -8,6 +8,17 @@ import { toast } from "@/components/Toasts";
 /** With `backoff`, an outage is retried for about 12 seconds. A full quota is reported sooner. */
 const retries = { outage: 6, exhausted: 2 };
 
+/** Reports whether an older coordinator would do something else than was asked if it ignored a field of the request. */
+function isStrict({ noCache, createOnly, base, baseQuotaBytes, labels }: Record<string, unknown>): boolean {
+  const hasLabels = typeof labels === "object" && labels !== null && Object.keys(labels).length > 0;
+  return noCache === true || createOnly === true || base !== undefined || baseQuotaBytes !== undefined || hasLabels;
+}
+
+/** Returns the fields with which the server keeps Add from replacing an object, and Edit from undoing another user's change. */
+export function addOrEdit<T>(base: T | undefined): { createOnly: boolean; base: T | undefined } {
+  return { createOnly: base === undefined, base };
+}
+
 /**
  * Calls a method that changes something, then refreshes the page's queries. A request
  * with an idempotency key is repeated through a leader change or a restart of the load balancer.
@@ -18,7 +29,7 @@ export async function act<I extends DescMessage, O extends DescMessage>(
 ): Promise<MessageShape<O>> {
   const repeatable = "idempotencyKey" in method.input.field;
   const request = repeatable ? { ...input, idempotencyKey: crypto.getRandomValues(new Uint32Array(4)).join("-") } : input;
-  const strict = "noCache" in input && input.noCache === true;
+  const strict = isStrict(input);
   for (let failures = 0; ; failures++) {
     try {
       const response = await callUnaryMethod(strict ? strictTransport : transport, method, request);

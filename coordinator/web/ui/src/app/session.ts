@@ -17,3 +17,8 @@ export function useAccess(tenant: string): { role: string | undefined; operate: 
   const role = useSession().tenants.find((entry) => entry.tenant === tenant)?.role;
   return { role, operate: role === "member" || role === "admin", manage: role === "admin" };
 }
+
+/** Returns the tenants in which the caller may start runs. */
+export function useOperatedTenants(): string[] {
+  return useSession().tenants.flatMap(({ tenant, role }) => (role === "viewer" ? [] : tenant));
+}

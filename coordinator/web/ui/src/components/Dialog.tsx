@@ -35,12 +35,17 @@ export function Dialog({ title, description, onClose, children }: DialogProps) {
     event.preventDefault();
     if (opener instanceof HTMLElement) returnFocus(opener);
   };
+  // A click beside the dialog must not discard what was typed.
+  const [edited, setEdited] = useState(false);
+  const keepInput = (event: Event) => {
+    if (edited) event.preventDefault();
+  };
   return (
     <Radix.Root open onOpenChange={onClose}>
       <Radix.Portal>
         {/* Radix.Overlay injects a style element, which the content security policy forbids. */}
         <div className="overlay">
-          <Radix.Content className="dialog" onCloseAutoFocus={restoreFocus}>
+          <Radix.Content className="dialog" onCloseAutoFocus={restoreFocus} onChange={() => setEdited(true)} onInteractOutside={keepInput}>
             <Radix.Title>{title}</Radix.Title>
             <Radix.Description className="muted">{description}</Radix.Description>
             {children}

@@ -15,6 +15,11 @@ export interface FormProps {
   children?: ReactNode;
 }
 
+/** On a phone, the error of a long form would appear below the screen. */
+const reveal = (element: HTMLElement | null) => {
+  element?.scrollIntoView({ block: "center" });
+};
+
 /** A form that keeps its input and shows the server's error when the submission fails. */
 export function Form({ submit, danger, disabled, onSubmit, onCancel, children }: FormProps) {
   const [busy, setBusy] = useState(false);
@@ -37,7 +42,7 @@ export function Form({ submit, danger, disabled, onSubmit, onCancel, children }:
       {children}
       {error !== undefined && (
         <Callout tone="danger" role="alert">
-          <span className="pre-wrap">
+          <span ref={reveal} className="pre-wrap">
             <WithCode text={errorText(error)} />
           </span>
         </Callout>

@@ -12,13 +12,11 @@ export function duration(seconds: number): string {
 export interface Interval {
   startedAt?: Timestamp;
   finishedAt?: Timestamp;
-  /** Time within the interval that does not count. */
-  idleSeconds?: number;
 }
 
 /** Returns the length of an interval in seconds; an open one ends now. */
-export function elapsed({ startedAt, finishedAt, idleSeconds = 0 }: Interval, now: number): number | undefined {
-  return startedAt && ((finishedAt ? timestampMs(finishedAt) : now) - timestampMs(startedAt)) / 1000 - idleSeconds;
+export function elapsed({ startedAt, finishedAt }: Interval, now: number): number | undefined {
+  return startedAt && ((finishedAt ? timestampMs(finishedAt) : now) - timestampMs(startedAt)) / 1000;
 }
 
 export function relative(ms: number, now: number): string {

@@ -13,12 +13,14 @@ export interface ServiceKey {
   sandbox?: string;
 }
 
-/** Identifies a workflow of a repository. The directory is that of a monorepo. */
+/** Names a workflow of a repository. The directory is that of a monorepo. */
 export interface WorkflowKey {
   tenant: string;
   repository: string;
   directory: string;
   name: string;
+  /** Identifies its repository and file. Without it, the names select the runs. */
+  key: string;
 }
 
 /** The URLs of pages. The CLI and forge statuses link to them, so they never change. */
@@ -27,8 +29,8 @@ export const paths = {
   step: (run: string, step: string, query: { attempt?: number; view?: string } = {}) =>
     withQuery(`/runs/${part(run)}/steps/${part(step)}`, query),
   compare: (run: string, other: string) => `/runs/${part(run)}/compare/${part(other)}`,
-  workflow: ({ tenant, repository, directory, name }: WorkflowKey, query: Record<string, string> = {}) =>
-    withQuery(`/workflows/${part(tenant)}`, { repository, directory, name, ...query }),
+  workflow: ({ tenant, repository, directory, name, key }: WorkflowKey, query: Record<string, string> = {}) =>
+    withQuery(`/workflows/${part(tenant)}`, { repository, directory, name, key, ...query }),
   tenant: (tenant: string, tab?: string) => `/tenants/${part(tenant)}${tab ? `/${tab}` : ""}`,
   settings: (tenant: string, section: string) => `/tenants/${part(tenant)}/settings/${section}`,
   service: (service: string, tab?: string) => `/services/${part(service)}${tab ? `/${tab}` : ""}`,

@@ -13,7 +13,7 @@ const phone = { width: 390, height: 844 };
 
 /** Fills a tenant with runs and settings, and returns the pages with a text that shows that each has loaded. */
 async function populate(fleet: Fleet, page: Page, tenant: string): Promise<[name: string, path: string, loaded: string][]> {
-  await fleet.api(IdentityService).createTenant({ id: tenant });
+  await fleet.api(IdentityService).createTenant({ id: tenant, grants: ["host_access"] });
   const user = `${tenant}-dev`;
   await page.request.get((await fleet.api(UserService).createSignInLink({ user })).url, { maxRedirects: 0 });
   await fleet.api(MemberService).setRoleBinding({ tenant, user, role: "admin" });

@@ -50,7 +50,7 @@ test("the timeline shows the critical path of a run that waits, and after its en
 
 test("an approver sees a count, one card and the gates that remain, and keeps the focus", async ({ page, fleet, tenant, signIn }) => {
   const [service, beta, prod] = [`${tenant}-api`, `${tenant}-beta`, `${tenant}-prod`];
-  for (const name of [beta, prod]) await fleet.api(EnvironmentService).createEnvironment({ name });
+  for (const name of [beta, prod]) await fleet.api(EnvironmentService).createEnvironment({ name, settings: { tier: "development" } });
   const serviceYaml = `{ service: ${service}, deploy: { port: 80 }, environments: { ${prod}: { approvals: 1 } } }`;
   await fleet.api(DeployService).deploy({ tenant, environment: prod, serviceYaml, image: `sha256:${"0".repeat(64)}` });
   const policy = join(fleet.directory, `${tenant}.yaml`);

@@ -12,7 +12,7 @@ function selfSigned(name: string): string {
 }
 
 test("an admin uploads and deletes a certificate", async ({ page, fleet, tenant, signIn }) => {
-  await fleet.api(EnvironmentService).createEnvironment({ name: "secure" });
+  await fleet.api(EnvironmentService).createEnvironment({ name: "secure", settings: { tier: "development" } });
   const serviceYaml = `{ service: portal, deploy: { replicas: 0, port: 80, tls: auto, hosts: [portal.test/app, "*.portal.test"] } }`;
   await fleet.api(DeployService).deploy({ tenant, environment: "secure", image: "localhost:1/portal:1", serviceYaml });
   await signIn("admin");

@@ -12,7 +12,7 @@ const phone = { width: 390, height: 800 };
 
 test("an agent's page shows its load and work, and only counts that of other tenants", async ({ page, fleet, tenant, signIn }) => {
   const rival = `${tenant}-rival`;
-  await fleet.api(IdentityService).createTenant({ id: rival });
+  await fleet.api(IdentityService).createTenant({ id: rival, grants: ["host_access"] });
   await fleet.finished(await fleet.submit(tenant, { name: "nightly", steps: [{ id: "flaky", run: "exit 3" }] }));
   const gate = fleet.gate();
   const held = [

@@ -34,7 +34,7 @@ test("Home has a row for each of 40 workflows, with the broken one first, and ma
   tenant,
   signIn,
 }) => {
-  await fleet.api(IdentityService).createTenant({ id: `${tenant}-other` });
+  await fleet.api(IdentityService).createTenant({ id: `${tenant}-other`, grants: ["host_access"] });
   await fleet.submit(`${tenant}-other`, { name: "confidential", steps: skipped }, source("repo-0"));
   for (const run of ["true", "false", "false"]) {
     await fleet.finished(await fleet.submit(tenant, { name: "release", steps: [{ id: "package", run }] }, source("repo-9")));

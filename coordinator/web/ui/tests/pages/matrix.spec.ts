@@ -49,7 +49,7 @@ test("a matrix of 200 shows its two failures without scrolling, with their full 
     for (const name of failures) {
       const link = page.getByRole("link", { name });
       await expect(link).toBeInViewport({ ratio: 1 });
-      expect(await cutTexts(link)).toEqual([]);
+      await expect.poll(() => cutTexts(link)).toEqual([]);
     }
   };
 

@@ -25,7 +25,7 @@ test("the dialogs of a policy list what it cuts, and what its removal ships", as
     const { promotions } = await fleet.api(PromotionService).listPromotions({ tenant });
     return promotions.find(({ release }) => release === "r2")?.state;
   };
-  await fleet.api(EnvironmentService).createEnvironment({ name: environment });
+  await fleet.api(EnvironmentService).createEnvironment({ name: environment, settings: { tier: "development" } });
   await fleet.api(DeployService).deploy({ tenant, environment, image: image("0"), serviceYaml });
 
   await signIn("admin");
@@ -66,7 +66,7 @@ test("a failed event is listed and sent again", async ({ page, fleet, tenant, si
     const serviceYaml = `{ service: ${service}, deploy: { replicas: 0 }, notify: ${notify} }`;
     const value = new TextEncoder().encode("a key for signatures");
     await fleet.api(SecretService).setSecret({ tenant, name: "webhook-signing-key", content: { case: "value", value } });
-    await fleet.api(EnvironmentService).createEnvironment({ name: environment });
+    await fleet.api(EnvironmentService).createEnvironment({ name: environment, settings: { tier: "development" } });
     await fleet.api(DeployService).deploy({ tenant, environment, image: image("0"), serviceYaml });
 
     await signIn("member");

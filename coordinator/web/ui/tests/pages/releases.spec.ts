@@ -8,7 +8,7 @@ test("a tenant admin deletes old releases, which frees their images", async ({ p
   const service = `web-${tenant}`;
   const environment = `env-${tenant}`;
   const images = async () => (await fleet.api(ImageService).listImages({ tenant })).images;
-  await fleet.api(EnvironmentService).createEnvironment({ name: environment });
+  await fleet.api(EnvironmentService).createEnvironment({ name: environment, settings: { tier: "development" } });
   for (const number of [1, 2, 3, 4]) {
     await fleet.pushImage(`${tenant}/web`, "latest", String(number).repeat(2 ** 20));
     const image = (await images())[0]?.ref;

@@ -16,7 +16,7 @@ test("a team leaves: its service is retired, its admin removed and its tenant de
       serviceYaml: `service: ${service}\ndeploy: { replicas: 0 }`,
     });
   const deployed = async () => (await fleet.api(HostingService).listServices({ tenant })).services.length;
-  await fleet.api(EnvironmentService).createEnvironment({ name: environment });
+  await fleet.api(EnvironmentService).createEnvironment({ name: environment, settings: { tier: "development" } });
   await deploy();
   await expect.poll(deployed).toBe(1);
 

@@ -56,7 +56,8 @@ test("a run shows its shard plan, and the tests without a result", async ({ page
   const script = `
     slipway step split '<b>lost.sh' a.sh c.sh d.sh > share
     echo "<testsuite>$(sed "/lost/d; s|.*|<testcase file='&' name='works' time='2'/>|" share)</testsuite>" > junit.xml`;
-  const run = await fleet.submit(tenant, { steps: [{ id: "unit", shards: 2, run: script, tests: "junit.xml" }] });
+  const tests = { junit: "junit.xml", missing: "warn" };
+  const run = await fleet.submit(tenant, { steps: [{ id: "unit", shards: 2, run: script, tests }] });
   await fleet.finished(run);
   await signIn("viewer");
 

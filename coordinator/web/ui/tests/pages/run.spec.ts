@@ -194,7 +194,7 @@ test("a viewer cannot act", async ({ page, fleet, tenant, signIn }) => {
 
 test("another tenant's URLs are not found", async ({ page, fleet, tenant, signIn }) => {
   const other = `${tenant}-rival`;
-  await fleet.api(IdentityService).createTenant({ id: other });
+  await fleet.api(IdentityService).createTenant({ id: other, grants: ["host_access"] });
   const run = await fleet.submit(other, { name: "confidential", steps: [{ id: "a", run: "true" }] });
   const own = await fleet.submit(tenant, { steps: [{ id: "a", run: "true" }] });
   await signIn("admin");

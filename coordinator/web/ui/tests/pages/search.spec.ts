@@ -24,7 +24,7 @@ test("runs are named, found and published as a badge", async ({ page, fleet, ten
   await fleet.finished(pushed?.id ?? "");
   const claimed = { repo: "https://git.example.com/acme/api.git", sha: "5d".repeat(20), branch: "refund-limits" };
   await fleet.submit(tenant, { steps }, { ...claimed, commitSubject: "Limit refunds by currency", commitAuthor: "Grace" });
-  await fleet.api(IdentityService).createTenant({ id: `${tenant}-other` });
+  await fleet.api(IdentityService).createTenant({ id: `${tenant}-other`, grants: ["host_access"] });
   await fleet.submit(`${tenant}-other`, { steps }, { commitSubject: "Refunds of another tenant" });
   await signIn("admin");
 

@@ -15,7 +15,7 @@ test("usage shows a tenant's own attempts and flaky tests", async ({ page, fleet
   await openPage(page, "Runs", "Usage");
   await expect(page.getByText("No finished attempts in this period")).toBeVisible();
 
-  await fleet.api(IdentityService).createTenant({ id: `${tenant}-other` });
+  await fleet.api(IdentityService).createTenant({ id: `${tenant}-other`, grants: ["host_access"] });
   await fleet.finished(await fleet.submit(`${tenant}-other`, { steps }));
   const run = await fleet.submit(tenant, { steps });
   await fleet.finished(run);

@@ -335,7 +335,7 @@ test("a change goes from a pull request to production and is rolled back", async
 });
 
 test("a rollout shows its progress and can be canceled, but not by a viewer", async ({ page, fleet, tenant, signIn }) => {
-  await fleet.api(EnvironmentService).createEnvironment({ name: "lab" });
+  await fleet.api(EnvironmentService).createEnvironment({ name: "lab", settings: { tier: "development" } });
   const serviceYaml = `service: worker\ndeploy: { command: [sleep, "600"], health: { command: "false", deadline: 10m }, stop: { signal: SIGKILL } }`;
   await fleet.api(DeployService).deploy({ tenant, environment: "lab", serviceYaml, image: busybox() });
   await signIn("viewer");

@@ -16,7 +16,7 @@ jobs:
 `;
 
 test("a member scales a process, starts a job and reads its output", async ({ page, fleet, tenant, signIn }) => {
-  await fleet.api(EnvironmentService).createEnvironment({ name: "jobs" });
+  await fleet.api(EnvironmentService).createEnvironment({ name: "jobs", settings: { tier: "development" } });
   await fleet.api(DeployService).deploy({ tenant, environment: "jobs", serviceYaml, image: busybox() });
   await signIn("member");
   await page.goto("/services/chores/environments/jobs/processes");

@@ -21,7 +21,7 @@ test("a failed verification is retried from the CLI and from the home page", asy
     execFileSync("git", ["-c", "user.name=dev", "-c", "user.email=dev@example.com", ...args], { cwd: repo });
   git("init", "--initial-branch", "main");
   git("commit", "--allow-empty", "--message", "Start");
-  await fleet.api(EnvironmentService).createEnvironment({ name: "trial" });
+  await fleet.api(EnvironmentService).createEnvironment({ name: "trial", settings: { tier: "development" } });
   fleet.cli("repo", "link", repo, "--poll", "1s", "--tenant", tenant);
   await expect.poll(async () => (await fleet.api(RepoService).listRepos({ tenant })).repos[0]?.ready, slow).toBe(true);
   const files = {

@@ -50,7 +50,7 @@ steps:
     runs_in: environment
     image: ${busybox}
     checkout: false
-    run: wget -qO- http://storefront | tee /dev/stderr | grep -q Hello
+    run: wget -qO- http://storefront | tee /dev/stderr | grep Hello
 `,
 };
 const policy = `policy: production

@@ -14,7 +14,7 @@ resources:
 `;
 
 test("a member restores a verified backup and swaps the volume back", async ({ page, fleet, tenant, signIn }) => {
-  await fleet.api(EnvironmentService).createEnvironment({ name: "store" });
+  await fleet.api(EnvironmentService).createEnvironment({ name: "store", settings: { tier: "development" } });
   await fleet.api(DeployService).deploy({ tenant, environment: "store", serviceYaml, image: busybox() });
   await signIn("member");
   await page.goto("/services/notes/environments/store/data");

@@ -52,7 +52,7 @@ test("the pages say whether a service works, and which secrets it runs", async (
     await expect.poll(openPromotions).toBe("");
   };
   const value = new TextEncoder().encode("the-first-key");
-  await fleet.api(EnvironmentService).createEnvironment({ name: "live" });
+  await fleet.api(EnvironmentService).createEnvironment({ name: "live", settings: { tier: "development" } });
   await fleet.api(SecretService).setSecret({ tenant, name: "api-key", content: { case: "value", value } });
   await deploy(serviceYaml("one"), "succeeded");
   await deploy(serviceYaml("two"), "succeeded");
@@ -79,7 +79,9 @@ test("the pages say whether a service works, and which secrets it runs", async (
     await expect(page.getByRole("row", { name: "till" })).toContainText("Failing");
     await checkBothThemes(page, "failing-list");
     await page.goto("/");
-    await expect(page.getByRole("listitem").filter({ hasText: "till is failing in live" })).toContainText(/\d+% of requests are failing/);
+    await expect(page.getByRole("listitem").filter({ hasText: "till is failing in live with r2" })).toContainText(
+      /\d+% of requests are failing/,
+    );
     await checkBothThemes(page, "failing-home");
   });
 
@@ -119,6 +121,7 @@ test("the pages say whether a service works, and which secrets it runs", async (
     await checkBothWidths(page, "rollback-secrets");
     await submitDialog(page, "Roll back");
     await expect.poll(async () => (await show())?.release, { timeout: 90_000 }).toBe("r1");
+    expect((await show())?.verdict?.state, "the errors of r2 count against r1").not.toBe("failing");
     expect((await show())?.outdatedSecrets).toEqual([]);
   });
 

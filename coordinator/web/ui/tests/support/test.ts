@@ -56,7 +56,7 @@ export const test = base.extend<Fixtures, { fleet: Fleet; docker: boolean }>({
 
   tenant: async ({ fleet }, use) => {
     const id = `team-${++serial}`;
-    await fleet.api(IdentityService).createTenant({ id });
+    await fleet.api(IdentityService).createTenant({ id, grants: ["host_access"] });
     await use(id);
   },
 

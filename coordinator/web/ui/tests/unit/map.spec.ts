@@ -29,10 +29,18 @@ test("a neighborhood has callers and callees, but not their other peers", () => 
   expect([...neighborhood(graph, "orders", Infinity)].sort()).toEqual(["edge", "orders", "stock", "web"]);
 });
 
-test("runs are grouped by commit, unless a client described them", () => {
+test("consecutive runs are grouped by commit, unless a client described them", () => {
   const run = (id: string, sha: string, unverified = false) => create(RunSchema, { id, sha, change: { unverified } });
-  const groups = groupByCommit([run("1", "a"), run("2", "b"), run("3", "a", true), run("4", "a"), run("5", ""), run("6", "")]);
-  expect(groups.map((group) => group.map(({ id }) => id))).toEqual([["1", "4"], ["2"], ["3"], ["5"], ["6"]]);
+  const groups = groupByCommit([
+    run("0", "a"),
+    run("1", "a"),
+    run("2", "b"),
+    run("3", "a", true),
+    run("4", "a"),
+    run("5", ""),
+    run("6", ""),
+  ]);
+  expect(groups.map((group) => group.map(({ id }) => id))).toEqual([["0", "1"], ["2"], ["3"], ["4"], ["5"], ["6"]]);
 });
 
 test("callers share a peer that is not on the map", () => {

@@ -1,8 +1,9 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { KeyRound, Plus } from "lucide-react";
 import { useState } from "react";
-import { PersonalTokenService, SessionService, type User } from "@proto/signin_pb";
+import { type CreatePersonalTokenResponse, PersonalTokenService, SessionService, type User } from "@proto/signin_pb";
 import { act } from "@/api/action";
+import { live } from "@/api/client";
 import { roles, useSession } from "@/app/session";
 import { Button, Snippet } from "@/components/Button";
 import { FormDialog, useDialog } from "@/components/Dialog";
@@ -73,11 +74,11 @@ function Profile({ user }: { user: User }) {
 function PersonalTokens() {
   const { tenants } = useSession();
   const [dialog, open, close] = useDialog();
-  const [secret, setSecret] = useState<string>();
-  const tokens = useQuery(PersonalTokenService.method.listPersonalTokens, {});
+  const [created, setCreated] = useState<CreatePersonalTokenResponse>();
+  const tokens = useQuery(PersonalTokenService.method.listPersonalTokens, {}, live);
   const create = async (values: Values) => {
     const request = { name: values("name").trim(), tenant: values("tenant"), role: values("role"), ttlSeconds: Number(values("ttl")) };
-    setSecret((await act(PersonalTokenService.method.createPersonalToken, request)).secret);
+    setCreated(await act(PersonalTokenService.method.createPersonalToken, request));
   };
   const add = () =>
     open(
@@ -106,7 +107,9 @@ function PersonalTokens() {
         </Button>
       }
     >
-      <NewToken title="The token was created" secret={secret} />
+      {tokens.data?.tokens.some(({ id }) => id === created?.token?.id) && (
+        <NewToken title="The token was created" secret={created?.secret} />
+      )}
       <Loaded query={tokens}>
         {({ tokens: rows }) =>
           rows.length === 0 ? (

@@ -18,8 +18,10 @@ export default function NewTenantPage() {
   const governs = clusterRole === "admin";
   const quota = useQuery(TenantService.method.getTenantTemplate, {}, { enabled: !governs }).data?.template?.quota;
   const create = async (values: Values) => {
-    if (governs) await act(IdentityService.method.createTenant, { id: values("name"), restricted: !values("host") });
-    else await act(TenantService.method.createOwnTenant, { name: values("name") });
+    const grants = values("host") ? ["host_access"] : [];
+    if (governs)
+      await act(IdentityService.method.createTenant, { id: values("name"), grants, restricted: !values("host"), createOnly: true });
+    else await act(TenantService.method.createOwnTenant, { name: values("name"), createOnly: true });
     await queryClient.invalidateQueries(); // the tenant's page needs the new role
     navigate(paths.tenant(values("name")));
   };

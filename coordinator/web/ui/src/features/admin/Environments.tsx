@@ -115,21 +115,21 @@ function EnvironmentDialog({ environment, onSaved, onClose }: DialogProps) {
       domain: values("domain").trim() || undefined,
       reserved: values("reserved") !== "",
       externalTls: values("externalTls") !== "",
-      pools: pools.map(({ name }) => name).filter((name) => values(`pool ${name}`)),
+      pools: [...new Set([...chosen, ...pools.map(({ name }) => name)])].filter((name) => values(`pool ${name}`)),
     };
     if (settings.pools.length === 0) throw new Error("choose at least one pool");
     return settings;
   };
   const preview = async (values: Values) => {
     if (!environment) return [];
-    const value = { name: environment.name, settings: settingsOf(values) };
+    const value = { name: environment.name, settings: settingsOf(values), base: environment };
     return (await act(PreviewService.method.previewChange, { change: { case: "updateEnvironment", value } })).effects;
   };
   const save = async (values: Values) => {
     const settings = settingsOf(values);
     const { warnings } = environment
-      ? await act(EnvironmentService.method.updateEnvironment, { name: environment.name, settings })
-      : await act(EnvironmentService.method.createEnvironment, { name: values("name").trim(), settings });
+      ? await act(EnvironmentService.method.updateEnvironment, { name: environment.name, settings, base: environment })
+      : await act(EnvironmentService.method.createEnvironment, { name: values("name").trim(), settings, createOnly: true });
     onSaved(warnings);
   };
   return (
@@ -144,7 +144,12 @@ function EnvironmentDialog({ environment, onSaved, onClose }: DialogProps) {
     >
       <div className="field-row">
         {!environment && <Input name="name" label="Name" required placeholder="prod" />}
-        <Select name="tier" label="Tier" defaultValue={environment?.tier} options={["development", "staging", "production"]} />
+        <Select
+          name="tier"
+          label="Tier"
+          defaultValue={environment?.tier ?? "production"}
+          options={["development", "staging", "production"]}
+        />
       </div>
       <Input
         name="domain"

@@ -2,7 +2,8 @@ import { useQuery } from "@connectrpc/connect-query";
 import { FolderGit2, KeyRound, Plus } from "lucide-react";
 import { useState } from "react";
 import { type Forge, ForgeService, type RateLimit, RateLimitService } from "@proto/repos_pb";
-import { act } from "@/api/action";
+import { act, addOrEdit } from "@/api/action";
+import { live } from "@/api/client";
 import { Button } from "@/components/Button";
 import { FormDialog, useDialog } from "@/components/Dialog";
 import { Input, Select, TextArea, type Values } from "@/components/Form";
@@ -14,9 +15,9 @@ import { Table } from "@/components/Table";
 
 export function Forges() {
   const [dialog, open, close] = useDialog();
-  const forges = useQuery(ForgeService.method.listForges, {});
-  const limits = useQuery(RateLimitService.method.listRateLimits, {}).data?.rateLimits ?? [];
-  const connect = (forge?: Forge) => open(<ForgeDialog forge={forge} taken={forges.data?.forges ?? []} onClose={close} />);
+  const forges = useQuery(ForgeService.method.listForges, {}, live);
+  const limits = useQuery(RateLimitService.method.listRateLimits, {}, live).data?.rateLimits ?? [];
+  const connect = (forge?: Forge) => open(<ForgeDialog forge={forge} onClose={close} />);
   const actions = (
     <>
       {/* A full page load, because only that page's security policy lets a form go to GitHub. */}
@@ -109,13 +110,11 @@ export function PrivateCa() {
   );
 }
 
-function ForgeDialog({ forge, taken, onClose }: { forge: Forge | undefined; taken: Forge[]; onClose: () => void }) {
+function ForgeDialog({ forge, onClose }: { forge: Forge | undefined; onClose: () => void }) {
   const [choice, setChoice] = useState(forge?.appId ? "app" : (forge?.kind ?? "gitea"));
   const kind = choice === "app" ? "github" : choice;
   const save = async (values: Values) => {
     const name = forge?.name ?? (values("name").trim() || kind);
-    // The same call replaces a forge, which this form must not do by accident.
-    if (!forge && taken.some((other) => other.name === name)) throw new Error(`there is already a forge "${name}"; choose another name`);
     await act(ForgeService.method.addForge, {
       name,
       kind,
@@ -124,6 +123,7 @@ function ForgeDialog({ forge, taken, onClose }: { forge: Forge | undefined; take
       appId: values("app").trim(),
       appPrivateKey: values("key"),
       caCertificates: values("ca"),
+      ...addOrEdit(forge),
     });
   };
   const kinds: [string, string][] = [

@@ -73,7 +73,12 @@ export function Pools() {
 function PoolDialog({ onClose }: { onClose: () => void }) {
   const users: Option[] = [["", "All tenants"], ...useSession().tenants.map(({ tenant }) => tenant)];
   const create = (values: Values) =>
-    act(IdentityService.method.createPool, { name: values("name").trim(), tenant: values("tenant"), shared: !values("tenant") });
+    act(IdentityService.method.createPool, {
+      name: values("name").trim(),
+      tenant: values("tenant"),
+      shared: !values("tenant"),
+      createOnly: true,
+    });
   return (
     <FormDialog
       title="Create a pool"

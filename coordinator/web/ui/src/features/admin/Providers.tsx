@@ -2,7 +2,8 @@ import { useQuery } from "@connectrpc/connect-query";
 import { LogIn, Pencil, Plus } from "lucide-react";
 import { useState } from "react";
 import { type Provider, ProviderService, SessionService } from "@proto/signin_pb";
-import { act } from "@/api/action";
+import { act, addOrEdit } from "@/api/action";
+import { live } from "@/api/client";
 import { Button, Snippet } from "@/components/Button";
 import { FormDialog, useDialog } from "@/components/Dialog";
 import { Input, Select, type Values } from "@/components/Form";
@@ -13,9 +14,8 @@ import { Table } from "@/components/Table";
 
 export function Providers() {
   const [dialog, open, close] = useDialog();
-  const providers = useQuery(ProviderService.method.listProviders, {});
-  const edit = (provider?: Provider) =>
-    open(<ProviderDialog provider={provider} taken={providers.data?.providers ?? []} onClose={close} />);
+  const providers = useQuery(ProviderService.method.listProviders, {}, live);
+  const edit = (provider?: Provider) => open(<ProviderDialog provider={provider} onClose={close} />);
   return (
     <Card
       title="Sign-in providers"
@@ -95,21 +95,20 @@ const list = (text: string) =>
     .map((item) => item.trim())
     .filter(Boolean);
 
-function ProviderDialog({ provider, taken, onClose }: { provider: Provider | undefined; taken: Provider[]; onClose: () => void }) {
+function ProviderDialog({ provider, onClose }: { provider: Provider | undefined; onClose: () => void }) {
   const publicUrl = useQuery(SessionService.method.listSignInOptions, {}).data?.publicUrl ?? location.origin;
   const [kind, setKind] = useState(kindOf(provider));
   const [typed, setTyped] = useState(provider?.name ?? "");
   const name = typed.trim() || kind;
   const save = async (values: Values) => {
-    if (!provider && taken.some((other) => other.name === name))
-      throw new Error(`there is already a provider "${name}"; choose another name`);
     await act(ProviderService.method.setProvider, {
       clientSecret: values("secret").trim(),
       existingUsers: values("existing"),
+      ...addOrEdit(provider),
       provider: {
         name,
         kind: kind === "github" ? "github" : "oidc",
-        forge: kind === "gitea",
+        forge: kind !== "sso",
         displayName: values("display"),
         url: values("url"),
         clientId: values("client"),

@@ -4,6 +4,7 @@ import { Link } from "wouter";
 import { IdentityService } from "@proto/identity_pb";
 import { RemovalService } from "@proto/removal_pb";
 import { act } from "@/api/action";
+import { live } from "@/api/client";
 import { Button } from "@/components/Button";
 import { useDialog } from "@/components/Dialog";
 import { Input } from "@/components/Form";
@@ -16,7 +17,7 @@ import { Ago } from "@/components/Time";
 import { paths } from "@/lib/paths";
 
 export function Tenants() {
-  const tenants = useQuery(IdentityService.method.listTenants, {});
+  const tenants = useQuery(IdentityService.method.listTenants, {}, live);
   const [dialog, open, close] = useDialog();
   const create = (
     <Link className="button" href="/new-tenant">

@@ -5,6 +5,7 @@ import { RemovalService } from "@proto/removal_pb";
 import { InvitationService } from "@proto/setup_pb";
 import { type User, UserService } from "@proto/signin_pb";
 import { act, report } from "@/api/action";
+import { live } from "@/api/client";
 import { useSession } from "@/app/session";
 import { Button } from "@/components/Button";
 import { FormDialog, useDialog } from "@/components/Dialog";
@@ -22,7 +23,7 @@ import { actorName } from "@/lib/format";
 export function Users() {
   const [dialog, open, close] = useDialog();
   const [link, setLink] = useState<{ user: string; url: string }>();
-  const users = useQuery(UserService.method.listUsers, {});
+  const users = useQuery(UserService.method.listUsers, {}, live);
   const createLink = async (values: Values) => {
     const user = values("name").trim();
     setLink({ user, url: (await act(UserService.method.createSignInLink, { user })).url });

@@ -1,21 +1,21 @@
+import { useQuery } from "@connectrpc/connect-query";
 import { useParams } from "wouter";
+import { AuditService } from "@proto/audit_pb";
 import { Snippet } from "@/components/Button";
 import { Change } from "@/components/Change";
 import { Card, Page } from "@/components/Layout";
 import { shellWord } from "@/lib/format";
 import { CommitSummary } from "./CommitSummary";
-import { Trace, useCommitRuns } from "./Trace";
+import { Trace } from "./Trace";
 
 export default function CommitPage() {
   const { sha } = useParams<{ sha: string }>();
-  const runs = useCommitRuns(sha);
-  // Only the repository knows what the commit says. A run that a client has described does not count.
-  const change = runs.find((run) => run.change?.subject && !run.change.unverified)?.change;
+  const change = useQuery(AuditService.method.traceCommit, { sha }).data?.change;
   return (
     <Page title={`Commit ${sha.slice(0, 8)}`}>
       {change && (
         <div className="run-change">
-          <Change change={{ ...change, pullRequestTitle: "" }} details />
+          <Change change={change} details />
         </div>
       )}
       <CommitSummary sha={sha} />

@@ -41,9 +41,9 @@ const icons: Record<string, LucideIcon> = {
   sandbox: Box,
 };
 
-/** Returns the newest runs of a commit, for their names and its subject. */
-export function useCommitRuns(sha: string): Run[] {
-  const { data } = useQuery(SearchService.method.search, { query: sha, limit: 100 });
+/** Returns the newest runs of a commit, for their names. */
+function useCommitRuns(sha: string): Run[] {
+  const { data } = useQuery(SearchService.method.search, { query: sha, limit: 100 }, { refetchInterval: 15_000 });
   return data?.runs.filter((run) => run.sha.startsWith(sha)) ?? [];
 }
 

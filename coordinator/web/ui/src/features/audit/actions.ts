@@ -7,6 +7,7 @@ const titles: Record<string, string> = {
   "secret.revoke": "Older secret versions revoked",
   "step.tests": "Tests reported",
   "policy.allow": "Allowed by policy",
+  "policy.wait": "Waiting for a gate",
   "policy.deny": "Denied by policy",
 };
 

@@ -12,7 +12,7 @@ import { Ago, Elapsed, ExactTime } from "@/components/Time";
 import { actorName, bytes, count, sentence, shortId, words } from "@/lib/format";
 import { paths, withQuery } from "@/lib/paths";
 import { cores } from "./AgentLoad";
-import { AgentBadge, labels } from "./AgentState";
+import { AgentBadge, labels, notes } from "./AgentState";
 import { DrainButtons, DrainEffects } from "./Drain";
 
 export default function AgentPage() {
@@ -86,6 +86,7 @@ function Host({ agent, host }: { agent: Agent; host: InspectAgentResponse }) {
             ["Version", agent.version],
             ["Executors", agent.executors.join(", ")],
             ["Labels", labels(agent).join(" · ")],
+            ...notes(agent),
             ["Temporary", agent.temporary && "It gets no new volume"],
             ["Joined", agent.joinedAt && <ExactTime at={agent.joinedAt} />],
           ]}

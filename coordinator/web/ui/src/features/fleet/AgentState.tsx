@@ -8,11 +8,20 @@ const tones: Record<string, Tone> = { ready: "success", draining: "warning", ref
 
 export const isOffline = ({ state }: Agent) => ["silent", "stopped", "gone"].includes(state);
 
+/** An agent reports some of its limits as tags whose value is a sentence. */
+const isNote = ([, value]: [string, string]) => value.includes(" ");
+
+export const notes = ({ tags }: Agent): [title: string, text: string][] =>
+  Object.entries(tags)
+    .filter(isNote)
+    .map(([key, value]) => [words(key), sentence(value)]);
+
 /** An agent's pool, queues and tags, each as KEY=VALUE. */
 export const labels = ({ pool, queues, tags }: Agent) => [
   `pool=${pool}`,
   ...queues.map((queue) => `queue=${queue}`),
   ...Object.entries(tags)
+    .filter((tag) => !isNote(tag))
     .map(([key, value]) => `${key}=${value}`)
     .sort(),
 ];

@@ -170,7 +170,11 @@ function CollectDialog({ tenant, onClose }: { tenant: string; onClose: () => voi
 
 function QuotaDialog({ tenant, quota, onClose }: { tenant: string; quota: number; onClose: () => void }) {
   const save = (values: Values) =>
-    act(ImageService.method.setImageQuota, { tenant, quotaBytes: BigInt(Math.round(Number(values("size")) * gibibyte)) });
+    act(ImageService.method.setImageQuota, {
+      tenant,
+      quotaBytes: BigInt(Math.round(Number(values("size")) * gibibyte)),
+      baseQuotaBytes: BigInt(quota),
+    });
   return (
     <FormDialog
       title={`Image quota of ${tenant}`}

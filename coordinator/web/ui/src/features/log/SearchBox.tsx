@@ -27,7 +27,7 @@ export function SearchBox({ log, total, onFound, onGoTo }: Props) {
   const [current, setCurrent] = useState(0);
   const lineNumber = /^:(\d+)$/.exec(text)?.[1];
   const query = useDebounced(lineNumber ? "" : text, 250);
-  const result = useScan(log, { query, regex });
+  const result = useScan(log, { query, regex }, total);
   const matches = result?.matches ?? [];
   const line = matches[current]?.line;
   const highlight = regex ? "" : query.toLowerCase();

@@ -1,5 +1,6 @@
-import { useEffect, useState } from "react";
-import { logClient } from "@/api/client";
+import { useEffect, useEffectEvent, useState } from "react";
+import { isTransient, logClient } from "@/api/client";
+import { pause } from "@/api/poll";
 import type { LogRef } from "./source";
 
 export interface Match {
@@ -46,20 +47,46 @@ export async function scan(
   return result;
 }
 
-/** Runs a search and returns its results as they arrive. An empty query returns undefined. */
-export function useScan(ref: LogRef, query: Omit<Query, "limit">): Scan | undefined {
-  const key = JSON.stringify(query);
+const followMs = 500;
+
+/**
+ * Runs a search and returns its results as they arrive. It continues whenever the log's length, `total`, exceeds what it
+ * has searched. An empty query returns undefined.
+ */
+export function useScan(ref: LogRef, { query, regex }: Pick<Query, "query" | "regex">, total: number): Scan | undefined {
+  const key = JSON.stringify([query, regex]);
   const [state, setState] = useState<{ key: string; scan: Scan }>();
-  const { query: text, regex, caseSensitive, from } = query;
+  const length = useEffectEvent(() => total);
   useEffect(() => {
-    if (!text) return;
+    if (!query) return;
     const controller = new AbortController();
-    const report = (scan: Scan) => setState({ key, scan });
-    scan(ref, { query: text, regex, caseSensitive, from, limit: maxMatches }, controller.signal, report).catch((error: unknown) => {
-      if (!controller.signal.aborted) report({ matches: [], scanned: 0, done: true, error });
-    });
+    const { signal } = controller;
+    const stopped = () => signal.aborted;
+    let found: Scan = { matches: [], scanned: 0, done: false };
+    const report = (next: Scan) => {
+      found = next;
+      if (!stopped()) setState({ key, scan: next });
+    };
+    const follow = async () => {
+      while (!stopped() && found.matches.length < maxMatches) {
+        const before = found;
+        if (!before.done || length() > before.scanned) {
+          const request = { query, regex, from: before.scanned, limit: maxMatches - before.matches.length };
+          try {
+            await scan(ref, request, signal, (more) =>
+              report({ matches: [...before.matches, ...more.matches], scanned: more.scanned, done: before.done || more.done }),
+            );
+          } catch (error) {
+            report({ ...found, error });
+            if (!isTransient(error)) return;
+          }
+        }
+        await pause(followMs, signal);
+      }
+    };
+    void follow();
     return () => controller.abort();
-  }, [ref, key, text, regex, caseSensitive, from]);
-  if (!text) return undefined;
+  }, [ref, key, query, regex]);
+  if (!query) return undefined;
   return state?.key === key ? state.scan : { matches: [], scanned: 0, done: false };
 }

@@ -1,7 +1,7 @@
 import { useState } from "react";
 import { useLocation } from "wouter";
 import { type Policy, PolicyService } from "@proto/policy_pb";
-import { act } from "@/api/action";
+import { act, addOrEdit } from "@/api/action";
 import { useSession } from "@/app/session";
 import { Select, TextArea, type Values } from "@/components/Form";
 import { ReviewedFormDialog } from "@/components/ReviewedFormDialog";
@@ -25,7 +25,7 @@ export function ApplyDialog({ policy, onClose }: { policy?: Policy; onClose: () 
   const [, navigate] = useLocation();
   const scopes = useManagedScopes();
   const [tenant, setTenant] = useState(policy?.tenant ?? scopes[0] ?? "");
-  const request = (values: Values) => ({ tenant, cluster: !tenant, text: values("text"), file: "policy.yaml" });
+  const request = (values: Values) => ({ tenant, cluster: !tenant, text: values("text"), file: "policy.yaml", ...addOrEdit(policy) });
   const preview = async (values: Values) => (await act(PolicyService.method.applyPolicy, { ...request(values), dryRun: true })).effects;
   const apply = async (values: Values) => {
     const response = await act(PolicyService.method.applyPolicy, request(values));

@@ -11,7 +11,7 @@ import { toast } from "@/components/Toasts";
 import { words } from "@/lib/format";
 import { GuardedButton } from "./Guarded";
 import { PromoteDialog } from "./PromoteDialog";
-import { Related, RemainingGates } from "./Related";
+import { confirmsRemoval, Related, RemainingGates } from "./Related";
 import { RetryPromotionButton } from "./Retry";
 import { Dependents, Shipment, UnlistedChange } from "./Shipment";
 
@@ -119,6 +119,11 @@ export function ApproveDialog({ promotion, onClose }: Props) {
         act(PromotionService.method.approvePromotion, { id, revision, note: values("note") }).then(() => toast(`Approved ${name}`))
       }
     >
+      {confirmsRemoval(promotion) && (
+        <Callout tone="danger" title={`Your approval also removes commits from ${promotion.environment}`}>
+          They are listed below, under “Commits that are removed”.
+        </Callout>
+      )}
       <RemainingGates promotion={promotion} />
       <UnlistedChange promotion={promotion} />
       <Related promotion={promotion} />

@@ -5,9 +5,16 @@ import { paths } from "@/lib/paths";
 
 const openedByApproval = new Set(["approvals", "break_glass", "hold"]);
 
+/** An approval opens the history gate if its dialog lists all of the removed commits. */
+export function confirmsRemoval({ verdict, changes }: Promotion): boolean {
+  const listed = changes !== undefined && changes.removed.length > 0 && !changes.moreRemoved;
+  return listed && (verdict?.conditions.some(({ met, gate }) => gate === "history" && !met) ?? false);
+}
+
 /** Names the gates that an approval does not open. */
 export function RemainingGates({ promotion }: { promotion: Promotion }) {
-  const closed = promotion.verdict?.conditions.filter(({ met, gate }) => !met && !openedByApproval.has(gate)) ?? [];
+  const opens = (gate: string) => openedByApproval.has(gate) || (gate === "history" && confirmsRemoval(promotion));
+  const closed = promotion.verdict?.conditions.filter(({ met, gate }) => !met && !opens(gate)) ?? [];
   if (closed.length === 0) return null;
   return (
     <Callout tone="warning" title={`After your approval, ${promotion.release} will still wait`}>

@@ -5,17 +5,19 @@ import type { Run } from "@proto/types_pb";
 import { Callout } from "@/components/Status";
 import { count } from "@/lib/format";
 import { paths } from "@/lib/paths";
-import { annotationTone, useAnnotations } from "./reports";
+import { annotationTone, failedSteps, useAnnotations } from "./reports";
 
 const Markdown = lazy(() => import("./Markdown"));
 
 const shown = 3;
 const severity = ({ level }: Annotation) => ["warning", "error"].indexOf(level);
 
-/** Shows the most severe annotations above a run's steps, one line each. */
+/** Shows the most severe annotations above a run's steps, one line each. If steps have failed, it shows only theirs. */
 export function AnnotationSummary({ run }: { run: Run }) {
   const { annotations = [], omitted = 0 } = useAnnotations(run).data ?? {};
-  const first = [...annotations].sort((a, b) => severity(b) - severity(a)).slice(0, shown);
+  const failed = failedSteps(run);
+  const relevant = annotations.filter(({ step }) => failed.size === 0 || failed.has(step));
+  const first = relevant.sort((a, b) => severity(b) - severity(a)).slice(0, shown);
   if (!first[0]) return null;
   const more = annotations.length + omitted - first.length;
   return (

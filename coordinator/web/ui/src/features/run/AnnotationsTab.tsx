@@ -8,7 +8,7 @@ import { Badge } from "@/components/Status";
 import { Table } from "@/components/Table";
 import { count } from "@/lib/format";
 import { paths } from "@/lib/paths";
-import { annotationTone, ReportProblems, useAnnotations } from "./reports";
+import { annotationTone, failedSteps, ReportProblems, useAnnotations } from "./reports";
 import type { RunTabProps } from "./tab";
 
 const Markdown = lazy(() => import("./Markdown"));
@@ -17,12 +17,14 @@ export function AnnotationsTab({ run }: RunTabProps) {
   const query = useAnnotations(run);
   return (
     <div className="run-scroll reports">
-      <Loaded query={query}>{(data) => <Annotations run={run.id} data={data} />}</Loaded>
+      <Loaded query={query}>{(data) => <Annotations run={run.id} failed={failedSteps(run)} data={data} />}</Loaded>
     </div>
   );
 }
 
-function Annotations({ run, data: { annotations, omitted, problems } }: { run: string; data: ListAnnotationsResponse }) {
+function Annotations({ run, failed, data }: { run: string; failed: Set<string>; data: ListAnnotationsResponse }) {
+  const { omitted, problems } = data;
+  const annotations = data.annotations.toSorted((a, b) => Number(failed.has(b.step)) - Number(failed.has(a.step)));
   const findings = annotations.filter(({ format }) => format === "checkstyle");
   const notes = annotations.filter(({ format }) => format !== "checkstyle");
   return (

@@ -94,13 +94,10 @@ export function Approval({ run, step, block }: { run: Run; step: Step; block: Bl
               { title: "Note", cell: ({ note }) => note },
               {
                 title: "Fields",
-                cell: ({ fields }) => (
-                  <code>
-                    {Object.entries(fields)
-                      .map(([name, value]) => `${name}=${value}`)
-                      .join(" ")}
-                  </code>
-                ),
+                cell: ({ fields }) => {
+                  const pairs = Object.entries(fields).map(([name, value]) => `${name}=${value}`);
+                  return pairs.length > 0 && <code>{pairs.join(" ")}</code>;
+                },
               },
               { title: "Time", cell: ({ at }) => <Ago at={at} /> },
             ]}

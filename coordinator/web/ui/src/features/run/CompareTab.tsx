@@ -20,8 +20,8 @@ export function CompareTab({ run, item }: RunTabProps) {
 }
 
 function Candidates({ run }: { run: Run }) {
-  const filter = { tenant: run.tenant, workflow: run.workflow, limit: 10, skipArchive: true };
-  const sameCommit = useQuery(RunService.method.listRuns, { ...filter, sha: run.sha });
+  const filter = { tenant: run.tenant, workflowKey: run.workflowKey, limit: 10, skipArchive: true };
+  const sameCommit = useQuery(RunService.method.listRuns, { ...filter, sha: run.sha }, live);
   const lastPassed = useQuery(RunService.method.listRuns, { ...filter, branch: run.branch, state: "passed", before: run.id, limit: 1 });
   const href = (other: Run) => paths.compare(run.id, other.id);
   return (

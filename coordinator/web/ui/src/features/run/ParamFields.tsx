@@ -1,7 +1,8 @@
 import type { ParamSpec } from "@proto/views_pb";
 import { Checkbox, Input, Select, type Values } from "@/components/Form";
 
-const control = (spec: ParamSpec) => `param.${spec.name}`;
+/** Returns the name of a parameter's control. */
+export const control = (spec: ParamSpec) => `param.${spec.name}`;
 
 /** Renders a control for each typed parameter. The server validates the values again. */
 export function ParamFields({ specs, current = {} }: { specs: ParamSpec[]; current?: Record<string, string> }) {

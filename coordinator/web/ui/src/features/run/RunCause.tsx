@@ -1,6 +1,6 @@
 import type { Run } from "@proto/types_pb";
-import { Elapsed } from "@/components/Time";
-import { sentence } from "@/lib/format";
+import { duration, elapsed, sentence } from "@/lib/format";
+import { useNow } from "@/lib/hooks";
 import { isFailed } from "@/lib/states";
 import "./list.css";
 
@@ -19,7 +19,16 @@ export function RunCause({ run }: { run: Run }) {
   return text && <span className={`run-cause tone-${run.waitReason && !run.failure ? "warning" : "danger"}`}>{text}</span>;
 }
 
-/** Shows the time since a run's submission, without the pauses before manual retries. */
-export function RunDuration({ run: { createdAt, finishedAt, idleSeconds } }: { run: Run }) {
-  return <Elapsed of={{ startedAt: createdAt, finishedAt, idleSeconds }} />;
+/** Shows how long a run's steps have been at work. A wait of at least `minWait` seconds follows it. */
+export function RunDuration({ run, minWait = 10 }: { run: Run; minWait?: number }) {
+  const { createdAt, finishedAt, workingSince, durationSeconds = 0 } = run;
+  const now = useNow(finishedAt ? 0 : 1000);
+  const worked = durationSeconds + Math.max(0, elapsed({ startedAt: workingSince }, now) ?? 0);
+  const waited = (elapsed({ startedAt: createdAt, finishedAt }, now) ?? 0) - worked;
+  return (
+    <span className="numeric">
+      {duration(worked)}
+      {waited >= minWait && <span className="muted"> + {duration(waited)} waiting</span>}
+    </span>
+  );
 }

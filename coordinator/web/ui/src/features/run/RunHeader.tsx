@@ -80,9 +80,13 @@ export function RunHeader({ run }: { run: Run }) {
               Started {startedBy(run)}, <Ago at={run.createdAt} />
             </span>
           </span>
-          <Link className="inline" href={paths.run(run.id, "timeline")} title="Time since submission. Shows where it went.">
+          <Link
+            className="inline"
+            href={paths.run(run.id, "timeline")}
+            title="How long its steps have worked, and how long it has waited. Shows where the time went."
+          >
             <Timer size={14} />
-            <RunDuration run={run} />
+            <RunDuration run={run} minWait={1} />
           </Link>
           {reusedSteps(run) > 0 && (
             <span className="inline" title="The total duration of the attempts whose results were reused">

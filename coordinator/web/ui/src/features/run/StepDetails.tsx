@@ -117,13 +117,23 @@ export function StepDetails({ run, step, attempt }: { run: Run; step: Step; atte
   );
 }
 
-function Workspace({ workspace: { mode, origin, warning } }: { workspace: AttemptWorkspace }) {
+function Workspace({ workspace: { mode, origin, warning, earlierRun } }: { workspace: AttemptWorkspace }) {
+  const [, before, name, after] = /^(.*?incremental from run )([^;]+)(.*)$/s.exec(origin) ?? [];
+  const linked = earlierRun && name && (
+    <>
+      {before}
+      <Link className="reference" href={paths.run(earlierRun)}>
+        {name}
+      </Link>
+      {after}
+    </>
+  );
   return (
     <Card title="Workspace" padded>
       <Facts
         rows={[
           ["Mode", <code>{mode}</code>],
-          ["Start", origin],
+          ["Start", linked || origin],
           ["Warning", warning],
         ]}
       />

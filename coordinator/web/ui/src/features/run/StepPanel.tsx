@@ -97,7 +97,7 @@ export function StepPanel({ run, step }: { run: Run; step: Step }) {
         {attempt && attempt !== latest ? (
           <Callout
             tone={toneOf(attempt.state)}
-            title={`Attempt ${attempt.number} ${words(attempt.state).toLowerCase()}${attempt.message && `: ${attempt.message}`}`}
+            title={`Attempt ${attempt.number} ${words(attempt.state).toLowerCase()}${attempt.message && sentence(attempt.message) !== words(attempt.state) ? `: ${attempt.message}` : ""}`}
           >
             <span>
               This is an earlier attempt. <Link href={href(undefined, details)}>Show the latest</Link>
@@ -213,7 +213,8 @@ function StepReason({ run, step }: { run: Run; step: Step }) {
   if (step.state === "passed") return null;
   const otherSystem = step.reason === "unsupported" || step.reason === "held_back";
   const cause = step.state === "not_run" && !otherSystem ? run.steps.find(({ state }) => isFailed(state)) : undefined;
-  const detail = step.message || step.reason.replaceAll("_", " ");
+  const text = step.message || step.reason.replaceAll("_", " ");
+  const detail = sentence(text) === words(step.state) ? "" : text;
   return (
     <Callout tone={toneOf(step.state)} title={`${words(step.state)}${detail && `: ${detail}`}`}>
       {/* The hint for an exit code points to the log, which is right below. */}

@@ -4,12 +4,15 @@ import { RunService } from "@proto/api_pb";
 import type { Run, Step } from "@proto/types_pb";
 import { WorkflowService } from "@proto/views_pb";
 import { act } from "@/api/action";
+import { runName } from "@/components/Change";
 import { FormDialog } from "@/components/Dialog";
 import { Checkbox, Input, Select, TextArea, type Values } from "@/components/Form";
 import { Loaded } from "@/components/States";
 import { Callout } from "@/components/Status";
 import { shellWord, shortId } from "@/lib/format";
+import { parsePairs } from "@/lib/input";
 import { paths } from "@/lib/paths";
+import { changedLabels, LabelsField } from "./LabelsField";
 import { NoCacheField } from "./NoCacheField";
 import { changedParams, ParamFields } from "./ParamFields";
 import { stepName } from "./useRun";
@@ -27,23 +30,13 @@ function useParamSpecs(run: Run) {
   return useQuery(WorkflowService.method.getRunWorkflow, { run: run.id, paramsOnly: true });
 }
 
-function parseEnv(text: string): Record<string, string> {
-  const entries = text.split(/\r?\n/).flatMap((line, i) => {
-    if (line.trim() === "") return [];
-    const at = line.indexOf("=");
-    if (at < 1) throw new Error(`line ${i + 1} of the environment is not of the form NAME=VALUE`);
-    return [[line.slice(0, at).trim(), line.slice(at + 1)] as const];
-  });
-  return Object.fromEntries(entries);
-}
-
 /** Retries the failed steps of a run, or the given step, with other parameters. */
 export function RetryDialog({ run, step, onClose }: RunProps & { step?: Step }) {
   const specs = useParamSpecs(run);
   const retry = async (values: Values) => {
     const scope = !step ? { failed: true } : values("scope") === "from" ? { from: step.id } : { steps: [step.id] };
     const params = changedParams(specs.data?.params ?? [], values, run.params);
-    await act(RunService.method.retryRun, { run: run.id, ...scope, params, env: parseEnv(values("env")) });
+    await act(RunService.method.retryRun, { run: run.id, ...scope, params, env: parsePairs(values("env"), "the environment") });
   };
   return (
     <FormDialog
@@ -84,13 +77,15 @@ export function RepeatDialog({ run, onClose }: RunProps) {
   const specs = useParamSpecs(run);
   const repeat = async (values: Values) => {
     const params = changedParams(specs.data?.params ?? [], values, run.params);
-    const response = await act(WorkflowService.method.repeatRun, { run: run.id, params, noCache: values("noCache") !== "" });
+    const labels = changedLabels(values, run.labels);
+    const request = { run: run.id, params, noCache: values("noCache") !== "", labels: labels && { values: labels } };
+    const response = await act(WorkflowService.method.repeatRun, request);
     if (response.run) navigate(paths.run(response.run.id));
   };
   return (
     <FormDialog
       title="Run again"
-      description="Starts a new run with the same workflow and source."
+      description={`Starts a new run with the workflow and the source of ${runName(run)}${run.sha && `, at commit ${run.sha.slice(0, 8)}`}.`}
       submit="Start run"
       onSubmit={repeat}
       onClose={onClose}
@@ -100,6 +95,7 @@ export function RepeatDialog({ run, onClose }: RunProps) {
         <Callout tone="warning">The new run will not receive protected secrets. To keep them, retry this run instead.</Callout>
       )}
       <Loaded query={specs}>{({ params }) => <ParamFields specs={params} current={run.params} />}</Loaded>
+      <LabelsField labels={run.labels} />
       <NoCacheField defaultChecked={run.noCache} />
     </FormDialog>
   );
@@ -142,7 +138,11 @@ export function SkipDialog({ run, step, onClose }: StepProps) {
   return (
     <FormDialog
       title={`Skip ${stepName(step)}?`}
-      description="The run continues as if the step had passed, without its outputs."
+      description={
+        step.block
+          ? "The steps after this approval are skipped too, unless the workflow lets them continue."
+          : "The run continues without the step's outputs. Steps that need its artifacts are skipped too."
+      }
       submit="Skip step"
       onClose={onClose}
       command={`slipway step skip ${stepRef(run, step)} -m REASON`}

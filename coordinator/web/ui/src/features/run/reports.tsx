@@ -4,7 +4,7 @@ import { type ReportProblem, ResultService } from "@proto/results_pb";
 import type { Run } from "@proto/types_pb";
 import { transport } from "@/api/client";
 import { Callout } from "@/components/Status";
-import { isFinished, type Tone } from "@/lib/states";
+import { isFailed, isFinished, type Tone } from "@/lib/states";
 import "./reports.css";
 
 export const resultClient = createClient(ResultService, transport);
@@ -21,6 +21,10 @@ export function useReports<T>(run: Run, key: unknown[], load: (signal: AbortSign
 
 export function useAnnotations(run: Run) {
   return useReports(run, ["annotations"], (signal) => resultClient.listAnnotations({ run: run.id }, { signal }));
+}
+
+export function failedSteps({ steps }: Run): Set<string> {
+  return new Set(steps.filter(({ state }) => isFailed(state)).map(({ id }) => id));
 }
 
 const tones: Record<string, Tone> = { error: "danger", warning: "warning", success: "success" };

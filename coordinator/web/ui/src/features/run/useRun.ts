@@ -8,6 +8,22 @@ import { isActive, isFailed } from "@/lib/states";
 /** Wait reasons are not replicated, so a change of one does not end a long poll. */
 const waitWhileQueued = 2;
 
+/** How many versions of the steps are offered as a base. Behind a load balancer, each coordinator knows only its own. */
+const keptVersions = 8;
+
+/** The steps of an earlier response. */
+interface KnownSteps {
+  version: string;
+  steps: Step[];
+}
+
+/** Returns all steps of a run, of which a response may have only the changed ones. */
+function allSteps(changed: Step[], base: KnownSteps | undefined): Step[] {
+  if (!base) return changed;
+  const byId = new Map(changed.map((step) => [step.id, step]));
+  return base.steps.map((step) => byId.get(step.id) ?? step);
+}
+
 /** Follows a run, through coordinator failures, for as long as the component is mounted. */
 export function useRun(id: string): { run: Run | undefined; error: unknown; retry: () => void } {
   const [state, setState] = useState<{ run?: Run; error?: unknown }>({});
@@ -19,9 +35,10 @@ export function useRun(id: string): { run: Run | undefined; error: unknown; retr
     const follow = async () => {
       let index = "";
       let queued = false;
+      let known: KnownSteps[] = [];
       for (let failures = 0; !stopped();) {
         try {
-          const request = { run: id, index };
+          const request = { run: id, index, knownSteps: known.map(({ version }) => version) };
           const longest: number = queued ? waitWhileQueued : Infinity;
           const response =
             index === ""
@@ -30,13 +47,20 @@ export function useRun(id: string): { run: Run | undefined; error: unknown; retr
                   runClient.watchRun({ ...request, waitSeconds: Math.min(wait, longest) }, options),
                 );
           if (!response?.run) continue;
-          if (response.changed || queued) setState({ run: response.run });
+          const base = known.find(({ version }) => version === response.stepsBase);
+          const steps = allSteps(response.run.steps, base);
+          if (response.stepsVersion) known = [{ version: response.stepsVersion, steps }, ...known].slice(0, keptVersions);
+          if (response.changed || queued) setState({ run: { ...response.run, steps } });
           index = response.index;
-          queued = response.run.steps.some((step) => step.state === "queued");
+          queued = steps.some((step) => step.state === "queued");
           failures = 0;
-          await pause(50 + response.run.steps.length / 4, signal);
+          await pause(50 + steps.length / 4, signal);
         } catch (error) {
           if (stopped()) return;
+          if (known.length > 0 && !isTransient(error)) {
+            known = []; // during an upgrade, a coordinator of the previous release refuses the field
+            continue;
+          }
           setState((before) => ({ ...before, error }));
           if (!isTransient(error)) return;
           index = "";

@@ -93,7 +93,7 @@ export function AttentionCard({ items, showService, title = "Needs attention" }:
 }
 
 function detailsPath({ service, environment, kind, promotion, run }: Attention): string {
-  if (["rollout", "unhealthy", "failing", "maintenance", "peer", "dependency", "job"].includes(kind))
+  if (["rollout", "unhealthy", "failing", "maintenance", "peer", "dependency", "job", "backup"].includes(kind))
     return paths.environment({ service, environment });
   if (promotion) return paths.promotion(promotion.id);
   return run ? paths.run(run) : paths.service(service);

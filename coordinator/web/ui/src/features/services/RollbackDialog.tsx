@@ -50,10 +50,10 @@ export function RollbackDialog({ target, to: preset, onClose }: { target: Servic
   const { service, environment } = target;
   const [, navigate] = useLocation();
   const [chosen, setChosen] = useState(preset);
-  const [picked, setPicked] = useState<string>();
+  const [picked, setPicked] = useState("current");
   const reason = useReason();
   const { options = [] } = useQuery(OverviewService.method.planRollback, { service, environment, to: chosen }, fresh).data ?? {};
-  const secrets = options.length === 0 ? "" : (picked ?? options.find((each) => each.to > 0)?.secrets ?? "");
+  const secrets = options.length === 0 ? "" : picked;
   const plan = useQuery(OverviewService.method.planRollback, { service, environment, to: chosen, secrets, ...reason.planned }, fresh);
   const { to = 0, choices = [], refusal = "", canBreakGlass = false, verdict } = plan.data ?? {};
   const restored = choices.find(({ number }) => number === to);
@@ -74,7 +74,9 @@ export function RollbackDialog({ target, to: preset, onClose }: { target: Servic
       danger
       disabled={to === 0 || refusal !== "" || to !== (chosen ?? to) || plan.isPlaceholderData}
       onClose={onClose}
-      command={to === 0 ? undefined : `slipway rollback ${serviceArgs(target)} --to ${to}${secrets && ` --secrets ${secrets}`}`}
+      command={
+        to === 0 ? undefined : `slipway rollback ${serviceArgs(target)} --to ${to}${secrets === "previous" ? " --secrets previous" : ""}`
+      }
       onSubmit={rollBack}
     >
       <Loaded query={plan}>

@@ -111,7 +111,7 @@ function FirstService({ environment }: { environment: string | undefined }) {
       {!environment && (
         <>
           <p>Services run in environments. A cluster administrator creates the first one:</p>
-          <Snippet text="slipway env create beta" />
+          <Snippet text="slipway env create beta --tier staging" />
         </>
       )}
       <p>

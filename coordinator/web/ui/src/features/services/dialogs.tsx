@@ -6,6 +6,7 @@ import { FormDialog } from "@/components/Dialog";
 import { Preview } from "@/components/Effects";
 import { Input, TextArea } from "@/components/Form";
 import { warn } from "@/components/Toasts";
+import { secretContent } from "@/lib/input";
 import type { ServiceKey } from "@/lib/paths";
 
 interface Props {
@@ -110,7 +111,7 @@ interface SecretProps {
 
 export function SetSecretDialog({ tenant, environment, name, onClose }: SecretProps) {
   const save = (text: string) =>
-    act(SecretService.method.setSecret, { tenant, name, environment, content: { case: "value", value: new TextEncoder().encode(text) } });
+    act(SecretService.method.setSecret, { tenant, name, environment, content: secretContent(text), createOnly: true });
   return (
     <FormDialog
       title={`Set the secret ${name} for ${environment}`}

@@ -2,6 +2,7 @@ import { useQuery } from "@connectrpc/connect-query";
 import { ArrowUp, Pencil, Plus, Server } from "lucide-react";
 import { type ActionsRunner, ActionsService, type ActionsSettings } from "@proto/actions_pb";
 import { act } from "@/api/action";
+import { live } from "@/api/client";
 import { useSession } from "@/app/session";
 import { Button } from "@/components/Button";
 import { FormDialog, useDialog } from "@/components/Dialog";
@@ -19,7 +20,7 @@ const tagsOf = (runner?: ActionsRunner) => Object.entries(runner?.tags ?? {}).ma
 
 /** The cluster's settings for GitHub Actions workflows. Members read them, and cluster administrators change them. */
 export function Actions() {
-  const query = useQuery(ActionsService.method.getActionsSettings, {});
+  const query = useQuery(ActionsService.method.getActionsSettings, {}, live);
   const admin = useSession().clusterRole === "admin";
   return (
     <Loaded query={query}>
@@ -75,11 +76,12 @@ function SourceDialog({ settings, onClose }: { settings: ActionsSettings; onClos
     const usesToken = shared.length > 0 || token !== "";
     const publicToken = values("publicToken").trim();
     return act(setSettings, {
+      base: settings,
       host: values("host").trim(),
       allow: { patterns: list(values("allow")) },
       shared: { patterns: shared },
       username: usesToken ? values("username").trim() : "",
-      ...((token !== "" || !usesToken) && { token }),
+      ...((token !== "" || (settings.hasToken && !usesToken)) && { token }),
       ...((publicToken !== "" || values("removePublicToken") !== "") && { publicToken }),
       ...((ca !== "" || values("removeCa") !== "") && { caPem: ca }),
     });
@@ -124,11 +126,12 @@ function SourceDialog({ settings, onClose }: { settings: ActionsSettings; onClos
   );
 }
 
-function Runners({ settings: { runners, defaultImage }, admin }: Props) {
+function Runners({ settings, admin }: Props) {
+  const { runners, defaultImage } = settings;
   const [dialog, open, close] = useDialog();
   const others = (runner: ActionsRunner) => runners.filter((other) => other !== runner);
-  const replace = (all: ActionsRunner[]) => act(setSettings, { runners: { runners: all } });
-  const edit = (runner?: ActionsRunner) => open(<RunnerDialog runners={runners} runner={runner} onClose={close} />);
+  const replace = (all: ActionsRunner[]) => act(setSettings, { base: settings, runners: { runners: all } });
+  const edit = (runner?: ActionsRunner) => open(<RunnerDialog settings={settings} runner={runner} onClose={close} />);
   const first = (runner: ActionsRunner) =>
     open(
       <FormDialog
@@ -214,7 +217,16 @@ function resourcesOf({ resources }: ActionsRunner): string {
   return parts.filter(Boolean).join(", ") || "Default";
 }
 
-function RunnerDialog({ runners, runner, onClose }: { runners: ActionsRunner[]; runner: ActionsRunner | undefined; onClose: () => void }) {
+function RunnerDialog({
+  settings,
+  runner,
+  onClose,
+}: {
+  settings: ActionsSettings;
+  runner: ActionsRunner | undefined;
+  onClose: () => void;
+}) {
+  const { runners } = settings;
   const { cpu = 0, memory = 0, disk = 0, pids = 0 } = runner?.resources ?? {};
   const save = (values: Values) => {
     const pairs = list(values("tags")).map((tag) => {
@@ -230,7 +242,7 @@ function RunnerDialog({ runners, runner, onClose }: { runners: ActionsRunner[]; 
       resources: { cpu: Number(values("cpu")), memory: Number(values("memory")) * gib, disk: Number(values("disk")) * gib, pids },
     };
     const all = runner ? runners.map((other) => (other === runner ? edited : other)) : [...runners, edited];
-    return act(setSettings, { runners: { runners: all } });
+    return act(setSettings, { base: settings, runners: { runners: all } });
   };
   const amount = { type: "number", min: 0, step: "any" };
   return (

@@ -2,6 +2,7 @@ import { useQuery } from "@connectrpc/connect-query";
 import { Globe, Plus } from "lucide-react";
 import { DomainService } from "@proto/selfservice_pb";
 import { act } from "@/api/action";
+import { live } from "@/api/client";
 import { useSession } from "@/app/session";
 import { Button } from "@/components/Button";
 import { FormDialog, useDialog } from "@/components/Dialog";
@@ -14,7 +15,7 @@ import { Table } from "@/components/Table";
 export function Domains({ tenant }: { tenant: string }) {
   const admin = useSession().clusterRole === "admin";
   const [dialog, open, close] = useDialog();
-  const reserved = useQuery(DomainService.method.listDomains, { tenant });
+  const reserved = useQuery(DomainService.method.listDomains, { tenant }, live);
   return (
     <Card
       title="Domains"
@@ -63,7 +64,7 @@ export function Domains({ tenant }: { tenant: string }) {
 }
 
 function ReserveDialog({ tenant, onClose }: { tenant: string; onClose: () => void }) {
-  const reserve = (values: Values) => act(DomainService.method.reserveDomain, { tenant, domain: values("domain") });
+  const reserve = (values: Values) => act(DomainService.method.reserveDomain, { tenant, domain: values("domain"), createOnly: true });
   return (
     <FormDialog
       title={`Reserve a domain for ${tenant}`}

@@ -2,7 +2,7 @@ import { useQuery } from "@connectrpc/connect-query";
 import { Pencil, Plus, User, Users } from "lucide-react";
 import { useState } from "react";
 import { MemberService, type RoleBinding } from "@proto/signin_pb";
-import { act } from "@/api/action";
+import { act, addOrEdit } from "@/api/action";
 import { live } from "@/api/client";
 import { roles, useAccess } from "@/app/session";
 import { Button } from "@/components/Button";
@@ -115,7 +115,13 @@ function MemberDialog({ tenant, member, onClose }: { tenant: string; member: Rol
   const [kind, setKind] = useState("user");
   const save = (values: Values) => {
     const subject = member ? { user: member.user, group: member.group } : { [kind]: values("name").trim() };
-    return act(MemberService.method.setRoleBinding, { tenant, allTenants: !tenant, role: values("role"), ...subject });
+    return act(MemberService.method.setRoleBinding, {
+      tenant,
+      allTenants: !tenant,
+      role: values("role"),
+      ...subject,
+      ...addOrEdit(member),
+    });
   };
   return (
     <FormDialog

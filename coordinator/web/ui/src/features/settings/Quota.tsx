@@ -70,6 +70,7 @@ function QuotaDialog({ tenant, limit, onClose }: { tenant: string; limit: Limits
     const read = (field: string, unit = 1) => Math.round(Number(values(field)) * unit);
     return act(TenantService.method.setQuota, {
       tenant,
+      base: limit,
       limit: {
         runningSteps: read("runningSteps"),
         cpuMillis: BigInt(read("cpuMillis", 1000)),

@@ -2,7 +2,7 @@ import { useQuery } from "@connectrpc/connect-query";
 import { FolderGit2, Pencil, Plus } from "lucide-react";
 import { Link } from "wouter";
 import { type Repo, RepoService } from "@proto/repos_pb";
-import { act } from "@/api/action";
+import { act, addOrEdit } from "@/api/action";
 import { live } from "@/api/client";
 import { useAccess, useSession } from "@/app/session";
 import { Button } from "@/components/Button";
@@ -151,6 +151,7 @@ export function LinkDialog({ tenant, repo, onClose, onLinked }: LinkProps) {
         .split(/[\s,]+/)
         .filter(Boolean),
       noWebhook: values("poll") !== "",
+      ...addOrEdit(repo),
     }).then((linked) => {
       warn(linked);
       onLinked?.(linked.repo?.id ?? "");

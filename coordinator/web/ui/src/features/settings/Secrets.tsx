@@ -3,7 +3,7 @@ import { KeyRound, Pencil, Plus } from "lucide-react";
 import { useState } from "react";
 import { EnvironmentService } from "@proto/hosting_pb";
 import { type Secret, SecretService } from "@proto/secrets_pb";
-import { act } from "@/api/action";
+import { act, addOrEdit } from "@/api/action";
 import { live } from "@/api/client";
 import { useAccess } from "@/app/session";
 import { Button } from "@/components/Button";
@@ -18,6 +18,7 @@ import { Ago } from "@/components/Time";
 import { warn } from "@/components/Toasts";
 import { OutdatedSecrets } from "@/features/services/OutdatedSecrets";
 import { actorName } from "@/lib/format";
+import { secretContent } from "@/lib/input";
 import { useRepoScope } from "./RepoScope";
 
 const kinds: Record<string, string> = { secret: "Secret", git: "Git credential", registry: "Registry login" };
@@ -131,7 +132,7 @@ function content(kind: string, values: Values) {
   const login = { username: values("username"), password: values("password") };
   if (kind === "git") return { case: "git" as const, value: { url: values("target").trim(), ...login } };
   if (kind === "registry") return { case: "registry" as const, value: { registry: values("target").trim(), ...login } };
-  return { case: "value" as const, value: new TextEncoder().encode(values("value")) };
+  return secretContent(values("value"));
 }
 
 function SecretDialog({ tenant, secret, onClose }: { tenant: string; secret: Secret | undefined; onClose: () => void }) {
@@ -150,6 +151,7 @@ function SecretDialog({ tenant, secret, onClose }: { tenant: string; secret: Sec
       protected: environment ? undefined : values("protected") !== "",
       content: content(kind, values),
       revoke: values("revoke") !== "",
+      ...addOrEdit(secret),
     }).then(warn);
   return (
     <FormDialog

@@ -2,8 +2,9 @@ import { useQuery } from "@connectrpc/connect-query";
 import { KeyRound, Lock, Plus } from "lucide-react";
 import { useState } from "react";
 import { Link } from "wouter";
-import { IdentityService } from "@proto/identity_pb";
+import { type CreateTokenResponse, IdentityService } from "@proto/identity_pb";
 import { act } from "@/api/action";
+import { live } from "@/api/client";
 import { roles, useAccess } from "@/app/session";
 import { Button } from "@/components/Button";
 import { FormDialog, useDialog } from "@/components/Dialog";
@@ -20,15 +21,15 @@ import { actorName } from "@/lib/format";
 export function Tokens({ tenant }: { tenant: string }) {
   const { manage } = useAccess(tenant);
   const [dialog, open, close] = useDialog();
-  const [secret, setSecret] = useState<string>();
+  const [created, setCreated] = useState<CreateTokenResponse>();
   const tokens = useQuery(
     IdentityService.method.listTokens,
     {},
-    { enabled: manage, select: ({ tokens }) => tokens.filter((token) => token.tenant === tenant) },
+    { ...live, enabled: manage, select: ({ tokens }) => tokens.filter((token) => token.tenant === tenant) },
   );
   const create = async (values: Values) => {
     const request = { tenant, user: values("name").trim(), role: values("role"), ttlSeconds: Number(values("ttl")) };
-    setSecret((await act(IdentityService.method.createToken, request)).secret);
+    setCreated(await act(IdentityService.method.createToken, request));
   };
   const add = () =>
     open(
@@ -62,7 +63,7 @@ export function Tokens({ tenant }: { tenant: string }) {
         )
       }
     >
-      <NewToken title="The token was created" secret={secret} />
+      {tokens.data?.some(({ id }) => id === created?.token?.id) && <NewToken title="The token was created" secret={created?.secret} />}
       {!manage ? (
         <Empty icon={Lock} title="Only admins see API tokens">
           <p>Ask an admin of this tenant if a script needs one.</p>

@@ -1,7 +1,8 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Braces, Pencil, Plus } from "lucide-react";
 import { type Variable, VariableService } from "@proto/variables_pb";
-import { act } from "@/api/action";
+import { act, addOrEdit } from "@/api/action";
+import { live } from "@/api/client";
 import { useAccess } from "@/app/session";
 import { Button } from "@/components/Button";
 import { FormDialog, useDialog } from "@/components/Dialog";
@@ -19,7 +20,7 @@ const maxShown = 200;
 export function Variables({ tenant }: { tenant: string }) {
   const { manage } = useAccess(tenant);
   const [dialog, open, close] = useDialog();
-  const variables = useQuery(VariableService.method.listVariables, { tenant });
+  const variables = useQuery(VariableService.method.listVariables, { tenant }, live);
   const edit = (variable?: Variable) => open(<VariableDialog tenant={tenant} variable={variable} onClose={close} />);
   return (
     <Card
@@ -108,6 +109,7 @@ function VariableDialog({ tenant, variable, onClose }: { tenant: string; variabl
       name: variable?.name ?? values("name").trim(),
       value: values("value"),
       repo: scope.repo,
+      ...addOrEdit(variable),
     });
   return (
     <FormDialog

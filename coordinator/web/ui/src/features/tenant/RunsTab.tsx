@@ -17,7 +17,7 @@ import { Card } from "@/components/Layout";
 import { Empty, Loaded } from "@/components/States";
 import { Pager } from "@/components/Table";
 import { RunsByCommit } from "@/features/run/RunsByCommit";
-import { workflowLabel, workflowOf } from "@/features/workflow/identity";
+import { listedWorkflows, workflowLabel } from "@/features/workflow/identity";
 import { WorkflowList } from "@/features/workflow/WorkflowList";
 import { words } from "@/lib/format";
 import { useFilters } from "@/lib/hooks";
@@ -29,6 +29,7 @@ const states: Option[] = [["", "Any state"], ...runStates.map((state): Option =>
 const noFilters = {
   repository: "",
   workflow: "",
+  key: "",
   branch: "",
   state: "",
   author: "",
@@ -57,7 +58,13 @@ function midnight(date: string, days = 0) {
 
 export function RunsTab({ tenant }: { tenant: string }) {
   const [filter, setFilters] = useFilters();
-  const scope = { tenant, repository: filter("repository") || undefined, workflow: filter("workflow"), branch: filter("branch") };
+  const scope = {
+    tenant,
+    repository: filter("repository") || undefined,
+    workflow: filter("workflow"),
+    workflowKey: filter("key"),
+    branch: filter("branch"),
+  };
   const days = Number(filter("days")) || 14;
   const stats = useQuery(
     DashboardService.method.getRunStats,
@@ -82,7 +89,7 @@ export function FilteredRuns({ tenant, suggestions, charts }: Props) {
   const [filter, setFilters] = useFilters();
   const { tenants } = useSession();
   const repository = filter("repository");
-  const scope = { tenant, repository, workflow: filter("workflow"), branch: filter("branch") };
+  const scope = { tenant, repository, workflow: filter("workflow"), workflowKey: filter("key"), branch: filter("branch") };
   const names = useQuery(SearchService.method.listRepositoryNames, { tenant }, { refetchInterval: 15_000 }).data?.names ?? [];
   const repositories = [...new Set([...names, repository])].filter(Boolean).map((name): Option => [name, name]);
   const request = {
@@ -114,7 +121,12 @@ export function FilteredRuns({ tenant, suggestions, charts }: Props) {
     return <FirstRun tenant={tenant ?? tenants[0]?.tenant ?? ""} />;
 
   const text = (name: string, label: string, known?: string[]) => (
-    <TextFilter label={label} value={filter(name)} suggestions={known} onChange={(value) => setFilters({ [name]: value })} />
+    <TextFilter
+      label={label}
+      value={filter(name)}
+      suggestions={known}
+      onChange={(value) => setFilters(name === "workflow" ? { workflow: value, key: "" } : { [name]: value })}
+    />
   );
   const date = (name: string, label: string) => (
     <label>
@@ -129,7 +141,7 @@ export function FilteredRuns({ tenant, suggestions, charts }: Props) {
       <Card>
         <FilterBar
           label="Filter runs"
-          active={Object.keys(noFilters).filter(filter).length}
+          active={Object.keys(noFilters).filter((name) => name !== "key" && filter(name)).length}
           moreActive={foldedFilters.some(filter)}
           more={
             <>
@@ -149,7 +161,7 @@ export function FilteredRuns({ tenant, suggestions, charts }: Props) {
             )
           }
         >
-          <select aria-label="Repository" value={repository} onChange={(event) => setFilters({ repository: event.target.value })}>
+          <select aria-label="Repository" value={repository} onChange={(event) => setFilters({ repository: event.target.value, key: "" })}>
             <Options options={[["", "Any repository"], ...repositories]} />
           </select>
           {text("workflow", "Workflow", suggestions?.workflows)}
@@ -188,13 +200,23 @@ export function FilteredRuns({ tenant, suggestions, charts }: Props) {
   );
 }
 
+interface Scope {
+  tenant: string | undefined;
+  repository: string;
+  workflow: string;
+  workflowKey: string;
+}
+
 /** Shows the workflow that the filters name. If several repositories have one of that name, it links to the page of each. */
-function NamedWorkflows({ tenant, repository, workflow }: { tenant: string | undefined; repository: string; workflow: string }) {
+function NamedWorkflows({ tenant, repository, workflow, workflowKey }: Scope) {
   const all = useQuery(DashboardService.method.getHome, { workflows: true }, live).data?.workflows ?? [];
-  const named = all.filter(({ history }) => {
-    const key = history?.latest && workflowOf(history.latest);
-    return key?.name === workflow && (!tenant || key.tenant === tenant) && (!repository || key.repository === repository);
-  });
+  const named = listedWorkflows(all).filter(
+    (each) =>
+      each.name === workflow &&
+      (!tenant || each.tenant === tenant) &&
+      (!repository || each.repository === repository) &&
+      each.key.startsWith(workflowKey),
+  );
   if (named.length === 0) return null;
   if (named.length === 1) {
     return (
@@ -203,17 +225,16 @@ function NamedWorkflows({ tenant, repository, workflow }: { tenant: string | und
       </Card>
     );
   }
-  const keys = named.flatMap(({ history }) => (history?.latest ? [workflowOf(history.latest)] : []));
   return (
     <details className="named-workflows">
       <summary>
-        {keys.length} workflows are named {workflow}
+        {named.length} workflows are named {workflow}
       </summary>
       <ul>
-        {keys.map((key) => (
+        {named.map((key) => (
           <li key={paths.workflow(key)}>
             <Link href={paths.workflow(key)}>
-              {workflowLabel(key)} of {key.repository || key.tenant}
+              {workflowLabel(key)} of {key.place || key.tenant}
             </Link>
           </li>
         ))}

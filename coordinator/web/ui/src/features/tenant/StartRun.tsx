@@ -9,19 +9,22 @@ import type { Problem } from "@proto/types_pb";
 import { type InspectWorkflowResponse, WorkflowService } from "@proto/views_pb";
 import { act } from "@/api/action";
 import { errorText } from "@/api/client";
-import { useAccess } from "@/app/session";
-import { Form, Input, Select, TextArea, type Values } from "@/components/Form";
+import { useAccess, useOperatedTenants } from "@/app/session";
+import { Form, Input, Options, Select, TextArea, type Values } from "@/components/Form";
 import { Card, Tabs } from "@/components/Layout";
 import { Empty, Loaded } from "@/components/States";
 import { Callout } from "@/components/Status";
+import { LabelsField } from "@/features/run/LabelsField";
 import { NoCacheField } from "@/features/run/NoCacheField";
 import { sentence } from "@/lib/format";
 import { useDebounced } from "@/lib/hooks";
 import { paths } from "@/lib/paths";
-import { RunInputs, runInputs } from "./RunInputs";
+import { type Draft, RunInputs, runInputs, useDraft } from "./RunInputs";
 
 export function StartRun({ tenant }: { tenant: string }) {
   const [query] = useSearchParams();
+  const [, navigate] = useLocation();
+  const tenants = useOperatedTenants();
   const repos = useQuery(RepoService.method.listRepos, { tenant });
   if (!useAccess(tenant).operate) {
     return (
@@ -34,7 +37,16 @@ export function StartRun({ tenant }: { tenant: string }) {
   const pasted = query.get("source") === "file";
   return (
     <div className="start-run">
-      <Card title="Start a run">
+      <Card
+        title="Start a run"
+        actions={
+          tenants.length > 1 && (
+            <select aria-label="Tenant" value={tenant} onChange={(event) => navigate(paths.tenant(event.target.value, "new"))}>
+              <Options options={tenants} />
+            </select>
+          )
+        }
+      >
         <Loaded query={repos}>
           {({ repos: linked }) => (
             <>
@@ -67,15 +79,24 @@ function useOpenRun() {
 
 function FromRepo({ tenant, repos }: { tenant: string; repos: Repo[] }) {
   const openRun = useOpenRun();
-  const [id, setId] = useState("");
-  const [typedRef, setRef] = useState("");
-  const [chosenFile, setFile] = useState("");
+  const [query] = useSearchParams();
+  const [id, setId] = useState(query.get("repo") ?? "");
+  const [typedRef, setRef] = useState(query.get("ref") ?? "");
+  const [chosenFile, setFile] = useState(query.get("file") ?? "");
   const repo = repos.find((each) => each.id === id) ?? repos[0];
   const ref = useDebounced(typedRef.trim(), 400);
   const source = { tenant, repo: repo?.id, ref };
-  const found = useQuery(WorkflowService.method.listRepoWorkflows, source, { refetchOnWindowFocus: false, retry: false });
+  const found = useQuery(WorkflowService.method.listRepoWorkflows, source, {
+    placeholderData: keepPreviousData,
+    refetchOnWindowFocus: false,
+    retry: false,
+  });
   const files = found.data?.workflows ?? [];
-  const workflow = files.find(({ file }) => file === chosenFile) ?? files[0];
+  // Another ref must not silently select another workflow.
+  if (chosenFile === "" && files[0] && !found.isPlaceholderData) setFile(files[0].file);
+  const workflow = files.find(({ file }) => file === chosenFile);
+  const draft = useDraft(`${repo?.id ?? ""} ${chosenFile}`);
+  const current = ref === typedRef.trim() && !found.isPlaceholderData && !found.error;
   const start = (values: Values) =>
     act(RepoService.method.runRepo, {
       ...source,
@@ -84,12 +105,15 @@ function FromRepo({ tenant, repos }: { tenant: string; repos: Repo[] }) {
       linkedOnly: true,
     }).then(openRun);
   return (
-    <Form submit="Start run" onSubmit={start} disabled={!workflow?.valid || ref !== typedRef.trim()}>
+    <Form submit="Start run" onSubmit={start} disabled={!workflow?.valid || !current}>
       <div className="field-row">
         <Select
           label="Repository"
           value={repo?.id}
-          onChange={(event) => setId(event.target.value)}
+          onChange={(event) => {
+            setId(event.target.value);
+            setFile("");
+          }}
           options={repos.map((each) => [each.id, each.path ? `${each.name} (${each.path})` : each.name])}
         />
         <Input
@@ -106,16 +130,16 @@ function FromRepo({ tenant, repos }: { tenant: string; repos: Repo[] }) {
       ) : (
         <Loaded query={found}>
           {({ sha }) =>
-            workflow ? (
+            files.length > 0 ? (
               <>
                 <Select
                   label="Workflow"
-                  hint={`At commit ${sha.slice(0, 8)}`}
-                  value={workflow.file}
+                  hint={workflow || !chosenFile ? `At commit ${sha.slice(0, 8)}` : `Commit ${sha.slice(0, 8)} does not have this file.`}
+                  value={chosenFile}
                   onChange={(event) => setFile(event.target.value)}
-                  options={files.map(({ file }) => file)}
+                  options={[...new Set([...files.map(({ file }) => file), chosenFile])]}
                 />
-                <Inspection key={`${sha} ${workflow.file}`} workflow={workflow} />
+                {workflow && <Inspection workflow={workflow} draft={draft} />}
               </>
             ) : (
               <Callout tone="warning">
@@ -125,6 +149,7 @@ function FromRepo({ tenant, repos }: { tenant: string; repos: Repo[] }) {
           }
         </Loaded>
       )}
+      <LabelsField />
       <NoCacheField />
     </Form>
   );
@@ -136,7 +161,6 @@ params:
 steps:
   - id: greet
     image: alpine:3.22
-    timeout: 5m
     run: echo "$PARAM_GREETING from Slipway"
 `;
 
@@ -148,6 +172,7 @@ function FromFile({ tenant }: { tenant: string }) {
     placeholderData: keepPreviousData,
     refetchOnWindowFocus: false,
   });
+  const draft = useDraft(file.file);
   const current = file.workflowYaml === text && !inspected.isPlaceholderData;
   const start = (values: Values) =>
     act(RunService.method.submitRun, { ...file, tenant, ...runInputs(inspected.data, values) }).then(openRun);
@@ -160,19 +185,20 @@ function FromFile({ tenant }: { tenant: string }) {
         value={text}
         onChange={(event) => setText(event.target.value)}
       />
-      <Loaded query={inspected}>{(workflow) => <Inspection workflow={workflow} />}</Loaded>
+      <Loaded query={inspected}>{(workflow) => <Inspection workflow={workflow} draft={draft} />}</Loaded>
+      <LabelsField />
       <NoCacheField />
     </Form>
   );
 }
 
-function Inspection({ workflow }: { workflow: InspectWorkflowResponse }) {
+function Inspection({ workflow, draft }: { workflow: InspectWorkflowResponse; draft: Draft }) {
   return (
     <>
       {workflow.problems.map((problem, i) => (
         <ProblemNote key={i} problem={problem} included={problem.file !== workflow.file} />
       ))}
-      <RunInputs workflow={workflow} />
+      <RunInputs workflow={workflow} draft={draft} />
     </>
   );
 }

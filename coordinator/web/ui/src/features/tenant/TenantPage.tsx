@@ -1,10 +1,10 @@
-import { Play } from "lucide-react";
 import type { ComponentType } from "react";
-import { Link, useParams } from "wouter";
+import { useParams } from "wouter";
 import { useAccess } from "@/app/session";
 import { Page, Tabs } from "@/components/Layout";
 import { NotFound } from "@/components/States";
 import { ImagesTab } from "@/features/images/ImagesTab";
+import { StartRunLink } from "@/features/run/StartRunLink";
 import { SettingsTab } from "@/features/settings/SettingsTab";
 import RepoProblems from "@/features/setup/RepoProblems";
 import { paths } from "@/lib/paths";
@@ -27,12 +27,7 @@ export default function TenantPage() {
   const { role, operate } = useAccess(tenant);
   const current = id ? tabs.find((tab) => tab.id === id) : tabs[0];
   if (!role || !current) return <NotFound what={role ? "Page" : "Tenant"} />;
-  const start = operate && id !== "new" && (
-    <Link className="button primary" href={paths.tenant(tenant, "new")}>
-      <Play size={15} />
-      Start a run
-    </Link>
-  );
+  const start = operate && id !== "new" && <StartRunLink tenant={tenant} />;
   return (
     <Page title={tenant} actions={start}>
       <Tabs

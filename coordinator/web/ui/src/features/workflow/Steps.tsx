@@ -20,9 +20,9 @@ export function SlowestSteps({ steps }: { steps: StepStats[] }) {
     <Card title="Slowest steps" lead="The median and the 95th percentile of their passes.">
       {slowest.length === 0 && <p className="all-clear">No step has passed in this period.</p>}
       <ul className="rows step-ranks">
-        {slowest.map(({ step, medianSeconds, p95Seconds }) => (
+        {slowest.map(({ step, name, medianSeconds, p95Seconds }) => (
           <li key={step}>
-            <strong>{step}</strong>
+            <strong>{name || step}</strong>
             <span className="step-rank-bar tone-active">
               <span style={{ width: `${(100 * medianSeconds) / longest}%` }} />
               <span style={{ width: `${(100 * (p95Seconds - medianSeconds)) / longest}%` }} />
@@ -57,9 +57,9 @@ export function FlakiestSteps({ steps, workflow, days }: Props) {
     <Card title="Flakiest steps" lead="They failed, and then passed without a change.">
       {flaky.length + own.length === 0 && <AllClear>No step needed a retry to pass in this period.</AllClear>}
       <ul className="rows">
-        {flaky.map(({ step, flaky: times, runs, lastFlakyRun }) => (
+        {flaky.map(({ step, name, flaky: times, runs, lastFlakyRun }) => (
           <li key={step}>
-            <strong className="lines">{step}</strong>
+            <strong className="lines">{name || step}</strong>
             <Link href={paths.run(lastFlakyRun)} title="Open the latest of them">
               {times} of {count(runs, "run")}
             </Link>

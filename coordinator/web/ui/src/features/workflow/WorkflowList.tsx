@@ -1,34 +1,34 @@
 import { Link } from "wouter";
 import type { Run } from "@proto/types_pb";
-import type { WorkflowSummary } from "@proto/views_pb";
 import { StatusIcon } from "@/components/Status";
 import { Ago } from "@/components/Time";
 import { RunCause } from "@/features/run/RunCause";
 import { paths } from "@/lib/paths";
+import { isFailed } from "@/lib/states";
 import { History, HistoryTitles } from "./History";
-import { workflowLabel, workflowOf } from "./identity";
+import { type ListedWorkflow, workflowLabel } from "./identity";
 
 /** Lists workflows with their latest runs. The icon is that of the default branch, or of the latest run if that branch has none. */
-export function WorkflowList({ workflows, showTenant }: { workflows: WorkflowSummary[]; showTenant?: boolean }) {
+export function WorkflowList({ workflows, showTenant }: { workflows: ListedWorkflow[]; showTenant?: boolean }) {
   return (
     <div className="histories">
       <HistoryTitles first="Workflow" />
       <ul>
-        {workflows.map(({ history, broken, defaultBranch }) => {
+        {workflows.map((workflow) => {
+          const { history, broken, defaultBranch, removed } = workflow.summary;
           const run = broken?.run ?? defaultBranch ?? history?.latest;
           if (!history || !run) return null;
-          const workflow = workflowOf(run);
           return (
             <li key={paths.workflow(workflow)} className="history-row">
               <div className="history-name">
-                <StatusIcon state={run.state} size={18} />
+                <StatusIcon state={shownState(run, broken?.failures, removed)} size={18} />
                 <span>
                   <Link href={paths.workflow(workflow)}>
                     <strong>{workflowLabel(workflow)}</strong>
                   </Link>{" "}
-                  <span className="history-place">{[workflow.repository, showTenant && run.tenant].filter(Boolean).join(" · ")}</span>
+                  <span className="history-place">{[workflow.place, showTenant && run.tenant].filter(Boolean).join(" · ")}</span>
                 </span>
-                <LatestRun run={run} failures={broken?.failures} />
+                <LatestRun run={run} failures={broken?.failures} removed={removed} />
               </div>
               <History history={history} />
             </li>
@@ -39,8 +39,23 @@ export function WorkflowList({ workflows, showTenant }: { workflows: WorkflowSum
   );
 }
 
-/** Links to the run that a row's icon stands for. `failures` counts those in a row on the default branch. */
-export function LatestRun({ run, failures, subject }: { run: Run; failures?: number; subject?: string }) {
+/** A failure stands while it is retried, and after a pass with changes. */
+export function shownState(run: Run, failures: number | undefined, removed: boolean | undefined): string {
+  if (removed) return "not_run";
+  return failures && !isFailed(run.state) ? "failed" : run.state;
+}
+
+interface LatestProps {
+  run: Run;
+  /** The number of failures in a row. */
+  failures?: number;
+  removed?: boolean;
+  subject?: string;
+}
+
+/** Links to the run that a row's icon stands for. */
+export function LatestRun({ run, failures, removed, subject }: LatestProps) {
+  if (removed) return <span className="history-latest">Removed from the default branch</span>;
   const ref = run.branch || run.tag;
   return (
     <Link className="history-latest" href={paths.run(run.id)}>
@@ -54,7 +69,7 @@ export function LatestRun({ run, failures, subject }: { run: Run; failures?: num
         </span>
       )}
       <Ago at={run.createdAt} />
-      <RunCause run={run} />
+      {failures && run.altered ? <span className="run-cause">It has passed since, but {run.altered}.</span> : <RunCause run={run} />}
     </Link>
   );
 }

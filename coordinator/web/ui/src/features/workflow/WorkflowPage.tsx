@@ -15,31 +15,37 @@ import { useFilters } from "@/lib/hooks";
 import { paths, withQuery, type WorkflowKey } from "@/lib/paths";
 import { History, HistoryTitles } from "./History";
 import { workflowLabel } from "./identity";
+import { StartWorkflow } from "./StartWorkflow";
 import { FlakiestSteps, SlowestSteps } from "./Steps";
-import { LatestRun } from "./WorkflowList";
+import { LatestRun, shownState } from "./WorkflowList";
 
 export default function WorkflowPage() {
   const { tenant } = useParams<{ tenant: string }>();
   const [filter] = useFilters();
-  const workflow = { tenant, repository: filter("repository"), directory: filter("directory"), name: filter("name") };
+  const workflow = { tenant, repository: filter("repository"), directory: filter("directory"), name: filter("name"), key: filter("key") };
   if (!useAccess(tenant).role || !workflow.name) return <NotFound what="Workflow" />;
   return <Workflow key={paths.workflow(workflow)} workflow={workflow} />;
 }
 
 function Workflow({ workflow }: { workflow: WorkflowKey }) {
-  const { tenant, repository, directory, name } = workflow;
+  const { tenant, repository, directory, name, key } = workflow;
+  const { operate } = useAccess(tenant);
   const [filter, setFilters] = useFilters();
   const branch = filter("branch");
   const days = Number(filter("days")) || 30;
+  // A workflow keeps its key when its name changes.
+  const selection = key ? { workflowKey: key } : { repository, directory, workflow: name };
   const stats = useQuery(
     DashboardService.method.getRunStats,
-    { tenant, repository, directory, workflow: name, branch, days, details: true, utcOffsetMinutes: -new Date().getTimezoneOffset() },
+    { tenant, ...selection, branch, days, details: true, utcOffsetMinutes: -new Date().getTimezoneOffset() },
     { refetchInterval: 10_000 },
   );
-  const allRuns = withQuery(paths.tenant(tenant), { repository, workflow: name, branch });
+  const allRuns = withQuery(paths.tenant(tenant), { repository, workflow: name, key, branch });
+  const runs = stats.data?.details?.runs;
+  const file = key && runs?.find((run) => run.workflowFile)?.workflowFile;
   const lead = (
     <>
-      A workflow of {repository && `${repository} in `}
+      {file ? <code>{file}</code> : "A workflow"} of {repository && `${repository} in `}
       <Link href={paths.tenant(tenant)}>{tenant}</Link>
     </>
   );
@@ -53,6 +59,7 @@ function Workflow({ workflow }: { workflow: WorkflowKey }) {
       <select aria-label="Period" value={days} onChange={(event) => setFilters({ days: event.target.value })}>
         <Options options={periods} />
       </select>
+      {operate && runs && <StartWorkflow tenant={tenant} runs={runs} branch={branch} />}
     </>
   );
   return (
@@ -96,15 +103,21 @@ function Branches({ details: { branches, omittedBranches }, href }: { details: W
         <HistoryTitles first="Branch" />
         <ul>
           {branches.map((history) => {
-            const run = history.latest;
+            const { failure, failures, removed } = history.state ?? {};
+            const run = failure ?? history.state?.run ?? history.latest;
             const branch = history.runs[0]?.branch;
             return (
               run && (
                 <li key={branch} className="history-row">
                   <div className="history-name">
-                    <StatusIcon state={run.state} size={18} />
+                    <StatusIcon state={shownState(run, failures, removed)} size={18} />
                     <strong>{branch ? <Link href={href(branch)}>{branch}</Link> : "Tags, commits and local runs"}</strong>
-                    <LatestRun run={run} subject={run.change?.unverified ? "" : changeTitle(run.change)} />
+                    <LatestRun
+                      run={run}
+                      failures={failures}
+                      removed={removed}
+                      subject={run.change?.unverified ? "" : changeTitle(run.change)}
+                    />
                   </div>
                   <History history={history} />
                 </li>

@@ -10,7 +10,7 @@ import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
 import { file_slipway_v1_options } from "./options_pb";
-import type { Agent, Artifact, AuditEntry, DiskEviction, DiskReport, LogRecord, Problem, Run, Step, Upgrade } from "./types_pb";
+import type { Agent, Artifact, AuditEntry, BranchState, DiskEviction, DiskReport, LogRecord, Problem, Run, Step, Upgrade } from "./types_pb";
 import { file_slipway_v1_types } from "./types_pb";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -18,7 +18,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/api.proto.
  */
 export const file_slipway_v1_api: GenFile = /*@__PURE__*/
-  fileDesc("ChRzbGlwd2F5L3YxL2FwaS5wcm90bxIKc2xpcHdheS52MSKKBgoQU3VibWl0UnVuUmVxdWVzdBIVCg13b3JrZmxvd195YW1sGAEgASgJEgwKBGZpbGUYAiABKAkSDAoEcmVwbxgDIAEoCRILCgNzaGEYBCABKAkSCwoDcmVmGAUgASgJEg4KBmJyYW5jaBgGIAEoCRILCgN0YWcYByABKAkSDwoHYXJjaGl2ZRgIIAEoCRINCgVkaXJ0eRgJIAEoCBI4CgZwYXJhbXMYCiADKAsyKC5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuUGFyYW1zRW50cnkSDAoEb25seRgLIAMoCRIMCgRza2lwGAwgAygJEhcKD2lkZW1wb3RlbmN5X2tleRgNIAEoCRIOCgZ0ZW5hbnQYDiABKAkSEwoLZW52aXJvbm1lbnQYFCABKAkSPAoIaW5jbHVkZXMYFSADKAsyKi5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuSW5jbHVkZXNFbnRyeRIpCgdjaGFuZ2VzGBYgASgLMhguc2xpcHdheS52MS5DaGFuZ2VkRmlsZXMSFgoOY29tbWl0X3N1YmplY3QYRiABKAkSFQoNY29tbWl0X2F1dGhvchhHIAEoCRIXCg9yZXBvc2l0b3J5X25hbWUYSCABKAkSEAoIbm9fY2FjaGUYSSABKAgSHQoVbGVhdmVfb3V0X3Vuc3VwcG9ydGVkGFAgASgIEjkKBmxhYmVscxiWASADKAsyKC5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuTGFiZWxzRW50cnkSEwoKcGFyZW50X3NoYRigASABKAkSFwoOY2hlY2tfdHJpZ2dlcnMYoQEgASgIGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLwoNSW5jbHVkZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiHQoMQ2hhbmdlZEZpbGVzEg0KBXBhdGhzGAEgAygJIoMBChFTdWJtaXRSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1bhIlCgh3YXJuaW5ncxgCIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIPCgdleGlzdGVkGAMgASgIEhgKEHJlcXVlc3RfZGlmZmVyZWQYBCABKAgiRQoNR2V0UnVuUmVxdWVzdBILCgNydW4YASABKAkSEAoIZXhjZXJwdHMYAiABKAgSFQoNY3JpdGljYWxfcGF0aBgDIAEoCCI9Cg5HZXRSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1bhINCgVpbmRleBgCIAEoCSLhAwoPTGlzdFJ1bnNSZXF1ZXN0Eg0KBWxpbWl0GAEgASgFEg4KBmJlZm9yZRgCIAEoCRINCgVzdGF0ZRgDIAEoCRIQCgh3b3JrZmxvdxgEIAEoCRIOCgZicmFuY2gYBSABKAkSCwoDc2hhGAYgASgJEg4KBnRlbmFudBgHIAEoCRISCgpjcmVhdGVkX2J5GAggASgJEhQKDHNraXBfYXJjaGl2ZRgJIAEoCBIVCgxmb3JnZV9sb2dpbnMYggEgASgIEhIKCnJlcG9zaXRvcnkYRiABKAkSDQoFYWdlbnQYRyABKAkSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkSOAoGbGFiZWxzGJYBIAMoCzInLnNsaXB3YXkudjEuTGlzdFJ1bnNSZXF1ZXN0LkxhYmVsc0VudHJ5EioKBXNpbmNlGJcBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKgoFdW50aWwYmAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIVCgxjb21taXRfc3RhdGUYoAEgASgIGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEioQEKEExpc3RSdW5zUmVzcG9uc2USHQoEcnVucxgBIAMoCzIPLnNsaXB3YXkudjEuUnVuEgwKBG5leHQYAiABKAkSFwoPYXJjaGl2ZV9za2lwcGVkGAMgASgIEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCRIuCgxjb21taXRfc3RhdGUYoAEgASgLMhcuc2xpcHdheS52MS5Db21taXRTdGF0ZSJsCgtDb21taXRTdGF0ZRIPCgdwZW5kaW5nGAEgASgIEhEKCXVuc3RhcnRlZBgCIAMoCRIVCg1yZXBsYWNlZF9ydW5zGAMgAygJEiIKBWhlYWRzGAQgAygLMhMuc2xpcHdheS52MS5MaW5rUmVmIiQKB0xpbmtSZWYSDAoEcmVwbxgBIAEoCRILCgNyZWYYAiABKAkiUgoPV2F0Y2hSdW5SZXF1ZXN0EgsKA3J1bhgBIAEoCRINCgVpbmRleBgCIAEoCRIUCgx3YWl0X3NlY29uZHMYAyABKAESDQoFZmluYWwYBCABKAgiUAoQV2F0Y2hSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1bhINCgVpbmRleBgCIAEoCRIPCgdjaGFuZ2VkGAMgASgIIlYKEENhbmNlbFJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEg4KBnJlYXNvbhgCIAEoCRIMCgRoYXJkGAMgASgIEhcKD2lkZW1wb3RlbmN5X2tleRgEIAEoCSIxChFDYW5jZWxSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biK6AgoPUmV0cnlSdW5SZXF1ZXN0EgsKA3J1bhgBIAEoCRIOCgZmYWlsZWQYAiABKAgSDAoEZnJvbRgDIAEoCRINCgVzdGVwcxgEIAMoCRI3CgZwYXJhbXMYBSADKAsyJy5zbGlwd2F5LnYxLlJldHJ5UnVuUmVxdWVzdC5QYXJhbXNFbnRyeRIxCgNlbnYYBiADKAsyJC5zbGlwd2F5LnYxLlJldHJ5UnVuUmVxdWVzdC5FbnZFbnRyeRIXCg9pZGVtcG90ZW5jeV9rZXkYByABKAkSDQoFY2xlYW4YCCABKAgaLQoLUGFyYW1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARoqCghFbnZFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIlIKEFJldHJ5UnVuUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SDQoFc3RlcHMYAiADKAkSEQoJcHJvbW90aW9uGAMgASgJIlUKD1NraXBTdGVwUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIOCgZyZWFzb24YAyABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJIjAKEFNraXBTdGVwUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4iVwoRQ2FuY2VsU3RlcFJlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSDgoGcmVhc29uGAMgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgEIAEoCSIyChJDYW5jZWxTdGVwUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4iLwoSRXhwbGFpblN0ZXBSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJIkoKE0V4cGxhaW5TdGVwUmVzcG9uc2USHgoEc3RlcBgBIAEoCzIQLnNsaXB3YXkudjEuU3RlcBITCgtleHBsYW5hdGlvbhgCIAMoCSJ/Cg5SZWFkTG9nUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEg4KBmN1cnNvchgEIAEoCRINCgVsaW1pdBgFIAEoBRIUCgx3YWl0X3NlY29uZHMYBiABKAESDAoEdGFpbBgHIAEoBSJ4Cg9SZWFkTG9nUmVzcG9uc2USJgoHcmVjb3JkcxgBIAMoCzIVLnNsaXB3YXkudjEuTG9nUmVjb3JkEg4KBmN1cnNvchgCIAEoCRILCgNlbmQYAyABKAgSDwoHYXR0ZW1wdBgEIAEoBRIPCgdtaXNzaW5nGAUgASgBIrEBChRMaXN0QXJ0aWZhY3RzUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEhEKCWRpcmVjdG9yeRgEIAEoCRIRCgl3aXRoX3VybHMYBSABKAgSDgoGb2Zmc2V0GAYgASgFEhAKCGxvZ19wYXRoGAcgASgIEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIp8BChVMaXN0QXJ0aWZhY3RzUmVzcG9uc2USJwoJYXJ0aWZhY3RzGAEgAygLMhQuc2xpcHdheS52MS5BcnRpZmFjdBIMCgR1cmxzGAIgAygJEg0KBXRvdGFsGAMgASgFEicKBWxpbmtzGAQgAygLMhguc2xpcHdheS52MS5BcnRpZmFjdExpbmsSFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIiwKDEFydGlmYWN0TGluaxIMCgRwYXRoGAEgASgJEg4KBnRhcmdldBgCIAEoCSJgChJHZXRBcnRpZmFjdFJlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSDAoEcGF0aBgDIAEoCRIPCgdhdHRlbXB0GAQgASgFEhAKCGxvZ19wYXRoGAUgASgIInoKE0dldEFydGlmYWN0UmVzcG9uc2USCwoDdXJsGAEgASgJEiYKCGFydGlmYWN0GAIgASgLMhQuc2xpcHdheS52MS5BcnRpZmFjdBIuCgpleHBpcmVzX2F0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJDChNDcmVhdGVVcGxvYWRSZXF1ZXN0Eg4KBnNoYTI1NhgBIAEoCRIMCgRzaXplGAIgASgBEg4KBnRlbmFudBgDIAEoCSIzChRDcmVhdGVVcGxvYWRSZXNwb25zZRILCgN1cmwYASABKAkSDgoGZXhpc3RzGAIgASgIIhAKDkdldEluZm9SZXF1ZXN0ItQBCg9HZXRJbmZvUmVzcG9uc2USDwoHdmVyc2lvbhgBIAEoCRIPCgdjbHVzdGVyGAIgASgJEgwKBHVzZXIYAyABKAkSDAoEcm9sZRgEIAEoCRIOCgZ0ZW5hbnQYBSABKAkSDgoGbGVhZGVyGAYgASgJEg0KBWluZGV4GAcgASgJEg4KBmJ1Y2tldBgIIAEoCRITCgtzM19lbmRwb2ludBgJIAEoCRIQCghyZWdpc3RyeRgKIAEoCRIMCgRub2RlGAsgASgJEg8KB21lbWJlcnMYDCADKAkiOgoRTGlzdEFnZW50c1JlcXVlc3QSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkiUAoSTGlzdEFnZW50c1Jlc3BvbnNlEiEKBmFnZW50cxgBIAMoCzIRLnNsaXB3YXkudjEuQWdlbnQSFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIiAKD0dldEFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCSJOChBHZXRBZ2VudFJlc3BvbnNlEiAKBWFnZW50GAEgASgLMhEuc2xpcHdheS52MS5BZ2VudBIYChB1cGxvYWRpbmdfY2FjaGVzGAIgASgIIvcBChBMaXN0QXVkaXRSZXF1ZXN0EgsKA3J1bhgBIAEoCRILCgNzaGEYAiABKAkSDQoFbGltaXQYAyABKAUSDgoGYmVmb3JlGAQgASgJEg4KBnRlbmFudBgFIAEoCRINCgVhY3RvchgGIAEoCRIOCgZhY3Rpb24YByABKAkSKQoFc2luY2UYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXVudGlsGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJjChFMaXN0QXVkaXRSZXNwb25zZRInCgdlbnRyaWVzGAEgAygLMhYuc2xpcHdheS52MS5BdWRpdEVudHJ5EgwKBG5leHQYAiABKAkSFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIngKEURyYWluQWdlbnRSZXF1ZXN0Eg0KBWFnZW50GAEgASgJEg4KBnJlYXNvbhgCIAEoCRIYChBkZWFkbGluZV9zZWNvbmRzGAMgASgBEhcKD2lkZW1wb3RlbmN5X2tleRgEIAEoCRIRCgltb3ZlX2RhdGEYBSABKAgiNgoSRHJhaW5BZ2VudFJlc3BvbnNlEiAKBWFnZW50GAEgASgLMhEuc2xpcHdheS52MS5BZ2VudCI8ChJSZXN1bWVBZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAIgASgJIjcKE1Jlc3VtZUFnZW50UmVzcG9uc2USIAoFYWdlbnQYASABKAsyES5zbGlwd2F5LnYxLkFnZW50IlkKEFN0b3BBZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkSDQoFZm9yY2UYAiABKAgSDgoGcmVhc29uGAMgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgEIAEoCSI1ChFTdG9wQWdlbnRSZXNwb25zZRIgCgVhZ2VudBgBIAEoCzIRLnNsaXB3YXkudjEuQWdlbnQiJAoTR2V0QWdlbnREaXNrUmVxdWVzdBINCgVhZ2VudBgBIAEoCSJLChRHZXRBZ2VudERpc2tSZXNwb25zZRINCgVhZ2VudBgBIAEoCRIkCgRkaXNrGAIgASgLMhYuc2xpcHdheS52MS5EaXNrUmVwb3J0IlEKE0NvbGxlY3RBZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkSDwoHZHJ5X3J1bhgCIAEoCBILCgNhbGwYAyABKAgSDQoFa2luZHMYBCADKAkidgoUQ29sbGVjdEFnZW50UmVzcG9uc2USDQoFYWdlbnQYASABKAkSKQoHZXZpY3RlZBgCIAMoCzIYLnNsaXB3YXkudjEuRGlza0V2aWN0aW9uEiQKBGRpc2sYAyABKAsyFi5zbGlwd2F5LnYxLkRpc2tSZXBvcnQinAEKFFVwZ3JhZGVBZ2VudHNSZXF1ZXN0EgwKBHBvb2wYASABKAkSDgoGYWdlbnRzGAIgAygJEhQKDG1heF9wYXJhbGxlbBgDIAEoCRIUCgxtYXhfZmFpbHVyZXMYBCABKAUSDwoHdmVyc2lvbhgFIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYBiABKAkSEAoIYmluYXJpZXMYByADKAkiPQoVVXBncmFkZUFnZW50c1Jlc3BvbnNlEiQKB3VwZ3JhZGUYASABKAsyEy5zbGlwd2F5LnYxLlVwZ3JhZGUiEwoRR2V0VXBncmFkZVJlcXVlc3QiOgoSR2V0VXBncmFkZVJlc3BvbnNlEiQKB3VwZ3JhZGUYASABKAsyEy5zbGlwd2F5LnYxLlVwZ3JhZGUiLwoUQ2FuY2VsVXBncmFkZVJlcXVlc3QSFwoPaWRlbXBvdGVuY3lfa2V5GAEgASgJIj0KFUNhbmNlbFVwZ3JhZGVSZXNwb25zZRIkCgd1cGdyYWRlGAEgASgLMhMuc2xpcHdheS52MS5VcGdyYWRlMvgICgpSdW5TZXJ2aWNlEk4KCVN1Ym1pdFJ1bhIcLnNsaXB3YXkudjEuU3VibWl0UnVuUmVxdWVzdBodLnNsaXB3YXkudjEuU3VibWl0UnVuUmVzcG9uc2UiBKj0IwQSSAoGR2V0UnVuEhkuc2xpcHdheS52MS5HZXRSdW5SZXF1ZXN0Ghouc2xpcHdheS52MS5HZXRSdW5SZXNwb25zZSIHkAIBqPQjAxJmCghMaXN0UnVucxIbLnNsaXB3YXkudjEuTGlzdFJ1bnNSZXF1ZXN0Ghwuc2xpcHdheS52MS5MaXN0UnVuc1Jlc3BvbnNlIh+QAgGo9CMD0vQjFAoEcnVucxoMbmV3ZXN0IGZpcnN0Ek4KCFdhdGNoUnVuEhsuc2xpcHdheS52MS5XYXRjaFJ1blJlcXVlc3QaHC5zbGlwd2F5LnYxLldhdGNoUnVuUmVzcG9uc2UiB5ACAaj0IwMSTgoJQ2FuY2VsUnVuEhwuc2xpcHdheS52MS5DYW5jZWxSdW5SZXF1ZXN0Gh0uc2xpcHdheS52MS5DYW5jZWxSdW5SZXNwb25zZSIEqPQjBBJLCghSZXRyeVJ1bhIbLnNsaXB3YXkudjEuUmV0cnlSdW5SZXF1ZXN0Ghwuc2xpcHdheS52MS5SZXRyeVJ1blJlc3BvbnNlIgSo9CMEEksKCFNraXBTdGVwEhsuc2xpcHdheS52MS5Ta2lwU3RlcFJlcXVlc3QaHC5zbGlwd2F5LnYxLlNraXBTdGVwUmVzcG9uc2UiBKj0IwQSUQoKQ2FuY2VsU3RlcBIdLnNsaXB3YXkudjEuQ2FuY2VsU3RlcFJlcXVlc3QaHi5zbGlwd2F5LnYxLkNhbmNlbFN0ZXBSZXNwb25zZSIEqPQjBBJXCgtFeHBsYWluU3RlcBIeLnNsaXB3YXkudjEuRXhwbGFpblN0ZXBSZXF1ZXN0Gh8uc2xpcHdheS52MS5FeHBsYWluU3RlcFJlc3BvbnNlIgeQAgGo9CMDEksKB1JlYWRMb2cSGi5zbGlwd2F5LnYxLlJlYWRMb2dSZXF1ZXN0Ghsuc2xpcHdheS52MS5SZWFkTG9nUmVzcG9uc2UiB5ACAaj0IwMSfwoNTGlzdEFydGlmYWN0cxIgLnNsaXB3YXkudjEuTGlzdEFydGlmYWN0c1JlcXVlc3QaIS5zbGlwd2F5LnYxLkxpc3RBcnRpZmFjdHNSZXNwb25zZSIpkAIBqPQjA9L0Ix4KCWFydGlmYWN0cxIRc3RlcCBhdHRlbXB0IHBhdGgSVwoLR2V0QXJ0aWZhY3QSHi5zbGlwd2F5LnYxLkdldEFydGlmYWN0UmVxdWVzdBofLnNsaXB3YXkudjEuR2V0QXJ0aWZhY3RSZXNwb25zZSIHkAIBqPQjAxJbCgxDcmVhdGVVcGxvYWQSHy5zbGlwd2F5LnYxLkNyZWF0ZVVwbG9hZFJlcXVlc3QaIC5zbGlwd2F5LnYxLkNyZWF0ZVVwbG9hZFJlc3BvbnNlIgio9CMEsPQjAjLHCAoMQWRtaW5TZXJ2aWNlEksKB0dldEluZm8SGi5zbGlwd2F5LnYxLkdldEluZm9SZXF1ZXN0Ghsuc2xpcHdheS52MS5HZXRJbmZvUmVzcG9uc2UiB5ACAaj0IwMSZAoKTGlzdEFnZW50cxIdLnNsaXB3YXkudjEuTGlzdEFnZW50c1JlcXVlc3QaHi5zbGlwd2F5LnYxLkxpc3RBZ2VudHNSZXNwb25zZSIXkAIBqPQjA9L0IwwKBmFnZW50cxICaWQSTgoIR2V0QWdlbnQSGy5zbGlwd2F5LnYxLkdldEFnZW50UmVxdWVzdBocLnNsaXB3YXkudjEuR2V0QWdlbnRSZXNwb25zZSIHkAIBqPQjAxJsCglMaXN0QXVkaXQSHC5zbGlwd2F5LnYxLkxpc3RBdWRpdFJlcXVlc3QaHS5zbGlwd2F5LnYxLkxpc3RBdWRpdFJlc3BvbnNlIiKQAgGo9CMD0vQjFwoHZW50cmllcxoMbmV3ZXN0IGZpcnN0ElEKCkRyYWluQWdlbnQSHS5zbGlwd2F5LnYxLkRyYWluQWdlbnRSZXF1ZXN0Gh4uc2xpcHdheS52MS5EcmFpbkFnZW50UmVzcG9uc2UiBKj0IwUSVAoLUmVzdW1lQWdlbnQSHi5zbGlwd2F5LnYxLlJlc3VtZUFnZW50UmVxdWVzdBofLnNsaXB3YXkudjEuUmVzdW1lQWdlbnRSZXNwb25zZSIEqPQjBRJOCglTdG9wQWdlbnQSHC5zbGlwd2F5LnYxLlN0b3BBZ2VudFJlcXVlc3QaHS5zbGlwd2F5LnYxLlN0b3BBZ2VudFJlc3BvbnNlIgSo9CMFEmIKDEdldEFnZW50RGlzaxIfLnNsaXB3YXkudjEuR2V0QWdlbnREaXNrUmVxdWVzdBogLnNsaXB3YXkudjEuR2V0QWdlbnREaXNrUmVzcG9uc2UiD5ACAaj0IwWw9CMBuPQjARJbCgxDb2xsZWN0QWdlbnQSHy5zbGlwd2F5LnYxLkNvbGxlY3RBZ2VudFJlcXVlc3QaIC5zbGlwd2F5LnYxLkNvbGxlY3RBZ2VudFJlc3BvbnNlIgio9CMFuPQjARJaCg1VcGdyYWRlQWdlbnRzEiAuc2xpcHdheS52MS5VcGdyYWRlQWdlbnRzUmVxdWVzdBohLnNsaXB3YXkudjEuVXBncmFkZUFnZW50c1Jlc3BvbnNlIgSo9CMGElQKCkdldFVwZ3JhZGUSHS5zbGlwd2F5LnYxLkdldFVwZ3JhZGVSZXF1ZXN0Gh4uc2xpcHdheS52MS5HZXRVcGdyYWRlUmVzcG9uc2UiB5ACAaj0IwYSWgoNQ2FuY2VsVXBncmFkZRIgLnNsaXB3YXkudjEuQ2FuY2VsVXBncmFkZVJlcXVlc3QaIS5zbGlwd2F5LnYxLkNhbmNlbFVwZ3JhZGVSZXNwb25zZSIEqPQjBkI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_slipway_v1_options, file_slipway_v1_types]);
+  fileDesc("ChRzbGlwd2F5L3YxL2FwaS5wcm90bxIKc2xpcHdheS52MSK9BgoQU3VibWl0UnVuUmVxdWVzdBIVCg13b3JrZmxvd195YW1sGAEgASgJEgwKBGZpbGUYAiABKAkSDAoEcmVwbxgDIAEoCRILCgNzaGEYBCABKAkSCwoDcmVmGAUgASgJEg4KBmJyYW5jaBgGIAEoCRILCgN0YWcYByABKAkSDwoHYXJjaGl2ZRgIIAEoCRINCgVkaXJ0eRgJIAEoCBI4CgZwYXJhbXMYCiADKAsyKC5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuUGFyYW1zRW50cnkSDAoEb25seRgLIAMoCRIMCgRza2lwGAwgAygJEhcKD2lkZW1wb3RlbmN5X2tleRgNIAEoCRIOCgZ0ZW5hbnQYDiABKAkSEwoLZW52aXJvbm1lbnQYFCABKAkSPAoIaW5jbHVkZXMYFSADKAsyKi5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuSW5jbHVkZXNFbnRyeRIpCgdjaGFuZ2VzGBYgASgLMhguc2xpcHdheS52MS5DaGFuZ2VkRmlsZXMSFgoOY29tbWl0X3N1YmplY3QYRiABKAkSFQoNY29tbWl0X2F1dGhvchhHIAEoCRIXCg9yZXBvc2l0b3J5X25hbWUYSCABKAkSEAoIbm9fY2FjaGUYSSABKAgSHQoVbGVhdmVfb3V0X3Vuc3VwcG9ydGVkGFAgASgIEjkKBmxhYmVscxiWASADKAsyKC5zbGlwd2F5LnYxLlN1Ym1pdFJ1blJlcXVlc3QuTGFiZWxzRW50cnkSEwoKcGFyZW50X3NoYRigASABKAkSFwoOY2hlY2tfdHJpZ2dlcnMYoQEgASgIEjEKDmJyYW5jaF9jb21taXRzGKIBIAMoCzIYLnNsaXB3YXkudjEuQnJhbmNoQ29tbWl0Gi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLwoNSW5jbHVkZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiLAoMQnJhbmNoQ29tbWl0EgsKA3NoYRgBIAEoCRIPCgdwYXJlbnRzGAIgAygJIh0KDENoYW5nZWRGaWxlcxINCgVwYXRocxgBIAMoCSKDAQoRU3VibWl0UnVuUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SJQoId2FybmluZ3MYAiADKAsyEy5zbGlwd2F5LnYxLlByb2JsZW0SDwoHZXhpc3RlZBgDIAEoCBIYChByZXF1ZXN0X2RpZmZlcmVkGAQgASgIIkUKDUdldFJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEhAKCGV4Y2VycHRzGAIgASgIEhUKDWNyaXRpY2FsX3BhdGgYAyABKAgiPQoOR2V0UnVuUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SDQoFaW5kZXgYAiABKAkikAQKD0xpc3RSdW5zUmVxdWVzdBINCgVsaW1pdBgBIAEoBRIOCgZiZWZvcmUYAiABKAkSDQoFc3RhdGUYAyABKAkSEAoId29ya2Zsb3cYBCABKAkSDgoGYnJhbmNoGAUgASgJEgsKA3NoYRgGIAEoCRIOCgZ0ZW5hbnQYByABKAkSEgoKY3JlYXRlZF9ieRgIIAEoCRIUCgxza2lwX2FyY2hpdmUYCSABKAgSFQoMZm9yZ2VfbG9naW5zGIIBIAEoCBISCgpyZXBvc2l0b3J5GEYgASgJEg0KBWFnZW50GEcgASgJEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJEjgKBmxhYmVscxiWASADKAsyJy5zbGlwd2F5LnYxLkxpc3RSdW5zUmVxdWVzdC5MYWJlbHNFbnRyeRIqCgVzaW5jZRiXASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEioKBXVudGlsGJgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFQoMY29tbWl0X3N0YXRlGKABIAEoCBIVCgx3b3JrZmxvd19rZXkYvgEgASgJEhYKDWJyYW5jaF9zdGF0ZXMYvwEgASgIGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEi0gEKEExpc3RSdW5zUmVzcG9uc2USHQoEcnVucxgBIAMoCzIPLnNsaXB3YXkudjEuUnVuEgwKBG5leHQYAiABKAkSFwoPYXJjaGl2ZV9za2lwcGVkGAMgASgIEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCRIuCgxjb21taXRfc3RhdGUYoAEgASgLMhcuc2xpcHdheS52MS5Db21taXRTdGF0ZRIvCg1icmFuY2hfc3RhdGVzGL4BIAMoCzIXLnNsaXB3YXkudjEuQnJhbmNoU3RhdGUibAoLQ29tbWl0U3RhdGUSDwoHcGVuZGluZxgBIAEoCBIRCgl1bnN0YXJ0ZWQYAiADKAkSFQoNcmVwbGFjZWRfcnVucxgDIAMoCRIiCgVoZWFkcxgEIAMoCzITLnNsaXB3YXkudjEuTGlua1JlZiIkCgdMaW5rUmVmEgwKBHJlcG8YASABKAkSCwoDcmVmGAIgASgJImcKD1dhdGNoUnVuUmVxdWVzdBILCgNydW4YASABKAkSDQoFaW5kZXgYAiABKAkSFAoMd2FpdF9zZWNvbmRzGAMgASgBEg0KBWZpbmFsGAQgASgIEhMKC2tub3duX3N0ZXBzGAUgAygJInsKEFdhdGNoUnVuUmVzcG9uc2USHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SDQoFaW5kZXgYAiABKAkSDwoHY2hhbmdlZBgDIAEoCBIVCg1zdGVwc192ZXJzaW9uGAQgASgJEhIKCnN0ZXBzX2Jhc2UYBSABKAkiVgoQQ2FuY2VsUnVuUmVxdWVzdBILCgNydW4YASABKAkSDgoGcmVhc29uGAIgASgJEgwKBGhhcmQYAyABKAgSFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJIjEKEUNhbmNlbFJ1blJlc3BvbnNlEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuIroCCg9SZXRyeVJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEg4KBmZhaWxlZBgCIAEoCBIMCgRmcm9tGAMgASgJEg0KBXN0ZXBzGAQgAygJEjcKBnBhcmFtcxgFIAMoCzInLnNsaXB3YXkudjEuUmV0cnlSdW5SZXF1ZXN0LlBhcmFtc0VudHJ5EjEKA2VudhgGIAMoCzIkLnNsaXB3YXkudjEuUmV0cnlSdW5SZXF1ZXN0LkVudkVudHJ5EhcKD2lkZW1wb3RlbmN5X2tleRgHIAEoCRINCgVjbGVhbhgIIAEoCBotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGioKCEVudkVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiUgoQUmV0cnlSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1bhINCgVzdGVwcxgCIAMoCRIRCglwcm9tb3Rpb24YAyABKAkiVQoPU2tpcFN0ZXBSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg4KBnJlYXNvbhgDIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYBCABKAkiMAoQU2tpcFN0ZXBSZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biJXChFDYW5jZWxTdGVwUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIOCgZyZWFzb24YAyABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAQgASgJIjIKEkNhbmNlbFN0ZXBSZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biIvChJFeHBsYWluU3RlcFJlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkiSgoTRXhwbGFpblN0ZXBSZXNwb25zZRIeCgRzdGVwGAEgASgLMhAuc2xpcHdheS52MS5TdGVwEhMKC2V4cGxhbmF0aW9uGAIgAygJIpUBCg5SZWFkTG9nUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEg4KBmN1cnNvchgEIAEoCRINCgVsaW1pdBgFIAEoBRIUCgx3YWl0X3NlY29uZHMYBiABKAESDAoEdGFpbBgHIAEoBRIUCgxhY2NlcHRfY2h1bmsYCCABKAgiNwoITG9nQ2h1bmsSDAoEZGF0YRgBIAEoDBIMCgRza2lwGAIgASgFEg8KB3JlY29yZHMYAyABKAUinQEKD1JlYWRMb2dSZXNwb25zZRImCgdyZWNvcmRzGAEgAygLMhUuc2xpcHdheS52MS5Mb2dSZWNvcmQSDgoGY3Vyc29yGAIgASgJEgsKA2VuZBgDIAEoCBIPCgdhdHRlbXB0GAQgASgFEg8KB21pc3NpbmcYBSABKAESIwoFY2h1bmsYBiABKAsyFC5zbGlwd2F5LnYxLkxvZ0NodW5rIrEBChRMaXN0QXJ0aWZhY3RzUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEhEKCWRpcmVjdG9yeRgEIAEoCRIRCgl3aXRoX3VybHMYBSABKAgSDgoGb2Zmc2V0GAYgASgFEhAKCGxvZ19wYXRoGAcgASgIEhEKCXBhZ2Vfc2l6ZRhkIAEoBRISCgpwYWdlX3Rva2VuGGUgASgJIp8BChVMaXN0QXJ0aWZhY3RzUmVzcG9uc2USJwoJYXJ0aWZhY3RzGAEgAygLMhQuc2xpcHdheS52MS5BcnRpZmFjdBIMCgR1cmxzGAIgAygJEg0KBXRvdGFsGAMgASgFEicKBWxpbmtzGAQgAygLMhguc2xpcHdheS52MS5BcnRpZmFjdExpbmsSFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIiwKDEFydGlmYWN0TGluaxIMCgRwYXRoGAEgASgJEg4KBnRhcmdldBgCIAEoCSJgChJHZXRBcnRpZmFjdFJlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSDAoEcGF0aBgDIAEoCRIPCgdhdHRlbXB0GAQgASgFEhAKCGxvZ19wYXRoGAUgASgIInoKE0dldEFydGlmYWN0UmVzcG9uc2USCwoDdXJsGAEgASgJEiYKCGFydGlmYWN0GAIgASgLMhQuc2xpcHdheS52MS5BcnRpZmFjdBIuCgpleHBpcmVzX2F0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJDChNDcmVhdGVVcGxvYWRSZXF1ZXN0Eg4KBnNoYTI1NhgBIAEoCRIMCgRzaXplGAIgASgBEg4KBnRlbmFudBgDIAEoCSJLChRDcmVhdGVVcGxvYWRSZXNwb25zZRILCgN1cmwYASABKAkSDgoGZXhpc3RzGAIgASgIEhYKDmFjY2VwdHNfbGF5ZXJzGAMgASgIIhAKDkdldEluZm9SZXF1ZXN0ItQBCg9HZXRJbmZvUmVzcG9uc2USDwoHdmVyc2lvbhgBIAEoCRIPCgdjbHVzdGVyGAIgASgJEgwKBHVzZXIYAyABKAkSDAoEcm9sZRgEIAEoCRIOCgZ0ZW5hbnQYBSABKAkSDgoGbGVhZGVyGAYgASgJEg0KBWluZGV4GAcgASgJEg4KBmJ1Y2tldBgIIAEoCRITCgtzM19lbmRwb2ludBgJIAEoCRIQCghyZWdpc3RyeRgKIAEoCRIMCgRub2RlGAsgASgJEg8KB21lbWJlcnMYDCADKAkiOgoRTGlzdEFnZW50c1JlcXVlc3QSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkiUAoSTGlzdEFnZW50c1Jlc3BvbnNlEiEKBmFnZW50cxgBIAMoCzIRLnNsaXB3YXkudjEuQWdlbnQSFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIiAKD0dldEFnZW50UmVxdWVzdBINCgVhZ2VudBgBIAEoCSJOChBHZXRBZ2VudFJlc3BvbnNlEiAKBWFnZW50GAEgASgLMhEuc2xpcHdheS52MS5BZ2VudBIYChB1cGxvYWRpbmdfY2FjaGVzGAIgASgIIvcBChBMaXN0QXVkaXRSZXF1ZXN0EgsKA3J1bhgBIAEoCRILCgNzaGEYAiABKAkSDQoFbGltaXQYAyABKAUSDgoGYmVmb3JlGAQgASgJEg4KBnRlbmFudBgFIAEoCRINCgVhY3RvchgGIAEoCRIOCgZhY3Rpb24YByABKAkSKQoFc2luY2UYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXVudGlsGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSJjChFMaXN0QXVkaXRSZXNwb25zZRInCgdlbnRyaWVzGAEgAygLMhYuc2xpcHdheS52MS5BdWRpdEVudHJ5EgwKBG5leHQYAiABKAkSFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIngKEURyYWluQWdlbnRSZXF1ZXN0Eg0KBWFnZW50GAEgASgJEg4KBnJlYXNvbhgCIAEoCRIYChBkZWFkbGluZV9zZWNvbmRzGAMgASgBEhcKD2lkZW1wb3RlbmN5X2tleRgEIAEoCRIRCgltb3ZlX2RhdGEYBSABKAgiNgoSRHJhaW5BZ2VudFJlc3BvbnNlEiAKBWFnZW50GAEgASgLMhEuc2xpcHdheS52MS5BZ2VudCI8ChJSZXN1bWVBZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAIgASgJIjcKE1Jlc3VtZUFnZW50UmVzcG9uc2USIAoFYWdlbnQYASABKAsyES5zbGlwd2F5LnYxLkFnZW50IlkKEFN0b3BBZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkSDQoFZm9yY2UYAiABKAgSDgoGcmVhc29uGAMgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgEIAEoCSI1ChFTdG9wQWdlbnRSZXNwb25zZRIgCgVhZ2VudBgBIAEoCzIRLnNsaXB3YXkudjEuQWdlbnQiJAoTR2V0QWdlbnREaXNrUmVxdWVzdBINCgVhZ2VudBgBIAEoCSJLChRHZXRBZ2VudERpc2tSZXNwb25zZRINCgVhZ2VudBgBIAEoCRIkCgRkaXNrGAIgASgLMhYuc2xpcHdheS52MS5EaXNrUmVwb3J0IlEKE0NvbGxlY3RBZ2VudFJlcXVlc3QSDQoFYWdlbnQYASABKAkSDwoHZHJ5X3J1bhgCIAEoCBILCgNhbGwYAyABKAgSDQoFa2luZHMYBCADKAkidgoUQ29sbGVjdEFnZW50UmVzcG9uc2USDQoFYWdlbnQYASABKAkSKQoHZXZpY3RlZBgCIAMoCzIYLnNsaXB3YXkudjEuRGlza0V2aWN0aW9uEiQKBGRpc2sYAyABKAsyFi5zbGlwd2F5LnYxLkRpc2tSZXBvcnQinAEKFFVwZ3JhZGVBZ2VudHNSZXF1ZXN0EgwKBHBvb2wYASABKAkSDgoGYWdlbnRzGAIgAygJEhQKDG1heF9wYXJhbGxlbBgDIAEoCRIUCgxtYXhfZmFpbHVyZXMYBCABKAUSDwoHdmVyc2lvbhgFIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYBiABKAkSEAoIYmluYXJpZXMYByADKAkiPQoVVXBncmFkZUFnZW50c1Jlc3BvbnNlEiQKB3VwZ3JhZGUYASABKAsyEy5zbGlwd2F5LnYxLlVwZ3JhZGUiEwoRR2V0VXBncmFkZVJlcXVlc3QiOgoSR2V0VXBncmFkZVJlc3BvbnNlEiQKB3VwZ3JhZGUYASABKAsyEy5zbGlwd2F5LnYxLlVwZ3JhZGUiLwoUQ2FuY2VsVXBncmFkZVJlcXVlc3QSFwoPaWRlbXBvdGVuY3lfa2V5GAEgASgJIj0KFUNhbmNlbFVwZ3JhZGVSZXNwb25zZRIkCgd1cGdyYWRlGAEgASgLMhMuc2xpcHdheS52MS5VcGdyYWRlMvgICgpSdW5TZXJ2aWNlEk4KCVN1Ym1pdFJ1bhIcLnNsaXB3YXkudjEuU3VibWl0UnVuUmVxdWVzdBodLnNsaXB3YXkudjEuU3VibWl0UnVuUmVzcG9uc2UiBKj0IwQSSAoGR2V0UnVuEhkuc2xpcHdheS52MS5HZXRSdW5SZXF1ZXN0Ghouc2xpcHdheS52MS5HZXRSdW5SZXNwb25zZSIHkAIBqPQjAxJmCghMaXN0UnVucxIbLnNsaXB3YXkudjEuTGlzdFJ1bnNSZXF1ZXN0Ghwuc2xpcHdheS52MS5MaXN0UnVuc1Jlc3BvbnNlIh+QAgGo9CMD0vQjFAoEcnVucxoMbmV3ZXN0IGZpcnN0Ek4KCFdhdGNoUnVuEhsuc2xpcHdheS52MS5XYXRjaFJ1blJlcXVlc3QaHC5zbGlwd2F5LnYxLldhdGNoUnVuUmVzcG9uc2UiB5ACAaj0IwMSTgoJQ2FuY2VsUnVuEhwuc2xpcHdheS52MS5DYW5jZWxSdW5SZXF1ZXN0Gh0uc2xpcHdheS52MS5DYW5jZWxSdW5SZXNwb25zZSIEqPQjBBJLCghSZXRyeVJ1bhIbLnNsaXB3YXkudjEuUmV0cnlSdW5SZXF1ZXN0Ghwuc2xpcHdheS52MS5SZXRyeVJ1blJlc3BvbnNlIgSo9CMEEksKCFNraXBTdGVwEhsuc2xpcHdheS52MS5Ta2lwU3RlcFJlcXVlc3QaHC5zbGlwd2F5LnYxLlNraXBTdGVwUmVzcG9uc2UiBKj0IwQSUQoKQ2FuY2VsU3RlcBIdLnNsaXB3YXkudjEuQ2FuY2VsU3RlcFJlcXVlc3QaHi5zbGlwd2F5LnYxLkNhbmNlbFN0ZXBSZXNwb25zZSIEqPQjBBJXCgtFeHBsYWluU3RlcBIeLnNsaXB3YXkudjEuRXhwbGFpblN0ZXBSZXF1ZXN0Gh8uc2xpcHdheS52MS5FeHBsYWluU3RlcFJlc3BvbnNlIgeQAgGo9CMDEksKB1JlYWRMb2cSGi5zbGlwd2F5LnYxLlJlYWRMb2dSZXF1ZXN0Ghsuc2xpcHdheS52MS5SZWFkTG9nUmVzcG9uc2UiB5ACAaj0IwMSfwoNTGlzdEFydGlmYWN0cxIgLnNsaXB3YXkudjEuTGlzdEFydGlmYWN0c1JlcXVlc3QaIS5zbGlwd2F5LnYxLkxpc3RBcnRpZmFjdHNSZXNwb25zZSIpkAIBqPQjA9L0Ix4KCWFydGlmYWN0cxIRc3RlcCBhdHRlbXB0IHBhdGgSVwoLR2V0QXJ0aWZhY3QSHi5zbGlwd2F5LnYxLkdldEFydGlmYWN0UmVxdWVzdBofLnNsaXB3YXkudjEuR2V0QXJ0aWZhY3RSZXNwb25zZSIHkAIBqPQjAxJbCgxDcmVhdGVVcGxvYWQSHy5zbGlwd2F5LnYxLkNyZWF0ZVVwbG9hZFJlcXVlc3QaIC5zbGlwd2F5LnYxLkNyZWF0ZVVwbG9hZFJlc3BvbnNlIgio9CMEsPQjAjLHCAoMQWRtaW5TZXJ2aWNlEksKB0dldEluZm8SGi5zbGlwd2F5LnYxLkdldEluZm9SZXF1ZXN0Ghsuc2xpcHdheS52MS5HZXRJbmZvUmVzcG9uc2UiB5ACAaj0IwMSZAoKTGlzdEFnZW50cxIdLnNsaXB3YXkudjEuTGlzdEFnZW50c1JlcXVlc3QaHi5zbGlwd2F5LnYxLkxpc3RBZ2VudHNSZXNwb25zZSIXkAIBqPQjA9L0IwwKBmFnZW50cxICaWQSTgoIR2V0QWdlbnQSGy5zbGlwd2F5LnYxLkdldEFnZW50UmVxdWVzdBocLnNsaXB3YXkudjEuR2V0QWdlbnRSZXNwb25zZSIHkAIBqPQjAxJsCglMaXN0QXVkaXQSHC5zbGlwd2F5LnYxLkxpc3RBdWRpdFJlcXVlc3QaHS5zbGlwd2F5LnYxLkxpc3RBdWRpdFJlc3BvbnNlIiKQAgGo9CMD0vQjFwoHZW50cmllcxoMbmV3ZXN0IGZpcnN0ElEKCkRyYWluQWdlbnQSHS5zbGlwd2F5LnYxLkRyYWluQWdlbnRSZXF1ZXN0Gh4uc2xpcHdheS52MS5EcmFpbkFnZW50UmVzcG9uc2UiBKj0IwUSVAoLUmVzdW1lQWdlbnQSHi5zbGlwd2F5LnYxLlJlc3VtZUFnZW50UmVxdWVzdBofLnNsaXB3YXkudjEuUmVzdW1lQWdlbnRSZXNwb25zZSIEqPQjBRJOCglTdG9wQWdlbnQSHC5zbGlwd2F5LnYxLlN0b3BBZ2VudFJlcXVlc3QaHS5zbGlwd2F5LnYxLlN0b3BBZ2VudFJlc3BvbnNlIgSo9CMFEmIKDEdldEFnZW50RGlzaxIfLnNsaXB3YXkudjEuR2V0QWdlbnREaXNrUmVxdWVzdBogLnNsaXB3YXkudjEuR2V0QWdlbnREaXNrUmVzcG9uc2UiD5ACAaj0IwWw9CMBuPQjARJbCgxDb2xsZWN0QWdlbnQSHy5zbGlwd2F5LnYxLkNvbGxlY3RBZ2VudFJlcXVlc3QaIC5zbGlwd2F5LnYxLkNvbGxlY3RBZ2VudFJlc3BvbnNlIgio9CMFuPQjARJaCg1VcGdyYWRlQWdlbnRzEiAuc2xpcHdheS52MS5VcGdyYWRlQWdlbnRzUmVxdWVzdBohLnNsaXB3YXkudjEuVXBncmFkZUFnZW50c1Jlc3BvbnNlIgSo9CMGElQKCkdldFVwZ3JhZGUSHS5zbGlwd2F5LnYxLkdldFVwZ3JhZGVSZXF1ZXN0Gh4uc2xpcHdheS52MS5HZXRVcGdyYWRlUmVzcG9uc2UiB5ACAaj0IwYSWgoNQ2FuY2VsVXBncmFkZRIgLnNsaXB3YXkudjEuQ2FuY2VsVXBncmFkZVJlcXVlc3QaIS5zbGlwd2F5LnYxLkNhbmNlbFVwZ3JhZGVSZXNwb25zZSIEqPQjBkI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_slipway_v1_options, file_slipway_v1_types]);
 
 /**
  * @generated from message slipway.v1.SubmitRunRequest
@@ -177,6 +177,13 @@ export type SubmitRunRequest = Message<"slipway.v1.SubmitRunRequest"> & {
    * @generated from field: bool check_triggers = 161;
    */
   checkTriggers: boolean;
+
+  /**
+   * With archive: the commits of parent_sha that the default branch lacks. The run is untrusted if any is a fork's or Dependabot's.
+   *
+   * @generated from field: repeated slipway.v1.BranchCommit branch_commits = 162;
+   */
+  branchCommits: BranchCommit[];
 };
 
 /**
@@ -185,6 +192,30 @@ export type SubmitRunRequest = Message<"slipway.v1.SubmitRunRequest"> & {
  */
 export const SubmitRunRequestSchema: GenMessage<SubmitRunRequest> = /*@__PURE__*/
   messageDesc(file_slipway_v1_api, 0);
+
+/**
+ * BranchCommit is a commit of a local branch. A list has at most 500, and a commit comes before its parents.
+ *
+ * @generated from message slipway.v1.BranchCommit
+ */
+export type BranchCommit = Message<"slipway.v1.BranchCommit"> & {
+  /**
+   * @generated from field: string sha = 1;
+   */
+  sha: string;
+
+  /**
+   * @generated from field: repeated string parents = 2;
+   */
+  parents: string[];
+};
+
+/**
+ * Describes the message slipway.v1.BranchCommit.
+ * Use `create(BranchCommitSchema)` to create a new message.
+ */
+export const BranchCommitSchema: GenMessage<BranchCommit> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_api, 1);
 
 /**
  * ChangedFiles lists every file that a commit changes, from the root of the repository.
@@ -203,7 +234,7 @@ export type ChangedFiles = Message<"slipway.v1.ChangedFiles"> & {
  * Use `create(ChangedFilesSchema)` to create a new message.
  */
 export const ChangedFilesSchema: GenMessage<ChangedFiles> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 1);
+  messageDesc(file_slipway_v1_api, 2);
 
 /**
  * @generated from message slipway.v1.SubmitRunResponse
@@ -239,7 +270,7 @@ export type SubmitRunResponse = Message<"slipway.v1.SubmitRunResponse"> & {
  * Use `create(SubmitRunResponseSchema)` to create a new message.
  */
 export const SubmitRunResponseSchema: GenMessage<SubmitRunResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 2);
+  messageDesc(file_slipway_v1_api, 3);
 
 /**
  * @generated from message slipway.v1.GetRunRequest
@@ -272,7 +303,7 @@ export type GetRunRequest = Message<"slipway.v1.GetRunRequest"> & {
  * Use `create(GetRunRequestSchema)` to create a new message.
  */
 export const GetRunRequestSchema: GenMessage<GetRunRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 3);
+  messageDesc(file_slipway_v1_api, 4);
 
 /**
  * @generated from message slipway.v1.GetRunResponse
@@ -294,7 +325,7 @@ export type GetRunResponse = Message<"slipway.v1.GetRunResponse"> & {
  * Use `create(GetRunResponseSchema)` to create a new message.
  */
 export const GetRunResponseSchema: GenMessage<GetRunResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 4);
+  messageDesc(file_slipway_v1_api, 5);
 
 /**
  * @generated from message slipway.v1.ListRunsRequest
@@ -349,7 +380,7 @@ export type ListRunsRequest = Message<"slipway.v1.ListRunsRequest"> & {
   createdBy: string;
 
   /**
-   * answer from the index alone; filtering archived runs reads each of them
+   * leave out archived runs, so that the call needs no bucket
    *
    * @generated from field: bool skip_archive = 9;
    */
@@ -413,6 +444,20 @@ export type ListRunsRequest = Message<"slipway.v1.ListRunsRequest"> & {
    * @generated from field: bool commit_state = 160;
    */
   commitState: boolean;
+
+  /**
+   * as in Run
+   *
+   * @generated from field: string workflow_key = 190;
+   */
+  workflowKey: string;
+
+  /**
+   * also return the state of each workflow on each branch that the page has a run of
+   *
+   * @generated from field: bool branch_states = 191;
+   */
+  branchStates: boolean;
 };
 
 /**
@@ -420,7 +465,7 @@ export type ListRunsRequest = Message<"slipway.v1.ListRunsRequest"> & {
  * Use `create(ListRunsRequestSchema)` to create a new message.
  */
 export const ListRunsRequestSchema: GenMessage<ListRunsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 5);
+  messageDesc(file_slipway_v1_api, 6);
 
 /**
  * @generated from message slipway.v1.ListRunsResponse
@@ -456,6 +501,13 @@ export type ListRunsResponse = Message<"slipway.v1.ListRunsResponse"> & {
    * @generated from field: slipway.v1.CommitState commit_state = 160;
    */
   commitState?: CommitState | undefined;
+
+  /**
+   * on request
+   *
+   * @generated from field: repeated slipway.v1.BranchState branch_states = 190;
+   */
+  branchStates: BranchState[];
 };
 
 /**
@@ -463,7 +515,7 @@ export type ListRunsResponse = Message<"slipway.v1.ListRunsResponse"> & {
  * Use `create(ListRunsResponseSchema)` to create a new message.
  */
 export const ListRunsResponseSchema: GenMessage<ListRunsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 6);
+  messageDesc(file_slipway_v1_api, 7);
 
 /**
  * CommitState completes the list of a commit's runs. The commit has passed if it is not pending, no workflow is
@@ -506,7 +558,7 @@ export type CommitState = Message<"slipway.v1.CommitState"> & {
  * Use `create(CommitStateSchema)` to create a new message.
  */
 export const CommitStateSchema: GenMessage<CommitState> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 7);
+  messageDesc(file_slipway_v1_api, 8);
 
 /**
  * LinkRef is a ref of a linked repository.
@@ -534,7 +586,7 @@ export type LinkRef = Message<"slipway.v1.LinkRef"> & {
  * Use `create(LinkRefSchema)` to create a new message.
  */
 export const LinkRefSchema: GenMessage<LinkRef> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 8);
+  messageDesc(file_slipway_v1_api, 9);
 
 /**
  * @generated from message slipway.v1.WatchRunRequest
@@ -563,6 +615,13 @@ export type WatchRunRequest = Message<"slipway.v1.WatchRunRequest"> & {
    * @generated from field: bool final = 4;
    */
   final: boolean;
+
+  /**
+   * steps_version of up to 16 earlier responses whose steps the caller has kept, newest first
+   *
+   * @generated from field: repeated string known_steps = 5;
+   */
+  knownSteps: string[];
 };
 
 /**
@@ -570,7 +629,7 @@ export type WatchRunRequest = Message<"slipway.v1.WatchRunRequest"> & {
  * Use `create(WatchRunRequestSchema)` to create a new message.
  */
 export const WatchRunRequestSchema: GenMessage<WatchRunRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 9);
+  messageDesc(file_slipway_v1_api, 10);
 
 /**
  * @generated from message slipway.v1.WatchRunResponse
@@ -590,6 +649,20 @@ export type WatchRunResponse = Message<"slipway.v1.WatchRunResponse"> & {
    * @generated from field: bool changed = 3;
    */
   changed: boolean;
+
+  /**
+   * identifies the run's complete list of steps; empty if the request has final
+   *
+   * @generated from field: string steps_version = 4;
+   */
+  stepsVersion: string;
+
+  /**
+   * one of known_steps: run has only the steps that differ from that list, in its order; empty if run has all
+   *
+   * @generated from field: string steps_base = 5;
+   */
+  stepsBase: string;
 };
 
 /**
@@ -597,7 +670,7 @@ export type WatchRunResponse = Message<"slipway.v1.WatchRunResponse"> & {
  * Use `create(WatchRunResponseSchema)` to create a new message.
  */
 export const WatchRunResponseSchema: GenMessage<WatchRunResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 10);
+  messageDesc(file_slipway_v1_api, 11);
 
 /**
  * @generated from message slipway.v1.CancelRunRequest
@@ -629,7 +702,7 @@ export type CancelRunRequest = Message<"slipway.v1.CancelRunRequest"> & {
  * Use `create(CancelRunRequestSchema)` to create a new message.
  */
 export const CancelRunRequestSchema: GenMessage<CancelRunRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 11);
+  messageDesc(file_slipway_v1_api, 12);
 
 /**
  * @generated from message slipway.v1.CancelRunResponse
@@ -646,7 +719,7 @@ export type CancelRunResponse = Message<"slipway.v1.CancelRunResponse"> & {
  * Use `create(CancelRunResponseSchema)` to create a new message.
  */
 export const CancelRunResponseSchema: GenMessage<CancelRunResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 12);
+  messageDesc(file_slipway_v1_api, 13);
 
 /**
  * @generated from message slipway.v1.RetryRunRequest
@@ -706,7 +779,7 @@ export type RetryRunRequest = Message<"slipway.v1.RetryRunRequest"> & {
  * Use `create(RetryRunRequestSchema)` to create a new message.
  */
 export const RetryRunRequestSchema: GenMessage<RetryRunRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 13);
+  messageDesc(file_slipway_v1_api, 14);
 
 /**
  * @generated from message slipway.v1.RetryRunResponse
@@ -737,7 +810,7 @@ export type RetryRunResponse = Message<"slipway.v1.RetryRunResponse"> & {
  * Use `create(RetryRunResponseSchema)` to create a new message.
  */
 export const RetryRunResponseSchema: GenMessage<RetryRunResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 14);
+  messageDesc(file_slipway_v1_api, 15);
 
 /**
  * @generated from message slipway.v1.SkipStepRequest
@@ -769,7 +842,7 @@ export type SkipStepRequest = Message<"slipway.v1.SkipStepRequest"> & {
  * Use `create(SkipStepRequestSchema)` to create a new message.
  */
 export const SkipStepRequestSchema: GenMessage<SkipStepRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 15);
+  messageDesc(file_slipway_v1_api, 16);
 
 /**
  * @generated from message slipway.v1.SkipStepResponse
@@ -786,7 +859,7 @@ export type SkipStepResponse = Message<"slipway.v1.SkipStepResponse"> & {
  * Use `create(SkipStepResponseSchema)` to create a new message.
  */
 export const SkipStepResponseSchema: GenMessage<SkipStepResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 16);
+  messageDesc(file_slipway_v1_api, 17);
 
 /**
  * @generated from message slipway.v1.CancelStepRequest
@@ -818,7 +891,7 @@ export type CancelStepRequest = Message<"slipway.v1.CancelStepRequest"> & {
  * Use `create(CancelStepRequestSchema)` to create a new message.
  */
 export const CancelStepRequestSchema: GenMessage<CancelStepRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 17);
+  messageDesc(file_slipway_v1_api, 18);
 
 /**
  * @generated from message slipway.v1.CancelStepResponse
@@ -835,7 +908,7 @@ export type CancelStepResponse = Message<"slipway.v1.CancelStepResponse"> & {
  * Use `create(CancelStepResponseSchema)` to create a new message.
  */
 export const CancelStepResponseSchema: GenMessage<CancelStepResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 18);
+  messageDesc(file_slipway_v1_api, 19);
 
 /**
  * @generated from message slipway.v1.ExplainStepRequest
@@ -857,7 +930,7 @@ export type ExplainStepRequest = Message<"slipway.v1.ExplainStepRequest"> & {
  * Use `create(ExplainStepRequestSchema)` to create a new message.
  */
 export const ExplainStepRequestSchema: GenMessage<ExplainStepRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 19);
+  messageDesc(file_slipway_v1_api, 20);
 
 /**
  * @generated from message slipway.v1.ExplainStepResponse
@@ -879,7 +952,7 @@ export type ExplainStepResponse = Message<"slipway.v1.ExplainStepResponse"> & {
  * Use `create(ExplainStepResponseSchema)` to create a new message.
  */
 export const ExplainStepResponseSchema: GenMessage<ExplainStepResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 20);
+  messageDesc(file_slipway_v1_api, 21);
 
 /**
  * @generated from message slipway.v1.ReadLogRequest
@@ -929,6 +1002,13 @@ export type ReadLogRequest = Message<"slipway.v1.ReadLogRequest"> & {
    * @generated from field: int32 tail = 7;
    */
   tail: number;
+
+  /**
+   * a response may have a chunk in place of records, whatever the limit
+   *
+   * @generated from field: bool accept_chunk = 8;
+   */
+  acceptChunk: boolean;
 };
 
 /**
@@ -936,7 +1016,42 @@ export type ReadLogRequest = Message<"slipway.v1.ReadLogRequest"> & {
  * Use `create(ReadLogRequestSchema)` to create a new message.
  */
 export const ReadLogRequestSchema: GenMessage<ReadLogRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 21);
+  messageDesc(file_slipway_v1_api, 22);
+
+/**
+ * LogChunk is a part of a finished log as the bucket stores it.
+ *
+ * @generated from message slipway.v1.LogChunk
+ */
+export type LogChunk = Message<"slipway.v1.LogChunk"> & {
+  /**
+   * NDJSON records, compressed with zstd
+   *
+   * @generated from field: bytes data = 1;
+   */
+  data: Uint8Array;
+
+  /**
+   * the number of records that precede the requested position
+   *
+   * @generated from field: int32 skip = 2;
+   */
+  skip: number;
+
+  /**
+   * the number of records after those
+   *
+   * @generated from field: int32 records = 3;
+   */
+  records: number;
+};
+
+/**
+ * Describes the message slipway.v1.LogChunk.
+ * Use `create(LogChunkSchema)` to create a new message.
+ */
+export const LogChunkSchema: GenMessage<LogChunk> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_api, 23);
 
 /**
  * @generated from message slipway.v1.ReadLogResponse
@@ -974,6 +1089,13 @@ export type ReadLogResponse = Message<"slipway.v1.ReadLogResponse"> & {
    * @generated from field: double missing = 5;
    */
   missing: number;
+
+  /**
+   * only with accept_chunk
+   *
+   * @generated from field: slipway.v1.LogChunk chunk = 6;
+   */
+  chunk?: LogChunk | undefined;
 };
 
 /**
@@ -981,7 +1103,7 @@ export type ReadLogResponse = Message<"slipway.v1.ReadLogResponse"> & {
  * Use `create(ReadLogResponseSchema)` to create a new message.
  */
 export const ReadLogResponseSchema: GenMessage<ReadLogResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 22);
+  messageDesc(file_slipway_v1_api, 24);
 
 /**
  * @generated from message slipway.v1.ListArtifactsRequest
@@ -1048,7 +1170,7 @@ export type ListArtifactsRequest = Message<"slipway.v1.ListArtifactsRequest"> & 
  * Use `create(ListArtifactsRequestSchema)` to create a new message.
  */
 export const ListArtifactsRequestSchema: GenMessage<ListArtifactsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 23);
+  messageDesc(file_slipway_v1_api, 25);
 
 /**
  * @generated from message slipway.v1.ListArtifactsResponse
@@ -1091,7 +1213,7 @@ export type ListArtifactsResponse = Message<"slipway.v1.ListArtifactsResponse"> 
  * Use `create(ListArtifactsResponseSchema)` to create a new message.
  */
 export const ListArtifactsResponseSchema: GenMessage<ListArtifactsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 24);
+  messageDesc(file_slipway_v1_api, 26);
 
 /**
  * ArtifactLink is a symbolic link. One to a file is also an artifact, with the contents of its target.
@@ -1117,7 +1239,7 @@ export type ArtifactLink = Message<"slipway.v1.ArtifactLink"> & {
  * Use `create(ArtifactLinkSchema)` to create a new message.
  */
 export const ArtifactLinkSchema: GenMessage<ArtifactLink> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 25);
+  messageDesc(file_slipway_v1_api, 27);
 
 /**
  * @generated from message slipway.v1.GetArtifactRequest
@@ -1158,7 +1280,7 @@ export type GetArtifactRequest = Message<"slipway.v1.GetArtifactRequest"> & {
  * Use `create(GetArtifactRequestSchema)` to create a new message.
  */
 export const GetArtifactRequestSchema: GenMessage<GetArtifactRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 26);
+  messageDesc(file_slipway_v1_api, 28);
 
 /**
  * @generated from message slipway.v1.GetArtifactResponse
@@ -1185,7 +1307,7 @@ export type GetArtifactResponse = Message<"slipway.v1.GetArtifactResponse"> & {
  * Use `create(GetArtifactResponseSchema)` to create a new message.
  */
 export const GetArtifactResponseSchema: GenMessage<GetArtifactResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 27);
+  messageDesc(file_slipway_v1_api, 29);
 
 /**
  * @generated from message slipway.v1.CreateUploadRequest
@@ -1212,7 +1334,7 @@ export type CreateUploadRequest = Message<"slipway.v1.CreateUploadRequest"> & {
  * Use `create(CreateUploadRequestSchema)` to create a new message.
  */
 export const CreateUploadRequestSchema: GenMessage<CreateUploadRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 28);
+  messageDesc(file_slipway_v1_api, 30);
 
 /**
  * @generated from message slipway.v1.CreateUploadResponse
@@ -1224,9 +1346,18 @@ export type CreateUploadResponse = Message<"slipway.v1.CreateUploadResponse"> & 
   url: string;
 
   /**
+   * no upload is needed
+   *
    * @generated from field: bool exists = 2;
    */
   exists: boolean;
+
+  /**
+   * all nodes can read an archive that has only the changes to another
+   *
+   * @generated from field: bool accepts_layers = 3;
+   */
+  acceptsLayers: boolean;
 };
 
 /**
@@ -1234,7 +1365,7 @@ export type CreateUploadResponse = Message<"slipway.v1.CreateUploadResponse"> & 
  * Use `create(CreateUploadResponseSchema)` to create a new message.
  */
 export const CreateUploadResponseSchema: GenMessage<CreateUploadResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 29);
+  messageDesc(file_slipway_v1_api, 31);
 
 /**
  * @generated from message slipway.v1.GetInfoRequest
@@ -1247,7 +1378,7 @@ export type GetInfoRequest = Message<"slipway.v1.GetInfoRequest"> & {
  * Use `create(GetInfoRequestSchema)` to create a new message.
  */
 export const GetInfoRequestSchema: GenMessage<GetInfoRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 30);
+  messageDesc(file_slipway_v1_api, 32);
 
 /**
  * @generated from message slipway.v1.GetInfoResponse
@@ -1323,7 +1454,7 @@ export type GetInfoResponse = Message<"slipway.v1.GetInfoResponse"> & {
  * Use `create(GetInfoResponseSchema)` to create a new message.
  */
 export const GetInfoResponseSchema: GenMessage<GetInfoResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 31);
+  messageDesc(file_slipway_v1_api, 33);
 
 /**
  * @generated from message slipway.v1.ListAgentsRequest
@@ -1345,7 +1476,7 @@ export type ListAgentsRequest = Message<"slipway.v1.ListAgentsRequest"> & {
  * Use `create(ListAgentsRequestSchema)` to create a new message.
  */
 export const ListAgentsRequestSchema: GenMessage<ListAgentsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 32);
+  messageDesc(file_slipway_v1_api, 34);
 
 /**
  * @generated from message slipway.v1.ListAgentsResponse
@@ -1367,7 +1498,7 @@ export type ListAgentsResponse = Message<"slipway.v1.ListAgentsResponse"> & {
  * Use `create(ListAgentsResponseSchema)` to create a new message.
  */
 export const ListAgentsResponseSchema: GenMessage<ListAgentsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 33);
+  messageDesc(file_slipway_v1_api, 35);
 
 /**
  * @generated from message slipway.v1.GetAgentRequest
@@ -1384,7 +1515,7 @@ export type GetAgentRequest = Message<"slipway.v1.GetAgentRequest"> & {
  * Use `create(GetAgentRequestSchema)` to create a new message.
  */
 export const GetAgentRequestSchema: GenMessage<GetAgentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 34);
+  messageDesc(file_slipway_v1_api, 36);
 
 /**
  * @generated from message slipway.v1.GetAgentResponse
@@ -1408,7 +1539,7 @@ export type GetAgentResponse = Message<"slipway.v1.GetAgentResponse"> & {
  * Use `create(GetAgentResponseSchema)` to create a new message.
  */
 export const GetAgentResponseSchema: GenMessage<GetAgentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 35);
+  messageDesc(file_slipway_v1_api, 37);
 
 /**
  * @generated from message slipway.v1.ListAuditRequest
@@ -1483,7 +1614,7 @@ export type ListAuditRequest = Message<"slipway.v1.ListAuditRequest"> & {
  * Use `create(ListAuditRequestSchema)` to create a new message.
  */
 export const ListAuditRequestSchema: GenMessage<ListAuditRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 36);
+  messageDesc(file_slipway_v1_api, 38);
 
 /**
  * @generated from message slipway.v1.ListAuditResponse
@@ -1510,7 +1641,7 @@ export type ListAuditResponse = Message<"slipway.v1.ListAuditResponse"> & {
  * Use `create(ListAuditResponseSchema)` to create a new message.
  */
 export const ListAuditResponseSchema: GenMessage<ListAuditResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 37);
+  messageDesc(file_slipway_v1_api, 39);
 
 /**
  * @generated from message slipway.v1.DrainAgentRequest
@@ -1553,7 +1684,7 @@ export type DrainAgentRequest = Message<"slipway.v1.DrainAgentRequest"> & {
  * Use `create(DrainAgentRequestSchema)` to create a new message.
  */
 export const DrainAgentRequestSchema: GenMessage<DrainAgentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 38);
+  messageDesc(file_slipway_v1_api, 40);
 
 /**
  * @generated from message slipway.v1.DrainAgentResponse
@@ -1570,7 +1701,7 @@ export type DrainAgentResponse = Message<"slipway.v1.DrainAgentResponse"> & {
  * Use `create(DrainAgentResponseSchema)` to create a new message.
  */
 export const DrainAgentResponseSchema: GenMessage<DrainAgentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 39);
+  messageDesc(file_slipway_v1_api, 41);
 
 /**
  * @generated from message slipway.v1.ResumeAgentRequest
@@ -1592,7 +1723,7 @@ export type ResumeAgentRequest = Message<"slipway.v1.ResumeAgentRequest"> & {
  * Use `create(ResumeAgentRequestSchema)` to create a new message.
  */
 export const ResumeAgentRequestSchema: GenMessage<ResumeAgentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 40);
+  messageDesc(file_slipway_v1_api, 42);
 
 /**
  * @generated from message slipway.v1.ResumeAgentResponse
@@ -1609,7 +1740,7 @@ export type ResumeAgentResponse = Message<"slipway.v1.ResumeAgentResponse"> & {
  * Use `create(ResumeAgentResponseSchema)` to create a new message.
  */
 export const ResumeAgentResponseSchema: GenMessage<ResumeAgentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 41);
+  messageDesc(file_slipway_v1_api, 43);
 
 /**
  * @generated from message slipway.v1.StopAgentRequest
@@ -1641,7 +1772,7 @@ export type StopAgentRequest = Message<"slipway.v1.StopAgentRequest"> & {
  * Use `create(StopAgentRequestSchema)` to create a new message.
  */
 export const StopAgentRequestSchema: GenMessage<StopAgentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 42);
+  messageDesc(file_slipway_v1_api, 44);
 
 /**
  * @generated from message slipway.v1.StopAgentResponse
@@ -1658,7 +1789,7 @@ export type StopAgentResponse = Message<"slipway.v1.StopAgentResponse"> & {
  * Use `create(StopAgentResponseSchema)` to create a new message.
  */
 export const StopAgentResponseSchema: GenMessage<StopAgentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 43);
+  messageDesc(file_slipway_v1_api, 45);
 
 /**
  * @generated from message slipway.v1.GetAgentDiskRequest
@@ -1675,7 +1806,7 @@ export type GetAgentDiskRequest = Message<"slipway.v1.GetAgentDiskRequest"> & {
  * Use `create(GetAgentDiskRequestSchema)` to create a new message.
  */
 export const GetAgentDiskRequestSchema: GenMessage<GetAgentDiskRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 44);
+  messageDesc(file_slipway_v1_api, 46);
 
 /**
  * @generated from message slipway.v1.GetAgentDiskResponse
@@ -1697,7 +1828,7 @@ export type GetAgentDiskResponse = Message<"slipway.v1.GetAgentDiskResponse"> & 
  * Use `create(GetAgentDiskResponseSchema)` to create a new message.
  */
 export const GetAgentDiskResponseSchema: GenMessage<GetAgentDiskResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 45);
+  messageDesc(file_slipway_v1_api, 47);
 
 /**
  * @generated from message slipway.v1.CollectAgentRequest
@@ -1733,7 +1864,7 @@ export type CollectAgentRequest = Message<"slipway.v1.CollectAgentRequest"> & {
  * Use `create(CollectAgentRequestSchema)` to create a new message.
  */
 export const CollectAgentRequestSchema: GenMessage<CollectAgentRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 46);
+  messageDesc(file_slipway_v1_api, 48);
 
 /**
  * @generated from message slipway.v1.CollectAgentResponse
@@ -1760,7 +1891,7 @@ export type CollectAgentResponse = Message<"slipway.v1.CollectAgentResponse"> & 
  * Use `create(CollectAgentResponseSchema)` to create a new message.
  */
 export const CollectAgentResponseSchema: GenMessage<CollectAgentResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 47);
+  messageDesc(file_slipway_v1_api, 49);
 
 /**
  * @generated from message slipway.v1.UpgradeAgentsRequest
@@ -1819,7 +1950,7 @@ export type UpgradeAgentsRequest = Message<"slipway.v1.UpgradeAgentsRequest"> & 
  * Use `create(UpgradeAgentsRequestSchema)` to create a new message.
  */
 export const UpgradeAgentsRequestSchema: GenMessage<UpgradeAgentsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 48);
+  messageDesc(file_slipway_v1_api, 50);
 
 /**
  * @generated from message slipway.v1.UpgradeAgentsResponse
@@ -1836,7 +1967,7 @@ export type UpgradeAgentsResponse = Message<"slipway.v1.UpgradeAgentsResponse"> 
  * Use `create(UpgradeAgentsResponseSchema)` to create a new message.
  */
 export const UpgradeAgentsResponseSchema: GenMessage<UpgradeAgentsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 49);
+  messageDesc(file_slipway_v1_api, 51);
 
 /**
  * @generated from message slipway.v1.GetUpgradeRequest
@@ -1849,7 +1980,7 @@ export type GetUpgradeRequest = Message<"slipway.v1.GetUpgradeRequest"> & {
  * Use `create(GetUpgradeRequestSchema)` to create a new message.
  */
 export const GetUpgradeRequestSchema: GenMessage<GetUpgradeRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 50);
+  messageDesc(file_slipway_v1_api, 52);
 
 /**
  * @generated from message slipway.v1.GetUpgradeResponse
@@ -1866,7 +1997,7 @@ export type GetUpgradeResponse = Message<"slipway.v1.GetUpgradeResponse"> & {
  * Use `create(GetUpgradeResponseSchema)` to create a new message.
  */
 export const GetUpgradeResponseSchema: GenMessage<GetUpgradeResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 51);
+  messageDesc(file_slipway_v1_api, 53);
 
 /**
  * @generated from message slipway.v1.CancelUpgradeRequest
@@ -1883,7 +2014,7 @@ export type CancelUpgradeRequest = Message<"slipway.v1.CancelUpgradeRequest"> & 
  * Use `create(CancelUpgradeRequestSchema)` to create a new message.
  */
 export const CancelUpgradeRequestSchema: GenMessage<CancelUpgradeRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 52);
+  messageDesc(file_slipway_v1_api, 54);
 
 /**
  * @generated from message slipway.v1.CancelUpgradeResponse
@@ -1900,7 +2031,7 @@ export type CancelUpgradeResponse = Message<"slipway.v1.CancelUpgradeResponse"> 
  * Use `create(CancelUpgradeResponseSchema)` to create a new message.
  */
 export const CancelUpgradeResponseSchema: GenMessage<CancelUpgradeResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_api, 53);
+  messageDesc(file_slipway_v1_api, 55);
 
 /**
  * RunService submits runs and controls them.

@@ -55,7 +55,7 @@ export type Badge = Message<"slipway.v1.Badge"> & {
   enabled: boolean;
 
   /**
-   * passing, failing or no runs
+   * passing, failing, incomplete (it has passed without some jobs), removed or no runs
    *
    * @generated from field: string status = 6;
    */

@@ -190,7 +190,7 @@ export type RollbackRequest = Message<"slipway.v1.RollbackRequest"> & {
 
   /**
    * current: the previous release or configuration, with today's secrets. previous: the deployment before the last change of
-   * release, configuration or secrets, with the secret versions that it had. Empty is previous, with a warning if the two differ.
+   * release, configuration or secrets, with the secret versions that it had. Empty is current.
    *
    * @generated from field: string secrets = 8;
    */

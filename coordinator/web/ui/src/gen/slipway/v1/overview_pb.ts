@@ -108,7 +108,7 @@ export type Attention = Message<"slipway.v1.Attention"> & {
    * Failures: unhealthy, failed (a rollout or its verification), not_started (a missing secret, for example), blocked (a blocked
    * release serves), no_release (a passing build gave none), peer (a service that it calls is not deployed, or refuses it),
    * dependency (another service no longer runs a pull request that it depends on), failing (too many of its requests fail),
-   * job (the latest run of a scheduled job has failed).
+   * job (the latest run of a scheduled job has failed), backup (a scheduled one has failed, cannot start or is overdue).
    * Waiting states: hold, approval, gate (any other closed gate), rollout (a canary, or no room for an instance), review,
    * no_environment, maintenance (a restore, a move or an upgrade has stopped the service or its database).
    *

@@ -123,7 +123,7 @@ export type Promotion = Message<"slipway.v1.Promotion"> & {
   verdict?: Verdict | undefined;
 
   /**
-   * revision identifies the release with its digest, the configuration and policies. Pass it to ApprovePromotion.
+   * revision identifies the release with its digest, the configuration, policies and removed commits. Pass it to ApprovePromotion.
    *
    * @generated from field: string revision = 17;
    */
@@ -879,7 +879,7 @@ export type ApprovePromotionRequest = Message<"slipway.v1.ApprovePromotionReques
   id: string;
 
   /**
-   * the revision that the user reviewed; if set, it must match the current one
+   * the revision that the user reviewed; if set, it must match the current one, and the approval confirms the removed commits
    *
    * @generated from field: string revision = 2;
    */

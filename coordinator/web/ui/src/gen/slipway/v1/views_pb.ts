@@ -9,7 +9,7 @@ import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
 import { file_slipway_v1_options } from "./options_pb";
-import type { LogExcerpt, Problem, Resources, Run, WaitReason } from "./types_pb";
+import type { BranchState, LogExcerpt, Problem, Resources, Run, WaitReason } from "./types_pb";
 import { file_slipway_v1_types } from "./types_pb";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -17,7 +17,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/views.proto.
  */
 export const file_slipway_v1_views: GenFile = /*@__PURE__*/
-  fileDesc("ChZzbGlwd2F5L3YxL3ZpZXdzLnByb3RvEgpzbGlwd2F5LnYxIqQBChBTZWFyY2hMb2dSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg8KB2F0dGVtcHQYAyABKAUSDQoFcXVlcnkYBCABKAkSDQoFcmVnZXgYBSABKAgSFgoOY2FzZV9zZW5zaXRpdmUYBiABKAgSDgoGY3Vyc29yGAcgASgJEg0KBWxpbWl0GAggASgFEg8KB2V4Y2VycHQYCSABKAgigQEKEVNlYXJjaExvZ1Jlc3BvbnNlEiUKB21hdGNoZXMYASADKAsyFC5zbGlwd2F5LnYxLkxvZ01hdGNoEg4KBmN1cnNvchgCIAEoCRIMCgRkb25lGAMgASgIEicKB2V4Y2VycHQYBCABKAsyFi5zbGlwd2F5LnYxLkxvZ0V4Y2VycHQiJgoITG9nTWF0Y2gSDAoEbGluZRgBIAEoARIMCgR0ZXh0GAIgASgJIlcKFUdldExvZ0Rvd25sb2FkUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEhIKCnRpbWVzdGFtcHMYBCABKAgiVgoWR2V0TG9nRG93bmxvYWRSZXNwb25zZRIMCgRwYXRoGAEgASgJEi4KCmV4cGlyZXNfYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIugBCglQYXJhbVNwZWMSDAoEbmFtZRgBIAEoCRIMCgR0eXBlGAIgASgJEhMKC2Rlc2NyaXB0aW9uGAMgASgJEhoKDWRlZmF1bHRfdmFsdWUYBCABKAlIAIgBARIPCgdvcHRpb25zGAUgAygJEhAKA21pbhgGIAEoAUgBiAEBEhAKA21heBgHIAEoAUgCiAEBEhIKCm1pbl9sZW5ndGgYCCABKAUSEgoKbWF4X2xlbmd0aBgJIAEoBRIPCgdwYXR0ZXJuGAogASgJQhAKDl9kZWZhdWx0X3ZhbHVlQgYKBF9taW5CBgoEX21heCJHChVHZXRSdW5Xb3JrZmxvd1JlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSEwoLcGFyYW1zX29ubHkYAyABKAgirQEKFkdldFJ1bldvcmtmbG93UmVzcG9uc2USDAoEbmFtZRgBIAEoCRIlCgZwYXJhbXMYAiADKAsyFS5zbGlwd2F5LnYxLlBhcmFtU3BlYxIQCghyZXNvbHZlZBgDIAEoCRIrCglvdmVycmlkZXMYBCADKAsyGC5zbGlwd2F5LnYxLlN0ZXBPdmVycmlkZRIOCgZzY3JpcHQYBSABKAkSDwoHY29tbWFuZBgGIAMoCSKaAQoMU3RlcE92ZXJyaWRlEgwKBHN0ZXAYASABKAkSNAoGcGFyYW1zGAIgAygLMiQuc2xpcHdheS52MS5TdGVwT3ZlcnJpZGUuUGFyYW1zRW50cnkSCwoDZW52GAMgAygJEgoKAmJ5GAQgASgJGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiPQoWSW5zcGVjdFdvcmtmbG93UmVxdWVzdBIVCg13b3JrZmxvd195YW1sGAEgASgJEgwKBGZpbGUYAiABKAkiyQEKF0luc3BlY3RXb3JrZmxvd1Jlc3BvbnNlEgwKBG5hbWUYASABKAkSJQoGcGFyYW1zGAIgAygLMhUuc2xpcHdheS52MS5QYXJhbVNwZWMSJQoIcHJvYmxlbXMYAyADKAsyEy5zbGlwd2F5LnYxLlByb2JsZW0SDQoFdmFsaWQYBCABKAgSDAoEZmlsZRgFIAEoCRI1CgxlbnZpcm9ubWVudHMYBiADKAsyHy5zbGlwd2F5LnYxLldvcmtmbG93RW52aXJvbm1lbnQinQEKE1dvcmtmbG93RW52aXJvbm1lbnQSDAoEbmFtZRgBIAEoCRI7CgZwYXJhbXMYAiADKAsyKy5zbGlwd2F5LnYxLldvcmtmbG93RW52aXJvbm1lbnQuUGFyYW1zRW50cnkSDAoEc2tpcBgDIAMoCRotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBImwKGExpc3RSZXBvV29ya2Zsb3dzUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDAoEcmVwbxgCIAEoCRILCgNyZWYYAyABKAkSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkieQoZTGlzdFJlcG9Xb3JrZmxvd3NSZXNwb25zZRILCgNzaGEYASABKAkSNgoJd29ya2Zsb3dzGAIgAygLMiMuc2xpcHdheS52MS5JbnNwZWN0V29ya2Zsb3dSZXNwb25zZRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkixQEKEFJlcGVhdFJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEjgKBnBhcmFtcxgCIAMoCzIoLnNsaXB3YXkudjEuUmVwZWF0UnVuUmVxdWVzdC5QYXJhbXNFbnRyeRIXCg9pZGVtcG90ZW5jeV9rZXkYAyABKAkSFQoIbm9fY2FjaGUYBCABKAhIAIgBARotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgsKCV9ub19jYWNoZSIxChFSZXBlYXRSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biIjCg5HZXRIb21lUmVxdWVzdBIRCgl3b3JrZmxvd3MYASABKAgixwEKD0dldEhvbWVSZXNwb25zZRIdCgRtaW5lGAEgAygLMg8uc2xpcHdheS52MS5SdW4SKAoGYnJva2VuGAIgAygLMhguc2xpcHdheS52MS5Ccm9rZW5CcmFuY2gSIAoHYmxvY2tlZBgDIAMoCzIPLnNsaXB3YXkudjEuUnVuEi4KCXdvcmtmbG93cxgEIAMoCzIbLnNsaXB3YXkudjEuV29ya2Zsb3dTdW1tYXJ5EhkKEW9taXR0ZWRfd29ya2Zsb3dzGAUgASgFIo0BCg9Xb3JrZmxvd1N1bW1hcnkSJwoHaGlzdG9yeRgBIAEoCzIWLnNsaXB3YXkudjEuUnVuSGlzdG9yeRIoCgZicm9rZW4YAiABKAsyGC5zbGlwd2F5LnYxLkJyb2tlbkJyYW5jaBInCg5kZWZhdWx0X2JyYW5jaBgDIAEoCzIPLnNsaXB3YXkudjEuUnVuIncKClJ1bkhpc3RvcnkSHwoGbGF0ZXN0GAEgASgLMg8uc2xpcHdheS52MS5SdW4SIwoEcnVucxgCIAMoCzIVLnNsaXB3YXkudjEuUnVuUmVzdWx0EiMKBXN0YXRzGAMgASgLMhQuc2xpcHdheS52MS5SdW5TdGF0cyKHAQoJUnVuUmVzdWx0EgoKAmlkGAEgASgJEg4KBm51bWJlchgCIAEoBRINCgVzdGF0ZRgDIAEoCRIOCgZicmFuY2gYBCABKAkSLgoKY3JlYXRlZF9hdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHc2Vjb25kcxgGIAEoASJpCgxCcm9rZW5CcmFuY2gSHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SEAoIZmFpbHVyZXMYAiABKAUSKQoFc2luY2UYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIs8BChJHZXRSdW5TdGF0c1JlcXVlc3QSDgoGdGVuYW50GAEgASgJEhAKCHdvcmtmbG93GAIgASgJEg4KBmJyYW5jaBgDIAEoCRIMCgRkYXlzGAQgASgFEhoKEnV0Y19vZmZzZXRfbWludXRlcxgFIAEoBRIXCgpyZXBvc2l0b3J5GAYgASgJSACIAQESFgoJZGlyZWN0b3J5GAcgASgJSAGIAQESDwoHZGV0YWlscxgIIAEoCEINCgtfcmVwb3NpdG9yeUIMCgpfZGlyZWN0b3J5IrEBChNHZXRSdW5TdGF0c1Jlc3BvbnNlEiMKBXRvdGFsGAEgASgLMhQuc2xpcHdheS52MS5SdW5TdGF0cxIiCgRkYXlzGAIgAygLMhQuc2xpcHdheS52MS5SdW5TdGF0cxIRCgl3b3JrZmxvd3MYAyADKAkSEAoIYnJhbmNoZXMYBCADKAkSLAoHZGV0YWlscxgFIAEoCzIbLnNsaXB3YXkudjEuV29ya2Zsb3dEZXRhaWxzIpoBCg9Xb3JrZmxvd0RldGFpbHMSHQoEcnVucxgBIAMoCzIPLnNsaXB3YXkudjEuUnVuEigKCGJyYW5jaGVzGAIgAygLMhYuc2xpcHdheS52MS5SdW5IaXN0b3J5EhgKEG9taXR0ZWRfYnJhbmNoZXMYAyABKAUSJAoFc3RlcHMYBCADKAsyFS5zbGlwd2F5LnYxLlN0ZXBTdGF0cyKLAQoJU3RlcFN0YXRzEgwKBHN0ZXAYASABKAkSDAoEcnVucxgCIAEoBRIOCgZmYWlsZWQYAyABKAUSDQoFZmxha3kYBCABKAUSFgoObGFzdF9mbGFreV9ydW4YBSABKAkSFgoObWVkaWFuX3NlY29uZHMYBiABKAESEwoLcDk1X3NlY29uZHMYByABKAEikQEKCFJ1blN0YXRzEikKBXN0YXJ0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZwYXNzZWQYAiABKAUSDgoGZmFpbGVkGAMgASgFEg0KBW90aGVyGAQgASgFEhYKDm1lZGlhbl9zZWNvbmRzGAUgASgBEhMKC3A5NV9zZWNvbmRzGAYgASgBImwKEExpc3RRdWV1ZVJlcXVlc3QSDgoGdGVuYW50GAEgASgJEg0KBWxpbWl0GAIgASgFEhIKCndhaXRfaG91cnMYAyABKAUSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAki9gEKEUxpc3RRdWV1ZVJlc3BvbnNlEiUKBXN0ZXBzGAEgAygLMhYuc2xpcHdheS52MS5RdWV1ZWRTdGVwEg0KBXRvdGFsGAIgASgFEjsKB3JlYXNvbnMYAyADKAsyKi5zbGlwd2F5LnYxLkxpc3RRdWV1ZVJlc3BvbnNlLlJlYXNvbnNFbnRyeRIlCgV3YWl0cxgEIAMoCzIWLnNsaXB3YXkudjEuUXVldWVXYWl0cxIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAkaLgoMUmVhc29uc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoBToCOAEitwEKClF1ZXVlV2FpdHMSKQoFc3RhcnQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCGF0dGVtcHRzGAIgASgFEhYKDm1lZGlhbl9zZWNvbmRzGAMgASgBEhcKD2xvbmdlc3Rfc2Vjb25kcxgEIAEoARIVCg1ydW5uaW5nX3N0ZXBzGAUgASgBEhUKDXdhaXRpbmdfc3RlcHMYBiABKAESDQoFc2xvdHMYByABKAEi2gIKClF1ZXVlZFN0ZXASDgoGdGVuYW50GAEgASgJEgsKA3J1bhgCIAEoCRIQCgh3b3JrZmxvdxgDIAEoCRIMCgRzdGVwGAQgASgJEi0KCXF1ZXVlZF9hdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoGcmVhc29uGAYgASgLMhYuc2xpcHdheS52MS5XYWl0UmVhc29uEhAKCHJ1bl9uYW1lGAcgASgJEg0KBXF1ZXVlGAggASgJEi4KBHRhZ3MYCSADKAsyIC5zbGlwd2F5LnYxLlF1ZXVlZFN0ZXAuVGFnc0VudHJ5EhAKCGV4ZWN1dG9yGAogASgJEigKCXJlc291cmNlcxgLIAEoCzIVLnNsaXB3YXkudjEuUmVzb3VyY2VzGisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBMsEBCgpMb2dTZXJ2aWNlElEKCVNlYXJjaExvZxIcLnNsaXB3YXkudjEuU2VhcmNoTG9nUmVxdWVzdBodLnNsaXB3YXkudjEuU2VhcmNoTG9nUmVzcG9uc2UiB5ACAaj0IwMSYAoOR2V0TG9nRG93bmxvYWQSIS5zbGlwd2F5LnYxLkdldExvZ0Rvd25sb2FkUmVxdWVzdBoiLnNsaXB3YXkudjEuR2V0TG9nRG93bmxvYWRSZXNwb25zZSIHkAIBqPQjAzK1AwoPV29ya2Zsb3dTZXJ2aWNlEmAKDkdldFJ1bldvcmtmbG93EiEuc2xpcHdheS52MS5HZXRSdW5Xb3JrZmxvd1JlcXVlc3QaIi5zbGlwd2F5LnYxLkdldFJ1bldvcmtmbG93UmVzcG9uc2UiB5ACAaj0IwMSawoPSW5zcGVjdFdvcmtmbG93EiIuc2xpcHdheS52MS5JbnNwZWN0V29ya2Zsb3dSZXF1ZXN0GiMuc2xpcHdheS52MS5JbnNwZWN0V29ya2Zsb3dSZXNwb25zZSIPkAICqPQjBLD0IwLI9CMBEoIBChFMaXN0UmVwb1dvcmtmbG93cxIkLnNsaXB3YXkudjEuTGlzdFJlcG9Xb3JrZmxvd3NSZXF1ZXN0GiUuc2xpcHdheS52MS5MaXN0UmVwb1dvcmtmbG93c1Jlc3BvbnNlIiCQAgKo9CMEyPQjAdL0IxEKCXdvcmtmbG93cxIEZmlsZRJOCglSZXBlYXRSdW4SHC5zbGlwd2F5LnYxLlJlcGVhdFJ1blJlcXVlc3QaHS5zbGlwd2F5LnYxLlJlcGVhdFJ1blJlc3BvbnNlIgSo9CMEMq4CChBEYXNoYm9hcmRTZXJ2aWNlEksKB0dldEhvbWUSGi5zbGlwd2F5LnYxLkdldEhvbWVSZXF1ZXN0Ghsuc2xpcHdheS52MS5HZXRIb21lUmVzcG9uc2UiB5ACAaj0IwMSVwoLR2V0UnVuU3RhdHMSHi5zbGlwd2F5LnYxLkdldFJ1blN0YXRzUmVxdWVzdBofLnNsaXB3YXkudjEuR2V0UnVuU3RhdHNSZXNwb25zZSIHkAIBqPQjAxJ0CglMaXN0UXVldWUSHC5zbGlwd2F5LnYxLkxpc3RRdWV1ZVJlcXVlc3QaHS5zbGlwd2F5LnYxLkxpc3RRdWV1ZVJlc3BvbnNlIiqQAgGo9CMDsPQjAdL0IxsKBXN0ZXBzEhJxdWV1ZWRfYXQgcnVuIHN0ZXBCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp, file_slipway_v1_options, file_slipway_v1_types]);
+  fileDesc("ChZzbGlwd2F5L3YxL3ZpZXdzLnByb3RvEgpzbGlwd2F5LnYxIqQBChBTZWFyY2hMb2dSZXF1ZXN0EgsKA3J1bhgBIAEoCRIMCgRzdGVwGAIgASgJEg8KB2F0dGVtcHQYAyABKAUSDQoFcXVlcnkYBCABKAkSDQoFcmVnZXgYBSABKAgSFgoOY2FzZV9zZW5zaXRpdmUYBiABKAgSDgoGY3Vyc29yGAcgASgJEg0KBWxpbWl0GAggASgFEg8KB2V4Y2VycHQYCSABKAgigQEKEVNlYXJjaExvZ1Jlc3BvbnNlEiUKB21hdGNoZXMYASADKAsyFC5zbGlwd2F5LnYxLkxvZ01hdGNoEg4KBmN1cnNvchgCIAEoCRIMCgRkb25lGAMgASgIEicKB2V4Y2VycHQYBCABKAsyFi5zbGlwd2F5LnYxLkxvZ0V4Y2VycHQiJgoITG9nTWF0Y2gSDAoEbGluZRgBIAEoARIMCgR0ZXh0GAIgASgJIlcKFUdldExvZ0Rvd25sb2FkUmVxdWVzdBILCgNydW4YASABKAkSDAoEc3RlcBgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEhIKCnRpbWVzdGFtcHMYBCABKAgiVgoWR2V0TG9nRG93bmxvYWRSZXNwb25zZRIMCgRwYXRoGAEgASgJEi4KCmV4cGlyZXNfYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIugBCglQYXJhbVNwZWMSDAoEbmFtZRgBIAEoCRIMCgR0eXBlGAIgASgJEhMKC2Rlc2NyaXB0aW9uGAMgASgJEhoKDWRlZmF1bHRfdmFsdWUYBCABKAlIAIgBARIPCgdvcHRpb25zGAUgAygJEhAKA21pbhgGIAEoAUgBiAEBEhAKA21heBgHIAEoAUgCiAEBEhIKCm1pbl9sZW5ndGgYCCABKAUSEgoKbWF4X2xlbmd0aBgJIAEoBRIPCgdwYXR0ZXJuGAogASgJQhAKDl9kZWZhdWx0X3ZhbHVlQgYKBF9taW5CBgoEX21heCJHChVHZXRSdW5Xb3JrZmxvd1JlcXVlc3QSCwoDcnVuGAEgASgJEgwKBHN0ZXAYAiABKAkSEwoLcGFyYW1zX29ubHkYAyABKAgirQEKFkdldFJ1bldvcmtmbG93UmVzcG9uc2USDAoEbmFtZRgBIAEoCRIlCgZwYXJhbXMYAiADKAsyFS5zbGlwd2F5LnYxLlBhcmFtU3BlYxIQCghyZXNvbHZlZBgDIAEoCRIrCglvdmVycmlkZXMYBCADKAsyGC5zbGlwd2F5LnYxLlN0ZXBPdmVycmlkZRIOCgZzY3JpcHQYBSABKAkSDwoHY29tbWFuZBgGIAMoCSKaAQoMU3RlcE92ZXJyaWRlEgwKBHN0ZXAYASABKAkSNAoGcGFyYW1zGAIgAygLMiQuc2xpcHdheS52MS5TdGVwT3ZlcnJpZGUuUGFyYW1zRW50cnkSCwoDZW52GAMgAygJEgoKAmJ5GAQgASgJGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiPQoWSW5zcGVjdFdvcmtmbG93UmVxdWVzdBIVCg13b3JrZmxvd195YW1sGAEgASgJEgwKBGZpbGUYAiABKAkiyQEKF0luc3BlY3RXb3JrZmxvd1Jlc3BvbnNlEgwKBG5hbWUYASABKAkSJQoGcGFyYW1zGAIgAygLMhUuc2xpcHdheS52MS5QYXJhbVNwZWMSJQoIcHJvYmxlbXMYAyADKAsyEy5zbGlwd2F5LnYxLlByb2JsZW0SDQoFdmFsaWQYBCABKAgSDAoEZmlsZRgFIAEoCRI1CgxlbnZpcm9ubWVudHMYBiADKAsyHy5zbGlwd2F5LnYxLldvcmtmbG93RW52aXJvbm1lbnQinQEKE1dvcmtmbG93RW52aXJvbm1lbnQSDAoEbmFtZRgBIAEoCRI7CgZwYXJhbXMYAiADKAsyKy5zbGlwd2F5LnYxLldvcmtmbG93RW52aXJvbm1lbnQuUGFyYW1zRW50cnkSDAoEc2tpcBgDIAMoCRotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBImwKGExpc3RSZXBvV29ya2Zsb3dzUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDAoEcmVwbxgCIAEoCRILCgNyZWYYAyABKAkSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkieQoZTGlzdFJlcG9Xb3JrZmxvd3NSZXNwb25zZRILCgNzaGEYASABKAkSNgoJd29ya2Zsb3dzGAIgAygLMiMuc2xpcHdheS52MS5JbnNwZWN0V29ya2Zsb3dSZXNwb25zZRIXCg9uZXh0X3BhZ2VfdG9rZW4YZCABKAki7AEKEFJlcGVhdFJ1blJlcXVlc3QSCwoDcnVuGAEgASgJEjgKBnBhcmFtcxgCIAMoCzIoLnNsaXB3YXkudjEuUmVwZWF0UnVuUmVxdWVzdC5QYXJhbXNFbnRyeRIXCg9pZGVtcG90ZW5jeV9rZXkYAyABKAkSFQoIbm9fY2FjaGUYBCABKAhIAIgBARIlCgZsYWJlbHMYBSABKAsyFS5zbGlwd2F5LnYxLlJ1bkxhYmVscxotCgtQYXJhbXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgsKCV9ub19jYWNoZSJtCglSdW5MYWJlbHMSMQoGdmFsdWVzGAEgAygLMiEuc2xpcHdheS52MS5SdW5MYWJlbHMuVmFsdWVzRW50cnkaLQoLVmFsdWVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASIxChFSZXBlYXRSdW5SZXNwb25zZRIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1biIjCg5HZXRIb21lUmVxdWVzdBIRCgl3b3JrZmxvd3MYASABKAgixwEKD0dldEhvbWVSZXNwb25zZRIdCgRtaW5lGAEgAygLMg8uc2xpcHdheS52MS5SdW4SKAoGYnJva2VuGAIgAygLMhguc2xpcHdheS52MS5Ccm9rZW5CcmFuY2gSIAoHYmxvY2tlZBgDIAMoCzIPLnNsaXB3YXkudjEuUnVuEi4KCXdvcmtmbG93cxgEIAMoCzIbLnNsaXB3YXkudjEuV29ya2Zsb3dTdW1tYXJ5EhkKEW9taXR0ZWRfd29ya2Zsb3dzGAUgASgFIrQBCg9Xb3JrZmxvd1N1bW1hcnkSJwoHaGlzdG9yeRgBIAEoCzIWLnNsaXB3YXkudjEuUnVuSGlzdG9yeRIoCgZicm9rZW4YAiABKAsyGC5zbGlwd2F5LnYxLkJyb2tlbkJyYW5jaBInCg5kZWZhdWx0X2JyYW5jaBgDIAEoCzIPLnNsaXB3YXkudjEuUnVuEhQKDHdvcmtmbG93X2tleRgEIAEoCRIPCgdyZW1vdmVkGAUgASgIIp8BCgpSdW5IaXN0b3J5Eh8KBmxhdGVzdBgBIAEoCzIPLnNsaXB3YXkudjEuUnVuEiMKBHJ1bnMYAiADKAsyFS5zbGlwd2F5LnYxLlJ1blJlc3VsdBIjCgVzdGF0cxgDIAEoCzIULnNsaXB3YXkudjEuUnVuU3RhdHMSJgoFc3RhdGUYBCABKAsyFy5zbGlwd2F5LnYxLkJyYW5jaFN0YXRlIocBCglSdW5SZXN1bHQSCgoCaWQYASABKAkSDgoGbnVtYmVyGAIgASgFEg0KBXN0YXRlGAMgASgJEg4KBmJyYW5jaBgEIAEoCRIuCgpjcmVhdGVkX2F0GAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdzZWNvbmRzGAYgASgBImkKDEJyb2tlbkJyYW5jaBIcCgNydW4YASABKAsyDy5zbGlwd2F5LnYxLlJ1bhIQCghmYWlsdXJlcxgCIAEoBRIpCgVzaW5jZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAi5QEKEkdldFJ1blN0YXRzUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSEAoId29ya2Zsb3cYAiABKAkSDgoGYnJhbmNoGAMgASgJEgwKBGRheXMYBCABKAUSGgoSdXRjX29mZnNldF9taW51dGVzGAUgASgFEhcKCnJlcG9zaXRvcnkYBiABKAlIAIgBARIWCglkaXJlY3RvcnkYByABKAlIAYgBARIPCgdkZXRhaWxzGAggASgIEhQKDHdvcmtmbG93X2tleRgJIAEoCUINCgtfcmVwb3NpdG9yeUIMCgpfZGlyZWN0b3J5IrEBChNHZXRSdW5TdGF0c1Jlc3BvbnNlEiMKBXRvdGFsGAEgASgLMhQuc2xpcHdheS52MS5SdW5TdGF0cxIiCgRkYXlzGAIgAygLMhQuc2xpcHdheS52MS5SdW5TdGF0cxIRCgl3b3JrZmxvd3MYAyADKAkSEAoIYnJhbmNoZXMYBCADKAkSLAoHZGV0YWlscxgFIAEoCzIbLnNsaXB3YXkudjEuV29ya2Zsb3dEZXRhaWxzIpoBCg9Xb3JrZmxvd0RldGFpbHMSHQoEcnVucxgBIAMoCzIPLnNsaXB3YXkudjEuUnVuEigKCGJyYW5jaGVzGAIgAygLMhYuc2xpcHdheS52MS5SdW5IaXN0b3J5EhgKEG9taXR0ZWRfYnJhbmNoZXMYAyABKAUSJAoFc3RlcHMYBCADKAsyFS5zbGlwd2F5LnYxLlN0ZXBTdGF0cyKZAQoJU3RlcFN0YXRzEgwKBHN0ZXAYASABKAkSDAoEcnVucxgCIAEoBRIOCgZmYWlsZWQYAyABKAUSDQoFZmxha3kYBCABKAUSFgoObGFzdF9mbGFreV9ydW4YBSABKAkSFgoObWVkaWFuX3NlY29uZHMYBiABKAESEwoLcDk1X3NlY29uZHMYByABKAESDAoEbmFtZRgIIAEoCSKRAQoIUnVuU3RhdHMSKQoFc3RhcnQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnBhc3NlZBgCIAEoBRIOCgZmYWlsZWQYAyABKAUSDQoFb3RoZXIYBCABKAUSFgoObWVkaWFuX3NlY29uZHMYBSABKAESEwoLcDk1X3NlY29uZHMYBiABKAEibAoQTGlzdFF1ZXVlUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSDQoFbGltaXQYAiABKAUSEgoKd2FpdF9ob3VycxgDIAEoBRIRCglwYWdlX3NpemUYZCABKAUSEgoKcGFnZV90b2tlbhhlIAEoCSL2AQoRTGlzdFF1ZXVlUmVzcG9uc2USJQoFc3RlcHMYASADKAsyFi5zbGlwd2F5LnYxLlF1ZXVlZFN0ZXASDQoFdG90YWwYAiABKAUSOwoHcmVhc29ucxgDIAMoCzIqLnNsaXB3YXkudjEuTGlzdFF1ZXVlUmVzcG9uc2UuUmVhc29uc0VudHJ5EiUKBXdhaXRzGAQgAygLMhYuc2xpcHdheS52MS5RdWV1ZVdhaXRzEhcKD25leHRfcGFnZV90b2tlbhhkIAEoCRouCgxSZWFzb25zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgFOgI4ASK3AQoKUXVldWVXYWl0cxIpCgVzdGFydBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIYXR0ZW1wdHMYAiABKAUSFgoObWVkaWFuX3NlY29uZHMYAyABKAESFwoPbG9uZ2VzdF9zZWNvbmRzGAQgASgBEhUKDXJ1bm5pbmdfc3RlcHMYBSABKAESFQoNd2FpdGluZ19zdGVwcxgGIAEoARINCgVzbG90cxgHIAEoASLaAgoKUXVldWVkU3RlcBIOCgZ0ZW5hbnQYASABKAkSCwoDcnVuGAIgASgJEhAKCHdvcmtmbG93GAMgASgJEgwKBHN0ZXAYBCABKAkSLQoJcXVldWVkX2F0GAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBImCgZyZWFzb24YBiABKAsyFi5zbGlwd2F5LnYxLldhaXRSZWFzb24SEAoIcnVuX25hbWUYByABKAkSDQoFcXVldWUYCCABKAkSLgoEdGFncxgJIAMoCzIgLnNsaXB3YXkudjEuUXVldWVkU3RlcC5UYWdzRW50cnkSEAoIZXhlY3V0b3IYCiABKAkSKAoJcmVzb3VyY2VzGAsgASgLMhUuc2xpcHdheS52MS5SZXNvdXJjZXMaKwoJVGFnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEywQEKCkxvZ1NlcnZpY2USUQoJU2VhcmNoTG9nEhwuc2xpcHdheS52MS5TZWFyY2hMb2dSZXF1ZXN0Gh0uc2xpcHdheS52MS5TZWFyY2hMb2dSZXNwb25zZSIHkAIBqPQjAxJgCg5HZXRMb2dEb3dubG9hZBIhLnNsaXB3YXkudjEuR2V0TG9nRG93bmxvYWRSZXF1ZXN0GiIuc2xpcHdheS52MS5HZXRMb2dEb3dubG9hZFJlc3BvbnNlIgeQAgGo9CMDMrUDCg9Xb3JrZmxvd1NlcnZpY2USYAoOR2V0UnVuV29ya2Zsb3cSIS5zbGlwd2F5LnYxLkdldFJ1bldvcmtmbG93UmVxdWVzdBoiLnNsaXB3YXkudjEuR2V0UnVuV29ya2Zsb3dSZXNwb25zZSIHkAIBqPQjAxJrCg9JbnNwZWN0V29ya2Zsb3cSIi5zbGlwd2F5LnYxLkluc3BlY3RXb3JrZmxvd1JlcXVlc3QaIy5zbGlwd2F5LnYxLkluc3BlY3RXb3JrZmxvd1Jlc3BvbnNlIg+QAgKo9CMEsPQjAsj0IwESggEKEUxpc3RSZXBvV29ya2Zsb3dzEiQuc2xpcHdheS52MS5MaXN0UmVwb1dvcmtmbG93c1JlcXVlc3QaJS5zbGlwd2F5LnYxLkxpc3RSZXBvV29ya2Zsb3dzUmVzcG9uc2UiIJACAqj0IwTI9CMB0vQjEQoJd29ya2Zsb3dzEgRmaWxlEk4KCVJlcGVhdFJ1bhIcLnNsaXB3YXkudjEuUmVwZWF0UnVuUmVxdWVzdBodLnNsaXB3YXkudjEuUmVwZWF0UnVuUmVzcG9uc2UiBKj0IwQyrgIKEERhc2hib2FyZFNlcnZpY2USSwoHR2V0SG9tZRIaLnNsaXB3YXkudjEuR2V0SG9tZVJlcXVlc3QaGy5zbGlwd2F5LnYxLkdldEhvbWVSZXNwb25zZSIHkAIBqPQjAxJXCgtHZXRSdW5TdGF0cxIeLnNsaXB3YXkudjEuR2V0UnVuU3RhdHNSZXF1ZXN0Gh8uc2xpcHdheS52MS5HZXRSdW5TdGF0c1Jlc3BvbnNlIgeQAgGo9CMDEnQKCUxpc3RRdWV1ZRIcLnNsaXB3YXkudjEuTGlzdFF1ZXVlUmVxdWVzdBodLnNsaXB3YXkudjEuTGlzdFF1ZXVlUmVzcG9uc2UiKpACAaj0IwOw9CMB0vQjGwoFc3RlcHMSEnF1ZXVlZF9hdCBydW4gc3RlcEI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_slipway_v1_options, file_slipway_v1_types]);
 
 /**
  * @generated from message slipway.v1.SearchLogRequest
@@ -587,6 +587,13 @@ export type RepeatRunRequest = Message<"slipway.v1.RepeatRunRequest"> & {
    * @generated from field: optional bool no_cache = 4;
    */
   noCache?: boolean | undefined;
+
+  /**
+   * default: those of the earlier run
+   *
+   * @generated from field: slipway.v1.RunLabels labels = 5;
+   */
+  labels?: RunLabels | undefined;
 };
 
 /**
@@ -595,6 +602,25 @@ export type RepeatRunRequest = Message<"slipway.v1.RepeatRunRequest"> & {
  */
 export const RepeatRunRequestSchema: GenMessage<RepeatRunRequest> = /*@__PURE__*/
   messageDesc(file_slipway_v1_views, 14);
+
+/**
+ * RunLabels is a set of labels, which may be empty.
+ *
+ * @generated from message slipway.v1.RunLabels
+ */
+export type RunLabels = Message<"slipway.v1.RunLabels"> & {
+  /**
+   * @generated from field: map<string, string> values = 1;
+   */
+  values: { [key: string]: string };
+};
+
+/**
+ * Describes the message slipway.v1.RunLabels.
+ * Use `create(RunLabelsSchema)` to create a new message.
+ */
+export const RunLabelsSchema: GenMessage<RunLabels> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_views, 15);
 
 /**
  * @generated from message slipway.v1.RepeatRunResponse
@@ -611,7 +637,7 @@ export type RepeatRunResponse = Message<"slipway.v1.RepeatRunResponse"> & {
  * Use `create(RepeatRunResponseSchema)` to create a new message.
  */
 export const RepeatRunResponseSchema: GenMessage<RepeatRunResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 15);
+  messageDesc(file_slipway_v1_views, 16);
 
 /**
  * @generated from message slipway.v1.GetHomeRequest
@@ -630,7 +656,7 @@ export type GetHomeRequest = Message<"slipway.v1.GetHomeRequest"> & {
  * Use `create(GetHomeRequestSchema)` to create a new message.
  */
 export const GetHomeRequestSchema: GenMessage<GetHomeRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 16);
+  messageDesc(file_slipway_v1_views, 17);
 
 /**
  * @generated from message slipway.v1.GetHomeResponse
@@ -673,10 +699,10 @@ export type GetHomeResponse = Message<"slipway.v1.GetHomeResponse"> & {
  * Use `create(GetHomeResponseSchema)` to create a new message.
  */
 export const GetHomeResponseSchema: GenMessage<GetHomeResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 17);
+  messageDesc(file_slipway_v1_views, 18);
 
 /**
- * WorkflowSummary describes one workflow of one repository. Its latest run has its tenant, repository, directory and name.
+ * WorkflowSummary describes one workflow file of one repository. Its latest run has its tenant, repository, directory and name.
  *
  * @generated from message slipway.v1.WorkflowSummary
  */
@@ -689,18 +715,32 @@ export type WorkflowSummary = Message<"slipway.v1.WorkflowSummary"> & {
   history?: RunHistory | undefined;
 
   /**
-   * set if its latest result on the default branch, within its last 200 runs, is a failure
+   * set if its state on the default branch is a failure
    *
    * @generated from field: slipway.v1.BrokenBranch broken = 2;
    */
   broken?: BrokenBranch | undefined;
 
   /**
-   * its latest run on the default branch that was not canceled, within the same runs; without steps
+   * BranchState.run of the default branch
    *
    * @generated from field: slipway.v1.Run default_branch = 3;
    */
   defaultBranch?: Run | undefined;
+
+  /**
+   * as in Run
+   *
+   * @generated from field: string workflow_key = 4;
+   */
+  workflowKey: string;
+
+  /**
+   * as in BranchState
+   *
+   * @generated from field: bool removed = 5;
+   */
+  removed: boolean;
 };
 
 /**
@@ -708,7 +748,7 @@ export type WorkflowSummary = Message<"slipway.v1.WorkflowSummary"> & {
  * Use `create(WorkflowSummarySchema)` to create a new message.
  */
 export const WorkflowSummarySchema: GenMessage<WorkflowSummary> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 18);
+  messageDesc(file_slipway_v1_views, 19);
 
 /**
  * RunHistory has the last 30 runs of a workflow or of one of its branches, without debug runs.
@@ -736,6 +776,13 @@ export type RunHistory = Message<"slipway.v1.RunHistory"> & {
    * @generated from field: slipway.v1.RunStats stats = 3;
    */
   stats?: RunStats | undefined;
+
+  /**
+   * in the history of a branch, if that has a complete run
+   *
+   * @generated from field: slipway.v1.BranchState state = 4;
+   */
+  state?: BranchState | undefined;
 };
 
 /**
@@ -743,7 +790,7 @@ export type RunHistory = Message<"slipway.v1.RunHistory"> & {
  * Use `create(RunHistorySchema)` to create a new message.
  */
 export const RunHistorySchema: GenMessage<RunHistory> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 19);
+  messageDesc(file_slipway_v1_views, 20);
 
 /**
  * RunResult is a run in a RunHistory.
@@ -779,7 +826,7 @@ export type RunResult = Message<"slipway.v1.RunResult"> & {
   createdAt?: Timestamp | undefined;
 
   /**
-   * from its first step to its end, without the pauses before manual retries; 0 until it has finished
+   * as Run.duration_seconds; 0 until it has finished
    *
    * @generated from field: double seconds = 6;
    */
@@ -791,7 +838,7 @@ export type RunResult = Message<"slipway.v1.RunResult"> & {
  * Use `create(RunResultSchema)` to create a new message.
  */
 export const RunResultSchema: GenMessage<RunResult> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 20);
+  messageDesc(file_slipway_v1_views, 21);
 
 /**
  * BrokenBranch is a workflow whose latest result on a default branch is a failure.
@@ -826,7 +873,7 @@ export type BrokenBranch = Message<"slipway.v1.BrokenBranch"> & {
  * Use `create(BrokenBranchSchema)` to create a new message.
  */
 export const BrokenBranchSchema: GenMessage<BrokenBranch> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 21);
+  messageDesc(file_slipway_v1_views, 22);
 
 /**
  * @generated from message slipway.v1.GetRunStatsRequest
@@ -876,11 +923,18 @@ export type GetRunStatsRequest = Message<"slipway.v1.GetRunStatsRequest"> & {
   directory?: string | undefined;
 
   /**
-   * also return details; it needs a workflow
+   * also return details; it needs workflow or workflow_key
    *
    * @generated from field: bool details = 8;
    */
   details: boolean;
+
+  /**
+   * as in Run
+   *
+   * @generated from field: string workflow_key = 9;
+   */
+  workflowKey: string;
 };
 
 /**
@@ -888,7 +942,7 @@ export type GetRunStatsRequest = Message<"slipway.v1.GetRunStatsRequest"> & {
  * Use `create(GetRunStatsRequestSchema)` to create a new message.
  */
 export const GetRunStatsRequestSchema: GenMessage<GetRunStatsRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 22);
+  messageDesc(file_slipway_v1_views, 23);
 
 /**
  * @generated from message slipway.v1.GetRunStatsResponse
@@ -933,7 +987,7 @@ export type GetRunStatsResponse = Message<"slipway.v1.GetRunStatsResponse"> & {
  * Use `create(GetRunStatsResponseSchema)` to create a new message.
  */
 export const GetRunStatsResponseSchema: GenMessage<GetRunStatsResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 23);
+  messageDesc(file_slipway_v1_views, 24);
 
 /**
  * WorkflowDetails describes the selected runs of a period by branch and by step.
@@ -973,7 +1027,7 @@ export type WorkflowDetails = Message<"slipway.v1.WorkflowDetails"> & {
  * Use `create(WorkflowDetailsSchema)` to create a new message.
  */
 export const WorkflowDetailsSchema: GenMessage<WorkflowDetails> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 24);
+  messageDesc(file_slipway_v1_views, 25);
 
 /**
  * StepStats counts the runs in which a step passed or failed on an agent. A matrix or a sharded step is one step.
@@ -1021,6 +1075,13 @@ export type StepStats = Message<"slipway.v1.StepStats"> & {
    * @generated from field: double p95_seconds = 7;
    */
   p95Seconds: number;
+
+  /**
+   * for display, as in the latest run; empty if the step has only its ID
+   *
+   * @generated from field: string name = 8;
+   */
+  name: string;
 };
 
 /**
@@ -1028,7 +1089,7 @@ export type StepStats = Message<"slipway.v1.StepStats"> & {
  * Use `create(StepStatsSchema)` to create a new message.
  */
 export const StepStatsSchema: GenMessage<StepStats> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 25);
+  messageDesc(file_slipway_v1_views, 26);
 
 /**
  * RunStats counts the runs that were created in a period.
@@ -1061,7 +1122,7 @@ export type RunStats = Message<"slipway.v1.RunStats"> & {
   other: number;
 
   /**
-   * duration of the passed and failed runs, without the pauses before manual retries
+   * of Run.duration_seconds of the passed and failed runs
    *
    * @generated from field: double median_seconds = 5;
    */
@@ -1078,7 +1139,7 @@ export type RunStats = Message<"slipway.v1.RunStats"> & {
  * Use `create(RunStatsSchema)` to create a new message.
  */
 export const RunStatsSchema: GenMessage<RunStats> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 26);
+  messageDesc(file_slipway_v1_views, 27);
 
 /**
  * @generated from message slipway.v1.ListQueueRequest
@@ -1121,7 +1182,7 @@ export type ListQueueRequest = Message<"slipway.v1.ListQueueRequest"> & {
  * Use `create(ListQueueRequestSchema)` to create a new message.
  */
 export const ListQueueRequestSchema: GenMessage<ListQueueRequest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 27);
+  messageDesc(file_slipway_v1_views, 28);
 
 /**
  * @generated from message slipway.v1.ListQueueResponse
@@ -1162,7 +1223,7 @@ export type ListQueueResponse = Message<"slipway.v1.ListQueueResponse"> & {
  * Use `create(ListQueueResponseSchema)` to create a new message.
  */
 export const ListQueueResponseSchema: GenMessage<ListQueueResponse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 28);
+  messageDesc(file_slipway_v1_views, 29);
 
 /**
  * QueueWaits describes the attempts that left the queue in one period. The last period includes those that still wait.
@@ -1219,7 +1280,7 @@ export type QueueWaits = Message<"slipway.v1.QueueWaits"> & {
  * Use `create(QueueWaitsSchema)` to create a new message.
  */
 export const QueueWaitsSchema: GenMessage<QueueWaits> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 29);
+  messageDesc(file_slipway_v1_views, 30);
 
 /**
  * @generated from message slipway.v1.QueuedStep
@@ -1292,7 +1353,7 @@ export type QueuedStep = Message<"slipway.v1.QueuedStep"> & {
  * Use `create(QueuedStepSchema)` to create a new message.
  */
 export const QueuedStepSchema: GenMessage<QueuedStep> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_views, 30);
+  messageDesc(file_slipway_v1_views, 31);
 
 /**
  * LogService searches and exports logs on the server, so that a client need not read them.

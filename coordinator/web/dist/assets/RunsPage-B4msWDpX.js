@@ -1,1 +1,0 @@
-import{at as e}from"./index-PmJIOPIm.js";import{t}from"./RunsTab-whx6U4dm.js";import{On as n}from"./vendor-Vj3lBzud.js";var r=n();function i(){return r.jsx(e,{title:`Runs`,lead:`The runs of all your tenants, newest first.`,children:r.jsx(t,{})})}export{i as default};

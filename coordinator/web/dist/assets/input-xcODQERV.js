@@ -1,0 +1,1 @@
+function e(e,t){let n=e.split(/\r?\n/).flatMap((e,n)=>{if(e.trim()===``)return[];let r=e.indexOf(`=`);if(r<1)throw Error(`line ${n+1} of ${t} is not of the form NAME=VALUE`);return[[e.slice(0,r).trim(),e.slice(r+1)]]});return Object.fromEntries(n)}function t(e){let t=/^([^\r\n]*)\r?\n$/.exec(e)?.[1];return{case:`value`,value:new TextEncoder().encode(t??e)}}export{t as n,e as t};
