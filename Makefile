@@ -191,6 +191,8 @@ ui-test-pages ui-test-services: ui-test
 # and ARGS has flags for the test binaries. docs/develop/testing.md describes the suites.
 # ENGINE=containerd|classic|20.10|machine selects the Docker engine of the tests; see .ci/lib/with-docker.
 export SLIPWAY_ENGINE = $(or $(ENGINE),containerd)
+# RUN_AS=user runs the end-to-end tests' fleets without root, and their steps and jobs on Debian.
+export SLIPWAY_TEST_AS = $(filter user,$(RUN_AS))
 
 .PHONY: test
 # CI varies the seed with the commit. Elsewhere it is fixed, so that Go's result cache applies.
@@ -229,6 +231,11 @@ core-docker20: override ENGINE := 20.10
 core-docker20: bin/testrun test-images e2e-tools e2e-binaries ## run the end-to-end tests that CI always runs on Docker 20.10: builds, images and private engines
 	@$(E2ERUN) core-docker20 $(ARGS)
 
+.PHONY: core-user
+core-user: override RUN_AS := user
+core-user: bin/testrun test-images e2e-tools e2e-binaries ## run the end-to-end tests that CI always runs without root, with Debian images and a built runner
+	@$(E2ERUN) core-user $(ARGS)
+
 .PHONY: affected
 affected: bin/testrun ## run the end-to-end and integration tests of the changed features (WITHIN=10m SINCE=COMMIT; PLAN=1 only lists them)
 	@$(E2ERUN) $(if $(WITHIN),-within '$(WITHIN)') $(if $(SINCE),-since '$(SINCE)') $(if $(PLAN),-plan) $(AFFECTED) affected $(ARGS)
@@ -245,8 +252,8 @@ test-images:
 		if ((EUID == 0)) && [[ $$SLIPWAY_ENGINE != machine ]]; then .ci/install/docker-programs sid; .ci/install/docker-programs bookworm; fi >/dev/null
 
 e2e-tools:
-	@for tool in forges providers registry-tools moto pebble openapi-client turbo; do .ci/install/$$tool; done
-	@if ((EUID == 0)) && command -v mmdebstrap && command -v micromamba; then .ci/install/runner-base offline; fi >/dev/null
+	@for tool in forges providers registry-tools moto pebble openapi-client turbo typescript; do .ci/install/$$tool; done
+	@if ((EUID == 0)) && command -v mmdebstrap && command -v micromamba; then .ci/install/runner-base offline; ! docker version || .ci/install/debian-images; fi >/dev/null
 	@cd deploy/examples/shop && go mod download
 
 e2e-binaries: build
@@ -393,6 +400,10 @@ fuzz: ## run every fuzz target for FUZZTIME (default 20s; RUN=REGEX selects by d
 bench: build ## measure the fleet against its baselines (ARGS="-quick -run REGEX -o json")
 	go run ./cmd/bench -bin bin/slipway $(ARGS)
 
+.PHONY: bench-wide
+bench-wide: build ## measure everyday operations at a usual size and at ten times that, worst first (git, curl, zstd; ARGS="-quick -run 'logs|history' -o json")
+	go run ./cmd/bench -wide -bin bin/slipway $(ARGS)
+
 .PHONY: bench-fleet
 bench-fleet: build ## measure coordinators with 200 and 2,000 simulated agents, long steps and history (ARGS="-scales 1 -base BINARY -profiles DIR -o json")
 	go run ./cmd/bench/fleet -bin bin/slipway $(ARGS)
@@ -431,10 +442,10 @@ bench-up: build ## measure slipway up after a one-line change, against docker bu
 	SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkUp$$' -benchtime 9x ./cmd/slipway/e2e
 
 .PHONY: bench-try
-bench-try: build test-images ## measure slipway try of a trivial workflow on a machine without a fleet, against act (root; micromamba)
+bench-try: build test-images ## measure slipway try with and without a running fleet, against act (root; micromamba; RUN=user/trivial/running)
 	@test -x $(CACHE)/act/bin/act || micromamba create -y -q -p $(CACHE)/act -c conda-forge act
 	cd cmd/slipway/e2e && PATH="$$PATH:$(CACHE)/act/bin" SLIPWAY_BIN=$(CURDIR)/bin/slipway $(CURDIR)/.ci/test-host \
-		$(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkTry$$' -benchtime 9x $(ARGS)
+		$(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkTry$$/$(value RUN)' -benchtime 9x -timeout 1h $(ARGS)
 
 .PHONY: bench-new-host
 bench-new-host: build test-images $(UI)/node_modules ## measure this repository's builds on a new and a warm host (root; npm, zstd; RUN=dockerfile ARGS="-newhost.rounds 1")

@@ -153,11 +153,12 @@
 ##   is taken.
 #   mesh_port: 7075
 
-##   Addresses and CIDR ranges of load balancers whose X-Forwarded-* headers are kept. See
+##   Addresses and CIDR ranges of load balancers whose forwarding headers are kept. See
 ##   docs/delivery/networking.md#behind-a-load-balancer.
 #   trusted_proxies: [10.0.0.0/20]
 
-##   The forwarding headers that those load balancers set. The others are removed. Default: all.
+##   The forwarding headers that those load balancers set. The others are removed. Default:
+##   X-Forwarded-For and X-Forwarded-Proto.
 #   trusted_headers: [X-Forwarded-For, X-Forwarded-Proto, X-Forwarded-Port]
 
 ##   Addresses and CIDR ranges local to the host that external peers may have. See

@@ -55,6 +55,9 @@ func (b *bed) fill(ctx context.Context) error {
 			return fmt.Errorf("cannot make the image of the steps: %w", err)
 		}
 	}
+	if b.wide { // it needs a fleet whose requests it can count
+		return nil
+	}
 	var err error
 	b.fleet, err = startFleet(ctx, b)
 	return err

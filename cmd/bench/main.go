@@ -2,9 +2,9 @@
 // on, in one run and in turn, since on a shared machine only ratios of one run
 // mean anything. It drives the real binary in a process of its own.
 //
-//	bench -bin bin/slipway [-quick] [-run REGEX] [-o table|json]
+//	bench -bin bin/slipway [-wide] [-quick] [-run REGEX] [-o table|json]
 //
-// Every figure has a file of its own; figures.go lists them.
+// Every figure has a file of its own; figures.go lists them. With -wide, it measures everyday operations at two sizes; see wide.go.
 package main
 
 import (
@@ -33,6 +33,7 @@ type options struct {
 	bin    string
 	run    *regexp.Regexp
 	quick  bool
+	wide   bool
 	output string
 	keep   bool
 	pprof  string
@@ -45,6 +46,7 @@ func parse(args []string) (options, error) {
 	f.StringVar(&o.bin, "bin", "bin/slipway", "the `slipway` to measure")
 	f.StringVar(&run, "run", "", "only figures whose name matches this `regex`")
 	f.BoolVar(&o.quick, "quick", false, "fewer repetitions: about a minute in all")
+	f.BoolVar(&o.wide, "wide", false, "measure everyday operations at a usual size and at ten times that; -run selects groups")
 	f.StringVar(&o.output, "o", "table", "table or json")
 	f.StringVar(&o.pprof, "pprof", "", "have the fleet serve Go's profiler at this `address`")
 	f.BoolVar(&o.keep, "keep", false, "keep the fleet's folder, with its log")
@@ -75,6 +77,9 @@ func bench(ctx context.Context, args []string) error {
 		return err
 	}
 	defer b.close()
+	if o.wide {
+		return benchWide(ctx, b)
+	}
 	r := &report{out: os.Stdout, json: o.output == "json"}
 	r.begin(b)
 	for _, f := range figures {

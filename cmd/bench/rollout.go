@@ -27,7 +27,7 @@ func rollout(ctx context.Context, b *bed) (rows []row, err error) {
 		}
 		return nil
 	}
-	if err := slipway(ctx, "", "env", "create", "rollout"); err != nil {
+	if err := slipway(ctx, "", "env", "create", "rollout", "--tier", "development"); err != nil {
 		return nil, err
 	}
 	defer func() {

@@ -26,7 +26,7 @@ type lib struct {
 
 var libs = []lib{
 	{"charm.land/lipgloss", []string{"cmd/*"}, "how things look is the command line's alone"},
-	{"connectrpc.com/connect", []string{"client", "shared/wire", "shared/fleet/join", "coordinator/fleet/dispatch", "coordinator/fleet/join", "coordinator/api", "coordinator/identity/auth", "coordinator/cluster/consensus", "coordinator/identity/secrets", "agent/builds/builder", "agent/builds/engines", "agent/builds/grpcclient", "agent/builds/layerguard", "agent/fleet/session", "proto/*", "cmd/*"}, "only edges speak RPC; what decides must not know of a wire"},
+	{"connectrpc.com/connect", []string{"client", "shared/wire", "shared/fleet/join", "coordinator/fleet/dispatch", "coordinator/fleet/join", "coordinator/api", "coordinator/identity/auth", "coordinator/cluster/consensus", "coordinator/identity/secrets", "agent/builds/builder", "agent/builds/engines", "agent/builds/grpcclient", "agent/builds/layerguard", "agent/runs/runtime/docker", "agent/fleet/session", "proto/*", "cmd/*"}, "only edges speak RPC; what decides must not know of a wire"},
 	{"connectrpc.com/grpcreflect", []string{"coordinator/api"}, "one place mounts the API"},
 	{"filippo.io/age", []string{"agent/runs/cache", "agent/data/backupstream", "coordinator/data/backups"}, "encrypts and authenticates backups and the transfers of caches as a stream"},
 	{"github.com/zeebo/xxh3", []string{"agent/runs/versionstore", "agent/runs/workspacefiles"}, "a checksum of cached files that costs far less than copying them"},
@@ -62,7 +62,7 @@ var libs = []lib{
 	{"github.com/go-jose/go-jose", []string{"coordinator/identity/secrets"}, "signs the ID tokens of steps and publishes their keys"},
 	{"github.com/getkin/kin-openapi", nil, "validates the GitHub test double against GitHub's API description"},
 	{"github.com/google/go-cmp", nil, "panics by design: for tests"},
-	{"github.com/google/go-containerregistry", []string{"cmd/*", "agent/builds/builder", "coordinator/builds/mirror"}, "the clients of the builder and the mirror; the cluster has its own registry"},
+	{"github.com/google/go-containerregistry", []string{"cmd/*", "agent/builds/builder", "agent/runs/runtime/docker", "coordinator/builds/mirror"}, "the clients of the builder, the mirror and the lookup of tags; the cluster has its own registry"},
 	{"github.com/google/go-github", []string{"coordinator/forges/forge/github"}, "other packages see the types of coordinator/forges/forge, which are the same for all forges"},
 	{"github.com/hanwen/go-fuse", nil, "a disk that fails, in tests"},
 	{"github.com/hashicorp/go-hclog", []string{"coordinator/cluster/consensus"}, "Raft's logger, turned into slog"},

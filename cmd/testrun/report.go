@@ -58,8 +58,8 @@ func headline(r *result) string {
 	return fmt.Sprintf("FAIL  %s: %s (%s)", r.job.name, problems, r.log)
 }
 
-// message matches the start of a test's message, a crash, or an error of the CLI.
-var message = regexp.MustCompile(`(?m)^\s*(--- FAIL: |\S+\.go:\d+: |FAIL: |panic: |fatal error: |error: ).{0,300}`)
+// message matches the start of a test's message, a failed browser test, a crash, or an error of the CLI.
+var message = regexp.MustCompile(`(?m)^\s*(--- FAIL: |\S+\.go:\d+: |FAIL: |FAIL  |panic: |fatal error: |error: ).{0,300}`)
 
 // keyMessages returns the first and the last messages of a failed job. The cause is often among the first,
 // because a test's clean-up prints the logs of its servers.

@@ -24,6 +24,7 @@ var suites = []suite{
 	{name: "integration", timeout: 15 * time.Minute, isolated: true},
 	{name: "core", timeout: 15 * time.Minute, isolated: true},
 	{name: "core-docker20", timeout: 15 * time.Minute, isolated: true},
+	{name: "core-user", timeout: 15 * time.Minute, isolated: true},
 	{name: "e2e", timeout: 15 * time.Minute, isolated: true},
 	{name: "compat", timeout: 20 * time.Minute, isolated: true},
 	{name: "stores", timeout: 20 * time.Minute, isolated: true},

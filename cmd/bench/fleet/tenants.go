@@ -40,7 +40,7 @@ func createTenants(ctx context.Context, c *cluster, prefix string, n int) ([]*te
 	tenants := make([]*tenant, n)
 	return tenants, concurrently(ctx, n, func(ctx context.Context, i int) error {
 		name := fmt.Sprint(prefix, "-", i)
-		if _, err := identity.CreateTenant(ctx, &pb.CreateTenantRequest{Id: name}); err != nil {
+		if _, err := identity.CreateTenant(ctx, &pb.CreateTenantRequest{Id: name, Grants: []string{ci.GrantHostAccess}}); err != nil {
 			return err
 		}
 		// No tenant reaches this quota, but the scheduler has to check it.

@@ -10,6 +10,7 @@ import (
 
 // actionsEnvironment follows a push through a job for Windows, staging and an approval to production.
 func actionsEnvironment(t *testing.T, f *actionsFleet) {
+	f.must("env", "create", "pages", "--tier", "staging")
 	f.must("env", "create", "stage", "--tier", "staging")
 	f.must("env", "create", "live", "--tier", "production")
 	f.feed("tenant-database", "secret", "set", "DB")

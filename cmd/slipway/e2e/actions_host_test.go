@@ -69,7 +69,7 @@ const dockerOnHost = `
           test "$(docker ps -aq --no-trunc -f label=%[2]s)" = $own
           docker container prune -f --filter label=%[2]s | grep $own
       - run: docker run --rm -v $PWD:/w $IMAGE sh -c 'umask 077; mkdir -p /w/private/dir; touch /w/private/dir/file'
-      - run: test -e private/dir/file
+      - run: $(command -v sudo) test -e private/dir/file
 `
 
 func actionsDockerOnHost(t *testing.T, f *actionsFleet) {

@@ -66,7 +66,7 @@ func actionsNetwork(t *testing.T, f *actionsFleet) {
     timeout-minutes: 10
     env: { NAME: "${{ matrix.name }}", IMAGE: `+shopBase+` }
     steps:
-      - run: echo $NAME >index.html; httpd -p 8081
+      - run: echo $NAME >index.html; httpd -p 8081; echo '# changed by a job' | tee -a /etc/hosts /etc/resolv.conf
       - run: '`+awaitSignal+`'
       - run: |
           `+refusedFunc+`          docker run --rm --network host $IMAGE wget -qO- 127.0.0.1:8081 | grep -x $NAME
@@ -82,13 +82,19 @@ func actionsNetwork(t *testing.T, f *actionsFleet) {
     needs: job
     runs-on: ubuntu-latest
     steps:
+      - name: No change of an earlier job is in the files of the network
+        run: '! grep changed /etc/hosts /etc/resolv.conf'
       - name: No socket of an earlier job occupies a port
         run: netstat -tan >sockets; ! grep -E ':808[123] ' sockets
 `), "--tenant", "shop")
 	f.awaitSignalPoint(r.ID, "job-one")
 	f.awaitSignalPoint(r.ID, "job-two")
-	anchors := f.containers("name=^slipway-engine-.*-job$")
-	if len(anchors) != 2 {
+	var anchors []string // idle engines have one too
+	for _, job := range f.containers("label=io.slipway.run=" + r.ID) {
+		anchor := strings.TrimPrefix(docker(t, "inspect", "--format", "{{.HostConfig.NetworkMode}}", job), "container:")
+		anchors = append(anchors, f.containers("name=^slipway-engine-.*-job$", "id="+anchor)...)
+	}
+	if len(anchors) != 2 || anchors[0] == anchors[1] {
 		t.Errorf("the anchors are %q", anchors)
 	}
 	for _, anchor := range anchors {

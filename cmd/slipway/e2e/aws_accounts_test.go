@@ -113,11 +113,11 @@ func (a *accountsTest) expectDenied(action string) {
 
 func (a *accountsTest) bindRoles() {
 	f := a.f
-	f.must("env", "create", "beta")
-	f.must("env", "create", "prod")
+	f.must("env", "create", "beta", "--tier", "development")
+	f.must("env", "create", "prod", "--tier", "development")
 	f.must("env", "set", "prod", "--aws-role", a.Prod, "--aws-region", "eu-west-1", "--iam-role", "default/reports="+a.Reports)
 	f.must("credential", "set", "registry", "ecr", "--for", a.ecr, "--aws-role", a.Registry)
-	f.must("tenant", "create", "other")
+	f.must("tenant", "create", "other", "--grant", "host_access")
 
 	a.refused("external ID slipway:environment:beta", "env", "set", "beta", "--aws-role", a.Prod)
 	a.refused("external ID slipway:registry:other", "credential", "set", "registry", "ecr", "--tenant", "other", "--for", a.ecr, "--aws-role", a.Registry)

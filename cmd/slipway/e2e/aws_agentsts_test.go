@@ -99,7 +99,7 @@ func checkAgentSTS(t *testing.T, store objectstore.Config, expiry bool) {
 	s.ready()
 	f := c.fleet(s)
 	t.Cleanup(f.sweep)
-	f.must("tenant", "create", "shop")
+	f.must("tenant", "create", "shop", "--grant", "host_access")
 	f.must("pool", "create", "shop", "--tenant", "shop")
 	joinPool := func(dir, pool string, flags ...string) {
 		token := strings.TrimSpace(f.must("agent", "token", "create", "--pool", pool, "--quiet").stdout)

@@ -155,6 +155,9 @@ func startFleet(t testing.TB, opts ...option) *fleet {
 	for _, o := range opts {
 		o(f)
 	}
+	if os.Getenv("SLIPWAY_TEST_AS") == "user" && !f.unprivileged {
+		withoutRoot(f)
+	}
 	t.Cleanup(f.cleanup)
 	f.start()
 	return f

@@ -100,9 +100,17 @@ func runtimeDir() string {
 	return filepath.Join(os.TempDir(), "slipway-"+strconv.Itoa(os.Getuid()))
 }
 
+// runtimeDir is that of the fleet's user.
+func (f *fleet) runtimeDir() string {
+	if f.unprivileged {
+		return f.path("run/slipway")
+	}
+	return runtimeDir()
+}
+
 // gateHomes are the folders of the gateways of the fleet's agent.
 func (f *fleet) gateHomes() []string {
-	names, err := filepath.Glob(filepath.Join(runtimeDir(), "*", "agent"))
+	names, err := filepath.Glob(filepath.Join(f.runtimeDir(), "*", "agent"))
 	if err != nil {
 		f.t.Fatal(err)
 	}

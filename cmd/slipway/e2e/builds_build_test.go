@@ -109,7 +109,7 @@ func testBuildStep(t *testing.T, f *fleet, private bool) {
 }
 
 func testBuildFailures(t *testing.T, f *fleet, code *repo, image string) {
-	f.must("tenant", "create", "other")
+	f.must("tenant", "create", "other", "--grant", "host_access")
 	s, log := f.runAs("other", "steps: [{ id: s, image: '"+image+"', retry: [], run: 'echo stolen' }]")
 	if s.Reason != string(ci.ReasonImagePull) || !strings.Contains(s.Message, "denies access") {
 		t.Errorf("another tenant's step: %+v\n%s", s, log)

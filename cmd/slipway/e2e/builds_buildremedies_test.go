@@ -8,7 +8,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -81,15 +80,13 @@ func TestE2EBuildWithLFS(t *testing.T) {
 	})
 	code.write(map[string]string{filepath.Join(".git/lfs/objects", oid[:2], oid[2:4], oid): picture})
 	r := f.wait(f.startBuild(code, "FROM scratch\nCOPY logo.png /\n", `
-- { id: fetched, checkout: { lfs: true }, build: { push: "registry.slipway.internal/default/fetched:1" } }
-- { id: script, executor: process, docker: private, run: "true" }
-- { id: pointer, build: . }
+- { id: fetched, build: { push: "registry.slipway.internal/default/fetched:1" } }
+- { id: script, executor: process, run: grep picture logo.png }
+- { id: pointer, checkout: { lfs: false }, build: . }
 `).ID)
-	for _, step := range []string{"script", "pointer"} {
-		log := f.must("logs", r.ID+"/"+step).String()
-		if !strings.Contains(log, "logo.png") || !strings.Contains(log, "lfs: true") {
-			t.Fatalf("%s does not report the pointer:\n%s", step, f.allLogs(r))
-		}
+	log := f.must("logs", r.ID+"/pointer").String()
+	if !strings.Contains(log, "logo.png") || !strings.Contains(log, "lfs: false") || r.step(t, "script").State != "passed" {
+		t.Fatalf("only the build without LFS should have a pointer:\n%s", f.allLogs(r))
 	}
 	got := f.pushedFiles("fetched:1")["/logo.png"].content
 	if got != picture || r.step(t, "pointer").State != "failed" {
@@ -101,15 +98,5 @@ func TestE2EBuildWithLFS(t *testing.T) {
 		if res.code == 0 || !strings.Contains(res.String(), "`git lfs pull` in your work tree") {
 			t.Errorf("an uploaded pointer: %s", res)
 		}
-	}
-
-	err := os.RemoveAll(filepath.Join(code.dir, ".slipway"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	res := f.in(code.dir, "init")
-	service, err := os.ReadFile(filepath.Join(code.dir, ".slipway/service.yaml"))
-	if err != nil || !strings.Contains(string(service), "build: { checkout: { lfs: true } }") {
-		t.Errorf("init wrote %q: %v\n%s", service, err, res)
 	}
 }

@@ -145,7 +145,7 @@ export DOCKER_BUILDKIT=1; name=buildkit`+build+ports+`
 echo 1 >/var/cache/tool/f; echo 2 >vendor/f
 docker20 run --rm -v $PWD:/w -v /var/cache/tool:/c base sh -ec 'cat /c/f /w/vendor/f >/w/by-root; touch /w/by-user; chown 1000 /w/by-user'
 test "$(xargs <by-root) $(stat -c %u by-root by-user | xargs)" = "1 2 0 1000"
-docker20 run --rm base nslookup -type=a slipway-$SLIPWAY_ATTEMPT_ID. | grep -F "$(hostname -i)"
+(docker20 run --rm base nslookup -type=a slipway-$SLIPWAY_ATTEMPT_ID. || true) | grep -F "$(hostname -i)"
 docker20 tag classic $SLIPWAY_REGISTRY/app:1; docker20 push -q $SLIPWAY_REGISTRY/app:1
 docker20 rmi $SLIPWAY_REGISTRY/app:1; echo "FROM $SLIPWAY_REGISTRY/app:1" | docker20 build -q -
 `),
@@ -183,7 +183,7 @@ docker run --rm -v /var/run/docker.sock:/var/run/docker.sock -v $PWD/tools/lib:/
 // privateMounts: `docker cp` works with read-only binds, the engine gets no device, and files
 // outside the workspace do not reach the next step.
 func privateMounts(t *testing.T, f *fleet) {
-	const cache = "cache: [{ path: /nodes, key: nodes }],"
+	const cache = "cache: [{ path: /nodes, key: nodes, mode: shared }],"
 	f.passes(privateWorkflow(
 		fmt.Sprintf("- { id: plain, image: %s, %s run: 'mknod /nodes/null c 1 3' }\n", busybox, cache),
 		privateStep("first", "needs: [plain], "+cache, `
@@ -316,7 +316,7 @@ func privateProcessPorts(t *testing.T, f *fleet) {
 docker run -d --name one -p 80 ` + busybox + ` httpd -f -h /etc
 docker run -d --name all -P --expose 80 ` + busybox + ` httpd -f -h /etc` + waitForSignal + `
 for name in one all; do
-  test $(curl -fsS --retry 5 --retry-all-errors localhost:$(docker port $name 80 | head -1 | sed 's/.*://')/hostname) = $(docker exec $name hostname)
+  test $(curl -fsS --retry 5 --retry-all-errors localhost:$(docker port $name 80 | sed -n 1p | sed 's/.*://')/hostname) = $(docker exec $name hostname)
 done`
 	r := f.submit(privateWorkflow(fmt.Sprintf("- { id: web, shards: 2, executor: process, docker: private, run: %q }\n", script)))
 	for _, step := range []string{"web-0", "web-1"} {

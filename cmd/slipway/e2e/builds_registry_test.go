@@ -189,7 +189,7 @@ func TestE2ERegistry(t *testing.T) {
 	})
 
 	t.Run("commands", func(t *testing.T) {
-		f.must("tenant", "create", "cli")
+		f.must("tenant", "create", "cli", "--grant", "host_access")
 		digest := pushRandomImage(t, f.apiHost()+"/cli/web:v1", registryLogin(f.token))
 		shows := func(text string, args ...string) {
 			t.Helper()
@@ -215,7 +215,7 @@ func TestE2ERegistry(t *testing.T) {
 func checkDockerClient(t *testing.T, f *fleet, program, tenant string) {
 	needs.Docker(t)
 	d, repo := dockerClient{t, program, t.TempDir()}, f.apiHost()+"/"+tenant+"/web"
-	f.must("tenant", "create", tenant)
+	f.must("tenant", "create", tenant, "--grant", "host_access")
 	var member madeToken
 	f.must("token", "create", "--user", "dev", "--tenant", tenant, "--role", "member", "-o", "json").decode(t, &member)
 	login := func(token string) {

@@ -270,7 +270,7 @@ func TestE2ECompatDev(t *testing.T) {
 	f := startFleet(t, func(f *fleet) { current, f.bin = f.bin, releaseBinary(t, "bb321c4") })
 	done := f.passes(head + "steps: [{ id: s, run: echo finished }]")
 	// The S3 endpoint and the step API belong to the release's gateway.
-	step := hold(f, "image: "+busybox, `test -S "${SLIPWAY_URL#unix://}"; wget -S -O- "$AWS_ENDPOINT_URL_S3" 2>&1 | grep -q HTTP/1.1`)
+	step := hold(f, "image: "+busybox, `test -S "${SLIPWAY_URL#unix://}"; (wget -S -O- "$AWS_ENDPOINT_URL_S3" 2>&1 || true) | grep HTTP/1.1`)
 	if code := f.terminate(); code != 0 {
 		t.Fatalf("slipway dev exited with %d", code)
 	}

@@ -35,6 +35,7 @@ func TestE2ECompatRelease8(t *testing.T) {
 	u.startHeldRun()
 	project := d.f.newRepo(map[string]string{".gitignore": "out\n"})
 	u.buildIncrementally(project, 1)
+	continued := u.startContinuedRun(project)
 	u.record("service history beta --service shop -o json", "runs ls --label order=7 -o name")
 	spanning := u.startSpanningRun()
 	containers := u.servingContainers()
@@ -45,7 +46,7 @@ func TestE2ECompatRelease8(t *testing.T) {
 	nodes.restart(seats[0], nodes.current)
 	nodes.lead(seats[0])
 	u.useCaches("h1", "v1", "h1", "h1")
-	u.buildIncrementally(project, 2)
+	u.buildIncrementally(project, 1) // the default shell has changed
 	nodes.restart(seats[0], release)
 	u.verify(seats[0])
 
@@ -56,7 +57,7 @@ func TestE2ECompatRelease8(t *testing.T) {
 	u.useCaches("h1", "v1", "h1 h1", "h1 h1") // on the release's agent
 	d.f.joined("new", seats[0].NodeAddr)
 	u.continueHeldRun("mixed", "moved") // a new agent fetches from the release's
-	u.buildIncrementally(project, 3)
+	u.buildIncrementally(project, 2)
 	d.f.must("agent", "upgrade", "h1", "--wait")
 	stopTraffic()
 	now := u.servingContainers()
@@ -66,16 +67,36 @@ func TestE2ECompatRelease8(t *testing.T) {
 
 	u.finishSpanningRun(spanning)
 	u.continueHeldRun("upgraded", "kept")
-	u.buildIncrementally(project, 4)
+	u.f.must("step", "approve", continued+"/upgraded")
+	u.f.awaitPass(continued)
+	const sources = "incremental_paths: [.slipway]" // each run has a workflow file of its own
+	u.buildIncrementally(project, 1, sources)       // the release's agent has not recorded its masks
+	u.buildIncrementally(project, 2, sources)
 	u.checkCaches()
 	u.checkKeyAndLimit()
 	u.checkRotations()
 }
 
-// buildIncrementally adds a line to an ignored file, and expects a second step to find one line for each build so far.
-func (u *release7Upgrade) buildIncrementally(project *repo, builds int) {
+// startContinuedRun leaves a workspace, whose files a step must find after an approval.
+func (u *release7Upgrade) startContinuedRun(project *repo) string {
 	u.t.Helper()
 	run := u.f.startIn(project, `
+name: continued
+workspace: continue
+defaults: { executor: process, timeout: 5m, retry: [], tags: { host: h1 } }
+steps:
+  - { id: write, run: echo kept >out }
+  - { id: upgraded, block: Continue after the upgrade }
+  - { id: read, run: grep kept out }
+`)
+	u.f.eventually("the run has left its workspace", func() bool { return u.f.show(run).step(u.t, "write").State == "passed" })
+	return run
+}
+
+// buildIncrementally adds a line to an ignored file, and expects a second step to find one line for each build since a clean one.
+func (u *release7Upgrade) buildIncrementally(project *repo, builds int, keys ...string) {
+	u.t.Helper()
+	run := u.f.startIn(project, strings.Join(keys, "\n")+`
 name: incremental
 workspace: incremental
 defaults: { executor: process, timeout: 5m, retry: [], tags: { host: h1 } }

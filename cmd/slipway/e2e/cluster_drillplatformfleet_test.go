@@ -99,7 +99,7 @@ func startPlatform(t *testing.T, bin string, members int, settings ...string) *p
 	d.agent = d.joinHost(t, f)
 
 	f.pipe(platformSecret, "secret", "set", "KEY")
-	f.must("env", "create", "beta")
+	f.must("env", "create", "beta", "--tier", "development")
 	f.must("env", "create", "prod", "--tier", "production")
 	server := githubtest.Start(t, githubtest.App)
 	d.project = newProject(t, f, server, server.Config())

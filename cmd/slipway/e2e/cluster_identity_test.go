@@ -82,6 +82,47 @@ func TestE2EEmptiedDataDirectory(t *testing.T) {
 	}
 }
 
+// Two clusters share a bucket, and have no cluster_id. A coordinator does not serve the other's disk.
+func TestE2EDiskOfAnotherCluster(t *testing.T) {
+	t.Parallel()
+	own := newCouncil(t)
+	other := councilOn(t, own.store)
+	for _, c := range []*council{own, other} {
+		c.add("z1", 1, filepath.Join(c.home, "c0", "cluster.secret")).ready()
+	}
+	s, foreign := own.seats[0], other.seats[0]
+	cluster := own.clusterOf(s)
+	s.end(syscall.SIGTERM)
+	foreign.end(syscall.SIGTERM)
+	move := func(from, to string) {
+		t.Helper()
+		err := os.Rename(from, to)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	move(s.dir, s.dir+".unmounted")
+	move(foreign.dir, s.dir)
+	s.start()
+	if s.proc.Ready(patience, new(seat)) == nil {
+		t.Fatal("the coordinator serves another cluster's disk")
+	}
+	if log := launch.Tail(s.dir+".log", 4000); !strings.Contains(log, "the bucket also has cluster "+cluster) {
+		t.Fatalf("the log lacks the cause: %s", log)
+	}
+
+	move(s.dir, foreign.dir)
+	move(s.dir+".unmounted", s.dir)
+	for _, returned := range []*seat{s, foreign} {
+		returned.start()
+		returned.ready()
+	}
+	if got := own.clusterOf(s); got != cluster {
+		t.Errorf("the coordinator is of cluster %s, want %s", got, cluster)
+	}
+}
+
 // Two clusters share a bucket. The second one cannot replace the first one's backup.
 func TestE2EBackupBelongsToItsCluster(t *testing.T) {
 	t.Parallel()

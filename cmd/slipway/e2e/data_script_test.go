@@ -25,7 +25,7 @@ func TestE2EScripts(t *testing.T) {
 	}
 	script.Run(t, func(env *testscript.Env) error {
 		tenant := filepath.Base(env.WorkDir)
-		output, err := f.command("tenant", "create", tenant).CombinedOutput()
+		output, err := f.command("tenant", "create", tenant, "--grant", "host_access").CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("cannot create the tenant: %w: %s", err, output)
 		}

@@ -152,8 +152,8 @@ func (s *changeStory) setUp() {
 	buildChangeImage(t)
 	s.f.addForge(s.gitea.Config())
 	s.f.pipe("a key of the receiver", "secret", "set", "webhook-signing-key")
-	s.f.must("env", "create", "sandbox")
-	s.f.must("env", "create", "beta")
+	s.f.must("env", "create", "sandbox", "--tier", "development")
+	s.f.must("env", "create", "beta", "--tier", "development")
 	s.f.must("env", "create", "prod", "--tier", "production")
 	s.orders, s.stock = s.link("orders"), s.link("stock")
 	for _, environment := range []string{"beta", "prod"} {

@@ -48,7 +48,7 @@ func TestE2EPipeline(t *testing.T) {
 	f := startFleet(t, noDocker())
 	work := forgetest.NewClone(t, f.path("origin.git"))
 	work.Git("init", "--quiet", "--bare", "--initial-branch=main", f.path("origin.git"))
-	f.must("env", "create", "beta")
+	f.must("env", "create", "beta", "--tier", "development")
 	f.must("env", "create", "prod", "--tier", "production")
 	for _, name := range []string{"beta", "prod"} {
 		f.pipe(f.path(name), "secret", "set", "ROOT", "--environment", name)
@@ -119,7 +119,7 @@ func TestE2EDeployStep(t *testing.T) {
 	t.Parallel()
 	needs.Image(t, busybox)
 	f := startFleet(t)
-	f.must("env", "create", "beta")
+	f.must("env", "create", "beta", "--tier", "development")
 	work := forgetest.NewClone(t, f.path("unused.git"))
 	file := func(page string) string { return "service: web\n" + pageServer + "  env: { PAGE: " + page + " }\n" }
 	work.Commit("Add the service", map[string]string{

@@ -76,8 +76,8 @@ func (s *pullStory) setUp(host forgetest.Host) {
 	s.admin = startPageFleet(s.t)
 	s.admin.addForge(host.Config())
 	s.say("An administrator creates three environments, and a tenant with a linked repository for each of two teams.")
-	s.run(s.admin, 0, "env create sandbox")
-	s.run(s.admin, 0, "env create beta")
+	s.run(s.admin, 0, "env create sandbox --tier development")
+	s.run(s.admin, 0, "env create beta --tier development")
 	s.run(s.admin, 0, "env create prod --tier production")
 	s.billing = s.newTeam(host, "payments", "billing")
 	s.storefront = &queueProject{project: s.newTeam(host, "shop", "storefront")}
@@ -94,7 +94,7 @@ func (s *pullStory) newTeam(host forgetest.Host, tenant, repo string) *project {
 	team := *s.admin
 	p := &project{t: s.t, f: &team, host: host, repo: host.CreateRepo(s.t, repo)}
 	p.url, p.work = host.Config().URL+"/"+p.repo, forgetest.NewClone(s.t, host.GitURL(p.repo, forgetest.Writer))
-	s.run(s.admin, 0, "tenant create "+tenant)
+	s.run(s.admin, 0, "tenant create "+tenant+" --grant host_access")
 	s.bases[tenant] = s.admin.pushBusybox(tenant)
 	s.run(s.admin, 0, "repo link "+p.url+" --tenant "+tenant)
 	team.token = strings.TrimSpace(s.admin.must("token", "create", "--user", tenant+"-cli", "--role", "admin", "--tenant", tenant, "--quiet").stdout)

@@ -20,6 +20,7 @@ const storyService = `build:
   args: { COMMIT: "${{ run.sha }}" }
 deploy:
   port: 8080
+  public: true
   health: { interval: 200ms, healthy_after: 0 }
 verify: smoke
 pipeline: [beta, prod]

@@ -43,8 +43,8 @@ func sandboxProject(t *testing.T, files map[string]string) *project {
 	t.Helper()
 	server := githubtest.Start(t, githubtest.App)
 	p := newProject(t, startPageFleet(t), server, server.Config())
-	p.f.must("env", "create", "beta")
-	p.f.must("env", "create", "sandbox")
+	p.f.must("env", "create", "beta", "--tier", "development")
+	p.f.must("env", "create", "sandbox", "--tier", "development")
 	files[".slipway/build.yaml"] = sandboxBuild
 	maps.Copy(files, sandboxedService("main", "1h", ""))
 	p.push("main", files)

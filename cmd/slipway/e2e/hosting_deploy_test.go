@@ -102,7 +102,7 @@ func TestE2EDeployCommands(t *testing.T) {
 		}
 	}
 	shows(f.deployPage("beta", "web", "one", ""), 5, "slipway env create")
-	f.must("env", "create", "beta")
+	f.must("env", "create", "beta", "--tier", "development")
 	shows(f.deployPage("beta", "web", "one", ""), 0, "web r1 is running in beta at http://web.beta.localhost:")
 	serves("one", "r1", 1)
 	shows(f.deployPage("beta", "web", "two", ""), 0, "web r2")

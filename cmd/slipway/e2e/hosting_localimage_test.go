@@ -46,7 +46,7 @@ func TestE2ELocalImageLastsAsLongAsItsRelease(t *testing.T) {
 		}
 	}
 	exists := func(image string) bool { return exec.Command("docker", "image", "inspect", image).Run() == nil }
-	f.must("env", "create", "beta")
+	f.must("env", "create", "beta", "--tier", "development")
 
 	first := build("one")
 	serves("one", "deploy", "beta", "--file", file, "--image", name)
@@ -71,7 +71,7 @@ func TestE2ELocalImageLastsAsLongAsItsRelease(t *testing.T) {
 func TestE2EDeployStepUsesTheRunsImage(t *testing.T) {
 	t.Parallel()
 	f := startPageFleet(t)
-	f.must("env", "create", "beta")
+	f.must("env", "create", "beta", "--tier", "development")
 	name := "localhost/app-" + id.New()
 	t.Cleanup(func() { _ = exec.Command("docker", "rmi", "-f", name).Run() })
 	build := func(page, tag string) string {

@@ -162,7 +162,7 @@ func TestE2EProcesses(t *testing.T) {
 	f.cluster, f.other = info.Cluster, &p.c.store
 	p.joinHost(t, f)
 	f.URL = strings.Join(urls, ",")
-	f.must("env", "create", "beta")
+	f.must("env", "create", "beta", "--tier", "development")
 	f.pipe("p@ss/word", "secret", "set", "db-password")
 	f.pipe("signing key", "secret", "set", "webhook-signing-key")
 

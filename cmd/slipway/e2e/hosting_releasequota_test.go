@@ -23,7 +23,7 @@ func TestE2EReleasesFreeTheQuota(t *testing.T) {
 	t.Parallel()
 	const layer = 2 << 20
 	cluster := startPageFleet(t)
-	cluster.must("tenant", "create", "shop")
+	cluster.must("tenant", "create", "shop", "--grant", "host_access")
 	from := "FROM " + cluster.pushBusybox("shop")
 	f := *cluster
 	f.token = strings.TrimSpace(cluster.must("token", "create", "--user", "ann", "--role", "admin", "--tenant", "shop", "--quiet").stdout)

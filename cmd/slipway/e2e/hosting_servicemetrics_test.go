@@ -134,7 +134,7 @@ func (s meteredService) awaitCounts(requests, errors int64) {
 func TestE2EServiceMetrics(t *testing.T) {
 	t.Parallel()
 	f := startPageFleet(t)
-	f.must("env", "create", "beta")
+	f.must("env", "create", "beta", "--tier", "development")
 	// The subtests mostly wait, so they run concurrently without taking places of -parallel.
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-//test:suite e2e core
+//test:suite e2e core core-user
 func TestE2EHostAccessGrant(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t)
@@ -16,8 +16,8 @@ func TestE2EHostAccessGrant(t *testing.T) {
 	if warns() {
 		t.Error("a cluster with one tenant warns about host access")
 	}
-	f.must("tenant", "create", "shop", "--restricted")
-	if res := f.submitText(workflow, "-t", "shop"); res.code != 6 || !strings.Contains(res.stderr, "host_access") {
+	f.must("tenant", "create", "shop")
+	if res := f.submitText(workflow, "-t", "shop"); res.code != 6 || !strings.Contains(res.stderr, "slipway tenant grant shop host_access") {
 		t.Errorf("a process step of a restricted tenant: %s", res)
 	}
 	f.must("tenant", "grant", "shop", "host_access")

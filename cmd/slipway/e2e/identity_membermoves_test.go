@@ -71,15 +71,19 @@ var memberMoves = map[string]func(*model){
 		m.submit(`{ id: s, trigger: { repo: "` + m.app.url + `", workflow: build, params: { note: ` + m.mark() + ` } } }`)
 	},
 	"TryService/StartTry": func(m *model) {
+		secret := pick(m, "DB", "SIGNING")
 		code := m.f.newRepo(map[string]string{".slipway/build.yaml": `on: pull_request
 defaults: { executor: process, timeout: 1m }
-steps: [{ id: s, secrets: [` + pick(m, "DB", "SIGNING") + `], run: '` + printSecrets + `' }, { id: ship, needs: [], deploy: prod }]`})
+steps: [{ id: t, run: exit 0 }, { id: s, secrets: [` + secret + `], run: '` + printSecrets + `' }, { id: ship, needs: [], deploy: prod }]`})
 		code.git("remote", "add", "origin", m.app.url)
-		cmd := m.f.command("try", "-o", "json")
-		cmd.Dir, cmd.Env = code.dir, append(cmd.Env, "SLIPWAY_TOKEN="+m.token)
-		res := m.f.finish(cmd)
-		m.history = append(m.history, fmt.Sprintf("TryService/StartTry %.600q", res))
-		m.scan("TryService/StartTry", res.stdout+res.stderr)
+		var res result
+		for _, flags := range [][]string{{"--secret", secret}, nil} {
+			cmd := m.f.command(append([]string{"try", "-o", "json"}, flags...)...)
+			cmd.Dir, cmd.Env = code.dir, append(cmd.Env, "SLIPWAY_TOKEN="+m.token)
+			res = m.f.finish(cmd)
+			m.history = append(m.history, fmt.Sprintf("TryService/StartTry %v %.600q", flags, res))
+			m.scan("TryService/StartTry", res.stdout+res.stderr)
+		}
 		if !strings.Contains(res.stdout, `"is_try"`) {
 			m.t.Fatalf("the try has started no run: %s", res)
 		}

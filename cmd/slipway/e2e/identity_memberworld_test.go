@@ -100,8 +100,8 @@ func newModel(t *testing.T, gate string, rnd *rand.Rand) *model {
 	m.approver = m.signIn("approver")
 
 	f.addForge(host.Config())
-	f.must("env", "create", "sandbox")
-	f.must("env", "create", "beta")
+	f.must("env", "create", "sandbox", "--tier", "development")
+	f.must("env", "create", "beta", "--tier", "development")
 	f.must("env", "create", "prod", "--tier", "production")
 	m.app = m.link(host, "app", "api")
 	m.images = m.link(host, "images", ".")
@@ -134,7 +134,7 @@ func (m *model) deployNeighbors() {
   volumes: ["data:/data"], secrets: [ARCHIVE], hosts: [archive.example.test], command: 'echo orders$((7*8)) >/data/table; `+servePage+`' } }`,
 		"-o", "json")
 	m.approve(regexp.MustCompile(`p-[0-9a-f]{12}`).FindString(waiting.stdout))
-	m.f.must("tenant", "create", "other")
+	m.f.must("tenant", "create", "other", "--grant", "host_access")
 	shown := deploy("beta", `{ service: other, deploy: { `+modelDeploy+`, hosts: [other.example.test], command: '`+servePage+`' } }`,
 		"--tenant", "other", "--wait")
 	m.port = regexp.MustCompile(`localhost:(\d+)`).FindStringSubmatch(shown.stdout + shown.stderr)[1]

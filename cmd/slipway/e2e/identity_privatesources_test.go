@@ -64,7 +64,7 @@ func TestE2EPrivateRepository(t *testing.T) {
 	}
 	url := "http://" + address + "/.git"
 	f.offerImages(busybox)
-	f.must("tenant", "create", "trusted")
+	f.must("tenant", "create", "trusted", "--grant", "host_access")
 	f.must("tenant", "create", "shop", "--restricted")
 	check := func(what, tenant, repo string, passes bool) {
 		t.Helper()
@@ -90,7 +90,7 @@ func TestE2EPrivateRepository(t *testing.T) {
 // TestE2EPrivateRegistry: one tenant pushes and runs a private image. A restricted tenant can
 // run the cached copy only with a login of its own.
 //
-//test:suite e2e core
+//test:suite e2e core core-user
 func TestE2EPrivateRegistry(t *testing.T) {
 	t.Parallel()
 	needs.Image(t, busybox)
@@ -99,7 +99,7 @@ func TestE2EPrivateRegistry(t *testing.T) {
 	address := behindPassword(t, registry.New(registry.Logger(log.New(io.Discard, "", 0))), password)
 	private, unpushed := address+"/team/app:v1", address+"/team/unpushed:v1"
 	t.Cleanup(func() { _ = exec.Command("docker", "rmi", "-f", private, unpushed).Run() })
-	f.must("tenant", "create", "team")
+	f.must("tenant", "create", "team", "--grant", "host_access")
 	f.must("tenant", "create", "shop", "--restricted")
 	login := func(tenant string) {
 		f.feed(password, "credential", "set", "registry", "reg", "--for", address, "--username", "ci", "--tenant", tenant)

@@ -103,7 +103,7 @@ const leaky = `
 // TestE2ESecretsInSteps: a container and a process get their secrets, and the values appear
 // neither in what users see nor, after the run, in any file.
 //
-//test:suite e2e core
+//test:suite e2e core core-user
 //test:once
 func TestE2ESecretsInSteps(t *testing.T) {
 	t.Parallel()
@@ -122,7 +122,7 @@ func TestE2ESecretsInSteps(t *testing.T) {
 		if live := strings.ReplaceAll(f.rawLog(r.ID+"/s"), "\n***\n***", ""); !strings.Contains(live, want) {
 			t.Errorf("%s: the live log is\n%s", name, live)
 		}
-		if len(filesWith(t, []string{runtimeDir()}, token)) == 0 {
+		if len(filesWith(t, []string{f.runtimeDir()}, token)) == 0 {
 			t.Errorf("%s: the search does not find the secret of a running step", name)
 		}
 		if found := filesWith(t, []string{filepath.Join(f.DataDir, "agent", "journal")}, token); len(found) > 0 {
@@ -135,7 +135,7 @@ func TestE2ESecretsInSteps(t *testing.T) {
 		}
 		f.lift(filepath.Join(f.DataDir, "agent", "attempts", f.show(r.ID).step(t, "s").last(t).ID, "report", "go"))
 		s := f.wait(r.ID).step(t, "s")
-		if !strings.HasPrefix(s.last(t).Message, "refused ***; warning: output copy contains a secret") {
+		if s.last(t).Message != "refused ***" || !strings.Contains(f.must("logs", r.ID+"/s").stdout, "output copy contains a secret") {
 			t.Errorf("%s: %+v", name, s)
 		}
 		if status, _ := f.object(logPath(t, s.last(t)).Status()); !strings.Contains(string(status), "***") {
@@ -169,7 +169,7 @@ func buildImage(t testing.TB, name, instruction string) {
 // TestE2EMaskingSurvivesARestart kills the agent in the middle of a secret, and starts it while
 // the coordinator does not answer. The secret was replaced in the meantime.
 //
-//test:suite e2e core
+//test:suite e2e core core-user
 //test:once
 func TestE2EMaskingSurvivesARestart(t *testing.T) {
 	t.Parallel()
@@ -269,6 +269,7 @@ steps:
     tags: { host: h1 }
     retry: []
     outputs: [password]
+    soft_fail: true
     run: |
       echo unmasked
       slipway step mask </dev/null || echo refused
@@ -285,7 +286,7 @@ steps:
   - id: next
     tags: { host: h1 }
     run: |
-      echo "error: got $STEP_S_PASSWORD"; cat %[1]s/second | slipway step mask; echo "error: $(cat %[1]s/second)"; exit 1
+      echo "error: got ${STEP_S_PASSWORD-nothing}"; cat %[1]s/second | slipway step mask; echo "error: $(cat %[1]s/second)"; exit 1
 `, vault, f.path("go"), f.path("masked")))
 	f.awaitLog(r.ID+"/s", "before")
 	h.end(syscall.SIGKILL)
@@ -293,10 +294,14 @@ steps:
 	f.eventually("the step has masked the second value", func() bool { _, err := os.Stat(f.path("masked")); return err == nil })
 	h.start(false)
 	r = f.wait(r.ID)
-	r.ends(t, 1, "s=passed next=failed(exit_code)")
+	r.ends(t, 1, "s=soft_failed(reported_failure) next=failed(exit_code)")
+	message := r.step(t, "s").last(t).Message
+	if !strings.HasPrefix(message, "output password contains a secret") {
+		t.Errorf("step s failed with %q", message)
+	}
 	for step, wants := range map[string][]string{
 		"s":    {"unmasked\n", "the value is empty", "refused\n", "before *** ***", "after *** ***\n"},
-		"next": {"error: got ***\n", "error: ***\n"},
+		"next": {"error: got nothing\n", "error: ***\n"},
 	} {
 		for _, want := range wants {
 			if log := f.rawLog(r.ID + "/" + step); !strings.Contains(log, want) {

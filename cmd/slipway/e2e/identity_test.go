@@ -47,7 +47,7 @@ func (f *fleet) oneStep(name, step string) string {
 func TestE2ETokensAndTenants(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker())
-	f.must("tenant", "create", "shop", "--max-queued", "2")
+	f.must("tenant", "create", "shop", "--grant", "host_access", "--max-queued", "2")
 	ada := f.newToken("--user", "ada", "--tenant", "shop", "--ttl", "1h")
 	vera := f.newToken("--user", "vera", "--tenant", "shop", "--role", "viewer")
 	boss := f.newToken("--user", "bob", "--tenant", "shop", "--role", "admin")
@@ -96,7 +96,7 @@ func TestE2ETokensAndTenants(t *testing.T) {
 func TestE2EJoinAndRemove(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t, noDocker())
-	f.must("tenant", "create", "shop")
+	f.must("tenant", "create", "shop", "--grant", "host_access")
 	f.must("pool", "create", "shop-hosts", "--tenant", "shop")
 	// The first line is for hosts with the program, the second for others.
 	first, _, _ := strings.Cut(f.must("agent", "token", "create", "--pool", "shop-hosts", "--tag", "kept=yes").stdout, "\n")

@@ -100,7 +100,7 @@ func TestE2EServiceNetworkAndBucket(t *testing.T) {
 		}
 		return f.path(name)
 	}
-	f.must("env", "create", "beta")
+	f.must("env", "create", "beta", "--tier", "development")
 	for name, more := range map[string]string{"api": "peers: [billing]\nresources: { uploads: { type: s3 } }\n", "billing": ""} {
 		f.must("deploy", "beta", "-f", write(name+".yaml", fmt.Sprintf(cloudService, name)+more), "--image", busybox, "--wait")
 	}

@@ -73,7 +73,7 @@ func TestE2EHTTPS(t *testing.T) {
 	f := &httpsFleet{fleet: startPageFleet(t)}
 	second := f.dockerHost("second")
 	f.must("env", "create", "prod", "--tier", "production")
-	f.must("tenant", "create", "rival")
+	f.must("tenant", "create", "rival", "--grant", "host_access")
 	f.rival = f.newToken("--user", "rival", "--tenant", "rival").Secret
 	f.member = f.newToken("--user", "dev", "--tenant", "default").Secret
 	f.admin = f.newToken("--user", "lead", "--tenant", "default", "--role", "admin").Secret

@@ -41,8 +41,8 @@ func TestE2ERunsIn(t *testing.T) {
 	needs.Root(t)
 	needs.Image(t, busybox)
 	f := startFleet(t)
-	f.must("tenant", "create", "bank")
-	f.must("env", "create", "beta")
+	f.must("tenant", "create", "bank", "--grant", "host_access")
+	f.must("env", "create", "beta", "--tier", "development")
 	f.must("env", "create", "prod", "--tier", "production")
 	betaURL, prodURL := newCanary(), newCanary()+"-prod"
 	f.feed(betaURL, "secret", "set", "db-url", "--environment", "beta")

@@ -53,7 +53,7 @@ func TestE2EReadmeWorkflow(t *testing.T) {
 // TestE2EFirstBuild follows docs/start/first-build.md as an ordinary user, with local images, and with the host's AWS CLI
 // in place of its image.
 //
-//test:suite e2e core
+//test:suite e2e core core-user
 func TestE2EFirstBuild(t *testing.T) {
 	t.Parallel()
 	needs.Image(t, dockerClients)

@@ -45,11 +45,12 @@ func userShell(t *testing.T, project *repo, script string) string {
 
 // TestE2EQuickStartWithoutRoot runs the README's quick start, and then GitHub Actions jobs, on an agent without private engines.
 //
+//test:suite e2e core-user
 //test:long
 func TestE2EQuickStartWithoutRoot(t *testing.T) {
 	t.Parallel()
 	f := startActionsFleet(t, withoutRoot)
-	f.must("tenant", "create", "shop")
+	f.must("tenant", "create", "shop", "--grant", "host_access")
 	f.seedOnHost()
 	for _, part := range []struct {
 		name string

@@ -60,6 +60,10 @@ func TestE2ETry(t *testing.T) {
 		"bare run":   bareRunHonorsTriggers,
 		"monorepo":   tryCoversProjectsBelow,
 		"link":       tryOfALinkedRepository,
+		"events":     tryRunsBothEvents,
+		"selection":  trySelects,
+		"secrets":    tryHasOnlyNamedSecrets,
+		"files":      tryServesItsFiles,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, f.inSubtest(t)) })
 	}
@@ -87,7 +91,7 @@ jobs:
 		".github/workflows/called.yml":  "on: workflow_call\njobs: { a: { " + job + ", steps: [run: 'echo called for $GITHUB_REF'] } }",
 		".github/workflows/release.yml": `on: { push: { tags: ["v*"] }, workflow_dispatch: {} }` + "\njobs: { a: { " + job + ", " + deploy + " } }",
 	})
-	tried, log := code.try(t, 0)
+	tried, log := code.try(t, 10)
 	want := []string{"ci.yml mac", "ci.yml preview", "ci.yml release", "ci.yml scan", "ci.yml smoke", "release.yml"}
 	got := strings.Split(strings.ReplaceAll(strings.Join(tried.leftOut(), ","), ".github/workflows/", ""), ",")
 	if !slices.Equal(got, want) || strings.Contains(log, "deployed 42") || !strings.Contains(log, "pull_request refs/pull/0/merge from slipway-try to main") {
@@ -215,7 +219,7 @@ func tryOfNothingFails(t *testing.T, f *actionsFleet) {
 	code.write(map[string]string{"README.md": "new"})
 	f.in(code.dir, "try").want(t, 2, "no changed file matches the path filter", "nothing ran")
 	f.in(f.newRepo(map[string]string{"README.md": "new"}).dir, "try").want(t, 2, "no tests were found")
-	f.in(code.dir, "try", "ci").want(t, 2, "slipway run ci --local")
+	f.in(code.dir, "try", "ci").want(t, 0, "the try has passed")
 	f.in(t.TempDir(), "try").want(t, 2, "git init")
 }
 
@@ -247,6 +251,25 @@ func tryOfALinkedRepository(t *testing.T, f *actionsFleet) {
 	f.in(clone.dir, "try", "-o", "json").decode(t, &tried)
 	if local.Trust != "untrusted" || tried.Runs[0].Trust != "untrusted" {
 		t.Errorf("on a fork's commit, a local run is %s and a try %s", local.Trust, tried.Runs[0].Trust)
+	}
+
+	// The fork moves on, and the reviewer has a commit on top of its earlier one.
+	next := p.work.Commit("Change again", map[string]string{"file": "of the fork, later"})
+	clone.git("push", "--quiet", github.GitURL(fork, forgetest.Reader), "HEAD:refs/heads/change")
+	p.awaitStatus(next, "ci (pull_request)", "pending")
+	clone.git("switch", "--quiet", "--create", "review", head)
+	clone.git("update-ref", "refs/remotes/origin/main", base)
+	clone.commit(map[string]string{"review": "of the reviewer"})
+	f.in(clone.dir, "run", "--local", "-o", "json").decode(t, &local)
+	f.in(clone.dir, "try", "-o", "json").decode(t, &tried)
+	if local.Trust != "untrusted" || tried.Runs[0].Trust != "untrusted" {
+		t.Errorf("after a fork's earlier commit, a local run is %s and a try %s", local.Trust, tried.Runs[0].Trust)
+	}
+	clone.git("switch", "--quiet", "--create", "own", base)
+	clone.commit(map[string]string{"own": "of the reviewer"})
+	tried, _ = clone.try(t, 0)
+	if tried.Runs[0].Trust != "member" {
+		t.Errorf("the try of the reviewer's own branch is %s", tried.Runs[0].Trust)
 	}
 }
 

@@ -16,9 +16,9 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// TestE2ETryMatchesPullRequests generates native and GitHub Actions workflows with random triggers and filters, and a
-// random change. `slipway try` must start what a real pull request of that tree and the push of its
-// branch start on Gitea, each workflow once.
+// TestE2ETryMatchesPullRequests generates native and GitHub Actions workflows with random triggers, filters and
+// conditions, and a random change. `slipway try` must run the jobs that a real pull request of that tree and the
+// push of its branch run on Gitea, with the same results.
 //
 //test:suite e2e chaos
 //test:once
@@ -30,7 +30,7 @@ func TestE2ETryMatchesPullRequests(t *testing.T) {
 	}
 	gitea, f := giteatest.Start(t, giteatest.Options{}), startFleet(t, noDocker())
 	f.addForge(gitea.Config())
-	// Its jobs fail at once, as do the native steps: only the selection counts.
+	// A job for another runner fails as soon as its condition is true.
 	f.must("actions", "runner", "set", "unused", "--image", busybox)
 	random := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 	events := map[string]int{}
@@ -64,12 +64,63 @@ func randomWorkflows(random *rand.Rand, round int) map[string]string {
 		}
 		text := fmt.Sprintf("name: %s\non: { %s }\n", name, strings.Join(events, ", "))
 		if isActions {
-			files[".github/workflows/"+name+".yml"] = text + "jobs: { test: { runs-on: no-such-runner, steps: [run: exit 0] } }\n"
+			files[".github/workflows/"+name+".yml"] = text + randomJobs(random)
 		} else {
-			files[".slipway/"+name+".yaml"] = text + "steps: [{ id: test, executor: process, checkout: false, timeout: 1m, run: exit 0 }]\n"
+			files[".slipway/"+name+".yaml"] = text + randomSteps(random)
 		}
 	}
 	return files
+}
+
+func randomJobs(random *rand.Rand) string {
+	conditions := []string{
+		"true", "false", "github.event_name == 'push'", "github.event_name == 'pull_request'", "github.ref == 'refs/heads/main'", "always()",
+		"github.event_name == 'push' || github.event.pull_request.head.repo.full_name != github.repository", "github.base_ref == 'main'",
+	}
+	text := "jobs:\n"
+	for i := range 1 + random.IntN(3) {
+		text += fmt.Sprintf("  j%d: { needs: %s, if: %q, runs-on: no-such-runner, steps: [run: exit 0] }\n", i, randomNeeds(random, i), pickOne(random, conditions))
+	}
+	return text
+}
+
+func randomSteps(random *rand.Rand) string {
+	conditions := []string{"", "", `run.event == "push"`, `run.event == "pull_request"`, `ref.branch == "main"`, `pr.base == "main"`}
+	scripts := []string{"exit 0", "exit 0", "exit 0", "exit 0", "exit 1", `test "$SLIPWAY_EVENT" = push`, `test "$SLIPWAY_EVENT" = pull_request`}
+	text := "defaults: { executor: process, timeout: 1m }\nsteps:\n"
+	for i := range 1 + random.IntN(3) {
+		condition := pickOne(random, conditions)
+		if condition != "" {
+			condition = fmt.Sprintf(", if: %q", condition)
+		}
+		text += fmt.Sprintf("  - { id: j%d, needs: %s, checkout: false, run: %q%s }\n", i, randomNeeds(random, i), pickOne(random, scripts), condition)
+	}
+	return text
+}
+
+func randomNeeds(random *rand.Rand, job int) string {
+	if job == 0 || random.IntN(2) == 0 {
+		return "[]"
+	}
+	return fmt.Sprintf("[j%d]", random.IntN(job))
+}
+
+// finishedRun has what compareTry reads of a run.
+type finishedRun struct {
+	Workflow string
+	Steps    []struct{ ID, State string }
+}
+
+// resultsOf lists each result that a job has had in some runs, once.
+func resultsOf(runs []finishedRun) (results []string) {
+	for _, run := range runs {
+		for _, s := range run.Steps {
+			if s.State == "passed" || s.State == "failed" {
+				results = append(results, run.Workflow+"/"+s.ID+" "+s.State)
+			}
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(results)))
 }
 
 func randomFilters(random *rand.Rand, isActions bool, event string) string {
@@ -107,12 +158,11 @@ func compareTry(p *project, random *rand.Rand, round int) string {
 		clone.commit(map[string]string{pickOne(random, triedFiles): "two\n"})
 	}
 	clone.write(map[string]string{pickOne(random, append(triedFiles, "src/new.c", "NOTES.md")): "three\n"})
-	var tried tryJSON
-	f.in(clone.dir, "try", "-o", "json").decode(t, &tried)
-	var got []string
-	for _, run := range tried.Runs {
-		got = append(got, run.Workflow+" "+run.Event)
+	var tried struct {
+		Result, Event string
+		Runs          []finishedRun
 	}
+	f.in(clone.dir, "try", "-o", "json").decode(t, &tried)
 
 	commit := clone.commit(nil)
 	clone.git("push", "--quiet", "origin", "HEAD:refs/heads/"+ci.TryBranch)
@@ -126,20 +176,16 @@ func compareTry(p *project, random *rand.Rand, round int) string {
 		heads := list.CommitState.Heads
 		return err == nil && slices.Contains(heads, head{ci.PullRef(number)}) && slices.Contains(heads, head{"refs/heads/" + ci.TryBranch})
 	})
-	started := map[string][]string{}
+	var actual []finishedRun
 	for _, run := range p.runs(commit) {
-		started[run.Event] = append(started[run.Event], run.Workflow+" "+run.Event)
+		var finished finishedRun
+		f.do("runs", "watch", run.ID, "-o", "json").decode(t, &finished)
+		actual = append(actual, finished)
 	}
-	want := started["pull_request"]
-	for _, pushed := range started["push"] {
-		if !slices.Contains(want, strings.Replace(pushed, " push", " pull_request", 1)) {
-			want = append(want, pushed)
-		}
-	}
-	slices.Sort(got)
-	slices.Sort(want)
-	if !slices.Equal(got, want) {
-		t.Fatalf("the try has started %q, and Gitea %q, after changes of\n%s\n%s", got, started, clone.git("diff", "--name-only", "origin/main"), files)
+	got, want := resultsOf(tried.Runs), resultsOf(actual)
+	fails := slices.ContainsFunc(want, func(result string) bool { return strings.HasSuffix(result, "failed") })
+	if !slices.Equal(got, want) || fails != (tried.Result == "failed") {
+		t.Fatalf("the try has %s with %q, and Gitea has %q, after changes of\n%s\n%s", tried.Result, got, want, clone.git("diff", "--name-only", "origin/main"), files)
 	}
 	return tried.Event
 }

@@ -107,7 +107,7 @@ func upRefusals(t *testing.T, dir *repo, from string) {
 	f := dir.f
 	dir.write(map[string]string{"Dockerfile": from + pageDockerfile, "taken.yaml": "service: refusals\ndeploy: { replicas: 0 }"})
 	f.in(dir.dir, "deploy", "dev", "-f", "taken.yaml", "--image", busybox).want(t, 0)
-	f.must("tenant", "create", "other")
+	f.must("tenant", "create", "other", "--grant", "host_access")
 	as := func(role string, args ...string) result {
 		user := *f
 		user.token = strings.TrimSpace(f.must("token", "create", "--user", role, "--role", role, "--tenant", "other", "--quiet").stdout)
@@ -138,7 +138,7 @@ func upInterrupt(t *testing.T, dir *repo, from string) {
 
 func upWaiting(t *testing.T, dir *repo, from string) {
 	f := dir.f
-	f.must("tenant", "create", "small")
+	f.must("tenant", "create", "small", "--grant", "host_access")
 	f.must("tenant", "quota", "small", "--cpu", "1")
 	dir.write(map[string]string{
 		"Dockerfile": from, ".slipway/service.yaml": "service: waiting\nbuild: { resources: { cpu: 1.5 } }\ndeploy: {}\n",

@@ -15,7 +15,6 @@ import (
 //go:embed testdata/cache-model.sh
 var cacheModelScript string
 
-// modelCachePaths are snapshots by default, so the workflows are also valid for version 0.6.0.
 var modelCachePaths = []string{"node_modules", "target"}
 
 // cacheKinds counts the results of modelCache for one path.

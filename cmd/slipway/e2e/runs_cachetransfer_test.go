@@ -50,7 +50,7 @@ func TestE2ECacheOutlivesItsHost(t *testing.T) {
 	}
 	lost := afterLeaving(f, "tags: { host: lost }", func() { f.must("agent", "remove", "lost", "--yes", "-m", "test") })
 	shown := f.do("runs", "show", lost.ID).String()
-	if lost.State != "failed" || !strings.Contains(shown, "slipway runs retry "+lost.ID+" --from install") {
+	if lost.State != "failed" || !strings.Contains(shown, "which also repeats step install") {
 		t.Errorf("after the loss of the host:\n%s", shown)
 	}
 	expectTransfer("drained", afterLeaving(f, "tags: { host: drained }", func() {
@@ -62,7 +62,7 @@ func TestE2ECacheOutlivesItsHost(t *testing.T) {
 // requiredInstall needs the files of install on another host, and allows no retry.
 const requiredInstall = `
 timeout: 10m
-x-cache: &cache { path: deps, key: deps, mode: snapshot }
+x-cache: &cache { path: deps, key: deps }
 defaults: { executor: process, retry: [] }
 steps:
   - { id: install, tags: { host: HOST }, cache: *cache, run: echo $SLIPWAY_RUN_ID >deps/library }

@@ -104,7 +104,7 @@ timeout: 3m
 checkout: false
 defaults: { image: %q, pull: never }
 steps:
-  - { id: one, needs: [], run: 'hostname; wget -q -O- "$AWS_ENDPOINT_URL_S3/" 2>&1 | grep 403 >/dev/null; wget -q -O- http://host.docker.internal:1 2>&1 | grep -v bad' }
+  - { id: one, needs: [], run: 'hostname; set +o pipefail; wget -q -O- "$AWS_ENDPOINT_URL_S3/" 2>&1 | grep 403 >/dev/null; wget -q -O- http://host.docker.internal:1 2>&1 | grep -v bad' }
   - { id: two, needs: [], run: "hostname" }
   - { id: none, needs: [], network: none, run: 'ls /sys/class/net; echo "s3=$AWS_ACCESS_KEY_ID"; test -S /.slipway/api.sock; echo SUCCESS > "$SLIPWAY_REPORT_DIR/complete"' }
 `, busybox))

@@ -227,7 +227,7 @@ steps:
 // TestE2EFollowRestart: followers live through kill -9 of the fleet and print
 // each line once.
 //
-//test:suite e2e core
+//test:suite e2e core core-user
 //test:once
 func TestE2EFollowRestart(t *testing.T) {
 	t.Parallel()

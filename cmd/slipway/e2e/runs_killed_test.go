@@ -254,7 +254,7 @@ func (l *load) checkRun(t *testing.T, s submitted, r *runJSON) {
 
 // TestE2EKeys: the same key is the same run, whoever repeats it and when.
 //
-//test:suite e2e core
+//test:suite e2e core core-user
 //test:once
 func TestE2EKeys(t *testing.T) {
 	t.Parallel()

@@ -228,7 +228,7 @@ func (p *pushBench) changeCopyProject(c *copyProject, role string) copyTimes {
 		timed := "began=$(date +%s%N)\n" + script + "\necho script times: $began $(date +%s%N)"
 		return fmt.Sprintf("  - { id: %s, executor: process, checkout: { depth: 1 }, tags: { role: %s }, run: %q }\n", id, role, timed)
 	}
-	r := p.submit(c.code, "name: copy\ntimeout: 30m\nworkspace: incremental\nsteps:\n"+
+	r := p.submit(c.code, "name: copy\ntimeout: 30m\nworkspace: incremental\nincremental_paths: change\nsteps:\n"+
 		step("build", "builder", fmt.Sprintf("test -d build || cp -r '%s' build; cp change build/", c.source))+
 		step("test", role, fmt.Sprintf("cmp change build/change; test $(find build -type f | wc -l) = %d", c.files+1)))
 	buildBegan, buildEnded := p.scriptTimes(c.cacheFleet, r.runJSON, "build")

@@ -31,7 +31,7 @@ func (f *fleet) readyIn() time.Duration {
 // TestE2ERestartIdle kills a fleet that has nothing to do: everything it had
 // acknowledged is there again.
 //
-//test:suite e2e core
+//test:suite e2e core core-user
 //test:once
 func TestE2ERestartIdle(t *testing.T) {
 	t.Parallel()

@@ -64,8 +64,8 @@ steps:
       psql -qf schema.sql -c "insert into hosts values ('$MATRIX_HOST')"
       ! PGPASSWORD=wrong psql -c 'select 1' || exit 1
       psql -c "select \"$PGPASSWORD\"" || true # the server logs the statement
-      redis() { printf '%s\r\nquit\r\n' "$2" | nc "$1" 6379 | head -n 1 | tr -d '\r'; }
-      s3=$(wget -S -O- "$AWS_ENDPOINT_URL_S3" 2>&1 | grep -m 1 -o 'HTTP/1.1 4')
+      redis() { printf '%s\r\nquit\r\n' "$2" | nc "$1" 6379 | sed -n 1p | tr -d '\r'; }
+      s3=$( (wget -S -O- "$AWS_ENDPOINT_URL_S3" 2>&1 || true) | grep -m 1 -o 'HTTP/1.1 4' || true)
       echo "result $(psql -Atc 'table hosts') $(redis cache 'incrby n 5') $(redis queue 'incr n') $s3"
 `)).ID)
 	if r.State != "passed" {

@@ -70,7 +70,7 @@ func checkTestSplit(t *testing.T, f *fleet) {
 	// The pipeline hides the exit code from the shell, but not from the agent.
 	res := f.submitText(`
 timeout: 2m
-defaults: { executor: process }
+defaults: { executor: process, shell: sh -e } # without pipefail, only the agent notices
 steps:
   - { id: differs, shards: 2, run: 'slipway step split a b "only-$SHARD_INDEX" | cat' }
   - { id: typo, needs: [], run: slipway step split --nul a | cat }

@@ -111,7 +111,7 @@ func TestE2EToolCacheInContainers(t *testing.T) {
 	t.Parallel()
 	needs.Image(t, busybox)
 	f := startFleet(t)
-	f.must("tenant", "create", "shop")
+	f.must("tenant", "create", "shop", "--grant", "host_access")
 	image := f.pushGoImage("shop")
 	f.must("tenant", "revoke", "shop", "host_access")
 	f.dockerHost("one")
@@ -218,7 +218,7 @@ func TestE2EToolCacheInProcesses(t *testing.T) {
 	}
 
 	check("--no-cache", start("two", buildLibrary, "--no-cache"), true)
-	f.must("tenant", "create", "other")
+	f.must("tenant", "create", "other", "--grant", "host_access")
 	check("another tenant", start("two", buildLibrary, "--tenant", "other"), true)
 	listed := f.must("cache", "ls").stdout
 	if strings.Count(listed, "tool:go") != 3 || !strings.Contains(listed, "(bucket)") {
@@ -270,7 +270,7 @@ func TestE2EToolCacheOfActionsJobs(t *testing.T) {
 func TestE2EToolCacheConditionsOfJobs(t *testing.T) {
 	t.Parallel()
 	f := startActionsFleet(t)
-	f.must("tenant", "create", "shop")
+	f.must("tenant", "create", "shop", "--grant", "host_access")
 	f.seed()
 	f.feed("a-hidden-value", "secret", "set", "KEY", "--tenant", "shop")
 	code := f.newRepo(map[string]string{"README": ""})

@@ -29,14 +29,14 @@ steps:
       echo generated >src/generated/file; echo changed >src/a; chmod 600 src/b
       touch -r src/c out/time; echo x >src/c; touch -r out/time src/c
       rm -r docs; rm README; mkdir README; touch -d '2001-02-03 04:05:06' out/old
-      test ! -d .git || touch .git/private
+      touch .git/marker
       echo BEGIN; LISTING; echo END; echo "at=$(pwd) $SLIPWAY_WORKSPACE."
   - { id: apart, workspace: fresh, run: 'test ! -e out; test -f README; touch apart' }
   - id: check
     SECOND
     run: |
       echo BEGIN; LISTING; echo END; echo "at=$(pwd) $SLIPWAY_WORKSPACE."
-      test -d .git; test ! -e .git/private; test out/linked -ef out/deep/app
+      test -e .git/marker; test out/linked -ef out/deep/app
 `
 
 var workspaceSources = map[string]string{
@@ -182,6 +182,7 @@ steps:
 const incrementalWorkflow = `
 timeout: 10m
 workspace: incremental
+incremental_paths: [src, poison]
 defaults: { WHERE }
 x-build: &build |
   mkdir -p out; built=
@@ -232,7 +233,9 @@ func TestE2EWorkspaceBuildsIncrementally(t *testing.T) {
 	expect(push(nil), "built= b c.", `"src/a" has been deleted or renamed since run ci#5`)
 	image = "slipway-test/workspace:" + strings.ToLower(run.ID)
 	buildImage(t, image, "ENV RUN="+run.ID)
-	expect(push(nil), "built= b c.", "the image differs from run ci#6")
+	expect(push(nil), "built= b c.", `".slipway/ci.yaml" is not in incremental_paths, and has changed since run ci#6`)
+	buildImage(t, image, "ENV RUN=other-"+run.ID)
+	expect(push(nil), "built= b c.", "the image differs from run ci#7")
 }
 
 func TestE2EWorkspaceFollowsItsCombination(t *testing.T) {
@@ -277,17 +280,17 @@ func TestE2EWorkspaceOutlivesItsHosts(t *testing.T) {
 	t.Parallel()
 	f, driver := scalingFleet(t)
 	f.must("pool", "scale", "burst", "--command", "local", "--max", "1", "--queue", "burst", "--single-use")
-	project := f.newRepo(map[string]string{".gitignore": "out\n", "source": "1\n"})
+	project := f.newRepo(map[string]string{".gitignore": "out\n", "source.c": "1\n"})
 	const workflow = `
 timeout: 10m
 workspace: incremental
 defaults: { executor: process, queue: burst }
 steps:
-  - { id: build, run: 'cat source >>out' }
+  - { id: build, run: 'cat source.c >>out' }
   - { id: test, run: 'echo "out=$(xargs <out)."' }
 `
 	f.expectLog(f.mustPass(project.runIn(workflow)), "test", "out=1.")
 	f.eventually("the driver has no hosts", func() bool { return localHosts(driver) == 0 })
-	project.write(map[string]string{"source": "2\n"})
+	project.write(map[string]string{"source.c": "2\n"})
 	f.expectLog(f.mustPass(project.runIn(workflow)), "test", "out=1 2.")
 }

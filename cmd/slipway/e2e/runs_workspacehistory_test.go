@@ -23,7 +23,8 @@ import (
 // TestE2EWorkspaceHistories pushes a random history of several branches to a linked repository, whose workflow runs
 // Make, Ninja and Cargo with `workspace: incremental` on three agents. Each step must print what a clean build prints,
 // and compile no more than the same commands do in one plain directory after `git checkout`. It may find only the
-// files of the runs that the rules select: none in a protected run, and none that followed a protected run's secret.
+// files of the runs that the rules select: none in a protected run, and none that followed a protected run's secret
+// or masked value. Every step prints the files that have those values, and no log may show one.
 //
 // The seed decides the history and which hosts are drained, but not the placement or the timing.
 //
@@ -61,6 +62,9 @@ func TestE2EWorkspaceHistories(t *testing.T) {
 	}
 }
 
+// plantedValue starts the secret and each masked value.
+const plantedValue = "planted-"
+
 var historyHosts = []string{"h1", "h2", "h3"}
 
 // workspaceHistory has a linked repository, a fleet of three agents, and the directories of the judges.
@@ -82,7 +86,7 @@ func startWorkspaceHistory(t *testing.T) *workspaceHistory {
 		f.kit(f.path(name))
 		f.launch(&host{bin: f.bin, name: name, dir: f.path(name), executors: "process,docker"}, true)
 	}
-	f.pipe("signing-key-5c1e07", "secret", "set", "KEY") // branches get it too, so only the trust level withholds the files
+	f.pipe(plantedValue+"signing-key", "secret", "set", "KEY") // branches get it too, so only the trust level withholds the files
 	server := githubtest.Start(t, githubtest.App)
 	h := &workspaceHistory{
 		project: newProject(t, f, server, server.Config()),
@@ -134,7 +138,8 @@ func (h *workspaceHistory) drainSome(random *rand.Rand) {
 // files returns all tracked files of a run's commit.
 func (h *workspaceHistory) files(r *historyRun) map[string]string {
 	var yaml strings.Builder
-	yaml.WriteString("on: { push: }\ntimeout: 10m\nworkspace: incremental\nsteps:\n")
+	yaml.WriteString("on: { push: }\ntimeout: 10m\nworkspace: incremental\n")
+	yaml.WriteString("incremental_paths: ['**/*.{c,h,rs}', plan, .slipway]\nsteps:\n")
 	for _, s := range historySteps {
 		fmt.Fprintf(&yaml, "  - id: %s\n    needs: [%s]\n    run: sh step.sh %[1]s %[3]s\n", s.id, strings.Join(s.needs, ", "), strings.Join(s.targets, " "))
 		if s.container {
@@ -272,6 +277,12 @@ func (h *workspaceHistory) judge(r *historyRun) {
 		r.hosts[s.id] = step.last(h.t).Agent
 		got := historyOutput(h.f.currentLog(r.id, s.id))
 		found := slices.Concat(h.checkStart(r, s), checkFoundFiles(r, s, got))
+		if strings.Contains(string(got), plantedValue) {
+			found = append(found, "its log has a secret or a masked value")
+		}
+		if s.followsSecret() && !s.secret && !s.masks && !strings.Contains(string(got), "has ***") {
+			found = append(found, "it has not printed the value of its ancestor")
+		}
 		if plain[s.id].results() != clean[s.id].results() {
 			h.t.Fatalf("the judges disagree on step %s of %s:\n%s\n%s", s.id, r, plain[s.id], clean[s.id])
 		}
@@ -302,6 +313,10 @@ func (h *workspaceHistory) checkStart(r *historyRun, s historyStep) (problems []
 	want := r.start(s)
 	if want != startEither && incremental != (want == startIncremental) {
 		return []string{fmt.Sprintf("want %s, but the log says %q", want, line)}
+	}
+	hasEarlierFiles := slices.ContainsFunc(s.withAncestors(), func(a historyStep) bool { return r.start(a) == startIncremental })
+	if hasEarlierFiles && strings.Contains(line, "clean build") {
+		return []string{fmt.Sprintf("it has files of an earlier run, but the log says %q", line)}
 	}
 	if !incremental {
 		return nil

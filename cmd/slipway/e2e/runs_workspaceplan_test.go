@@ -15,7 +15,7 @@ import (
 	"github.com/rogpeppe/go-internal/txtar"
 )
 
-// This file generates the histories of TestE2EWorkspaceHistories, and predicts each run from the documented rules alone.
+// This file generates the histories of TestE2EWorkspaceHistories.
 
 //go:embed testdata/workspace-history.txtar
 var historyProject []byte
@@ -27,6 +27,8 @@ type historyStep struct {
 	targets           []string
 	owns              string
 	container, secret bool
+	// masks is set for the step that passes a new value to `slipway step mask` in each run.
+	masks bool
 }
 
 // historySteps lists each step after those that it needs.
@@ -42,6 +44,8 @@ var historySteps = []historyStep{
 	{id: "text-test", needs: []string{"text"}, targets: []string{"text_app", "text_check"}, owns: "text_check", container: true},
 	{id: "signed", needs: []string{"make"}, targets: []string{"signed_app"}, owns: "signed_app", secret: true},
 	{id: "signed-test", needs: []string{"signed"}, targets: []string{"signed_app", "signed_check"}, owns: "signed_check"},
+	{id: "masked", needs: []string{"text"}, masks: true, container: true},
+	{id: "masked-test", needs: []string{"masked"}},
 }
 
 var historyTools = []string{"make", "ninja", "cargo", "text", "signed"}
@@ -58,7 +62,7 @@ func (s historyStep) withAncestors() []historyStep {
 }
 
 func (s historyStep) followsSecret() bool {
-	return slices.ContainsFunc(s.withAncestors(), func(a historyStep) bool { return a.secret })
+	return slices.ContainsFunc(s.withAncestors(), func(a historyStep) bool { return a.secret || a.masks })
 }
 
 // historyEvent is something that the long form must cover.
@@ -75,6 +79,7 @@ const (
 	changeRename   historyEvent = "renamed source"
 	changeDelete   historyEvent = "deleted source"
 	changeIgnore   historyEvent = "changed .gitignore"
+	changeManifest historyEvent = "changed file that is no source"
 	changeVariable historyEvent = "changed variable of a step"
 	changeMerge    historyEvent = "branch merged into the default branch"
 	changeBranch   historyEvent = "new branch"
@@ -106,7 +111,7 @@ const (
 var (
 	historyChanges = []historyEvent{
 		changeEdit, changeEdit, changeRevert, changeForce, changeNothing, changeAdd,
-		changeRename, changeDelete, changeIgnore, changeVariable, changeVariable, changeMerge, changeBranch,
+		changeRename, changeDelete, changeIgnore, changeManifest, changeVariable, changeVariable, changeMerge, changeBranch,
 	}
 	historyIncidents = []historyEvent{
 		incidentNone, incidentNone, incidentNone, incidentFail, incidentCancel, incidentFast, incidentFuture, incidentSlow,
@@ -217,8 +222,8 @@ func (p *historyPlan) add(branch string, change, incident historyEvent) *history
 	default:
 	}
 	r.previous = p.newest(func(o *historyRun) bool { return o.branch == r.branch })
-	r.earlier = p.earlierRun(r)
 	p.commit(r)
+	r.earlier = p.earlierRun(r)
 	p.disturb(r)
 	p.runs = append(p.runs, r)
 	return r
@@ -233,15 +238,33 @@ func (p *historyPlan) newest(matches func(*historyRun) bool) *historyRun {
 	return nil
 }
 
-// earlierRun returns the newest passed run of the branch, or else of the default branch, or else of the same trust level.
+// contains reports whether another run's commit is that of r or one of its ancestors.
+func (r *historyRun) contains(other *historyRun) bool {
+	return r != nil && (r == other || r.parent.contains(other))
+}
+
+// earlierRun returns the newest passed run of the branch, or else that of its base, or else the newest of the same trust level.
 func (p *historyPlan) earlierRun(r *historyRun) *historyRun {
 	if r.protected() {
 		return nil
 	}
-	for _, branches := range [][]string{{r.branch}, {defaultBranch}, p.branches} {
-		found := p.newest(func(o *historyRun) bool { return o.state() == "passed" && slices.Contains(branches, o.branch) })
-		if found != nil {
-			return found
+	passed := func(matches func(*historyRun) bool) *historyRun {
+		return p.newest(func(o *historyRun) bool { return o.state() == "passed" && matches(o) })
+	}
+	tip := passed((*historyRun).protected)
+	return cmp.Or(
+		passed(func(o *historyRun) bool { return o.branch == r.branch }),
+		passed(func(o *historyRun) bool { return o.protected() && (r.contains(o) || !tip.contains(o)) }), // a force-push may have removed it
+		p.oldestPassed(),
+		passed(func(o *historyRun) bool { return !o.protected() }),
+	)
+}
+
+// oldestPassed returns the default branch's first passed run, or nil.
+func (p *historyPlan) oldestPassed() *historyRun {
+	for _, r := range p.runs {
+		if r.protected() && r.state() == "passed" {
+			return r
 		}
 	}
 	return nil
@@ -323,6 +346,8 @@ func (p *historyPlan) changeSources(r *historyRun) {
 		delete(r.sources, pickOne(p.random, parts))
 	case changeIgnore:
 		r.sources[".gitignore"] += "/" + r.name + "\n"
+	case changeManifest:
+		r.sources[pickOne(p.random, []string{"Makefile", "Cargo.toml", "rules.ninja"})] += "# " + r.name + "\n"
 	case changeVariable:
 		r.flavors[pickOne(p.random, historySteps).id] = len(p.runs)
 	default:
@@ -379,103 +404,4 @@ func (r *historyRun) flavor(s historyStep) string {
 		return ""
 	}
 	return fmt.Sprint("v", r.flavors[s.id])
-}
-
-// historyStart is what a step starts with.
-type historyStart string
-
-const (
-	startClean       historyStart = "a clean build"
-	startIncremental historyStart = "an incremental build"
-	// startEither is for files that prevent an incremental start, but may not be among those that return.
-	startEither historyStart = "either"
-)
-
-// allClean reports whether no step may use the earlier run.
-func (r *historyRun) allClean() bool {
-	if r.earlier == nil || r.earlier.sources[".gitignore"] != r.sources[".gitignore"] {
-		return true
-	}
-	for name := range r.earlier.sources {
-		if r.sources[name] == "" {
-			return true
-		}
-	}
-	return false
-}
-
-func (r *historyRun) start(s historyStep) historyStart {
-	if r.allClean() {
-		return startClean
-	}
-	if slices.ContainsFunc(s.withAncestors(), func(a historyStep) bool { return r.flavor(a) != r.earlier.flavor(a) }) {
-		return startClean
-	}
-	if r.earlier.protected() && s.followsSecret() {
-		return startClean
-	}
-	if r.earlier.offsets[s.owns] == daySeconds {
-		return startClean
-	}
-	if slices.ContainsFunc(s.withAncestors(), func(a historyStep) bool { return r.earlier.offsets[a.owns] == daySeconds }) {
-		return startEither
-	}
-	// Later steps have rebuilt an application that was a day old, and Cargo has put their own paths into its dependency files.
-	// The step cargo now resets those files.
-	if s.id != "cargo" && s.follows("cargo") && r.earlier.offsets["cargo_app"] == -daySeconds {
-		return startEither
-	}
-	return startIncremental
-}
-
-// mayFind reports whether a step may find an ignored file that a step of another run has written.
-func (r *historyRun) mayFind(s historyStep, run, writer string) bool {
-	for _, carrier := range s.withAncestors() {
-		if r.start(carrier) == startClean {
-			continue
-		}
-		ownFile := run == r.earlier.name && carrier.follows(writer)
-		if ownFile || r.earlier.mayFind(carrier, run, writer) {
-			return true
-		}
-	}
-	return false
-}
-
-// follows reports whether id names the step or one of its ancestors.
-func (s historyStep) follows(id string) bool {
-	return slices.ContainsFunc(s.withAncestors(), func(a historyStep) bool { return a.id == id })
-}
-
-// events returns what a run puts to the test. A change or an incident counts only if a wrong rule could show.
-func (r *historyRun) events() (events []historyEvent) {
-	if r.state() != "passed" {
-		return nil
-	}
-	if r.protected() && r.previous != nil && r.previous.state() == "passed" {
-		return []historyEvent{r.change, protectedAfterRun}
-	}
-	if r.earlier == nil {
-		return nil
-	}
-	if r.allClean() {
-		cause := r.change == changeRename || r.change == changeDelete || r.change == changeIgnore
-		if cause {
-			return []historyEvent{r.change}
-		}
-		return nil
-	}
-	events = []historyEvent{r.change, r.earlier.incident}
-	if r.previous != nil {
-		events = append(events, r.previous.incident)
-	}
-	switch {
-	case r.earlier.branch == r.branch:
-		events = append(events, fromOwnBranch)
-	case r.earlier.protected():
-		events = append(events, fromDefaultBranch, secretWithheld)
-	default:
-		events = append(events, fromSameTrust)
-	}
-	return slices.Compact(events)
 }

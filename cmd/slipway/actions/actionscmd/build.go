@@ -6,6 +6,7 @@ import (
 	_ "embed"
 	"encoding/json"
 	"fmt"
+	"io"
 	"path"
 	"slices"
 	"time"
@@ -62,14 +63,31 @@ has these labels keeps its queue, tags and resources. This needs a cluster admin
 			if err != nil {
 				return cli.Usagef("--base: %v", err)
 			}
-			return buildRunner(cmd.Context(), env, labels, base)
+			return buildRunner(cmd.Context(), env, labels, base, printLog(env))
 		},
 	}
 	cmd.Flags().StringVar(&base, "base", ci.DefaultActionsImage, "Debian or Ubuntu `IMAGE` to build on")
 	return cmd
 }
 
-func buildRunner(ctx context.Context, env *cli.Env, labels []string, base string) error {
+// FollowBuild shows the run of a build until it ends, and returns its last state.
+type FollowBuild func(ctx context.Context, cl *slipway.Client, run *pb.Run) (*pb.Run, error)
+
+// printLog follows a build on standard error.
+func printLog(env *cli.Env) FollowBuild {
+	return func(ctx context.Context, cl *slipway.Client, run *pb.Run) (*pb.Run, error) {
+		progress := *env
+		progress.Out = env.Err
+		progress.Output = "table"
+		mode := runview.Logs
+		if env.Quiet {
+			mode = runview.States
+		}
+		return runview.Watch(ctx, &progress, cl, run, runview.Options{Mode: mode, NoReasons: true, Waits: true})
+	}
+}
+
+func buildRunner(ctx context.Context, env *cli.Env, labels []string, base string, follow FollowBuild) error {
 	cl, err := env.Client()
 	if err != nil {
 		return err
@@ -83,7 +101,7 @@ func buildRunner(ctx context.Context, env *cli.Env, labels []string, base string
 		return err
 	}
 	_, runner := withRunner(settings.GetRunners(), labels)
-	image, err := buildImage(ctx, env, cl, runner, base)
+	image, err := buildImage(ctx, env, cl, runner, base, follow)
 	if err != nil {
 		return err
 	}
@@ -101,20 +119,12 @@ func buildRunner(ctx context.Context, env *cli.Env, labels []string, base string
 	return nil
 }
 
-// BuildDefaultRunner does what `slipway actions runner build` does without arguments, after it has called begin.
+// BuildDefaultRunner does what `slipway actions runner build` does without arguments, but prints only through follow.
 // For a user who may not do that, it returns ci.Forbidden instead.
-func BuildDefaultRunner(ctx context.Context, env *cli.Env, begin func()) error {
-	cl, err := env.Client()
-	if err == nil {
-		err = requireClusterAdmin(ctx, cl)
-	}
-	if err != nil {
-		return err
-	}
-	begin()
-	progress := *env
-	progress.Out, progress.Output = env.Err, "table"
-	return buildRunner(ctx, &progress, []string{"ubuntu-*"}, ci.DefaultActionsImage)
+func BuildDefaultRunner(ctx context.Context, env *cli.Env, follow FollowBuild) error {
+	silent := *env
+	silent.Out, silent.Output = io.Discard, "table"
+	return buildRunner(ctx, &silent, []string{"ubuntu-*"}, ci.DefaultActionsImage, follow)
 }
 
 // requireClusterAdmin spares other users a build whose image the server would not let them select.
@@ -173,10 +183,10 @@ func buildWorkflow(runner *pb.ActionsRunner, base string) string {
 	return string(text)
 }
 
-// buildImage follows the build on standard error, and returns the image by digest.
-func buildImage(ctx context.Context, env *cli.Env, cl *slipway.Client, runner *pb.ActionsRunner, base string) (string, error) {
+// buildImage follows the build, and returns the image by digest.
+func buildImage(ctx context.Context, env *cli.Env, cl *slipway.Client, runner *pb.ActionsRunner, base string, follow FollowBuild) (string, error) {
 	files := worktree.Upload{Tree: &worktree.Tree{}, Generated: map[string]string{"Dockerfile": runnerDockerfile}}
-	archive, err := runcmd.Upload(ctx, cl, env.StoreClient(), files, env.Tenant, env.Err)
+	archive, err := runcmd.Upload(ctx, cl, env.StoreClient(), files, env.Tenant)
 	if err != nil {
 		return "", err
 	}
@@ -188,14 +198,7 @@ func buildImage(ctx context.Context, env *cli.Env, cl *slipway.Client, runner *p
 	if err != nil {
 		return "", err
 	}
-	progress := *env
-	progress.Out = env.Err
-	progress.Output = "table"
-	mode := runview.Logs
-	if env.Quiet {
-		mode = runview.States
-	}
-	run, err := runview.Watch(ctx, &progress, cl, res.GetRun(), runview.Options{Mode: mode, NoReasons: true, Waits: true})
+	run, err := follow(ctx, cl, res.GetRun())
 	if ctx.Err() != nil {
 		cancelBuild(ctx, env, cl, res.GetRun().GetId())
 		return "", ctx.Err()

@@ -1,5 +1,5 @@
 # The image of `slipway actions runner build`. BASE is any image of Debian or Ubuntu.
-ARG BASE
+ARG BASE=ubuntu:24.04
 FROM ${BASE}
 USER root
 

@@ -70,13 +70,14 @@ func (env *Env) Endpoint() (Endpoint, error) {
 	if name != "" {
 		return env.fromContext(file, name)
 	}
-	dev, err := loadAnnouncement()
+	dev, err := LoadAnnouncement()
 	if err != nil {
 		return Endpoint{}, err
 	}
 	if dev == nil {
 		return Endpoint{}, ErrNoServer
 	}
+	dev.noteUse()
 	if token == "" {
 		if token, err = ReadToken(dev.TokenFile); err != nil {
 			return Endpoint{}, err
@@ -95,7 +96,7 @@ func (env *Env) withToken(list string, e Endpoint) (Endpoint, error) {
 	if e.Token != "" {
 		return e, nil
 	}
-	if dev, err := loadAnnouncement(); err == nil && dev != nil && slices.Contains(e.Servers, strings.TrimRight(dev.URL, "/")) {
+	if dev, err := LoadAnnouncement(); err == nil && dev != nil && slices.Contains(e.Servers, strings.TrimRight(dev.URL, "/")) {
 		if e.Token, err = ReadToken(dev.TokenFile); err != nil {
 			return e, err
 		}

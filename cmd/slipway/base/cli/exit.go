@@ -24,6 +24,7 @@ const (
 	ExitLint        = 7
 	ExitUnavailable = 8
 	ExitInfra       = 9
+	ExitIncomplete  = 10
 	ExitInterrupted = 130
 )
 

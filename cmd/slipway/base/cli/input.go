@@ -65,26 +65,6 @@ func (env *Env) CanAsk() bool {
 	return !env.Yes && isFile && showsQuestion && render.IsTerminal(in) && render.IsTerminal(out)
 }
 
-// Choose asks for one of some words, or its beginning. It returns "" for any other answer. See CanAsk.
-func (env *Env) Choose(ctx context.Context, question string, words []string) (string, error) {
-	fmt.Fprintf(env.Err, "%s [%s] ", question, strings.Join(words, "/"))
-	var line string
-	err := orDone(ctx, func() (err error) {
-		line, err = bufio.NewReader(env.In).ReadString('\n')
-		return err
-	})
-	if err != nil && !errors.Is(err, io.EOF) {
-		return "", err
-	}
-	answer := strings.ToLower(strings.TrimSpace(line))
-	for _, word := range words {
-		if answer != "" && strings.HasPrefix(word, answer) {
-			return word, nil
-		}
-	}
-	return "", nil
-}
-
 // ReadWorkflow reads a workflow file, or standard input if path is "-".
 func (env *Env) ReadWorkflow(ctx context.Context, path string) ([]byte, error) {
 	if path == "-" {

@@ -1,17 +1,12 @@
 package render
 
 import (
-	"regexp"
+	"encoding/binary"
 	"strings"
 	"unicode"
 	"unicode/utf8"
-)
 
-// What terminals obey: control sequences, of which colours are those that end
-// in m, commands for the terminal's program, and two-letter ones.
-var (
-	escapes = regexp.MustCompile("^\x1b(?:\\[[0-?]*[ -/]*[@-~]|\\][^\x07\x1b]*(?:\x07|\x1b\\\\)|[ -/]*[0-~])")
-	colours = regexp.MustCompile("^\x1b\\[[0-9;:]*m$")
+	"github.com/slipway-ci/slipway/shared/base/ansi"
 )
 
 const colourReset = "\x1b[0m"
@@ -19,14 +14,20 @@ const colourReset = "\x1b[0m"
 // plain makes text that somebody else wrote safe between others: colours are all
 // that is left of what a terminal would obey, and they end with the text.
 func plain(text string, blanks string) string {
-	if strings.IndexFunc(text, unicode.IsControl) < 0 {
+	if printablePrefix(text) == len(text) {
 		return text
 	}
 	var out strings.Builder
+	out.Grow(len(text))
 	coloured := false
 	for len(text) > 0 {
-		if escape := escapes.FindString(text); escape != "" {
-			if colours.MatchString(escape) {
+		if n := printablePrefix(text); n > 0 {
+			out.WriteString(text[:n])
+			text = text[n:]
+			continue
+		}
+		if escape := text[:ansi.Len(text)]; escape != "" {
+			if ansi.IsColor(escape) {
 				out.WriteString(escape)
 				coloured = escape != colourReset && escape != "\x1b[m"
 			}
@@ -47,12 +48,30 @@ func plain(text string, blanks string) string {
 	return out.String()
 }
 
+// printablePrefix returns how many bytes at the start of text are printable ASCII. It checks eight at a time.
+func printablePrefix(text string) (n int) {
+	const ones, highs = 0x0101010101010101, 0x8080808080808080
+	for ; n+8 <= len(text); n += 8 {
+		word := binary.LittleEndian.Uint64([]byte(text[n : n+8]))
+		if ((word-' '*ones)|(word+ones)|word)&highs != 0 {
+			break
+		}
+	}
+	for n < len(text) && text[n] >= ' ' && text[n] <= '~' {
+		n++
+	}
+	return n
+}
+
 // OneLine is for a cell, or a value behind its name.
 func OneLine(text string) string { return plain(text, "") }
 
 // LogLine is a line of a log as people read it: what a carriage return went back
 // over, as bars of progress do, is gone. `logs --raw` has every byte.
 func LogLine(text string) string {
-	text = strings.TrimRight(text, "\r")
-	return plain(text[strings.LastIndexByte(text, '\r')+1:], "\t")
+	if strings.Contains(text, "\r") { // much faster than a search from the end
+		text = strings.TrimRight(text, "\r")
+		text = text[strings.LastIndexByte(text, '\r')+1:]
+	}
+	return plain(text, "\t")
 }

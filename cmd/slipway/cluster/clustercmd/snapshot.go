@@ -151,10 +151,9 @@ func snapshotOwner(path string) (snapshotfile.Identity, error) {
 	return snapshotfile.Cluster(f)
 }
 
-const afterRestore = "Drains begun after the snapshot have ended, and API tokens revoked after it are valid again: check `slipway agent ls`\n" +
-	"and `slipway token ls`, and drain or revoke them again.\n" +
-	"If this is a new cluster, the snapshot's join tokens have expired: replace them with `slipway agent token create`, also in\n" +
-	"Auto Scaling groups. Then use an admin token of the snapshot to check `slipway cluster status` for missing secret keys."
+const afterRestore = "If this is a new cluster, the snapshot's join tokens have expired: replace them with `slipway agent token create`, also in\n" +
+	"Auto Scaling groups. Then use an admin token of the snapshot to check `slipway cluster status` for missing secret keys,\n" +
+	"and repeat the revocations and drains that came after the snapshot."
 
 func restoreCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
@@ -164,8 +163,8 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 command asks for confirmation unless you pass --yes. The state starts a new epoch, and
 agents and clients adapt automatically.
 
-Changes made after the snapshot are lost: newer runs disappear, drains end, and tokens revoked since
-then are valid again. Removed nodes stay removed.
+Newer runs and tenants disappear, and removed secrets and variables return. In the same cluster,
+no one gets access that they do not have now: revocations, rotations and policies stay.
 
 Running steps are marked lost and stopped, and retried if their rules cover agent_lost. In the same
 cluster, runs that have progressed since keep their results, and are canceled if unfinished.

@@ -59,6 +59,30 @@ func clusterSecret(ctx context.Context, f *Settings, config string, expect int, 
 	return pki.CreateSecret(f.SecretFile)
 }
 
+// checkPlace refuses a data directory that may be another cluster's, and returns its place. It needs the bucket
+// only if the directory has moved and cluster_id is not set.
+func checkPlace(ctx context.Context, f *Settings, cluster string, log *slog.Logger) (clusterid.Place, error) {
+	place, err := clusterid.Here(f.DataDir, f.PublicURL)
+	if err != nil || f.ClusterID != "" {
+		return place, err
+	}
+	moved, err := place.Moved()
+	if err != nil || !moved {
+		return place, err
+	}
+	const waiting = "the data directory has come from another host or path, and the bucket cannot confirm its cluster; " +
+		"trying again, or set cluster_id"
+	var clusters []string
+	err = withRecord(ctx, f, log, waiting, func(ctx context.Context, record clusterid.Record) (err error) {
+		clusters, err = clusterid.In(ctx, record.Bucket, record.Prefix)
+		return err
+	})
+	if err != nil {
+		return place, err
+	}
+	return place, place.CheckMoved(cluster, clusters)
+}
+
 // learnCluster records the cluster of a configuration that would create another one if its secret were lost.
 func learnCluster(ctx context.Context, f *Settings, cluster string, log *slog.Logger) {
 	if f.ClusterID != "" || f.BootstrapExpect != 1 {

@@ -128,6 +128,10 @@ func run(ctx context.Context, env *cli.Env, o options) error {
 		return err
 	}
 	secret, err := clusterSecret(ctx, file, o.config, cfg.BootstrapExpect, log)
+	var place clusterid.Place
+	if err == nil {
+		place, err = checkPlace(ctx, file, secret.Authority.Cluster(), log)
+	}
 	if err != nil && ctx.Err() != nil {
 		return signalExit(ctx)
 	}
@@ -144,7 +148,14 @@ func run(ctx context.Context, env *cli.Env, o options) error {
 	cfg.KeepSecret = func(s *pki.Secret) error { return s.Save(file.SecretFile) }
 	cfg.Seeds = func() []string { return seeds }
 	announced := make(chan error, 1)
-	cfg.Ready = func(i coordinator.Info) { announced <- announceCoordinator(env, file, i) }
+	cfg.Ready = func(i coordinator.Info) {
+		// Only now is it certain that the state in the directory belongs to the secret.
+		err := place.Save()
+		if err != nil {
+			log.WarnContext(ctx, "cannot record where the data directory serves; set cluster_id", "error", err)
+		}
+		announced <- announceCoordinator(env, file, i)
+	}
 	if err := coordinator.Run(ctx, TestTimes(cfg)); err != nil {
 		return daemon.Permanent(err)
 	}

@@ -23,7 +23,7 @@ func LogFlags(f *pflag.FlagSet) {
 	f.String("log-format", "", LogFormatUsage+" (default text)")
 }
 
-// Logger makes the log of a service, on standard error. Verbose is the level debug.
+// Logger makes the log of a service, on standard error. It drops lines rather than block its callers. Verbose is the level debug.
 func Logger(env *cli.Env, level, format string, verbose bool) (*slog.Logger, error) {
 	var opts slog.HandlerOptions
 	switch level {
@@ -41,13 +41,19 @@ func Logger(env *cli.Env, level, format string, verbose bool) (*slog.Logger, err
 	if verbose {
 		opts.Level = slog.LevelDebug
 	}
+	var log *slog.Logger
+	out := &logWriter{out: env.Err, reportDropped: func(lines int) {
+		log.Error("dropped log lines while standard error was blocked", "lines", lines)
+	}}
 	switch format {
 	case "text":
-		return slog.New(slog.NewTextHandler(env.Err, &opts)), nil
+		log = slog.New(slog.NewTextHandler(out, &opts))
 	case "json":
-		return slog.New(slog.NewJSONHandler(env.Err, &opts)), nil
+		log = slog.New(slog.NewJSONHandler(out, &opts))
+	default:
+		return nil, ci.FieldErrorf(ci.Invalid, "log_format", "cannot log as %q: log_format is text or json", format)
 	}
-	return nil, ci.FieldErrorf(ci.Invalid, "log_format", "cannot log as %q: log_format is text or json", format)
+	return log, nil
 }
 
 // ChangedFlags renders flags that were given as settings: --log-level is log_level.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -12,6 +13,10 @@ import (
 
 func TestLogger(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testLogger) // a slow machine must not make a write look blocked
+}
+
+func testLogger(t *testing.T) {
 	var out bytes.Buffer
 	env := cli.New(strings.NewReader(""), &out, &out)
 	log, err := Logger(env, "warn", "json", false)

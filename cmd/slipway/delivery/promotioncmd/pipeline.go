@@ -46,29 +46,21 @@ func printPipelines(env *cli.Env, res *pb.ListPipelinesResponse) error {
 	var notes []string
 	for _, p := range res.GetPipelines() {
 		for _, s := range p.GetStages() {
-			verified, status := "-", ""
+			verified := "-"
 			if s.GetCurrent() != nil {
 				verified = map[bool]string{true: "yes", false: "no"}[s.GetVerified()]
 			}
-			latest := s.GetLast()
 			open := slices.DeleteFunc(slices.Clone(s.GetOpen()), func(p *pb.Promotion) bool { return p.GetOvertakenBy() != "" })
-			if len(open) > 0 {
-				latest = open[0]
-			}
 			notes = append(notes, soakAdvice(open)...)
-			switch {
-			case s.GetTier() == "":
-				status = "the environment does not exist; see `slipway env create`"
-			case latest != nil:
-				status = render.Cell(env.Out, latest.GetId()+" "+serviceview.WithRef(latest.GetRelease(), latest.GetRef())+" "+promotionview.State(latest), 110)
-			}
 			if failure := s.GetCurrent().GetFailure(); failure != "" {
 				notes = append(notes, fmt.Sprintf("%s %s still runs in %s: %s", p.GetService(), s.GetCurrent().GetName(), s.GetEnvironment(), failure))
 			}
 			current := serviceview.WithRef(cmp.Or(s.GetCurrent().GetName(), "-"), s.GetCurrent().GetRef())
-			rows = append(rows, []string{p.GetService(), s.GetEnvironment(), current, verified, status})
+			for _, status := range stageStatuses(env, s, open) {
+				rows = append(rows, []string{p.GetService(), s.GetEnvironment(), current, verified, status})
+			}
 			if s.GetHold() != "" {
-				notes = append(notes, fmt.Sprintf("%s is on hold in %s: %s; `slipway promote %[2]s` lifts the hold", p.GetService(), s.GetEnvironment(), s.GetHold()))
+				notes = append(notes, fmt.Sprintf("%s is on hold in %s: %s; %s lifts the hold", p.GetService(), s.GetEnvironment(), s.GetHold(), holdRemedy(s)))
 			}
 		}
 		if r := p.GetLatest(); r.GetFailure() != "" {
@@ -89,6 +81,30 @@ func printPipelines(env *cli.Env, res *pb.ListPipelinesResponse) error {
 		fmt.Fprintln(env.Out, render.OneLine(note))
 	}
 	return err
+}
+
+// stageStatuses returns a cell for each open promotion of a stage, or else for its last one.
+func stageStatuses(env *cli.Env, s *pb.PipelineStage, open []*pb.Promotion) (cells []string) {
+	switch {
+	case s.GetTier() == "":
+		return []string{"the environment does not exist; see `slipway env create`"}
+	case len(open) == 0 && s.GetLast() == nil:
+		return []string{""}
+	case len(open) == 0:
+		open = []*pb.Promotion{s.GetLast()}
+	}
+	for _, p := range open {
+		cells = append(cells, render.Cell(env.Out, p.GetId()+" "+serviceview.WithRef(p.GetRelease(), p.GetRef())+" "+promotionview.State(p), 110))
+	}
+	return cells
+}
+
+// holdRemedy names what lifts the hold of a stage. `slipway promote` cannot start an Actions job.
+func holdRemedy(s *pb.PipelineStage) string {
+	if s.GetLast().GetStep() != "" {
+		return "a retry of the step that it stops"
+	}
+	return "`slipway promote " + s.GetEnvironment() + "`"
 }
 
 func metricsCommand(env *cli.Env) *cobra.Command {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/hosting/serviceview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
+	"github.com/slipway-ci/slipway/shared/delivery/policy"
 )
 
 type client = slipwayv1connect.PromotionServiceClient
@@ -151,7 +153,8 @@ func approveCommand(env *cli.Env) *cobra.Command {
 		Long: `Approve a promotion, and print what it changes. The approval counts for this image digest,
 configuration, secret versions and policies only. If one of them changes before the rollout
 starts, approve it again. To review it first, run "slipway promotion show" and pass the
-revision that it prints.
+revision that it prints. If the promotion would remove commits from the environment, the
+command lists them and asks first.
 
 ENV names the only promotion that needs an approval in that environment.`,
 		Example: `  slipway promotion approve p-3f9a1c2b7d4e --wait
@@ -167,12 +170,21 @@ ENV names the only promotion that needs an approval in that environment.`,
 				return err
 			}
 			req.Id = found.GetId()
+			asks := req.GetRevision() == "" && removesCommits(found)
+			if asks {
+				promotionview.Changes(env, env.Err, found.GetChanges())
+				err = env.Confirm(cmd.Context(), "remove these commits from "+found.GetEnvironment())
+				if err != nil {
+					return err
+				}
+				req.Revision = found.GetRevision()
+			}
 			res, err := c.ApprovePromotion(cmd.Context(), &req)
 			if err != nil {
 				return err
 			}
 			p := res.GetPromotion()
-			if p.GetState() != "waiting" && !env.Quiet { // the report on a waiting one lists them
+			if p.GetState() != "waiting" && !env.Quiet && !asks { // the report on a waiting one lists them
 				promotionview.Changes(env, env.Err, p.GetChanges())
 			}
 			return promotionview.Report(cmd.Context(), env, p, wait)
@@ -184,6 +196,14 @@ ENV names the only promotion that needs an approval in that environment.`,
 	f.BoolVar(&wait, "wait", false, waitUsage)
 	which.bind(cmd)
 	return cli.NeedsUser(cmd)
+}
+
+// removesCommits reports whether a promotion waits for a user to confirm the commits that it lists as removed.
+func removesCommits(p *pb.Promotion) bool {
+	listed := len(p.GetChanges().GetRemoved()) > 0 && !p.GetChanges().GetMoreRemoved()
+	return listed && slices.ContainsFunc(p.GetVerdict().GetConditions(), func(c *pb.Condition) bool {
+		return c.GetGate() == string(policy.GateHistory) && !c.GetMet()
+	})
 }
 
 func actionCommand(env *cli.Env, verb, past, short string, act func(ctx context.Context, c client, id, note string) (*pb.Promotion, error)) *cobra.Command {

@@ -63,6 +63,7 @@ func TestE2EAWSModuleEdits(t *testing.T) {
 		},
 		{name: "name", flags: []string{newTag, "-var=name=ci"}, refusal: "name must remain slipway"},
 		{name: "region", flags: []string{"-var=region=eu-west-1"}, refusal: "region must remain " + awsRegion},
+		{name: "name of a service host", flags: []string{newTag, "-var=host=b"}, refusal: "Instance cannot be destroyed"},
 		{name: "size of a service host", flags: []string{"-var=host_type=m6i.xlarge"}, want: []string{`instance.service_host["a"]`}},
 		{name: "architecture of a service host", flags: []string{newTag, "-var=host_type=m7g.large"}, refusal: "has images and data for amd64"},
 	} {

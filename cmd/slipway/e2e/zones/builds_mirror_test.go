@@ -277,7 +277,7 @@ func (f *mirrorFleet) useEverywhere(t *testing.T, digest string) {
 
 	t.Log("a hosted service")
 	f.emptyHosts(t)
-	f.must(t, "env", "create", "beta")
+	f.must(t, "env", "create", "beta", "--tier", "development")
 	const service = "service: web\ndeploy: { port: 80, command: [httpd, -f], stop: { grace: 1s } }\n"
 	_, err := f.try(service, "deploy", "beta", "-f", "-", "--wait", "--image", "box:1")
 	if err == nil {

@@ -56,7 +56,7 @@ func comparePulls(t *testing.T, name string, private bool) {
 	f.startAgents(t, "--set", "warm_networks=0", "--set", "executors=docker,process", "--set", fmt.Sprint("private_engines=", private))
 	_, err := f.try(hubPassword, "credential", "set", "registry", "hub", "--for", "docker.io", "--username", "team")
 	noError(t, err)
-	f.must(t, "env", "create", "beta")
+	f.must(t, "env", "create", "beta", "--tier", "development")
 	f.must(t, "actions", "runner", "set", "box", "--image", localStepImage)
 
 	direct := f.play(t, "direct", false, rounds)

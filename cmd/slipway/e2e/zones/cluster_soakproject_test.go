@@ -116,8 +116,8 @@ func (s *soak) newProject(r *rand.Rand) *soakProject {
 			t.Fatal(err)
 		}
 	}
-	must("", "env create sandbox")
-	must("", "env create beta")
+	must("", "env create sandbox --tier development")
+	must("", "env create beta --tier development")
 	must("", "env create prod --tier production")
 	must(soakSecret, "secret set TOKEN")
 	must(p.gitea.Config().Token, "forge add gitea --url http://"+forgeAddr)

@@ -43,6 +43,7 @@ deploy:
   port: 8080
   health: { interval: 1s, timeout: 20s, healthy_after: 0 }
   stop: { signal: SIGKILL, drain: 2s }
+  temporary: /var/lib/postgresql
   volumes: [{ name: files, path: /files, backup: weekly }]
 resources:
   db: { type: postgres, image: "%s", backup: %s }
@@ -82,7 +83,7 @@ func startLedgerIn(t *testing.T, backup string, prepare func(*serviceHost), zone
 	l.raftMultiplier = 3
 	l.foundCoordinators(t, "d", "membership: { stabilise: 1s, dead_after: 10m }\nagents: { heartbeat: 1s, suspect_after: 8s, lost_after: 30s }\n")
 	l.backups = client.Service(l.client, slipwayv1connect.NewBackupServiceClient)
-	l.must(t, "env", "create", "beta")
+	l.must(t, "env", "create", "beta", "--tier", "development")
 	if err := loading.Wait(); err != nil {
 		t.Fatal(err)
 	}

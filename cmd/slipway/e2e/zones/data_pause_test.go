@@ -3,10 +3,18 @@
 package zones
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/slipway-ci/slipway/shared/base/lifecycle"
+	"github.com/slipway-ci/slipway/shared/base/retry"
 
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
@@ -43,4 +51,38 @@ func TestE2EDataPauseEndsWithoutAgent(t *testing.T) {
 	})
 	host.Kill()
 	until(t, "the service runs again", func() bool { return !paused() })
+}
+
+// TestE2EDataPauseFailsNoRequest sends more requests during a pause than the server's listen queue holds, through both hosts.
+func TestE2EDataPauseFailsNoRequest(t *testing.T) {
+	l := startLedger(t, "none", nil)
+	l.settle(t)
+	l.shell(t, "web", `echo hello >/www/index.html; yes | head -c 200000000 >/files/busy
+		(while sleep 0.02; do echo >>/files/busy; done) >/dev/null 2>&1 </dev/null &`)
+	clients := lifecycle.NewTasks(t.Context())
+	for _, h := range slices.Repeat(l.hosts, 10) {
+		clients.Go("client", func(ctx context.Context) {
+			c := newHTTPClient()
+			defer c.CloseIdleConnections()
+			for retry.Pause(ctx, 200*time.Millisecond) {
+				if _, err := h.request(c, http.MethodGet, "/"); err != nil {
+					t.Errorf("a request through %s: %v", h.host.name, err)
+					return
+				}
+			}
+		})
+	}
+	began := time.Now()
+	err := l.command("volume", "backup", ledgerFiles)
+	if err := errors.Join(err, clients.Stop()); err != nil {
+		t.Fatal(err)
+	}
+	own, _ := l.hostsOf(t, "web")
+	pauses, err := own.docker("events", "--filter", "event=pause", "--since", fmt.Sprint(began.Unix()), "--until", fmt.Sprint(time.Now().Unix()+1))
+	if err != nil || pauses == "" {
+		t.Errorf("the backup has not paused the instance: %v", err)
+	}
+	if in := l.awaitService(t, "web", "settles", settled).GetInstances()[0]; in.GetRestarts() != 0 {
+		t.Errorf("the pause has restarted the instance: %v", in)
+	}
 }

@@ -87,7 +87,7 @@ func startShop(t *testing.T) *shopProof {
 	p.must(t, "tenant", "create", "shop", "--restricted")
 	p.must(t, "tenant", "quota", "shop", "--cpu", "4", "--memory", "3Gi", "--backups", "1Gi")
 	p.must(t, "env", "create", "prod", "--tier", "production")
-	p.must(t, "env", "create", "beta")
+	p.must(t, "env", "create", "beta", "--tier", "development")
 	var token string
 	p.member, _ = p.as(t, "member")
 	p.admin, token = p.as(t, "admin")

@@ -25,6 +25,7 @@ deploy:
   port: 8080
   health: { http: /, interval: 500ms, timeout: 20s, healthy_after: 0 }
   stop: { signal: SIGKILL }
+  temporary: /var/lib/postgresql
 `
 
 // TestE2ETerminationMovesServices gives the host of a stateless service, a volume and a database a termination notice.

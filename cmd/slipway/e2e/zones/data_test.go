@@ -209,7 +209,8 @@ func TestE2EDataAfterClusterRecovery(t *testing.T) {
 	l.must(t, "cluster", "snapshot", "save", l.home+"/snapshot")
 	l.play(t, dataRound{operation: "move"}, nil)
 	deployLater := func() {
-		l.do(t, `{ service: later, deploy: { command: [sleep, "9999"], health: { healthy_after: 0 }, stop: { signal: SIGKILL } },
+		l.do(t, `{ service: later, deploy: { command: [sleep, "9999"], health: { healthy_after: 0 }, stop: { signal: SIGKILL },
+			temporary: /var/lib/postgresql },
 			resources: { db: { type: postgres, image: "`+postgresImage+`" } } }`, "deploy", "beta", "-f", "-", "--image", postgresImage, "--wait")
 	}
 	query := func(sql string) string {

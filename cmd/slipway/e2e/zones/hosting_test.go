@@ -130,8 +130,8 @@ func (p *hostingProof) insertRow(t *testing.T) {
 }
 
 func (p *hostingProof) deployAll(t *testing.T) {
-	p.must(t, "env", "create", "beta")
-	p.must(t, "tenant", "create", "shop")
+	p.must(t, "env", "create", "beta", "--tier", "development")
+	p.must(t, "tenant", "create", "shop", "--grant", "host_access")
 	p.must(t, "tenant", "create", "bank", "--restricted")
 	if _, err := p.try(shopToken, "secret", "set", "token", "-t", "shop"); err != nil {
 		t.Fatal(err)

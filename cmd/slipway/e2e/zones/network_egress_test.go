@@ -59,7 +59,7 @@ const egressWorkflow = `steps:
     run: |
       if nc -w 1 10.77.0.1 9005; then exit 1; fi
       nc -w 60 10.77.0.1 9001 | grep hello
-      wget -O- "$AWS_ENDPOINT_URL_S3" 2>&1 | grep 'HTTP/1.1 4'
+      (wget -O- "$AWS_ENDPOINT_URL_S3" 2>&1 || true) | grep 'HTTP/1.1 4'
 `
 
 // egressProof is a fleet whose surroundings count the connections that reach them.
@@ -112,7 +112,7 @@ func startEgressProof(t *testing.T) *egressProof {
 	}
 	p.raftMultiplier = 3
 	p.foundCoordinators(t, "e", "membership: { stabilise: 1s, dead_after: 10m }\nagents: { heartbeat: 1s, suspect_after: 8s, lost_after: 30s }\n")
-	p.must(t, "env", "create", "beta")
+	p.must(t, "env", "create", "beta", "--tier", "development")
 	p.startAgents(t, "--set", "warm_networks=0")
 	return p
 }

@@ -143,7 +143,7 @@ func (p *teamProof) setUp(t *testing.T) {
 		{p.gitea.Config().Token, "forge add gitea --url " + p.gitea.URL},
 		{"", "tenant template --group acme:owners --cpu 8 --memory 8Gi"},
 		{"", "tenant create bank --restricted"},
-		{"", "env create beta"},
+		{"", "env create beta --tier development"},
 		{"", "env create prod --tier production"},
 		{
 			"{ policy: production, applies: { tier: production }, promote: { from: [beta], approvals: 1, provenance: { ref: default-branch } } }",

@@ -91,7 +91,7 @@ func runAgent(ctx context.Context, env *cli.Env, o runOptions) error {
 	if err != nil && (kit == nil || o.check) { // with an expired certificate, the agent rejoins
 		return err
 	}
-	log, err := daemon.Logger(&cli.Env{Err: &logWriter{out: env.Err}}, s.LogLevel, s.LogFormat, o.verbose)
+	log, err := daemon.Logger(env, s.LogLevel, s.LogFormat, o.verbose)
 	if err != nil {
 		return err
 	}

@@ -234,12 +234,12 @@ type ProxySettings struct {
 	// Default: 7075, or any free port if that is taken
 	// Example: 7075
 	MeshPort int `key:"mesh_port"`
-	// Addresses and CIDR ranges of load balancers whose `X-Forwarded-*` headers are kept.
+	// Addresses and CIDR ranges of load balancers whose forwarding headers are kept.
 	// See docs/delivery/networking.md#behind-a-load-balancer.
 	// Example: [10.0.0.0/20]
 	TrustedProxies []string `key:"trusted_proxies"`
 	// The forwarding headers that those load balancers set. The others are removed.
-	// Default: all
+	// Default: `X-Forwarded-For` and `X-Forwarded-Proto`
 	// Example: [X-Forwarded-For, X-Forwarded-Proto, X-Forwarded-Port]
 	TrustedHeaders []string `key:"trusted_headers"`
 	// Addresses and CIDR ranges local to the host that external peers may have. See docs/delivery/networking.md#external-peers.

@@ -32,7 +32,10 @@ func Command(env *cli.Env) *cobra.Command {
 		Short: "Deploy an image or a release to an environment",
 		Long: `Create a release from the service file and an image, and roll it out. A tag is resolved
 to a digest by the first host that pulls it. With --release, deploy an existing release
-instead. The environment's gates apply. If the rollout fails, the previous release keeps serving.`,
+instead. The environment's gates apply. If the rollout fails, the previous release keeps serving.
+
+A release waits if it lacks a volume or resource that the service has been using. To leave
+that data behind, deploy the waiting release with --release.`,
 		Example: `  slipway deploy beta --image registry.example.com/api:1.4 --wait
   slipway deploy beta -f db.yaml --image postgres:17
   slipway deploy prod --release r12 --wait`,
@@ -104,23 +107,21 @@ Another rollback goes further back. The before command does not run, and the dat
 is not changed. A warning names each service whose Depends-On lines need a change that the
 rollback removes.
 
---secrets current restores the previous release or configuration with today's secrets.
---secrets previous also restores the secret versions, and counts their change as something
-to undo. If the two differ, a terminal asks, and a script gets previous with a warning.`,
-		Example: `  slipway rollback prod --secrets current --wait
+The service keeps the current secrets. To undo a faulty change of a secret, pass
+--secrets previous, which restores the earlier deployment's versions.`,
+		Example: `  slipway rollback prod --wait
   slipway rollback prod --to 41 -m "checkout errors"`,
 		Args: cli.Exactly(1, "the name of an environment"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if req.GetSecrets() != "current" && req.GetSecrets() != "previous" {
+				return cli.Usagef("cannot use --secrets %q: write current or previous", req.GetSecrets())
+			}
 			deploys, err := cli.Service(env, slipwayv1connect.NewDeployServiceClient)
 			if err != nil {
 				return err
 			}
 			req.Environment, req.Tenant = args[0], env.Tenant
 			if req.Service, err = serviceview.DefaultService(cmd.Context(), req.GetService()); err != nil {
-				return err
-			}
-			req.Secrets, err = chooseSecrets(cmd.Context(), env, &req)
-			if err != nil {
 				return err
 			}
 			res, err := deploys.Rollback(cmd.Context(), &req)
@@ -132,7 +133,7 @@ to undo. If the two differ, a terminal asks, and a script gets previous with a w
 	}
 	f := cmd.Flags()
 	f.Int32Var(&req.To, "to", 0, "restore the deployment with this `NUMBER` in the service's history")
-	f.StringVar(&req.Secrets, "secrets", "", "deploy these secret `VERSIONS`: current, or previous (the default without a terminal)")
+	f.StringVar(&req.Secrets, "secrets", "current", "deploy these secret `VERSIONS`: current or previous")
 	f.StringVarP(&req.Note, "message", "m", "", "`TEXT` for the history and the audit log")
 	f.BoolVar(&wait, "wait", false, waitUsage)
 	f.BoolVar(&req.BreakGlass, "break-glass", false, breakGlassUsage)

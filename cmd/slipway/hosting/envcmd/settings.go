@@ -86,9 +86,9 @@ func createCommand(env *cli.Env) *cobra.Command {
 		Use:   "create ENV",
 		Short: "Create an environment",
 		Long: `Create an environment, which all tenants can deploy to. By default it has the tier
-development, runs on the default pool, and has the domain ENV.localhost. This needs a
+production, runs on the default pool, and has the domain ENV.localhost. This needs a
 cluster administrator.`,
-		Example: `  slipway env create beta
+		Example: `  slipway env create beta --tier staging
   slipway env create prod --tier production --pool prod --reserved --domain apps.example.com`,
 		Args: oneName,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -33,19 +33,17 @@ func createCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create TENANT",
 		Short: "Create a tenant",
-		Long: `Create a tenant. For a signed-in user who is not a cluster administrator, this creates a
-self-service tenant: restricted, with the template's quota, and with the user as its admin.`,
-		Example: `  slipway tenant create shop --max-queued 500`,
-		Args:    cli.Exactly(1, "a name for the tenant"),
+		Long: `Create a tenant. In shared pools it runs only containers, unless it gets the grant host_access.
+
+For a signed-in user who is not a cluster administrator, this creates a self-service
+tenant, with the template's quota and with the user as its admin.`,
+		Example: `  slipway tenant create shop --max-queued 500
+  slipway tenant create platform --grant host_access`,
+		Args: cli.Exactly(1, "a name for the tenant"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ids, err := env.Identities()
 			if err != nil {
 				return err
-			}
-			if req.GetRestricted() {
-				if err := canRestrict(cmd.Context(), env); err != nil {
-					return err
-				}
 			}
 			req.Id = args[0]
 			res, err := ids.CreateTenant(cmd.Context(), &req)
@@ -58,8 +56,8 @@ self-service tenant: restricted, with the template's quota, and with the user as
 			return printTenant(env, res.GetTenant(), "is ready")
 		},
 	}
-	cmd.Flags().StringSliceVar(&req.Grants, "grant", nil, "give the tenant a `GRANT`, such as docker_raw (repeatable)")
-	cmd.Flags().BoolVar(&req.Restricted, "restricted", false, "withhold the grant host_access, so that the tenant runs only containers in shared pools")
+	cmd.Flags().StringSliceVar(&req.Grants, "grant", nil, "give the tenant a `GRANT`: host_access or docker_raw (repeatable)")
+	cmd.Flags().BoolVar(&req.Restricted, "restricted", false, "fail if the tenant already exists with host access")
 	cmd.Flags().Int32Var(&req.MaxQueued, "max-queued", 0, "allow at most `N` queued steps (default 100000)")
 	return cmd
 }

@@ -68,9 +68,6 @@ func (c *converter) convertBuild(u *unit) {
 		}
 		u.addDockerfile(u.context, u.Build.DockerfileInline)
 	}
-	if u.project != nil && u.project.UsesLFS() {
-		b.Checkout.LFS = true
-	}
 	c.warnOfCopiedEnvFiles(u)
 	if u.Image != "" {
 		c.omit(u, "image", "the built image goes to the cluster's registry; build.push names others")

@@ -157,13 +157,13 @@ func TestTasks(t *testing.T) {
 			services: `
   job: { image: a, user: root, command: migrate, volumes: ["./data:/data"] }
   web: { image: a, volumes: ["./data:/data"], ` + awaits + " }",
-			want: []string{"before: args: [migrate] user: root volumes: true", "!shop-job"},
+			want: []string{"before: args: [migrate] user: root", "!volumes: false", "!shop-job"},
 		},
 		"another image": {
 			services: `
   job: { image: b, volumes: ["./data:/data"] }
   web: { image: a, ` + awaits + " }",
-			want: []string{"before: args: [] volumes: true replicas: 0", "x-depends-on: [shop-job]"},
+			want: []string{"before: args: [] replicas: 0", "x-depends-on: [shop-job]"},
 		},
 		"another image with a shared volume": {
 			services: `

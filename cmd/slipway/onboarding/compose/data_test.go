@@ -32,7 +32,19 @@ func TestVolumeOfDockerfile(t *testing.T) {
 	check(t, map[string]conversion{
 		"without a mount":  {services: "\n  store: { build: store }", files: dockerfile, want: []string{"data:/data"}},
 		"with a mount":     {services: "\n  store: { build: store, volumes: ['own:/data'] }\nvolumes: { own: {} }", files: dockerfile, want: []string{"own:/data", "!data:/data"}},
-		"several replicas": {services: "\n  store: { build: store, scale: 2 }", files: dockerfile, want: []string{"empties VOLUME /data", "!data:/data"}},
+		"several replicas": {services: "\n  store: { build: store, scale: 2 }", files: dockerfile, want: []string{"VOLUME /data is temporary", "temporary: [/data]", "!data:/data"}},
+		"under a tmpfs": {
+			services: "\n  store: { build: store, volumes: [{ type: tmpfs, target: /data }] }", files: dockerfile,
+			want: []string{"temporary: [/data]", "!data:/data"},
+		},
+		"a known image": {services: "\n  db: { image: mongo }", want: []string{"data:/data/db", "temporary: [/data/configdb]"}},
+	})
+}
+
+func TestDisabledHealthcheckStaysOff(t *testing.T) {
+	check(t, map[string]conversion{
+		"with a port": {services: "\n  a: { image: a, ports: ['80:80'], healthcheck: { disable: true } }", want: []string{"health: tcp: true"}},
+		"a worker":    {services: "\n  a: { image: a, healthcheck: { disable: true } }", want: []string{"health: tcp: false"}},
 	})
 }
 

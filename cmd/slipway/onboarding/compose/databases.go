@@ -56,7 +56,7 @@ func (c *converter) absorbDatabase(db *unit) {
 	maps.DeleteFunc(client.private, func(variable string, _ []span) bool { return env[variable] != client.env[variable] })
 	client.env = env
 	client.out.Resources[name] = resource{Type: kind, Image: db.Image}
-	client.note("%s is the resource %s, which starts empty and has a generated password; `backup` there turns on backups", db.Name, name)
+	client.note("%s is the resource %s, which starts empty and has a generated password", db.Name, name)
 	db.absorbed = true
 	if len(db.env) > 0 {
 		c.omit(db, c.environmentKey(db), "the resource has its own login and settings")

@@ -25,9 +25,6 @@ type buildSection struct {
 	Target     string            `yaml:"target,omitempty"`
 	Args       map[string]string `yaml:"args,omitempty"`
 	Secrets    []string          `yaml:"secrets,omitempty,flow"`
-	Checkout   struct {
-		LFS bool `yaml:"lfs"`
-	} `yaml:"checkout,omitempty,flow"`
 }
 
 type deploySection struct {
@@ -45,6 +42,7 @@ type deploySection struct {
 	Secrets    map[string]string `yaml:"secrets,omitempty"`
 	Files      map[string]any    `yaml:"files,omitempty"` // a path or a secretFile
 	Volumes    []string          `yaml:"volumes,omitempty"`
+	Temporary  []string          `yaml:"temporary,omitempty,flow"`
 	Health     health            `yaml:"health,omitempty"`
 	Shm        string            `yaml:"shm,omitempty"`
 	Resources  struct {
@@ -62,11 +60,12 @@ type beforeSection struct {
 	Command []string  `yaml:"command,omitempty,flow"`
 	Args    *[]string `yaml:"args,omitempty,flow"` // an empty list runs the image's command
 	User    string    `yaml:"user,omitempty"`
-	Volumes bool      `yaml:"volumes,omitempty"`
+	Volumes *bool     `yaml:"volumes,omitempty"`
 }
 
 type health struct {
 	Command  []string `yaml:"command,omitempty,flow"`
+	TCP      *bool    `yaml:"tcp,omitempty"` // it turns off the image's HEALTHCHECK
 	Image    bool     `yaml:"image,omitempty"`
 	HTTP     string   `yaml:"http,omitempty"`
 	Status   string   `yaml:"status,omitempty"`

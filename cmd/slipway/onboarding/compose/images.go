@@ -46,6 +46,16 @@ var knownImages = map[string]knownImage{
 	"grafana":            {port: 3000},
 }
 
+// scratchDirs are the VOLUMEs of known images beside their data. PostgreSQL declares the parent of its data from version 18.
+var scratchDirs = map[string][]string{
+	"postgres":    {path.Dir(postgresData)},
+	"postgis":     {path.Dir(postgresData)},
+	"pgvector":    {path.Dir(postgresData)},
+	"timescaledb": {path.Dir(postgresData)},
+	"mongo":       {"/data/configdb"},
+	"neo4j":       {"/logs"},
+}
+
 // databaseBrowsers learn the address of a database from their user.
 var databaseBrowsers = []string{"adminer", "pgadmin4", "pgweb", "metabase", "redisinsight"}
 

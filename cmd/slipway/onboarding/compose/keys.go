@@ -122,11 +122,8 @@ var defaults = []struct {
 		"depends_on", "`slipway up` waits until each dependency is healthy or complete, but pushes deploy the services independently",
 		func(u *unit) bool { return len(u.out.DependsOn) > 0 },
 	},
-	{
-		"healthcheck", "a container that stays unhealthy is restarted; without `health`, the check is an open port and not the image's HEALTHCHECK",
-		func(u *unit) bool { return !u.task },
-	},
-	{"volumes", "volumes start without Compose's data, and each deployment empties an image's VOLUME that has none", func(*unit) bool { return true }},
+	{"healthcheck", "a container that stays unhealthy is restarted", func(u *unit) bool { return !u.task }},
+	{"volumes", "volumes start without Compose's data", func(*unit) bool { return true }},
 	{
 		"deploy", "a new container starts before the old one stops, unless it has volumes or `update: { order: stop-first }`",
 		func(u *unit) bool { return !u.task && len(u.out.Deploy.Volumes) == 0 },

@@ -44,6 +44,7 @@ func (c *converter) convertMounts(u *unit) {
 	}
 	c.keepData(u)
 	c.keepDeclared(u)
+	c.declareTemporary(u)
 	for _, ref := range u.Secrets {
 		target := cmp.Or(ref.Target, ref.Source)
 		if !path.IsAbs(target) {
@@ -106,12 +107,40 @@ func (c *converter) keepDeclared(u *unit) {
 		switch {
 		case mounted || kept:
 		case u.GetScale() > 1:
-			c.warn(u, "each deployment empties VOLUME %s, because a service with several replicas cannot have a volume", dir)
+			c.warn(u, "VOLUME %s is temporary, because a service with several replicas cannot have a volume", dir)
 		default:
 			c.addVolume(u, path.Base(dir), types.ServiceVolumeConfig{Target: dir})
 			u.note("VOLUME %s is on a volume, which keeps its files; later images do not change them", dir)
 		}
 	}
+}
+
+// declareTemporary lists each VOLUME of a service's image that has not become a volume, because a deployment would be refused.
+// The VOLUMEs of a pulled image are unknown, unless it is a known one.
+func (c *converter) declareTemporary(u *unit) {
+	declared := slices.Clone(scratchDirs[imageName(u.Image)])
+	if u.project != nil {
+		declared = u.project.Volumes()
+	} else if u.known.data != "" {
+		declared = append(declared, u.known.data)
+	}
+	if u.project == nil { // a tmpfs often hides a VOLUME
+		for _, mount := range u.Tmpfs {
+			dir, _, _ := strings.Cut(mount, ":")
+			declared = append(declared, dir)
+		}
+		for _, v := range u.Volumes {
+			if v.Type == types.VolumeTypeTmpfs {
+				declared = append(declared, v.Target)
+			}
+		}
+	}
+	var kept []string
+	for _, mount := range u.out.Deploy.Volumes {
+		_, dir, _ := strings.Cut(mount, ":")
+		kept = append(kept, dir)
+	}
+	u.out.Deploy.Temporary = service.Uncovered(declared, kept)
 }
 
 func (c *converter) addVolume(u *unit, label string, v types.ServiceVolumeConfig) {

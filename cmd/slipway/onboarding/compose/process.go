@@ -94,6 +94,7 @@ func (c *converter) convertHealth(u *unit) {
 	check := cmp.Or(u.HealthCheck, &types.HealthCheckConfig{})
 	switch {
 	case check.Disable || slices.Equal(check.Test, []string{"NONE"}):
+		h.TCP = new(u.out.Deploy.Port != 0)
 		return
 	case len(check.Test) > 1 && check.Test[0] == "CMD-SHELL":
 		h.Command, _ = c.withoutPasswords(u, "healthcheck", slices.Concat([]string{"/bin/sh", "-c"}, check.Test[1:]))
@@ -101,6 +102,9 @@ func (c *converter) convertHealth(u *unit) {
 		h.Command, _ = c.withoutPasswords(u, "healthcheck", check.Test[1:])
 	case u.HealthCheck != nil || (u.project != nil && u.project.HasHealthcheck() && u.out.Deploy.Port != 0):
 		h.Image = true
+	case u.project != nil && u.project.HasHealthcheck(): // it is most likely for the web server that shares the image
+		h.TCP = new(false)
+		return
 	case u.project != nil && u.project.ListensBeforeBoot() && u.out.Deploy.Port != 0:
 		*h = health{HTTP: "/", Status: "200-499", Interval: "5s", Timeout: "10s"}
 		return

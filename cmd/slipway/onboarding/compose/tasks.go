@@ -130,9 +130,12 @@ func (c *converter) convertTask(u *unit) {
 	if task.User != u.User {
 		d.Before.User = task.User
 	}
-	d.Before.Volumes = len(d.Volumes) > 0 && (u.task || task.mountsAny(d.Volumes))
-	if d.Before.Volumes && !u.task {
+	switch {
+	case len(d.Volumes) == 0 || u.task:
+	case task.mountsAny(d.Volumes):
 		u.note("the service stops while %s changes its data", task.Name)
+	default:
+		d.Before.Volumes = new(false)
 	}
 }
 

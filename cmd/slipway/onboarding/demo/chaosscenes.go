@@ -47,8 +47,7 @@ const dockerBuild = `{
         for i in 1 2 3 4 5 6 7 8 9 10; do echo "RUN sleep 0.5 && echo layer $i of $SLIPWAY_STEP"; done
         echo "LABEL step=$SLIPWAY_STEP"
       } > Dockerfile
-      { docker build --no-cache -t slipway-demo/$SLIPWAY_STEP . && echo built > ok; } 2>&1 | tee said.txt
-      test -e ok
+      docker build --no-cache -t slipway-demo/$SLIPWAY_STEP . 2>&1 | tee said.txt
       echo "sha256=$(sha256sum < said.txt | cut -d' ' -f1)" >> "$SLIPWAY_REPORT_DIR/outputs"`
 
 const plainBuild = `i=0

@@ -51,8 +51,12 @@ func TestNewRepositoryIgnoresTheUsersGitConfig(t *testing.T) {
 		t.Fatal(err)
 	}
 	tree, err := worktree.Read(t.Context(), dir, "")
-	if err != nil || tree == nil || tree.Branch != "main" || tree.Dirty {
+	if err != nil || tree == nil || tree.Branch != "main" {
 		t.Fatalf("got %+v, %v", tree, err)
+	}
+	dirty, err := tree.IsDirty(t.Context())
+	if err != nil || dirty {
+		t.Fatalf("dirty is %t, %v", dirty, err)
 	}
 	if _, err := tree.FindWorkflow(t.Context(), exampleProject.workflow, false); err != nil {
 		t.Error(err)

@@ -37,12 +37,17 @@ type Secrets struct {
 	NodePort     int    `json:"node_port"`
 }
 
-// openDevData locks the folder and reads or makes its secrets.
-func openDevData(dir string) (*devData, error) {
+// dataPath returns the absolute path of a data directory, or of the default directory for "".
+func dataPath(dir string) (string, error) {
 	if dir == "" {
 		dir = filepath.Join(localfile.XDG("XDG_STATE_HOME", ".local/state"), "slipway", "dev")
 	}
-	dir, err := filepath.Abs(dir)
+	return filepath.Abs(dir)
+}
+
+// openDevData locks the folder and reads or makes its secrets.
+func openDevData(dir string) (*devData, error) {
+	dir, err := dataPath(dir)
 	if err != nil {
 		return nil, fmt.Errorf("cannot use the data directory: %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
@@ -50,6 +51,8 @@ type options struct {
 	bucket    string
 	reclaim   string
 	otlp      string // receiver of traces and logs; empty: none
+	// idle is set for the fleet that a try leaves running.
+	idle time.Duration
 }
 
 // Command returns `slipway dev`.
@@ -117,6 +120,9 @@ survive even kill -9 of the fleet. It exits when it has no steps and no fleet.`,
 	f.StringVar(&o.logLevel, "log-level", "warn", daemon.LogLevelUsage)
 	f.StringVar(&o.logForm, "log-format", "text", daemon.LogFormatUsage)
 	f.BoolVarP(&o.verbose, "verbose", "v", false, "same as --log-level debug")
+	f.DurationVar(&o.idle, idleFlag, 0, "exit after this `DURATION` without a command or an active run")
+	f.Lookup(idleFlag).Hidden = true
+	cmd.AddCommand(stopCommand(env))
 	return cmd
 }
 
@@ -134,12 +140,17 @@ func logBytes(text string) (int64, error) {
 
 // run runs the fleet until a signal ends it.
 func run(ctx context.Context, env *cli.Env, o options) error {
+	startEnvironment()
 	log, err := daemon.Logger(env, o.logLevel, o.logForm, o.verbose)
 	if err != nil {
 		return err
 	}
 	daemon.IgnoreSIGPIPE()
 	data, err := openDevData(o.data)
+	_, inUse := errors.AsType[inUseError](err)
+	if inUse && o.idle == 0 && replaceTryFleet(ctx, o.data) {
+		data, err = openDevData(o.data)
+	}
 	if err != nil {
 		return err
 	}
@@ -149,7 +160,7 @@ func run(ctx context.Context, env *cli.Env, o options) error {
 	if err != nil {
 		return err
 	}
-	err = fleet.run(ctx)
+	err = fleet.runWhileNeeded(ctx)
 	if err == nil && ctx.Err() != nil && !cli.Terminated(ctx) {
 		return &cli.ExitError{Code: cli.ExitInterrupted}
 	}
@@ -186,7 +197,12 @@ func (f *devFleet) findEngine(ctx context.Context) (err error) {
 // announce tells the world that the fleet is ready, once.
 func (f *devFleet) announce(ctx context.Context, a cli.Announcement) error {
 	if err := f.ensureEnvironment(ctx, a); err != nil {
-		f.log.Warn("cannot create a development environment; try `slipway env create "+Environment+"`", "error", err)
+		f.log.Warn("cannot create a development environment; try `slipway env create "+Environment+" --tier development`", "error", err)
+	}
+	if f.opt.idle > 0 {
+		cancelAbandonedTries(ctx, a)
+		a.IdleSeconds = int(math.Ceil(f.opt.idle.Seconds()))
+		a.Version, a.Modified, a.Settings = ownIdentity()
 	}
 	raw, err := json.Marshal(a)
 	if err != nil {
@@ -197,6 +213,9 @@ func (f *devFleet) announce(ctx context.Context, a cli.Announcement) error {
 	}
 	if err := localfile.Write(cli.AnnouncementPath(), append(raw, '\n'), 0o644); err != nil {
 		return err
+	}
+	if f.opt.idle > 0 { // it has no terminal
+		return nil
 	}
 	// The link is a credential, so it stays out of the file, which others can read.
 	if a.SignInURL, err = f.signInLink(ctx, a); err != nil {
@@ -272,7 +291,6 @@ func (f *devFleet) signInLink(ctx context.Context, a cli.Announcement) (string, 
 
 // exampleWorkflow is what --example runs.
 const exampleWorkflow = `name: example
-timeout: 5m
 steps:
   - id: hello
     executor: process

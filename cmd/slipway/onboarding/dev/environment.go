@@ -32,7 +32,8 @@ func (f *devFleet) ensureEnvironment(ctx context.Context, a cli.Announcement) er
 			return nil
 		}
 	}
-	_, err = environments.CreateEnvironment(ctx, &pb.CreateEnvironmentRequest{Name: Environment})
+	settings := &pb.EnvironmentSettings{Tier: new(string(service.TierDevelopment))}
+	_, err = environments.CreateEnvironment(ctx, &pb.CreateEnvironmentRequest{Name: Environment, Settings: settings})
 	return err
 }
 

@@ -217,22 +217,25 @@ func (f *devFleet) runAgent(ctx, fleet context.Context) error {
 		return err
 	}
 	warmNetworks := 0
+	seeds := []string{lead.Gossip}
 	if f.guest != nil { // none: the first steps would wait behind their creation, and the command's end for their removal
 		warmNetworks = -1
+		seeds = nil // no other node joins, and a member would take up to two seconds to leave
 	}
 	return agent.Run(ctx, agentd.WithDefaults(agent.Config{
 		WarmNetworks: warmNetworks,
 		LogLimit:     limit, LogSpool: spool, Disk: agent.DiskMarks{Roomy: devRoomy},
 		Dir: f.data.path("agent"), Name: name,
 		Executors: executors, StepEnv: stepEnv(), Bucket: f.bucket(endpoint), Slots: devSlots,
-		GossipBind: "127.0.0.1:0", GossipKey: f.data.secret.GossipKey, Seeds: func() []string { return []string{lead.Gossip} },
+		GossipBind: "127.0.0.1:0", GossipKey: f.data.secret.GossipKey, Seeds: func() []string { return seeds },
+		Coordinators:     []string{lead.NodeAddr}, // the agent need not wait for gossip
 		Proxy:            proxy.Settings{AllowExternal: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}},
 		Reclaim:          f.opt.reclaim,
 		ContainServices:  true,
 		OTLPEndpoint:     f.opt.otlp,
 		NoPrivateEngines: f.opt.noEngines,
 		NoStop:           "it is a part of `slipway dev`; press Ctrl-C there, or send SIGTERM to leave its steps running",
-		CancelOnStop:     func() bool { return f.guest != nil || !cli.Terminated(fleet) },
+		CancelOnStop:     func() bool { return f.guest != nil || f.opt.idle > 0 || !cli.Terminated(fleet) },
 		Ready:            f.host.tell,
 		Settings:         f.opt.describe(),
 	}, identity, f.log.With("part", "agent")))
@@ -314,7 +317,9 @@ func (f *devFleet) runAnnouncement(ctx, fleet context.Context) error {
 }
 
 // client speaks to the fleet itself.
-func (f *devFleet) client(a cli.Announcement) (*slipway.Client, error) {
+func (*devFleet) client(a cli.Announcement) (*slipway.Client, error) { return dial(a) }
+
+func dial(a cli.Announcement) (*slipway.Client, error) {
 	token, err := cli.ReadToken(a.TokenFile)
 	if err != nil {
 		return nil, err

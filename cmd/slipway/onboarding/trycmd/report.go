@@ -1,132 +1,23 @@
 package trycmd
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"slices"
+	"strings"
 	"time"
 
+	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
 	"github.com/slipway-ci/slipway/cmd/slipway/runs/runview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
-
-// The states of pb.TryWorkflow that the report tells apart.
-const (
-	stateSelected = "selected"
-	stateLeftOut  = "left_out"
-)
-
-// The results of a try.
-const (
-	resultPassed     = "passed"
-	resultFailed     = "failed"
-	resultNothingRan = "nothing_ran"
-)
-
-// outcome is what a try has found out.
-type outcome struct {
-	// decided has the last state of each run.
-	decided *pb.StartTryResponse
-	// generated means that the workflow is not the project's. replaced then has the decisions on the project's own.
-	generated bool
-	replaced  []*pb.TryWorkflow
-	// lacksTests means that a workflow could have been generated, but that no tests were found for it.
-	lacksTests bool
-}
-
-func (o *outcome) started() []*pb.TryWorkflow {
-	return slices.DeleteFunc(slices.Clone(o.decided.GetWorkflows()), func(w *pb.TryWorkflow) bool { return w.GetRun() == nil })
-}
-
-func (o *outcome) eventText() string {
-	if o.decided.GetEvent() == string(ci.OnPush) {
-		return "a push of a new branch"
-	}
-	return "a pull request to " + render.Text(o.decided.GetBaseBranch())
-}
-
-// result is the output of `slipway try -o json`.
-type result struct {
-	Result   string `json:"result"`
-	ExitCode int    `json:"exit_code"`
-	Event    string `json:"event,omitempty"`
-	// Generated means that the one workflow is the one that init would write.
-	Generated bool              `json:"generated"`
-	Runs      []json.RawMessage `json:"runs"`
-	Workflows []workflowResult  `json:"workflows"`
-	LeftOut   []omission        `json:"left_out"`
-}
-
-// workflowResult is a workflow that has run or should have. State is that of its run, or else invalid or refused.
-type workflowResult struct {
-	File   string `json:"file"`
-	State  string `json:"state"`
-	Reason string `json:"reason,omitempty"`
-	Run    string `json:"run,omitempty"`
-
-	run *pb.Run
-}
-
-// omission is a workflow, or one of its jobs, that has not run.
-type omission struct {
-	File   string `json:"file"`
-	Job    string `json:"job,omitempty"`
-	Reason string `json:"reason"`
-}
-
-func (o *outcome) result() (*result, error) {
-	r := &result{Event: o.decided.GetEvent(), Generated: o.generated, Runs: []json.RawMessage{}, Workflows: []workflowResult{}, LeftOut: []omission{}}
-	ran := false
-	for _, w := range slices.Concat(o.decided.GetWorkflows(), o.replaced) {
-		switch w.GetState() {
-		case stateLeftOut:
-			r.LeftOut = append(r.LeftOut, omission{File: w.GetFile(), Reason: w.GetReason()})
-		case stateSelected:
-			err := r.addRun(w.GetFile(), w.GetRun())
-			if err != nil {
-				return nil, err
-			}
-			ran = ran || slices.ContainsFunc(w.GetRun().GetSteps(), func(s *pb.Step) bool { return len(s.GetAttempts()) > 0 })
-		default:
-			r.Workflows = append(r.Workflows, workflowResult{File: w.GetFile(), State: w.GetState(), Reason: w.GetReason()})
-			r.ExitCode = cmp.Or(r.ExitCode, cli.ExitLint)
-		}
-	}
-	switch {
-	case r.ExitCode != cli.ExitOK:
-		r.Result = resultFailed
-	case ran:
-		r.Result = resultPassed
-	default:
-		r.Result, r.ExitCode = resultNothingRan, cli.ExitUsage
-	}
-	return r, nil
-}
-
-func (r *result) addRun(file string, run *pb.Run) error {
-	raw, err := cli.ToJSON(run)
-	r.Runs = append(r.Runs, raw)
-	r.Workflows = append(r.Workflows, workflowResult{File: file, State: run.GetState(), Reason: runview.Cause(run), Run: run.GetId(), run: run})
-	r.ExitCode = cmp.Or(r.ExitCode, int(run.GetExitCode()))
-	for _, s := range run.GetSteps() {
-		if s.GetState() != string(ci.StepSkipped) {
-			continue
-		}
-		reason := cmp.Or(s.GetMessage(), s.GetReason())
-		if s.GetReason() == string(ci.ReasonIfFalse) {
-			reason = "its condition is false: " + reason
-		}
-		r.LeftOut = append(r.LeftOut, omission{File: file, Job: s.GetId(), Reason: reason})
-	}
-	return err
-}
 
 // report prints the one result of the try, and returns its exit code.
 func (t *try) report(ctx context.Context, out *outcome) error {
@@ -134,50 +25,51 @@ func (t *try) report(ctx context.Context, out *outcome) error {
 	if err != nil {
 		return err
 	}
-	err = t.env.PrintValue(r, r.Result, func() error { return t.summarize(ctx, r) })
+	err = t.env.PrintValue(r, r.Result, func() error { return t.summarize(ctx, out, r) })
 	if err != nil || r.ExitCode == cli.ExitOK {
 		return err
 	}
 	exit := &cli.ExitError{Code: r.ExitCode}
-	if r.Result == resultNothingRan {
-		remedy := "`slipway run WORKFLOW --local --follow` runs one workflow whatever its triggers, and `slipway try -- COMMAND` a command"
-		if t.env.OwnFleet != nil {
-			remedy = "with `slipway dev` running, " + remedy
-		}
-		if out.lacksTests {
-			remedy = "no tests were found; name their command, as in `slipway try -- make check`"
-		}
-		exit.Err = errors.New("nothing ran: " + remedy)
+	switch {
+	case r.Result != resultNothingRan:
+	case out.lacksTests:
+		exit.Err = errors.New("nothing ran: no tests were found; name their command, as in `slipway try -- make check`")
+	case len(t.names) > 0:
+		exit.Err = errors.New("nothing ran: the jobs that you have named are left out")
+	default:
+		exit.Err = errors.New("nothing ran: `slipway try WORKFLOW` runs a workflow whatever its triggers, and `slipway try -- COMMAND` a command")
 	}
 	return exit
 }
 
-func (t *try) summarize(ctx context.Context, r *result) error {
+func (t *try) summarize(ctx context.Context, out *outcome, r *result) error {
 	w, style := t.env.Out, t.env.Style(t.env.Out)
-	for _, workflow := range r.Workflows {
-		runview.PrintExcerpts(w, style, workflow.run)
+	if t.env.Quiet { // otherwise the failed jobs have printed their logs
+		for _, workflow := range r.Workflows {
+			runview.PrintExcerpts(w, style, workflow.decision.GetRun())
+		}
 	}
-	printOmissions(w, r.LeftOut)
+	printOmissions(w, "left out:", r.LeftOut, false)
+	printOmissions(w, "left out, although they may be tests:", r.LeftOut, true)
 	if r.Result == resultNothingRan {
 		return nil
 	}
 	fmt.Fprintln(w)
 	for _, workflow := range r.Workflows {
-		printWorkflow(w, style, workflow, r.Generated)
-		if workflow.run.GetExitCode() != cli.ExitOK && t.env.OwnFleet == nil {
-			runview.PrintLink(ctx, t.env, t.cl, workflow.run)
-		}
+		t.printWorkflow(ctx, out, workflow)
 	}
-	if r.Result == resultFailed && len(r.Runs) > 0 && t.env.OwnFleet != nil {
-		fmt.Fprintln(w, "hint: for `slipway logs` and the web UI, start `slipway dev`, which has these runs")
+	verdict := "the try has " + style.State(r.Result)
+	if r.Result == resultIncomplete {
+		verdict = "the try is " + style.Paint("33", r.Result) + ": nothing failed, but a pull request would run more"
 	}
-	_, err := fmt.Fprintln(w, "the try has "+style.State(r.Result))
+	_, err := fmt.Fprintln(w, verdict)
 	return err
 }
 
-func printOmissions(w io.Writer, omissions []omission) {
+func printOmissions(w io.Writer, title string, omissions []omission, untried bool) {
+	omissions = slices.DeleteFunc(slices.Clone(omissions), func(o omission) bool { return o.Untried != untried })
 	if len(omissions) > 0 {
-		fmt.Fprintln(w, "\nleft out:")
+		fmt.Fprintln(w, "\n"+title)
 	}
 	for _, o := range omissions {
 		name := o.File
@@ -188,20 +80,72 @@ func printOmissions(w io.Writer, omissions []omission) {
 	}
 }
 
-func printWorkflow(w io.Writer, style render.Style, workflow workflowResult, generated bool) {
+func (t *try) printWorkflow(ctx context.Context, out *outcome, workflow workflowResult) {
+	w, run := t.env.Out, workflow.decision.GetRun()
 	name := render.Text(workflow.File)
-	if generated {
+	switch {
+	case out.generated:
 		name = "the generated workflow"
+	case out.runsTwice(workflow.File):
+		name += " (" + eventOf(workflow.decision) + ")"
 	}
-	line := name + ": " + style.State(workflow.State)
-	if workflow.run.GetStartedAt() != nil {
-		line += " in " + runview.Took(workflow.run, time.Now())
+	line := name + ": " + t.env.Style(w).State(workflow.State)
+	if run.GetStartedAt() != nil {
+		line += " in " + runview.Took(run, time.Now())
 	}
-	if workflow.Reason != "" {
-		line += " (" + render.OneLine(workflow.Reason) + ")"
+	reason := workflow.Reason
+	if run.GetFailure() != nil && !t.env.Quiet { // each job has printed its message
+		reason = strings.Join(failedSteps(run), ", ")
+	}
+	if reason != "" {
+		line += " (" + render.OneLine(reason) + ")"
 	}
 	fmt.Fprintln(w, line)
-	for _, hint := range runview.Hints(workflow.run.GetSteps()) {
-		fmt.Fprintln(w, "hint: "+hint)
+	for _, hint := range runview.Hints(run.GetSteps()) {
+		fmt.Fprintln(w, "  hint: "+hint)
 	}
+	if len(workflow.WithheldSecrets) > 0 {
+		fmt.Fprintf(w, "  these secrets were empty: %s; a try gets one with --secret NAME\n", strings.Join(workflow.WithheldSecrets, ", "))
+	}
+	if run.GetFailure() != nil && t.env.OwnFleet == nil {
+		t.offerDetails(ctx, run)
+	}
+}
+
+func failedSteps(run *pb.Run) (ids []string) {
+	for _, s := range run.GetSteps() {
+		if ci.StepState(s.GetState()).Failing() {
+			ids = append(ids, s.GetId())
+		}
+	}
+	return ids
+}
+
+// offerDetails says how to examine a failed run. The fleet must outlast the command.
+func (t *try) offerDetails(ctx context.Context, run *pb.Run) {
+	w := t.env.Out
+	fmt.Fprintf(w, "  log:   slipway logs %s/%s\n", runview.ShortID(run.GetId()), run.GetFailure().GetStep())
+	shell := runview.ShellCommand(run)
+	if shell != "" {
+		fmt.Fprintln(w, "  debug: "+shell)
+	}
+	if !render.IsTerminal(w) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	page, err := t.pageOf(ctx, run)
+	if err == nil {
+		fmt.Fprintln(w, "  page:  "+page)
+	}
+}
+
+// pageOf returns the address of a run's page. For the fleet that a try has started, the address also signs the browser in.
+func (t *try) pageOf(ctx context.Context, run *pb.Run) (string, error) {
+	if t.env.TryFleet() == nil {
+		return runview.PageURL(ctx, t.cl, run.GetId(), "")
+	}
+	users := slipway.Service(t.cl, slipwayv1connect.NewUserServiceClient)
+	link, err := users.CreateSignInLink(ctx, &pb.CreateSignInLinkRequest{User: cli.DevUser, ClusterAdmin: true})
+	return link.GetUrl() + "&next=/runs/" + url.PathEscape(run.GetId()), err
 }

@@ -2,7 +2,7 @@ package trycmd
 
 import (
 	"context"
-	"fmt"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -15,41 +15,50 @@ import (
 
 // source is a work tree as the head of a pull request. Its other fields are set once reading has ended.
 type source struct {
-	reading errgroup.Group
-	files   worktree.Upload
-	request *pb.StartTryRequest
-	below   []string
+	reading  errgroup.Group
+	snapshot *worktree.Snapshot
+	request  *pb.StartTryRequest
+	// below has the projects of a monorepo below the current one.
+	below []string
 }
 
-// prepareSource begins to read a work tree. The caller must close the result.
-func prepareSource(ctx context.Context, tree *worktree.Tree) *source {
-	s := &source{files: worktree.Upload{Tree: tree}}
-	s.reading.Go(func() error { return s.read(ctx, tree) })
+// prepareSource begins to read a work tree. target is the base that the user has chosen, or nil. The caller must close the result.
+func prepareSource(ctx context.Context, tree *worktree.Tree, target *worktree.Base) *source {
+	s := &source{request: &pb.StartTryRequest{ParentSha: tree.SHA, Path: tree.Dir(), OwnBranch: tree.Branch}}
+	s.reading.Go(func() error { return s.read(ctx, tree, target) })
 	return s
 }
 
-func (s *source) read(ctx context.Context, tree *worktree.Tree) (err error) {
-	s.files.Files, err = tree.Files(ctx, true) // a step unpacks the submodules only if it asks for them
+func (s *source) read(ctx context.Context, tree *worktree.Tree, target *worktree.Base) (err error) {
+	req := s.request
+	var describing sync.WaitGroup
+	defer describing.Wait()
+	describing.Go(func() {
+		req.Repo = tree.Origin(ctx)
+		req.CommitSubject, req.CommitAuthor, req.RepositoryName = tree.Describe(ctx, tree.SHA)
+	})
+	base := tree.Base(ctx)
+	req.BaseBranch = base.Branch
+	req.BranchCommits, err = tree.BranchCommits(ctx, base)
 	if err != nil {
 		return err
 	}
-	s.below = tree.ProjectsBelow(ctx)
-	base := tree.Base(ctx)
-	s.files.History, err = tree.History(ctx, worktree.HistoryOptions{Limit: worktree.MaxHistory, PullRequest: &base})
+	if target != nil {
+		base, req.TargetBranch = *target, target.Branch
+	}
+	// A step unpacks the submodules only if it asks for them.
+	s.snapshot, err = tree.Snapshot(ctx, worktree.SnapshotOptions{Base: base, PullRequest: true, Submodules: worktree.SubmodulesBesideCommit})
 	if err != nil {
-		return fmt.Errorf("cannot make a commit of the work tree: %w", err)
+		return err
 	}
-	s.request = &pb.StartTryRequest{
-		Sha: s.files.History.Commit, ParentSha: tree.SHA, Dirty: tree.Dirty, Repo: tree.Origin(ctx), Path: tree.Dir(),
-		BaseBranch: base.Branch, BaseSha: base.Commit,
+	req.Sha, req.Dirty, req.BaseSha, req.MergeBaseSha = s.snapshot.Commit, s.snapshot.Dirty, base.Commit, s.snapshot.MergeBase
+	s.below, err = s.snapshot.ProjectsBelow(ctx)
+	if err != nil {
+		return err
 	}
-	s.request.CommitSubject, s.request.CommitAuthor, s.request.RepositoryName = tree.Describe(ctx, tree.SHA)
-	if tree.SHA == "" {
-		return nil
-	}
-	paths, known, err := tree.Changes(ctx, "", true)
+	paths, known, err := s.snapshot.Changes(ctx)
 	if known {
-		s.request.Changes = &pb.ChangedFiles{Paths: paths}
+		req.Changes = &pb.ChangedFiles{Paths: paths}
 	}
 	return err
 }
@@ -61,13 +70,13 @@ func (s *source) upload(ctx context.Context, env *cli.Env, cl *slipway.Client) (
 		return nil, err
 	}
 	s.request.Tenant = env.Tenant
-	s.request.Archive, err = runcmd.Upload(ctx, cl, env.StoreClient(), s.files, env.Tenant, env.Err)
+	s.request.Archive, err = runcmd.UploadSnapshot(ctx, env, cl, s.snapshot)
 	return s.request, err
 }
 
 func (s *source) close() {
 	_ = s.reading.Wait() // upload reports the error
-	if s.files.History != nil {
-		s.files.History.Close()
+	if s.snapshot != nil {
+		s.snapshot.Close()
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os/signal"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -16,54 +15,61 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	slipway "github.com/slipway-ci/slipway/client"
-	"github.com/slipway-ci/slipway/cmd/slipway/actions/actionscmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
-	"github.com/slipway-ci/slipway/cmd/slipway/runs/runview"
 	"github.com/slipway-ci/slipway/cmd/slipway/runs/worktree"
 	"github.com/slipway-ci/slipway/cmd/slipway/workflow/workflowcmd"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/proto/slipway/v1/slipwayv1connect"
-	"github.com/slipway-ci/slipway/shared/actions"
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/base/shellword"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// finishTimeout limits a call that an interruption must not cut short, and the wait for canceled runs.
-const finishTimeout = time.Minute
-
-// OwnFleet runs a fleet on this machine while use runs.
-type OwnFleet func(ctx context.Context, env *cli.Env, use func(cli.Endpoint) error) error
+// OwnFleet provides a fleet on this machine, which env finds while use runs.
+type OwnFleet func(ctx context.Context, env *cli.Env, use func() error) error
 
 // Command returns `slipway try`. Without ownFleet, it needs a configured cluster.
 func Command(env *cli.Env, ownFleet OwnFleet) *cobra.Command {
 	t := &try{env: env}
 	cmd := &cobra.Command{
-		Use:   "try [-- COMMAND...]",
+		Use:   "try [WORKFLOW[/JOB]...] [-- COMMAND...]",
 		Short: "Run what a pull request of this work tree would run",
-		Long: `Run the workflows that a pull request of this work tree would start, with its uncommitted changes,
-and those for the push of its new branch. If there are none, run the workflow that "slipway init"
-would write. With a COMMAND, run that in place of the tests, in the image that init would choose.
-In a monorepo, the command covers the current project and those below it.
+		Long: `Run the jobs that a pull request of this work tree would start, and those for the push of its new
+branch. The try tests the files that "git add -A" would commit. If no workflow is for those events,
+it runs the workflow that "slipway init" would write.
 
-The command never imitates the default branch, a tag or a manual start. It leaves out and names the
-jobs that deploy or need GitHub, Windows or macOS. It sets no status, and counts for no commit.
-The exit code is 0 only if something ran and everything passed. Ctrl-C cancels the runs.
+With a WORKFLOW or WORKFLOW/JOB, run only that and the jobs that it needs, whatever its triggers.
+With a COMMAND, run that in place of the tests, in the image that init would choose.
 
-Without a configured cluster, it runs the fleet of "slipway dev" until it ends, and keeps its caches.
-For a cluster administrator, it builds the GitHub Actions runner when a job first needs it.`,
+A try has only the secrets that --secret names, and sets ACT=true. It leaves out and lists the jobs
+that deploy, or that need GitHub, Windows or macOS. It sets no status, and counts for no commit.
+The exit code is 0 if everything passed, and 10 if nothing failed but a job that may be a test was
+left out. Ctrl-C cancels the runs.
+
+Without a configured cluster, the command starts a fleet on this machine. On a terminal, that fleet
+stays for ten idle minutes, or until "slipway dev stop".`,
 		Example: `  slipway try
-  slipway try -o json
+  slipway try --list
+  slipway try ci/test --matrix node=26 --secret NPM_TOKEN
+  slipway try --base release/2
   slipway try -- make check`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) > 0 && cmd.ArgsLenAtDash() != 0 {
-				return cli.Usagef("the triggers select the workflows; run one by name with `slipway run %s --local`, or a command with `slipway try -- COMMAND`", args[0])
+			if cmd.ArgsLenAtDash() > 0 && len(args) > cmd.ArgsLenAtDash() {
+				return cli.Usagef("name workflows and jobs, or a command after --, but not both")
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			t.command = script(args)
+			if cmd.ArgsLenAtDash() == 0 {
+				t.command = script(args)
+			} else {
+				t.names = args
+			}
+			err := t.check()
+			if err != nil {
+				return err
+			}
 			ctx := cmd.Context()
 			if !signal.Ignored(syscall.SIGHUP) { // a closed terminal ends the try as Ctrl-C does
 				var stop context.CancelFunc
@@ -73,7 +79,12 @@ For a cluster administrator, it builds the GitHub Actions runner when a job firs
 			return t.onSomeFleet(ctx, ownFleet)
 		},
 	}
-	cmd.Flags().BoolVar(&t.noCache, "no-cache", false, "reuse no results, workspaces, tool caches or layers of earlier runs")
+	f := cmd.Flags()
+	f.BoolVarP(&t.list, "list", "l", false, "list the jobs, and run none")
+	f.StringArrayVar(&t.matrix, "matrix", nil, "run only the combinations with this `KEY=VALUE` (repeatable)")
+	f.StringArrayVar(&t.secrets, "secret", nil, "give the jobs the secret `NAME[=VALUE]`; without a value, your variable of that name, or else the tenant's secret (repeatable)")
+	f.StringVar(&t.base, "base", "", "try a pull request to the branch `REF` (default: the repository's default branch)")
+	f.BoolVar(&t.noCache, "no-cache", false, "reuse no results, workspaces, tool caches or layers of earlier runs")
 	return cmd
 }
 
@@ -91,9 +102,8 @@ func script(args []string) string {
 
 // try is one execution of the command.
 type try struct {
-	env     *cli.Env
-	command string
-	noCache bool
+	env *cli.Env
+	choices
 
 	cl *slipway.Client
 	// below has the projects of a monorepo below the current one.
@@ -114,21 +124,35 @@ func (t *try) onSomeFleet(ctx context.Context, ownFleet OwnFleet) error {
 	if tree == nil {
 		return cli.Usagef("this directory is not in a git work tree; go to a project, or run `git init`")
 	}
+	var target *worktree.Base
+	if t.base != "" {
+		named, err := tree.BaseNamed(ctx, t.base)
+		if err != nil {
+			return err
+		}
+		target = &named
+	}
 	_, err = t.env.Endpoint()
-	needsFleet := errors.Is(err, cli.ErrNoServer) && ownFleet != nil
+	needsFleet := (errors.Is(err, cli.ErrNoServer) || t.env.TryFleet() != nil) && ownFleet != nil
 	if err != nil && !needsFleet {
 		return err
 	}
-	source := prepareSource(ctx, tree) // beside the fleet's start
+	source := prepareSource(ctx, tree, target) // beside the fleet's start
 	defer source.close()
 	if !needsFleet {
 		return t.run(ctx, source)
 	}
-	t.note("no cluster is configured, so a fleet runs on this machine until the try ends")
-	return ownFleet(ctx, t.env, func(e cli.Endpoint) error {
-		t.env.OwnFleet = &e
-		return t.run(ctx, source)
-	})
+	defer t.noteFleet()
+	return ownFleet(ctx, t.env, func() error { return t.run(ctx, source) })
+}
+
+// noteFleet says that the fleet stays, if it does.
+func (t *try) noteFleet() {
+	fleet := t.env.TryFleet()
+	if fleet != nil {
+		minutes := render.Count(int64(time.Duration(fleet.IdleSeconds)*time.Second/time.Minute), "idle minute")
+		t.note("%s", t.env.Style(t.env.Err).Dim("the fleet on this machine stays for "+minutes+"; `slipway dev stop` ends it"))
+	}
 }
 
 func (t *try) run(ctx context.Context, source *source) (err error) {
@@ -137,16 +161,23 @@ func (t *try) run(ctx context.Context, source *source) (err error) {
 		return err
 	}
 	defer t.cl.Close()
-	if t.env.OwnFleet != nil {
-		t.cancelAbandoned(ctx)
-	}
 	req, err := source.upload(ctx, t.env, t.cl)
 	if err != nil {
 		return err
 	}
 	t.below = source.below
-	req.NoCache = t.noCache
+	t.addTo(req, t.note)
 	out, plan, err := t.plan(ctx, req)
+	if err == nil {
+		err = t.checkAgainst(plan)
+	}
+	if err != nil {
+		return err
+	}
+	if t.list {
+		return t.printList(out)
+	}
+	err = checkSubmodules(source.snapshot.EditedSubmodules, plan)
 	if err != nil {
 		return err
 	}
@@ -184,6 +215,7 @@ func (t *try) call(ctx context.Context, req *pb.StartTryRequest) (*pb.StartTryRe
 		}
 		all.BaseBranch = cmp.Or(all.GetBaseBranch(), res.GetBaseBranch())
 		all.Workflows = append(all.Workflows, res.GetWorkflows()...)
+		all.Names, all.Matched = append(all.Names, res.GetNames()...), append(all.Matched, res.GetMatched()...)
 		all.LacksWorkflow = all.GetLacksWorkflow() && res.GetLacksWorkflow()
 		all.UsesDefaultRunner = all.GetUsesDefaultRunner() || res.GetUsesDefaultRunner()
 	}
@@ -216,100 +248,4 @@ func (t *try) plan(ctx context.Context, req *pb.StartTryRequest) (*outcome, *pb.
 	out.generated, out.replaced = true, out.decided.GetWorkflows()
 	out.decided, err = t.call(ctx, req)
 	return out, out.decided, err
-}
-
-// buildRunner replaces the default image of GitHub Actions jobs, if the user may. Otherwise the jobs run in that image, as a pull request's would.
-func (t *try) buildRunner(ctx context.Context) error {
-	err := actionscmd.BuildDefaultRunner(ctx, t.env, func() {
-		t.note("building the runner for GitHub Actions jobs, as `%s` does; this takes some minutes, once", actions.BuildRunner)
-	})
-	switch {
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case ci.KindOf(err) == ci.Forbidden:
-		t.note("note: jobs run in the default image, which lacks some of GitHub's tools; a cluster administrator can run `%s`", actions.BuildRunner)
-	case err != nil:
-		fmt.Fprintf(t.env.Err, "warning: jobs run in the default image, because the runner is not built: %v\n", err)
-	}
-	return nil
-}
-
-// execute starts the runs, and follows them one after another. If it fails or is interrupted, it cancels them.
-func (t *try) execute(ctx context.Context, req *pb.StartTryRequest, out *outcome) (err error) {
-	// After an interrupted call, the runs would be unknown.
-	starting, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
-	defer cancel()
-	req.DryRun = false
-	out.decided, err = t.call(starting, req)
-	started := out.started()
-	if err != nil {
-		t.cancel(ctx, started)
-		return err
-	}
-	if !out.generated {
-		var files []string
-		for _, w := range started {
-			files = append(files, render.Text(w.GetFile()))
-		}
-		t.note("%s starts %s", out.eventText(), strings.Join(files, ", "))
-	}
-	for _, w := range started {
-		err = t.follow(ctx, w, len(started) > 1)
-		if err != nil {
-			t.cancel(ctx, started)
-			return err
-		}
-	}
-	return nil
-}
-
-func (t *try) follow(ctx context.Context, w *pb.TryWorkflow, oneOfSeveral bool) error {
-	if oneOfSeveral {
-		t.note("%s", t.env.Style(t.env.Err).Bold(render.Text(w.GetFile())))
-	}
-	for _, warning := range w.GetRun().GetWarnings() {
-		t.note("warning: %s:%d: %s", render.Text(warning.GetFile()), warning.GetLine(), render.OneLine(warning.GetMessage()))
-	}
-	opt := runview.Options{Mode: runview.Logs, Waits: true}
-	if t.env.Quiet {
-		opt.Mode = runview.States
-	}
-	last, err := runview.Watch(ctx, t.env, t.cl, w.GetRun(), opt)
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	if err == nil {
-		w.Run = runview.WithAllExcerpts(ctx, t.cl, last)
-	}
-	return err
-}
-
-// cancel stops the unfinished runs, and waits until their steps have ended.
-func (t *try) cancel(ctx context.Context, started []*pb.TryWorkflow) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
-	defer cancel()
-	var unfinished []string
-	for _, w := range started {
-		if !w.GetRun().GetFinal() {
-			unfinished = append(unfinished, w.GetRun().GetId())
-			_, _ = t.cl.Cancel(ctx, w.GetRun().GetId(), "slipway try was interrupted", true) // the wait below shows whether it has ended
-		}
-	}
-	if len(unfinished) > 0 {
-		t.note("canceling the runs")
-	}
-	for _, run := range unfinished {
-		_, err := t.cl.Await(ctx, run)
-		if err != nil {
-			fmt.Fprintf(t.env.Err, "warning: run %s may still be running; cancel it with `slipway runs cancel %[1]s`: %v\n", run, err)
-		}
-	}
-}
-
-// cancelAbandoned cancels the runs of tries that were killed. No other try can be using this command's fleet.
-func (t *try) cancelAbandoned(ctx context.Context) {
-	res, _ := t.cl.Runs().ListRuns(ctx, &pb.ListRunsRequest{Branch: ci.TryBranch, SkipArchive: true, Limit: 100}) // the next call reports an outage
-	for _, run := range slices.DeleteFunc(res.GetRuns(), func(r *pb.Run) bool { return !r.GetIsTry() || r.GetFinal() }) {
-		_, _ = t.cl.Cancel(ctx, run.GetId(), "its slipway try has ended", true) // it may have finished since
-	}
 }

@@ -23,14 +23,18 @@ const cancelTimeout = 10 * time.Second
 
 // build uploads the plan's files, follows their build and returns the run if it passed.
 func build(ctx context.Context, env *cli.Env, cl *slipway.Client, p *plan, tenant string, noCache bool) (*pb.Run, error) {
-	archive, err := runcmd.Upload(ctx, cl, env.StoreClient(), p.upload, tenant, env.Err)
+	archive, err := runcmd.Upload(ctx, cl, env.StoreClient(), p.upload, tenant)
 	if err != nil {
 		return nil, err
 	}
 	tree := p.upload.Tree
+	dirty, err := tree.IsDirty(ctx)
+	if err != nil {
+		return nil, err
+	}
 	req := &pb.SubmitRunRequest{
 		WorkflowYaml: p.buildYAML, File: p.file, Archive: archive, Tenant: tenant, IdempotencyKey: id.New(), NoCache: noCache,
-		Sha: tree.SHA, Ref: tree.Ref, Branch: tree.Branch, Tag: tree.Tag, Dirty: tree.Dirty || len(p.upload.Generated) > 0,
+		Sha: tree.SHA, Ref: tree.Ref, Branch: tree.Branch, Tag: tree.Tag, Dirty: dirty || len(p.upload.Generated) > 0,
 	}
 	req.CommitSubject, req.CommitAuthor, req.RepositoryName = tree.Describe(ctx, tree.SHA)
 	res, err := cl.Runs().SubmitRun(ctx, req)

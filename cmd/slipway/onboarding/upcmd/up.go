@@ -227,7 +227,7 @@ func defaultEnvironment(all []*pb.Environment) (string, error) {
 	case len(names) > 0:
 		return "", cli.Usagef("there is no development environment; run `slipway up ENV` with one of %s", strings.Join(names, ", "))
 	}
-	return "", ci.Errorf(ci.NotFound, "there is no environment; an administrator can create one with `slipway env create dev`")
+	return "", ci.Errorf(ci.NotFound, "there is no environment; an administrator can create one with `slipway env create dev --tier development`")
 }
 
 // complete finishes the plan with the ports that the built image exposes, and returns notes.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -16,6 +17,9 @@ import (
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
+
+// gcPercent trades some memory for a quarter of the collections: each line of a log is garbage once it is printed.
+const gcPercent = 400
 
 type options struct {
 	log             runview.LogOptions
@@ -59,6 +63,7 @@ was printed in pieces or is longer than 16 KiB.`,
 			if err != nil {
 				return err
 			}
+			defer debug.SetGCPercent(debug.SetGCPercent(gcPercent))
 			commit := ""
 			if o.log.Follow && ref.Step == "" {
 				commit, err = runview.CommitOf(cmd.Context(), env, cl, ref.Run)
@@ -148,10 +153,12 @@ func stepLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 	scr := runview.NewScreen(env.Out, env.Style(env.Out))
 	defer scr.Beginning("", "")
 	lines := runview.LineWriter{Stamp: o.timestamps, Emit: func(text string) {
-		scr.Beginning("", "")
-		if _, err := fmt.Fprintln(out, prefix+text); err != nil {
-			broken = err
+		if o.log.Follow {
+			scr.Beginning("", "")
 		}
+		_, _ = out.WriteString(prefix) // a bufio.Writer repeats its first error
+		_, _ = out.WriteString(text)
+		broken = out.WriteByte('\n')
 	}}
 	endLines = lines.Flush
 	if o.log.Follow && !o.raw {
@@ -171,11 +178,10 @@ func stepLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 		if r.GetStream() == "system" {
 			return nil
 		}
-		data := r.GetData()
+		_, err := out.Write(r.GetData())
 		if !r.GetPartial() {
-			data = append(data, '\n')
+			err = out.WriteByte('\n')
 		}
-		_, err := out.Write(data)
 		return err
 	})
 	lines.Flush()

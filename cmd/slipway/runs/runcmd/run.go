@@ -260,7 +260,6 @@ func chooseSource(ctx context.Context, env *cli.Env, req *pb.SubmitRunRequest, f
 	}
 	req.Sha, req.Ref, req.Branch, req.Tag = tree.SHA, tree.Ref, tree.Branch, tree.Tag
 	if f.local {
-		req.Dirty = tree.Dirty
 		return nil
 	}
 	if tree.SHA == "" {
@@ -277,7 +276,11 @@ func chooseSource(ctx context.Context, env *cli.Env, req *pb.SubmitRunRequest, f
 		req.Sha, req.Ref, req.Branch, req.Tag = "", "", "", ""
 		err = nil // a bare file runs without a checkout
 	}
-	if tree.Dirty && !env.Quiet && err == nil {
+	if err != nil || env.Quiet {
+		return err
+	}
+	dirty, err := tree.IsDirty(ctx)
+	if dirty {
 		fmt.Fprintf(env.Err, "note: the work tree has changes that the run will not see; --local ships them\n")
 	}
 	return err

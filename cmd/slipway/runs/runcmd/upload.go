@@ -19,16 +19,13 @@ import (
 
 // Upload sends files of a work tree as they are, and returns the archive's sha256.
 // An archive that the server has already is not sent again.
-func Upload(ctx context.Context, cl *slipway.Client, store *http.Client, u worktree.Upload, tenant string, notes io.Writer) (_ string, err error) {
+func Upload(ctx context.Context, cl *slipway.Client, store *http.Client, u worktree.Upload, tenant string) (_ string, err error) {
 	t := u.Tree
 	var executables map[string]bool
 	if runtime.GOOS == "windows" { // its files have no executable bit, but the steps' scripts need one
 		if executables, err = t.Executables(ctx); err != nil && t.SHA != "" {
 			return "", err
 		}
-	}
-	if u.History != nil && u.History.Truncated != "" {
-		fmt.Fprintf(notes, "warning: %s, so only its last commit is uploaded\n", u.History.Truncated)
 	}
 	file, err := os.CreateTemp("", "slipway-src-*.tar.zst")
 	if err != nil {
@@ -45,11 +42,42 @@ func Upload(ctx context.Context, cl *slipway.Client, store *http.Client, u workt
 	if err != nil {
 		return "", fmt.Errorf("cannot pack the work tree: %w", err)
 	}
-	res, err := cl.Runs().CreateUpload(ctx, &pb.CreateUploadRequest{Sha256: sum, Size: float64(length), Tenant: tenant})
-	if err != nil || res.GetExists() {
+	archive := worktree.Archive{Sum: sum, Size: length}
+	target := &sourceStore{cl: cl, http: store, tenant: tenant}
+	exists, _, err := target.Offer(ctx, archive)
+	if err != nil || exists {
 		return sum, err
 	}
-	return sum, cli.PutFile(ctx, store, res.GetUrl(), file, length, "the work tree")
+	return sum, target.Put(ctx, archive, file)
+}
+
+// sourceStore implements worktree.Store.
+type sourceStore struct {
+	cl     *slipway.Client
+	http   *http.Client
+	tenant string
+	url    string // of the last offer
+}
+
+// Offer asks the server for an upload URL.
+func (s *sourceStore) Offer(ctx context.Context, a worktree.Archive) (exists, acceptsLayers bool, _ error) {
+	res, err := s.cl.Runs().CreateUpload(ctx, &pb.CreateUploadRequest{Sha256: a.Sum, Size: float64(a.Size), Tenant: s.tenant})
+	s.url = res.GetUrl()
+	return res.GetExists(), res.GetAcceptsLayers(), err
+}
+
+// Put sends an archive to that URL.
+func (s *sourceStore) Put(ctx context.Context, a worktree.Archive, content *os.File) error {
+	return cli.PutFile(ctx, s.http, s.url, content, a.Size, "the work tree")
+}
+
+// UploadSnapshot sends what the server lacks of a snapshot, and returns the archive's sha256.
+func UploadSnapshot(ctx context.Context, env *cli.Env, cl *slipway.Client, snapshot *worktree.Snapshot) (string, error) {
+	archive, err := snapshot.Upload(ctx, &sourceStore{cl: cl, http: env.StoreClient(), tenant: env.Tenant})
+	if snapshot.Truncated != "" {
+		fmt.Fprintf(env.Err, "warning: %s, so only its last commit is uploaded\n", snapshot.Truncated)
+	}
+	return archive, err
 }
 
 // attachWorkTree makes the work tree the source of a run. Its local changes get a commit of their own.
@@ -61,23 +89,25 @@ func attachWorkTree(ctx context.Context, env *cli.Env, cl *slipway.Client, req *
 	if tree == nil {
 		return cli.Usagef("cannot use --local: this directory is not in a git work tree")
 	}
-	submodules := mentions(req, "submodules")
-	files, err := tree.Files(ctx, submodules)
+	opt := worktree.SnapshotOptions{Base: tree.Base(ctx)}
+	switch {
+	case !mentions(req, "submodules"):
+	case actions.Is(req.GetFile(), []byte(req.GetWorkflowYaml())):
+		opt.Submodules = worktree.SubmodulesInCommit
+	default:
+		opt.Submodules = worktree.SubmodulesBesideCommit
+	}
+	snapshot, err := tree.Snapshot(ctx, opt)
 	if err != nil {
 		return err
 	}
-	req.Repo = tree.Origin(ctx)
-	// A GitHub Actions job gets only the commit, so that needs the files of submodules.
-	history, err := tree.History(ctx, worktree.HistoryOptions{
-		Limit: worktree.MaxHistory, Submodules: submodules && actions.Is(req.GetFile(), []byte(req.GetWorkflowYaml())),
-	})
+	defer snapshot.Close()
+	req.Repo, req.Sha, req.ParentSha = tree.Origin(ctx), snapshot.Commit, tree.SHA
+	req.Dirty = snapshot.Commit != tree.SHA
+	req.BranchCommits, err = tree.BranchCommits(ctx, opt.Base)
 	if err != nil {
-		fmt.Fprintf(env.Err, "warning: the workspace will have no .git directory: %v\n", err)
-	} else {
-		defer history.Close()
-		req.Sha, req.ParentSha = history.Commit, tree.SHA
-		req.Dirty = history.Commit != tree.SHA
+		return err
 	}
-	req.Archive, err = Upload(ctx, cl, env.StoreClient(), worktree.Upload{Tree: tree, Files: files, History: history}, env.Tenant, env.Err)
+	req.Archive, err = UploadSnapshot(ctx, env, cl, snapshot)
 	return err
 }

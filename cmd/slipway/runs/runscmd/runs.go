@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	slipway "github.com/slipway-ci/slipway/client"
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
@@ -19,6 +20,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/runs/runview"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/base/id"
+	"github.com/slipway-ci/slipway/shared/base/shellword"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -54,11 +56,11 @@ func listCommand(env *cli.Env) *cobra.Command {
 			if req.Before, err = fullID(cmd.Context(), env, cl, req.GetBefore()); err != nil {
 				return err
 			}
-			res, err := cl.Runs().ListRuns(cmd.Context(), &req)
+			res, err := runview.ListRuns(cmd.Context(), cl, &req)
 			if err != nil {
 				return err
 			}
-			return cli.PrintList(env, res, res.GetRuns(), (*pb.Run).GetId, func() error { return runTable(env, res) })
+			return cli.PrintList(env, res, res.GetRuns(), (*pb.Run).GetId, func() error { return runTable(env, res, cmd.LocalFlags()) })
 		},
 	}
 	f := cmd.Flags()
@@ -113,10 +115,28 @@ func fullID(ctx context.Context, env *cli.Env, cl *slipway.Client, name string) 
 	return run.GetId(), err
 }
 
-func runTable(env *cli.Env, res *pb.ListRunsResponse) error {
+// repeatedFlags returns the flags that were given, except --before, as they are typed in a shell.
+func repeatedFlags(flags *pflag.FlagSet) string {
+	var text strings.Builder
+	flags.VisitAll(func(f *pflag.Flag) {
+		if !f.Changed || f.Name == "before" {
+			return
+		}
+		values := []string{f.Value.String()}
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			values = list.GetSlice()
+		}
+		for _, value := range values {
+			fmt.Fprintf(&text, " --%s %s", f.Name, shellword.Quote(value))
+		}
+	})
+	return text.String()
+}
+
+func runTable(env *cli.Env, res *pb.ListRunsResponse, flags *pflag.FlagSet) error {
 	defer func() {
 		if res.GetNext() != "" && !env.Quiet {
-			fmt.Fprintf(env.Err, "for older ones: slipway runs ls --before %s\n", res.GetNext())
+			fmt.Fprintf(env.Err, "for older ones: slipway runs ls --before %s%s\n", res.GetNext(), repeatedFlags(flags))
 		}
 	}()
 	if len(res.GetRuns()) == 0 {

@@ -137,13 +137,13 @@ func inSeconds(seconds float64) string {
 	return render.Duration(time.Duration(seconds * float64(time.Second)))
 }
 
-// TimeSpent returns the time since a run's submission with its parts, or Took without a critical path.
+// TimeSpent returns Took, followed by the time since submission with its parts if the run has a critical path.
 func TimeSpent(r *pb.Run, now time.Time) string {
 	p := r.GetCriticalPath()
 	if p == nil {
 		return Took(r, now)
 	}
-	return fmt.Sprintf("%s (waiting %s, preparing %s, running %s)",
+	return fmt.Sprintf("%s; %s since submission (waiting %s, preparing %s, running %s)", Took(r, now),
 		inSeconds(p.GetTotalSeconds()), inSeconds(p.GetWaitingSeconds()), inSeconds(p.GetPreparingSeconds()), inSeconds(p.GetRunningSeconds()))
 }
 

@@ -62,8 +62,15 @@ func (l *LineWriter) Record(r *pb.LogRecord) error {
 		return nil
 	}
 	data := r.GetData()
-	if id, summary, ok := logpath.CutServiceGroupStart(data); ok && r.GetStream() == logpath.System.String() {
-		data = fmt.Appendf(nil, "service %s: `slipway logs RUN/STEP --service %[1]s` prints %s", id, summary)
+	if r.GetStream() == logpath.System.String() {
+		id, summary, ok := logpath.CutServiceGroupStart(data)
+		if ok {
+			data = fmt.Appendf(nil, "service %s: `slipway logs RUN/STEP --service %[1]s` prints %s", id, summary)
+		}
+	}
+	if len(l.held) == 0 && !r.GetPartial() && !l.Stamp { // most lines have one part
+		l.line(string(data))
+		return nil
 	}
 	b := l.held[r.GetStream()]
 	if b == nil {
@@ -81,7 +88,7 @@ func (l *LineWriter) Record(r *pb.LogRecord) error {
 		return nil
 	}
 	l.line(b.String())
-	b.Reset()
+	delete(l.held, r.GetStream())
 	return nil
 }
 

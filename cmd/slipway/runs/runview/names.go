@@ -44,13 +44,14 @@ func Commit(r *pb.Run) string {
 	return cmp.Or(strings.TrimSpace(text+" "+render.Text(cmp.Or(r.GetBranch(), r.GetTag()))), "-")
 }
 
-// Took returns how long a run has taken since its submission, without the pauses before manual retries.
+// Took returns a run's duration so far, which leaves out its waits.
 func Took(r *pb.Run, now time.Time) string {
-	if r.GetCreatedAt() == nil {
+	if r == nil || r.DurationSeconds == nil {
 		return "-"
 	}
-	if r.GetFinishedAt() != nil {
-		now = r.GetFinishedAt().AsTime()
+	took := time.Duration(r.GetDurationSeconds() * float64(time.Second))
+	if r.GetWorkingSince() != nil {
+		took += max(now.Sub(r.GetWorkingSince().AsTime()), 0)
 	}
-	return render.Duration(now.Sub(r.GetCreatedAt().AsTime()) - time.Duration(float64(r.GetIdleSeconds())*float64(time.Second)))
+	return render.Duration(took)
 }

@@ -204,7 +204,7 @@ func (r resolver) latest() ([]*pb.Run, error) {
 func (r resolver) list(req *pb.ListRunsRequest) (*pb.ListRunsResponse, error) {
 	req = proto.CloneOf(req)
 	for {
-		res, err := r.cl.Runs().ListRuns(r.ctx, req)
+		res, err := ListRuns(r.ctx, r.cl, req)
 		if err != nil || len(res.GetRuns()) == 0 {
 			return res, err
 		}
@@ -234,7 +234,7 @@ func (r resolver) ofCommit(sha string) ([]*pb.Run, error) {
 }
 
 // readCommit finds the runs of a commit. Those with local changes on top of it do not count.
-// It searches the archive only if it must, because that reads every archived run.
+// It searches the archive only if it must, so that a recent commit needs no bucket.
 func (r resolver) readCommit(sha string) (*CommitRuns, error) {
 	req := &pb.ListRunsRequest{Tenant: r.tenant, Sha: sha, Limit: maxCandidates, SkipArchive: true, CommitState: true}
 	res, err := r.list(req)

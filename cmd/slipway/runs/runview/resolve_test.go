@@ -25,6 +25,8 @@ type runServer struct {
 	runs []*pb.Run
 	// unaware is how many more lists are empty.
 	unaware int
+	// searched, unless 0, is how many runs one list examines before it returns a cursor.
+	searched int
 }
 
 func (s *runServer) ListRuns(_ context.Context, req *pb.ListRunsRequest) (*pb.ListRunsResponse, error) {
@@ -33,10 +35,18 @@ func (s *runServer) ListRuns(_ context.Context, req *pb.ListRunsRequest) (*pb.Li
 		s.unaware--
 		return res, nil
 	}
+	examined := 0
 	for _, r := range s.runs {
-		older := req.GetBefore() == "" || r.GetId() < req.GetBefore()
-		if older && strings.HasPrefix(r.GetSha(), req.GetSha()) && len(res.GetRuns()) < int(req.GetLimit()) {
+		if req.GetBefore() != "" && r.GetId() >= req.GetBefore() {
+			continue
+		}
+		if strings.HasPrefix(r.GetSha(), req.GetSha()) && len(res.GetRuns()) < int(req.GetLimit()) {
 			res.Runs = append(res.Runs, r)
+		}
+		examined++
+		if examined == s.searched {
+			res.Next = r.GetId()
+			break
 		}
 	}
 	return res, nil
@@ -105,6 +115,15 @@ func TestResolve(t *testing.T) {
 	if err != nil || strings.Join(followed, " ") != "4-lint 3-ci" {
 		t.Errorf("runs that start late: followed %q, %v", followed, err)
 	}
+
+	server.runs, server.searched = all, 2
+	for commit, want := range map[string]string{"1234567": "2-ci", "7654321": "7654321"} {
+		got, err := Resolve(t.Context(), &cli.Env{Err: io.Discard}, cl, commit, ToRead)
+		if err != nil || got != want {
+			t.Errorf("commit %s after empty pages: got %q, %v; want %s", commit, got, err, want)
+		}
+	}
+	server.searched = 0
 
 	for _, tt := range []struct {
 		from         int // the newest run that exists

@@ -38,7 +38,7 @@ type Report struct {
 	Everything bool
 	Clone      *clone.Clone // nil unless the report is about a work tree
 	Links      []*pb.Repo
-	Runs       []*pb.Run // the latest of each workflow and branch, newest first
+	Runs       []*pb.Run // those that give the state of each workflow and branch, and those of the current commit; newest first
 	Blocked    []*pb.Run // with their steps; the caller can approve one of each
 	Pipelines  []*pb.Pipeline
 	Services   []*pb.Service
@@ -188,12 +188,15 @@ func (r *Report) ownsRun(run *pb.Run) bool {
 
 func (r *Report) readRuns(ctx context.Context, env *cli.Env, cl *slipway.Client) error {
 	var runs []*pb.Run
+	var states []*pb.BranchState
 	for _, q := range r.queries() {
 		q.Tenant, q.Limit, q.SkipArchive = env.Tenant, runsRead, true
+		q.BranchStates = true
 		res, err := cl.Runs().ListRuns(ctx, q)
 		if err != nil {
 			return err
 		}
+		states = append(states, res.GetBranchStates()...)
 		r.Unstarted = append(r.Unstarted, res.GetCommitState().GetUnstarted()...)
 		runs = append(runs, slices.DeleteFunc(res.GetRuns(), func(run *pb.Run) bool { return !r.ownsRun(run) || run.GetDebug() != nil })...)
 	}
@@ -213,7 +216,8 @@ func (r *Report) readRuns(ctx context.Context, env *cli.Env, cl *slipway.Client)
 	if r.Clone != nil {
 		head = r.Clone.Commit
 	}
-	if r.Runs = latest(runs, head); r.Everything {
+	r.Runs = withBranchStates(latest(runs, head), states, head)
+	if r.Everything {
 		r.Runs = r.Runs[:min(len(r.Runs), runsShown)]
 	}
 	return nil
@@ -232,7 +236,7 @@ func latest(runs []*pb.Run, head string) (kept []*pb.Run) {
 			places = append(places, run.GetBranch()+" at HEAD")
 		}
 		for _, place := range places {
-			workflow := run.GetDirectory() + "/" + run.GetWorkflow()
+			workflow := cmp.Or(run.GetWorkflowKey(), run.GetDirectory()+"/"+run.GetWorkflow())
 			key := [5]string{run.GetTenant(), run.GetChange().GetRepository(), workflow, place, strconv.FormatBool(manual)}
 			first := cmp.Or(newest[key], run)
 			newest[key] = first
@@ -244,6 +248,26 @@ func latest(runs []*pb.Run, head string) (kept []*pb.Run) {
 		}
 	}
 	return kept
+}
+
+// withBranchStates replaces the finished runs of a workflow on a branch by those that decide its state there, which the
+// server has chosen. The runs of the commit head and of local changes stay.
+func withBranchStates(runs []*pb.Run, states []*pb.BranchState, head string) (shown []*pb.Run) {
+	for _, run := range runs {
+		i := slices.IndexFunc(states, func(s *pb.BranchState) bool {
+			return s.GetTenant() == run.GetTenant() && s.GetWorkflowKey() == run.GetWorkflowKey() && s.GetBranch() == run.GetBranch()
+		})
+		atHead := head != "" && run.GetSha() == head
+		if i < 0 || atHead || run.GetDirty() || run.GetFinishedAt() == nil {
+			shown = append(shown, run)
+		}
+		if i >= 0 {
+			shown = append(shown, states[i].GetRun(), states[i].GetFailure())
+		}
+	}
+	shown = slices.DeleteFunc(shown, func(run *pb.Run) bool { return run == nil })
+	slices.SortStableFunc(shown, func(a, b *pb.Run) int { return cmp.Compare(b.GetId(), a.GetId()) })
+	return slices.CompactFunc(shown, func(a, b *pb.Run) bool { return a.GetId() == b.GetId() })
 }
 
 func (r *Report) readBlocked(ctx context.Context, env *cli.Env, cl *slipway.Client) error {

@@ -141,7 +141,7 @@ again afterwards.`,
 
 func skipCommand(env *cli.Env) *cobra.Command {
 	var why string
-	cmd := subcommand(env, "skip", "Skip a waiting or failed step and treat it as passed", func(cmd *cobra.Command, cl *slipway.Client, ref runview.Ref) error {
+	cmd := subcommand(env, "skip", "Skip a waiting or failed step so that the run can pass without it", func(cmd *cobra.Command, cl *slipway.Client, ref runview.Ref) error {
 		res, err := cl.Runs().SkipStep(cmd.Context(), &pb.SkipStepRequest{Run: ref.Run, Step: ref.Step, Reason: why})
 		if err != nil {
 			return err

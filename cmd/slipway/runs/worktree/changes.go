@@ -14,22 +14,54 @@ const maxChanges = 512 << 10
 
 // DefaultBranch returns the ref of the repository's default branch, or "" if it has none.
 func (t *Tree) DefaultBranch(ctx context.Context) string {
-	for _, ref := range []string{"refs/remotes/origin/HEAD", "refs/remotes/origin/main", "refs/remotes/origin/master", "refs/heads/main", "refs/heads/master"} {
-		if full, err := Git(ctx, t.Root, "rev-parse", "--verify", "--quiet", "--symbolic-full-name", ref); err == nil && full != "" {
-			return full
+	ref, _ := t.defaultBranch(ctx)
+	return ref
+}
+
+func (t *Tree) defaultBranch(ctx context.Context) (ref, commit string) {
+	candidates := []string{"refs/remotes/origin/HEAD", "refs/remotes/origin/main", "refs/remotes/origin/master", "refs/heads/main", "refs/heads/master"}
+	out, _ := Git(ctx, t.Root, append([]string{"for-each-ref", "--format=%(refname) %(objectname) %(symref)"}, candidates...)...) // empty if git fails
+	for _, candidate := range candidates {
+		for line := range strings.Lines(out) {
+			rest, found := strings.CutPrefix(line, candidate+" ")
+			if found {
+				commit, target, _ := strings.Cut(rest, " ")
+				return cmp.Or(strings.TrimSpace(target), candidate), strings.TrimSpace(commit)
+			}
 		}
 	}
-	return ""
+	return "", ""
 }
 
 // Base returns the default branch, or else the current one, as the base of a pull request.
 func (t *Tree) Base(ctx context.Context) Base {
-	ref := t.DefaultBranch(ctx)
+	ref, commit := t.defaultBranch(ctx)
 	if ref == "" {
 		return Base{Branch: cmp.Or(t.Branch, "main"), Commit: t.SHA}
 	}
-	commit, _ := Git(ctx, t.Root, "rev-parse", "--verify", "--quiet", ref+"^{commit}") // empty if git fails
 	return Base{Branch: strings.TrimPrefix(strings.TrimPrefix(ref, "refs/remotes/origin/"), "refs/heads/"), Commit: commit}
+}
+
+// BaseNamed returns the branch that a user has named as the base of a pull request. The origin's branch wins over
+// a local one, because the pull request is for the origin's.
+func (t *Tree) BaseNamed(ctx context.Context, name string) (Base, error) {
+	for _, ref := range []string{"refs/remotes/origin/" + name, "refs/heads/" + name, "refs/remotes/" + name, name} {
+		full, _ := Git(ctx, t.Root, "rev-parse", "--verify", "--quiet", "--symbolic-full-name", "--end-of-options", ref) // empty if git fails
+		branch, isLocal := strings.CutPrefix(full, "refs/heads/")
+		tracking, isRemote := strings.CutPrefix(full, "refs/remotes/")
+		if isRemote {
+			_, branch, _ = strings.Cut(tracking, "/")
+		}
+		if isLocal || isRemote {
+			commit, err := Git(ctx, t.Root, "rev-parse", "--verify", full+"^{commit}")
+			return Base{Branch: branch, Commit: commit}, err
+		}
+	}
+	names, err := Git(ctx, t.Root, "for-each-ref", "--count=20", "--sort=-committerdate", "--format=%(refname:short)", "refs/heads", "refs/remotes")
+	if err != nil {
+		return Base{}, err
+	}
+	return Base{}, cli.Usagef("cannot find the branch %q; fetch it, or name one of %s", name, strings.Join(strings.Fields(names), ", "))
 }
 
 // Changes lists the files that differ between the tree's commit, or its work tree if local
@@ -49,11 +81,15 @@ func (t *Tree) Changes(ctx context.Context, since string, local bool) (paths []s
 		return nil, false, ctx.Err()
 	}
 	paths, err = t.Diff(ctx, base, local)
-	list := strings.Join(paths, "\x00")
-	if err != nil || len(list) >= maxChanges || !utf8.ValidString(list) || (list == "" && since == "") {
+	if err != nil || !fitsRequest(paths) || (len(paths) == 0 && since == "") {
 		return nil, false, err
 	}
 	return paths, true, nil
+}
+
+func fitsRequest(paths []string) bool {
+	list := strings.Join(paths, "\x00")
+	return len(list) < maxChanges && utf8.ValidString(list)
 }
 
 // Diff lists the files that differ between a commit and the tree's commit, or its work tree if local is set.

@@ -100,8 +100,6 @@ type Upload struct {
 	Files []string
 	// Generated holds the text of further files, by path.
 	Generated map[string]string
-	// History, unless it is nil, becomes the directory .git.
-	History *History
 }
 
 // Pack writes the files, in order and without times, as tar.zst. Files keep their modes,
@@ -112,11 +110,6 @@ func Pack(w io.Writer, u Upload, executables map[string]bool) error {
 		return err
 	}
 	out := tar.NewWriter(z)
-	if u.History != nil { // a coordinator reads no further
-		if err := u.History.pack(out); err != nil {
-			return err
-		}
-	}
 	for _, p := range slices.Compact(slices.Sorted(slices.Values(u.Files))) {
 		if _, generated := u.Generated[p]; p == "" || generated {
 			continue

@@ -69,24 +69,29 @@ func (t *Tree) NameOf(file string) string {
 	return dir + "/" + filepath.Base(file)
 }
 
-// ProjectsBelow returns the projects below the tree's own.
-func (t *Tree) ProjectsBelow(ctx context.Context) (dirs []string) {
-	for _, file := range ProjectFiles(ctx, filepath.Join(t.Root, t.project)) {
+// ProjectsBelow returns the snapshot's projects below the tree's own.
+func (s *Snapshot) ProjectsBelow(ctx context.Context) (dirs []string, _ error) {
+	out, err := s.root.git.run(ctx, "", append([]string{"ls-files", "-z", "--"}, projectFilePatterns...)...)
+	for _, file := range records(out) {
 		dir := projectOf(file)
-		if dir != "" {
-			dirs = append(dirs, path.Join(t.project, dir))
+		if dir != "" && (s.head.project == "" || strings.HasPrefix(dir, s.head.project+"/")) {
+			dirs = append(dirs, dir)
 		}
 	}
 	slices.Sort(dirs)
-	return slices.Compact(dirs)
+	return slices.Compact(dirs), err
+}
+
+// projectFilePatterns leave out test data and vendored code.
+var projectFilePatterns = []string{
+	":(glob)**/.slipway/*.yaml", ":(glob)**/.slipway/*.yml",
+	":(glob,exclude)**/testdata/**", ":(glob,exclude)**/vendor/**", ":(glob,exclude)**/node_modules/**",
 }
 
 // ProjectFiles lists the YAML files in every .slipway below dir that git does not ignore, relative to dir.
-// It leaves out test data and vendored code.
 func ProjectFiles(ctx context.Context, dir string) []string {
-	out, _ := Git(ctx, dir, "ls-files", "--cached", "--others", "--exclude-standard", "-z", "--", // empty outside of git
-		":(glob)**/.slipway/*.yaml", ":(glob)**/.slipway/*.yml",
-		":(glob,exclude)**/testdata/**", ":(glob,exclude)**/vendor/**", ":(glob,exclude)**/node_modules/**")
+	args := append([]string{"ls-files", "--cached", "--others", "--exclude-standard", "-z", "--"}, projectFilePatterns...)
+	out, _ := Git(ctx, dir, args...) // empty outside of git
 	files := slices.DeleteFunc(strings.Split(out, "\x00"), func(file string) bool {
 		_, err := os.Stat(filepath.Join(dir, file)) // git also lists deleted files
 		return file == "" || err != nil

@@ -24,7 +24,6 @@ type Tree struct {
 	Ref    string
 	Branch string
 	Tag    string
-	Dirty  bool
 
 	project string // the nearest directory with a .slipway, at or above the one that was read; empty for the root
 	remote  string // the one whose branch was named, if any
@@ -79,12 +78,16 @@ func Read(ctx context.Context, dir, rev string) (*Tree, error) {
 		return nil, cli.Usagef("cannot find the commit %q in %s: fetch it first, or check its name", rev, root)
 	}
 	tree.name(ctx, rev)
-	status, err := Git(ctx, root, "status", "--porcelain", "--untracked-files=normal")
-	if err != nil {
-		return nil, err
-	}
-	tree.Dirty = status != ""
 	return tree, nil
+}
+
+// IsDirty reports whether the work tree differs from its commit.
+func (t *Tree) IsDirty(ctx context.Context) (bool, error) {
+	if t.SHA == "" {
+		return false, nil
+	}
+	status, err := Git(ctx, t.Root, "status", "--porcelain", "--untracked-files=normal")
+	return status != "", err
 }
 
 // name finds branch, tag and ref of the commit.

@@ -53,7 +53,7 @@ func TestReadTree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(tree.SHA) != 40 || tree.Branch != "main" || tree.Ref != "refs/heads/main" || tree.Tag != "v1" || !tree.Dirty {
+	if len(tree.SHA) != 40 || tree.Branch != "main" || tree.Ref != "refs/heads/main" || tree.Tag != "v1" || !isDirty(t, tree) {
 		t.Errorf("tree is %+v", tree)
 	}
 	tagged, err := Read(t.Context(), dir, "v1")
@@ -172,4 +172,13 @@ func TestPackWithModesFromTheIndex(t *testing.T) {
 			t.Errorf("%s has mode %o, want %o", h.Name, h.Mode, want[h.Name])
 		}
 	}
+}
+
+func isDirty(t *testing.T, tree *Tree) bool {
+	t.Helper()
+	dirty, err := tree.IsDirty(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dirty
 }

@@ -92,7 +92,7 @@ func stepIDs(starters []*project.Starter) (ids []string) {
 }
 
 func (w *workflowText) step(id string, s *project.Starter, dir string, checkout []string) {
-	w.line("  - id: %s\n    image: %s\n    timeout: 30m", id, s.Image)
+	w.line("  - id: %s\n    image: %s", id, s.Image)
 	if s.Incremental {
 		if w.incremental {
 			w.line("    needs: [] # otherwise it would continue in the workspace of a step above")

@@ -21,14 +21,14 @@ func TestInitKeepsIgnoredOutput(t *testing.T) {
 		maps.Copy(files, more)
 		return files
 	}
-	cached := []string{"!" + key, "CARGO_TARGET_DIR"}
+	cached := []string{"!" + key, "CARGO_TARGET_DIR", "CARGO_BUILD_BUILD_DIR: /cache/cargo-target"}
 	for name, c := range map[string]struct {
 		files tree
 		// dir is where init runs. want has texts of the workflow, or after a ! texts that it must not have.
 		dir  string
 		want []string
 	}{
-		"Cargo":                     {files: cargo(tree{".gitignore": "/target"}), want: []string{key, "/cache/cargo\n", "!cargo-target", "!snapshot", "!needs"}},
+		"Cargo":                     {files: cargo(tree{".gitignore": "/target"}), want: []string{key, "/cache/cargo\n", `BUILD_DIR: "{workspace-root}/target"`, "!cargo-target", "!snapshot", "!needs"}},
 		"a pattern for directories": {files: cargo(tree{".gitignore": "target/"}), want: []string{key}},
 		"a pattern for contents":    {files: cargo(tree{".gitignore": "target/*"}), want: []string{key}},
 		"nothing ignored":           {files: cargo(nil), want: cached},
@@ -40,7 +40,7 @@ func TestInitKeepsIgnoredOutput(t *testing.T) {
 		"ignored only at the top":   {files: tree{".gitignore": "/target", "api/Cargo.toml": "", "api/a.rs": "#[test]"}, want: cached},
 		"npm": {
 			files: tree{".gitignore": "node_modules", "package.json": nodeTests, "package-lock.json": ""},
-			want:  []string{key, "npm ci --dry-run", "npm install --no-save", "/cache/npm"},
+			want:  []string{key, "npm ci", "npm install --no-save", "/cache/npm"},
 		},
 		"pnpm":                   {files: tree{".gitignore": "node_modules", "package.json": nodeTests, "pnpm-lock.yaml": ""}, want: []string{key, "/cache/pnpm"}},
 		"Composer":               {files: tree{".gitignore": "vendor", "composer.json": "{}", "tests/ATest.php": ""}, want: []string{key}},

@@ -4,7 +4,6 @@ params:
   image: { type: string, default: "golang:1.27" }
   tests: { type: string, default: ".", description: Regular expression that selects the tests }
   signoff: { type: choice, options: [given, missing], default: given }
-timeout: 15m
 defaults: { image: "${{ params.image }}", executor: "${{ params.executor }}" }
 env: { CGO_ENABLED: "0", GOFLAGS: -trimpath -buildvcs=false }
 

@@ -39,6 +39,15 @@ func TestIgnoredSecretKeepsItsValue(t *testing.T) {
 	if after != before {
 		t.Errorf("the secret has changed from %s to %s", before, after)
 	}
+
+	w.edit(`"CHANGE_ME"`, `"CHANGE_ME"`+"\nprotected = true")
+	contains(t, w.fails("apply", "-auto-approve"), "--protected=true")
+	after = f.cli("secret", "ls", "-t", "default", "-o", "json")
+	if after != before {
+		t.Errorf("protected has changed the secret from %s to %s", before, after)
+	}
+	f.pipe("the real value", "secret", "set", "db-url", "-t", "default", "--protected=true")
+	contains(t, w.apply(), "0 added, 0 changed, 0 destroyed")
 }
 
 const tenantWithPool = `

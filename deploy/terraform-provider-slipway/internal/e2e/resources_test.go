@@ -195,3 +195,38 @@ func TestJoinToken(t *testing.T) {
 	w.expectPlan(nil)
 	contains(t, f.cli("agent", "token", "ls"), "for later")
 }
+
+// A new object gets the defaults of the CLI and the API. An existing one keeps what it has.
+func TestDefaultsChangeNoExistingObject(t *testing.T) {
+	f := startFleet(t, 1)
+	const tier = `tier = "development"`
+	w := f.newWorkspace(header(t) + `
+		resource "slipway_tenant" "new" { name = "new" }
+		resource "slipway_tenant" "existing" {
+			name   = "existing"
+			grants = ["host_access"]
+		}
+		resource "slipway_environment" "new" { name = "new" }
+		resource "slipway_environment" "existing" {
+			name = "existing"
+			` + tier + `
+		}
+`)
+	w.apply()
+	contains(t, f.cli("env", "show", "new", "-o", "json"), `"tier": "production"`)
+	if tenants := f.cli("tenant", "ls"); strings.Count(tenants, "host_access") != 2 {
+		t.Errorf("want host access only for the tenants default and existing:\n%s", tenants)
+	}
+
+	// This is the state that version 0.8.0 of the provider has for an environment without a tier.
+	w.edit(tier, "# no tier")
+	w.expectPlan(nil)
+	w.expectImport()
+
+	w.edit("# no tier", `domain = "existing.example.com"`)
+	w.apply()
+	contains(t, f.cli("env", "show", "existing", "-o", "json"), `"tier": "development"`, "existing.example.com")
+
+	w.edit(`domain = "existing.example.com"`, `tier = ""`)
+	contains(t, w.fails("plan"), "tier must not be empty")
+}

@@ -1,6 +1,8 @@
 package provider
 
 import (
+	"context"
+
 	"github.com/hashicorp/terraform-plugin-framework/attr"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema/booldefault"
@@ -13,11 +15,12 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema/setdefault"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema/stringdefault"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema/stringplanmodifier"
+	"github.com/hashicorp/terraform-plugin-framework/schema/validator"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 )
 
-// Every optional attribute has a default. A setting that the configuration omits therefore shows drift too, and
-// models can use plain Go types.
+// Every optional attribute but a serverDefault has a default. A setting that the configuration omits therefore shows
+// drift too, and models can use plain Go types.
 
 // replaces ends the description of an attribute that cannot change in place.
 const replaces = " A change replaces the resource."
@@ -34,6 +37,27 @@ func optionalString(fallback, description string) schema.StringAttribute {
 func computedString(description string) schema.StringAttribute {
 	keep := []planmodifier.String{stringplanmodifier.UseStateForUnknown()}
 	return schema.StringAttribute{Computed: true, PlanModifiers: keep, MarkdownDescription: description}
+}
+
+// serverDefault is an optional string that the server chooses for a new object. An existing object keeps its value.
+func serverDefault(description string) schema.StringAttribute {
+	a := computedString(description)
+	a.Optional = true
+	a.Validators = []validator.String{notEmpty{}}
+	return a
+}
+
+// notEmpty refuses an empty string, which a model cannot tell from an omitted attribute.
+type notEmpty struct{}
+
+func (notEmpty) Description(context.Context) string { return "must not be empty" }
+
+func (v notEmpty) MarkdownDescription(ctx context.Context) string { return v.Description(ctx) }
+
+func (notEmpty) ValidateString(_ context.Context, req validator.StringRequest, res *validator.StringResponse) {
+	if req.ConfigValue.Equal(types.StringValue("")) {
+		res.Diagnostics.AddAttributeError(req.Path, "Empty value", req.Path.String()+" must not be empty; set a value, or remove the attribute")
+	}
 }
 
 func writeOnly(a schema.StringAttribute) schema.StringAttribute {

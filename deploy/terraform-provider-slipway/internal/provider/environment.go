@@ -42,7 +42,7 @@ func newEnvironment() resource.Resource {
 		description: "A place where the services of all tenants run. Destroying it also deletes the secrets that are limited to it.",
 		attributes: map[string]schema.Attribute{
 			"name":                   immutable(requiredString("The environment's name.")),
-			"tier":                   optionalString("development", "`development`, `staging` or `production`."),
+			"tier":                   serverDefault("`development`, `staging` or `production`. Without it, a new environment is `production`, and an existing one keeps its tier."),
 			"pools":                  optionalSet([]string{ci.DefaultPool}, "The pools whose agents are its hosts."),
 			"reserved":               optionalBool(false, "Keep other environments and ordinary steps off its pools."),
 			"domain":                 optionalString("", "The domain of its services' host names. Empty is `NAME.localhost`."),
@@ -112,7 +112,6 @@ func (m *environment) settings(prior environment) (*pb.EnvironmentSettings, erro
 		return nil, ci.FieldErrorf(ci.Invalid, "certificate_wo_version", "set certificate_wo, key_wo and a certificate_wo_version other than 0 together")
 	}
 	s := &pb.EnvironmentSettings{
-		Tier:         &m.Tier,
 		Pools:        m.Pools,
 		Reserved:     &m.Reserved,
 		Domain:       &m.Domain,
@@ -121,6 +120,9 @@ func (m *environment) settings(prior environment) (*pb.EnvironmentSettings, erro
 		ServiceRoles: roleChanges(prior.ServiceRoles, m.ServiceRoles),
 		AwsRole:      &m.AWSRole,
 		AwsRegion:    &m.AWSRegion,
+	}
+	if m.Tier != "" {
+		s.Tier = &m.Tier
 	}
 	if len(m.Pools) == 0 { // an empty list would keep the current pools
 		s.Pools = []string{ci.DefaultPool}
@@ -148,7 +150,11 @@ func createEnvironment(ctx context.Context, c *cluster, m *environment) ([]strin
 		return nil, err
 	}
 	res, err := c.environments.CreateEnvironment(ctx, &pb.CreateEnvironmentRequest{Name: m.Name, Settings: settings})
-	return res.GetWarnings(), err
+	if err != nil {
+		return nil, err
+	}
+	m.Tier = res.GetEnvironment().GetTier()
+	return res.GetWarnings(), nil
 }
 
 func (m *environment) updateRequest(ctx context.Context, c *cluster, prior environment) (*pb.UpdateEnvironmentRequest, error) {

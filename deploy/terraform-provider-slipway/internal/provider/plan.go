@@ -156,7 +156,7 @@ type draft[M any] struct {
 func (r *managed[M]) draftOf(ctx context.Context, req resource.ModifyPlanRequest, diags *diag.Diagnostics) draft[M] {
 	var d draft[M]
 	plan := r.withWriteOnly(ctx, req.Plan, req.Config, diags)
-	d.unknown, d.complete = r.replaceUnknown(ctx, &plan, diags)
+	d.unknown, d.complete = r.replaceUnknown(ctx, req.Config, &plan, diags)
 	d.identified = !slices.ContainsFunc(r.identity.attributes(), func(name string) bool { return slices.Contains(d.unknown, name) })
 	d.model = decode[M](ctx, plan, diags)
 	return d

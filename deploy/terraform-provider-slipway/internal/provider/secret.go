@@ -95,7 +95,21 @@ func readSecret(ctx context.Context, c *cluster, key secret) (secret, error) {
 	return secret{}, errAbsent
 }
 
+// checkOwnsValue refuses a write that would replace a value which was set elsewhere, and which ignore_changes is meant to keep.
+// Only ignore_changes puts unknownVersion into a plan.
+func (m *secret) checkOwnsValue() error {
+	if m.ValueVersion == nil || *m.ValueVersion != unknownVersion {
+		return nil
+	}
+	return ci.FieldErrorf(ci.Conflict, "protected", "changing protected would replace the value that was set outside this configuration with value_wo; "+
+		"run `slipway secret set %s --protected=%t` with the current value first", m.Name, m.Protected)
+}
+
 func writeSecret(ctx context.Context, c *cluster, m *secret, _ secret) ([]string, error) {
+	err := m.checkOwnsValue()
+	if err != nil {
+		return nil, err
+	}
 	link, err := m.scope().linkID(ctx, c)
 	if err != nil {
 		return nil, err
@@ -125,7 +139,13 @@ func removeSecret(ctx context.Context, c *cluster, m secret) ([]string, error) {
 	return nil, err
 }
 
-func planSecret(_ context.Context, _ *cluster, m secret, _ *secret) (changes, error) {
+func planSecret(_ context.Context, _ *cluster, m secret, prior *secret) (changes, error) {
+	if prior != nil && prior.Protected != m.Protected {
+		err := m.checkOwnsValue()
+		if err != nil {
+			return nil, err
+		}
+	}
 	return changes{{Change: &pb.PlannedChange_SetSecret{SetSecret: m.request(m.Repo, m.scope().linkedDir())}}}, nil
 }
 

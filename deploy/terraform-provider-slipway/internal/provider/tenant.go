@@ -33,7 +33,7 @@ func newTenant() resource.Resource {
 		description: "A tenant with its grants and quota. The name of a destroyed tenant cannot be used again.",
 		attributes: map[string]schema.Attribute{
 			"name":             immutable(requiredString("The tenant's name.")),
-			"grants":           optionalSet(nil, "Any of `host_access` and `docker_raw`. Unlike `slipway tenant create`, the default lacks `host_access`."),
+			"grants":           optionalSet(nil, "Any of `host_access` and `docker_raw`."),
 			"max_running":      optionalInt32(0, "The maximum number of running steps. 0 is unlimited."),
 			"max_queued":       optionalInt32(ci.DefaultMaxQueued, "The maximum number of queued steps."),
 			"max_step_seconds": optionalFloat(0, "The time limit of each step. 0 is unlimited."),

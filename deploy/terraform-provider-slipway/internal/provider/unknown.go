@@ -30,10 +30,11 @@ var standIns = map[string]any{
 }
 
 // replaceUnknown puts stand-ins into a plan, and returns the attributes that are unknown. ok is false if one has no stand-in.
-func (r *managed[M]) replaceUnknown(ctx context.Context, plan *tfsdk.Plan, diags *diag.Diagnostics) (unknown []string, ok bool) {
+// A serverDefault that the configuration omits does not count, because the apply omits it too.
+func (r *managed[M]) replaceUnknown(ctx context.Context, config tfsdk.Config, plan *tfsdk.Plan, diags *diag.Diagnostics) (unknown []string, ok bool) {
 	ok = true
 	for name := range r.attributes {
-		if isKnown(ctx, attributeValue(ctx, *plan, name, diags)) {
+		if isKnown(ctx, attributeValue(ctx, *plan, name, diags)) || isKnown(ctx, attributeValue(ctx, config, name, diags)) {
 			continue
 		}
 		unknown = append(unknown, name)
@@ -54,7 +55,7 @@ func isKnown(ctx context.Context, value attr.Value) bool {
 	return err == nil && raw.IsFullyKnown()
 }
 
-// attributeGetter is a plan or a state.
+// attributeGetter is a plan, a state or a configuration.
 type attributeGetter interface {
 	GetAttribute(ctx context.Context, at path.Path, target any) diag.Diagnostics
 }

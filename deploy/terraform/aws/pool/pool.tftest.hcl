@@ -1,4 +1,5 @@
 # Tests with mock providers. `make aws-module` applies the submodule to moto.
+# A run with other service hosts has another state, because the module refuses to delete their volumes.
 mock_provider "aws" {
   mock_data "aws_ec2_instance_type_offerings" {
     defaults = { instance_types = ["c6i.2xlarge", "c7g.2xlarge", "m6a.large", "m6i.large", "m7g.large"] }
@@ -148,7 +149,8 @@ run "a_host_keeps_the_former_default_type" {
 }
 
 run "a_type_that_the_region_lacks_is_refused" {
-  command = plan
+  command   = plan
+  state_key = "empty"
   variables {
     service_hosts = { a = { subnet_id = "subnet-a", instance_type = "r6a.large" } }
   }
@@ -156,6 +158,7 @@ run "a_type_that_the_region_lacks_is_refused" {
 }
 
 run "scaled_hosts" {
+  state_key = "scaled_hosts"
   variables {
     service_hosts = {}
     scaled_hosts  = { max = 20, single_use = true, queues = ["default", "gpu"] }
@@ -187,7 +190,8 @@ run "scaled_hosts" {
 }
 
 run "single_use_with_more_slots_is_refused" {
-  command = plan
+  command   = plan
+  state_key = "empty"
   variables {
     service_hosts = {}
     scaled_hosts  = { max = 2, single_use = true, slots = 2 }
@@ -196,6 +200,7 @@ run "single_use_with_more_slots_is_refused" {
 }
 
 run "build_hosts" {
+  state_key = "build_hosts"
   variables {
     tenant        = "shop"
     service_hosts = {}
@@ -219,6 +224,7 @@ run "build_hosts" {
 }
 
 run "arm_service_host" {
+  state_key = "arm_service_host"
   variables {
     service_hosts = { x86 = { subnet_id = "subnet-a" }, arm = { subnet_id = "subnet-a", instance_type = "m7g.large" } }
   }
@@ -237,6 +243,7 @@ run "arm_service_host" {
 }
 
 run "arm_scaled_hosts" {
+  state_key = "arm_scaled_hosts"
   variables {
     service_hosts = {}
     scaled_hosts  = { max = 2, instance_types = ["c7g.2xlarge"] }
@@ -248,7 +255,8 @@ run "arm_scaled_hosts" {
 }
 
 run "a_mixed_group_is_refused" {
-  command = plan
+  command   = plan
+  state_key = "empty"
   variables {
     service_hosts = {}
     build_hosts   = { max = 2, instance_types = ["c7g.2xlarge", "c6i.2xlarge"] }

@@ -78,6 +78,10 @@ resource "aws_ebs_volume" "service_host" {
   tags              = { Name = "${local.name}-${each.key}" }
 
   lifecycle {
+    # A renamed or removed entry of service_hosts would delete the host's databases and volumes.
+    # "Rename or remove a service host" in ../README.md has the steps for both.
+    prevent_destroy = true
+
     # Another zone, or one that is unknown during a plan, would replace the volume with an empty one.
     ignore_changes = [availability_zone]
   }
@@ -118,7 +122,7 @@ resource "aws_instance" "service_host" {
 
     precondition {
       condition     = terraform_data.volume_arch[each.key].input == local.service_archs[each.key]
-      error_message = "The volume of host ${each.key} has images and data for ${terraform_data.volume_arch[each.key].input}. Add a host with another name, drain this one, and then remove it."
+      error_message = "The volume of host ${each.key} has images and data for ${terraform_data.volume_arch[each.key].input}. Add a host with another name, drain this one, and then remove it as the module's README.md describes."
     }
 
     precondition {
@@ -133,7 +137,7 @@ resource "aws_instance" "service_host" {
 
     precondition {
       condition     = aws_ebs_volume.service_host[each.key].availability_zone == data.aws_subnet.service_host[each.key].availability_zone
-      error_message = "Host ${each.key} cannot leave the zone of its volume. Add a host with another name, drain this one, and then remove it."
+      error_message = "Host ${each.key} cannot leave the zone of its volume. Add a host with another name, drain this one, and then remove it as the module's README.md describes."
     }
 
     postcondition {

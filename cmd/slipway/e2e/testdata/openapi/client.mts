@@ -61,7 +61,7 @@ same("the number of pages", pages, 2);
 
 // Deploy and approve.
 const environment = "generated";
-ok(await admin.POST("/slipway.v1.EnvironmentService/CreateEnvironment", { body: { name: environment } }));
+ok(await admin.POST("/slipway.v1.EnvironmentService/CreateEnvironment", { body: { name: environment, settings: { tier: "staging" } } }));
 const service_yaml = `
 service: generated
 deploy: { command: [httpd, -f, -p, "8080"], port: 8080, health: { tcp: true, healthy_after: 0s }, stop: { grace: 1s } }

@@ -58,7 +58,7 @@ resource "slipway_repository" "shop" {
 
 resource "slipway_environment" "beta" {
   name          = "beta"
-  tier          = "staging"                                                              # optional
+  tier          = "staging"
   pools         = [slipway_pool.hosts.name]                                              # optional
   reserved      = true                                                                   # optional
   domain        = "beta.example.com"                                                     # optional

@@ -14,7 +14,7 @@ export SLIPWAY_TOKEN=$(</root/token)
 tokens() { slipway agent token ls -o json | jq -r '[.join_tokens[].note | sub(".*/"; "")] | sort | join(" ")'; }
 prints '^agent-token:1 beta:1 prod:1$' tokens
 
-slipway tenant create shop
+slipway tenant create shop --grant host_access
 slipway agent token revoke "$(slipway agent token ls -o json | jq -r '.join_tokens[] | select(.pool == "prod").id')"
 systemctl start slipway-join-tokens
 prints '^agent-token:1 beta:1 builds:1 prod:2$' tokens

@@ -7,6 +7,7 @@ variable "coordinator_types" {
   type    = list(string)
   default = null
 }
+variable "host" { default = "a" }
 variable "host_type" { default = "m6i.large" }
 variable "subnets" {
   type    = list(number)
@@ -67,6 +68,6 @@ module "prod" {
   name          = "prod"
   vpc_id        = local.vpc_id
   subnet_ids    = local.subnet_ids
-  service_hosts = { a = { subnet_id = local.subnet_ids[1], instance_type = var.host_type } }
+  service_hosts = { (var.host) = { subnet_id = local.subnet_ids[1], instance_type = var.host_type } }
   depends_on    = [aws_vpc.this]
 }

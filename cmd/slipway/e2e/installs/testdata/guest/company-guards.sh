@@ -66,12 +66,12 @@ steps:
       env
       cat \$DOCKER_CONFIG/config.json .git/config
       docker info | grep 'HTTPS Proxy: http://$proxy'
-      $get 2>&1 | grep 407
+      ($get 2>&1 || true) | grep 407
 END
 passes --tenant shop -f workflow.yaml "${source[@]}"
 grep "HTTPS_PROXY=http://$proxy" $site/run.log
 
-slipway env create dev
+slipway env create dev --tier development
 # deploy NAME KEYS deploys a service, and inside NAME SCRIPT runs a script in it.
 deploy() {
 	echo "{service: $1, deploy: {port: 80, command: [sh, -c, 'env; exec httpd -f'], stop: {grace: 1s}}, $2}" | slipway deploy dev -f - --image $box --wait

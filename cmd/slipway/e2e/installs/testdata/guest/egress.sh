@@ -18,6 +18,7 @@ deploy:
   command: [sh, -c, "while :; do timeout 3 wget -qO- http://192.0.2.2:8002; sleep 1; done"]
   health: { command: ["true"], timeout: 1m }
   stop: { grace: 1s }
+  temporary: /var/lib/postgresql
 egress: [192.0.2.2:8001]
 END
 slipway deploy dev -f service.yaml --image slipway-test/postgres:latest --wait

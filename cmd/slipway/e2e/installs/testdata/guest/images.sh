@@ -1,7 +1,7 @@
 # A run keeps its image when another one takes the name, in either engine and through the cluster's registry.
 source "$(dirname "$0")/lib.sh"
 
-admin tenant create "$unique"
+admin tenant create "$unique" --grant host_access
 slipway() { SLIPWAY_TOKEN=$(</var/lib/slipway/coordinator/token) command slipway --tenant "$unique" "$@"; }
 agent=$(slipway agent ls -o name)
 
