@@ -130,7 +130,9 @@ func (p *Proxy) join(w http.ResponseWriter, r *http.Request, resp *http.Response
 	})
 	err = copyStream(down, from, up)
 	if err != nil {
-		_, _ = up.Close(), down.Close()
+		// An engine that closes with unread input resets the connection after its output. The client gets an ordinary
+		// end, and its input is still drained.
+		_ = up.Close()
 	}
 	closeWrite(down)
 	return errors.Join(err, input.Wait())

@@ -160,6 +160,25 @@ func TestEngineTakesNoInput(t *testing.T) {
 	_ = input.Wait()
 }
 
+// An engine that closes with unread input resets its connection. The client must not see that reset.
+func TestEngineLeavesInputUnread(t *testing.T) {
+	t.Parallel()
+	b := open(t, Config{Host: serveFake(t, hijacked(t, upgraded, func(_ io.Reader, c *net.UnixConn) error {
+		if _, err := c.Read(make([]byte, 1)); err != nil {
+			return err
+		}
+		_, err := io.WriteString(c, "done")
+		return err
+	}))})
+	c, r, _ := b.attach("/containers/x/attach", upgrade, "")
+	if _, err := io.Copy(c, io.LimitReader(endless{}, 4<<20)); err != nil {
+		t.Errorf("client cannot write its input: %v", err)
+	}
+	if got, err := io.ReadAll(r); err != nil || string(got) != "done" {
+		t.Errorf("client reads %q, %v; want the output and an ordinary end", got, err)
+	}
+}
+
 type endless struct{}
 
 func (endless) Read(p []byte) (int, error) { return len(p), nil }
