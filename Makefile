@@ -252,7 +252,7 @@ test-images:
 		if ((EUID == 0)) && [[ $$SLIPWAY_ENGINE != machine ]]; then .ci/install/docker-programs sid; .ci/install/docker-programs bookworm; fi >/dev/null
 
 e2e-tools:
-	@for tool in forges providers registry-tools moto pebble openapi-client turbo typescript; do .ci/install/$$tool; done
+	@for tool in forges gitea-runner providers registry-tools moto pebble openapi-client turbo typescript; do .ci/install/$$tool; done
 	@if ((EUID == 0)) && command -v mmdebstrap && command -v micromamba; then .ci/install/runner-base offline; ! docker version || .ci/install/debian-images; fi >/dev/null
 	@cd deploy/examples/shop && go mod download
 
@@ -446,6 +446,12 @@ bench-try: build test-images ## measure slipway try with and without a running f
 	@test -x $(CACHE)/act/bin/act || micromamba create -y -q -p $(CACHE)/act -c conda-forge act
 	cd cmd/slipway/e2e && PATH="$$PATH:$(CACHE)/act/bin" SLIPWAY_BIN=$(CURDIR)/bin/slipway $(CURDIR)/.ci/test-host \
 		$(GOTEST) -tags e2e -run '^$$' -bench '^BenchmarkTry$$/$(value RUN)' -benchtime 9x -timeout 1h $(ARGS)
+
+.PHONY: bench-runners
+bench-runners: build test-images ## measure a forge's job and a burst of 50 against an always-on Gitea runner (root; RUN=1-jobs)
+	@.ci/install/forges >/dev/null; .ci/install/gitea-runner >/dev/null
+	cd cmd/slipway/e2e && SLIPWAY_BIN=$(CURDIR)/bin/slipway $(GOTEST) -exec $(CURDIR)/.ci/test-host -tags e2e -run '^$$' \
+		-bench '^BenchmarkForgeRunners$$/$(value RUN)' -benchtime 5x -timeout 1h $(ARGS)
 
 .PHONY: bench-new-host
 bench-new-host: build test-images $(UI)/node_modules ## measure this repository's builds on a new and a warm host (root; npm, zstd; RUN=dockerfile ARGS="-newhost.rounds 1")

@@ -25,7 +25,7 @@ func (a *agent) describe() ci.Agent {
 		ID: a.id(), Name: name, BootID: a.host.BootID, Version: a.cfg.Version, Queues: a.cfg.Queues,
 		Tags: tags, Capacity: capacity(a.host.Capacity, a.cfg.Capacity),
 		Slots: a.cfg.Slots, Executors: a.runtimes.offeredExecutors(a.cfg.Executors), Temporary: a.cfg.Temporary,
-		Capabilities: append(ci.BaselineCapabilities(), ci.CapIncrementalPaths),
+		Capabilities: append(ci.BaselineCapabilities(), ci.CapIncrementalPaths, ci.CapForgeRunner),
 	}
 	if hasGit() {
 		described.Capabilities = append(described.Capabilities, ci.CapSourceLayers)

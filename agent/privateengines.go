@@ -201,7 +201,7 @@ func engineMounts(workspace string, use supervisor.EngineUse, caches []superviso
 }
 
 func (p *privateEngines) Detach(ctx context.Context, a *wire.Assignment) error {
-	if a.Step.Debug != nil { // its run has no later step that could use the engine
+	if a.Step.Debug != nil || a.Step.ForgeRunner != nil { // its run has no later step that could use the engine
 		return p.manager.Discard(ctx, engineKey(a), a.Attempt)
 	}
 	return p.manager.Detach(ctx, engineKey(a), a.Attempt)

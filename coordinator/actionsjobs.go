@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"github.com/slipway-ci/slipway/coordinator/actions/forgerunners"
 	"github.com/slipway-ci/slipway/coordinator/actions/jobrouter"
 	"github.com/slipway-ci/slipway/coordinator/actions/jobstorage"
 	"github.com/slipway-ci/slipway/coordinator/fleet/dispatch"
@@ -17,4 +18,12 @@ func (c *coordinator) wireActionsJobs() {
 	})
 	c.jobStorage.Mount(c.actionsJobs)
 	c.mountActionSources()
+}
+
+// wireForgeRunners creates the service for the forges' own runners. It must run after wireRepos.
+func (c *coordinator) wireForgeRunners() {
+	c.forgeRunners = forgerunners.New(forgerunners.Config{
+		Store: c.store, Proposer: c.node, Forges: c.repos.links, Vault: c.vault, Submit: c.submit.Submit, Why: c.sched.Why, Now: c.node.Now, Log: c.cfg.Log,
+	})
+	c.releaser.Runner = c.forgeRunners.Credential
 }

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/slipway-ci/slipway/coordinator/actions/forgerunners"
 	"github.com/slipway-ci/slipway/coordinator/actions/jobrouter"
 	"github.com/slipway-ci/slipway/coordinator/actions/jobstorage"
 	"github.com/slipway-ci/slipway/coordinator/api"
@@ -109,6 +110,7 @@ type coordinator struct {
 	images         *registry.Registry
 	mirror         *mirror.Mirror
 	actionsJobs    *jobrouter.Mux
+	forgeRunners   *forgerunners.Service
 	api            *api.API
 	metricSet      *metric.Set
 	diagnostics    *diagnostics.Recorder
@@ -385,6 +387,7 @@ func (c *coordinator) wire() {
 	c.wireRepos()
 	c.wirePipelines()
 	c.wireActionsJobs()
+	c.wireForgeRunners()
 	c.awsChecks = c.newAWSChecker()
 	c.api = api.New(api.Config{
 		Submitter: c.submit, Store: c.store, Proposer: c.node, Caller: caller, Logs: logReader{reader}, Uploads: c.bucket,
@@ -400,7 +403,7 @@ func (c *coordinator) wire() {
 			api.SchemaPattern:              api.SchemaHandler(),
 			"GET " + secrets.DiscoveryPath: issuer, "GET " + secrets.JWKSPath: issuer,
 		},
-		Links: c.repos.links, Triggers: c.repos.triggers, Webhooks: c.repos.webhooks, RemoteWorkflows: c.remoteWorkflows,
+		Links: c.repos.links, Triggers: c.repos.triggers, Webhooks: c.repos.webhooks, RemoteWorkflows: c.remoteWorkflows, ForgeRunners: c.forgeRunners,
 		Info: api.Info{Node: c.identity.NodeID, S3Endpoint: cfg.S3Endpoint, Registry: cfg.Registry},
 		SignIn: login.New(login.Config{
 			View: c.store.View, Proposer: c.node, Vault: c.vault, PublicURL: c.publicURL(), Ready: c.checkStarted, Refused: c.audit("user.sign_in_refused"),

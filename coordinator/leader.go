@@ -40,6 +40,8 @@ func (c *coordinator) lead(ctx context.Context) error {
 	g.Add("liveness", c.dispatch.Liveness)
 	g.Add("events", c.events.Run)
 	g.Add("triggers", c.loops.Bind(c.repos.triggers.Run))
+	g.Add("forge runners", c.loops.Bind(c.forgeRunners.Run))
+	g.Add("runner registrations", c.loops.Bind(c.forgeRunners.RunRegistrar))
 	g.Add("merge queue", c.loops.Bind(c.repos.merges.Run))
 	g.Add("reports", c.loops.Bind(c.repos.reporter.Run))
 	g.Add("notifications", c.loops.Bind(c.notifier().Run))

@@ -138,19 +138,23 @@ func (s actionsService) seal(ctx context.Context, field, purpose string, stored 
 }
 
 func actionsRunner(m *pb.ActionsRunner) (ci.ActionsRunner, error) {
-	r, res := ci.ActionsRunner{Image: m.GetImage(), Queue: m.GetQueue(), Tags: m.GetTags(), User: m.GetUser()}, m.GetResources()
+	resources, err := runnerResources(m.GetResources())
+	r := ci.ActionsRunner{Image: m.GetImage(), Queue: m.GetQueue(), Tags: m.GetTags(), User: m.GetUser(), Resources: resources}
 	for _, label := range m.GetLabels() {
 		r.Labels = append(r.Labels, strings.ToLower(label))
 	}
+	return r, cmp.Or(err, spec.CheckImage(r.Image), spec.CheckUser(r.User))
+}
+
+func runnerResources(res *pb.Resources) (ci.Resources, error) {
 	for _, n := range []float64{res.GetCpu(), res.GetMemory(), res.GetDisk(), res.GetPids()} {
 		if math.IsNaN(n) || n < 0 || n > 1<<50 {
-			return r, ci.Errorf(ci.Invalid, "%g is not an amount of a resource", n)
+			return ci.Resources{}, ci.Errorf(ci.Invalid, "%g is not an amount of a resource", n)
 		}
 	}
-	r.Resources = ci.Resources{
+	return ci.Resources{
 		MilliCPU: int64(math.Round(res.GetCpu() * 1000)), Memory: int64(res.GetMemory()), Disk: int64(res.GetDisk()), Pids: int64(res.GetPids()),
-	}
-	return r, cmp.Or(spec.CheckImage(r.Image), spec.CheckUser(r.User))
+	}, nil
 }
 
 func (s actionsService) message() *pb.ActionsSettings {

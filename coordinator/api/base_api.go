@@ -14,6 +14,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/slipway-ci/slipway/coordinator/actions/forgerunners"
 	"github.com/slipway-ci/slipway/coordinator/aws/awscheck"
 	"github.com/slipway-ci/slipway/coordinator/base/memcache"
 	"github.com/slipway-ci/slipway/coordinator/builds/mirror"
@@ -194,6 +195,8 @@ type Config struct {
 	Links    *links.Service
 	Triggers *trigger.Service
 	Webhooks http.Handler
+	// ForgeRunners serves labels with the forges' own runners.
+	ForgeRunners *forgerunners.Service
 	// Pipelines takes promotions.
 	Pipelines *pipeline.Service
 	// PipelineConfig is what Pipelines was created with. Previews read repositories through it.

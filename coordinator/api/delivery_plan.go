@@ -156,6 +156,10 @@ func (p *planner) handlerOf(change *pb.PlannedChange) func(context.Context) erro
 		return bindRequest(secretService{a}.RemoveSecret, c.RemoveSecret)
 	case *pb.PlannedChange_SetActionsSettings:
 		return func(ctx context.Context) error { return p.setActionsSettings(ctx, c.SetActionsSettings) }
+	case *pb.PlannedChange_ServeLabel:
+		return func(ctx context.Context) error { return p.serveLabel(ctx, c.ServeLabel) }
+	case *pb.PlannedChange_UnserveLabel:
+		return bindRequest(actionsService{a}.unserve, c.UnserveLabel)
 	case *pb.PlannedChange_CreateJoinToken:
 		return bindRequest(a.CreateJoinToken, c.CreateJoinToken)
 	}

@@ -255,6 +255,9 @@ var crossings = map[string]crossing{
 
 	"ActionsService/GetActionsSettings": {`{}`, noObject},
 	"ActionsService/SetActionsSettings": {`{}`, governs},
+	"ActionsService/ServeLabel":         {`{"tenant":"shop"}`, notFound},
+	"ActionsService/ListServedLabels":   {`{"tenant":"shop"}`, notFound},
+	"ActionsService/UnserveLabel":       {`{"tenant":"shop"}`, notFound},
 
 	"RateLimitService/ListRateLimits": {`{}`, noObject},
 

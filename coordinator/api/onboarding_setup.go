@@ -133,7 +133,7 @@ func (s setupService) StartGitHubApp(ctx context.Context, req *pb.StartGitHubApp
 		return nil, err
 	}
 	app := links.AppRequest{Name: req.GetName(), URL: req.GetUrl(), Organization: req.GetOrganization(), MergeQueue: req.GetMergeQueue()}
-	app.Actions = req.GetActions()
+	app.Actions, app.Runners = req.GetActions(), req.GetRunners()
 	action, manifest, err := s.a.cfg.Links.StartApp(app, key, time.Now())
 	return &pb.StartGitHubAppResponse{ActionUrl: action, Manifest: manifest}, err
 }

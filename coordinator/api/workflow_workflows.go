@@ -94,6 +94,8 @@ func (s workflowService) RepeatRun(ctx context.Context, req *pb.RepeatRunRequest
 	switch {
 	case r.Debug != nil:
 		return nil, ci.Errorf(ci.Conflict, "cannot repeat run %s: it is a debug run of run %s", r.ID, r.Debug.Run)
+	case r.ForgeRunner() != nil:
+		return nil, ci.Errorf(ci.Conflict, "cannot repeat run %s: it is a runner, which takes one job; run the job again on the forge", r.ID)
 	case r.Try != nil:
 		return nil, ci.Errorf(ci.Conflict, "cannot repeat run %s: `slipway try` has started it; retry the run, or try again", r.ID)
 	case !r.Workflow.Dispatch && r.Actions != nil && r.Trigger != nil:

@@ -314,6 +314,7 @@ func goldenEntries(t *testing.T) [][]Op {
 		},
 		{&RecordRequests{Key: apiKey, Percent: 40, Deployment: 1, Message: "m"}},
 		runTagOps(),
+		forgeRunnerOps(t),
 	}
 }
 

@@ -83,6 +83,9 @@ type tables struct {
 	variables      *table[string, *ci.Variable]
 	jobPushes      *table[string, *jobPush]
 	actionSettings *table[string, *ActionsSettings]
+	servedLabels   *table[string, *ci.ServedLabel]
+	forgeRunners   *table[string, *ForgeRunner]
+	jobHints       *table[string, *JobHint]
 	tombstones     *table[string, *Tombstone]
 	cacheRemovals  *table[ci.TenantID, *cacheRemovals]
 	events         eventLog
@@ -286,6 +289,9 @@ var tableSpecs = []registeredTable{
 	scaledHostTable,
 	scaleHistoryTable,
 	imageMirrorTable,
+	servedLabelTable,
+	forgeRunnerTable,
+	jobHintTable,
 
 	register(tableSpec[ci.AgentID, Load]{
 		field: func(t *tables) **table[ci.AgentID, Load] { return &t.load }, less: cmp.Less[ci.AgentID],

@@ -51,6 +51,9 @@ func (o *PutForge) apply(x *tx) error {
 			x.t.repos.put(r.ID, &r)
 		}
 	}
+	if o.NewWebhookSecret {
+		x.markLabelWebhooksStale(f.Name)
+	}
 	x.record(entry, false)
 	return nil
 }
@@ -73,6 +76,11 @@ func (o *RemoveForge) apply(x *tx) error {
 	for _, r := range rowsOf(x.t.repos) {
 		if r.Forge == f.Name {
 			return ci.Errorf(ci.Conflict, "cannot remove forge %s: tenant %s has linked %s; unlink it first", f.Name, r.Tenant, r)
+		}
+	}
+	for _, l := range ServedLabels(x.view()) {
+		if l.Key.Forge == f.Name {
+			return ci.Errorf(ci.Conflict, "cannot remove forge %s: tenant %s serves the %s; run `slipway actions serve rm` first", f.Name, l.Tenant, l.Key)
 		}
 	}
 	x.t.forges.delete(f.Name)

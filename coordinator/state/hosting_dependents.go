@@ -304,6 +304,11 @@ func TenantDependents(v *View, tenant ci.TenantID, now time.Time) []Dependent {
 			list.add(EffectBreaks, "repository", r.String(), "tenant %s has workflows that this tenant's runs may start", r.Tenant)
 		}
 	}
+	for _, l := range ServedLabels(v) {
+		if l.Tenant == tenant {
+			list.add(EffectEnds, "label", l.Key.Label+" of "+string(l.Key.Scope), "the fleet starts no more runners for its jobs")
+		}
+	}
 	for _, name := range v.ServiceNames(tenant) {
 		list.add(EffectEnds, "releases", name, "they are deleted, and other tenants can use the service's name")
 	}

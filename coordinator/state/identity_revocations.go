@@ -152,6 +152,8 @@ func (x *tx) keepLinks(now *View) {
 		x.t.repos.put(r.ID, &r)
 	}
 	replaceRows(x.t.forges, now.t.forges)
+	replaceRows(x.t.servedLabels, now.t.servedLabels)
+	deleteRows(x.t.servedLabels, func(l *ci.ServedLabel) bool { return !x.hasOwner(l.Tenant) })
 	deleteRows(x.t.badges, func(saved *Badge) bool {
 		current, enabled := now.t.badges.get(badgeKey(saved.Repo, saved.File))
 		return !enabled || current.ID != saved.ID

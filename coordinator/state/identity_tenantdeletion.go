@@ -98,6 +98,7 @@ func (x *tx) deleteSettings(tenant ci.TenantID) {
 	deleteRows(x.t.certificates, func(c *Certificate) bool { return c.ID.Tenant == tenant })
 	deleteRows(x.t.databases, func(d *Database) bool { return d.Tenant == tenant })
 	deleteRows(x.t.releases, func(r *service.Release) bool { return r.Tenant == tenant })
+	deleteRows(x.t.servedLabels, func(l *ci.ServedLabel) bool { return l.Tenant == tenant })
 	deleteRows(x.t.tagOwners, func(t *tagOwner) bool { return t.Tenant == tenant })
 	deleteRows(x.t.tombstones, func(t *Tombstone) bool { return t.Tenant == tenant })
 }

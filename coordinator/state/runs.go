@@ -54,6 +54,7 @@ func (o *CreateRun) apply(x *tx) error {
 	x.chooseEarlierRun(r, o.Earlier)
 	x.t.useWorkflow(r.WorkflowHash, 1, x.stamp.Cluster)
 	x.putRun(nil, r)
+	x.addForgeRunner(r)
 	x.noteWorkflowSecrets(r)
 	supplied := strings.TrimPrefix(auditInputs(r.Manual), "; ")
 	x.record(ci.AuditEntry{Tenant: r.Tenant, Run: r.ID, SHA: r.Source.SHA, Reason: supplied, After: string(r.State)}, r.Trigger != nil)

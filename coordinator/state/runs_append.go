@@ -42,6 +42,8 @@ func (o *AppendSteps) apply(x *tx) error {
 	switch at := r.Steps[i].Attempts[j]; {
 	case r.Debug != nil:
 		return refuseInDebugRun(r, "add steps to")
+	case r.ForgeRunner() != nil:
+		return refuseForRunner(r, "add steps to")
 	case r.WorkflowHash == o.To:
 		return nil
 	case at.Fence != o.Fence || !held(at) || at.Outcome != 0 || at.Want != ci.WantRun:

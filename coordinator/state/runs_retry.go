@@ -23,7 +23,7 @@ func (o *RetryRun) apply(x *tx) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(x.view().checkNotDeleted(r.Tenant), refuseRerun(r), refuseInDebugRun(r, "retry")); err != nil {
+	if err := cmp.Or(x.view().checkNotDeleted(r.Tenant), refuseRerun(r), refuseInDebugRun(r, "retry"), refuseForRunner(r, "retry")); err != nil {
 		return err
 	}
 	if r.Cancel != nil && !r.State.Terminal() {

@@ -89,6 +89,8 @@ func CheckShellStep(def *ci.Step) error {
 	switch {
 	case !def.OnAgent():
 		return ci.FieldErrorf(ci.Invalid, "step", "step %s runs on no host, so it has no shell", def.ID)
+	case def.ForgeRunner != nil:
+		return ci.FieldErrorf(ci.Invalid, "step", "step %s is a runner, whose job has the forge's secrets, so it has no shell", def.ID)
 	case def.Build != nil:
 		return ci.FieldErrorf(ci.Invalid, "step", "step %s builds an image, so it has no shell; run `docker build` in a step with `docker: private`", def.ID)
 	}

@@ -88,3 +88,8 @@ call ClusterService/RemoveMember "{\"node\":\"$NODE\",\"reason\":\"old host\"}" 
 printf '\000\000\000\000\002{}' | curl --silent --show-error --fail --data-binary @- \
   "$URL/slipway.v1.ClusterService/SaveSnapshot" -H "Authorization: Bearer $TOKEN" \
   -H 'Content-Type: application/connect+json' | grep --text --only-matching '"epoch":"1"'
+
+# Serve a forge's jobs
+call ActionsService/ServeLabel '{"url":"https://git.test/acme","label":"slipway"}' | grep 'on a forge of this cluster'
+call ActionsService/ListServedLabels '{}' | jq -e '.labels == null'
+call ActionsService/UnserveLabel '{"url":"https://git.test/acme","label":"slipway"}' | grep 'on a forge of this cluster'

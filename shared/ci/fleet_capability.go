@@ -40,6 +40,9 @@ const CapIncrementalPaths Capability = "incremental_paths"
 // CapSourceLayers: the agent unpacks an upload that has only the changes to another. It needs git for that.
 const CapSourceLayers Capability = "source_layers"
 
+// CapForgeRunner: the agent starts the runner programs of GitHub and Gitea.
+const CapForgeRunner Capability = "forge_runner"
+
 // These accompany CapBuild. Only coordinators of 0.8.0 require them separately.
 const (
 	CapBuildSources   Capability = "build_sources"
@@ -65,7 +68,7 @@ func Capabilities() []Capability {
 	return append(BaselineCapabilities(),
 		CapRegistry, CapPrivateEngine, CapImageIndexes, CapDataCare, CapDataInventory, CapLivePassword,
 		CapBuild, CapActions, CapActionsOnHost, CapBuildSources, CapBuildPlatforms, CapNoCache, CapActionsSyntax,
-		CapIncrementalPaths, CapSourceLayers,
+		CapIncrementalPaths, CapSourceLayers, CapForgeRunner,
 	)
 }
 
@@ -95,6 +98,9 @@ func (s *Step) Requires() []Capability {
 	}
 	if s.Actions != nil {
 		need = append(need, CapActions)
+	}
+	if s.ForgeRunner != nil {
+		need = append(need, CapForgeRunner)
 	}
 	if s.usesClusterImage() {
 		need = append(need, CapRegistry)

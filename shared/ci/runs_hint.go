@@ -57,6 +57,10 @@ var hints = map[Reason]hint{
 		"the files that an earlier step left for this one no longer exist",
 		"retry the run's failed steps with `slipway runs retry`, which also repeats the earlier step",
 	},
+	ReasonRunnerIdle: {
+		"the runner was stopped because no job needed it",
+		"nothing is wrong: its job was canceled, or another runner has taken it",
+	},
 	ReasonNeedsCleanBuild: {
 		"the incremental step has changed a file that is no source, or has skipped an artifact",
 		"the step is repeated with a clean build; `workspace: continue` avoids the first attempt",

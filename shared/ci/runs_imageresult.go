@@ -39,5 +39,5 @@ type InheritedImage struct {
 // PassesImages reports whether the step is a script that starts with its ancestors' image names, and leaves its own.
 func (s *Step) PassesImages() bool {
 	hasSocket := s.Docker == DockerHost || s.Docker == DockerPrivate
-	return hasSocket && s.Actions == nil && s.Build == nil
+	return hasSocket && !s.HasJobMachine() && s.Build == nil
 }

@@ -50,7 +50,7 @@ func (s *Step) ReportFile(artifact string) (ReportFormat, string) {
 // ReceivesSecrets reports whether the files that the step writes can contain credentials
 // that Slipway gave it.
 func (s *Step) ReceivesSecrets() bool {
-	return len(s.AllSecrets())+len(s.IDTokens)+len(s.RegistryAuth) > 0 || s.RunsIn != "" ||
+	return len(s.AllSecrets())+len(s.IDTokens)+len(s.RegistryAuth) > 0 || s.RunsIn != "" || s.ForgeRunner != nil ||
 		s.Actions != nil && len(s.Actions.Secrets) > 0 || s.RequestsIDTokens()
 }
 

@@ -182,6 +182,9 @@ type Run struct {
 	// CommitRun is the earlier run with which the commit became the newest of its branch. It orders the commits of a
 	// branch, so that a new run of an old commit does not pass for the newest. Read it with CommitOrder.
 	CommitRun RunID `json:",omitempty" level:"10" optional:"true"`
+
+	// ForgeJob is set once the leader has seen which job the run's runner has taken.
+	ForgeJob *ForgeJob `json:",omitempty" level:"10"`
 }
 
 // Warning is a likely mistake in a file. Line and Column are 0 if unknown.

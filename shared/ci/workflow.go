@@ -189,6 +189,9 @@ type Step struct {
 	Workspace string `json:",omitempty"`
 	// IncrementalPaths selects the files whose change keeps the step incremental. Empty is the default list.
 	IncrementalPaths Filter `json:",omitempty" level:"10"`
+
+	// ForgeRunner replaces Run and Command. No workflow file can set it.
+	ForgeRunner *ForgeRunnerStep `json:",omitempty" level:"10"`
 }
 
 // AfterScript is the key after of a step.

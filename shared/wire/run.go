@@ -57,7 +57,19 @@ func RunRow(r *ci.Run) *pb.Run {
 		m.Workflow, m.Description = r.Workflow.Name, r.Workflow.Description
 	}
 	m.Number, m.Name, m.Change = int32(r.Number), ci.RunName(m.GetWorkflow(), r.Number), Change(r.Source, r.Change)
+	if runner := r.ForgeRunner(); runner != nil {
+		m.ServedLabel = runner.Key.Label
+	}
+	if job := r.ForgeJob; job != nil {
+		m.ForgeJob = ForgeJob(job)
+		m.Change = &pb.ChangeSummary{Repository: job.Repo, Subject: job.Name}
+	}
 	return m
+}
+
+// ForgeJob renders a job that a forge has queued.
+func ForgeJob(j *ci.ForgeJob) *pb.ForgeJob {
+	return &pb.ForgeJob{Id: j.ID, Repository: j.Repo, Name: j.Name, Url: j.URL}
 }
 
 // Run renders a run with its steps and attempts.
@@ -122,7 +134,7 @@ func step(r *ci.Run, s *ci.StepRun, def *ci.Step, c RunContext) *pb.Step {
 		m.Promotion, m.RunsIn = s.Promotion, string(def.RunsIn)
 		m.Expands = def.Actions != nil && def.Actions.Expands
 		started := s.Last() != nil && !s.Last().StartedAt.IsZero()
-		m.Debuggable = s.State.Failing() && started && def.Build == nil && r.Debug == nil
+		m.Debuggable = s.State.Failing() && started && def.Build == nil && def.ForgeRunner == nil && r.Debug == nil
 		m.CleanRetry = offersCleanRetry(r, s)
 		for _, spec := range def.Artifacts {
 			m.ReportsTests = m.GetReportsTests() || spec.Report() == ci.ReportJUnit

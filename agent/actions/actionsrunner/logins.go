@@ -13,6 +13,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/actions/actionsjob"
 	"github.com/slipway-ci/slipway/agent/actions/jobdocker"
+	"github.com/slipway-ci/slipway/shared/builds/mirrorref"
 )
 
 // This file adds the job's registry logins to the directory that Docker would use on GitHub: the image's DOCKER_CONFIG, or ~/.docker.
@@ -29,7 +30,7 @@ func (j *job) provideLogins() {
 	own, _ := os.ReadFile(file) // most images have none
 	config, err := withLogins(string(own), delivered)
 	if err == nil {
-		err = errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(file, config, 0o600))
+		err = errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(file, config, 0o600), j.configureBuildx(dir))
 	}
 	if err != nil {
 		j.log.say("Warning: Docker does not use %s, because the registry logins cannot be added there: %v", dir, err)
@@ -38,8 +39,28 @@ func (j *job) provideLogins() {
 	j.local.env["DOCKER_CONFIG"] = dir
 }
 
-// writeLoginsScript writes the configuration into the directory $2, where `docker login` then works for the user $1.
-const writeLoginsScript = `mkdir -p "$2" && printf %s "$CONFIG" >"$2/config.json" && chown "$1" "$2" "$2/config.json"`
+// buildKitConfig returns the default configuration of Buildx's builders, or "". Only a private engine's containers reach the mirror.
+func (j *job) buildKitConfig() string {
+	if j.HostEngine != nil {
+		return ""
+	}
+	return mirrorref.BuildKitConfig
+}
+
+// configureBuildx adds that configuration to a directory of the Docker client, unless the image has its own.
+func (j *job) configureBuildx(dir string) error {
+	file := filepath.Join(dir, mirrorref.BuildxDir, mirrorref.BuildKitFile)
+	_, err := os.Stat(file)
+	if err == nil || j.buildKitConfig() == "" {
+		return nil
+	}
+	return errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(j.buildKitConfig()), 0o644))
+}
+
+// writeLoginsScript writes the configuration into the directory $2, where `docker login` and Buildx then work for the user $1.
+const writeLoginsScript = `mkdir -p "$2" && printf %s "$CONFIG" >"$2/config.json" && chown "$1" "$2" "$2/config.json" || exit
+dir=$2/` + mirrorref.BuildxDir + ` && file=$dir/` + mirrorref.BuildKitFile + `
+[ -z "$BUILDKIT" ] || [ -e "$file" ] || { mkdir -p "$dir" && printf %s "$BUILDKIT" >"$file" && chown "$1" "$dir" "$file"; }`
 
 // shareLogins serves the job's container. A directory that the workflow chooses stays unchanged, because it can be a mount.
 func (j *job) shareLogins(ctx context.Context, c *jobContainer, s containerSpec, user string) error {
@@ -60,7 +81,7 @@ func (j *job) shareLogins(ctx context.Context, c *jobContainer, s containerSpec,
 		return err
 	}
 	_, err = c.capture(ctx, jobdocker.Command{
-		Cmd: []string{"sh", "-c", writeLoginsScript, "sh", user, dir}, Env: []string{"CONFIG=" + string(config)}, User: "0",
+		Cmd: []string{"sh", "-c", writeLoginsScript, "sh", user, dir}, Env: []string{"CONFIG=" + string(config), "BUILDKIT=" + j.buildKitConfig()}, User: "0",
 	})
 	return err
 }

@@ -101,6 +101,11 @@ func (w *worker) runActionsJob(e *Entry, creds *ci.Credentials, spec *runtime.Sp
 	spec.Command = append(slices.Clone(program.Command), actionsjob.Verb, actionsTarget+"/job.json")
 	spec.Mounts = append(spec.Mounts, program.Mount, endpoint, runtime.Mount{Source: dir, Target: actionsTarget, ReadOnly: true})
 	spec.Writable = append(spec.Writable, dir)
+	return provideJobMachine(e, spec)
+}
+
+// provideJobMachine gives a step the home, work and temporary directories of a job, which its containers can mount.
+func provideJobMachine(e *Entry, spec *runtime.Spec) error {
 	temp := filepath.Join(e.Workspace.Dir, actionsTemp)
 	home := filepath.Join(e.Workspace.Dir, actionsHome)
 	work := filepath.Join(e.Workspace.Dir, actionsWork)

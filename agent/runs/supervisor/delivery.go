@@ -13,6 +13,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/agent/runs/stepinit"
+	"github.com/slipway-ci/slipway/shared/builds/mirrorref"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -33,9 +34,11 @@ const (
 //	env                 variables, which the init adds to the command's environment
 //	files/NAME          a secret or ID token whose path is in the variable NAME
 //	docker/config.json  registry logins; the step's DOCKER_CONFIG
+//	docker/buildx/      the default configuration of Buildx's builders, on a private engine
 //	registry/config.json  the same with the cluster's registry, for a step with the host's engine
 //	build/job.json      the input of a build step's builder
 //	actions/job.json    the input of a GitHub Actions job's runner
+//	runner/             the configuration and credential of a forge's runner
 //	ports/ports.sock    the socket of that runner, on the host's engine
 //	logins.json         the registry logins, for masking after a restart; never mounted
 //	git/                SSH keys, during the checkout only; never mounted
@@ -92,6 +95,10 @@ func (d secretsDir) deliver(step *ci.Step, creds *ci.Credentials) (delivery, err
 		// The Docker CLI and buildx write there. Other steps must not fill the host's memory.
 		readOnly := !step.Docker.Reaches() && step.Docker != ci.DockerPrivate
 		out.paths["DOCKER_CONFIG"], err = share("docker", dockerConfigTarget, readOnly, map[string][]byte{"config.json": dockerConfig(creds.Registries)})
+	}
+	if err == nil && step.Docker == ci.DockerPrivate {
+		buildx := filepath.Join(string(d), "docker", mirrorref.BuildxDir)
+		err = writePrivate(buildx, map[string][]byte{mirrorref.BuildKitFile: []byte(mirrorref.BuildKitConfig)})
 	}
 	return out, err
 }

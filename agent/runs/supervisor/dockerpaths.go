@@ -28,7 +28,7 @@ type DockerPaths struct {
 // A GitHub Actions job shares all of /tmp instead.
 func (w *worker) tempDir(a *wire.Assignment) string {
 	proxied := a.Step.Docker == ci.DockerHost || a.Step.Docker == ci.DockerPrivate
-	if !proxied || a.Step.Build != nil || a.Step.Actions != nil {
+	if !proxied || a.Step.Build != nil || a.Step.HasJobMachine() {
 		return ""
 	}
 	return filepath.Join(w.dir(), "tmp")
@@ -70,7 +70,7 @@ func (w *worker) useTempDir(a *wire.Assignment, spec *runtime.Spec) {
 // dockerPaths returns the paths that the step's Docker socket translates. It returns nil for a step
 // that needs no tempDir, other than a GitHub Actions job.
 func (w *worker) dockerPaths(e *Entry) *DockerPaths {
-	if e.Assignment.Step.Actions != nil {
+	if e.Assignment.Step.HasJobMachine() {
 		return &DockerPaths{Mounts: w.actionsPaths(e)}
 	}
 	temp := w.tempDir(&e.Assignment)

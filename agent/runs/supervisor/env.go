@@ -59,6 +59,9 @@ func environment(in envInput) (env, refused []string) {
 	if in.Step.Actions != nil {
 		all = jobVariables(in, all)
 	}
+	if in.Step.ForgeRunner != nil {
+		all = forgeRunnerVariables(in)
+	}
 	for _, name := range in.Step.Withheld {
 		delete(all, name)
 	}

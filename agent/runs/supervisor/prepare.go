@@ -189,7 +189,7 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 	if err != nil {
 		return err
 	}
-	if a.Step.Build == nil && a.Step.Actions == nil { // the runner of a job serves its shells
+	if a.Step.Build == nil && !a.Step.HasJobMachine() { // the runner of a job serves its shells, and a forge's runner has none
 		spec.Env = append(spec.Env, w.shellConfig(e).Variable())
 	}
 	if spec.Services, err = servicesOf(&a.Step, creds, w.network(a)); err != nil {
@@ -253,7 +253,7 @@ func (w *worker) createDirs(a *wire.Assignment) error {
 	return w.createTempDir(a)
 }
 
-// completeSpec adds the proxy, the working directory and the after script, and then the program of a build step or an Actions job.
+// completeSpec adds the proxy, the working directory and the after script, and then the program of a build step, a forge's runner or an Actions job.
 func (w *worker) completeSpec(e *Entry, creds *ci.Credentials, spec *runtime.Spec) error {
 	if err := w.useProxy(&e.Assignment, spec); err != nil {
 		return err
@@ -265,6 +265,9 @@ func (w *worker) completeSpec(e *Entry, creds *ci.Credentials, spec *runtime.Spe
 		return err
 	}
 	if err := w.runBuilder(e, creds, spec); err != nil {
+		return err
+	}
+	if err := w.runForgeRunner(e, creds, spec); err != nil {
 		return err
 	}
 	return w.runActionsJob(e, creds, spec)

@@ -38,9 +38,14 @@ func (f *fleet) hidesLocalImages() bool {
 // such a run needs a registry that serves them. Here that is the origin of the cluster's mirror.
 func (f *fleet) offerImages(images ...string) {
 	f.t.Helper()
-	if !f.hidesLocalImages() {
-		return
+	if f.hidesLocalImages() {
+		f.publishImages(images...)
 	}
+}
+
+// publishImages puts images on the stand-in for Docker Hub, from which private engines can pull them.
+func (f *fleet) publishImages(images ...string) {
+	f.t.Helper()
 	if f.imageOrigin == "" {
 		blobs := registry.WithBlobHandler(registry.NewDiskBlobHandler(f.t.TempDir()))
 		origin := httptest.NewServer(registry.New(blobs, registry.Logger(log.New(io.Discard, "", 0))))

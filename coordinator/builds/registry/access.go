@@ -30,8 +30,8 @@ type Caller struct {
 	debugs ci.RunID
 	// transfer is the trust level of run, for an agent that moves its images between hosts.
 	transfer *ci.Trust
-	// runner is the image that a GitHub Actions job runs in; see readerOf.
-	runner runnerImage
+	// runner is the image that a GitHub Actions job runs in, and program that of the forge's runner; see readerOf.
+	runner, program runnerImage
 }
 
 func (c Caller) roleIn(tenant ci.TenantID) ci.Role {
@@ -152,7 +152,8 @@ func agentCaller(v *state.View, agentID ci.AgentID, h http.Header) (Caller, erro
 				Actor: ci.Actor{Kind: ci.ActorAgent, Name: "step " + ref.Step}, Role: ci.RoleMember, Tenant: run.Tenant,
 				run: run.ID, trust: run.Step(ref.Step).Attempt(attempt).Trust,
 				origin: run.Origin(state.LinkOf(v, run)), builds: run.Workflow.Step(ref.Step).Build != nil,
-				debugs: cmp.Or(run.Debug, &ci.DebugRun{}).Run, runner: runnerImageOf(run.Step(ref.Step).Attempt(attempt)),
+				debugs: cmp.Or(run.Debug, &ci.DebugRun{}).Run, runner: runnerImageOf(run, run.Step(ref.Step).Attempt(attempt)),
+				program: programImageOf(run),
 			}, nil
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// runnerImage is an image that a cluster administrator has selected for GitHub Actions jobs.
+// runnerImage is an image that an administrator has selected for GitHub Actions jobs.
 type runnerImage struct {
 	tenant ci.TenantID
 	image
@@ -27,11 +27,21 @@ func parseRunnerImage(name string) runnerImage {
 	return runnerImage{tenant, image{repo, ref.digest}}
 }
 
-func runnerImageOf(a *ci.Attempt) runnerImage {
-	if a.Placement == nil {
+func runnerImageOf(r *ci.Run, a *ci.Attempt) runnerImage {
+	switch {
+	case r.ForgeRunner() != nil:
+		return parseRunnerImage(r.ForgeRunner().JobImage)
+	case a.Placement != nil:
+		return parseRunnerImage(a.Placement.Image)
+	}
+	return runnerImage{}
+}
+
+func programImageOf(r *ci.Run) runnerImage {
+	if r.ForgeRunner() == nil {
 		return runnerImage{}
 	}
-	return parseRunnerImage(a.Placement.Image)
+	return parseRunnerImage(r.Workflow.Steps[0].Image)
 }
 
 // readerOf returns the caller as whom c reads the content that a route names. A job of any tenant or
@@ -39,14 +49,19 @@ func runnerImageOf(a *ci.Attempt) runnerImage {
 func (g *Registry) readerOf(ctx context.Context, c Caller, tenant ci.TenantID, repo string, to route) (Caller, error) {
 	byContent := to.endpoint == endpointManifest || to.endpoint == endpointBlob
 	owner := g.cfg.Source.View().Tenant(tenant)
-	if !byContent || owner == nil || c.runner.tenant != tenant || c.runner.repo != repo {
-		return c, nil
+	for _, named := range []runnerImage{c.runner, c.program} {
+		if !byContent || owner == nil || named.tenant != tenant || named.repo != repo {
+			continue
+		}
+		isPart, err := g.space(owner, "").contains(ctx, named.image, digest.Digest(to.last))
+		if err != nil {
+			return c, err
+		}
+		if isPart {
+			return Caller{Actor: c.Actor, Role: ci.RoleViewer, Tenant: tenant}, nil
+		}
 	}
-	isPart, err := g.space(owner, "").contains(ctx, c.runner.image, digest.Digest(to.last))
-	if err != nil || !isPart {
-		return c, err
-	}
-	return Caller{Actor: c.Actor, Role: ci.RoleViewer, Tenant: tenant}, nil
+	return c, nil
 }
 
 // contains reports whether part is the manifest of an image, one of its blobs, or a part of one of its platform images.
@@ -80,21 +95,32 @@ func (s space) contains(ctx context.Context, root image, part digest.Digest) (bo
 	return false, nil
 }
 
-// runnerImagesOf returns the images of a tenant that the cluster's runners name, or those of an unfinished run.
+// runnerImagesOf returns the images of a tenant that the cluster's runners and served labels name, or those of an unfinished run.
 func runnerImagesOf(v *state.View, tenant ci.TenantID) map[image]bool {
 	images := map[image]bool{}
-	add := func(runners []ci.ActionsRunner) {
-		for _, r := range runners {
-			named := parseRunnerImage(r.Image)
+	add := func(names ...string) {
+		for _, name := range names {
+			named := parseRunnerImage(name)
 			if named.tenant == tenant {
 				images[named.image] = true
 			}
 		}
 	}
-	add(state.ActionsSettingsOf(v).Runners)
+	addRunners := func(runners []ci.ActionsRunner) {
+		for _, r := range runners {
+			add(r.Image)
+		}
+	}
+	addRunners(state.ActionsSettingsOf(v).Runners)
+	for _, l := range state.ServedLabels(v) {
+		add(l.Image, l.RunnerImage)
+	}
 	v.ActiveRuns(func(r *ci.Run) bool {
 		if r.Actions != nil {
-			add(r.Actions.Runners)
+			addRunners(r.Actions.Runners)
+		}
+		if r.ForgeRunner() != nil {
+			add(r.ForgeRunner().JobImage, r.Workflow.Steps[0].Image)
 		}
 		return true
 	})

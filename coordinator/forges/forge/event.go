@@ -18,6 +18,8 @@ const (
 	EventRerun EventKind = "rerun"
 	// EventRelease reports a change to the release of the tag Event.Ref; see Event.Action.
 	EventRelease EventKind = "release"
+	// EventJob reports a change to a job that the forge runs itself; see Event.Job.
+	EventJob EventKind = "job"
 	// EventOther is any other authentic delivery, such as a ping.
 	EventOther EventKind = "other"
 )
@@ -61,6 +63,8 @@ type Event struct {
 	Comment *Comment
 	// Rerun is set for EventRerun.
 	Rerun *Rerun
+	// Job is set for EventJob.
+	Job *Job
 }
 
 // Rerun is a request to repeat checks.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/slipway-ci/slipway/shared/base/lazyregexp"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 var (
@@ -42,6 +43,21 @@ func SplitRepo(repo string) (owner, name string, err error) {
 		}
 	}
 	return owner, name, nil
+}
+
+// ScopeFromURL is RepoFromURL that also accepts the web address of an organization.
+func ScopeFromURL(forgeURL, address string) (ci.RunnerScope, bool) {
+	if repo, ok := RepoFromURL(forgeURL, address); ok {
+		// GitHub also shows an organization at /orgs/NAME, and Gitea at /org/NAME. No account can have these names.
+		owner, name, _ := strings.Cut(strings.ToLower(repo), "/")
+		if owner == "orgs" || owner == "org" {
+			return ci.RunnerScope(name), true
+		}
+		return ci.RunnerScope(owner + "/" + name), true
+	}
+	repo, ok := RepoFromURL(forgeURL, strings.TrimRight(address, "/")+"/any")
+	owner, _, _ := strings.Cut(strings.ToLower(repo), "/")
+	return ci.RunnerScope(owner), ok
 }
 
 // RepoFromURL returns the "owner/name" that address refers to on the hosted forge

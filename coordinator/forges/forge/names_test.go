@@ -11,6 +11,18 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/needs"
 )
 
+func TestScopeFromURL(t *testing.T) {
+	for address, want := range map[string]string{
+		"https://github.com/Acme": "acme", "https://github.com/acme/": "acme", "https://github.com/orgs/acme": "acme",
+		"https://github.com/acme/API": "acme/api", "git@github.com:acme/api.git": "acme/api",
+		"https://github.com": "", "https://example.com/acme": "", "https://github.com/acme/api/actions": "", "acme": "",
+	} {
+		if got, ok := forge.ScopeFromURL("https://github.com", address); ok != (want != "") || (ok && string(got) != want) {
+			t.Errorf("%s: got %q and %t, want %q", address, got, ok, want)
+		}
+	}
+}
+
 func TestRepoFromURL(t *testing.T) {
 	for _, c := range []struct{ forge, address, want string }{
 		{"https://github.com", "https://github.com/acme/api", "acme/api"},

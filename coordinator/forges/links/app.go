@@ -38,6 +38,8 @@ type AppRequest struct {
 	MergeQueue   bool
 	// Actions also asks for what the key permissions can grant to a job's token.
 	Actions bool
+	// Runners also asks for what the forge's own runners need.
+	Runners bool
 }
 
 // AppReturn is what the browser brings back from GitHub.
@@ -117,6 +119,13 @@ func appManifest(public string, f ci.Forge, req AppRequest) map[string]any {
 	if req.Actions {
 		maps.Copy(permissions, map[string]string{"contents": "write", "issues": "write", "statuses": "write"})
 		events = append(events, "release")
+	}
+	if req.Runners {
+		permissions["actions"], permissions["administration"] = "read", "write" // a repository's runners need the latter
+		if req.Organization != "" {
+			permissions["organization_self_hosted_runners"] = "write"
+		}
+		events = append(events, "workflow_job")
 	}
 	name := "Slipway " + hostName(public)
 	manifest := map[string]any{

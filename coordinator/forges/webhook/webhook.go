@@ -116,6 +116,9 @@ func (h *Handler) receive(r *http.Request) (status int, text string) {
 	case err != nil:
 		return http.StatusBadRequest, err.Error()
 	}
+	if event.Kind == forge.EventJob {
+		return h.hintJob(ctx, name, event)
+	}
 	return h.store(ctx, name, event)
 }
 

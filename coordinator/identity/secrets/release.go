@@ -21,11 +21,17 @@ type Releaser struct {
 	// is linked to the run's tenant, or nil for another run. It may be nil. See
 	// also state.View.NeedsGitCredentials, which makes the agent ask.
 	Linked func(ctx context.Context, v *state.View, r *ci.Run) (*ci.GitCredential, error)
+	// Runner returns the credential of a forge's own runner.
+	Runner func(ctx context.Context, r *ci.Run, at *ci.Attempt) ([]byte, error)
 }
 
 // Release returns the credentials of a live attempt of step s. A credential that
 // is missing or withheld is ci.NotFound with the field ci.FieldSecret.
 func (l *Releaser) Release(ctx context.Context, v *state.View, r *ci.Run, s *ci.Step, at *ci.Attempt) (*ci.Credentials, error) {
+	if s.ForgeRunner != nil {
+		credential, err := l.Runner(ctx, r, at)
+		return &ci.Credentials{Secrets: map[string][]byte{ci.RunnerCredential: credential}}, err
+	}
 	s = s.WithoutSecrets(at.MissingSecrets)
 	if problems := v.UnavailableSecrets(r, s, at.Trust, at.AssignedAt); len(problems) > 0 {
 		return nil, missing("%s", strings.Join(problems, "; "))

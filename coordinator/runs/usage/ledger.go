@@ -23,7 +23,11 @@ func (k Key) compare(o Key) int {
 }
 
 func stepKey(r *ci.Run, def *ci.Step) Key {
-	return Key{Tenant: r.Tenant, Repo: ci.RepoName(r.Source, r.Change), Workflow: r.WorkflowLabel(), Step: cmp.Or(def.Group(), def.ID)}
+	key := Key{Tenant: r.Tenant, Repo: ci.RepoName(r.Source, r.Change), Workflow: r.WorkflowLabel(), Step: cmp.Or(def.Group(), def.ID)}
+	if r.ForgeJob != nil {
+		key.Repo = r.ForgeJob.Repo
+	}
+	return key
 }
 
 // entryID identifies an entry, whichever coordinator derives it and from whichever copy of the run.
@@ -99,6 +103,9 @@ type attempt struct {
 
 // addAttempts adds each finished attempt of a run on the day of its end.
 func (ls ledgers) addAttempts(v *state.View, r *ci.Run) {
+	if state.ForgeRunnerOf(v, r.ID) != nil {
+		return // an entry never changes, and the leader may still learn the repository of the runner's job
+	}
 	for i, s := range r.Steps {
 		for _, a := range s.Attempts {
 			if a.Live() {

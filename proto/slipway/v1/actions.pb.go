@@ -549,6 +549,727 @@ func (x *SetActionsSettingsResponse) GetChanged() bool {
 	return false
 }
 
+// ServedLabel maps a runs-on label of an organization or a repository to a tenant.
+type ServedLabel struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Forge         string                 `protobuf:"bytes,2,opt,name=forge,proto3" json:"forge,omitempty"`
+	Scope         string                 `protobuf:"bytes,3,opt,name=scope,proto3" json:"scope,omitempty"` // the organization, or OWNER/NAME
+	Url           string                 `protobuf:"bytes,4,opt,name=url,proto3" json:"url,omitempty"`     // of the scope
+	Label         string                 `protobuf:"bytes,5,opt,name=label,proto3" json:"label,omitempty"`
+	Image         string                 `protobuf:"bytes,6,opt,name=image,proto3" json:"image,omitempty"`                                // as requested; empty for the forge's default
+	RunnerImage   string                 `protobuf:"bytes,7,opt,name=runner_image,json=runnerImage,proto3" json:"runner_image,omitempty"` // the same
+	JobImage      string                 `protobuf:"bytes,8,opt,name=job_image,json=jobImage,proto3" json:"job_image,omitempty"`          // image, or the default
+	Max           int32                  `protobuf:"varint,9,opt,name=max,proto3" json:"max,omitempty"`                                   // concurrent runners
+	Queue         string                 `protobuf:"bytes,10,opt,name=queue,proto3" json:"queue,omitempty"`
+	Tags          map[string]string      `protobuf:"bytes,11,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Resources     *Resources             `protobuf:"bytes,12,opt,name=resources,proto3" json:"resources,omitempty"`
+	WebhookUrl    string                 `protobuf:"bytes,13,opt,name=webhook_url,json=webhookUrl,proto3" json:"webhook_url,omitempty"` // empty if only polling finds the jobs
+	Jobs          *LabelJobs             `protobuf:"bytes,14,opt,name=jobs,proto3" json:"jobs,omitempty"`                               // only in lists
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServedLabel) Reset() {
+	*x = ServedLabel{}
+	mi := &file_slipway_v1_actions_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServedLabel) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServedLabel) ProtoMessage() {}
+
+func (x *ServedLabel) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_actions_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServedLabel.ProtoReflect.Descriptor instead.
+func (*ServedLabel) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_actions_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ServedLabel) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *ServedLabel) GetForge() string {
+	if x != nil {
+		return x.Forge
+	}
+	return ""
+}
+
+func (x *ServedLabel) GetScope() string {
+	if x != nil {
+		return x.Scope
+	}
+	return ""
+}
+
+func (x *ServedLabel) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *ServedLabel) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
+func (x *ServedLabel) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+func (x *ServedLabel) GetRunnerImage() string {
+	if x != nil {
+		return x.RunnerImage
+	}
+	return ""
+}
+
+func (x *ServedLabel) GetJobImage() string {
+	if x != nil {
+		return x.JobImage
+	}
+	return ""
+}
+
+func (x *ServedLabel) GetMax() int32 {
+	if x != nil {
+		return x.Max
+	}
+	return 0
+}
+
+func (x *ServedLabel) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *ServedLabel) GetTags() map[string]string {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
+func (x *ServedLabel) GetResources() *Resources {
+	if x != nil {
+		return x.Resources
+	}
+	return nil
+}
+
+func (x *ServedLabel) GetWebhookUrl() string {
+	if x != nil {
+		return x.WebhookUrl
+	}
+	return ""
+}
+
+func (x *ServedLabel) GetJobs() *LabelJobs {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+// LabelJobs describes the jobs of a served label.
+type LabelJobs struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Waiting       int32                  `protobuf:"varint,1,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Running       int32                  `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`
+	Complete      bool                   `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"` // false while the leader has not listed all repositories, when more jobs may wait
+	Waits         []*JobWait             `protobuf:"bytes,4,rep,name=waits,proto3" json:"waits,omitempty"`        // explains all waiting jobs
+	Problem       string                 `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`    // what fails at the forge
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LabelJobs) Reset() {
+	*x = LabelJobs{}
+	mi := &file_slipway_v1_actions_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LabelJobs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LabelJobs) ProtoMessage() {}
+
+func (x *LabelJobs) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_actions_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LabelJobs.ProtoReflect.Descriptor instead.
+func (*LabelJobs) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_actions_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *LabelJobs) GetWaiting() int32 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
+func (x *LabelJobs) GetRunning() int32 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *LabelJobs) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
+func (x *LabelJobs) GetWaits() []*JobWait {
+	if x != nil {
+		return x.Waits
+	}
+	return nil
+}
+
+func (x *LabelJobs) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+// JobWait is a reason why jobs wait.
+type JobWait struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	Jobs          int32                  `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	Oldest        *ForgeJob              `protobuf:"bytes,3,opt,name=oldest,proto3" json:"oldest,omitempty"`
+	Run           string                 `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"` // a runner whose run has the details, if any
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobWait) Reset() {
+	*x = JobWait{}
+	mi := &file_slipway_v1_actions_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobWait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobWait) ProtoMessage() {}
+
+func (x *JobWait) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_actions_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
+func (*JobWait) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_actions_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *JobWait) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *JobWait) GetJobs() int32 {
+	if x != nil {
+		return x.Jobs
+	}
+	return 0
+}
+
+func (x *JobWait) GetOldest() *ForgeJob {
+	if x != nil {
+		return x.Oldest
+	}
+	return nil
+}
+
+func (x *JobWait) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+type ServeLabelRequest struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Tenant      string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"` // default: the caller's
+	Url         string                 `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`       // of an organization or a repository
+	Forge       string                 `protobuf:"bytes,3,opt,name=forge,proto3" json:"forge,omitempty"`   // default: the forge that serves the URL
+	Label       string                 `protobuf:"bytes,4,opt,name=label,proto3" json:"label,omitempty"`
+	Image       string                 `protobuf:"bytes,5,opt,name=image,proto3" json:"image,omitempty"`                                // of the jobs that have no container; for GitHub, it must have the runner program
+	RunnerImage string                 `protobuf:"bytes,6,opt,name=runner_image,json=runnerImage,proto3" json:"runner_image,omitempty"` // with Gitea's runner program
+	Max         int32                  `protobuf:"varint,7,opt,name=max,proto3" json:"max,omitempty"`                                   // default: 20
+	Queue       string                 `protobuf:"bytes,8,opt,name=queue,proto3" json:"queue,omitempty"`
+	Tags        map[string]string      `protobuf:"bytes,9,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Resources   *Resources             `protobuf:"bytes,10,opt,name=resources,proto3" json:"resources,omitempty"`
+	// The caller's own token for the forge, which proves that they may add runners there.
+	// It is not stored. An administrator of the cluster needs none.
+	ForgeToken    string `protobuf:"bytes,11,opt,name=forge_token,json=forgeToken,proto3" json:"forge_token,omitempty"`
+	CreateOnly    bool   `protobuf:"varint,190,opt,name=create_only,json=createOnly,proto3" json:"create_only,omitempty"` // refuse the request if the label exists
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServeLabelRequest) Reset() {
+	*x = ServeLabelRequest{}
+	mi := &file_slipway_v1_actions_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServeLabelRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServeLabelRequest) ProtoMessage() {}
+
+func (x *ServeLabelRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_actions_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServeLabelRequest.ProtoReflect.Descriptor instead.
+func (*ServeLabelRequest) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_actions_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ServeLabelRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *ServeLabelRequest) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *ServeLabelRequest) GetForge() string {
+	if x != nil {
+		return x.Forge
+	}
+	return ""
+}
+
+func (x *ServeLabelRequest) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
+func (x *ServeLabelRequest) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+func (x *ServeLabelRequest) GetRunnerImage() string {
+	if x != nil {
+		return x.RunnerImage
+	}
+	return ""
+}
+
+func (x *ServeLabelRequest) GetMax() int32 {
+	if x != nil {
+		return x.Max
+	}
+	return 0
+}
+
+func (x *ServeLabelRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *ServeLabelRequest) GetTags() map[string]string {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
+func (x *ServeLabelRequest) GetResources() *Resources {
+	if x != nil {
+		return x.Resources
+	}
+	return nil
+}
+
+func (x *ServeLabelRequest) GetForgeToken() string {
+	if x != nil {
+		return x.ForgeToken
+	}
+	return ""
+}
+
+func (x *ServeLabelRequest) GetCreateOnly() bool {
+	if x != nil {
+		return x.CreateOnly
+	}
+	return false
+}
+
+type ServeLabelResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Label         *ServedLabel           `protobuf:"bytes,1,opt,name=label,proto3" json:"label,omitempty"`
+	Warnings      []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Changed       *bool                  `protobuf:"varint,110,opt,name=changed,proto3,oneof" json:"changed,omitempty"` // false if the request was already in effect
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServeLabelResponse) Reset() {
+	*x = ServeLabelResponse{}
+	mi := &file_slipway_v1_actions_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServeLabelResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServeLabelResponse) ProtoMessage() {}
+
+func (x *ServeLabelResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_actions_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServeLabelResponse.ProtoReflect.Descriptor instead.
+func (*ServeLabelResponse) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_actions_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ServeLabelResponse) GetLabel() *ServedLabel {
+	if x != nil {
+		return x.Label
+	}
+	return nil
+}
+
+func (x *ServeLabelResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ServeLabelResponse) GetChanged() bool {
+	if x != nil && x.Changed != nil {
+		return *x.Changed
+	}
+	return false
+}
+
+type ListServedLabelsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"` // default: all that the caller sees
+	PageSize      int32                  `protobuf:"varint,100,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken     string                 `protobuf:"bytes,101,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListServedLabelsRequest) Reset() {
+	*x = ListServedLabelsRequest{}
+	mi := &file_slipway_v1_actions_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListServedLabelsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListServedLabelsRequest) ProtoMessage() {}
+
+func (x *ListServedLabelsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_actions_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListServedLabelsRequest.ProtoReflect.Descriptor instead.
+func (*ListServedLabelsRequest) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_actions_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ListServedLabelsRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *ListServedLabelsRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListServedLabelsRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+type ListServedLabelsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Labels        []*ServedLabel         `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty"`
+	NextPageToken string                 `protobuf:"bytes,100,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListServedLabelsResponse) Reset() {
+	*x = ListServedLabelsResponse{}
+	mi := &file_slipway_v1_actions_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListServedLabelsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListServedLabelsResponse) ProtoMessage() {}
+
+func (x *ListServedLabelsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_actions_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListServedLabelsResponse.ProtoReflect.Descriptor instead.
+func (*ListServedLabelsResponse) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_actions_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ListServedLabelsResponse) GetLabels() []*ServedLabel {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *ListServedLabelsResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+type UnserveLabelRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"` // if set, the label must be this tenant's
+	Url           string                 `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`
+	Forge         string                 `protobuf:"bytes,3,opt,name=forge,proto3" json:"forge,omitempty"`
+	Label         string                 `protobuf:"bytes,4,opt,name=label,proto3" json:"label,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnserveLabelRequest) Reset() {
+	*x = UnserveLabelRequest{}
+	mi := &file_slipway_v1_actions_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnserveLabelRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnserveLabelRequest) ProtoMessage() {}
+
+func (x *UnserveLabelRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_actions_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnserveLabelRequest.ProtoReflect.Descriptor instead.
+func (*UnserveLabelRequest) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_actions_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *UnserveLabelRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *UnserveLabelRequest) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *UnserveLabelRequest) GetForge() string {
+	if x != nil {
+		return x.Forge
+	}
+	return ""
+}
+
+func (x *UnserveLabelRequest) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
+type UnserveLabelResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Label         *ServedLabel           `protobuf:"bytes,1,opt,name=label,proto3" json:"label,omitempty"`
+	Warnings      []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnserveLabelResponse) Reset() {
+	*x = UnserveLabelResponse{}
+	mi := &file_slipway_v1_actions_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnserveLabelResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnserveLabelResponse) ProtoMessage() {}
+
+func (x *UnserveLabelResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_actions_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnserveLabelResponse.ProtoReflect.Descriptor instead.
+func (*UnserveLabelResponse) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_actions_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *UnserveLabelResponse) GetLabel() *ServedLabel {
+	if x != nil {
+		return x.Label
+	}
+	return nil
+}
+
+func (x *UnserveLabelResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 var File_slipway_v1_actions_proto protoreflect.FileDescriptor
 
 const file_slipway_v1_actions_proto_rawDesc = "" +
@@ -601,10 +1322,87 @@ const file_slipway_v1_actions_proto_rawDesc = "" +
 	"\bsettings\x18\x01 \x01(\v2\x1b.slipway.v1.ActionsSettingsR\bsettings\x12\x1d\n" +
 	"\achanged\x18n \x01(\bH\x00R\achanged\x88\x01\x01B\n" +
 	"\n" +
-	"\b_changed2\xe9\x01\n" +
+	"\b_changed\"\xe8\x03\n" +
+	"\vServedLabel\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
+	"\x05forge\x18\x02 \x01(\tR\x05forge\x12\x14\n" +
+	"\x05scope\x18\x03 \x01(\tR\x05scope\x12\x10\n" +
+	"\x03url\x18\x04 \x01(\tR\x03url\x12\x14\n" +
+	"\x05label\x18\x05 \x01(\tR\x05label\x12\x14\n" +
+	"\x05image\x18\x06 \x01(\tR\x05image\x12!\n" +
+	"\frunner_image\x18\a \x01(\tR\vrunnerImage\x12\x1b\n" +
+	"\tjob_image\x18\b \x01(\tR\bjobImage\x12\x10\n" +
+	"\x03max\x18\t \x01(\x05R\x03max\x12\x14\n" +
+	"\x05queue\x18\n" +
+	" \x01(\tR\x05queue\x125\n" +
+	"\x04tags\x18\v \x03(\v2!.slipway.v1.ServedLabel.TagsEntryR\x04tags\x123\n" +
+	"\tresources\x18\f \x01(\v2\x15.slipway.v1.ResourcesR\tresources\x12\x1f\n" +
+	"\vwebhook_url\x18\r \x01(\tR\n" +
+	"webhookUrl\x12)\n" +
+	"\x04jobs\x18\x0e \x01(\v2\x15.slipway.v1.LabelJobsR\x04jobs\x1a7\n" +
+	"\tTagsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x01\n" +
+	"\tLabelJobs\x12\x18\n" +
+	"\awaiting\x18\x01 \x01(\x05R\awaiting\x12\x18\n" +
+	"\arunning\x18\x02 \x01(\x05R\arunning\x12\x1a\n" +
+	"\bcomplete\x18\x03 \x01(\bR\bcomplete\x12)\n" +
+	"\x05waits\x18\x04 \x03(\v2\x13.slipway.v1.JobWaitR\x05waits\x12\x18\n" +
+	"\aproblem\x18\x05 \x01(\tR\aproblem\"u\n" +
+	"\aJobWait\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04jobs\x18\x02 \x01(\x05R\x04jobs\x12,\n" +
+	"\x06oldest\x18\x03 \x01(\v2\x14.slipway.v1.ForgeJobR\x06oldest\x12\x10\n" +
+	"\x03run\x18\x04 \x01(\tR\x03run\"\xb8\x03\n" +
+	"\x11ServeLabelRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x10\n" +
+	"\x03url\x18\x02 \x01(\tR\x03url\x12\x14\n" +
+	"\x05forge\x18\x03 \x01(\tR\x05forge\x12\x14\n" +
+	"\x05label\x18\x04 \x01(\tR\x05label\x12\x14\n" +
+	"\x05image\x18\x05 \x01(\tR\x05image\x12!\n" +
+	"\frunner_image\x18\x06 \x01(\tR\vrunnerImage\x12\x10\n" +
+	"\x03max\x18\a \x01(\x05R\x03max\x12\x14\n" +
+	"\x05queue\x18\b \x01(\tR\x05queue\x12;\n" +
+	"\x04tags\x18\t \x03(\v2'.slipway.v1.ServeLabelRequest.TagsEntryR\x04tags\x123\n" +
+	"\tresources\x18\n" +
+	" \x01(\v2\x15.slipway.v1.ResourcesR\tresources\x12\x1f\n" +
+	"\vforge_token\x18\v \x01(\tR\n" +
+	"forgeToken\x12 \n" +
+	"\vcreate_only\x18\xbe\x01 \x01(\bR\n" +
+	"createOnly\x1a7\n" +
+	"\tTagsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8a\x01\n" +
+	"\x12ServeLabelResponse\x12-\n" +
+	"\x05label\x18\x01 \x01(\v2\x17.slipway.v1.ServedLabelR\x05label\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12\x1d\n" +
+	"\achanged\x18n \x01(\bH\x00R\achanged\x88\x01\x01B\n" +
+	"\n" +
+	"\b_changed\"m\n" +
+	"\x17ListServedLabelsRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1b\n" +
+	"\tpage_size\x18d \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18e \x01(\tR\tpageToken\"s\n" +
+	"\x18ListServedLabelsResponse\x12/\n" +
+	"\x06labels\x18\x01 \x03(\v2\x17.slipway.v1.ServedLabelR\x06labels\x12&\n" +
+	"\x0fnext_page_token\x18d \x01(\tR\rnextPageToken\"k\n" +
+	"\x13UnserveLabelRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x10\n" +
+	"\x03url\x18\x02 \x01(\tR\x03url\x12\x14\n" +
+	"\x05forge\x18\x03 \x01(\tR\x05forge\x12\x14\n" +
+	"\x05label\x18\x04 \x01(\tR\x05label\"a\n" +
+	"\x14UnserveLabelResponse\x12-\n" +
+	"\x05label\x18\x01 \x01(\v2\x17.slipway.v1.ServedLabelR\x05label\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings2\xa1\x04\n" +
 	"\x0eActionsService\x12l\n" +
 	"\x12GetActionsSettings\x12%.slipway.v1.GetActionsSettingsRequest\x1a&.slipway.v1.GetActionsSettingsResponse\"\a\xa8\xf4#\x03\x90\x02\x01\x12i\n" +
-	"\x12SetActionsSettings\x12%.slipway.v1.SetActionsSettingsRequest\x1a&.slipway.v1.SetActionsSettingsResponse\"\x04\xa8\xf4#\x06B\xa1\x01\n" +
+	"\x12SetActionsSettings\x12%.slipway.v1.SetActionsSettingsRequest\x1a&.slipway.v1.SetActionsSettingsResponse\"\x04\xa8\xf4#\x06\x12Q\n" +
+	"\n" +
+	"ServeLabel\x12\x1d.slipway.v1.ServeLabelRequest\x1a\x1e.slipway.v1.ServeLabelResponse\"\x04\xa8\xf4#\x05\x12\x89\x01\n" +
+	"\x10ListServedLabels\x12#.slipway.v1.ListServedLabelsRequest\x1a$.slipway.v1.ListServedLabelsResponse\"*\xa8\xf4#\x03\xb0\xf4#\x01\xd2\xf4#\x1b\n" +
+	"\x06labels\x12\x11forge scope label\x90\x02\x01\x12W\n" +
+	"\fUnserveLabel\x12\x1f.slipway.v1.UnserveLabelRequest\x1a .slipway.v1.UnserveLabelResponse\"\x04\xa8\xf4#\x05B\xa1\x01\n" +
 	"\x0ecom.slipway.v1B\fActionsProtoP\x01Z8github.com/slipway-ci/slipway/proto/slipway/v1;slipwayv1\xa2\x02\x03SXX\xaa\x02\n" +
 	"Slipway.V1\xca\x02\n" +
 	"Slipway\\V1\xe2\x02\x16Slipway\\V1\\GPBMetadata\xea\x02\vSlipway::V1b\x06proto3"
@@ -621,7 +1419,7 @@ func file_slipway_v1_actions_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_actions_proto_rawDescData
 }
 
-var file_slipway_v1_actions_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_slipway_v1_actions_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_slipway_v1_actions_proto_goTypes = []any{
 	(*ActionsSettings)(nil),            // 0: slipway.v1.ActionsSettings
 	(*ActionsRunner)(nil),              // 1: slipway.v1.ActionsRunner
@@ -631,13 +1429,25 @@ var file_slipway_v1_actions_proto_goTypes = []any{
 	(*GetActionsSettingsResponse)(nil), // 5: slipway.v1.GetActionsSettingsResponse
 	(*SetActionsSettingsRequest)(nil),  // 6: slipway.v1.SetActionsSettingsRequest
 	(*SetActionsSettingsResponse)(nil), // 7: slipway.v1.SetActionsSettingsResponse
-	nil,                                // 8: slipway.v1.ActionsRunner.TagsEntry
-	(*Resources)(nil),                  // 9: slipway.v1.Resources
+	(*ServedLabel)(nil),                // 8: slipway.v1.ServedLabel
+	(*LabelJobs)(nil),                  // 9: slipway.v1.LabelJobs
+	(*JobWait)(nil),                    // 10: slipway.v1.JobWait
+	(*ServeLabelRequest)(nil),          // 11: slipway.v1.ServeLabelRequest
+	(*ServeLabelResponse)(nil),         // 12: slipway.v1.ServeLabelResponse
+	(*ListServedLabelsRequest)(nil),    // 13: slipway.v1.ListServedLabelsRequest
+	(*ListServedLabelsResponse)(nil),   // 14: slipway.v1.ListServedLabelsResponse
+	(*UnserveLabelRequest)(nil),        // 15: slipway.v1.UnserveLabelRequest
+	(*UnserveLabelResponse)(nil),       // 16: slipway.v1.UnserveLabelResponse
+	nil,                                // 17: slipway.v1.ActionsRunner.TagsEntry
+	nil,                                // 18: slipway.v1.ServedLabel.TagsEntry
+	nil,                                // 19: slipway.v1.ServeLabelRequest.TagsEntry
+	(*Resources)(nil),                  // 20: slipway.v1.Resources
+	(*ForgeJob)(nil),                   // 21: slipway.v1.ForgeJob
 }
 var file_slipway_v1_actions_proto_depIdxs = []int32{
 	1,  // 0: slipway.v1.ActionsSettings.runners:type_name -> slipway.v1.ActionsRunner
-	8,  // 1: slipway.v1.ActionsRunner.tags:type_name -> slipway.v1.ActionsRunner.TagsEntry
-	9,  // 2: slipway.v1.ActionsRunner.resources:type_name -> slipway.v1.Resources
+	17, // 1: slipway.v1.ActionsRunner.tags:type_name -> slipway.v1.ActionsRunner.TagsEntry
+	20, // 2: slipway.v1.ActionsRunner.resources:type_name -> slipway.v1.Resources
 	1,  // 3: slipway.v1.ActionsRunners.runners:type_name -> slipway.v1.ActionsRunner
 	0,  // 4: slipway.v1.GetActionsSettingsResponse.settings:type_name -> slipway.v1.ActionsSettings
 	2,  // 5: slipway.v1.SetActionsSettingsRequest.shared:type_name -> slipway.v1.ActionPatterns
@@ -645,15 +1455,31 @@ var file_slipway_v1_actions_proto_depIdxs = []int32{
 	3,  // 7: slipway.v1.SetActionsSettingsRequest.runners:type_name -> slipway.v1.ActionsRunners
 	0,  // 8: slipway.v1.SetActionsSettingsRequest.base:type_name -> slipway.v1.ActionsSettings
 	0,  // 9: slipway.v1.SetActionsSettingsResponse.settings:type_name -> slipway.v1.ActionsSettings
-	4,  // 10: slipway.v1.ActionsService.GetActionsSettings:input_type -> slipway.v1.GetActionsSettingsRequest
-	6,  // 11: slipway.v1.ActionsService.SetActionsSettings:input_type -> slipway.v1.SetActionsSettingsRequest
-	5,  // 12: slipway.v1.ActionsService.GetActionsSettings:output_type -> slipway.v1.GetActionsSettingsResponse
-	7,  // 13: slipway.v1.ActionsService.SetActionsSettings:output_type -> slipway.v1.SetActionsSettingsResponse
-	12, // [12:14] is the sub-list for method output_type
-	10, // [10:12] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	18, // 10: slipway.v1.ServedLabel.tags:type_name -> slipway.v1.ServedLabel.TagsEntry
+	20, // 11: slipway.v1.ServedLabel.resources:type_name -> slipway.v1.Resources
+	9,  // 12: slipway.v1.ServedLabel.jobs:type_name -> slipway.v1.LabelJobs
+	10, // 13: slipway.v1.LabelJobs.waits:type_name -> slipway.v1.JobWait
+	21, // 14: slipway.v1.JobWait.oldest:type_name -> slipway.v1.ForgeJob
+	19, // 15: slipway.v1.ServeLabelRequest.tags:type_name -> slipway.v1.ServeLabelRequest.TagsEntry
+	20, // 16: slipway.v1.ServeLabelRequest.resources:type_name -> slipway.v1.Resources
+	8,  // 17: slipway.v1.ServeLabelResponse.label:type_name -> slipway.v1.ServedLabel
+	8,  // 18: slipway.v1.ListServedLabelsResponse.labels:type_name -> slipway.v1.ServedLabel
+	8,  // 19: slipway.v1.UnserveLabelResponse.label:type_name -> slipway.v1.ServedLabel
+	4,  // 20: slipway.v1.ActionsService.GetActionsSettings:input_type -> slipway.v1.GetActionsSettingsRequest
+	6,  // 21: slipway.v1.ActionsService.SetActionsSettings:input_type -> slipway.v1.SetActionsSettingsRequest
+	11, // 22: slipway.v1.ActionsService.ServeLabel:input_type -> slipway.v1.ServeLabelRequest
+	13, // 23: slipway.v1.ActionsService.ListServedLabels:input_type -> slipway.v1.ListServedLabelsRequest
+	15, // 24: slipway.v1.ActionsService.UnserveLabel:input_type -> slipway.v1.UnserveLabelRequest
+	5,  // 25: slipway.v1.ActionsService.GetActionsSettings:output_type -> slipway.v1.GetActionsSettingsResponse
+	7,  // 26: slipway.v1.ActionsService.SetActionsSettings:output_type -> slipway.v1.SetActionsSettingsResponse
+	12, // 27: slipway.v1.ActionsService.ServeLabel:output_type -> slipway.v1.ServeLabelResponse
+	14, // 28: slipway.v1.ActionsService.ListServedLabels:output_type -> slipway.v1.ListServedLabelsResponse
+	16, // 29: slipway.v1.ActionsService.UnserveLabel:output_type -> slipway.v1.UnserveLabelResponse
+	25, // [25:30] is the sub-list for method output_type
+	20, // [20:25] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_actions_proto_init() }
@@ -665,13 +1491,14 @@ func file_slipway_v1_actions_proto_init() {
 	file_slipway_v1_types_proto_init()
 	file_slipway_v1_actions_proto_msgTypes[6].OneofWrappers = []any{}
 	file_slipway_v1_actions_proto_msgTypes[7].OneofWrappers = []any{}
+	file_slipway_v1_actions_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_actions_proto_rawDesc), len(file_slipway_v1_actions_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

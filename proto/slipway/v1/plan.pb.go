@@ -176,6 +176,8 @@ type PlannedChange struct {
 	//	*PlannedChange_RemoveSecret
 	//	*PlannedChange_SetActionsSettings
 	//	*PlannedChange_CreateJoinToken
+	//	*PlannedChange_ServeLabel
+	//	*PlannedChange_UnserveLabel
 	Change        isPlannedChange_Change `protobuf_oneof:"change"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -443,6 +445,24 @@ func (x *PlannedChange) GetCreateJoinToken() *CreateJoinTokenRequest {
 	return nil
 }
 
+func (x *PlannedChange) GetServeLabel() *ServeLabelRequest {
+	if x != nil {
+		if x, ok := x.Change.(*PlannedChange_ServeLabel); ok {
+			return x.ServeLabel
+		}
+	}
+	return nil
+}
+
+func (x *PlannedChange) GetUnserveLabel() *UnserveLabelRequest {
+	if x != nil {
+		if x, ok := x.Change.(*PlannedChange_UnserveLabel); ok {
+			return x.UnserveLabel
+		}
+	}
+	return nil
+}
+
 type isPlannedChange_Change interface {
 	isPlannedChange_Change()
 }
@@ -547,6 +567,14 @@ type PlannedChange_CreateJoinToken struct {
 	CreateJoinToken *CreateJoinTokenRequest `protobuf:"bytes,25,opt,name=create_join_token,json=createJoinToken,proto3,oneof"`
 }
 
+type PlannedChange_ServeLabel struct {
+	ServeLabel *ServeLabelRequest `protobuf:"bytes,26,opt,name=serve_label,json=serveLabel,proto3,oneof"`
+}
+
+type PlannedChange_UnserveLabel struct {
+	UnserveLabel *UnserveLabelRequest `protobuf:"bytes,27,opt,name=unserve_label,json=unserveLabel,proto3,oneof"`
+}
+
 func (*PlannedChange_CreateTenant) isPlannedChange_Change() {}
 
 func (*PlannedChange_SetGrant) isPlannedChange_Change() {}
@@ -597,6 +625,10 @@ func (*PlannedChange_SetActionsSettings) isPlannedChange_Change() {}
 
 func (*PlannedChange_CreateJoinToken) isPlannedChange_Change() {}
 
+func (*PlannedChange_ServeLabel) isPlannedChange_Change() {}
+
+func (*PlannedChange_UnserveLabel) isPlannedChange_Change() {}
+
 var File_slipway_v1_plan_proto protoreflect.FileDescriptor
 
 const file_slipway_v1_plan_proto_rawDesc = "" +
@@ -610,7 +642,7 @@ const file_slipway_v1_plan_proto_rawDesc = "" +
 	"\aeffects\x18\x01 \x03(\v2\x15.slipway.v1.DependentR\aeffects\x12:\n" +
 	"\rdropped_gates\x18\x02 \x03(\v2\x15.slipway.v1.DependentR\fdroppedGates\x12;\n" +
 	"\rprerequisites\x18\x03 \x03(\v2\x15.slipway.v1.DependentR\rprerequisites\x12.\n" +
-	"\bpolicies\x18\x04 \x03(\v2\x12.slipway.v1.PolicyR\bpolicies\"\xc2\x0e\n" +
+	"\bpolicies\x18\x04 \x03(\v2\x12.slipway.v1.PolicyR\bpolicies\"\xcc\x0f\n" +
 	"\rPlannedChange\x12F\n" +
 	"\rcreate_tenant\x18\x01 \x01(\v2\x1f.slipway.v1.CreateTenantRequestH\x00R\fcreateTenant\x12:\n" +
 	"\tset_grant\x18\x02 \x01(\v2\x1b.slipway.v1.SetGrantRequestH\x00R\bsetGrant\x12:\n" +
@@ -642,7 +674,10 @@ const file_slipway_v1_plan_proto_rawDesc = "" +
 	"set_secret\x18\x16 \x01(\v2\x1c.slipway.v1.SetSecretRequestH\x00R\tsetSecret\x12F\n" +
 	"\rremove_secret\x18\x17 \x01(\v2\x1f.slipway.v1.RemoveSecretRequestH\x00R\fremoveSecret\x12Y\n" +
 	"\x14set_actions_settings\x18\x18 \x01(\v2%.slipway.v1.SetActionsSettingsRequestH\x00R\x12setActionsSettings\x12P\n" +
-	"\x11create_join_token\x18\x19 \x01(\v2\".slipway.v1.CreateJoinTokenRequestH\x00R\x0fcreateJoinTokenB\b\n" +
+	"\x11create_join_token\x18\x19 \x01(\v2\".slipway.v1.CreateJoinTokenRequestH\x00R\x0fcreateJoinToken\x12@\n" +
+	"\vserve_label\x18\x1a \x01(\v2\x1d.slipway.v1.ServeLabelRequestH\x00R\n" +
+	"serveLabel\x12F\n" +
+	"\runserve_label\x18\x1b \x01(\v2\x1f.slipway.v1.UnserveLabelRequestH\x00R\funserveLabelB\b\n" +
 	"\x06change2j\n" +
 	"\vPlanService\x12[\n" +
 	"\vPlanChanges\x12\x1e.slipway.v1.PlanChangesRequest\x1a\x1f.slipway.v1.PlanChangesResponse\"\v\xa8\xf4#\x03\xc8\xf4#\x01\x90\x02\x02B\x9e\x01\n" +
@@ -694,6 +729,8 @@ var file_slipway_v1_plan_proto_goTypes = []any{
 	(*RemoveSecretRequest)(nil),       // 27: slipway.v1.RemoveSecretRequest
 	(*SetActionsSettingsRequest)(nil), // 28: slipway.v1.SetActionsSettingsRequest
 	(*CreateJoinTokenRequest)(nil),    // 29: slipway.v1.CreateJoinTokenRequest
+	(*ServeLabelRequest)(nil),         // 30: slipway.v1.ServeLabelRequest
+	(*UnserveLabelRequest)(nil),       // 31: slipway.v1.UnserveLabelRequest
 }
 var file_slipway_v1_plan_proto_depIdxs = []int32{
 	2,  // 0: slipway.v1.PlanChangesRequest.changes:type_name -> slipway.v1.PlannedChange
@@ -727,13 +764,15 @@ var file_slipway_v1_plan_proto_depIdxs = []int32{
 	27, // 28: slipway.v1.PlannedChange.remove_secret:type_name -> slipway.v1.RemoveSecretRequest
 	28, // 29: slipway.v1.PlannedChange.set_actions_settings:type_name -> slipway.v1.SetActionsSettingsRequest
 	29, // 30: slipway.v1.PlannedChange.create_join_token:type_name -> slipway.v1.CreateJoinTokenRequest
-	0,  // 31: slipway.v1.PlanService.PlanChanges:input_type -> slipway.v1.PlanChangesRequest
-	1,  // 32: slipway.v1.PlanService.PlanChanges:output_type -> slipway.v1.PlanChangesResponse
-	32, // [32:33] is the sub-list for method output_type
-	31, // [31:32] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	30, // 31: slipway.v1.PlannedChange.serve_label:type_name -> slipway.v1.ServeLabelRequest
+	31, // 32: slipway.v1.PlannedChange.unserve_label:type_name -> slipway.v1.UnserveLabelRequest
+	0,  // 33: slipway.v1.PlanService.PlanChanges:input_type -> slipway.v1.PlanChangesRequest
+	1,  // 34: slipway.v1.PlanService.PlanChanges:output_type -> slipway.v1.PlanChangesResponse
+	34, // [34:35] is the sub-list for method output_type
+	33, // [33:34] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_plan_proto_init() }
@@ -781,6 +820,8 @@ func file_slipway_v1_plan_proto_init() {
 		(*PlannedChange_RemoveSecret)(nil),
 		(*PlannedChange_SetActionsSettings)(nil),
 		(*PlannedChange_CreateJoinToken)(nil),
+		(*PlannedChange_ServeLabel)(nil),
+		(*PlannedChange_UnserveLabel)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

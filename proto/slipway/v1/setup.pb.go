@@ -393,6 +393,7 @@ type StartGitHubAppRequest struct {
 	Organization  string                 `protobuf:"bytes,3,opt,name=organization,proto3" json:"organization,omitempty"`                // the organization that owns the App; empty for the user's own account
 	MergeQueue    bool                   `protobuf:"varint,4,opt,name=merge_queue,json=mergeQueue,proto3" json:"merge_queue,omitempty"` // also ask for the permissions that the merge queue needs
 	Actions       bool                   `protobuf:"varint,60,opt,name=actions,proto3" json:"actions,omitempty"`                        // also ask for the permissions and events that GitHub Actions jobs need
+	Runners       bool                   `protobuf:"varint,61,opt,name=runners,proto3" json:"runners,omitempty"`                        // also ask for the permissions and the event that the forge's own runners need
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -458,6 +459,13 @@ func (x *StartGitHubAppRequest) GetMergeQueue() bool {
 func (x *StartGitHubAppRequest) GetActions() bool {
 	if x != nil {
 		return x.Actions
+	}
+	return false
+}
+
+func (x *StartGitHubAppRequest) GetRunners() bool {
+	if x != nil {
+		return x.Runners
 	}
 	return false
 }
@@ -1953,14 +1961,15 @@ const file_slipway_v1_setup_proto_rawDesc = "" +
 	"\x06branch\x18\x04 \x01(\tR\x06branch\x12\x10\n" +
 	"\x03sha\x18\x05 \x01(\tR\x03sha\x12\x12\n" +
 	"\x04file\x18\x06 \x01(\tR\x04file\x12\x18\n" +
-	"\amessage\x18\a \x01(\tR\amessage\"\x9c\x01\n" +
+	"\amessage\x18\a \x01(\tR\amessage\"\xb6\x01\n" +
 	"\x15StartGitHubAppRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url\x12\"\n" +
 	"\forganization\x18\x03 \x01(\tR\forganization\x12\x1f\n" +
 	"\vmerge_queue\x18\x04 \x01(\bR\n" +
 	"mergeQueue\x12\x18\n" +
-	"\aactions\x18< \x01(\bR\aactions\"S\n" +
+	"\aactions\x18< \x01(\bR\aactions\x12\x18\n" +
+	"\arunners\x18= \x01(\bR\arunners\"S\n" +
 	"\x16StartGitHubAppResponse\x12\x1d\n" +
 	"\n" +
 	"action_url\x18\x01 \x01(\tR\tactionUrl\x12\x1a\n" +

@@ -80,6 +80,8 @@ type Run struct {
 	WorkingSince    *timestamppb.Timestamp `protobuf:"bytes,191,opt,name=working_since,json=workingSince,proto3" json:"working_since,omitempty"` // set while a step is at work; add the time since then to duration_seconds
 	WorkflowKey     string                 `protobuf:"bytes,192,opt,name=workflow_key,json=workflowKey,proto3" json:"workflow_key,omitempty"`    // identifies its workflow within the tenant, by repository and file
 	WorkflowFile    string                 `protobuf:"bytes,193,opt,name=workflow_file,json=workflowFile,proto3" json:"workflow_file,omitempty"` // path in the repository, if that is known
+	ServedLabel     string                 `protobuf:"bytes,200,opt,name=served_label,json=servedLabel,proto3" json:"served_label,omitempty"`    // set for a run that starts a forge's own runner
+	ForgeJob        *ForgeJob              `protobuf:"bytes,201,opt,name=forge_job,json=forgeJob,proto3" json:"forge_job,omitempty"`             // the job that this runner has taken, once that is known
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -471,6 +473,89 @@ func (x *Run) GetWorkflowFile() string {
 	return ""
 }
 
+func (x *Run) GetServedLabel() string {
+	if x != nil {
+		return x.ServedLabel
+	}
+	return ""
+}
+
+func (x *Run) GetForgeJob() *ForgeJob {
+	if x != nil {
+		return x.ForgeJob
+	}
+	return nil
+}
+
+// ForgeJob is a job of a workflow that GitHub or Gitea runs itself.
+type ForgeJob struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            int64                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Repository    string                 `protobuf:"bytes,2,opt,name=repository,proto3" json:"repository,omitempty"` // OWNER/NAME
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Url           string                 `protobuf:"bytes,4,opt,name=url,proto3" json:"url,omitempty"` // its page on the forge, which has the log and the result
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForgeJob) Reset() {
+	*x = ForgeJob{}
+	mi := &file_slipway_v1_types_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForgeJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForgeJob) ProtoMessage() {}
+
+func (x *ForgeJob) ProtoReflect() protoreflect.Message {
+	mi := &file_slipway_v1_types_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForgeJob.ProtoReflect.Descriptor instead.
+func (*ForgeJob) Descriptor() ([]byte, []int) {
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ForgeJob) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ForgeJob) GetRepository() string {
+	if x != nil {
+		return x.Repository
+	}
+	return ""
+}
+
+func (x *ForgeJob) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ForgeJob) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
 // ActionsRun describes a run of a GitHub Actions workflow.
 type ActionsRun struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -482,7 +567,7 @@ type ActionsRun struct {
 
 func (x *ActionsRun) Reset() {
 	*x = ActionsRun{}
-	mi := &file_slipway_v1_types_proto_msgTypes[1]
+	mi := &file_slipway_v1_types_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -494,7 +579,7 @@ func (x *ActionsRun) String() string {
 func (*ActionsRun) ProtoMessage() {}
 
 func (x *ActionsRun) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[1]
+	mi := &file_slipway_v1_types_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -507,7 +592,7 @@ func (x *ActionsRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActionsRun.ProtoReflect.Descriptor instead.
 func (*ActionsRun) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{1}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ActionsRun) GetEvent() string {
@@ -536,7 +621,7 @@ type ActionPin struct {
 
 func (x *ActionPin) Reset() {
 	*x = ActionPin{}
-	mi := &file_slipway_v1_types_proto_msgTypes[2]
+	mi := &file_slipway_v1_types_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -548,7 +633,7 @@ func (x *ActionPin) String() string {
 func (*ActionPin) ProtoMessage() {}
 
 func (x *ActionPin) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[2]
+	mi := &file_slipway_v1_types_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -561,7 +646,7 @@ func (x *ActionPin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActionPin.ProtoReflect.Descriptor instead.
 func (*ActionPin) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{2}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ActionPin) GetRepo() string {
@@ -601,7 +686,7 @@ type ChangeSummary struct {
 
 func (x *ChangeSummary) Reset() {
 	*x = ChangeSummary{}
-	mi := &file_slipway_v1_types_proto_msgTypes[3]
+	mi := &file_slipway_v1_types_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -613,7 +698,7 @@ func (x *ChangeSummary) String() string {
 func (*ChangeSummary) ProtoMessage() {}
 
 func (x *ChangeSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[3]
+	mi := &file_slipway_v1_types_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -626,7 +711,7 @@ func (x *ChangeSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSummary.ProtoReflect.Descriptor instead.
 func (*ChangeSummary) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{3}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ChangeSummary) GetSubject() string {
@@ -684,7 +769,7 @@ type PullSummary struct {
 
 func (x *PullSummary) Reset() {
 	*x = PullSummary{}
-	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	mi := &file_slipway_v1_types_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -696,7 +781,7 @@ func (x *PullSummary) String() string {
 func (*PullSummary) ProtoMessage() {}
 
 func (x *PullSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[4]
+	mi := &file_slipway_v1_types_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -709,7 +794,7 @@ func (x *PullSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullSummary.ProtoReflect.Descriptor instead.
 func (*PullSummary) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{4}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PullSummary) GetNumber() int32 {
@@ -752,7 +837,7 @@ type DebugRun struct {
 
 func (x *DebugRun) Reset() {
 	*x = DebugRun{}
-	mi := &file_slipway_v1_types_proto_msgTypes[5]
+	mi := &file_slipway_v1_types_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -764,7 +849,7 @@ func (x *DebugRun) String() string {
 func (*DebugRun) ProtoMessage() {}
 
 func (x *DebugRun) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[5]
+	mi := &file_slipway_v1_types_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -777,7 +862,7 @@ func (x *DebugRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DebugRun.ProtoReflect.Descriptor instead.
 func (*DebugRun) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DebugRun) GetRun() string {
@@ -815,7 +900,7 @@ type ManualInput struct {
 
 func (x *ManualInput) Reset() {
 	*x = ManualInput{}
-	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	mi := &file_slipway_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -827,7 +912,7 @@ func (x *ManualInput) String() string {
 func (*ManualInput) ProtoMessage() {}
 
 func (x *ManualInput) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[6]
+	mi := &file_slipway_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -840,7 +925,7 @@ func (x *ManualInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManualInput.ProtoReflect.Descriptor instead.
 func (*ManualInput) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ManualInput) GetKind() string {
@@ -922,7 +1007,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	mi := &file_slipway_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -934,7 +1019,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[7]
+	mi := &file_slipway_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -947,7 +1032,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Step) GetId() string {
@@ -1207,7 +1292,7 @@ type StepReuse struct {
 
 func (x *StepReuse) Reset() {
 	*x = StepReuse{}
-	mi := &file_slipway_v1_types_proto_msgTypes[8]
+	mi := &file_slipway_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1219,7 +1304,7 @@ func (x *StepReuse) String() string {
 func (*StepReuse) ProtoMessage() {}
 
 func (x *StepReuse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[8]
+	mi := &file_slipway_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1232,7 +1317,7 @@ func (x *StepReuse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepReuse.ProtoReflect.Descriptor instead.
 func (*StepReuse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StepReuse) GetFrom() *ReusedAttempt {
@@ -1269,7 +1354,7 @@ type ReusedAttempt struct {
 
 func (x *ReusedAttempt) Reset() {
 	*x = ReusedAttempt{}
-	mi := &file_slipway_v1_types_proto_msgTypes[9]
+	mi := &file_slipway_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1281,7 +1366,7 @@ func (x *ReusedAttempt) String() string {
 func (*ReusedAttempt) ProtoMessage() {}
 
 func (x *ReusedAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[9]
+	mi := &file_slipway_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1294,7 +1379,7 @@ func (x *ReusedAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReusedAttempt.ProtoReflect.Descriptor instead.
 func (*ReusedAttempt) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReusedAttempt) GetRun() string {
@@ -1337,7 +1422,7 @@ type StepService struct {
 
 func (x *StepService) Reset() {
 	*x = StepService{}
-	mi := &file_slipway_v1_types_proto_msgTypes[10]
+	mi := &file_slipway_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1349,7 +1434,7 @@ func (x *StepService) String() string {
 func (*StepService) ProtoMessage() {}
 
 func (x *StepService) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[10]
+	mi := &file_slipway_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1362,7 +1447,7 @@ func (x *StepService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepService.ProtoReflect.Descriptor instead.
 func (*StepService) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *StepService) GetId() string {
@@ -1402,7 +1487,7 @@ type Block struct {
 
 func (x *Block) Reset() {
 	*x = Block{}
-	mi := &file_slipway_v1_types_proto_msgTypes[11]
+	mi := &file_slipway_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1414,7 +1499,7 @@ func (x *Block) String() string {
 func (*Block) ProtoMessage() {}
 
 func (x *Block) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[11]
+	mi := &file_slipway_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1427,7 +1512,7 @@ func (x *Block) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Block.ProtoReflect.Descriptor instead.
 func (*Block) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Block) GetFields() []*BlockField {
@@ -1492,7 +1577,7 @@ type BlockField struct {
 
 func (x *BlockField) Reset() {
 	*x = BlockField{}
-	mi := &file_slipway_v1_types_proto_msgTypes[12]
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1504,7 +1589,7 @@ func (x *BlockField) String() string {
 func (*BlockField) ProtoMessage() {}
 
 func (x *BlockField) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[12]
+	mi := &file_slipway_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1517,7 +1602,7 @@ func (x *BlockField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockField.ProtoReflect.Descriptor instead.
 func (*BlockField) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BlockField) GetName() string {
@@ -1567,7 +1652,7 @@ type BlockApproval struct {
 
 func (x *BlockApproval) Reset() {
 	*x = BlockApproval{}
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1579,7 +1664,7 @@ func (x *BlockApproval) String() string {
 func (*BlockApproval) ProtoMessage() {}
 
 func (x *BlockApproval) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[13]
+	mi := &file_slipway_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1592,7 +1677,7 @@ func (x *BlockApproval) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockApproval.ProtoReflect.Descriptor instead.
 func (*BlockApproval) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *BlockApproval) GetBy() string {
@@ -1658,7 +1743,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1670,7 +1755,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[14]
+	mi := &file_slipway_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1683,7 +1768,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Attempt) GetId() string {
@@ -1880,7 +1965,7 @@ type AttemptImage struct {
 
 func (x *AttemptImage) Reset() {
 	*x = AttemptImage{}
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1892,7 +1977,7 @@ func (x *AttemptImage) String() string {
 func (*AttemptImage) ProtoMessage() {}
 
 func (x *AttemptImage) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[15]
+	mi := &file_slipway_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1905,7 +1990,7 @@ func (x *AttemptImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptImage.ProtoReflect.Descriptor instead.
 func (*AttemptImage) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AttemptImage) GetName() string {
@@ -1942,7 +2027,7 @@ type AttemptCache struct {
 
 func (x *AttemptCache) Reset() {
 	*x = AttemptCache{}
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1954,7 +2039,7 @@ func (x *AttemptCache) String() string {
 func (*AttemptCache) ProtoMessage() {}
 
 func (x *AttemptCache) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[16]
+	mi := &file_slipway_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1967,7 +2052,7 @@ func (x *AttemptCache) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptCache.ProtoReflect.Descriptor instead.
 func (*AttemptCache) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AttemptCache) GetPath() string {
@@ -2011,7 +2096,7 @@ type AttemptWorkspace struct {
 
 func (x *AttemptWorkspace) Reset() {
 	*x = AttemptWorkspace{}
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2023,7 +2108,7 @@ func (x *AttemptWorkspace) String() string {
 func (*AttemptWorkspace) ProtoMessage() {}
 
 func (x *AttemptWorkspace) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[17]
+	mi := &file_slipway_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2036,7 +2121,7 @@ func (x *AttemptWorkspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptWorkspace.ProtoReflect.Descriptor instead.
 func (*AttemptWorkspace) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AttemptWorkspace) GetMode() string {
@@ -2081,7 +2166,7 @@ type PreparationPart struct {
 
 func (x *PreparationPart) Reset() {
 	*x = PreparationPart{}
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2093,7 +2178,7 @@ func (x *PreparationPart) String() string {
 func (*PreparationPart) ProtoMessage() {}
 
 func (x *PreparationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[18]
+	mi := &file_slipway_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2106,7 +2191,7 @@ func (x *PreparationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreparationPart.ProtoReflect.Descriptor instead.
 func (*PreparationPart) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PreparationPart) GetKind() string {
@@ -2159,7 +2244,7 @@ type ToolCacheUse struct {
 
 func (x *ToolCacheUse) Reset() {
 	*x = ToolCacheUse{}
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2171,7 +2256,7 @@ func (x *ToolCacheUse) String() string {
 func (*ToolCacheUse) ProtoMessage() {}
 
 func (x *ToolCacheUse) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[19]
+	mi := &file_slipway_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2184,7 +2269,7 @@ func (x *ToolCacheUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToolCacheUse.ProtoReflect.Descriptor instead.
 func (*ToolCacheUse) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ToolCacheUse) GetTool() string {
@@ -2244,7 +2329,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2256,7 +2341,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[20]
+	mi := &file_slipway_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2269,7 +2354,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Usage) GetCpuSeconds() float64 {
@@ -2328,7 +2413,7 @@ type LogManifest struct {
 
 func (x *LogManifest) Reset() {
 	*x = LogManifest{}
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2340,7 +2425,7 @@ func (x *LogManifest) String() string {
 func (*LogManifest) ProtoMessage() {}
 
 func (x *LogManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[21]
+	mi := &file_slipway_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2353,7 +2438,7 @@ func (x *LogManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogManifest.ProtoReflect.Descriptor instead.
 func (*LogManifest) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LogManifest) GetLines() float64 {
@@ -2409,7 +2494,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2421,7 +2506,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[22]
+	mi := &file_slipway_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2434,7 +2519,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Artifact) GetPath() string {
@@ -2506,7 +2591,7 @@ type WaitReason struct {
 
 func (x *WaitReason) Reset() {
 	*x = WaitReason{}
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2518,7 +2603,7 @@ func (x *WaitReason) String() string {
 func (*WaitReason) ProtoMessage() {}
 
 func (x *WaitReason) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[23]
+	mi := &file_slipway_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2531,7 +2616,7 @@ func (x *WaitReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitReason.ProtoReflect.Descriptor instead.
 func (*WaitReason) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WaitReason) GetCode() string {
@@ -2595,7 +2680,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2607,7 +2692,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[24]
+	mi := &file_slipway_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2620,7 +2705,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Agent) GetId() string {
@@ -2805,7 +2890,7 @@ type AgentHealth struct {
 
 func (x *AgentHealth) Reset() {
 	*x = AgentHealth{}
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2817,7 +2902,7 @@ func (x *AgentHealth) String() string {
 func (*AgentHealth) ProtoMessage() {}
 
 func (x *AgentHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[25]
+	mi := &file_slipway_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2830,7 +2915,7 @@ func (x *AgentHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentHealth.ProtoReflect.Descriptor instead.
 func (*AgentHealth) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AgentHealth) GetSource() string {
@@ -2883,7 +2968,7 @@ type AgentDrain struct {
 
 func (x *AgentDrain) Reset() {
 	*x = AgentDrain{}
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2895,7 +2980,7 @@ func (x *AgentDrain) String() string {
 func (*AgentDrain) ProtoMessage() {}
 
 func (x *AgentDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[26]
+	mi := &file_slipway_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2908,7 +2993,7 @@ func (x *AgentDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentDrain.ProtoReflect.Descriptor instead.
 func (*AgentDrain) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AgentDrain) GetBy() string {
@@ -2973,7 +3058,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2985,7 +3070,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[27]
+	mi := &file_slipway_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2998,7 +3083,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Upgrade) GetId() string {
@@ -3092,7 +3177,7 @@ type AgentUpgrade struct {
 
 func (x *AgentUpgrade) Reset() {
 	*x = AgentUpgrade{}
-	mi := &file_slipway_v1_types_proto_msgTypes[28]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3104,7 +3189,7 @@ func (x *AgentUpgrade) String() string {
 func (*AgentUpgrade) ProtoMessage() {}
 
 func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[28]
+	mi := &file_slipway_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3117,7 +3202,7 @@ func (x *AgentUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentUpgrade.ProtoReflect.Descriptor instead.
 func (*AgentUpgrade) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AgentUpgrade) GetId() string {
@@ -3168,7 +3253,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_slipway_v1_types_proto_msgTypes[29]
+	mi := &file_slipway_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3180,7 +3265,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[29]
+	mi := &file_slipway_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3193,7 +3278,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DiskReport) GetFileSystems() []*FileSystem {
@@ -3243,7 +3328,7 @@ type FileSystem struct {
 
 func (x *FileSystem) Reset() {
 	*x = FileSystem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[30]
+	mi := &file_slipway_v1_types_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3255,7 +3340,7 @@ func (x *FileSystem) String() string {
 func (*FileSystem) ProtoMessage() {}
 
 func (x *FileSystem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[30]
+	mi := &file_slipway_v1_types_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3268,7 +3353,7 @@ func (x *FileSystem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSystem.ProtoReflect.Descriptor instead.
 func (*FileSystem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{30}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *FileSystem) GetPath() string {
@@ -3355,7 +3440,7 @@ type DiskKind struct {
 
 func (x *DiskKind) Reset() {
 	*x = DiskKind{}
-	mi := &file_slipway_v1_types_proto_msgTypes[31]
+	mi := &file_slipway_v1_types_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3367,7 +3452,7 @@ func (x *DiskKind) String() string {
 func (*DiskKind) ProtoMessage() {}
 
 func (x *DiskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[31]
+	mi := &file_slipway_v1_types_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3380,7 +3465,7 @@ func (x *DiskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskKind.ProtoReflect.Descriptor instead.
 func (*DiskKind) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{31}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DiskKind) GetKind() string {
@@ -3432,7 +3517,7 @@ type DiskEviction struct {
 
 func (x *DiskEviction) Reset() {
 	*x = DiskEviction{}
-	mi := &file_slipway_v1_types_proto_msgTypes[32]
+	mi := &file_slipway_v1_types_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3444,7 +3529,7 @@ func (x *DiskEviction) String() string {
 func (*DiskEviction) ProtoMessage() {}
 
 func (x *DiskEviction) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[32]
+	mi := &file_slipway_v1_types_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3457,7 +3542,7 @@ func (x *DiskEviction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskEviction.ProtoReflect.Descriptor instead.
 func (*DiskEviction) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{32}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DiskEviction) GetKind() string {
@@ -3508,7 +3593,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_slipway_v1_types_proto_msgTypes[33]
+	mi := &file_slipway_v1_types_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3520,7 +3605,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[33]
+	mi := &file_slipway_v1_types_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3533,7 +3618,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{33}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Resources) GetCpu() float64 {
@@ -3584,7 +3669,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_slipway_v1_types_proto_msgTypes[34]
+	mi := &file_slipway_v1_types_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3596,7 +3681,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[34]
+	mi := &file_slipway_v1_types_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3609,7 +3694,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{34}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AuditEntry) GetIndex() string {
@@ -3702,7 +3787,7 @@ type LogRecord struct {
 
 func (x *LogRecord) Reset() {
 	*x = LogRecord{}
-	mi := &file_slipway_v1_types_proto_msgTypes[35]
+	mi := &file_slipway_v1_types_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3714,7 +3799,7 @@ func (x *LogRecord) String() string {
 func (*LogRecord) ProtoMessage() {}
 
 func (x *LogRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[35]
+	mi := &file_slipway_v1_types_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3727,7 +3812,7 @@ func (x *LogRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRecord.ProtoReflect.Descriptor instead.
 func (*LogRecord) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{35}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LogRecord) GetAt() *timestamppb.Timestamp {
@@ -3770,7 +3855,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_slipway_v1_types_proto_msgTypes[36]
+	mi := &file_slipway_v1_types_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3782,7 +3867,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[36]
+	mi := &file_slipway_v1_types_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3795,7 +3880,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{36}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ErrorDetail) GetKind() string {
@@ -3836,7 +3921,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_slipway_v1_types_proto_msgTypes[37]
+	mi := &file_slipway_v1_types_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3848,7 +3933,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[37]
+	mi := &file_slipway_v1_types_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3861,7 +3946,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{37}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Problem) GetFile() string {
@@ -3933,7 +4018,7 @@ type RunFailure struct {
 
 func (x *RunFailure) Reset() {
 	*x = RunFailure{}
-	mi := &file_slipway_v1_types_proto_msgTypes[38]
+	mi := &file_slipway_v1_types_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3945,7 +4030,7 @@ func (x *RunFailure) String() string {
 func (*RunFailure) ProtoMessage() {}
 
 func (x *RunFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[38]
+	mi := &file_slipway_v1_types_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3958,7 +4043,7 @@ func (x *RunFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunFailure.ProtoReflect.Descriptor instead.
 func (*RunFailure) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{38}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RunFailure) GetStep() string {
@@ -4008,7 +4093,7 @@ type LogExcerpt struct {
 
 func (x *LogExcerpt) Reset() {
 	*x = LogExcerpt{}
-	mi := &file_slipway_v1_types_proto_msgTypes[39]
+	mi := &file_slipway_v1_types_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4020,7 +4105,7 @@ func (x *LogExcerpt) String() string {
 func (*LogExcerpt) ProtoMessage() {}
 
 func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[39]
+	mi := &file_slipway_v1_types_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4033,7 +4118,7 @@ func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogExcerpt.ProtoReflect.Descriptor instead.
 func (*LogExcerpt) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{39}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LogExcerpt) GetAttempt() int32 {
@@ -4110,7 +4195,7 @@ type ExcerptLine struct {
 
 func (x *ExcerptLine) Reset() {
 	*x = ExcerptLine{}
-	mi := &file_slipway_v1_types_proto_msgTypes[40]
+	mi := &file_slipway_v1_types_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4122,7 +4207,7 @@ func (x *ExcerptLine) String() string {
 func (*ExcerptLine) ProtoMessage() {}
 
 func (x *ExcerptLine) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[40]
+	mi := &file_slipway_v1_types_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4135,7 +4220,7 @@ func (x *ExcerptLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExcerptLine.ProtoReflect.Descriptor instead.
 func (*ExcerptLine) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{40}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ExcerptLine) GetLine() float64 {
@@ -4166,7 +4251,7 @@ type CriticalPath struct {
 
 func (x *CriticalPath) Reset() {
 	*x = CriticalPath{}
-	mi := &file_slipway_v1_types_proto_msgTypes[41]
+	mi := &file_slipway_v1_types_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4178,7 +4263,7 @@ func (x *CriticalPath) String() string {
 func (*CriticalPath) ProtoMessage() {}
 
 func (x *CriticalPath) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[41]
+	mi := &file_slipway_v1_types_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4191,7 +4276,7 @@ func (x *CriticalPath) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CriticalPath.ProtoReflect.Descriptor instead.
 func (*CriticalPath) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{41}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CriticalPath) GetTotalSeconds() float64 {
@@ -4245,7 +4330,7 @@ type PathSegment struct {
 
 func (x *PathSegment) Reset() {
 	*x = PathSegment{}
-	mi := &file_slipway_v1_types_proto_msgTypes[42]
+	mi := &file_slipway_v1_types_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4257,7 +4342,7 @@ func (x *PathSegment) String() string {
 func (*PathSegment) ProtoMessage() {}
 
 func (x *PathSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[42]
+	mi := &file_slipway_v1_types_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4270,7 +4355,7 @@ func (x *PathSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathSegment.ProtoReflect.Descriptor instead.
 func (*PathSegment) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{42}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PathSegment) GetStep() string {
@@ -4331,7 +4416,7 @@ type BranchState struct {
 
 func (x *BranchState) Reset() {
 	*x = BranchState{}
-	mi := &file_slipway_v1_types_proto_msgTypes[43]
+	mi := &file_slipway_v1_types_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4343,7 +4428,7 @@ func (x *BranchState) String() string {
 func (*BranchState) ProtoMessage() {}
 
 func (x *BranchState) ProtoReflect() protoreflect.Message {
-	mi := &file_slipway_v1_types_proto_msgTypes[43]
+	mi := &file_slipway_v1_types_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4356,7 +4441,7 @@ func (x *BranchState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BranchState.ProtoReflect.Descriptor instead.
 func (*BranchState) Descriptor() ([]byte, []int) {
-	return file_slipway_v1_types_proto_rawDescGZIP(), []int{43}
+	return file_slipway_v1_types_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *BranchState) GetRun() *Run {
@@ -4413,7 +4498,7 @@ var File_slipway_v1_types_proto protoreflect.FileDescriptor
 const file_slipway_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"\x16slipway/v1/types.proto\x12\n" +
-	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe2\x0f\n" +
+	"slipway.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xba\x10\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1a\n" +
@@ -4471,7 +4556,9 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\x10duration_seconds\x18\xbe\x01 \x01(\x01H\x00R\x0fdurationSeconds\x88\x01\x01\x12@\n" +
 	"\rworking_since\x18\xbf\x01 \x01(\v2\x1a.google.protobuf.TimestampR\fworkingSince\x12\"\n" +
 	"\fworkflow_key\x18\xc0\x01 \x01(\tR\vworkflowKey\x12$\n" +
-	"\rworkflow_file\x18\xc1\x01 \x01(\tR\fworkflowFile\x1a9\n" +
+	"\rworkflow_file\x18\xc1\x01 \x01(\tR\fworkflowFile\x12\"\n" +
+	"\fserved_label\x18\xc8\x01 \x01(\tR\vservedLabel\x122\n" +
+	"\tforge_job\x18\xc9\x01 \x01(\v2\x14.slipway.v1.ForgeJobR\bforgeJob\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
@@ -4481,7 +4568,14 @@ const file_slipway_v1_types_proto_rawDesc = "" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x13\n" +
-	"\x11_duration_seconds\"M\n" +
+	"\x11_duration_seconds\"`\n" +
+	"\bForgeJob\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x1e\n" +
+	"\n" +
+	"repository\x18\x02 \x01(\tR\n" +
+	"repository\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x10\n" +
+	"\x03url\x18\x04 \x01(\tR\x03url\"M\n" +
 	"\n" +
 	"ActionsRun\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12)\n" +
@@ -4906,142 +5000,144 @@ func file_slipway_v1_types_proto_rawDescGZIP() []byte {
 	return file_slipway_v1_types_proto_rawDescData
 }
 
-var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_slipway_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_slipway_v1_types_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: slipway.v1.Run
-	(*ActionsRun)(nil),            // 1: slipway.v1.ActionsRun
-	(*ActionPin)(nil),             // 2: slipway.v1.ActionPin
-	(*ChangeSummary)(nil),         // 3: slipway.v1.ChangeSummary
-	(*PullSummary)(nil),           // 4: slipway.v1.PullSummary
-	(*DebugRun)(nil),              // 5: slipway.v1.DebugRun
-	(*ManualInput)(nil),           // 6: slipway.v1.ManualInput
-	(*Step)(nil),                  // 7: slipway.v1.Step
-	(*StepReuse)(nil),             // 8: slipway.v1.StepReuse
-	(*ReusedAttempt)(nil),         // 9: slipway.v1.ReusedAttempt
-	(*StepService)(nil),           // 10: slipway.v1.StepService
-	(*Block)(nil),                 // 11: slipway.v1.Block
-	(*BlockField)(nil),            // 12: slipway.v1.BlockField
-	(*BlockApproval)(nil),         // 13: slipway.v1.BlockApproval
-	(*Attempt)(nil),               // 14: slipway.v1.Attempt
-	(*AttemptImage)(nil),          // 15: slipway.v1.AttemptImage
-	(*AttemptCache)(nil),          // 16: slipway.v1.AttemptCache
-	(*AttemptWorkspace)(nil),      // 17: slipway.v1.AttemptWorkspace
-	(*PreparationPart)(nil),       // 18: slipway.v1.PreparationPart
-	(*ToolCacheUse)(nil),          // 19: slipway.v1.ToolCacheUse
-	(*Usage)(nil),                 // 20: slipway.v1.Usage
-	(*LogManifest)(nil),           // 21: slipway.v1.LogManifest
-	(*Artifact)(nil),              // 22: slipway.v1.Artifact
-	(*WaitReason)(nil),            // 23: slipway.v1.WaitReason
-	(*Agent)(nil),                 // 24: slipway.v1.Agent
-	(*AgentHealth)(nil),           // 25: slipway.v1.AgentHealth
-	(*AgentDrain)(nil),            // 26: slipway.v1.AgentDrain
-	(*Upgrade)(nil),               // 27: slipway.v1.Upgrade
-	(*AgentUpgrade)(nil),          // 28: slipway.v1.AgentUpgrade
-	(*DiskReport)(nil),            // 29: slipway.v1.DiskReport
-	(*FileSystem)(nil),            // 30: slipway.v1.FileSystem
-	(*DiskKind)(nil),              // 31: slipway.v1.DiskKind
-	(*DiskEviction)(nil),          // 32: slipway.v1.DiskEviction
-	(*Resources)(nil),             // 33: slipway.v1.Resources
-	(*AuditEntry)(nil),            // 34: slipway.v1.AuditEntry
-	(*LogRecord)(nil),             // 35: slipway.v1.LogRecord
-	(*ErrorDetail)(nil),           // 36: slipway.v1.ErrorDetail
-	(*Problem)(nil),               // 37: slipway.v1.Problem
-	(*RunFailure)(nil),            // 38: slipway.v1.RunFailure
-	(*LogExcerpt)(nil),            // 39: slipway.v1.LogExcerpt
-	(*ExcerptLine)(nil),           // 40: slipway.v1.ExcerptLine
-	(*CriticalPath)(nil),          // 41: slipway.v1.CriticalPath
-	(*PathSegment)(nil),           // 42: slipway.v1.PathSegment
-	(*BranchState)(nil),           // 43: slipway.v1.BranchState
-	nil,                           // 44: slipway.v1.Run.ParamsEntry
-	nil,                           // 45: slipway.v1.Run.VarsEntry
-	nil,                           // 46: slipway.v1.Run.LabelsEntry
-	nil,                           // 47: slipway.v1.Step.OutputsEntry
-	nil,                           // 48: slipway.v1.Step.MatrixEntry
-	nil,                           // 49: slipway.v1.BlockApproval.FieldsEntry
-	nil,                           // 50: slipway.v1.Agent.TagsEntry
-	nil,                           // 51: slipway.v1.Upgrade.BinariesEntry
-	(*timestamppb.Timestamp)(nil), // 52: google.protobuf.Timestamp
+	(*ForgeJob)(nil),              // 1: slipway.v1.ForgeJob
+	(*ActionsRun)(nil),            // 2: slipway.v1.ActionsRun
+	(*ActionPin)(nil),             // 3: slipway.v1.ActionPin
+	(*ChangeSummary)(nil),         // 4: slipway.v1.ChangeSummary
+	(*PullSummary)(nil),           // 5: slipway.v1.PullSummary
+	(*DebugRun)(nil),              // 6: slipway.v1.DebugRun
+	(*ManualInput)(nil),           // 7: slipway.v1.ManualInput
+	(*Step)(nil),                  // 8: slipway.v1.Step
+	(*StepReuse)(nil),             // 9: slipway.v1.StepReuse
+	(*ReusedAttempt)(nil),         // 10: slipway.v1.ReusedAttempt
+	(*StepService)(nil),           // 11: slipway.v1.StepService
+	(*Block)(nil),                 // 12: slipway.v1.Block
+	(*BlockField)(nil),            // 13: slipway.v1.BlockField
+	(*BlockApproval)(nil),         // 14: slipway.v1.BlockApproval
+	(*Attempt)(nil),               // 15: slipway.v1.Attempt
+	(*AttemptImage)(nil),          // 16: slipway.v1.AttemptImage
+	(*AttemptCache)(nil),          // 17: slipway.v1.AttemptCache
+	(*AttemptWorkspace)(nil),      // 18: slipway.v1.AttemptWorkspace
+	(*PreparationPart)(nil),       // 19: slipway.v1.PreparationPart
+	(*ToolCacheUse)(nil),          // 20: slipway.v1.ToolCacheUse
+	(*Usage)(nil),                 // 21: slipway.v1.Usage
+	(*LogManifest)(nil),           // 22: slipway.v1.LogManifest
+	(*Artifact)(nil),              // 23: slipway.v1.Artifact
+	(*WaitReason)(nil),            // 24: slipway.v1.WaitReason
+	(*Agent)(nil),                 // 25: slipway.v1.Agent
+	(*AgentHealth)(nil),           // 26: slipway.v1.AgentHealth
+	(*AgentDrain)(nil),            // 27: slipway.v1.AgentDrain
+	(*Upgrade)(nil),               // 28: slipway.v1.Upgrade
+	(*AgentUpgrade)(nil),          // 29: slipway.v1.AgentUpgrade
+	(*DiskReport)(nil),            // 30: slipway.v1.DiskReport
+	(*FileSystem)(nil),            // 31: slipway.v1.FileSystem
+	(*DiskKind)(nil),              // 32: slipway.v1.DiskKind
+	(*DiskEviction)(nil),          // 33: slipway.v1.DiskEviction
+	(*Resources)(nil),             // 34: slipway.v1.Resources
+	(*AuditEntry)(nil),            // 35: slipway.v1.AuditEntry
+	(*LogRecord)(nil),             // 36: slipway.v1.LogRecord
+	(*ErrorDetail)(nil),           // 37: slipway.v1.ErrorDetail
+	(*Problem)(nil),               // 38: slipway.v1.Problem
+	(*RunFailure)(nil),            // 39: slipway.v1.RunFailure
+	(*LogExcerpt)(nil),            // 40: slipway.v1.LogExcerpt
+	(*ExcerptLine)(nil),           // 41: slipway.v1.ExcerptLine
+	(*CriticalPath)(nil),          // 42: slipway.v1.CriticalPath
+	(*PathSegment)(nil),           // 43: slipway.v1.PathSegment
+	(*BranchState)(nil),           // 44: slipway.v1.BranchState
+	nil,                           // 45: slipway.v1.Run.ParamsEntry
+	nil,                           // 46: slipway.v1.Run.VarsEntry
+	nil,                           // 47: slipway.v1.Run.LabelsEntry
+	nil,                           // 48: slipway.v1.Step.OutputsEntry
+	nil,                           // 49: slipway.v1.Step.MatrixEntry
+	nil,                           // 50: slipway.v1.BlockApproval.FieldsEntry
+	nil,                           // 51: slipway.v1.Agent.TagsEntry
+	nil,                           // 52: slipway.v1.Upgrade.BinariesEntry
+	(*timestamppb.Timestamp)(nil), // 53: google.protobuf.Timestamp
 }
 var file_slipway_v1_types_proto_depIdxs = []int32{
-	44, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
-	52, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
-	52, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
-	52, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
-	7,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
-	37, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
-	38, // 6: slipway.v1.Run.failure:type_name -> slipway.v1.RunFailure
-	23, // 7: slipway.v1.Run.wait_reason:type_name -> slipway.v1.WaitReason
-	41, // 8: slipway.v1.Run.critical_path:type_name -> slipway.v1.CriticalPath
-	6,  // 9: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
-	3,  // 10: slipway.v1.Run.change:type_name -> slipway.v1.ChangeSummary
-	45, // 11: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
-	1,  // 12: slipway.v1.Run.actions:type_name -> slipway.v1.ActionsRun
-	5,  // 13: slipway.v1.Run.debug:type_name -> slipway.v1.DebugRun
-	46, // 14: slipway.v1.Run.labels:type_name -> slipway.v1.Run.LabelsEntry
-	52, // 15: slipway.v1.Run.working_since:type_name -> google.protobuf.Timestamp
-	2,  // 16: slipway.v1.ActionsRun.pins:type_name -> slipway.v1.ActionPin
-	4,  // 17: slipway.v1.ChangeSummary.pull_request:type_name -> slipway.v1.PullSummary
-	52, // 18: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
-	23, // 19: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
-	47, // 20: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
-	52, // 21: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
-	52, // 22: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
-	14, // 23: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
-	48, // 24: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
-	11, // 25: slipway.v1.Step.block:type_name -> slipway.v1.Block
-	10, // 26: slipway.v1.Step.services:type_name -> slipway.v1.StepService
-	39, // 27: slipway.v1.Step.excerpt:type_name -> slipway.v1.LogExcerpt
-	8,  // 28: slipway.v1.Step.reuse:type_name -> slipway.v1.StepReuse
-	9,  // 29: slipway.v1.StepReuse.from:type_name -> slipway.v1.ReusedAttempt
-	12, // 30: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
-	13, // 31: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
-	52, // 32: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
-	49, // 33: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
-	52, // 34: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
-	52, // 35: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	52, // 36: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	21, // 37: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
-	22, // 38: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
-	20, // 39: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
-	9,  // 40: slipway.v1.Attempt.reused:type_name -> slipway.v1.ReusedAttempt
-	19, // 41: slipway.v1.Attempt.tool_caches:type_name -> slipway.v1.ToolCacheUse
-	18, // 42: slipway.v1.Attempt.preparation:type_name -> slipway.v1.PreparationPart
-	16, // 43: slipway.v1.Attempt.caches:type_name -> slipway.v1.AttemptCache
-	15, // 44: slipway.v1.Attempt.images:type_name -> slipway.v1.AttemptImage
-	17, // 45: slipway.v1.Attempt.workspace:type_name -> slipway.v1.AttemptWorkspace
-	52, // 46: slipway.v1.PreparationPart.started_at:type_name -> google.protobuf.Timestamp
-	52, // 47: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
-	52, // 48: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
-	50, // 49: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
-	33, // 50: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
-	33, // 51: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
-	52, // 52: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
-	52, // 53: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
-	26, // 54: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
-	25, // 55: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
-	52, // 56: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
-	52, // 57: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
-	52, // 58: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
-	52, // 59: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
-	28, // 60: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
-	52, // 61: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
-	51, // 62: slipway.v1.Upgrade.binaries:type_name -> slipway.v1.Upgrade.BinariesEntry
-	30, // 63: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
-	31, // 64: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
-	52, // 65: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
-	52, // 66: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
-	52, // 67: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	52, // 68: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
-	37, // 69: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
-	40, // 70: slipway.v1.LogExcerpt.lines:type_name -> slipway.v1.ExcerptLine
-	42, // 71: slipway.v1.CriticalPath.segments:type_name -> slipway.v1.PathSegment
-	0,  // 72: slipway.v1.BranchState.run:type_name -> slipway.v1.Run
-	0,  // 73: slipway.v1.BranchState.failure:type_name -> slipway.v1.Run
-	74, // [74:74] is the sub-list for method output_type
-	74, // [74:74] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	45, // 0: slipway.v1.Run.params:type_name -> slipway.v1.Run.ParamsEntry
+	53, // 1: slipway.v1.Run.created_at:type_name -> google.protobuf.Timestamp
+	53, // 2: slipway.v1.Run.started_at:type_name -> google.protobuf.Timestamp
+	53, // 3: slipway.v1.Run.finished_at:type_name -> google.protobuf.Timestamp
+	8,  // 4: slipway.v1.Run.steps:type_name -> slipway.v1.Step
+	38, // 5: slipway.v1.Run.warnings:type_name -> slipway.v1.Problem
+	39, // 6: slipway.v1.Run.failure:type_name -> slipway.v1.RunFailure
+	24, // 7: slipway.v1.Run.wait_reason:type_name -> slipway.v1.WaitReason
+	42, // 8: slipway.v1.Run.critical_path:type_name -> slipway.v1.CriticalPath
+	7,  // 9: slipway.v1.Run.manual_inputs:type_name -> slipway.v1.ManualInput
+	4,  // 10: slipway.v1.Run.change:type_name -> slipway.v1.ChangeSummary
+	46, // 11: slipway.v1.Run.vars:type_name -> slipway.v1.Run.VarsEntry
+	2,  // 12: slipway.v1.Run.actions:type_name -> slipway.v1.ActionsRun
+	6,  // 13: slipway.v1.Run.debug:type_name -> slipway.v1.DebugRun
+	47, // 14: slipway.v1.Run.labels:type_name -> slipway.v1.Run.LabelsEntry
+	53, // 15: slipway.v1.Run.working_since:type_name -> google.protobuf.Timestamp
+	1,  // 16: slipway.v1.Run.forge_job:type_name -> slipway.v1.ForgeJob
+	3,  // 17: slipway.v1.ActionsRun.pins:type_name -> slipway.v1.ActionPin
+	5,  // 18: slipway.v1.ChangeSummary.pull_request:type_name -> slipway.v1.PullSummary
+	53, // 19: slipway.v1.ManualInput.at:type_name -> google.protobuf.Timestamp
+	24, // 20: slipway.v1.Step.wait_reason:type_name -> slipway.v1.WaitReason
+	48, // 21: slipway.v1.Step.outputs:type_name -> slipway.v1.Step.OutputsEntry
+	53, // 22: slipway.v1.Step.started_at:type_name -> google.protobuf.Timestamp
+	53, // 23: slipway.v1.Step.finished_at:type_name -> google.protobuf.Timestamp
+	15, // 24: slipway.v1.Step.attempts:type_name -> slipway.v1.Attempt
+	49, // 25: slipway.v1.Step.matrix:type_name -> slipway.v1.Step.MatrixEntry
+	12, // 26: slipway.v1.Step.block:type_name -> slipway.v1.Block
+	11, // 27: slipway.v1.Step.services:type_name -> slipway.v1.StepService
+	40, // 28: slipway.v1.Step.excerpt:type_name -> slipway.v1.LogExcerpt
+	9,  // 29: slipway.v1.Step.reuse:type_name -> slipway.v1.StepReuse
+	10, // 30: slipway.v1.StepReuse.from:type_name -> slipway.v1.ReusedAttempt
+	13, // 31: slipway.v1.Block.fields:type_name -> slipway.v1.BlockField
+	14, // 32: slipway.v1.Block.approvals:type_name -> slipway.v1.BlockApproval
+	53, // 33: slipway.v1.BlockApproval.at:type_name -> google.protobuf.Timestamp
+	50, // 34: slipway.v1.BlockApproval.fields:type_name -> slipway.v1.BlockApproval.FieldsEntry
+	53, // 35: slipway.v1.Attempt.queued_at:type_name -> google.protobuf.Timestamp
+	53, // 36: slipway.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	53, // 37: slipway.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	22, // 38: slipway.v1.Attempt.log:type_name -> slipway.v1.LogManifest
+	23, // 39: slipway.v1.Attempt.artifacts:type_name -> slipway.v1.Artifact
+	21, // 40: slipway.v1.Attempt.usage:type_name -> slipway.v1.Usage
+	10, // 41: slipway.v1.Attempt.reused:type_name -> slipway.v1.ReusedAttempt
+	20, // 42: slipway.v1.Attempt.tool_caches:type_name -> slipway.v1.ToolCacheUse
+	19, // 43: slipway.v1.Attempt.preparation:type_name -> slipway.v1.PreparationPart
+	17, // 44: slipway.v1.Attempt.caches:type_name -> slipway.v1.AttemptCache
+	16, // 45: slipway.v1.Attempt.images:type_name -> slipway.v1.AttemptImage
+	18, // 46: slipway.v1.Attempt.workspace:type_name -> slipway.v1.AttemptWorkspace
+	53, // 47: slipway.v1.PreparationPart.started_at:type_name -> google.protobuf.Timestamp
+	53, // 48: slipway.v1.Artifact.expires_at:type_name -> google.protobuf.Timestamp
+	53, // 49: slipway.v1.WaitReason.since:type_name -> google.protobuf.Timestamp
+	51, // 50: slipway.v1.Agent.tags:type_name -> slipway.v1.Agent.TagsEntry
+	34, // 51: slipway.v1.Agent.capacity:type_name -> slipway.v1.Resources
+	34, // 52: slipway.v1.Agent.used:type_name -> slipway.v1.Resources
+	53, // 53: slipway.v1.Agent.joined_at:type_name -> google.protobuf.Timestamp
+	53, // 54: slipway.v1.Agent.seen_at:type_name -> google.protobuf.Timestamp
+	27, // 55: slipway.v1.Agent.drain:type_name -> slipway.v1.AgentDrain
+	26, // 56: slipway.v1.Agent.health:type_name -> slipway.v1.AgentHealth
+	53, // 57: slipway.v1.AgentHealth.since:type_name -> google.protobuf.Timestamp
+	53, // 58: slipway.v1.AgentHealth.next_check:type_name -> google.protobuf.Timestamp
+	53, // 59: slipway.v1.AgentDrain.since:type_name -> google.protobuf.Timestamp
+	53, // 60: slipway.v1.AgentDrain.deadline:type_name -> google.protobuf.Timestamp
+	29, // 61: slipway.v1.Upgrade.agents:type_name -> slipway.v1.AgentUpgrade
+	53, // 62: slipway.v1.Upgrade.started_at:type_name -> google.protobuf.Timestamp
+	52, // 63: slipway.v1.Upgrade.binaries:type_name -> slipway.v1.Upgrade.BinariesEntry
+	31, // 64: slipway.v1.DiskReport.file_systems:type_name -> slipway.v1.FileSystem
+	32, // 65: slipway.v1.DiskReport.kinds:type_name -> slipway.v1.DiskKind
+	53, // 66: slipway.v1.DiskKind.oldest_use:type_name -> google.protobuf.Timestamp
+	53, // 67: slipway.v1.DiskEviction.last_used:type_name -> google.protobuf.Timestamp
+	53, // 68: slipway.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	53, // 69: slipway.v1.LogRecord.at:type_name -> google.protobuf.Timestamp
+	38, // 70: slipway.v1.ErrorDetail.problems:type_name -> slipway.v1.Problem
+	41, // 71: slipway.v1.LogExcerpt.lines:type_name -> slipway.v1.ExcerptLine
+	43, // 72: slipway.v1.CriticalPath.segments:type_name -> slipway.v1.PathSegment
+	0,  // 73: slipway.v1.BranchState.run:type_name -> slipway.v1.Run
+	0,  // 74: slipway.v1.BranchState.failure:type_name -> slipway.v1.Run
+	75, // [75:75] is the sub-list for method output_type
+	75, // [75:75] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_slipway_v1_types_proto_init() }
@@ -5050,15 +5146,15 @@ func file_slipway_v1_types_proto_init() {
 		return
 	}
 	file_slipway_v1_types_proto_msgTypes[0].OneofWrappers = []any{}
-	file_slipway_v1_types_proto_msgTypes[12].OneofWrappers = []any{}
-	file_slipway_v1_types_proto_msgTypes[14].OneofWrappers = []any{}
+	file_slipway_v1_types_proto_msgTypes[13].OneofWrappers = []any{}
+	file_slipway_v1_types_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_slipway_v1_types_proto_rawDesc), len(file_slipway_v1_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -13,13 +13,11 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/ci"
-	"github.com/slipway-ci/slipway/shared/spec"
 )
 
 func setRunnerCommand(env *cli.Env) *cobra.Command {
-	runner := &pb.ActionsRunner{Resources: &pb.Resources{}}
-	var tags []string
-	var memory, disk string
+	runner := &pb.ActionsRunner{}
+	var place placement
 	var first bool
 	cmd := &cobra.Command{
 		Use:   "set LABELS",
@@ -34,13 +32,8 @@ that exist keep the runners that they started with. This needs a cluster adminis
 			if runner.Labels = labelsOf(args[0]); runner.GetImage() == "" {
 				return cli.Usagef("name the runner's image with --image")
 			}
-			if runner.Tags, err = cli.Pairs("--tag", tags); err != nil {
-				return err
-			}
-			if runner.Resources.Memory, err = size("--memory", memory); err != nil {
-				return err
-			}
-			if runner.Resources.Disk, err = size("--disk", disk); err != nil {
+			runner.Queue = place.queue
+			if runner.Tags, runner.Resources, err = place.parse(); err != nil {
 				return err
 			}
 			settings, err := load(cmd.Context(), env)
@@ -57,12 +50,7 @@ that exist keep the runners that they started with. This needs a cluster adminis
 	f := cmd.Flags()
 	f.StringVar(&runner.Image, "image", "", "image of the jobs that have no container")
 	f.StringVar(&runner.User, "user", "", "run the jobs as `USER` or USER:GROUP, each a name or a number (default: the image's user)")
-	f.StringVar(&runner.Queue, "queue", "", "`QUEUE` of the agents that run the jobs")
-	f.StringArrayVar(&tags, "tag", nil, "`KEY=VALUE` that an agent must have; repeatable")
-	f.Float64Var(&runner.Resources.Cpu, "cpu", 0, "give each job `N` CPUs")
-	f.StringVar(&memory, "memory", "", "`SIZE` of each job's memory")
-	f.StringVar(&disk, "disk", "", "`SIZE` of each job's disk")
-	f.Float64Var(&runner.Resources.Pids, "pids", 0, "limit each job to `N` processes")
+	place.addFlags(cmd)
 	f.BoolVar(&first, "first", false, "put the runner before all others")
 	return cmd
 }
@@ -100,17 +88,6 @@ func without(runners []*pb.ActionsRunner, labels []string) (rest []*pb.ActionsRu
 		}
 	}
 	return runners, len(runners)
-}
-
-func size(flag, text string) (float64, error) {
-	if text == "" {
-		return 0, nil
-	}
-	n, err := spec.ParseSize(text)
-	if err != nil {
-		return 0, cli.Usagef("%s: %v", flag, err)
-	}
-	return float64(n), nil
 }
 
 func printRunners(env *cli.Env, s *pb.ActionsSettings) error {

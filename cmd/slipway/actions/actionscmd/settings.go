@@ -20,7 +20,7 @@ import (
 // Command returns `slipway actions`.
 func Command(env *cli.Env) *cobra.Command {
 	runner := cli.Noun("runner", "Map runs-on labels to images and agents", buildRunnerCommand(env), setRunnerCommand(env), removeRunnerCommand(env))
-	return cli.Noun("actions", "Configure how GitHub Actions workflows run", showCommand(env), setCommand(env), runner)
+	return cli.Noun("actions", "Configure how GitHub Actions workflows run", showCommand(env), setCommand(env), runner, serveCommand(env))
 }
 
 func showCommand(env *cli.Env) *cobra.Command {

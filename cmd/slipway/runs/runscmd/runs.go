@@ -215,6 +215,9 @@ func showRun(env *cli.Env, r *pb.Run) error {
 	fmt.Fprintf(env.Out, "run       %s\nworkflow  %s\nstate     %s%s\n",
 		st.Bold(r.GetId()), runview.Name(r), runview.State(st, r), runview.Because(r.GetReason(), r.GetMessage()))
 	showChange(env, r)
+	if job := r.GetForgeJob(); job != nil {
+		fmt.Fprintf(env.Out, "job       %s\n", render.OneLine(job.GetName()+" of "+job.GetRepository()+" "+job.GetUrl()))
+	}
 	fmt.Fprintf(env.Out, "created   %s by %s\ntook      %s\n", render.Ago(r.GetCreatedAt(), now), r.GetCreatedBy(), runview.TimeSpent(r, now))
 	if r.GetSavedSeconds() > 0 {
 		fmt.Fprintf(env.Out, "saved     %s by reused results\n", runview.Saved(r))

@@ -65,16 +65,21 @@ func get[T any](ctx context.Context, a api, repo, path string) (T, error) {
 	return out, err
 }
 
-// list reads all pages. The server decides the page size, and some endpoints send
-// only a total and no Link header.
+// list is listPath for a path below a repository.
 func list[T any](ctx context.Context, a api, repo, path string, query url.Values) ([]T, error) {
 	if _, _, err := forge.SplitRepo(repo); err != nil {
 		return nil, err
 	}
+	return listPath[T](ctx, a, "/repos/"+repo+path, query)
+}
+
+// listPath reads all pages. The server decides the page size, and some endpoints send
+// only a total and no Link header.
+func listPath[T any](ctx context.Context, a api, path string, query url.Values) ([]T, error) {
 	seen := 0
 	return hosted.Pages(func(page int) ([]T, bool, error) {
 		var items []T
-		address := fmt.Sprintf("/repos/%s%s?limit=100&page=%d&%s", repo, path, page, query.Encode())
+		address := fmt.Sprintf("%s?limit=100&page=%d&%s", path, page, query.Encode())
 		header, err := a.send(ctx, http.MethodGet, strings.TrimSuffix(address, "&"), nil, &items)
 		seen += len(items)
 		total, _ := strconv.Atoi(header.Get("X-Total-Count"))

@@ -16,33 +16,45 @@ var hookEvents = []string{
 	"pull_request_label", "pull_request_assign", "pull_request_milestone", "pull_request_review_request",
 }
 
-// InstallWebhook replaces an existing webhook, because Gitea's API can neither read
-// nor change its secret. The new one comes first, so that no event is lost.
+const jobEvent = "workflow_job"
+
 func (c *client) InstallWebhook(ctx context.Context, repo, url, secret string) error {
+	if _, _, err := forge.SplitRepo(repo); err != nil {
+		return err
+	}
+	return c.installHook(ctx, "/repos/"+repo, hookEvents, url, secret)
+}
+
+// installHook replaces an existing webhook of the repository or organization at owner, because Gitea's
+// API can neither read nor change its secret. The new one comes first, so that no event is lost.
+func (c *client) installHook(ctx context.Context, owner string, events []string, url, secret string) error {
 	if secret == "" {
 		return fmt.Errorf("%w: a webhook needs a secret", forge.ErrInvalid)
 	}
-	defer c.locks.Lock(repo + "/hooks")()
+	defer c.locks.Lock(owner + "/hooks")()
 	var created struct{ ID int64 }
-	err := c.api.repo(ctx, http.MethodPost, repo, "/hooks", map[string]any{
-		"type": "gitea", "active": true, "events": hookEvents,
+	_, err := c.api.send(ctx, http.MethodPost, owner+"/hooks", map[string]any{
+		"type": "gitea", "active": true, "events": events,
 		"config": map[string]string{"url": url, "content_type": "json", "secret": secret},
 	}, &created)
 	if err != nil {
 		return err
 	}
-	return c.removeHooks(ctx, repo, url, func(id int64) bool { return id < created.ID })
+	return c.removeHooks(ctx, owner, url, func(id int64) bool { return id < created.ID })
 }
 
 func (c *client) RemoveWebhook(ctx context.Context, repo, url string) error {
-	return c.removeHooks(ctx, repo, url, func(int64) bool { return true })
+	if _, _, err := forge.SplitRepo(repo); err != nil {
+		return err
+	}
+	return c.removeHooks(ctx, "/repos/"+repo, url, func(int64) bool { return true })
 }
 
-func (c *client) removeHooks(ctx context.Context, repo, url string, remove func(id int64) bool) error {
-	hooks, err := list[struct {
+func (c *client) removeHooks(ctx context.Context, owner, url string, remove func(id int64) bool) error {
+	hooks, err := listPath[struct {
 		ID     int64
 		Config struct{ URL string }
-	}](ctx, c.api, repo, "/hooks", nil)
+	}](ctx, c.api, owner+"/hooks", nil)
 	if err != nil {
 		return err
 	}
@@ -50,7 +62,7 @@ func (c *client) removeHooks(ctx context.Context, repo, url string, remove func(
 		if hook.Config.URL != url || !remove(hook.ID) {
 			continue
 		}
-		err := c.api.repo(ctx, http.MethodDelete, repo, fmt.Sprint("/hooks/", hook.ID), nil, nil)
+		_, err := c.api.send(ctx, http.MethodDelete, fmt.Sprint(owner, "/hooks/", hook.ID), nil, nil)
 		if err != nil && !errors.Is(err, forge.ErrNotFound) {
 			return err
 		}
@@ -73,6 +85,7 @@ type payload struct {
 	Issue       struct{ Number int }
 	Comment     comment
 	Release     hosted.ReleasePayload
+	Job         workflowJob `json:"workflow_job"`
 }
 
 func (c *client) ParseWebhook(header http.Header, body []byte, secret string) (forge.Event, error) {
@@ -106,6 +119,8 @@ func (c *client) ParseWebhook(header http.Header, body []byte, secret string) (f
 		}
 	case "pull_request_approved", "pull_request_rejected":
 		event.Kind, event.Action, event.PullRequest = forge.EventPullRequest, forge.ActionReviewed, new(p.PullRequest.convert())
+	case jobEvent:
+		event.Kind, event.Job = forge.EventJob, new(p.Job.convert())
 	case "issue_comment":
 		if p.IsPull && p.Action == "created" {
 			event.Kind, event.Comment = forge.EventComment, new(p.Comment.convert())

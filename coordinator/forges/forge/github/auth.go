@@ -76,8 +76,8 @@ type purpose int
 
 const (
 	forCheckout purpose = iota // read its contents
-	forJob                     // everything but changing .github/workflows, like GitHub's own token for a job
-	forMerge                   // everything that the installation may
+	forJob                     // as forMerge, but not changing .github/workflows, like GitHub's own token for a job
+	forMerge                   // everything that the installation may, except administration and runners
 )
 
 const (
@@ -98,8 +98,15 @@ func newApp(e endpoint, id int64, key string) (*app, error) {
 	return &app{endpoint: e, id: id, api: api, byRepo: map[string]*installation{}, byID: map[int64]*installation{}}, err
 }
 
-// find asks GitHub which installation covers a repository.
+// find asks GitHub which installation covers a repository or, without a name, an organization.
 func (a *app) find(ctx context.Context, owner, name string) (*gh.Installation, error) {
+	if name == "" {
+		found, _, err := a.api.Apps.GetOrganizationInstallation(ctx, owner)
+		if hosted.StatusCode(err) == http.StatusNotFound {
+			return nil, fmt.Errorf("organization %s: %w; check its name, and install the GitHub App on it", owner, forge.ErrNotFound)
+		}
+		return found, hosted.Classify(err)
+	}
 	found, _, err := a.api.Apps.GetRepositoryInstallation(ctx, owner, name)
 	if hosted.StatusCode(err) == http.StatusNotFound {
 		return nil, fmt.Errorf("repository %s/%s: %w; check its name, and install the GitHub App on it", owner, name, forge.ErrNotFound)
@@ -167,7 +174,7 @@ func (a *app) createToken(
 	}
 	delays := retry.Backoff{Initial: 250 * time.Millisecond, Max: 2 * time.Second}
 	for deadline := time.Now().Add(tokenDelay); time.Now().Before(deadline); {
-		_, _, refusal := probe.Repositories.Get(ctx, owner, name)
+		refusal := tryToken(ctx, probe, owner, name)
 		code := hosted.StatusCode(refusal)
 		if code != http.StatusUnauthorized && code != http.StatusNotFound {
 			return token, nil
@@ -182,6 +189,16 @@ func (a *app) createToken(
 		}
 	}
 	return nil, fmt.Errorf("%w: GitHub does not accept a new token for %s/%s yet", forge.ErrUnavailable, owner, name)
+}
+
+// tryToken sends a request that every token for a repository or an organization may make.
+func tryToken(ctx context.Context, api *gh.Client, owner, name string) (err error) {
+	if name == "" {
+		_, _, err = api.Apps.ListRepos(ctx, &gh.ListOptions{PerPage: 1})
+	} else {
+		_, _, err = api.Repositories.Get(ctx, owner, name)
+	}
+	return err
 }
 
 // as calls do with the repository's installation. GitHub answers 401 or 404 when
@@ -218,19 +235,22 @@ func (a *app) as(ctx context.Context, owner, name string, do func(*installation)
 
 // permissionsFor returns the permissions to request. nil stands for all.
 func (a *app) permissionsFor(ctx context.Context, owner, name string, use purpose) (*gh.InstallationPermissions, error) {
-	switch use {
-	case forCheckout:
+	if use == forCheckout {
 		return &gh.InstallationPermissions{Contents: new("read")}, nil
-	case forJob:
-		found, err := a.find(ctx, owner, name)
-		if err != nil || found.GetPermissions().GetWorkflows() == "" {
-			return nil, err
-		}
-		found.Permissions.Workflows = nil
-		return found.Permissions, nil
-	default:
+	}
+	found, err := a.find(ctx, owner, name)
+	if err != nil || found.GetPermissions() == nil {
+		return nil, err
+	}
+	kept := *found.Permissions
+	kept.Administration, kept.OrganizationSelfHostedRunners = nil, nil
+	if use == forJob {
+		kept.Workflows = nil
+	}
+	if kept == *found.Permissions {
 		return nil, nil
 	}
+	return &kept, nil
 }
 
 // repoCredentials returns a token for one repository.

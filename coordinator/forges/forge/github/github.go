@@ -111,6 +111,11 @@ func call[T any](ctx context.Context, c *client, repo string, do func(target) (T
 	if err != nil {
 		return result, err
 	}
+	return callOn(ctx, c, owner, name, do)
+}
+
+// callOn sends one request about a repository or, without a name, an organization.
+func callOn[T any](ctx context.Context, c *client, owner, name string, do func(target) (T, *gh.Response, error)) (result T, err error) {
 	send := func(api *gh.Client) (err error) {
 		result, _, err = do(target{api, owner, name})
 		return err
@@ -128,16 +133,25 @@ func call[T any](ctx context.Context, c *client, repo string, do func(target) (T
 	// GitHub has two more ways to say that a commit does not exist.
 	if status, ok := errors.AsType[*hosted.StatusError](err); ok &&
 		(strings.HasPrefix(status.Message, "No commit found") || strings.HasPrefix(status.Message, "Git Repository is empty")) {
-		err = fmt.Errorf("%s: %w: %s", repo, forge.ErrNotFound, status.Message)
+		err = fmt.Errorf("%s/%s: %w: %s", owner, name, forge.ErrNotFound, status.Message)
 	}
 	return result, hosted.Classify(err)
 }
 
-// list reads all pages. It continues after a full page even without a Link header,
-// which a cached response lacks if the list has grown since.
+// list is listOn for a repository.
 func list[T any](ctx context.Context, c *client, repo string, do func(target, gh.ListOptions) ([]T, *gh.Response, error)) ([]T, error) {
+	owner, name, err := forge.SplitRepo(repo)
+	if err != nil {
+		return nil, err
+	}
+	return listOn(ctx, c, owner, name, do)
+}
+
+// listOn reads all pages. It continues after a full page even without a Link header,
+// which a cached response lacks if the list has grown since.
+func listOn[T any](ctx context.Context, c *client, owner, name string, do func(target, gh.ListOptions) ([]T, *gh.Response, error)) ([]T, error) {
 	return hosted.Pages(func(page int) (items []T, more bool, err error) {
-		items, err = call(ctx, c, repo, func(t target) ([]T, *gh.Response, error) {
+		items, err = callOn(ctx, c, owner, name, func(t target) ([]T, *gh.Response, error) {
 			items, resp, err := do(t, gh.ListOptions{Page: page, PerPage: c.pageSize})
 			more = err == nil && resp.NextPage != 0
 			return items, resp, err

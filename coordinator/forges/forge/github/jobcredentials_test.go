@@ -17,11 +17,13 @@ import (
 )
 
 // GitHub refuses a push to .github/workflows by a token without the permission workflows. Only the merge queue needs it.
+// Neither needs the permissions with which Slipway registers runners.
 func TestJobsCannotChangeWorkflows(t *testing.T) {
 	requested := make(chan map[string]string, 1)
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /api/v3/repos/acme/api/installation", func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, `{"id": 1, "permissions": {"contents": "write", "checks": "write", "workflows": "write"}}`)
+		_, _ = io.WriteString(w, `{"id": 1, "permissions": {"contents": "write", "checks": "write", "workflows": "write",
+			"administration": "write", "organization_self_hosted_runners": "write"}}`)
 	})
 	mux.HandleFunc("POST /api/v3/app/installations/1/access_tokens", func(w http.ResponseWriter, r *http.Request) {
 		var body struct{ Permissions map[string]string }
@@ -53,7 +55,7 @@ func TestJobsCannotChangeWorkflows(t *testing.T) {
 	if _, err := app.PushCredentials(t.Context(), "acme/api"); err != nil {
 		t.Fatal(err)
 	}
-	if got := <-requested; got != nil {
-		t.Errorf("the merge queue's token is limited to %v", got)
+	if got := <-requested; !maps.Equal(got, map[string]string{"contents": "write", "checks": "write", "workflows": "write"}) {
+		t.Errorf("the merge queue's token has the permissions %v", got)
 	}
 }

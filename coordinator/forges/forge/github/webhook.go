@@ -21,31 +21,61 @@ var hookEvents = []string{"push", "pull_request", "issue_comment"}
 const reviewEvent = "pull_request_review"
 
 func (c *client) InstallWebhook(ctx context.Context, repo, url, secret string) error {
-	if secret == "" {
-		return fmt.Errorf("%w: a webhook needs a secret", forge.ErrInvalid)
-	}
-	config := &gh.HookConfig{URL: &url, Secret: &secret, ContentType: new("json")}
-	if c.app != nil {
-		if err := c.checkInstallation(ctx, repo, hookEvents); err != nil {
-			return err
-		}
-		_, _, err := c.app.api.Apps.UpdateHookConfig(ctx, config)
-		if errors.Is(err, forge.ErrNotFound) {
-			return fmt.Errorf("%w: the App has no webhook; select Active under Webhook in the App's settings", forge.ErrInvalid)
-		}
-		return hosted.Classify(err)
-	}
-	defer c.locks.Lock(repo + "/hooks")()
-	ids, err := c.hooks(ctx, repo, url)
+	owner, name, err := forge.SplitRepo(repo)
 	if err != nil {
 		return err
 	}
-	hook := &gh.Hook{Config: config, Events: append(slices.Clone(hookEvents), reviewEvent, releaseEvent), Active: new(true)}
-	_, err = call(ctx, c, repo, func(t target) (*gh.Hook, *gh.Response, error) {
-		if len(ids) > 0 {
-			return t.Repositories.EditHook(ctx, t.owner, t.name, ids[0], hook)
+	if c.app == nil {
+		return c.installHook(ctx, owner, name, append(slices.Clone(hookEvents), reviewEvent, releaseEvent), url, secret)
+	}
+	if err := c.checkInstallation(ctx, repo, hookEvents); err != nil {
+		return err
+	}
+	return c.app.configureHook(ctx, url, secret)
+}
+
+func hookConfig(url, secret string) (*gh.HookConfig, error) {
+	if secret == "" {
+		return nil, fmt.Errorf("%w: a webhook needs a secret", forge.ErrInvalid)
+	}
+	return &gh.HookConfig{URL: &url, Secret: &secret, ContentType: new("json")}, nil
+}
+
+// configureHook points the App's one webhook at url.
+func (a *app) configureHook(ctx context.Context, url, secret string) error {
+	config, err := hookConfig(url, secret)
+	if err != nil {
+		return err
+	}
+	_, _, err = a.api.Apps.UpdateHookConfig(ctx, config)
+	if errors.Is(err, forge.ErrNotFound) {
+		return fmt.Errorf("%w: the App has no webhook; select Active under Webhook in the App's settings", forge.ErrInvalid)
+	}
+	return hosted.Classify(err)
+}
+
+// installHook creates or updates a webhook of a repository or, without a name, an organization.
+func (c *client) installHook(ctx context.Context, owner, name string, events []string, url, secret string) error {
+	config, err := hookConfig(url, secret)
+	if err != nil {
+		return err
+	}
+	defer c.locks.Lock(owner + "/" + name + "/hooks")()
+	ids, err := c.hooks(ctx, owner, name, url)
+	if err != nil {
+		return err
+	}
+	hook := &gh.Hook{Config: config, Events: events, Active: new(true)}
+	_, err = callOn(ctx, c, owner, name, func(t target) (*gh.Hook, *gh.Response, error) {
+		switch {
+		case name == "" && len(ids) > 0:
+			return t.Organizations.EditHook(ctx, owner, ids[0], hook)
+		case name == "":
+			return t.Organizations.CreateHook(ctx, owner, hook)
+		case len(ids) > 0:
+			return t.Repositories.EditHook(ctx, owner, name, ids[0], hook)
 		}
-		return t.Repositories.CreateHook(ctx, t.owner, t.name, hook)
+		return t.Repositories.CreateHook(ctx, owner, name, hook)
 	})
 	return err
 }
@@ -85,23 +115,41 @@ func (c *client) checkInstallation(ctx context.Context, repo string, events []st
 			missing = append(missing, "the event "+event)
 		}
 	}
-	if len(missing) > 0 {
-		return fmt.Errorf("%w: the GitHub App lacks %s; change its settings and accept the change for %s", forge.ErrDenied, strings.Join(missing, ", "), owner)
+	return appLacks(owner, missing)
+}
+
+// appLacks returns the error for the settings that the App lacks, or nil if there are none.
+func appLacks(owner string, missing []string) error {
+	if len(missing) == 0 {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("%w: the GitHub App lacks %s; change its settings and accept the change for %s", forge.ErrDenied, strings.Join(missing, ", "), owner)
 }
 
 func (c *client) RemoveWebhook(ctx context.Context, repo, url string) error {
+	owner, name, err := forge.SplitRepo(repo)
+	if err != nil {
+		return err
+	}
+	return c.removeHooks(ctx, owner, name, url)
+}
+
+// removeHooks is the inverse of installHook.
+func (c *client) removeHooks(ctx context.Context, owner, name, url string) error {
 	if c.app != nil {
 		return nil
 	}
-	ids, err := c.hooks(ctx, repo, url)
+	ids, err := c.hooks(ctx, owner, name, url)
 	if err != nil {
 		return err
 	}
 	for _, id := range ids {
-		_, err := call(ctx, c, repo, func(t target) (any, *gh.Response, error) {
-			resp, err := t.Repositories.DeleteHook(ctx, t.owner, t.name, id)
+		_, err := callOn(ctx, c, owner, name, func(t target) (_ any, resp *gh.Response, err error) {
+			if name == "" {
+				resp, err = t.Organizations.DeleteHook(ctx, owner, id)
+			} else {
+				resp, err = t.Repositories.DeleteHook(ctx, owner, name, id)
+			}
 			return nil, resp, err
 		})
 		if err != nil && !errors.Is(err, forge.ErrNotFound) {
@@ -111,10 +159,13 @@ func (c *client) RemoveWebhook(ctx context.Context, repo, url string) error {
 	return nil
 }
 
-// hooks returns the IDs of the repository's webhooks with this URL.
-func (c *client) hooks(ctx context.Context, repo, url string) (ids []int64, _ error) {
-	hooks, err := list(ctx, c, repo, func(t target, page gh.ListOptions) ([]*gh.Hook, *gh.Response, error) {
-		return t.Repositories.ListHooks(ctx, t.owner, t.name, &page)
+// hooks returns the IDs of the webhooks of a repository or an organization that have this URL.
+func (c *client) hooks(ctx context.Context, owner, name, url string) (ids []int64, _ error) {
+	hooks, err := listOn(ctx, c, owner, name, func(t target, page gh.ListOptions) ([]*gh.Hook, *gh.Response, error) {
+		if name == "" {
+			return t.Organizations.ListHooks(ctx, owner, &page)
+		}
+		return t.Repositories.ListHooks(ctx, owner, name, &page)
 	})
 	for _, hook := range hooks {
 		if hook.GetConfig().GetURL() == url {
@@ -181,6 +232,12 @@ func (c *client) ParseWebhook(header http.Header, body []byte, secret string) (f
 		if err = hosted.Decode(body, &p); p.GetIssue().GetPullRequestLinks() != nil {
 			event.Kind, event.Comment = forge.EventComment, new(convertComment(p.Comment))
 		}
+	case event.Name == jobEvent:
+		var p struct {
+			Job *gh.WorkflowJob `json:"workflow_job"`
+		}
+		err = hosted.Decode(body, &p)
+		event.Kind, event.Job = forge.EventJob, new(convertJob(event.Repo, p.Job))
 	case event.Name == "check_run" && e.Action == "rerequested":
 		c.setRerun(&event, e.CheckRun)
 	case event.Name == "check_suite" && e.Action == "rerequested":

@@ -73,6 +73,8 @@ func Validate(event forge.Event) (forge.Event, error) {
 		ok = event.PullRequest.Number > 0 && optional(event.PullRequest.HeadCommit)
 	case forge.EventComment:
 		ok = event.Comment.ID > 0 && event.Comment.Number > 0
+	case forge.EventJob:
+		ok = event.Job.ID > 0
 	case forge.EventRerun:
 		ok = check.Commits(event.Rerun.Commit) == nil
 	}

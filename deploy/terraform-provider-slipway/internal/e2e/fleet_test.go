@@ -29,16 +29,17 @@ type fleet struct {
 	dir          string
 	token        string
 	urls         []string
+	extraEnv     []string
 	coordinators []*exec.Cmd
 	// outside is a server that plays the git host, the OIDC issuer, and a registry without images.
 	outside *httptest.Server
 }
 
-func startFleet(t *testing.T, coordinators int) *fleet {
+func startFleet(t *testing.T, coordinators int, env ...string) *fleet {
 	// The path of t.TempDir is too long for the agents' sockets.
 	dir, err := os.MkdirTemp("", "tf")
 	must(t, err)
-	f := &fleet{t: t, dir: dir}
+	f := &fleet{t: t, dir: dir, extraEnv: env}
 	t.Cleanup(f.cleanUp)
 
 	bucket := "127.0.0.1:" + strconv.Itoa(freePorts(t))
@@ -137,7 +138,7 @@ func (f *fleet) env() []string {
 	if f.token != "" {
 		env = append(env, "SLIPWAY_URL="+strings.Join(f.urls, ","), "SLIPWAY_TOKEN="+f.token)
 	}
-	return env
+	return append(env, f.extraEnv...)
 }
 
 func (f *fleet) command(ctx context.Context, args ...string) *exec.Cmd {

@@ -67,6 +67,10 @@ var samples = []sample{
 		resource: "slipway_actions_runner", body: `labels = ["NAME"]; image = "ubuntu:24.04"`, list: "actions show",
 		valid: "ubuntu:24.04", invalid: "Not An Image", refusal: "Not An Image",
 	},
+	{
+		resource: "slipway_served_label", body: `tenant = "default"; url = "` + forgeURL + `/acme"; label = "NAME"; max = 5`, list: "actions serve ls",
+		valid: "max = 5", invalid: "max = 5000", refusal: "must be between 1 and 1000",
+	},
 }
 
 func TestEveryResourceHasASample(t *testing.T) {
@@ -126,7 +130,7 @@ func always(parts ...string) func(sample) []string { return func(sample) []strin
 
 // TestEveryResource takes all samples through their life. Each stage needs the one before it.
 func TestEveryResource(t *testing.T) {
-	w := startFleet(t, 1).newWorkspace(sampleConfig(t, "a", "first"))
+	w := startFleetWithForge(t).newWorkspace(sampleConfig(t, "a", "first"))
 	for _, stage := range []struct {
 		name string
 		run  func(*testing.T, *workspace, *fleet)
@@ -193,7 +197,7 @@ func learnCluster(t *testing.T, w *workspace, f *fleet) {
 }
 
 func useWrongCluster(t *testing.T, w *workspace, f *fleet) {
-	other := startFleet(t, 1)
+	other := startFleetWithForge(t)
 	other.newWorkspace(sampleConfig(t, "a", "first")).with("TF_VAR_git=" + f.outside.URL + "/git").apply()
 	wrong := w.with("SLIPWAY_URL="+other.urls[0], "SLIPWAY_TOKEN="+other.token)
 	both := always(f.clusterID(), other.clusterID())
@@ -246,7 +250,7 @@ func destroySamples(_ *testing.T, w *workspace, f *fleet) {
 
 func TestRestoreKeepsTheCluster(t *testing.T) {
 	fullFormOnly(t)
-	f := startFleet(t, 1)
+	f := startFleetWithForge(t)
 	w := f.newWorkspace(sampleConfig(t, "a", "first"))
 	w.apply()
 	f.script("cluster snapshot save before.snapshot\nvar rm FIRST\ncluster snapshot restore before.snapshot")

@@ -40,7 +40,7 @@ func (slipway) Configure(ctx context.Context, _ provider.ConfigureRequest, res *
 func (slipway) Resources(context.Context) []func() resource.Resource {
 	return []func() resource.Resource{
 		newTenant, newRoleBinding, newPool, newScalingGroup, newRepository,
-		newEnvironment, newPolicy, newVariable, newSecret, newActionsRunner,
+		newEnvironment, newPolicy, newVariable, newSecret, newActionsRunner, newServedLabel,
 	}
 }
 

@@ -40,6 +40,15 @@ const (
 	// ActionsServiceSetActionsSettingsProcedure is the fully-qualified name of the ActionsService's
 	// SetActionsSettings RPC.
 	ActionsServiceSetActionsSettingsProcedure = "/slipway.v1.ActionsService/SetActionsSettings"
+	// ActionsServiceServeLabelProcedure is the fully-qualified name of the ActionsService's ServeLabel
+	// RPC.
+	ActionsServiceServeLabelProcedure = "/slipway.v1.ActionsService/ServeLabel"
+	// ActionsServiceListServedLabelsProcedure is the fully-qualified name of the ActionsService's
+	// ListServedLabels RPC.
+	ActionsServiceListServedLabelsProcedure = "/slipway.v1.ActionsService/ListServedLabels"
+	// ActionsServiceUnserveLabelProcedure is the fully-qualified name of the ActionsService's
+	// UnserveLabel RPC.
+	ActionsServiceUnserveLabelProcedure = "/slipway.v1.ActionsService/UnserveLabel"
 )
 
 // ActionsServiceClient is a client for the slipway.v1.ActionsService service.
@@ -48,6 +57,13 @@ type ActionsServiceClient interface {
 	GetActionsSettings(context.Context, *v1.GetActionsSettingsRequest) (*v1.GetActionsSettingsResponse, error)
 	// SetActionsSettings changes the fields that the request sets. It needs an administrator of the cluster.
 	SetActionsSettings(context.Context, *v1.SetActionsSettingsRequest) (*v1.SetActionsSettingsResponse, error)
+	// ServeLabel starts the forge's own runner for each job that asks for a label, or replaces the label's settings.
+	// It checks that the forge's credentials suffice, and installs a webhook.
+	ServeLabel(context.Context, *v1.ServeLabelRequest) (*v1.ServeLabelResponse, error)
+	// ListServedLabels lists those labels with their waiting and running jobs.
+	ListServedLabels(context.Context, *v1.ListServedLabelsRequest) (*v1.ListServedLabelsResponse, error)
+	// UnserveLabel stops starting runners for a label. Its running jobs finish.
+	UnserveLabel(context.Context, *v1.UnserveLabelRequest) (*v1.UnserveLabelResponse, error)
 }
 
 // NewActionsServiceClient constructs a client for the slipway.v1.ActionsService service. By
@@ -74,6 +90,25 @@ func NewActionsServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(actionsServiceMethods.ByName("SetActionsSettings")),
 			connect.WithClientOptions(opts...),
 		),
+		serveLabel: connect.NewClient[v1.ServeLabelRequest, v1.ServeLabelResponse](
+			httpClient,
+			baseURL+ActionsServiceServeLabelProcedure,
+			connect.WithSchema(actionsServiceMethods.ByName("ServeLabel")),
+			connect.WithClientOptions(opts...),
+		),
+		listServedLabels: connect.NewClient[v1.ListServedLabelsRequest, v1.ListServedLabelsResponse](
+			httpClient,
+			baseURL+ActionsServiceListServedLabelsProcedure,
+			connect.WithSchema(actionsServiceMethods.ByName("ListServedLabels")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
+		unserveLabel: connect.NewClient[v1.UnserveLabelRequest, v1.UnserveLabelResponse](
+			httpClient,
+			baseURL+ActionsServiceUnserveLabelProcedure,
+			connect.WithSchema(actionsServiceMethods.ByName("UnserveLabel")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -81,6 +116,9 @@ func NewActionsServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 type actionsServiceClient struct {
 	getActionsSettings *connect.Client[v1.GetActionsSettingsRequest, v1.GetActionsSettingsResponse]
 	setActionsSettings *connect.Client[v1.SetActionsSettingsRequest, v1.SetActionsSettingsResponse]
+	serveLabel         *connect.Client[v1.ServeLabelRequest, v1.ServeLabelResponse]
+	listServedLabels   *connect.Client[v1.ListServedLabelsRequest, v1.ListServedLabelsResponse]
+	unserveLabel       *connect.Client[v1.UnserveLabelRequest, v1.UnserveLabelResponse]
 }
 
 // GetActionsSettings calls slipway.v1.ActionsService.GetActionsSettings.
@@ -101,12 +139,46 @@ func (c *actionsServiceClient) SetActionsSettings(ctx context.Context, req *v1.S
 	return nil, err
 }
 
+// ServeLabel calls slipway.v1.ActionsService.ServeLabel.
+func (c *actionsServiceClient) ServeLabel(ctx context.Context, req *v1.ServeLabelRequest) (*v1.ServeLabelResponse, error) {
+	response, err := c.serveLabel.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// ListServedLabels calls slipway.v1.ActionsService.ListServedLabels.
+func (c *actionsServiceClient) ListServedLabels(ctx context.Context, req *v1.ListServedLabelsRequest) (*v1.ListServedLabelsResponse, error) {
+	response, err := c.listServedLabels.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// UnserveLabel calls slipway.v1.ActionsService.UnserveLabel.
+func (c *actionsServiceClient) UnserveLabel(ctx context.Context, req *v1.UnserveLabelRequest) (*v1.UnserveLabelResponse, error) {
+	response, err := c.unserveLabel.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // ActionsServiceHandler is an implementation of the slipway.v1.ActionsService service.
 type ActionsServiceHandler interface {
 	// GetActionsSettings returns the settings. Every member may read them.
 	GetActionsSettings(context.Context, *v1.GetActionsSettingsRequest) (*v1.GetActionsSettingsResponse, error)
 	// SetActionsSettings changes the fields that the request sets. It needs an administrator of the cluster.
 	SetActionsSettings(context.Context, *v1.SetActionsSettingsRequest) (*v1.SetActionsSettingsResponse, error)
+	// ServeLabel starts the forge's own runner for each job that asks for a label, or replaces the label's settings.
+	// It checks that the forge's credentials suffice, and installs a webhook.
+	ServeLabel(context.Context, *v1.ServeLabelRequest) (*v1.ServeLabelResponse, error)
+	// ListServedLabels lists those labels with their waiting and running jobs.
+	ListServedLabels(context.Context, *v1.ListServedLabelsRequest) (*v1.ListServedLabelsResponse, error)
+	// UnserveLabel stops starting runners for a label. Its running jobs finish.
+	UnserveLabel(context.Context, *v1.UnserveLabelRequest) (*v1.UnserveLabelResponse, error)
 }
 
 // NewActionsServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -129,12 +201,37 @@ func NewActionsServiceHandler(svc ActionsServiceHandler, opts ...connect.Handler
 		connect.WithSchema(actionsServiceMethods.ByName("SetActionsSettings")),
 		connect.WithHandlerOptions(opts...),
 	)
+	actionsServiceServeLabelHandler := connect.NewUnaryHandlerSimple(
+		ActionsServiceServeLabelProcedure,
+		svc.ServeLabel,
+		connect.WithSchema(actionsServiceMethods.ByName("ServeLabel")),
+		connect.WithHandlerOptions(opts...),
+	)
+	actionsServiceListServedLabelsHandler := connect.NewUnaryHandlerSimple(
+		ActionsServiceListServedLabelsProcedure,
+		svc.ListServedLabels,
+		connect.WithSchema(actionsServiceMethods.ByName("ListServedLabels")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
+	actionsServiceUnserveLabelHandler := connect.NewUnaryHandlerSimple(
+		ActionsServiceUnserveLabelProcedure,
+		svc.UnserveLabel,
+		connect.WithSchema(actionsServiceMethods.ByName("UnserveLabel")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/slipway.v1.ActionsService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case ActionsServiceGetActionsSettingsProcedure:
 			actionsServiceGetActionsSettingsHandler.ServeHTTP(w, r)
 		case ActionsServiceSetActionsSettingsProcedure:
 			actionsServiceSetActionsSettingsHandler.ServeHTTP(w, r)
+		case ActionsServiceServeLabelProcedure:
+			actionsServiceServeLabelHandler.ServeHTTP(w, r)
+		case ActionsServiceListServedLabelsProcedure:
+			actionsServiceListServedLabelsHandler.ServeHTTP(w, r)
+		case ActionsServiceUnserveLabelProcedure:
+			actionsServiceUnserveLabelHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -150,4 +247,16 @@ func (UnimplementedActionsServiceHandler) GetActionsSettings(context.Context, *v
 
 func (UnimplementedActionsServiceHandler) SetActionsSettings(context.Context, *v1.SetActionsSettingsRequest) (*v1.SetActionsSettingsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.ActionsService.SetActionsSettings is not implemented"))
+}
+
+func (UnimplementedActionsServiceHandler) ServeLabel(context.Context, *v1.ServeLabelRequest) (*v1.ServeLabelResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.ActionsService.ServeLabel is not implemented"))
+}
+
+func (UnimplementedActionsServiceHandler) ListServedLabels(context.Context, *v1.ListServedLabelsRequest) (*v1.ListServedLabelsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.ActionsService.ListServedLabels is not implemented"))
+}
+
+func (UnimplementedActionsServiceHandler) UnserveLabel(context.Context, *v1.UnserveLabelRequest) (*v1.UnserveLabelResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("slipway.v1.ActionsService.UnserveLabel is not implemented"))
 }

@@ -24,6 +24,15 @@ type object = map[string]any
 // test unless it succeeds. in and out are JSON values, or nil.
 func (s *Server) Call(t testing.TB, login, request string, in, out any) {
 	t.Helper()
+	body := s.send(t, login, request, in)
+	if out != nil {
+		must(t, json.Unmarshal(body, out))
+	}
+}
+
+// send returns the body of the response.
+func (s *Server) send(t testing.TB, login, request string, in any) []byte {
+	t.Helper()
 	method, path, _ := strings.Cut(request, " ")
 	body, err := json.Marshal(in)
 	must(t, err)
@@ -44,9 +53,7 @@ func (s *Server) Call(t testing.TB, login, request string, in, out any) {
 	if resp.StatusCode >= 300 {
 		t.Fatalf("Gitea: %s as %s: %s: %s", request, login, resp.Status, body)
 	}
-	if out != nil {
-		must(t, json.Unmarshal(body, out))
-	}
+	return body
 }
 
 func list[T any](t testing.TB, s *Server, path string) (all []T) {

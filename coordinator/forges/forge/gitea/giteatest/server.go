@@ -48,14 +48,16 @@ type Options struct {
 	PageSize int
 	// SSH starts the built-in SSH server.
 	SSH bool
+	// ActionsAt enables Gitea Actions, and serves at this IP address, which runners in containers must reach.
+	ActionsAt string
 }
 
 const config = `RUN_MODE = prod
 [server]
-HTTP_ADDR = 127.0.0.1
+HTTP_ADDR = %[5]s
 HTTP_PORT = %[1]d
-ROOT_URL = http://127.0.0.1:%[1]d/
-LOCAL_ROOT_URL = http://127.0.0.1:%[1]d/
+ROOT_URL = http://%[5]s:%[1]d/
+LOCAL_ROOT_URL = http://%[5]s:%[1]d/
 OFFLINE_MODE = true
 DISABLE_SSH = %[2]t
 START_SSH_SERVER = true
@@ -83,8 +85,7 @@ TYPE = channel
 ISSUE_INDEXER_TYPE = db
 [oauth2]
 JWT_SIGNING_ALGORITHM = ES256
-[actions]
-ENABLED = false
+%[6]s
 [cron.update_checker]
 ENABLED = false
 [log]
@@ -104,12 +105,16 @@ func Start(t testing.TB, opts Options) *Server {
 	must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	port := freePort(t)
-	s := &Server{URL: fmt.Sprintf("http://127.0.0.1:%d", port), SSHPort: freePort(t), dir: dir, tokens: map[string]string{}}
+	ip, actions := "127.0.0.1", "[actions]\nENABLED = false"
+	if opts.ActionsAt != "" {
+		ip, actions = opts.ActionsAt, actionsConfig
+	}
+	s := &Server{URL: fmt.Sprintf("http://%s:%d", ip, port), SSHPort: freePort(t), dir: dir, tokens: map[string]string{}}
 	if opts.PageSize == 0 {
 		opts.PageSize = 50
 	}
 	ini := filepath.Join(dir, "app.ini")
-	must(t, os.WriteFile(ini, fmt.Appendf(nil, config, port, !opts.SSH, s.SSHPort, opts.PageSize), 0o600))
+	must(t, os.WriteFile(ini, fmt.Appendf(nil, config, port, !opts.SSH, s.SSHPort, opts.PageSize, ip, actions), 0o600))
 	if os.Geteuid() == 0 {
 		must(t, os.Chown(dir, unprivileged, unprivileged))
 		must(t, os.Chown(ini, unprivileged, unprivileged))

@@ -19,7 +19,7 @@ const (
 	repoPath = "/repos/{owner}/{repo}"
 )
 
-var routes = []route{
+var routes = append([]route{
 	newRoute("GET /app", none, getApp),
 	newRoute("PATCH /app/hook/config", none, editAppHook),
 	newRoute("POST /app/installations/{installation_id}/access_tokens", none, createToken),
@@ -61,7 +61,7 @@ var routes = []route{
 	newRoute("POST "+repoPath+"/hooks", admin, createHook),
 	newRoute("PATCH "+repoPath+"/hooks/{hook_id}", admin, editHook),
 	newRoute("DELETE "+repoPath+"/hooks/{hook_id}", admin, deleteHook),
-}
+}, runnerRoutes...)
 
 func invalid(message string) (int, any) { return failure(http.StatusUnprocessableEntity, message) }
 
@@ -87,10 +87,11 @@ func getInstallation(r *request) (int, any) {
 	if r.repo.permission(identity{login: appLogin}) == none {
 		return notFound()
 	}
-	return http.StatusOK, object{
-		"id": r.server.installation, "app_id": AppID, "account": userJSON(forgetest.Owner), "events": r.server.appEvents,
-		"permissions": object{"checks": "write", "contents": "write", "issues": "read", "metadata": "read", "pull_requests": "write"},
-	}
+	return http.StatusOK, r.server.installationJSON()
+}
+
+func (s *Server) installationJSON() object {
+	return object{"id": s.installation, "app_id": AppID, "account": userJSON(forgetest.Owner), "events": s.appEvents, "permissions": s.appPermissions}
 }
 
 func createToken(r *request) (int, any) {

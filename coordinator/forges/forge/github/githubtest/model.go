@@ -31,6 +31,10 @@ type repository struct {
 	// upToDate is the protection rule "require branches to be up to date" of main.
 	upToDate bool
 	rules    Rules
+	jobs     []*Job
+	runners  []*runner
+	// lastRunner is the ID of the newest runner.
+	lastRunner int64
 	// responses are those that a Virtual can repeat, by URL and permission.
 	responses map[string]*reply
 }

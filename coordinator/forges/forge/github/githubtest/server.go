@@ -17,6 +17,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -75,8 +76,11 @@ type Server struct {
 	installation int64
 	appEvents    []string
 	appHook      hook
-	limitedUntil time.Time
-	requests     []string
+	// appPermissions are those of the installation. org holds the webhooks and runners of the organization.
+	appPermissions object
+	org            *repository
+	limitedUntil   time.Time
+	requests       []string
 	// used counts the requests since windowStart, by login.
 	used        map[string]int
 	hourlyLimit int
@@ -103,8 +107,16 @@ type identity struct {
 // Start starts a server, and stops it when the test ends.
 func Start(t testing.TB, mode Mode) *Server {
 	t.Helper()
+	return StartAt(t, mode, "127.0.0.1")
+}
+
+// StartAt is Start on an IP address of this machine.
+func StartAt(t testing.TB, mode Mode, ip string) *Server {
+	t.Helper()
 	s := newServer(t, mode)
-	server := httptest.NewUnstartedServer(s)
+	listener, err := net.Listen("tcp", ip+":0")
+	must(t, err)
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: s}}
 	s.URL = "http://" + server.Listener.Addr().String()
 	server.Start()
 	t.Cleanup(func() {
@@ -123,7 +135,8 @@ func newServer(t testing.TB, mode Mode) *Server {
 		t: t, mode: mode, root: t.TempDir(), key: key, repos: map[string]*repository{}, tokens: map[string]identity{},
 		installation: 1, appEvents: []string{"push", "pull_request", "issue_comment", "pull_request_review"}, teams: map[string][]string{},
 		used: map[string]int{}, hourlyLimit: hourlyLimit, windowStart: time.Now(),
-		windows: map[string]window{}, usage: newUsage(), client: http.DefaultClient,
+		windows: map[string]window{}, usage: newUsage(), client: http.DefaultClient, org: &repository{},
+		appPermissions: object{"checks": "write", "contents": "write", "issues": "read", "metadata": "read", "pull_requests": "write"},
 	}
 	for _, login := range logins {
 		s.tokens[s.Token(login)] = identity{login: login}
@@ -145,6 +158,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer s.mu.Unlock()
 	if r.URL.Path == "/api/graphql" {
 		s.serveGraphQL(w, body)
+		return
+	}
+	if verb, ok := strings.CutPrefix(r.URL.Path, RunnerPath); ok {
+		s.serveRunner(w, verb, string(body))
 		return
 	}
 	path, ok := strings.CutPrefix(r.URL.EscapedPath(), "/api/v3")

@@ -55,7 +55,7 @@ func (s *Server) hooksFor(repo *repository, event string) (hooks []hook) {
 	if s.appHook.url != "" && repo.permissions[appLogin] != none && (slices.Contains(s.appEvents, event) || strings.HasPrefix(event, "check_")) {
 		hooks = append(hooks, s.appHook)
 	}
-	for _, h := range repo.hooks {
+	for _, h := range slices.Concat(repo.hooks, s.org.hooks) {
 		if slices.Contains(h.events, event) {
 			hooks = append(hooks, *h)
 		}

@@ -36,6 +36,7 @@ async function start(values: Values) {
     organization: values("organization").trim(),
     mergeQueue: values("queue") !== "",
     actions: values("actions") !== "",
+    runners: values("runners") !== "",
   });
   sessionStorage.setItem(caKey, values("ca"));
   const form = Object.assign(document.createElement("form"), { method: "post", action: actionUrl, hidden: true });
@@ -77,6 +78,11 @@ function Start() {
         name="actions"
         label="Allow GitHub Actions jobs to write"
         hint="Jobs with the permissions for it can then push, publish releases, and create issues and statuses."
+      />
+      <Checkbox
+        name="runners"
+        label="Allow self-hosted runners"
+        hint="The fleet can then run the jobs that GitHub queues. GitHub requires the permission Administration for a repository’s runners."
       />
       <PrivateCa />
     </Form>

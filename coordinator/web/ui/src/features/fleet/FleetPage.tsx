@@ -6,6 +6,7 @@ import { NotFound } from "@/components/States";
 import { AgentsTab } from "./AgentsTab";
 import { ClusterTab } from "./ClusterTab";
 import { QueueTab } from "./QueueTab";
+import { RunnersTab } from "./RunnersTab";
 import { ScalingTab } from "./ScalingTab";
 
 /** The tabs at /fleet/ID. The first is the default. */
@@ -13,6 +14,7 @@ const tabs: { id: string; title: string; view: ComponentType }[] = [
   { id: "queue", title: "Queue", view: QueueTab },
   { id: "agents", title: "Agents", view: AgentsTab },
   { id: "scaling", title: "Scaling", view: ScalingTab },
+  { id: "runners", title: "Runners", view: RunnersTab },
   { id: "cluster", title: "Cluster", view: ClusterTab },
 ];
 

@@ -7,6 +7,7 @@ import { useAccess } from "@/app/session";
 import { Button } from "@/components/Button";
 import { Change, ChangeDetails } from "@/components/Change";
 import { useDialog } from "@/components/Dialog";
+import { OutsideLink } from "@/components/Links";
 import { Menu, MenuItem } from "@/components/Menu";
 import { Badge, StatusBadge, StatusIcon } from "@/components/Status";
 import { Ago } from "@/components/Time";
@@ -50,6 +51,7 @@ export function RunHeader({ run }: { run: Run }) {
             </Badge>
           )}
           {run.actions && <Badge title="The workflow is a GitHub Actions file">GitHub Actions</Badge>}
+          {run.servedLabel && <Badge title="The run’s state is that of the runner program. The forge has the job’s result.">Runner</Badge>}
           {run.environment && <Badge title="The environment that selected the parameters">{run.environment}</Badge>}
           {Object.entries(run.labels)
             .sort()
@@ -95,6 +97,7 @@ export function RunHeader({ run }: { run: Run }) {
             </span>
           )}
           <ForgeLink run={run} />
+          {run.forgeJob && <OutsideLink url={run.forgeJob.url}>The job’s log and result</OutsideLink>}
           <RunDelivery run={run} />
           {run.message && !(failing && run.state === "failed") && <span>{sentence(run.message)}</span>}
         </div>
@@ -111,7 +114,7 @@ function RunActions({ run, failing }: { run: Run; failing: boolean }) {
   const finished = isFinished(run.state);
   const refusal = useRetryRefusal(run);
   const ofPromotion = run.event === "promotion";
-  const retryable = operate && !run.debug && run.state !== "canceling" && (failing || (finished && run.state !== "passed"));
+  const retryable = operate && !run.debug && !run.servedLabel && run.state !== "canceling" && (failing || (finished && run.state !== "passed"));
   return (
     <div className="actions">
       {retryable && (

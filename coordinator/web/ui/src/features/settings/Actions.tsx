@@ -11,12 +11,10 @@ import { Card, Facts } from "@/components/Layout";
 import { RemoveButton } from "@/components/RemoveButton";
 import { Empty, Loaded } from "@/components/States";
 import { Table } from "@/components/Table";
+import { PlacementFields, placementOf, splitList as list, tagsOf } from "@/features/fleet/PlacementFields";
 import { bytes, count } from "@/lib/format";
 
-const gib = 2 ** 30;
 const setSettings = ActionsService.method.setActionsSettings;
-const list = (text: string) => text.split(/[\s,]+/).filter(Boolean);
-const tagsOf = (runner?: ActionsRunner) => Object.entries(runner?.tags ?? {}).map(([key, value]) => `${key}=${value}`);
 
 /** The cluster's settings for GitHub Actions workflows. Members read them, and cluster administrators change them. */
 export function Actions() {
@@ -227,24 +225,16 @@ function RunnerDialog({
   onClose: () => void;
 }) {
   const { runners } = settings;
-  const { cpu = 0, memory = 0, disk = 0, pids = 0 } = runner?.resources ?? {};
   const save = (values: Values) => {
-    const pairs = list(values("tags")).map((tag) => {
-      const [key = "", ...value] = tag.split("=");
-      return [key, value.join("=")] as const;
-    });
     const edited = {
       labels: list(values("labels")),
       image: values("image").trim(),
       user: values("user").trim(),
-      queue: values("queue").trim(),
-      tags: Object.fromEntries(pairs),
-      resources: { cpu: Number(values("cpu")), memory: Number(values("memory")) * gib, disk: Number(values("disk")) * gib, pids },
+      ...placementOf(values, runner),
     };
     const all = runner ? runners.map((other) => (other === runner ? edited : other)) : [...runners, edited];
     return act(setSettings, { base: settings, runners: { runners: all } });
   };
-  const amount = { type: "number", min: 0, step: "any" };
   return (
     <FormDialog
       title={runner ? "Edit the runner" : "Add a runner"}
@@ -264,11 +254,7 @@ function RunnerDialog({
       />
       <Input name="image" label="Image" required defaultValue={runner?.image} hint="JavaScript actions need Node.js in it." />
       <Input name="user" label="User" defaultValue={runner?.user} placeholder="1001" hint="A name or a number. Empty uses the image’s." />
-      <Input name="queue" label="Queue" defaultValue={runner?.queue} placeholder="default" />
-      <Input name="tags" label="Agent tags" defaultValue={tagsOf(runner).join(", ")} placeholder="gpu=a100" />
-      <Input name="cpu" label="CPUs" {...amount} defaultValue={cpu || undefined} />
-      <Input name="memory" label="Memory in GiB" {...amount} defaultValue={memory / gib || undefined} />
-      <Input name="disk" label="Disk in GiB" {...amount} defaultValue={disk / gib || undefined} />
+      <PlacementFields current={runner} />
     </FormDialog>
   );
 }
