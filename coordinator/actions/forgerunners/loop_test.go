@@ -104,7 +104,7 @@ func TestEachJobGetsOneRunner(t *testing.T) {
 			w.Errorf("four slots have the status %+v", status)
 		}
 		w.wantWait(2, "waits for a host: all slots are busy")
-		w.wantWait(4, "its maximum of 6 runners")
+		w.wantWait(4, "its maximum of 6")
 		w.pass(4 * time.Minute)
 		w.wantNothingLeft()
 		if created, _ := w.runners(); created != 10 || w.leader.Count("runner.job") != 10 {

@@ -116,7 +116,7 @@ func (o *observation) whyNoRunner() (reason string, _ ci.RunID) {
 	h := o.history
 	switch {
 	case len(o.runners) >= o.demand.Max:
-		return fmt.Sprintf("the label has its maximum of %d runners; raise it with --max", o.demand.Max), ""
+		return fmt.Sprintf("the label has reached its maximum of %d; raise it with --max", o.demand.Max), ""
 	case h.failures > 0:
 		next := "one runner at a time tries again"
 		if pause := o.demand.Pause(); pause > 0 {

@@ -84,7 +84,9 @@ func (f *RunnerFleet) ChangeLeader() {
 	l := f.leader
 	f.service = forgerunners.New(forgerunners.Config{
 		Store: l.Store, Proposer: l, Forges: f.forges, Vault: plainVault{}, Submit: submit.New(submit.Config{Store: l.Store, Proposer: l}).Submit,
-		Why: func(ci.RunID, string) (ci.WaitReason, bool) { return ci.WaitReason{Message: "all slots are busy"}, true },
+		Why: func(ci.RunID, string) (ci.WaitReason, bool) {
+			return ci.WaitReason{Message: "all slots are busy"}, true
+		},
 		Now: f.now, Log: slog.New(slog.DiscardHandler),
 	})
 	f.term = lifecycle.NewTasks(context.Background())

@@ -6,11 +6,11 @@ import { findProgram, freePort, Process, scratchDirectory } from "./process";
 
 export const password = "correct-horse-battery";
 
-const config = (port: number) => `RUN_MODE = prod
+const config = (port: number, address: string, actions: boolean) => `RUN_MODE = prod
 [server]
-HTTP_ADDR = 127.0.0.1
+HTTP_ADDR = ${address}
 HTTP_PORT = ${port}
-ROOT_URL = http://127.0.0.1:${port}/
+ROOT_URL = http://${address}:${port}/
 OFFLINE_MODE = true
 DISABLE_SSH = true
 [database]
@@ -29,7 +29,7 @@ ISSUE_INDEXER_TYPE = db
 [oauth2]
 JWT_SIGNING_ALGORITHM = ES256
 [actions]
-ENABLED = false
+ENABLED = ${actions}
 [cron.update_checker]
 ENABLED = false
 [log]
@@ -42,16 +42,18 @@ export class Gitea {
   private readonly directory = scratchDirectory();
   private server: Process | undefined;
 
-  async start(): Promise<void> {
+  /** With `actionsAt`, Gitea listens on that address and has Actions enabled. */
+  async start(actionsAt?: string): Promise<void> {
     const installed =
       findProgram("gitea") ?? join(process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache"), "slipway/gitea-1.25.5/bin/gitea");
     if (!existsSync(installed)) throw new Error("Gitea is not installed; run .ci/install/forges");
     const port = await freePort();
-    this.url = `http://127.0.0.1:${port}`;
+    const address = actionsAt ?? "127.0.0.1";
+    this.url = `http://${address}:${port}`;
     const [binary, ini] = [join(this.directory, "gitea"), join(this.directory, "app.ini")];
     copyFileSync(installed, binary);
     chmodSync(binary, 0o755);
-    writeFileSync(ini, config(port));
+    writeFileSync(ini, config(port, address, actionsAt !== undefined));
     // Gitea refuses to run as root.
     const user = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : undefined;
     if (user) for (const path of [this.directory, ini]) chownSync(path, user.uid, user.gid);
@@ -78,8 +80,8 @@ export class Gitea {
     return JSON.parse(text || "null") as T;
   }
 
-  async token(user: string): Promise<string> {
-    const scopes = ["write:repository", "write:issue", "read:user"];
+  async token(user: string, ...moreScopes: string[]): Promise<string> {
+    const scopes = ["write:repository", "write:issue", "read:user", ...moreScopes];
     return (await this.call<{ sha1: string }>(user, `POST /users/${user}/tokens`, { name: "slipway", scopes })).sha1;
   }
 }

@@ -34,7 +34,13 @@ export function ServeLabelDialog({ tenants, onClose }: { tenants: string[]; onCl
         <Select name="tenant" label="Tenant" options={tenants} />
       </div>
       {needsToken && (
-        <Input name="token" label="Your access token" type="password" required hint="It proves that you may add runners, and is not stored." />
+        <Input
+          name="token"
+          label="Your access token"
+          type="password"
+          required
+          hint="It proves that you may add runners, and is not stored."
+        />
       )}
       <Input name="max" label="Maximum concurrent jobs" type="number" min={1} placeholder="20" />
       <details>

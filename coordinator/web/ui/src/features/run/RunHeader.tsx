@@ -114,7 +114,8 @@ function RunActions({ run, failing }: { run: Run; failing: boolean }) {
   const finished = isFinished(run.state);
   const refusal = useRetryRefusal(run);
   const ofPromotion = run.event === "promotion";
-  const retryable = operate && !run.debug && !run.servedLabel && run.state !== "canceling" && (failing || (finished && run.state !== "passed"));
+  const retryable =
+    operate && !run.debug && !run.servedLabel && run.state !== "canceling" && (failing || (finished && run.state !== "passed"));
   return (
     <div className="actions">
       {retryable && (

@@ -7,7 +7,7 @@
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import { file_slipway_v1_options } from "./options_pb";
-import type { Resources } from "./types_pb";
+import type { ForgeJob, Resources } from "./types_pb";
 import { file_slipway_v1_types } from "./types_pb";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/actions.proto.
  */
 export const file_slipway_v1_actions: GenFile = /*@__PURE__*/
-  fileDesc("ChhzbGlwd2F5L3YxL2FjdGlvbnMucHJvdG8SCnNsaXB3YXkudjEi0wEKD0FjdGlvbnNTZXR0aW5ncxIMCgRob3N0GAEgASgJEhEKCWN1c3RvbV9jYRgCIAEoCBIQCgh1c2VybmFtZRgDIAEoCRIRCgloYXNfdG9rZW4YBCABKAgSDgoGc2hhcmVkGAUgAygJEg0KBWFsbG93GAYgAygJEioKB3J1bm5lcnMYByADKAsyGS5zbGlwd2F5LnYxLkFjdGlvbnNSdW5uZXISFQoNZGVmYXVsdF9pbWFnZRgIIAEoCRIYChBoYXNfcHVibGljX3Rva2VuGAkgASgIItUBCg1BY3Rpb25zUnVubmVyEg4KBmxhYmVscxgBIAMoCRINCgVpbWFnZRgCIAEoCRINCgVxdWV1ZRgDIAEoCRIxCgR0YWdzGAQgAygLMiMuc2xpcHdheS52MS5BY3Rpb25zUnVubmVyLlRhZ3NFbnRyeRIoCglyZXNvdXJjZXMYBSABKAsyFS5zbGlwd2F5LnYxLlJlc291cmNlcxIMCgR1c2VyGAYgASgJGisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIiIKDkFjdGlvblBhdHRlcm5zEhAKCHBhdHRlcm5zGAEgAygJIjwKDkFjdGlvbnNSdW5uZXJzEioKB3J1bm5lcnMYASADKAsyGS5zbGlwd2F5LnYxLkFjdGlvbnNSdW5uZXIiGwoZR2V0QWN0aW9uc1NldHRpbmdzUmVxdWVzdCJLChpHZXRBY3Rpb25zU2V0dGluZ3NSZXNwb25zZRItCghzZXR0aW5ncxgBIAEoCzIbLnNsaXB3YXkudjEuQWN0aW9uc1NldHRpbmdzIvUCChlTZXRBY3Rpb25zU2V0dGluZ3NSZXF1ZXN0EhEKBGhvc3QYASABKAlIAIgBARITCgZjYV9wZW0YAiABKAlIAYgBARIVCgh1c2VybmFtZRgDIAEoCUgCiAEBEhIKBXRva2VuGAQgASgJSAOIAQESKgoGc2hhcmVkGAUgASgLMhouc2xpcHdheS52MS5BY3Rpb25QYXR0ZXJucxIpCgVhbGxvdxgGIAEoCzIaLnNsaXB3YXkudjEuQWN0aW9uUGF0dGVybnMSKwoHcnVubmVycxgHIAEoCzIaLnNsaXB3YXkudjEuQWN0aW9uc1J1bm5lcnMSGQoMcHVibGljX3Rva2VuGAggASgJSASIAQESKgoEYmFzZRi/ASABKAsyGy5zbGlwd2F5LnYxLkFjdGlvbnNTZXR0aW5nc0IHCgVfaG9zdEIJCgdfY2FfcGVtQgsKCV91c2VybmFtZUIICgZfdG9rZW5CDwoNX3B1YmxpY190b2tlbiJtChpTZXRBY3Rpb25zU2V0dGluZ3NSZXNwb25zZRItCghzZXR0aW5ncxgBIAEoCzIbLnNsaXB3YXkudjEuQWN0aW9uc1NldHRpbmdzEhQKB2NoYW5nZWQYbiABKAhIAIgBAUIKCghfY2hhbmdlZDLpAQoOQWN0aW9uc1NlcnZpY2USbAoSR2V0QWN0aW9uc1NldHRpbmdzEiUuc2xpcHdheS52MS5HZXRBY3Rpb25zU2V0dGluZ3NSZXF1ZXN0GiYuc2xpcHdheS52MS5HZXRBY3Rpb25zU2V0dGluZ3NSZXNwb25zZSIHkAIBqPQjAxJpChJTZXRBY3Rpb25zU2V0dGluZ3MSJS5zbGlwd2F5LnYxLlNldEFjdGlvbnNTZXR0aW5nc1JlcXVlc3QaJi5zbGlwd2F5LnYxLlNldEFjdGlvbnNTZXR0aW5nc1Jlc3BvbnNlIgSo9CMGQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_slipway_v1_options, file_slipway_v1_types]);
+  fileDesc("ChhzbGlwd2F5L3YxL2FjdGlvbnMucHJvdG8SCnNsaXB3YXkudjEi0wEKD0FjdGlvbnNTZXR0aW5ncxIMCgRob3N0GAEgASgJEhEKCWN1c3RvbV9jYRgCIAEoCBIQCgh1c2VybmFtZRgDIAEoCRIRCgloYXNfdG9rZW4YBCABKAgSDgoGc2hhcmVkGAUgAygJEg0KBWFsbG93GAYgAygJEioKB3J1bm5lcnMYByADKAsyGS5zbGlwd2F5LnYxLkFjdGlvbnNSdW5uZXISFQoNZGVmYXVsdF9pbWFnZRgIIAEoCRIYChBoYXNfcHVibGljX3Rva2VuGAkgASgIItUBCg1BY3Rpb25zUnVubmVyEg4KBmxhYmVscxgBIAMoCRINCgVpbWFnZRgCIAEoCRINCgVxdWV1ZRgDIAEoCRIxCgR0YWdzGAQgAygLMiMuc2xpcHdheS52MS5BY3Rpb25zUnVubmVyLlRhZ3NFbnRyeRIoCglyZXNvdXJjZXMYBSABKAsyFS5zbGlwd2F5LnYxLlJlc291cmNlcxIMCgR1c2VyGAYgASgJGisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIiIKDkFjdGlvblBhdHRlcm5zEhAKCHBhdHRlcm5zGAEgAygJIjwKDkFjdGlvbnNSdW5uZXJzEioKB3J1bm5lcnMYASADKAsyGS5zbGlwd2F5LnYxLkFjdGlvbnNSdW5uZXIiGwoZR2V0QWN0aW9uc1NldHRpbmdzUmVxdWVzdCJLChpHZXRBY3Rpb25zU2V0dGluZ3NSZXNwb25zZRItCghzZXR0aW5ncxgBIAEoCzIbLnNsaXB3YXkudjEuQWN0aW9uc1NldHRpbmdzIvUCChlTZXRBY3Rpb25zU2V0dGluZ3NSZXF1ZXN0EhEKBGhvc3QYASABKAlIAIgBARITCgZjYV9wZW0YAiABKAlIAYgBARIVCgh1c2VybmFtZRgDIAEoCUgCiAEBEhIKBXRva2VuGAQgASgJSAOIAQESKgoGc2hhcmVkGAUgASgLMhouc2xpcHdheS52MS5BY3Rpb25QYXR0ZXJucxIpCgVhbGxvdxgGIAEoCzIaLnNsaXB3YXkudjEuQWN0aW9uUGF0dGVybnMSKwoHcnVubmVycxgHIAEoCzIaLnNsaXB3YXkudjEuQWN0aW9uc1J1bm5lcnMSGQoMcHVibGljX3Rva2VuGAggASgJSASIAQESKgoEYmFzZRi/ASABKAsyGy5zbGlwd2F5LnYxLkFjdGlvbnNTZXR0aW5nc0IHCgVfaG9zdEIJCgdfY2FfcGVtQgsKCV91c2VybmFtZUIICgZfdG9rZW5CDwoNX3B1YmxpY190b2tlbiJtChpTZXRBY3Rpb25zU2V0dGluZ3NSZXNwb25zZRItCghzZXR0aW5ncxgBIAEoCzIbLnNsaXB3YXkudjEuQWN0aW9uc1NldHRpbmdzEhQKB2NoYW5nZWQYbiABKAhIAIgBAUIKCghfY2hhbmdlZCLtAgoLU2VydmVkTGFiZWwSDgoGdGVuYW50GAEgASgJEg0KBWZvcmdlGAIgASgJEg0KBXNjb3BlGAMgASgJEgsKA3VybBgEIAEoCRINCgVsYWJlbBgFIAEoCRINCgVpbWFnZRgGIAEoCRIUCgxydW5uZXJfaW1hZ2UYByABKAkSEQoJam9iX2ltYWdlGAggASgJEgsKA21heBgJIAEoBRINCgVxdWV1ZRgKIAEoCRIvCgR0YWdzGAsgAygLMiEuc2xpcHdheS52MS5TZXJ2ZWRMYWJlbC5UYWdzRW50cnkSKAoJcmVzb3VyY2VzGAwgASgLMhUuc2xpcHdheS52MS5SZXNvdXJjZXMSEwoLd2ViaG9va191cmwYDSABKAkSIwoEam9icxgOIAEoCzIVLnNsaXB3YXkudjEuTGFiZWxKb2JzGisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBInQKCUxhYmVsSm9icxIPCgd3YWl0aW5nGAEgASgFEg8KB3J1bm5pbmcYAiABKAUSEAoIY29tcGxldGUYAyABKAgSIgoFd2FpdHMYBCADKAsyEy5zbGlwd2F5LnYxLkpvYldhaXQSDwoHcHJvYmxlbRgFIAEoCSJaCgdKb2JXYWl0Eg4KBnJlYXNvbhgBIAEoCRIMCgRqb2JzGAIgASgFEiQKBm9sZGVzdBgDIAEoCzIULnNsaXB3YXkudjEuRm9yZ2VKb2ISCwoDcnVuGAQgASgJIsgCChFTZXJ2ZUxhYmVsUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSCwoDdXJsGAIgASgJEg0KBWZvcmdlGAMgASgJEg0KBWxhYmVsGAQgASgJEg0KBWltYWdlGAUgASgJEhQKDHJ1bm5lcl9pbWFnZRgGIAEoCRILCgNtYXgYByABKAUSDQoFcXVldWUYCCABKAkSNQoEdGFncxgJIAMoCzInLnNsaXB3YXkudjEuU2VydmVMYWJlbFJlcXVlc3QuVGFnc0VudHJ5EigKCXJlc291cmNlcxgKIAEoCzIVLnNsaXB3YXkudjEuUmVzb3VyY2VzEhMKC2ZvcmdlX3Rva2VuGAsgASgJEhQKC2NyZWF0ZV9vbmx5GL4BIAEoCBorCglUYWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJwChJTZXJ2ZUxhYmVsUmVzcG9uc2USJgoFbGFiZWwYASABKAsyFy5zbGlwd2F5LnYxLlNlcnZlZExhYmVsEhAKCHdhcm5pbmdzGAIgAygJEhQKB2NoYW5nZWQYbiABKAhIAIgBAUIKCghfY2hhbmdlZCJQChdMaXN0U2VydmVkTGFiZWxzUmVxdWVzdBIOCgZ0ZW5hbnQYASABKAkSEQoJcGFnZV9zaXplGGQgASgFEhIKCnBhZ2VfdG9rZW4YZSABKAkiXAoYTGlzdFNlcnZlZExhYmVsc1Jlc3BvbnNlEicKBmxhYmVscxgBIAMoCzIXLnNsaXB3YXkudjEuU2VydmVkTGFiZWwSFwoPbmV4dF9wYWdlX3Rva2VuGGQgASgJIlAKE1Vuc2VydmVMYWJlbFJlcXVlc3QSDgoGdGVuYW50GAEgASgJEgsKA3VybBgCIAEoCRINCgVmb3JnZRgDIAEoCRINCgVsYWJlbBgEIAEoCSJQChRVbnNlcnZlTGFiZWxSZXNwb25zZRImCgVsYWJlbBgBIAEoCzIXLnNsaXB3YXkudjEuU2VydmVkTGFiZWwSEAoId2FybmluZ3MYAiADKAkyoQQKDkFjdGlvbnNTZXJ2aWNlEmwKEkdldEFjdGlvbnNTZXR0aW5ncxIlLnNsaXB3YXkudjEuR2V0QWN0aW9uc1NldHRpbmdzUmVxdWVzdBomLnNsaXB3YXkudjEuR2V0QWN0aW9uc1NldHRpbmdzUmVzcG9uc2UiB5ACAaj0IwMSaQoSU2V0QWN0aW9uc1NldHRpbmdzEiUuc2xpcHdheS52MS5TZXRBY3Rpb25zU2V0dGluZ3NSZXF1ZXN0GiYuc2xpcHdheS52MS5TZXRBY3Rpb25zU2V0dGluZ3NSZXNwb25zZSIEqPQjBhJRCgpTZXJ2ZUxhYmVsEh0uc2xpcHdheS52MS5TZXJ2ZUxhYmVsUmVxdWVzdBoeLnNsaXB3YXkudjEuU2VydmVMYWJlbFJlc3BvbnNlIgSo9CMFEokBChBMaXN0U2VydmVkTGFiZWxzEiMuc2xpcHdheS52MS5MaXN0U2VydmVkTGFiZWxzUmVxdWVzdBokLnNsaXB3YXkudjEuTGlzdFNlcnZlZExhYmVsc1Jlc3BvbnNlIiqQAgGo9CMDsPQjAdL0IxsKBmxhYmVscxIRZm9yZ2Ugc2NvcGUgbGFiZWwSVwoMVW5zZXJ2ZUxhYmVsEh8uc2xpcHdheS52MS5VbnNlcnZlTGFiZWxSZXF1ZXN0GiAuc2xpcHdheS52MS5VbnNlcnZlTGFiZWxSZXNwb25zZSIEqPQjBUI6WjhnaXRodWIuY29tL3NsaXB3YXktY2kvc2xpcHdheS9wcm90by9zbGlwd2F5L3YxO3NsaXB3YXl2MWIGcHJvdG8z", [file_slipway_v1_options, file_slipway_v1_types]);
 
 /**
  * ActionsSettings are the cluster's settings for GitHub Actions workflows.
@@ -292,6 +292,412 @@ export const SetActionsSettingsResponseSchema: GenMessage<SetActionsSettingsResp
   messageDesc(file_slipway_v1_actions, 7);
 
 /**
+ * ServedLabel maps a runs-on label of an organization or a repository to a tenant.
+ *
+ * @generated from message slipway.v1.ServedLabel
+ */
+export type ServedLabel = Message<"slipway.v1.ServedLabel"> & {
+  /**
+   * @generated from field: string tenant = 1;
+   */
+  tenant: string;
+
+  /**
+   * @generated from field: string forge = 2;
+   */
+  forge: string;
+
+  /**
+   * the organization, or OWNER/NAME
+   *
+   * @generated from field: string scope = 3;
+   */
+  scope: string;
+
+  /**
+   * of the scope
+   *
+   * @generated from field: string url = 4;
+   */
+  url: string;
+
+  /**
+   * @generated from field: string label = 5;
+   */
+  label: string;
+
+  /**
+   * as requested; empty for the forge's default
+   *
+   * @generated from field: string image = 6;
+   */
+  image: string;
+
+  /**
+   * the same
+   *
+   * @generated from field: string runner_image = 7;
+   */
+  runnerImage: string;
+
+  /**
+   * image, or the default
+   *
+   * @generated from field: string job_image = 8;
+   */
+  jobImage: string;
+
+  /**
+   * concurrent runners
+   *
+   * @generated from field: int32 max = 9;
+   */
+  max: number;
+
+  /**
+   * @generated from field: string queue = 10;
+   */
+  queue: string;
+
+  /**
+   * @generated from field: map<string, string> tags = 11;
+   */
+  tags: { [key: string]: string };
+
+  /**
+   * @generated from field: slipway.v1.Resources resources = 12;
+   */
+  resources?: Resources | undefined;
+
+  /**
+   * empty if only polling finds the jobs
+   *
+   * @generated from field: string webhook_url = 13;
+   */
+  webhookUrl: string;
+
+  /**
+   * only in lists
+   *
+   * @generated from field: slipway.v1.LabelJobs jobs = 14;
+   */
+  jobs?: LabelJobs | undefined;
+};
+
+/**
+ * Describes the message slipway.v1.ServedLabel.
+ * Use `create(ServedLabelSchema)` to create a new message.
+ */
+export const ServedLabelSchema: GenMessage<ServedLabel> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_actions, 8);
+
+/**
+ * LabelJobs describes the jobs of a served label.
+ *
+ * @generated from message slipway.v1.LabelJobs
+ */
+export type LabelJobs = Message<"slipway.v1.LabelJobs"> & {
+  /**
+   * @generated from field: int32 waiting = 1;
+   */
+  waiting: number;
+
+  /**
+   * @generated from field: int32 running = 2;
+   */
+  running: number;
+
+  /**
+   * false while the leader has not listed all repositories, when more jobs may wait
+   *
+   * @generated from field: bool complete = 3;
+   */
+  complete: boolean;
+
+  /**
+   * explains all waiting jobs
+   *
+   * @generated from field: repeated slipway.v1.JobWait waits = 4;
+   */
+  waits: JobWait[];
+
+  /**
+   * what fails at the forge
+   *
+   * @generated from field: string problem = 5;
+   */
+  problem: string;
+};
+
+/**
+ * Describes the message slipway.v1.LabelJobs.
+ * Use `create(LabelJobsSchema)` to create a new message.
+ */
+export const LabelJobsSchema: GenMessage<LabelJobs> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_actions, 9);
+
+/**
+ * JobWait is a reason why jobs wait.
+ *
+ * @generated from message slipway.v1.JobWait
+ */
+export type JobWait = Message<"slipway.v1.JobWait"> & {
+  /**
+   * @generated from field: string reason = 1;
+   */
+  reason: string;
+
+  /**
+   * @generated from field: int32 jobs = 2;
+   */
+  jobs: number;
+
+  /**
+   * @generated from field: slipway.v1.ForgeJob oldest = 3;
+   */
+  oldest?: ForgeJob | undefined;
+
+  /**
+   * a runner whose run has the details, if any
+   *
+   * @generated from field: string run = 4;
+   */
+  run: string;
+};
+
+/**
+ * Describes the message slipway.v1.JobWait.
+ * Use `create(JobWaitSchema)` to create a new message.
+ */
+export const JobWaitSchema: GenMessage<JobWait> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_actions, 10);
+
+/**
+ * @generated from message slipway.v1.ServeLabelRequest
+ */
+export type ServeLabelRequest = Message<"slipway.v1.ServeLabelRequest"> & {
+  /**
+   * default: the caller's
+   *
+   * @generated from field: string tenant = 1;
+   */
+  tenant: string;
+
+  /**
+   * of an organization or a repository
+   *
+   * @generated from field: string url = 2;
+   */
+  url: string;
+
+  /**
+   * default: the forge that serves the URL
+   *
+   * @generated from field: string forge = 3;
+   */
+  forge: string;
+
+  /**
+   * @generated from field: string label = 4;
+   */
+  label: string;
+
+  /**
+   * of the jobs that have no container; for GitHub, it must have the runner program
+   *
+   * @generated from field: string image = 5;
+   */
+  image: string;
+
+  /**
+   * with Gitea's runner program
+   *
+   * @generated from field: string runner_image = 6;
+   */
+  runnerImage: string;
+
+  /**
+   * default: 20
+   *
+   * @generated from field: int32 max = 7;
+   */
+  max: number;
+
+  /**
+   * @generated from field: string queue = 8;
+   */
+  queue: string;
+
+  /**
+   * @generated from field: map<string, string> tags = 9;
+   */
+  tags: { [key: string]: string };
+
+  /**
+   * @generated from field: slipway.v1.Resources resources = 10;
+   */
+  resources?: Resources | undefined;
+
+  /**
+   * The caller's own token for the forge, which proves that they may add runners there.
+   * It is not stored. An administrator of the cluster needs none.
+   *
+   * @generated from field: string forge_token = 11;
+   */
+  forgeToken: string;
+
+  /**
+   * refuse the request if the label exists
+   *
+   * @generated from field: bool create_only = 190;
+   */
+  createOnly: boolean;
+};
+
+/**
+ * Describes the message slipway.v1.ServeLabelRequest.
+ * Use `create(ServeLabelRequestSchema)` to create a new message.
+ */
+export const ServeLabelRequestSchema: GenMessage<ServeLabelRequest> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_actions, 11);
+
+/**
+ * @generated from message slipway.v1.ServeLabelResponse
+ */
+export type ServeLabelResponse = Message<"slipway.v1.ServeLabelResponse"> & {
+  /**
+   * @generated from field: slipway.v1.ServedLabel label = 1;
+   */
+  label?: ServedLabel | undefined;
+
+  /**
+   * @generated from field: repeated string warnings = 2;
+   */
+  warnings: string[];
+
+  /**
+   * false if the request was already in effect
+   *
+   * @generated from field: optional bool changed = 110;
+   */
+  changed?: boolean | undefined;
+};
+
+/**
+ * Describes the message slipway.v1.ServeLabelResponse.
+ * Use `create(ServeLabelResponseSchema)` to create a new message.
+ */
+export const ServeLabelResponseSchema: GenMessage<ServeLabelResponse> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_actions, 12);
+
+/**
+ * @generated from message slipway.v1.ListServedLabelsRequest
+ */
+export type ListServedLabelsRequest = Message<"slipway.v1.ListServedLabelsRequest"> & {
+  /**
+   * default: all that the caller sees
+   *
+   * @generated from field: string tenant = 1;
+   */
+  tenant: string;
+
+  /**
+   * @generated from field: int32 page_size = 100;
+   */
+  pageSize: number;
+
+  /**
+   * @generated from field: string page_token = 101;
+   */
+  pageToken: string;
+};
+
+/**
+ * Describes the message slipway.v1.ListServedLabelsRequest.
+ * Use `create(ListServedLabelsRequestSchema)` to create a new message.
+ */
+export const ListServedLabelsRequestSchema: GenMessage<ListServedLabelsRequest> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_actions, 13);
+
+/**
+ * @generated from message slipway.v1.ListServedLabelsResponse
+ */
+export type ListServedLabelsResponse = Message<"slipway.v1.ListServedLabelsResponse"> & {
+  /**
+   * @generated from field: repeated slipway.v1.ServedLabel labels = 1;
+   */
+  labels: ServedLabel[];
+
+  /**
+   * @generated from field: string next_page_token = 100;
+   */
+  nextPageToken: string;
+};
+
+/**
+ * Describes the message slipway.v1.ListServedLabelsResponse.
+ * Use `create(ListServedLabelsResponseSchema)` to create a new message.
+ */
+export const ListServedLabelsResponseSchema: GenMessage<ListServedLabelsResponse> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_actions, 14);
+
+/**
+ * @generated from message slipway.v1.UnserveLabelRequest
+ */
+export type UnserveLabelRequest = Message<"slipway.v1.UnserveLabelRequest"> & {
+  /**
+   * if set, the label must be this tenant's
+   *
+   * @generated from field: string tenant = 1;
+   */
+  tenant: string;
+
+  /**
+   * @generated from field: string url = 2;
+   */
+  url: string;
+
+  /**
+   * @generated from field: string forge = 3;
+   */
+  forge: string;
+
+  /**
+   * @generated from field: string label = 4;
+   */
+  label: string;
+};
+
+/**
+ * Describes the message slipway.v1.UnserveLabelRequest.
+ * Use `create(UnserveLabelRequestSchema)` to create a new message.
+ */
+export const UnserveLabelRequestSchema: GenMessage<UnserveLabelRequest> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_actions, 15);
+
+/**
+ * @generated from message slipway.v1.UnserveLabelResponse
+ */
+export type UnserveLabelResponse = Message<"slipway.v1.UnserveLabelResponse"> & {
+  /**
+   * @generated from field: slipway.v1.ServedLabel label = 1;
+   */
+  label?: ServedLabel | undefined;
+
+  /**
+   * @generated from field: repeated string warnings = 2;
+   */
+  warnings: string[];
+};
+
+/**
+ * Describes the message slipway.v1.UnserveLabelResponse.
+ * Use `create(UnserveLabelResponseSchema)` to create a new message.
+ */
+export const UnserveLabelResponseSchema: GenMessage<UnserveLabelResponse> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_actions, 16);
+
+/**
  * ActionsService configures where actions come from, which are allowed, and where jobs run.
  *
  * @generated from service slipway.v1.ActionsService
@@ -316,6 +722,37 @@ export const ActionsService: GenService<{
     methodKind: "unary";
     input: typeof SetActionsSettingsRequestSchema;
     output: typeof SetActionsSettingsResponseSchema;
+  },
+  /**
+   * ServeLabel starts the forge's own runner for each job that asks for a label, or replaces the label's settings.
+   * It checks that the forge's credentials suffice, and installs a webhook.
+   *
+   * @generated from rpc slipway.v1.ActionsService.ServeLabel
+   */
+  serveLabel: {
+    methodKind: "unary";
+    input: typeof ServeLabelRequestSchema;
+    output: typeof ServeLabelResponseSchema;
+  },
+  /**
+   * ListServedLabels lists those labels with their waiting and running jobs.
+   *
+   * @generated from rpc slipway.v1.ActionsService.ListServedLabels
+   */
+  listServedLabels: {
+    methodKind: "unary";
+    input: typeof ListServedLabelsRequestSchema;
+    output: typeof ListServedLabelsResponseSchema;
+  },
+  /**
+   * UnserveLabel stops starting runners for a label. Its running jobs finish.
+   *
+   * @generated from rpc slipway.v1.ActionsService.UnserveLabel
+   */
+  unserveLabel: {
+    methodKind: "unary";
+    input: typeof UnserveLabelRequestSchema;
+    output: typeof UnserveLabelResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_slipway_v1_actions, 0);

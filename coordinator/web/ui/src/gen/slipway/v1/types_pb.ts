@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file slipway/v1/types.proto.
  */
 export const file_slipway_v1_types: GenFile = /*@__PURE__*/
-  fileDesc("ChZzbGlwd2F5L3YxL3R5cGVzLnByb3RvEgpzbGlwd2F5LnYxItoLCgNSdW4SCgoCaWQYASABKAkSDgoGdGVuYW50GAIgASgJEhAKCHdvcmtmbG93GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBHJlcG8YByABKAkSCwoDc2hhGAggASgJEgsKA3JlZhgJIAEoCRIOCgZicmFuY2gYCiABKAkSCwoDdGFnGAsgASgJEg0KBWRpcnR5GAwgASgIEisKBnBhcmFtcxgNIAMoCzIbLnNsaXB3YXkudjEuUnVuLlBhcmFtc0VudHJ5EhIKCmNyZWF0ZWRfYnkYDiABKAkSLgoKY3JlYXRlZF9hdBgPIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXJvdW5kGBIgASgFEhEKCWV4aXRfY29kZRgTIAEoDRINCgVmaW5hbBgUIAEoCBIfCgVzdGVwcxgVIAMoCzIQLnNsaXB3YXkudjEuU3RlcBITCgtkZXNjcmlwdGlvbhgWIAEoCRIMCgRoaW50GBcgASgJEg0KBXRydXN0GBggASgJEg0KBWV2ZW50GBkgASgJEhQKDHB1bGxfcmVxdWVzdBgaIAEoBRIZChFjb25jdXJyZW5jeV9ncm91cBgbIAEoCRITCgtlbnZpcm9ubWVudBgoIAEoCRIlCgh3YXJuaW5ncxgpIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIUCgxpZGxlX3NlY29uZHMYRiABKAESKAoHZmFpbHVyZRiCASABKAsyFi5zbGlwd2F5LnYxLlJ1bkZhaWx1cmUSLAoLd2FpdF9yZWFzb24YgwEgASgLMhYuc2xpcHdheS52MS5XYWl0UmVhc29uEjAKDWNyaXRpY2FsX3BhdGgYhAEgASgLMhguc2xpcHdheS52MS5Dcml0aWNhbFBhdGgSEAoHYWx0ZXJlZBiLASABKAkSLgoNbWFudWFsX2lucHV0cxgtIAMoCzIXLnNsaXB3YXkudjEuTWFudWFsSW5wdXQSDgoGbnVtYmVyGFogASgFEgwKBG5hbWUYWyABKAkSKQoGY2hhbmdlGFwgASgLMhkuc2xpcHdheS52MS5DaGFuZ2VTdW1tYXJ5EicKBHZhcnMYZCADKAsyGS5zbGlwd2F5LnYxLlJ1bi5WYXJzRW50cnkSJwoHYWN0aW9ucxhlIAEoCzIWLnNsaXB3YXkudjEuQWN0aW9uc1J1bhIQCghub19jYWNoZRhmIAEoCBIRCglkaXJlY3RvcnkYZyABKAkSDwoHc2VydmljZRhoIAEoCRIVCg1zYXZlZF9zZWNvbmRzGGkgASgBEiMKBWRlYnVnGHggASgLMhQuc2xpcHdheS52MS5EZWJ1Z1J1bhIsCgZsYWJlbHMYlgEgAygLMhsuc2xpcHdheS52MS5SdW4uTGFiZWxzRW50cnkSDwoGaXNfdHJ5GKABIAEoCBIeChBkdXJhdGlvbl9zZWNvbmRzGL4BIAEoAUgAiAEBEjIKDXdvcmtpbmdfc2luY2UYvwEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIVCgx3b3JrZmxvd19rZXkYwAEgASgJEhYKDXdvcmtmbG93X2ZpbGUYwQEgASgJGi0KC1BhcmFtc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaKwoJVmFyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUITChFfZHVyYXRpb25fc2Vjb25kcyJACgpBY3Rpb25zUnVuEg0KBWV2ZW50GAEgASgJEiMKBHBpbnMYAiADKAsyFS5zbGlwd2F5LnYxLkFjdGlvblBpbiI2CglBY3Rpb25QaW4SDAoEcmVwbxgBIAEoCRILCgNyZWYYAiABKAkSDgoGY29tbWl0GAMgASgJIqQBCg1DaGFuZ2VTdW1tYXJ5Eg8KB3N1YmplY3QYASABKAkSDgoGYXV0aG9yGAIgASgJEhIKCnJlcG9zaXRvcnkYAyABKAkSGgoScHVsbF9yZXF1ZXN0X3RpdGxlGAQgASgJEhIKCnVudmVyaWZpZWQYBSABKAgSLgoMcHVsbF9yZXF1ZXN0GKABIAEoCzIXLnNsaXB3YXkudjEuUHVsbFN1bW1hcnkiSQoLUHVsbFN1bW1hcnkSDgoGbnVtYmVyGAEgASgFEg0KBXRpdGxlGAIgASgJEg4KBmF1dGhvchgDIAEoCRILCgN1cmwYBCABKAkiOAoIRGVidWdSdW4SCwoDcnVuGAEgASgJEhAKCHJ1bl9uYW1lGAIgASgJEg0KBWxhY2tzGAMgAygJImoKC01hbnVhbElucHV0EgwKBGtpbmQYASABKAkSCgoCYnkYAiABKAkSDAoEd2hhdBgDIAEoCRILCgNydW4YBCABKAkSJgoCYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wItIHCgRTdGVwEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFc3RhdGUYAyABKAkSDgoGcmVhc29uGAQgASgJEg8KB21lc3NhZ2UYBSABKAkSKwoLd2FpdF9yZWFzb24YBiABKAsyFi5zbGlwd2F5LnYxLldhaXRSZWFzb24SEgoKZ2VuZXJhdGlvbhgHIAEoBRINCgVuZWVkcxgIIAMoCRIPCgdmaW5hbGx5GAkgASgIEi4KB291dHB1dHMYCiADKAsyHS5zbGlwd2F5LnYxLlN0ZXAuT3V0cHV0c0VudHJ5Ei4KCnN0YXJ0ZWRfYXQYCyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2ZpbmlzaGVkX2F0GAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIlCghhdHRlbXB0cxgNIAMoCzITLnNsaXB3YXkudjEuQXR0ZW1wdBISCgpza2lwcGVkX2J5GA4gASgJEhAKCHByb2dyZXNzGA8gASgBEgwKBG5vdGUYECABKAkSEQoJdXBsb2FkaW5nGBEgASgIEgwKBGhpbnQYEiABKAkSDQoFZ3JvdXAYKCABKAkSLAoGbWF0cml4GCkgAygLMhwuc2xpcHdheS52MS5TdGVwLk1hdHJpeEVudHJ5EhMKC3NoYXJkX2luZGV4GCogASgFEhMKC3NoYXJkX2NvdW50GCsgASgFEiAKBWJsb2NrGB4gASgLMhEuc2xpcHdheS52MS5CbG9jaxIRCgljaGlsZF9ydW4YHyABKAkSEQoJcHJvbW90aW9uGDIgASgJEhcKD25vX21hbnVhbF9yZXRyeRggIAEoCRIOCgZkZXBsb3kYMyABKAkSDwoHcnVuc19pbhg0IAEoCRIpCghzZXJ2aWNlcxg1IAMoCzIXLnNsaXB3YXkudjEuU3RlcFNlcnZpY2USDwoHZXhwYW5kcxg8IAEoCBIoCgdleGNlcnB0GIIBIAEoCzIWLnNsaXB3YXkudjEuTG9nRXhjZXJwdBIkCgVyZXVzZRg9IAEoCzIVLnNsaXB3YXkudjEuU3RlcFJldXNlEhIKCmRlYnVnZ2FibGUYeCABKAgSEwoLY2xlYW5fcmV0cnkYeSABKAgSFQoNcmVwb3J0c190ZXN0cxh6IAEoCBouCgxPdXRwdXRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARotCgtNYXRyaXhFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIlUKCVN0ZXBSZXVzZRInCgRmcm9tGAEgASgLMhkuc2xpcHdheS52MS5SZXVzZWRBdHRlbXB0EgwKBG1pc3MYAiABKAkSEQoJbm90X3NhdmVkGAMgASgJIlAKDVJldXNlZEF0dGVtcHQSCwoDcnVuGAEgASgJEhAKCHJ1bl9uYW1lGAIgASgJEg8KB2F0dGVtcHQYAyABKAUSDwoHc2Vjb25kcxgEIAEoASI7CgtTdGVwU2VydmljZRIKCgJpZBgBIAEoCRINCgVpbWFnZRgCIAEoCRIRCgljb25kaXRpb24YAyABKAkisgEKBUJsb2NrEiYKBmZpZWxkcxgBIAMoCzIWLnNsaXB3YXkudjEuQmxvY2tGaWVsZBIQCghyZXF1aXJlZBgCIAEoBRIPCgdndWFyZGVkGAMgASgIEg0KBXRlYW1zGAQgAygJEg0KBXVzZXJzGAUgAygJEhIKCm5vdF9hdXRob3IYBiABKAgSLAoJYXBwcm92YWxzGAcgAygLMhkuc2xpcHdheS52MS5CbG9ja0FwcHJvdmFsInAKCkJsb2NrRmllbGQSDAoEbmFtZRgBIAEoCRIMCgR0eXBlGAIgASgJEhMKC2Rlc2NyaXB0aW9uGAMgASgJEhQKB2RlZmF1bHQYBCABKAlIAIgBARIPCgdvcHRpb25zGAUgAygJQgoKCF9kZWZhdWx0IrcBCg1CbG9ja0FwcHJvdmFsEgoKAmJ5GAEgASgJEiYKAmF0GAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgRub3RlGAMgASgJEjUKBmZpZWxkcxgEIAMoCzIlLnNsaXB3YXkudjEuQmxvY2tBcHByb3ZhbC5GaWVsZHNFbnRyeRotCgtGaWVsZHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIpUGCgdBdHRlbXB0EgoKAmlkGAEgASgJEg4KBm51bWJlchgCIAEoBRISCgpnZW5lcmF0aW9uGAMgASgFEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEhYKCWV4aXRfY29kZRgHIAEoBUgAiAEBEg0KBWFnZW50GAggASgJEhAKCGFnZW50X2lkGAkgASgJEhQKDGltYWdlX2RpZ2VzdBgKIAEoCRIQCghsb2dfcGF0aBgLIAEoCRItCglxdWV1ZWRfYXQYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi4KCnN0YXJ0ZWRfYXQYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2ZpbmlzaGVkX2F0GA4gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIkCgNsb2cYDyABKAsyFy5zbGlwd2F5LnYxLkxvZ01hbmlmZXN0EicKCWFydGlmYWN0cxgQIAMoCzIULnNsaXB3YXkudjEuQXJ0aWZhY3QSDQoFZmVuY2UYESABKAESIAoFdXNhZ2UYEiABKAsyES5zbGlwd2F5LnYxLlVzYWdlEgwKBGhpbnQYEyABKAkSKQoGcmV1c2VkGBQgASgLMhkuc2xpcHdheS52MS5SZXVzZWRBdHRlbXB0EgwKBHpvbmUYFSABKAkSLQoLdG9vbF9jYWNoZXMYOyADKAsyGC5zbGlwd2F5LnYxLlRvb2xDYWNoZVVzZRIwCgtwcmVwYXJhdGlvbhgWIAMoCzIbLnNsaXB3YXkudjEuUHJlcGFyYXRpb25QYXJ0EigKBmNhY2hlcxgXIAMoCzIYLnNsaXB3YXkudjEuQXR0ZW1wdENhY2hlEigKBmltYWdlcxgYIAMoCzIYLnNsaXB3YXkudjEuQXR0ZW1wdEltYWdlEi8KCXdvcmtzcGFjZRgZIAEoCzIcLnNsaXB3YXkudjEuQXR0ZW1wdFdvcmtzcGFjZUIMCgpfZXhpdF9jb2RlIj0KDEF0dGVtcHRJbWFnZRIMCgRuYW1lGAEgASgJEgoKAmlkGAIgASgJEhMKC3B1bGxlZF9mcm9tGAMgASgJIkoKDEF0dGVtcHRDYWNoZRIMCgRwYXRoGAEgASgJEgsKA2tleRgCIAEoCRIOCgZvcmlnaW4YAyABKAkSDwoHd2FybmluZxgEIAEoCSJWChBBdHRlbXB0V29ya3NwYWNlEgwKBG1vZGUYASABKAkSDgoGb3JpZ2luGAIgASgJEg8KB3dhcm5pbmcYAyABKAkSEwoLZWFybGllcl9ydW4YBCABKAkiiAEKD1ByZXBhcmF0aW9uUGFydBIMCgRraW5kGAEgASgJEgwKBG5hbWUYAiABKAkSLgoKc3RhcnRlZF9hdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHc2Vjb25kcxgEIAEoARIYChBkb3dubG9hZGVkX2J5dGVzGAUgASgBIn8KDFRvb2xDYWNoZVVzZRIMCgR0b29sGAEgASgJEgwKBGhpdHMYAiABKAESDgoGbWlzc2VzGAMgASgBEhEKCWhpdF9ieXRlcxgEIAEoARIYChBkb3dubG9hZGVkX2J5dGVzGAUgASgBEhYKDnVwbG9hZGVkX2J5dGVzGAYgASgBIoABCgVVc2FnZRITCgtjcHVfc2Vjb25kcxgBIAEoARISCgptYXhfbWVtb3J5GAIgASgBEhQKDG1lbW9yeV9saW1pdBgDIAEoARISCgpyZWFkX2J5dGVzGAQgASgBEhMKC3dyaXRlX2J5dGVzGAUgASgBEg8KB3dhcm5pbmcYBiABKAkiXgoLTG9nTWFuaWZlc3QSDQoFbGluZXMYASABKAESDQoFYnl0ZXMYAiABKAESDgoGY2h1bmtzGAMgASgFEg4KBnNoYTI1NhgEIAEoCRIRCgl0cnVuY2F0ZWQYBSABKAgipAEKCEFydGlmYWN0EgwKBHBhdGgYASABKAkSDAoEc2l6ZRgCIAEoARIOCgZzaGEyNTYYAyABKAkSDAoEc3RlcBgEIAEoCRIPCgdhdHRlbXB0GAUgASgFEgwKBG1vZGUYBiABKA0SLgoKZXhwaXJlc19hdBgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHZXhwaXJlZBgIIAEoCCJmCgpXYWl0UmVhc29uEgwKBGNvZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIpCgVzaW5jZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGZGV0YWlsGAQgASgJIvoECgVBZ2VudBIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXRlGAMgASgJEg8KB3ZlcnNpb24YBCABKAkSDgoGcXVldWVzGAUgAygJEikKBHRhZ3MYBiADKAsyGy5zbGlwd2F5LnYxLkFnZW50LlRhZ3NFbnRyeRInCghjYXBhY2l0eRgHIAEoCzIVLnNsaXB3YXkudjEuUmVzb3VyY2VzEiMKBHVzZWQYCCABKAsyFS5zbGlwd2F5LnYxLlJlc291cmNlcxINCgVzbG90cxgJIAEoBRIPCgdydW5uaW5nGAogASgFEhEKCWV4ZWN1dG9ycxgLIAMoCRItCglqb2luZWRfYXQYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEisKB3NlZW5fYXQYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCGF0dGVtcHRzGA4gAygJEg8KB3JlZnVzZXMYDyABKAkSJQoFZHJhaW4YECABKAsyFi5zbGlwd2F5LnYxLkFnZW50RHJhaW4SDAoEcG9vbBgRIAEoCRIOCgZ0ZW5hbnQYEiABKAkSFAoMY2FwYWJpbGl0aWVzGBMgAygJEhEKCXRlbXBvcmFyeRgZIAEoCBInCgZoZWFsdGgYGiABKAsyFy5zbGlwd2F5LnYxLkFnZW50SGVhbHRoEhAKCHdhcm5pbmdzGBsgAygJEhIKCWluc3RhbmNlcxiMASABKAUSEgoJZGF0YWJhc2VzGI0BIAEoBRorCglUYWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKXAQoLQWdlbnRIZWFsdGgSDgoGc291cmNlGAEgASgJEg0KBWNhdXNlGAIgASgJEg4KBmRldGFpbBgDIAEoCRIpCgVzaW5jZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKbmV4dF9jaGVjaxgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiogEKCkFnZW50RHJhaW4SCgoCYnkYASABKAkSDgoGcmVhc29uGAIgASgJEikKBXNpbmNlGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghkZWFkbGluZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEc3RvcBgFIAEoCBIRCgltb3ZlX2RhdGEYBiABKAgi1QIKB1VwZ3JhZGUSCgoCaWQYASABKAkSDwoHdmVyc2lvbhgCIAEoCRIOCgZzaGEyNTYYAyABKAkSDQoFc3RhdGUYBCABKAkSDgoGcmVhc29uGAUgASgJEhQKDG1heF9wYXJhbGxlbBgGIAEoBRIUCgxtYXhfZmFpbHVyZXMYByABKAUSKAoGYWdlbnRzGAggAygLMhguc2xpcHdheS52MS5BZ2VudFVwZ3JhZGUSEgoKc3RhcnRlZF9ieRgJIAEoCRIuCgpzdGFydGVkX2F0GAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIzCghiaW5hcmllcxgLIAMoCzIhLnNsaXB3YXkudjEuVXBncmFkZS5CaW5hcmllc0VudHJ5Gi8KDUJpbmFyaWVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJVCgxBZ2VudFVwZ3JhZGUSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVzdGF0ZRgDIAEoCRIOCgZyZWFzb24YBCABKAkSDAoEZnJvbRgFIAEoCSKCAQoKRGlza1JlcG9ydBIsCgxmaWxlX3N5c3RlbXMYASADKAsyFi5zbGlwd2F5LnYxLkZpbGVTeXN0ZW0SIwoFa2luZHMYAiADKAsyFC5zbGlwd2F5LnYxLkRpc2tLaW5kEg8KB3JlZnVzZXMYAyABKAkSEAoIcHJvYmxlbXMYBCADKAkizgEKCkZpbGVTeXN0ZW0SDAoEcGF0aBgBIAEoCRIMCgR3aGF0GAIgASgJEgwKBHNpemUYAyABKAESDAoEZnJlZRgEIAEoARIUCgx1c2VkX3BlcmNlbnQYBSABKAESGwoTaW5vZGVzX3VzZWRfcGVyY2VudBgGIAEoARIVCg1zdGFydF9wZXJjZW50GAcgASgBEhQKDGhhcmRfcGVyY2VudBgIIAEoARIWCg5yZWZ1c2VfcGVyY2VudBgJIAEoARIQCghtaW5fZnJlZRgKIAEoASJ7CghEaXNrS2luZBIMCgRraW5kGAEgASgJEg0KBWl0ZW1zGAIgASgFEg0KBWJ5dGVzGAMgASgBEhMKC3JlY2xhaW1hYmxlGAQgASgBEi4KCm9sZGVzdF91c2UYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInkKDERpc2tFdmljdGlvbhIMCgRraW5kGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFYnl0ZXMYAyABKAESLQoJbGFzdF91c2VkGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdwcm9ibGVtGAUgASgJIkQKCVJlc291cmNlcxILCgNjcHUYASABKAESDgoGbWVtb3J5GAIgASgBEgwKBGRpc2sYAyABKAESDAoEcGlkcxgEIAEoASLJAQoKQXVkaXRFbnRyeRINCgVpbmRleBgBIAEoCRImCgJhdBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDQoFYWN0b3IYAyABKAkSDgoGYWN0aW9uGAQgASgJEg4KBnRlbmFudBgFIAEoCRILCgNydW4YBiABKAkSDAoEc3RlcBgHIAEoCRILCgNzaGEYCCABKAkSDgoGcmVhc29uGAkgASgJEg4KBmJlZm9yZRgKIAEoCRINCgVhZnRlchgLIAEoCSJiCglMb2dSZWNvcmQSJgoCYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnN0cmVhbRgCIAEoCRIMCgRkYXRhGAMgASgMEg8KB3BhcnRpYWwYBCABKAgiUQoLRXJyb3JEZXRhaWwSDAoEa2luZBgBIAEoCRINCgVmaWVsZBgCIAEoCRIlCghwcm9ibGVtcxgDIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbSKFAQoHUHJvYmxlbRIMCgRmaWxlGAEgASgJEgwKBGxpbmUYAiABKAUSDgoGY29sdW1uGAMgASgFEhAKCHNldmVyaXR5GAQgASgJEgwKBGNvZGUYBSABKAkSDwoHbWVzc2FnZRgGIAEoCRIMCgRoaW50GAcgASgJEg8KB2V4Y2VycHQYCCABKAkiUAoKUnVuRmFpbHVyZRIMCgRzdGVwGAEgASgJEg4KBnJlYXNvbhgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEhMKC290aGVyX3N0ZXBzGAQgASgFIsIBCgpMb2dFeGNlcnB0Eg8KB2F0dGVtcHQYASABKAUSDAoEbGluZRgCIAEoARIPCgdtYXRjaGVkGAMgASgIEiYKBWxpbmVzGAQgAygLMhcuc2xpcHdheS52MS5FeGNlcnB0TGluZRIYChB1bnNlYXJjaGVkX2xpbmVzGAUgASgBEhMKC3VuYXZhaWxhYmxlGAYgASgJEgsKA3J1bhgHIAEoCRIMCgRzdGVwGAggASgJEhIKCmRlYnVnZ2FibGUYCSABKAgiKQoLRXhjZXJwdExpbmUSDAoEbGluZRgBIAEoARIMCgR0ZXh0GAIgASgJIp0BCgxDcml0aWNhbFBhdGgSFQoNdG90YWxfc2Vjb25kcxgBIAEoARIXCg93YWl0aW5nX3NlY29uZHMYAiABKAESGQoRcHJlcGFyaW5nX3NlY29uZHMYAyABKAESFwoPcnVubmluZ19zZWNvbmRzGAQgASgBEikKCHNlZ21lbnRzGAUgAygLMhcuc2xpcHdheS52MS5QYXRoU2VnbWVudCJzCgtQYXRoU2VnbWVudBIMCgRzdGVwGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSDQoFcGhhc2UYAyABKAkSDQoFY2F1c2UYBCABKAkSFgoOb2Zmc2V0X3NlY29uZHMYBSABKAESDwoHc2Vjb25kcxgGIAEoASKmAQoLQnJhbmNoU3RhdGUSHAoDcnVuGAEgASgLMg8uc2xpcHdheS52MS5SdW4SIAoHZmFpbHVyZRgCIAEoCzIPLnNsaXB3YXkudjEuUnVuEhAKCGZhaWx1cmVzGAMgASgFEg8KB3JlbW92ZWQYBCABKAgSDgoGYnJhbmNoGAUgASgJEg4KBnRlbmFudBgGIAEoCRIUCgx3b3JrZmxvd19rZXkYByABKAlCOlo4Z2l0aHViLmNvbS9zbGlwd2F5LWNpL3NsaXB3YXkvcHJvdG8vc2xpcHdheS92MTtzbGlwd2F5djFiBnByb3RvMw", [file_google_protobuf_timestamp]);
+  fileDesc("ChZzbGlwd2F5L3YxL3R5cGVzLnByb3RvEgpzbGlwd2F5LnYxIpsMCgNSdW4SCgoCaWQYASABKAkSDgoGdGVuYW50GAIgASgJEhAKCHdvcmtmbG93GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIPCgdtZXNzYWdlGAYgASgJEgwKBHJlcG8YByABKAkSCwoDc2hhGAggASgJEgsKA3JlZhgJIAEoCRIOCgZicmFuY2gYCiABKAkSCwoDdGFnGAsgASgJEg0KBWRpcnR5GAwgASgIEisKBnBhcmFtcxgNIAMoCzIbLnNsaXB3YXkudjEuUnVuLlBhcmFtc0VudHJ5EhIKCmNyZWF0ZWRfYnkYDiABKAkSLgoKY3JlYXRlZF9hdBgPIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXJvdW5kGBIgASgFEhEKCWV4aXRfY29kZRgTIAEoDRINCgVmaW5hbBgUIAEoCBIfCgVzdGVwcxgVIAMoCzIQLnNsaXB3YXkudjEuU3RlcBITCgtkZXNjcmlwdGlvbhgWIAEoCRIMCgRoaW50GBcgASgJEg0KBXRydXN0GBggASgJEg0KBWV2ZW50GBkgASgJEhQKDHB1bGxfcmVxdWVzdBgaIAEoBRIZChFjb25jdXJyZW5jeV9ncm91cBgbIAEoCRITCgtlbnZpcm9ubWVudBgoIAEoCRIlCgh3YXJuaW5ncxgpIAMoCzITLnNsaXB3YXkudjEuUHJvYmxlbRIUCgxpZGxlX3NlY29uZHMYRiABKAESKAoHZmFpbHVyZRiCASABKAsyFi5zbGlwd2F5LnYxLlJ1bkZhaWx1cmUSLAoLd2FpdF9yZWFzb24YgwEgASgLMhYuc2xpcHdheS52MS5XYWl0UmVhc29uEjAKDWNyaXRpY2FsX3BhdGgYhAEgASgLMhguc2xpcHdheS52MS5Dcml0aWNhbFBhdGgSEAoHYWx0ZXJlZBiLASABKAkSLgoNbWFudWFsX2lucHV0cxgtIAMoCzIXLnNsaXB3YXkudjEuTWFudWFsSW5wdXQSDgoGbnVtYmVyGFogASgFEgwKBG5hbWUYWyABKAkSKQoGY2hhbmdlGFwgASgLMhkuc2xpcHdheS52MS5DaGFuZ2VTdW1tYXJ5EicKBHZhcnMYZCADKAsyGS5zbGlwd2F5LnYxLlJ1bi5WYXJzRW50cnkSJwoHYWN0aW9ucxhlIAEoCzIWLnNsaXB3YXkudjEuQWN0aW9uc1J1bhIQCghub19jYWNoZRhmIAEoCBIRCglkaXJlY3RvcnkYZyABKAkSDwoHc2VydmljZRhoIAEoCRIVCg1zYXZlZF9zZWNvbmRzGGkgASgBEiMKBWRlYnVnGHggASgLMhQuc2xpcHdheS52MS5EZWJ1Z1J1bhIsCgZsYWJlbHMYlgEgAygLMhsuc2xpcHdheS52MS5SdW4uTGFiZWxzRW50cnkSDwoGaXNfdHJ5GKABIAEoCBIeChBkdXJhdGlvbl9zZWNvbmRzGL4BIAEoAUgAiAEBEjIKDXdvcmtpbmdfc2luY2UYvwEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIVCgx3b3JrZmxvd19rZXkYwAEgASgJEhYKDXdvcmtmbG93X2ZpbGUYwQEgASgJEhUKDHNlcnZlZF9sYWJlbBjIASABKAkSKAoJZm9yZ2Vfam9iGMkBIAEoCzIULnNsaXB3YXkudjEuRm9yZ2VKb2IaLQoLUGFyYW1zRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARorCglWYXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQhMKEV9kdXJhdGlvbl9zZWNvbmRzIkUKCEZvcmdlSm9iEgoKAmlkGAEgASgDEhIKCnJlcG9zaXRvcnkYAiABKAkSDAoEbmFtZRgDIAEoCRILCgN1cmwYBCABKAkiQAoKQWN0aW9uc1J1bhINCgVldmVudBgBIAEoCRIjCgRwaW5zGAIgAygLMhUuc2xpcHdheS52MS5BY3Rpb25QaW4iNgoJQWN0aW9uUGluEgwKBHJlcG8YASABKAkSCwoDcmVmGAIgASgJEg4KBmNvbW1pdBgDIAEoCSKkAQoNQ2hhbmdlU3VtbWFyeRIPCgdzdWJqZWN0GAEgASgJEg4KBmF1dGhvchgCIAEoCRISCgpyZXBvc2l0b3J5GAMgASgJEhoKEnB1bGxfcmVxdWVzdF90aXRsZRgEIAEoCRISCgp1bnZlcmlmaWVkGAUgASgIEi4KDHB1bGxfcmVxdWVzdBigASABKAsyFy5zbGlwd2F5LnYxLlB1bGxTdW1tYXJ5IkkKC1B1bGxTdW1tYXJ5Eg4KBm51bWJlchgBIAEoBRINCgV0aXRsZRgCIAEoCRIOCgZhdXRob3IYAyABKAkSCwoDdXJsGAQgASgJIjgKCERlYnVnUnVuEgsKA3J1bhgBIAEoCRIQCghydW5fbmFtZRgCIAEoCRINCgVsYWNrcxgDIAMoCSJqCgtNYW51YWxJbnB1dBIMCgRraW5kGAEgASgJEgoKAmJ5GAIgASgJEgwKBHdoYXQYAyABKAkSCwoDcnVuGAQgASgJEiYKAmF0GAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLSBwoEU3RlcBIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXRlGAMgASgJEg4KBnJlYXNvbhgEIAEoCRIPCgdtZXNzYWdlGAUgASgJEisKC3dhaXRfcmVhc29uGAYgASgLMhYuc2xpcHdheS52MS5XYWl0UmVhc29uEhIKCmdlbmVyYXRpb24YByABKAUSDQoFbmVlZHMYCCADKAkSDwoHZmluYWxseRgJIAEoCBIuCgdvdXRwdXRzGAogAygLMh0uc2xpcHdheS52MS5TdGVwLk91dHB1dHNFbnRyeRIuCgpzdGFydGVkX2F0GAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJQoIYXR0ZW1wdHMYDSADKAsyEy5zbGlwd2F5LnYxLkF0dGVtcHQSEgoKc2tpcHBlZF9ieRgOIAEoCRIQCghwcm9ncmVzcxgPIAEoARIMCgRub3RlGBAgASgJEhEKCXVwbG9hZGluZxgRIAEoCBIMCgRoaW50GBIgASgJEg0KBWdyb3VwGCggASgJEiwKBm1hdHJpeBgpIAMoCzIcLnNsaXB3YXkudjEuU3RlcC5NYXRyaXhFbnRyeRITCgtzaGFyZF9pbmRleBgqIAEoBRITCgtzaGFyZF9jb3VudBgrIAEoBRIgCgVibG9jaxgeIAEoCzIRLnNsaXB3YXkudjEuQmxvY2sSEQoJY2hpbGRfcnVuGB8gASgJEhEKCXByb21vdGlvbhgyIAEoCRIXCg9ub19tYW51YWxfcmV0cnkYICABKAkSDgoGZGVwbG95GDMgASgJEg8KB3J1bnNfaW4YNCABKAkSKQoIc2VydmljZXMYNSADKAsyFy5zbGlwd2F5LnYxLlN0ZXBTZXJ2aWNlEg8KB2V4cGFuZHMYPCABKAgSKAoHZXhjZXJwdBiCASABKAsyFi5zbGlwd2F5LnYxLkxvZ0V4Y2VycHQSJAoFcmV1c2UYPSABKAsyFS5zbGlwd2F5LnYxLlN0ZXBSZXVzZRISCgpkZWJ1Z2dhYmxlGHggASgIEhMKC2NsZWFuX3JldHJ5GHkgASgIEhUKDXJlcG9ydHNfdGVzdHMYeiABKAgaLgoMT3V0cHV0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaLQoLTWF0cml4RW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJVCglTdGVwUmV1c2USJwoEZnJvbRgBIAEoCzIZLnNsaXB3YXkudjEuUmV1c2VkQXR0ZW1wdBIMCgRtaXNzGAIgASgJEhEKCW5vdF9zYXZlZBgDIAEoCSJQCg1SZXVzZWRBdHRlbXB0EgsKA3J1bhgBIAEoCRIQCghydW5fbmFtZRgCIAEoCRIPCgdhdHRlbXB0GAMgASgFEg8KB3NlY29uZHMYBCABKAEiOwoLU3RlcFNlcnZpY2USCgoCaWQYASABKAkSDQoFaW1hZ2UYAiABKAkSEQoJY29uZGl0aW9uGAMgASgJIrIBCgVCbG9jaxImCgZmaWVsZHMYASADKAsyFi5zbGlwd2F5LnYxLkJsb2NrRmllbGQSEAoIcmVxdWlyZWQYAiABKAUSDwoHZ3VhcmRlZBgDIAEoCBINCgV0ZWFtcxgEIAMoCRINCgV1c2VycxgFIAMoCRISCgpub3RfYXV0aG9yGAYgASgIEiwKCWFwcHJvdmFscxgHIAMoCzIZLnNsaXB3YXkudjEuQmxvY2tBcHByb3ZhbCJwCgpCbG9ja0ZpZWxkEgwKBG5hbWUYASABKAkSDAoEdHlwZRgCIAEoCRITCgtkZXNjcmlwdGlvbhgDIAEoCRIUCgdkZWZhdWx0GAQgASgJSACIAQESDwoHb3B0aW9ucxgFIAMoCUIKCghfZGVmYXVsdCK3AQoNQmxvY2tBcHByb3ZhbBIKCgJieRgBIAEoCRImCgJhdBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEbm90ZRgDIAEoCRI1CgZmaWVsZHMYBCADKAsyJS5zbGlwd2F5LnYxLkJsb2NrQXBwcm92YWwuRmllbGRzRW50cnkaLQoLRmllbGRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKVBgoHQXR0ZW1wdBIKCgJpZBgBIAEoCRIOCgZudW1iZXIYAiABKAUSEgoKZ2VuZXJhdGlvbhgDIAEoBRINCgVzdGF0ZRgEIAEoCRIOCgZyZWFzb24YBSABKAkSDwoHbWVzc2FnZRgGIAEoCRIWCglleGl0X2NvZGUYByABKAVIAIgBARINCgVhZ2VudBgIIAEoCRIQCghhZ2VudF9pZBgJIAEoCRIUCgxpbWFnZV9kaWdlc3QYCiABKAkSEAoIbG9nX3BhdGgYCyABKAkSLQoJcXVldWVkX2F0GAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpzdGFydGVkX2F0GA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgOIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJAoDbG9nGA8gASgLMhcuc2xpcHdheS52MS5Mb2dNYW5pZmVzdBInCglhcnRpZmFjdHMYECADKAsyFC5zbGlwd2F5LnYxLkFydGlmYWN0Eg0KBWZlbmNlGBEgASgBEiAKBXVzYWdlGBIgASgLMhEuc2xpcHdheS52MS5Vc2FnZRIMCgRoaW50GBMgASgJEikKBnJldXNlZBgUIAEoCzIZLnNsaXB3YXkudjEuUmV1c2VkQXR0ZW1wdBIMCgR6b25lGBUgASgJEi0KC3Rvb2xfY2FjaGVzGDsgAygLMhguc2xpcHdheS52MS5Ub29sQ2FjaGVVc2USMAoLcHJlcGFyYXRpb24YFiADKAsyGy5zbGlwd2F5LnYxLlByZXBhcmF0aW9uUGFydBIoCgZjYWNoZXMYFyADKAsyGC5zbGlwd2F5LnYxLkF0dGVtcHRDYWNoZRIoCgZpbWFnZXMYGCADKAsyGC5zbGlwd2F5LnYxLkF0dGVtcHRJbWFnZRIvCgl3b3Jrc3BhY2UYGSABKAsyHC5zbGlwd2F5LnYxLkF0dGVtcHRXb3Jrc3BhY2VCDAoKX2V4aXRfY29kZSI9CgxBdHRlbXB0SW1hZ2USDAoEbmFtZRgBIAEoCRIKCgJpZBgCIAEoCRITCgtwdWxsZWRfZnJvbRgDIAEoCSJKCgxBdHRlbXB0Q2FjaGUSDAoEcGF0aBgBIAEoCRILCgNrZXkYAiABKAkSDgoGb3JpZ2luGAMgASgJEg8KB3dhcm5pbmcYBCABKAkiVgoQQXR0ZW1wdFdvcmtzcGFjZRIMCgRtb2RlGAEgASgJEg4KBm9yaWdpbhgCIAEoCRIPCgd3YXJuaW5nGAMgASgJEhMKC2VhcmxpZXJfcnVuGAQgASgJIogBCg9QcmVwYXJhdGlvblBhcnQSDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEi4KCnN0YXJ0ZWRfYXQYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB3NlY29uZHMYBCABKAESGAoQZG93bmxvYWRlZF9ieXRlcxgFIAEoASJ/CgxUb29sQ2FjaGVVc2USDAoEdG9vbBgBIAEoCRIMCgRoaXRzGAIgASgBEg4KBm1pc3NlcxgDIAEoARIRCgloaXRfYnl0ZXMYBCABKAESGAoQZG93bmxvYWRlZF9ieXRlcxgFIAEoARIWCg51cGxvYWRlZF9ieXRlcxgGIAEoASKAAQoFVXNhZ2USEwoLY3B1X3NlY29uZHMYASABKAESEgoKbWF4X21lbW9yeRgCIAEoARIUCgxtZW1vcnlfbGltaXQYAyABKAESEgoKcmVhZF9ieXRlcxgEIAEoARITCgt3cml0ZV9ieXRlcxgFIAEoARIPCgd3YXJuaW5nGAYgASgJIl4KC0xvZ01hbmlmZXN0Eg0KBWxpbmVzGAEgASgBEg0KBWJ5dGVzGAIgASgBEg4KBmNodW5rcxgDIAEoBRIOCgZzaGEyNTYYBCABKAkSEQoJdHJ1bmNhdGVkGAUgASgIIqQBCghBcnRpZmFjdBIMCgRwYXRoGAEgASgJEgwKBHNpemUYAiABKAESDgoGc2hhMjU2GAMgASgJEgwKBHN0ZXAYBCABKAkSDwoHYXR0ZW1wdBgFIAEoBRIMCgRtb2RlGAYgASgNEi4KCmV4cGlyZXNfYXQYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB2V4cGlyZWQYCCABKAgiZgoKV2FpdFJlYXNvbhIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSKQoFc2luY2UYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmRldGFpbBgEIAEoCSL6BAoFQWdlbnQSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRINCgVzdGF0ZRgDIAEoCRIPCgd2ZXJzaW9uGAQgASgJEg4KBnF1ZXVlcxgFIAMoCRIpCgR0YWdzGAYgAygLMhsuc2xpcHdheS52MS5BZ2VudC5UYWdzRW50cnkSJwoIY2FwYWNpdHkYByABKAsyFS5zbGlwd2F5LnYxLlJlc291cmNlcxIjCgR1c2VkGAggASgLMhUuc2xpcHdheS52MS5SZXNvdXJjZXMSDQoFc2xvdHMYCSABKAUSDwoHcnVubmluZxgKIAEoBRIRCglleGVjdXRvcnMYCyADKAkSLQoJam9pbmVkX2F0GAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIrCgdzZWVuX2F0GA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCghhdHRlbXB0cxgOIAMoCRIPCgdyZWZ1c2VzGA8gASgJEiUKBWRyYWluGBAgASgLMhYuc2xpcHdheS52MS5BZ2VudERyYWluEgwKBHBvb2wYESABKAkSDgoGdGVuYW50GBIgASgJEhQKDGNhcGFiaWxpdGllcxgTIAMoCRIRCgl0ZW1wb3JhcnkYGSABKAgSJwoGaGVhbHRoGBogASgLMhcuc2xpcHdheS52MS5BZ2VudEhlYWx0aBIQCgh3YXJuaW5ncxgbIAMoCRISCglpbnN0YW5jZXMYjAEgASgFEhIKCWRhdGFiYXNlcxiNASABKAUaKwoJVGFnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEilwEKC0FnZW50SGVhbHRoEg4KBnNvdXJjZRgBIAEoCRINCgVjYXVzZRgCIAEoCRIOCgZkZXRhaWwYAyABKAkSKQoFc2luY2UYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi4KCm5leHRfY2hlY2sYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIqIBCgpBZ2VudERyYWluEgoKAmJ5GAEgASgJEg4KBnJlYXNvbhgCIAEoCRIpCgVzaW5jZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZGVhZGxpbmUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBHN0b3AYBSABKAgSEQoJbW92ZV9kYXRhGAYgASgIItUCCgdVcGdyYWRlEgoKAmlkGAEgASgJEg8KB3ZlcnNpb24YAiABKAkSDgoGc2hhMjU2GAMgASgJEg0KBXN0YXRlGAQgASgJEg4KBnJlYXNvbhgFIAEoCRIUCgxtYXhfcGFyYWxsZWwYBiABKAUSFAoMbWF4X2ZhaWx1cmVzGAcgASgFEigKBmFnZW50cxgIIAMoCzIYLnNsaXB3YXkudjEuQWdlbnRVcGdyYWRlEhIKCnN0YXJ0ZWRfYnkYCSABKAkSLgoKc3RhcnRlZF9hdBgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMwoIYmluYXJpZXMYCyADKAsyIS5zbGlwd2F5LnYxLlVwZ3JhZGUuQmluYXJpZXNFbnRyeRovCg1CaW5hcmllc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiVQoMQWdlbnRVcGdyYWRlEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFc3RhdGUYAyABKAkSDgoGcmVhc29uGAQgASgJEgwKBGZyb20YBSABKAkiggEKCkRpc2tSZXBvcnQSLAoMZmlsZV9zeXN0ZW1zGAEgAygLMhYuc2xpcHdheS52MS5GaWxlU3lzdGVtEiMKBWtpbmRzGAIgAygLMhQuc2xpcHdheS52MS5EaXNrS2luZBIPCgdyZWZ1c2VzGAMgASgJEhAKCHByb2JsZW1zGAQgAygJIs4BCgpGaWxlU3lzdGVtEgwKBHBhdGgYASABKAkSDAoEd2hhdBgCIAEoCRIMCgRzaXplGAMgASgBEgwKBGZyZWUYBCABKAESFAoMdXNlZF9wZXJjZW50GAUgASgBEhsKE2lub2Rlc191c2VkX3BlcmNlbnQYBiABKAESFQoNc3RhcnRfcGVyY2VudBgHIAEoARIUCgxoYXJkX3BlcmNlbnQYCCABKAESFgoOcmVmdXNlX3BlcmNlbnQYCSABKAESEAoIbWluX2ZyZWUYCiABKAEiewoIRGlza0tpbmQSDAoEa2luZBgBIAEoCRINCgVpdGVtcxgCIAEoBRINCgVieXRlcxgDIAEoARITCgtyZWNsYWltYWJsZRgEIAEoARIuCgpvbGRlc3RfdXNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJ5CgxEaXNrRXZpY3Rpb24SDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBWJ5dGVzGAMgASgBEi0KCWxhc3RfdXNlZBgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHcHJvYmxlbRgFIAEoCSJECglSZXNvdXJjZXMSCwoDY3B1GAEgASgBEg4KBm1lbW9yeRgCIAEoARIMCgRkaXNrGAMgASgBEgwKBHBpZHMYBCABKAEiyQEKCkF1ZGl0RW50cnkSDQoFaW5kZXgYASABKAkSJgoCYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWFjdG9yGAMgASgJEg4KBmFjdGlvbhgEIAEoCRIOCgZ0ZW5hbnQYBSABKAkSCwoDcnVuGAYgASgJEgwKBHN0ZXAYByABKAkSCwoDc2hhGAggASgJEg4KBnJlYXNvbhgJIAEoCRIOCgZiZWZvcmUYCiABKAkSDQoFYWZ0ZXIYCyABKAkiYgoJTG9nUmVjb3JkEiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZzdHJlYW0YAiABKAkSDAoEZGF0YRgDIAEoDBIPCgdwYXJ0aWFsGAQgASgIIlEKC0Vycm9yRGV0YWlsEgwKBGtpbmQYASABKAkSDQoFZmllbGQYAiABKAkSJQoIcHJvYmxlbXMYAyADKAsyEy5zbGlwd2F5LnYxLlByb2JsZW0ihQEKB1Byb2JsZW0SDAoEZmlsZRgBIAEoCRIMCgRsaW5lGAIgASgFEg4KBmNvbHVtbhgDIAEoBRIQCghzZXZlcml0eRgEIAEoCRIMCgRjb2RlGAUgASgJEg8KB21lc3NhZ2UYBiABKAkSDAoEaGludBgHIAEoCRIPCgdleGNlcnB0GAggASgJIlAKClJ1bkZhaWx1cmUSDAoEc3RlcBgBIAEoCRIOCgZyZWFzb24YAiABKAkSDwoHbWVzc2FnZRgDIAEoCRITCgtvdGhlcl9zdGVwcxgEIAEoBSLCAQoKTG9nRXhjZXJwdBIPCgdhdHRlbXB0GAEgASgFEgwKBGxpbmUYAiABKAESDwoHbWF0Y2hlZBgDIAEoCBImCgVsaW5lcxgEIAMoCzIXLnNsaXB3YXkudjEuRXhjZXJwdExpbmUSGAoQdW5zZWFyY2hlZF9saW5lcxgFIAEoARITCgt1bmF2YWlsYWJsZRgGIAEoCRILCgNydW4YByABKAkSDAoEc3RlcBgIIAEoCRISCgpkZWJ1Z2dhYmxlGAkgASgIIikKC0V4Y2VycHRMaW5lEgwKBGxpbmUYASABKAESDAoEdGV4dBgCIAEoCSKdAQoMQ3JpdGljYWxQYXRoEhUKDXRvdGFsX3NlY29uZHMYASABKAESFwoPd2FpdGluZ19zZWNvbmRzGAIgASgBEhkKEXByZXBhcmluZ19zZWNvbmRzGAMgASgBEhcKD3J1bm5pbmdfc2Vjb25kcxgEIAEoARIpCghzZWdtZW50cxgFIAMoCzIXLnNsaXB3YXkudjEuUGF0aFNlZ21lbnQicwoLUGF0aFNlZ21lbnQSDAoEc3RlcBgBIAEoCRIPCgdhdHRlbXB0GAIgASgFEg0KBXBoYXNlGAMgASgJEg0KBWNhdXNlGAQgASgJEhYKDm9mZnNldF9zZWNvbmRzGAUgASgBEg8KB3NlY29uZHMYBiABKAEipgEKC0JyYW5jaFN0YXRlEhwKA3J1bhgBIAEoCzIPLnNsaXB3YXkudjEuUnVuEiAKB2ZhaWx1cmUYAiABKAsyDy5zbGlwd2F5LnYxLlJ1bhIQCghmYWlsdXJlcxgDIAEoBRIPCgdyZW1vdmVkGAQgASgIEg4KBmJyYW5jaBgFIAEoCRIOCgZ0ZW5hbnQYBiABKAkSFAoMd29ya2Zsb3dfa2V5GAcgASgJQjpaOGdpdGh1Yi5jb20vc2xpcHdheS1jaS9zbGlwd2F5L3Byb3RvL3NsaXB3YXkvdjE7c2xpcHdheXYxYgZwcm90bzM", [file_google_protobuf_timestamp]);
 
 /**
  * Run is one run of a workflow.
@@ -341,6 +341,20 @@ export type Run = Message<"slipway.v1.Run"> & {
    * @generated from field: string workflow_file = 193;
    */
   workflowFile: string;
+
+  /**
+   * set for a run that starts a forge's own runner
+   *
+   * @generated from field: string served_label = 200;
+   */
+  servedLabel: string;
+
+  /**
+   * the job that this runner has taken, once that is known
+   *
+   * @generated from field: slipway.v1.ForgeJob forge_job = 201;
+   */
+  forgeJob?: ForgeJob | undefined;
 };
 
 /**
@@ -349,6 +363,44 @@ export type Run = Message<"slipway.v1.Run"> & {
  */
 export const RunSchema: GenMessage<Run> = /*@__PURE__*/
   messageDesc(file_slipway_v1_types, 0);
+
+/**
+ * ForgeJob is a job of a workflow that GitHub or Gitea runs itself.
+ *
+ * @generated from message slipway.v1.ForgeJob
+ */
+export type ForgeJob = Message<"slipway.v1.ForgeJob"> & {
+  /**
+   * @generated from field: int64 id = 1;
+   */
+  id: bigint;
+
+  /**
+   * OWNER/NAME
+   *
+   * @generated from field: string repository = 2;
+   */
+  repository: string;
+
+  /**
+   * @generated from field: string name = 3;
+   */
+  name: string;
+
+  /**
+   * its page on the forge, which has the log and the result
+   *
+   * @generated from field: string url = 4;
+   */
+  url: string;
+};
+
+/**
+ * Describes the message slipway.v1.ForgeJob.
+ * Use `create(ForgeJobSchema)` to create a new message.
+ */
+export const ForgeJobSchema: GenMessage<ForgeJob> = /*@__PURE__*/
+  messageDesc(file_slipway_v1_types, 1);
 
 /**
  * ActionsRun describes a run of a GitHub Actions workflow.
@@ -376,7 +428,7 @@ export type ActionsRun = Message<"slipway.v1.ActionsRun"> & {
  * Use `create(ActionsRunSchema)` to create a new message.
  */
 export const ActionsRunSchema: GenMessage<ActionsRun> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 1);
+  messageDesc(file_slipway_v1_types, 2);
 
 /**
  * ActionPin is the commit that a run uses for an action or a reusable workflow.
@@ -409,7 +461,7 @@ export type ActionPin = Message<"slipway.v1.ActionPin"> & {
  * Use `create(ActionPinSchema)` to create a new message.
  */
 export const ActionPinSchema: GenMessage<ActionPin> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 2);
+  messageDesc(file_slipway_v1_types, 3);
 
 /**
  * ChangeSummary describes a commit for display. Each text is one printable line, and may be empty.
@@ -463,7 +515,7 @@ export type ChangeSummary = Message<"slipway.v1.ChangeSummary"> & {
  * Use `create(ChangeSummarySchema)` to create a new message.
  */
 export const ChangeSummarySchema: GenMessage<ChangeSummary> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 3);
+  messageDesc(file_slipway_v1_types, 4);
 
 /**
  * PullSummary describes a merged pull request for display.
@@ -501,7 +553,7 @@ export type PullSummary = Message<"slipway.v1.PullSummary"> & {
  * Use `create(PullSummarySchema)` to create a new message.
  */
 export const PullSummarySchema: GenMessage<PullSummary> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 4);
+  messageDesc(file_slipway_v1_types, 5);
 
 /**
  * DebugRun describes a run that repeats one step of another run for a shell. It is never evidence.
@@ -536,7 +588,7 @@ export type DebugRun = Message<"slipway.v1.DebugRun"> & {
  * Use `create(DebugRunSchema)` to create a new message.
  */
 export const DebugRunSchema: GenMessage<DebugRun> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 5);
+  messageDesc(file_slipway_v1_types, 6);
 
 /**
  * ManualInput is something that a person supplied to a run, beyond what its workflow file says.
@@ -581,7 +633,7 @@ export type ManualInput = Message<"slipway.v1.ManualInput"> & {
  * Use `create(ManualInputSchema)` to create a new message.
  */
 export const ManualInputSchema: GenMessage<ManualInput> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 6);
+  messageDesc(file_slipway_v1_types, 7);
 
 /**
  * Step is a step of a run, in its current generation.
@@ -810,7 +862,7 @@ export type Step = Message<"slipway.v1.Step"> & {
  * Use `create(StepSchema)` to create a new message.
  */
 export const StepSchema: GenMessage<Step> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 7);
+  messageDesc(file_slipway_v1_types, 8);
 
 /**
  * StepReuse reports whether a step has reused an earlier result.
@@ -845,7 +897,7 @@ export type StepReuse = Message<"slipway.v1.StepReuse"> & {
  * Use `create(StepReuseSchema)` to create a new message.
  */
 export const StepReuseSchema: GenMessage<StepReuse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 8);
+  messageDesc(file_slipway_v1_types, 9);
 
 /**
  * ReusedAttempt is the attempt that produced a reused result. It belongs to the step with the same id.
@@ -885,7 +937,7 @@ export type ReusedAttempt = Message<"slipway.v1.ReusedAttempt"> & {
  * Use `create(ReusedAttemptSchema)` to create a new message.
  */
 export const ReusedAttemptSchema: GenMessage<ReusedAttempt> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 9);
+  messageDesc(file_slipway_v1_types, 10);
 
 /**
  * StepService is a container that runs alongside a step.
@@ -920,7 +972,7 @@ export type StepService = Message<"slipway.v1.StepService"> & {
  * Use `create(StepServiceSchema)` to create a new message.
  */
 export const StepServiceSchema: GenMessage<StepService> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 10);
+  messageDesc(file_slipway_v1_types, 11);
 
 /**
  * Block is what a block step asks for, and the approvals that it has.
@@ -973,7 +1025,7 @@ export type Block = Message<"slipway.v1.Block"> & {
  * Use `create(BlockSchema)` to create a new message.
  */
 export const BlockSchema: GenMessage<Block> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 11);
+  messageDesc(file_slipway_v1_types, 12);
 
 /**
  * @generated from message slipway.v1.BlockField
@@ -1014,7 +1066,7 @@ export type BlockField = Message<"slipway.v1.BlockField"> & {
  * Use `create(BlockFieldSchema)` to create a new message.
  */
 export const BlockFieldSchema: GenMessage<BlockField> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 12);
+  messageDesc(file_slipway_v1_types, 13);
 
 /**
  * @generated from message slipway.v1.BlockApproval
@@ -1046,7 +1098,7 @@ export type BlockApproval = Message<"slipway.v1.BlockApproval"> & {
  * Use `create(BlockApprovalSchema)` to create a new message.
  */
 export const BlockApprovalSchema: GenMessage<BlockApproval> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 13);
+  messageDesc(file_slipway_v1_types, 14);
 
 /**
  * Attempt is one execution of a step on one agent.
@@ -1212,7 +1264,7 @@ export type Attempt = Message<"slipway.v1.Attempt"> & {
  * Use `create(AttemptSchema)` to create a new message.
  */
 export const AttemptSchema: GenMessage<Attempt> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 14);
+  messageDesc(file_slipway_v1_types, 15);
 
 /**
  * AttemptImage is an image name that an attempt has set through its Docker socket, and that its dependents start with.
@@ -1245,7 +1297,7 @@ export type AttemptImage = Message<"slipway.v1.AttemptImage"> & {
  * Use `create(AttemptImageSchema)` to create a new message.
  */
 export const AttemptImageSchema: GenMessage<AttemptImage> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 15);
+  messageDesc(file_slipway_v1_types, 16);
 
 /**
  * AttemptCache says what an attempt started with in a directory cache.
@@ -1285,7 +1337,7 @@ export type AttemptCache = Message<"slipway.v1.AttemptCache"> & {
  * Use `create(AttemptCacheSchema)` to create a new message.
  */
 export const AttemptCacheSchema: GenMessage<AttemptCache> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 16);
+  messageDesc(file_slipway_v1_types, 17);
 
 /**
  * AttemptWorkspace describes the directory that an attempt started in.
@@ -1327,7 +1379,7 @@ export type AttemptWorkspace = Message<"slipway.v1.AttemptWorkspace"> & {
  * Use `create(AttemptWorkspaceSchema)` to create a new message.
  */
 export const AttemptWorkspaceSchema: GenMessage<AttemptWorkspace> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 17);
+  messageDesc(file_slipway_v1_types, 18);
 
 /**
  * PreparationPart is one thing that an agent provided before a step started. The parts of an attempt overlap.
@@ -1372,7 +1424,7 @@ export type PreparationPart = Message<"slipway.v1.PreparationPart"> & {
  * Use `create(PreparationPartSchema)` to create a new message.
  */
 export const PreparationPartSchema: GenMessage<PreparationPart> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 18);
+  messageDesc(file_slipway_v1_types, 19);
 
 /**
  * ToolCacheUse counts what an attempt did with the cache of one tool.
@@ -1422,7 +1474,7 @@ export type ToolCacheUse = Message<"slipway.v1.ToolCacheUse"> & {
  * Use `create(ToolCacheUseSchema)` to create a new message.
  */
 export const ToolCacheUseSchema: GenMessage<ToolCacheUse> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 19);
+  messageDesc(file_slipway_v1_types, 20);
 
 /**
  * Usage is an attempt's sampled resource usage. Its values never decrease.
@@ -1478,7 +1530,7 @@ export type Usage = Message<"slipway.v1.Usage"> & {
  * Use `create(UsageSchema)` to create a new message.
  */
 export const UsageSchema: GenMessage<Usage> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 20);
+  messageDesc(file_slipway_v1_types, 21);
 
 /**
  * LogManifest summarizes a complete log.
@@ -1517,7 +1569,7 @@ export type LogManifest = Message<"slipway.v1.LogManifest"> & {
  * Use `create(LogManifestSchema)` to create a new message.
  */
 export const LogManifestSchema: GenMessage<LogManifest> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 21);
+  messageDesc(file_slipway_v1_types, 22);
 
 /**
  * Artifact is a file saved from an attempt.
@@ -1579,7 +1631,7 @@ export type Artifact = Message<"slipway.v1.Artifact"> & {
  * Use `create(ArtifactSchema)` to create a new message.
  */
 export const ArtifactSchema: GenMessage<Artifact> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 22);
+  messageDesc(file_slipway_v1_types, 23);
 
 /**
  * WaitReason explains why a step is not running yet.
@@ -1615,7 +1667,7 @@ export type WaitReason = Message<"slipway.v1.WaitReason"> & {
  * Use `create(WaitReasonSchema)` to create a new message.
  */
 export const WaitReasonSchema: GenMessage<WaitReason> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 23);
+  messageDesc(file_slipway_v1_types, 24);
 
 /**
  * Agent is a build host.
@@ -1769,7 +1821,7 @@ export type Agent = Message<"slipway.v1.Agent"> & {
  * Use `create(AgentSchema)` to create a new message.
  */
 export const AgentSchema: GenMessage<Agent> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 24);
+  messageDesc(file_slipway_v1_types, 25);
 
 /**
  * AgentHealth explains why a host is unhealthy.
@@ -1816,7 +1868,7 @@ export type AgentHealth = Message<"slipway.v1.AgentHealth"> & {
  * Use `create(AgentHealthSchema)` to create a new message.
  */
 export const AgentHealthSchema: GenMessage<AgentHealth> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 25);
+  messageDesc(file_slipway_v1_types, 26);
 
 /**
  * AgentDrain records who drained an agent, and why.
@@ -1864,7 +1916,7 @@ export type AgentDrain = Message<"slipway.v1.AgentDrain"> & {
  * Use `create(AgentDrainSchema)` to create a new message.
  */
 export const AgentDrainSchema: GenMessage<AgentDrain> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 26);
+  messageDesc(file_slipway_v1_types, 27);
 
 /**
  * Upgrade is a rolling upgrade of agents to a new binary.
@@ -1943,7 +1995,7 @@ export type Upgrade = Message<"slipway.v1.Upgrade"> & {
  * Use `create(UpgradeSchema)` to create a new message.
  */
 export const UpgradeSchema: GenMessage<Upgrade> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 27);
+  messageDesc(file_slipway_v1_types, 28);
 
 /**
  * AgentUpgrade is the upgrade status of one agent.
@@ -1986,7 +2038,7 @@ export type AgentUpgrade = Message<"slipway.v1.AgentUpgrade"> & {
  * Use `create(AgentUpgradeSchema)` to create a new message.
  */
 export const AgentUpgradeSchema: GenMessage<AgentUpgrade> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 28);
+  messageDesc(file_slipway_v1_types, 29);
 
 /**
  * DiskReport describes an agent's disk usage.
@@ -2022,7 +2074,7 @@ export type DiskReport = Message<"slipway.v1.DiskReport"> & {
  * Use `create(DiskReportSchema)` to create a new message.
  */
 export const DiskReportSchema: GenMessage<DiskReport> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 29);
+  messageDesc(file_slipway_v1_types, 30);
 
 /**
  * FileSystem is a disk that holds agent or Docker data.
@@ -2100,7 +2152,7 @@ export type FileSystem = Message<"slipway.v1.FileSystem"> & {
  * Use `create(FileSystemSchema)` to create a new message.
  */
 export const FileSystemSchema: GenMessage<FileSystem> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 30);
+  messageDesc(file_slipway_v1_types, 31);
 
 /**
  * DiskKind totals the items of one kind.
@@ -2141,7 +2193,7 @@ export type DiskKind = Message<"slipway.v1.DiskKind"> & {
  * Use `create(DiskKindSchema)` to create a new message.
  */
 export const DiskKindSchema: GenMessage<DiskKind> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 31);
+  messageDesc(file_slipway_v1_types, 32);
 
 /**
  * DiskEviction is an item that cleanup deleted, or would delete in a dry run.
@@ -2182,7 +2234,7 @@ export type DiskEviction = Message<"slipway.v1.DiskEviction"> & {
  * Use `create(DiskEvictionSchema)` to create a new message.
  */
 export const DiskEvictionSchema: GenMessage<DiskEviction> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 32);
+  messageDesc(file_slipway_v1_types, 33);
 
 /**
  * Resources are amounts of CPU in cores, memory and disk in bytes, and processes.
@@ -2216,7 +2268,7 @@ export type Resources = Message<"slipway.v1.Resources"> & {
  * Use `create(ResourcesSchema)` to create a new message.
  */
 export const ResourcesSchema: GenMessage<Resources> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 33);
+  messageDesc(file_slipway_v1_types, 34);
 
 /**
  * AuditEntry is one change made by a user or a token.
@@ -2285,7 +2337,7 @@ export type AuditEntry = Message<"slipway.v1.AuditEntry"> & {
  * Use `create(AuditEntrySchema)` to create a new message.
  */
 export const AuditEntrySchema: GenMessage<AuditEntry> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 34);
+  messageDesc(file_slipway_v1_types, 35);
 
 /**
  * LogRecord is one line of a log.
@@ -2325,7 +2377,7 @@ export type LogRecord = Message<"slipway.v1.LogRecord"> & {
  * Use `create(LogRecordSchema)` to create a new message.
  */
 export const LogRecordSchema: GenMessage<LogRecord> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 35);
+  messageDesc(file_slipway_v1_types, 36);
 
 /**
  * ErrorDetail is attached to every error.
@@ -2358,7 +2410,7 @@ export type ErrorDetail = Message<"slipway.v1.ErrorDetail"> & {
  * Use `create(ErrorDetailSchema)` to create a new message.
  */
 export const ErrorDetailSchema: GenMessage<ErrorDetail> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 36);
+  messageDesc(file_slipway_v1_types, 37);
 
 /**
  * Problem is an error or warning in a workflow file.
@@ -2416,7 +2468,7 @@ export type Problem = Message<"slipway.v1.Problem"> & {
  * Use `create(ProblemSchema)` to create a new message.
  */
 export const ProblemSchema: GenMessage<Problem> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 37);
+  messageDesc(file_slipway_v1_types, 38);
 
 /**
  * RunFailure names the step of a run that failed first.
@@ -2454,7 +2506,7 @@ export type RunFailure = Message<"slipway.v1.RunFailure"> & {
  * Use `create(RunFailureSchema)` to create a new message.
  */
 export const RunFailureSchema: GenMessage<RunFailure> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 38);
+  messageDesc(file_slipway_v1_types, 39);
 
 /**
  * LogExcerpt is the part of a log that most likely explains a failure.
@@ -2527,7 +2579,7 @@ export type LogExcerpt = Message<"slipway.v1.LogExcerpt"> & {
  * Use `create(LogExcerptSchema)` to create a new message.
  */
 export const LogExcerptSchema: GenMessage<LogExcerpt> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 39);
+  messageDesc(file_slipway_v1_types, 40);
 
 /**
  * ExcerptLine is a line of a log as plain text.
@@ -2555,7 +2607,7 @@ export type ExcerptLine = Message<"slipway.v1.ExcerptLine"> & {
  * Use `create(ExcerptLineSchema)` to create a new message.
  */
 export const ExcerptLineSchema: GenMessage<ExcerptLine> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 40);
+  messageDesc(file_slipway_v1_types, 41);
 
 /**
  * CriticalPath is the chain of steps that determined a run's duration. It covers the time from submission to the end, or to now.
@@ -2598,7 +2650,7 @@ export type CriticalPath = Message<"slipway.v1.CriticalPath"> & {
  * Use `create(CriticalPathSchema)` to create a new message.
  */
 export const CriticalPathSchema: GenMessage<CriticalPath> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 41);
+  messageDesc(file_slipway_v1_types, 42);
 
 /**
  * PathSegment is a part of a critical path.
@@ -2652,7 +2704,7 @@ export type PathSegment = Message<"slipway.v1.PathSegment"> & {
  * Use `create(PathSegmentSchema)` to create a new message.
  */
 export const PathSegmentSchema: GenMessage<PathSegment> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 42);
+  messageDesc(file_slipway_v1_types, 43);
 
 /**
  * BranchState is the state of a workflow on a branch: that of its newest commit's complete run.
@@ -2713,5 +2765,5 @@ export type BranchState = Message<"slipway.v1.BranchState"> & {
  * Use `create(BranchStateSchema)` to create a new message.
  */
 export const BranchStateSchema: GenMessage<BranchState> = /*@__PURE__*/
-  messageDesc(file_slipway_v1_types, 43);
+  messageDesc(file_slipway_v1_types, 44);
 
