@@ -197,7 +197,7 @@ func (j *job) setUp(connect connector) error {
 		return fmt.Errorf("cannot create the job's directories: %w", err)
 	}
 	j.provideLogins()
-	return errors.Join(j.provideTemp(), writeShared(j.path(preloadFile), slices.Concat(tokenGuard, renameFallback)))
+	return errors.Join(j.provideTemp(), writeShared(j.path(preloadFile), slices.Concat(tokenGuard, manifestRedirect, renameFallback)))
 }
 
 //go:embed rename.cjs

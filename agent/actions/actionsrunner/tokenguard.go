@@ -18,6 +18,11 @@ import (
 //go:embed tokenguard.cjs
 var tokenGuard []byte
 
+// manifestRedirect follows tokenGuard. It lets setup actions work without a token for github.com.
+//
+//go:embed manifests.cjs
+var manifestRedirect []byte
+
 var configurableAPI = regexp.MustCompile(`GITHUB_API_URL|github\.api_url`)
 
 // bypassesEndpoint reports whether the code of a composite or Docker action names GitHub's API, and
