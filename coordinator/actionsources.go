@@ -29,7 +29,12 @@ func (c *coordinator) actionSource(l *links.Service) *actionsource.Service {
 // remoteWorkflows returns the reader of other repositories' reusable workflows for a run of repo.
 func (c *coordinator) remoteWorkflows(ctx context.Context, tenant ci.TenantID, trust ci.Trust, repo string) actions.Reader {
 	reader := c.repos.actions.Reader(actionsource.User{Tenant: tenant, Trust: trust, Repo: repo})
-	return func(ref actions.Ref) ([]byte, string, error) { return reader.Read(ctx, ref.Repo, ref.Ref, ref.Path) }
+	return func(ref actions.Ref) ([]byte, string, error) {
+		if ref.Locked != "" {
+			return reader.ReadLocked(ctx, ci.ActionPin{Repo: ref.Repo, Ref: ref.Ref, Commit: ref.Locked}, ref.Path)
+		}
+		return reader.Read(ctx, ref.Repo, ref.Ref, ref.Path)
+	}
 }
 
 func (c *coordinator) remoteWorkflowsOfLink(ctx context.Context, link *ci.Repo, trust ci.Trust) actions.Reader {

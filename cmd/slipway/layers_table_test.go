@@ -61,6 +61,7 @@ var libs = []lib{
 	{"github.com/fxamacker/cbor", []string{"coordinator/state", "coordinator/cluster/consensus", "coordinator/runs/usage", "shared/cluster/snapshotfile", "shared/wire"}, "the encoding of the log, of snapshots, of usage summaries, and of the nouns that an assignment carries whole"},
 	{"github.com/go-jose/go-jose", []string{"coordinator/identity/secrets"}, "signs the ID tokens of steps and publishes their keys"},
 	{"github.com/getkin/kin-openapi", nil, "validates the GitHub test double against GitHub's API description"},
+	{"github.com/github/actions-lockfile", []string{"shared/actions"}, "GitHub's own parser of actions.lock, so that both accept the same files"},
 	{"github.com/google/go-cmp", nil, "panics by design: for tests"},
 	{"github.com/google/go-containerregistry", []string{"cmd/*", "agent/builds/builder", "agent/runs/runtime/docker", "coordinator/builds/mirror"}, "the clients of the builder, the mirror and the lookup of tags; the cluster has its own registry"},
 	{"github.com/google/go-github", []string{"coordinator/forges/forge/github"}, "other packages see the types of coordinator/forges/forge, which are the same for all forges"},

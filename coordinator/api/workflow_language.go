@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/slipway-ci/slipway/coordinator/runs/submit"
+	"github.com/slipway-ci/slipway/shared/actions"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/spec"
 
@@ -33,7 +34,7 @@ func sentIncludes(files map[string]string) spec.IncludeFunc {
 	return func(file spec.Include) ([]byte, error) {
 		text, ok := files[file.String()]
 		if !ok {
-			return nil, errors.New("the request does not contain it; start the run with `slipway run`, or add the file to includes")
+			return nil, actions.NoFile(errors.New("the request does not contain it; start the run with `slipway run`, or add the file to includes"))
 		}
 		return []byte(text), nil
 	}

@@ -7,6 +7,8 @@ package actions
 
 import (
 	"bytes"
+	"errors"
+	"io/fs"
 	"path"
 	"regexp"
 	"strings"
@@ -37,6 +39,8 @@ type Ref struct {
 	Repo, Ref string
 	// Path is relative to the root of the repository.
 	Path string
+	// Locked is the commit that the caller's lock file records for Repo at Ref, if it records one.
+	Locked string `json:",omitempty"`
 }
 
 // String returns PATH or OWNER/REPO/PATH@REF.
@@ -47,7 +51,8 @@ func (r Ref) String() string {
 	return r.Repo + "/" + r.Path + "@" + r.Ref
 }
 
-// Reader reads a reusable workflow. For another repository it also returns the commit that Ref.Ref names.
+// Reader reads a reusable workflow or a lock file. For another repository it also returns the commit, which is
+// Ref.Locked or else the one that Ref.Ref names. Its error for a file that does not exist must match ErrNoFile.
 type Reader func(Ref) (text []byte, commit string, err error)
 
 // Parse reads a workflow file of either language. It returns a workflow exactly when no problem is an error.
@@ -76,6 +81,9 @@ func FromIncludes(local spec.IncludeFunc, remote Reader) Reader {
 		switch {
 		case ref.Repo == "" && local != nil:
 			text, err := local(spec.Include{File: "/" + ref.Path})
+			if errors.Is(err, fs.ErrNotExist) {
+				err = NoFile(err)
+			}
 			return text, "", err
 		case ref.Repo != "" && remote != nil:
 			return remote(ref)

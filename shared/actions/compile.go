@@ -25,6 +25,8 @@ type compiler struct {
 	bytes int           // of the called files
 	// commits has the commit of each other repository and ref, so that a moving ref is read at one commit.
 	commits map[Ref]string
+	// locks has the lock files read so far; nil for one that is absent or invalid.
+	locks map[Ref]*lockFile
 	// jobs has the position of each job.
 	jobs         map[*ci.ActionsJob]*yaml.Node
 	combinations int // of all jobs so far
@@ -48,18 +50,23 @@ type sourceFile struct {
 	depth    int  // of the calls below it, itself included
 	callable bool
 	secrets  map[string]bool // those of workflow_call, in upper case; true if required
+	lockPath string          // of the lock file that may list this file
+	lock     lock
 }
 
 func newCompiler(d *spec.Document, read Reader) *compiler {
+	if read == nil {
+		read = FromIncludes(nil, nil)
+	}
 	return &compiler{
 		reader: reader{Document: d}, read: read, index: map[Ref]int{}, commits: map[Ref]string{}, jobs: map[*ci.ActionsJob]*yaml.Node{},
 		constants: newScope(nil), w: &ci.Workflow{Version: 1, Actions: &ci.ActionsWorkflow{}}, obstacles: map[*ci.ActionsJob][]obstacle{},
-		lines: map[*ci.ActionsJob]jobLines{},
+		lines: map[*ci.ActionsJob]jobLines{}, locks: map[Ref]*lockFile{},
 	}
 }
 
 func (c *compiler) compile(file string, root *yaml.Node) *ci.Workflow {
-	own := &sourceFile{ref: Ref{Path: repositoryPath(file)}}
+	own := &sourceFile{ref: Ref{Path: repositoryPath(file)}, lockPath: LockPathOf(file)}
 	c.files, c.index[own.ref] = []*sourceFile{own}, 0
 	if c.file(own, root, 1); c.Failed() {
 		return nil
@@ -120,6 +127,10 @@ func (c *compiler) file(f *sourceFile, root *yaml.Node, level int) {
 	if n := m.at("defaults"); n != nil {
 		shared["defaults"] = c.defaults(n)
 	}
+	f.lock = c.lockOf(f, root)
+	if f.lock != nil {
+		shared[sharedLock] = raw(f.lock)
+	}
 	f.Shared = encode(shared)
 	common := jobDefaults{secrets: namesRead("secrets", c.refs[before:]), permissions: c.permissions(m.at("permissions"))}
 	common.env = c.settings(m.at("env"))
@@ -142,12 +153,14 @@ func parseRemote(uses string) (Ref, bool) {
 func (c *compiler) called(from *sourceFile, n *yaml.Node, level int) int {
 	uses := strings.TrimSpace(c.text(n, "uses"))
 	ref, ok := parseRemote(uses)
+	ref.Locked = from.lock[lockKey(ref.Repo, ref.Ref)] // GitHub does not require an entry for a call
 	local, isLocal := strings.CutPrefix(uses, "./")
 	if strings.HasPrefix(uses, SelfPrefix) {
 		local, isLocal = SelfPath(uses)
 	}
 	if isLocal {
-		ref = Ref{from.ref.Repo, from.ref.Ref, path.Clean(local)}
+		ref = from.ref
+		ref.Path = path.Clean(local)
 		ok = slices.Contains(Directories, path.Dir(ref.Path)) && !hasExpression(uses) && !strings.Contains(uses, "@")
 	}
 	if !ok {
@@ -180,9 +193,7 @@ func (c *compiler) load(ref Ref, at *yaml.Node, level int) int {
 		c.Errorf(at, codeLimit, "", "a workflow calls at most %d files with %d KiB in total", MaxCalledFiles, spec.MaxBytes>>10)
 		return -1
 	}
-	revision, pinned := Ref{Repo: ref.Repo, Ref: ref.Ref}, ref
-	pinned.Ref = cmp.Or(c.commits[revision], ref.Ref)
-	text, commit, err := c.read(pinned)
+	text, commit, err := c.readPinned(ref)
 	if errors.Is(err, ErrUnavailable) && c.skipUnread {
 		return -1
 	}
@@ -193,15 +204,30 @@ func (c *compiler) load(ref Ref, at *yaml.Node, level int) int {
 		c.Errorf(at, codeInclude, "", "cannot read %s: %v", ref, err)
 		return -1
 	}
-	c.bytes, c.commits[revision] = c.bytes+len(text), cmp.Or(c.commits[revision], commit)
+	c.bytes += len(text)
 	root := c.Load(ref.String(), text)
 	if root == nil {
 		return -1
 	}
-	f := &sourceFile{ref: ref}
-	f.Commit, c.index[ref], c.files = c.commits[revision], len(c.files), append(c.files, f)
+	f := &sourceFile{ref: ref, lockPath: LockPath}
+	f.Commit, c.index[ref], c.files = commit, len(c.files), append(c.files, f)
 	c.file(f, root, level)
 	return c.index[ref]
+}
+
+// readPinned reads a file at the commit that the earlier files of its repository and ref were read at.
+func (c *compiler) readPinned(ref Ref) (text []byte, commit string, err error) {
+	if ref.Locked != "" {
+		return c.read(ref)
+	}
+	revision := Ref{Repo: ref.Repo, Ref: ref.Ref}
+	ref.Ref = cmp.Or(c.commits[revision], ref.Ref)
+	text, commit, err = c.read(ref)
+	if err != nil {
+		return nil, "", err
+	}
+	c.commits[revision] = cmp.Or(c.commits[revision], commit)
+	return text, c.commits[revision], nil
 }
 
 // CodeUnread is the code of the error for a reusable workflow that the Reader has no access to.

@@ -20,7 +20,7 @@ type files map[string]string
 func (f files) read(ref Ref) ([]byte, string, error) {
 	text, ok := f[ref.Path[strings.LastIndex(ref.Path, "/")+1:]]
 	if !ok {
-		return nil, "", errors.New("there is no such file")
+		return nil, "", NoFile(errors.New("there is no such file"))
 	}
 	if ref.Repo == "" {
 		return []byte(text), "", nil

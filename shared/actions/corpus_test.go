@@ -54,6 +54,9 @@ func tryFile(t *testing.T, dir, name string) string {
 			repo = strings.ReplaceAll(ref.Repo, "/", "+")
 		}
 		text, err := os.ReadFile(filepath.Join(dir, repo, ref.Path))
+		if os.IsNotExist(err) {
+			err = NoFile(err)
+		}
 		return text, "", err
 	})
 	if w == nil {

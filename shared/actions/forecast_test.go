@@ -13,7 +13,10 @@ func TestForecast(t *testing.T) {
 	t.Parallel()
 	abbreviations := strings.NewReplacer("MAKE", "runs-on: ubuntu-latest, steps: [run: make]", "LINUX", "runs-on: ubuntu-latest",
 		"SCAN", "uses: github/codeql-action/init@v3", "ON_OS", `runs-on: "${{ matrix.os }}"`)
-	library := spec.IncludeFunc(func(spec.Include) ([]byte, error) {
+	library := spec.IncludeFunc(func(file spec.Include) ([]byte, error) {
+		if file.File == "/"+LockPath {
+			return nil, ErrNoFile
+		}
 		return []byte(`{on: {workflow_call: {inputs: {os: {type: string}}}}, jobs: {in: {runs-on: "${{ inputs.os }}", steps: [run: make]}}}`), nil
 	})
 	const systems = "strategy: {matrix: {os: [ubuntu-22.04, ubuntu-24.04, macos-15]}}"

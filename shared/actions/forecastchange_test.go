@@ -11,7 +11,10 @@ import (
 func TestRunsForChange(t *testing.T) {
 	t.Parallel()
 	abbreviations := strings.NewReplacer("MAKE", "runs-on: ubuntu-latest, steps: [run: make]")
-	library := spec.IncludeFunc(func(spec.Include) ([]byte, error) {
+	library := spec.IncludeFunc(func(file spec.Include) ([]byte, error) {
+		if file.File == "/"+LockPath {
+			return nil, ErrNoFile
+		}
 		return []byte(`{on: workflow_call, jobs: {in: {if: github.ref_name == 'main', runs-on: ubuntu-latest, steps: [run: make]}}}`), nil
 	})
 	for name, c := range map[string]struct {

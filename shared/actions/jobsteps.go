@@ -74,6 +74,7 @@ func (r *stepReader) work(n *yaml.Node, inGroup bool) rawObject {
 	}
 	r.shell(m.at("shell"))
 	r.action(m)
+	r.checkLocked(r.source, m.at("uses"))
 	r.advise(m)
 	if uses := m.at("uses"); uses != nil && strings.HasPrefix(strings.TrimSpace(uses.Value), SelfPrefix) {
 		feature := FeatureRunActions

@@ -22,6 +22,7 @@ func Task(r *ci.Run, step string, at *ci.Attempt) (*ci.ActionsTask, error) {
 			// An older runner ignores a context that it does not know, but would refuse a new field of the task.
 			own := object{"job": workflowIdentity(r, l.file), "cache_mode": r.Workflow.Steps[i].Actions.CacheMode}
 			if ref, remote := parseRemote(l.file.Path); remote {
+				ref.Ref = selfRef(r, l.file, ref)
 				own["called_from"] = ref
 			}
 			contexts := encode(l.scope.with(own).contexts)

@@ -26,7 +26,7 @@ type ActionsFile struct {
 	Inputs      []ActionsInput      `json:",omitempty"`
 	Outputs     map[string]string   `json:",omitempty"` // templates
 	Concurrency *ActionsConcurrency `json:",omitempty"`
-	// Shared is the JSON object with the file's env and defaults.
+	// Shared is the JSON object with the file's env and defaults, and under lock the commits from its lock file.
 	Shared string `json:",omitempty"`
 	Jobs   []ActionsJob
 }

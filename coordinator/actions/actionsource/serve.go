@@ -7,6 +7,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/actions/jobrouter"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/actions"
 	"github.com/slipway-ci/slipway/shared/actions/jobendpoint"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -38,10 +39,19 @@ func (s *Service) serveAction(w http.ResponseWriter, r *http.Request, job jobrou
 	return nil
 }
 
-// pin returns the run's commit for repo at ref and its key in the cache. The first use records the commit.
+// pin returns the job's commit for repo at ref and its key in the cache. The first use records the commit.
 func (s *Service) pin(ctx context.Context, job jobrouter.Job, repo, ref string) (commit, key string, _ error) {
+	user := User{Tenant: job.Run.Tenant, Trust: job.Attempt.Trust, Repo: job.Run.Source.Repo}
+	locked, err := actions.LockedAction(job.Run.Workflow.Actions, job.Step.Actions, repo, ref)
+	if err != nil {
+		return "", "", err
+	}
+	if locked.Commit != "" {
+		key, err = s.pinLocked(ctx, job.Run.ID, user, locked)
+		return locked.Commit, key, err
+	}
 	// The allow list also applies to what a run has pinned, so that denying an action stops it immediately.
-	o, err := s.originOf(s.cfg.View(), User{Tenant: job.Run.Tenant, Trust: job.Attempt.Trust, Repo: job.Run.Source.Repo}, repo, ref)
+	o, err := s.originOf(s.cfg.View(), user, repo, ref)
 	if err != nil {
 		return "", "", err
 	}

@@ -67,7 +67,10 @@ type origin struct {
 	credentials func(context.Context) (forge.Credentials, error) // nil for none
 }
 
-const publicWithToken = "public with a token"
+const (
+	publicWithToken = "public with a token"
+	sharedAudience  = "shared"
+)
 
 // isPublic reports whether o is read without access to private repositories.
 func (o origin) isPublic() bool { return o.credentials == nil || o.audience == publicWithToken }
@@ -90,7 +93,7 @@ func (s *Service) originOf(v *state.View, u User, repo, ref string) (origin, err
 	link := linkNamed(v, u, repo)
 	switch {
 	case settings.Shares(repo, ref):
-		o.audience = "shared"
+		o.audience = sharedAudience
 		o.credentials = func(ctx context.Context) (forge.Credentials, error) {
 			token, err := s.cfg.Open(ctx, "", settings.TokenPurpose(), *settings.Token)
 			return forge.Credentials{Username: settings.Username, Password: string(token)}, err

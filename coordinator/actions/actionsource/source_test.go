@@ -114,7 +114,12 @@ type job struct {
 }
 
 func (b *bed) start() job {
-	hash, parts, err := state.PackWorkflow(&ci.Workflow{Name: "ci", Steps: []ci.Step{{ID: "job", Actions: &ci.ActionsStep{}}}})
+	return b.startRun(&ci.Workflow{Name: "ci", Steps: []ci.Step{{ID: "job", Actions: &ci.ActionsStep{}}}})
+}
+
+// startRun starts a workflow whose only step is "job".
+func (b *bed) startRun(w *ci.Workflow) job {
+	hash, parts, err := state.PackWorkflow(w)
 	if err != nil {
 		b.Fatal(err)
 	}

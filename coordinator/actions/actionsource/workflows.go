@@ -11,6 +11,7 @@ import (
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/actions"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -19,6 +20,8 @@ type Reader struct {
 	s    *Service
 	user User
 	pins []ci.ActionPin
+	// verified has the locked commits that verifyLocked has accepted.
+	verified []ci.ActionPin
 }
 
 // Reader returns a Reader that resolves each OWNER/REPO@REF once.
@@ -45,20 +48,26 @@ func (r *Reader) Read(ctx context.Context, repo, ref, path string) (text []byte,
 		}
 		r.pins = append(r.pins, ci.ActionPin{Repo: repo, Ref: ref, Commit: commit})
 	}
+	text, err = s.readAt(ctx, o, ref, commit, path)
+	return text, commit, err
+}
+
+// readAt returns a file of a commit. Errors call the commit ref.
+func (s *Service) readAt(ctx context.Context, o origin, ref, commit, path string) ([]byte, error) {
 	key, err := s.ensure(ctx, o, ref, commit)
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
-	text, err = s.readFile(ctx, key, path)
+	text, err := s.readFile(ctx, key, path)
 	switch {
 	case errors.Is(err, io.EOF):
-		return nil, "", ci.Errorf(ci.NotFound, "%s@%s has no file %s", repo, ref, path)
+		return nil, actions.NoFile(ci.Errorf(ci.NotFound, "%s@%s has no file %s", o.name, ref, path))
 	case err != nil:
-		return nil, "", ci.Errorf(ci.Unavailable, "cannot read the cache of actions: %w", err)
+		return nil, ci.Errorf(ci.Unavailable, "cannot read the cache of actions: %w", err)
 	case len(text) > forge.MaxFileSize:
-		return nil, "", ci.Errorf(ci.Invalid, "%s of %s@%s has more than %d KiB", path, repo, ref, forge.MaxFileSize>>10)
+		return nil, ci.Errorf(ci.Invalid, "%s of %s@%s has more than %d KiB", path, o.name, ref, forge.MaxFileSize>>10)
 	}
-	return text, commit, nil
+	return text, nil
 }
 
 // readFile returns io.EOF if a cached commit has no regular file at path.

@@ -74,7 +74,7 @@ func (in *includer) reusable(ctx context.Context) actions.Reader {
 			own := in.revisions[spec.Include{}]
 			f.text, f.err = own.client.ReadFile(ctx, own.repo, own.commit, path.Clean(ref.Path), spec.MaxBytes)
 			if errors.Is(f.err, forge.ErrNotFound) {
-				f.err = fmt.Errorf("commit %s has no file %s", short(own.commit), path.Clean(ref.Path))
+				f.err = actions.NoFile(fmt.Errorf("commit %s has no file %s", short(own.commit), path.Clean(ref.Path)))
 			} else if reconcile.Temporary(f.err) {
 				in.outage = f.err
 			}

@@ -273,3 +273,26 @@ func TestLeaveOutWarnsOfUnmatchedNames(t *testing.T) {
 		})
 	}
 }
+
+func TestActionsLockFile(t *testing.T) {
+	t.Parallel()
+	commit := strings.Repeat("a", 40)
+	lock := "version: v0.0.3\nworkflows: { " + actionsFile + ": [a/b@v1] }\n" +
+		"dependencies: { a/b@v1: { ref: v1, commit: sha1-" + commit + ", owner_id: 1, repo_id: 1 } }"
+	for name, dir := range map[string]string{"the root": "", "a linked directory": "api/"} {
+		t.Run(name, func(t *testing.T) {
+			run(t, files{dir + actionsFile: "on: push\njobs: { a: { runs-on: ubuntu-latest, steps: [uses: a/b@v1] } }"}, func(b *bed) {
+				b.link(withActions, func(r *links.LinkRequest) { r.Dir = strings.TrimSuffix(dir, "/") })
+				b.push("main", files{dir + actions.LockPath: lock})
+				w := b.last(1).Workflow
+				pin, err := actions.LockedAction(w.Actions, w.Steps[0].Actions, "a/b", "v1")
+				if err != nil || pin.Commit != commit {
+					b.Errorf("the job uses %v, %v", pin, err)
+				}
+				sha := b.push("main", files{dir + actions.LockPath: lock + "\nextra: 1"})
+				b.last(1)
+				b.wantStatus(sha, "slipway/shop/"+dir+".github/ci (push)", forge.StateFailure, "actions.lock:4:1")
+			})
+		})
+	}
+}

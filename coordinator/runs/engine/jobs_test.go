@@ -58,7 +58,12 @@ func TestEveryActionsRunEnds(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		called := randomJobs(rt, "inner", false)
 		w, problems := actions.Parse([]byte(randomJobs(rt, "outer", true)), spec.Options{},
-			func(actions.Ref) ([]byte, string, error) { return []byte(called), "", nil })
+			func(ref actions.Ref) ([]byte, string, error) {
+				if ref.Path == actions.LockPath {
+					return nil, "", actions.ErrNoFile
+				}
+				return []byte(called), "", nil
+			})
 		if w == nil {
 			rt.Fatal(problems)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/runs/worktree"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
+	"github.com/slipway-ci/slipway/shared/actions"
 	"github.com/slipway-ci/slipway/shared/spec"
 )
 
@@ -21,10 +22,11 @@ func mentions(req *pb.SubmitRunRequest, key string) bool {
 	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, key) })
 }
 
-// attachIncludes adds the files that the workflow includes. The server reports all other
+// attachIncludes adds the files that the workflow includes, and its lock file. The server reports all other
 // problems, because it may know keys that this binary does not.
 func attachIncludes(ctx context.Context, env *cli.Env, req *pb.SubmitRunRequest, f options, tree *worktree.Tree) error {
-	if !mentions(req, "include") && !mentions(req, "/workflows/") {
+	mayHaveLock := actions.Is(req.GetFile(), []byte(req.GetWorkflowYaml()))
+	if !mayHaveLock && !mentions(req, "include") && !mentions(req, "/workflows/") {
 		return nil
 	}
 	var in *worktree.Includes

@@ -33,6 +33,7 @@ type Includes struct {
 	root, dir string            // the repository, and the directory in it that holds .slipway
 	commit    string            // empty reads the work tree
 	fetched   map[string]string // REPO@REF to a temporary repository
+	lock      string            // the workflow's lock file from the root, if the workflow's name may not start there
 }
 
 // IncludesOfFile reads local includes from the disk, for the workflow at a path or "-".
@@ -45,12 +46,13 @@ func IncludesOfFile(ctx context.Context, file string) *Includes {
 	} else if actions.InDirectory(filepath.Join(dir, "file")) {
 		dir = filepath.Dir(filepath.Dir(dir))
 	}
-	in := &Includes{root: dir}
+	in := &Includes{root: dir, lock: actions.LockPath}
 	if out, err := Git(ctx, dir, "rev-parse", "--show-toplevel", "--show-prefix"); err == nil {
 		root, prefix, _ := strings.Cut(out, "\n")
 		if in.root = root; inProject {
 			in.dir = prefix
 		}
+		in.lock = prefix + in.lock
 	}
 	return in
 }
@@ -67,10 +69,14 @@ func (t *Tree) Includes(local bool) *Includes {
 func (in *Includes) Parse(ctx context.Context, file string, text []byte) spec.Problems {
 	in.Files, in.fetched = map[string]string{}, map[string]string{}
 	include := spec.IncludeFunc(func(f spec.Include) ([]byte, error) {
-		if f.Repo == "" {
+		isLock := isLockOf(file, f)
+		if f.Repo == "" && !isLock {
 			in.Local = append(in.Local, f.Path(in.dir))
 		}
-		src, err := in.read(ctx, f)
+		src, err := in.readFor(ctx, file, f)
+		if isLock && errors.Is(err, actions.ErrNoFile) {
+			return nil, err
+		}
 		if in.Failed = in.Failed || err != nil; err == nil {
 			in.Files[f.String()] = string(src)
 		}
@@ -89,6 +95,32 @@ func (in *Includes) Parse(ctx context.Context, file string, text []byte) spec.Pr
 	return problems
 }
 
+// isLockOf reports whether f is the lock file of a workflow, or of the local workflows that it calls.
+func isLockOf(workflow string, f spec.Include) bool {
+	return f.Repo == "" && (f.File == "/"+actions.LockPathOf(workflow) || f.File == "/"+actions.LockPath)
+}
+
+// readFor reads an included file or a lock file of a workflow.
+func (in *Includes) readFor(ctx context.Context, workflow string, f spec.Include) ([]byte, error) {
+	if !isLockOf(workflow, f) {
+		return in.read(ctx, f)
+	}
+	if in.lock != "" && f.File == "/"+actions.LockPathOf(workflow) {
+		f.File = "/" + in.lock
+	}
+	if in.commit != "" {
+		// Reading a blob cannot tell an absent file from a failure of git.
+		entry, err := Git(ctx, in.root, "ls-tree", in.commit, "--", f.Path(in.dir))
+		if err != nil {
+			return nil, err
+		}
+		if entry == "" {
+			return nil, actions.ErrNoFile
+		}
+	}
+	return in.read(ctx, f)
+}
+
 func (in *Includes) read(ctx context.Context, f spec.Include) ([]byte, error) {
 	path := f.Path(in.dir)
 	if f.Repo != "" {
@@ -103,7 +135,7 @@ func (in *Includes) read(ctx context.Context, f spec.Include) ([]byte, error) {
 	}
 	file, err := os.OpenInRoot(in.root, filepath.FromSlash(path)) // links cannot lead outside
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is no file %s", filepath.Join(in.root, path))
+		return nil, actions.NoFile(fmt.Errorf("there is no file %s", filepath.Join(in.root, path)))
 	} else if err != nil {
 		return nil, err
 	}
@@ -154,6 +186,6 @@ func (in *Includes) fetch(ctx context.Context, f spec.Include) (string, error) {
 
 // Predict returns the forecast for a GitHub Actions workflow, with the local workflows that it calls.
 func (in *Includes) Predict(ctx context.Context, file string, text []byte, ignored ...string) *actions.Forecast {
-	include := spec.IncludeFunc(func(f spec.Include) ([]byte, error) { return in.read(ctx, f) })
+	include := spec.IncludeFunc(func(f spec.Include) ([]byte, error) { return in.readFor(ctx, file, f) })
 	return actions.Predict(text, spec.Options{File: file, Include: include}, ignored...)
 }
