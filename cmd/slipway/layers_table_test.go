@@ -38,7 +38,7 @@ var libs = []lib{
 	{"github.com/aws/aws-sdk-go-v2", []string{"shared/cluster/objectstore", "shared/cluster/objectstore/otherstores", "shared/cluster/objectstore/s3dev", "coordinator/aws/stacks", "coordinator/aws/awsaccess", "coordinator/aws/asgdriver", "coordinator/aws/awscheck"}, "a bucket is an interface of ours, so that another store is one package away (the embedded server's backend is written in the SDK's types)"},
 	{"github.com/aws/smithy-go", []string{"shared/cluster/objectstore", "coordinator/aws/stacks", "coordinator/aws/awsaccess", "coordinator/aws/asgdriver"}, "part of the AWS clients"},
 	{"github.com/bmatcuk/doublestar", []string{"shared/base/glob", "agent/runs/fileset"}, "a pattern has one meaning everywhere (fileset only walks directories with it)"},
-	{"github.com/bradleyfalzon/ghinstallation", []string{"coordinator/forges/forge/github"}, "signs the requests of a GitHub App"},
+	{"github.com/golang-jwt/jwt", []string{"coordinator/forges/forge/github"}, "signs the requests of a GitHub App"},
 	{"github.com/compose-spec/compose-go", []string{"cmd/slipway/onboarding/compose"}, "Docker Compose's own parser"},
 	{"github.com/containerd/errdefs", []string{"agent/builds/dockerclient", "agent/hosting/instance", "shared/data/pauseguard", "agent/runs/passwd", "agent/runs/imagelinks", "agent/network/containerca", "agent/runs/runtime/bridge", "agent/runs/runtime/docker", "agent/builds/dockerproxy"}, "the errors of the Docker client"},
 	{"github.com/containerd/platforms", []string{"agent/builds/engineapi"}, "the engine's own rules for matching platforms"},

@@ -23,7 +23,7 @@ type api struct {
 }
 
 func newAPI(base string, network http.RoundTripper, token string) api {
-	return api{base + "/api/v1", hosted.Client(&hosted.Transport{Network: network, Token: hosted.StaticToken(token)})}
+	return api{base + "/api/v1", &http.Client{Transport: &hosted.Transport{Network: network, Token: hosted.StaticToken(token)}}}
 }
 
 // send exchanges JSON with path. in and out may be nil.

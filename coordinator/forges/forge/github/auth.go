@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/bradleyfalzon/ghinstallation/v2"
-	gh "github.com/google/go-github/v88/github"
+	"github.com/golang-jwt/jwt/v5"
+	gh "github.com/google/go-github/v94/github"
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/hosted"
@@ -24,9 +25,9 @@ type endpoint struct {
 	network http.RoundTripper
 }
 
-func (e endpoint) client(transport http.RoundTripper) (*gh.Client, error) {
+func (e endpoint) client(transport *hosted.Transport) (*gh.Client, error) {
 	// hosted.Transport keeps track of rate limits.
-	return gh.NewClient(gh.WithHTTPClient(hosted.Client(transport)), gh.WithURLs(&e.url, &e.url), gh.WithDisableRateLimitCheck())
+	return gh.NewClient(gh.WithTransport(transport), gh.WithURLs(&e.url, &e.url), gh.WithDisableRateLimitCheck())
 }
 
 func (e endpoint) withToken(token func(context.Context) (string, error)) (*gh.Client, error) {
@@ -90,11 +91,17 @@ const (
 )
 
 func newApp(e endpoint, id int64, key string) (*app, error) {
-	signer, err := ghinstallation.NewAppsTransport(&hosted.Transport{Network: e.network}, id, []byte(key))
+	privateKey, err := jwt.ParseRSAPrivateKeyFromPEM([]byte(key))
 	if err != nil {
 		return nil, fmt.Errorf("%w: the App key must be the PEM file from the App's settings: %w", forge.ErrInvalid, err)
 	}
-	api, err := e.client(signer)
+	api, err := e.withToken(func(context.Context) (string, error) {
+		// GitHub accepts a lifetime of ten minutes. The margins allow for clocks that differ.
+		now := time.Now()
+		return jwt.NewWithClaims(jwt.SigningMethodRS256, jwt.RegisteredClaims{
+			Issuer: strconv.FormatInt(id, 10), IssuedAt: jwt.NewNumericDate(now.Add(-time.Minute)), ExpiresAt: jwt.NewNumericDate(now.Add(5 * time.Minute)),
+		}).SignedString(privateKey)
+	})
 	return &app{endpoint: e, id: id, api: api, byRepo: map[string]*installation{}, byID: map[int64]*installation{}}, err
 }
 
@@ -152,7 +159,7 @@ func (a *app) renew(ctx context.Context, inst *installation, owner, name string)
 	if time.Now().Before(inst.renewAt) {
 		return nil
 	}
-	token, err := a.createToken(ctx, inst, owner, name, &gh.InstallationTokenOptions{})
+	token, err := a.createToken(ctx, inst, owner, name, gh.CreateInstallationTokenRequest{})
 	if err == nil {
 		inst.token, inst.renewAt = token.GetToken(), time.Now().Add(tokenUse)
 	}
@@ -162,7 +169,7 @@ func (a *app) renew(ctx context.Context, inst *installation, owner, name string)
 // createToken returns a token once it works for a repository. Until it has reached GitHub's
 // replicas, a request with it would look like one for something that does not exist.
 func (a *app) createToken(
-	ctx context.Context, inst *installation, owner, name string, opts *gh.InstallationTokenOptions,
+	ctx context.Context, inst *installation, owner, name string, opts gh.CreateInstallationTokenRequest,
 ) (*gh.InstallationToken, error) {
 	token, _, err := a.api.Apps.CreateInstallationToken(ctx, inst.id, opts)
 	if err != nil {
@@ -268,7 +275,7 @@ func (a *app) repoCredentials(ctx context.Context, owner, name string, use purpo
 		if err != nil {
 			return err
 		}
-		token, err := a.createToken(ctx, inst, owner, name, &gh.InstallationTokenOptions{Repositories: []string{name}, Permissions: permissions})
+		token, err := a.createToken(ctx, inst, owner, name, gh.CreateInstallationTokenRequest{Repositories: []string{name}, Permissions: permissions})
 		if err != nil {
 			return err
 		}

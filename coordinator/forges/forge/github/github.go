@@ -14,7 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	gh "github.com/google/go-github/v88/github"
+	gh "github.com/google/go-github/v94/github"
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/check"

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	gh "github.com/google/go-github/v88/github"
+	gh "github.com/google/go-github/v94/github"
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/hosted"
@@ -197,13 +197,13 @@ func (c *client) UpsertComment(ctx context.Context, repo string, number int, mar
 		}
 		if old.GetBody() != text {
 			_, err = call(ctx, c, repo, func(t target) (*gh.IssueComment, *gh.Response, error) {
-				return t.Issues.EditComment(ctx, t.owner, t.name, old.GetID(), &gh.IssueComment{Body: &text})
+				return t.Issues.UpdateComment(ctx, t.owner, t.name, old.GetID(), gh.IssueCommentRequest{Body: text})
 			})
 		}
 		return old.GetID(), err
 	}
 	created, err := call(ctx, c, repo, func(t target) (*gh.IssueComment, *gh.Response, error) {
-		return t.Issues.CreateComment(ctx, t.owner, t.name, number, &gh.IssueComment{Body: &text})
+		return t.Issues.CreateComment(ctx, t.owner, t.name, number, gh.IssueCommentRequest{Body: text})
 	})
 	return created.GetID(), err
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/url"
 
-	gh "github.com/google/go-github/v88/github"
+	gh "github.com/google/go-github/v94/github"
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 )

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	gh "github.com/google/go-github/v88/github"
+	gh "github.com/google/go-github/v94/github"
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/hosted"

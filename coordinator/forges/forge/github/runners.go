@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	gh "github.com/google/go-github/v88/github"
+	gh "github.com/google/go-github/v94/github"
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/hosted"
@@ -203,12 +203,12 @@ func convertJob(repo string, j *gh.WorkflowJob) forge.Job {
 
 // RegisterRunner returns a just-in-time configuration.
 func (c *client) RegisterRunner(ctx context.Context, scope ci.RunnerScope, name, label string) (forge.Runner, string, error) {
-	req := &gh.GenerateJITConfigRequest{Name: name, RunnerGroupID: defaultRunnerGroup, Labels: []string{label}, WorkFolder: new(ci.RunnerWorkDir)}
+	req := gh.CreateJITConfigRequest{Name: name, RunnerGroupID: defaultRunnerGroup, Labels: []string{label}, WorkFolder: new(ci.RunnerWorkDir)}
 	config, err := callScope(ctx, c, scope, func(t target) (*gh.JITRunnerConfig, *gh.Response, error) {
 		if t.name == "" {
-			return t.Actions.GenerateOrgJITConfig(ctx, t.owner, req)
+			return t.Actions.CreateOrgJITConfig(ctx, t.owner, req)
 		}
-		return t.Actions.GenerateRepoJITConfig(ctx, t.owner, t.name, req)
+		return t.Actions.CreateRepoJITConfig(ctx, t.owner, t.name, req)
 	})
 	return forge.Runner{ID: config.GetRunner().GetID(), Name: name}, config.GetEncodedJITConfig(), err
 }

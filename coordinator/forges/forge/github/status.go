@@ -5,7 +5,7 @@ import (
 	"context"
 	"strings"
 
-	gh "github.com/google/go-github/v88/github"
+	gh "github.com/google/go-github/v94/github"
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/check"
@@ -96,15 +96,15 @@ func (c *client) setCheckRun(ctx context.Context, repo, commit string, status fo
 		if old.GetOutput().GetAnnotationsCount() > 0 {
 			want.Output.Annotations = nil // GitHub would append them
 		}
-		return t.Checks.UpdateCheckRun(ctx, t.owner, t.name, old.GetID(), gh.UpdateCheckRunOptions{
-			Name: want.Name, DetailsURL: want.DetailsURL, ExternalID: want.ExternalID, Status: want.Status, Conclusion: want.Conclusion, Output: want.Output,
+		return t.Checks.UpdateCheckRun(ctx, t.owner, t.name, old.GetID(), gh.UpdateCheckRunRequest{
+			Name: &want.Name, DetailsURL: want.DetailsURL, ExternalID: want.ExternalID, Status: want.Status, Conclusion: want.Conclusion, Output: want.Output,
 		})
 	})
 	return err
 }
 
-func checkRun(commit string, status forge.Status) gh.CreateCheckRunOptions {
-	run := gh.CreateCheckRunOptions{
+func checkRun(commit string, status forge.Status) gh.CreateCheckRunRequest {
+	run := gh.CreateCheckRunRequest{
 		Name: status.Name, HeadSHA: commit, DetailsURL: optional(status.URL), ExternalID: &status.ExternalID, Status: new("completed"),
 		Output: &gh.CheckRunOutput{
 			Title:   new(cmp.Or(hosted.Line(status.Description, maxTitle), string(status.State))),
@@ -135,7 +135,7 @@ func checkRun(commit string, status forge.Status) gh.CreateCheckRunOptions {
 	return run
 }
 
-func sameCheckRun(old *gh.CheckRun, want gh.CreateCheckRunOptions) bool {
+func sameCheckRun(old *gh.CheckRun, want gh.CreateCheckRunRequest) bool {
 	return old.GetStatus() == want.GetStatus() && old.GetConclusion() == want.GetConclusion() && old.GetExternalID() == want.GetExternalID() &&
 		old.GetOutput().GetTitle() == want.Output.GetTitle() && old.GetOutput().GetSummary() == want.Output.GetSummary() &&
 		(want.DetailsURL == nil || old.GetDetailsURL() == want.GetDetailsURL()) && // the default is the App's home page

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	gh "github.com/google/go-github/v88/github"
+	gh "github.com/google/go-github/v94/github"
 
 	"github.com/slipway-ci/slipway/coordinator/forges/forge"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/hosted"
@@ -47,7 +47,7 @@ func (a *app) configureHook(ctx context.Context, url, secret string) error {
 	if err != nil {
 		return err
 	}
-	_, _, err = a.api.Apps.UpdateHookConfig(ctx, config)
+	_, _, err = a.api.Apps.UpdateHookConfig(ctx, *config)
 	if errors.Is(err, forge.ErrNotFound) {
 		return fmt.Errorf("%w: the App has no webhook; select Active under Webhook in the App's settings", forge.ErrInvalid)
 	}

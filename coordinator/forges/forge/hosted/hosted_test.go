@@ -28,7 +28,7 @@ func respond(code int, body string, header ...string) (*http.Response, error) {
 }
 
 func clientOn(n network) *http.Client {
-	return Client(&Transport{Network: n, Token: StaticToken("token")})
+	return &http.Client{Transport: &Transport{Network: n, Token: StaticToken("token")}}
 }
 
 func TestErrorsAreClassified(t *testing.T) {

@@ -59,16 +59,20 @@ func Network(caCert string) (http.RoundTripper, error) {
 	return network, nil
 }
 
-// Client returns an HTTP client that follows only the redirects of a renamed
-// repository. A redirect to another server would leak the token, and one that
-// turns a write into a GET would report a success that did not happen.
-func Client(transport http.RoundTripper) *http.Client {
-	return &http.Client{Transport: transport, CheckRedirect: func(next *http.Request, via []*http.Request) error {
-		if first := via[0]; len(via) > 3 || next.Method != first.Method || next.URL.Host != first.URL.Host || next.URL.Scheme != first.URL.Scheme {
-			return fmt.Errorf("%w: the forge redirects to %s; use the current address of the forge and the repository", forge.ErrInvalid, next.URL.Redacted())
-		}
-		return nil
-	}}
+// maxRedirects allows for a repository that has been renamed and transferred.
+const maxRedirects = 3
+
+// checkRedirect allows only the redirects of a renamed repository. A redirect to another server would leak
+// the token, and a redirect that turns a write into a GET would report a success that did not happen.
+func checkRedirect(req *http.Request) error {
+	first, redirects := req, 0
+	for ; first.Response != nil; redirects++ {
+		first = first.Response.Request
+	}
+	if redirects > maxRedirects || req.Method != first.Method || req.URL.Host != first.URL.Host || req.URL.Scheme != first.URL.Scheme {
+		return fmt.Errorf("%w: the forge redirects to %s; use the current address of the forge and the repository", forge.ErrInvalid, req.URL.Redacted())
+	}
+	return nil
 }
 
 // Transport sends the API requests of one rate-limited identity. It turns failures
@@ -76,7 +80,7 @@ func Client(transport http.RoundTripper) *http.Client {
 // and revalidates earlier responses, which costs no quota on GitHub.
 type Transport struct {
 	Network http.RoundTripper
-	// Token returns the bearer token. If it is nil, requests bring their own.
+	// Token returns the bearer token. If it is nil, requests are anonymous.
 	Token  func(context.Context) (string, error)
 	Limits ratelimit.Limiter
 
@@ -117,6 +121,7 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
+	resp.Request = req // for checkRedirect
 	if err := t.check(req, resp, body); err != nil {
 		return nil, err
 	}
@@ -134,6 +139,9 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 
 // prepare waits until req may be sent, and authenticates it. The caller calls release after the response.
 func (t *Transport) prepare(req *http.Request) (release func(), _ error) {
+	if err := checkRedirect(req); err != nil {
+		return nil, err
+	}
 	if err := t.Limits.Admit(req); err != nil {
 		return nil, err
 	}
