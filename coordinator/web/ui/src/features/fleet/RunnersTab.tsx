@@ -114,9 +114,10 @@ function Waits({ labels }: { labels: ServedLabel[] }) {
               {
                 title: "Reason",
                 cell: ({ wait }) => (
-                  <span>
-                    {sentence(wait.reason.replaceAll("`", ""))} <RunLink run={wait.run}>Show the runner</RunLink>
-                  </span>
+                  <div className="lines">
+                    <span>{sentence(wait.reason.replaceAll("`", ""))}</span>
+                    <RunLink run={wait.run}>Show the runner</RunLink>
+                  </div>
                 ),
               },
               { title: "Oldest job", cell: ({ wait }) => <OutsideLink url={wait.oldest?.url ?? ""}>{wait.oldest?.name}</OutsideLink> },
