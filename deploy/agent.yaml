@@ -182,7 +182,7 @@
 # max_uptime: 24h
 
 ## Whether the host can be terminated at any time, as a spot instance can. It then gets no new
-## volume. See docs/operate/termination-notices.md.
+## volume. See docs/reference/scaling.md#termination-notices.
 # temporary: false
 
 # notice:

@@ -96,7 +96,7 @@
 # node_certificates: 24h
 
 ## How long after its certificate's expiry an agent may
-## [rejoin](../operate/host-failures.md#rejoin-after-an-outage) without a token. 0s turns that
+## [rejoin](../operate/agent.md#rejoin-after-an-outage) without a token. 0s turns that
 ## off.
 # rejoin_window: 336h
 

@@ -12,7 +12,7 @@ import (
 // referencePages describe the keys of workflow files.
 var referencePages = words(`reference/workflow.md reference/warnings.md reference/caches.md reference/workspaces.md reference/actions.md
 	ci/matrices.md ci/approvals.md ci/flow-control.md ci/templates.md ci/docker.md ci/images.md
-	ci/service-containers.md ci/host-engine.md ci/build.md delivery/sandboxes.md`)
+	ci/service-containers.md reference/docker.md ci/build.md delivery/sandboxes.md`)
 
 var yamlBlock = regexp.MustCompile("(?s)```yaml\n(.*?)```")
 

@@ -1,5 +1,5 @@
 // Package auditlog defines the export format of the audit log, signs its checkpoints and
-// verifies exports. docs/security/audit.md specifies the format.
+// verifies exports. docs/reference/audit.md#format specifies the format.
 package auditlog
 
 import (

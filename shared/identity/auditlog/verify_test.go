@@ -125,7 +125,7 @@ func TestVerifyFrom(t *testing.T) {
 	}
 }
 
-// The expected hash is sha256sum of the text that docs/security/audit.md specifies.
+// The expected hash is sha256sum of the text that docs/reference/audit.md#format specifies.
 func TestHashIsStable(t *testing.T) {
 	e := &ci.AuditEntry{Index: 7, At: noon, Actor: ci.System, Action: "a", After: "é"}
 	if got := (ci.AuditLink{}).Append(e).Hash; got != "01ef9e0ed5b686e798e6d4e3ca010f2fca8e47e291125f52bfca7bfcc7e1dbf4" {

@@ -97,7 +97,7 @@ type Settings struct {
 	// Lifetime of coordinator and agent certificates, from 30s to 144h. They are renewed at half their lifetime.
 	// Default: `24h`
 	NodeCertificates time.Duration `key:"node_certificates"`
-	// How long after its certificate's expiry an agent may [rejoin](../operate/host-failures.md#rejoin-after-an-outage) without a token. `0s` turns that off.
+	// How long after its certificate's expiry an agent may [rejoin](../operate/agent.md#rejoin-after-an-outage) without a token. `0s` turns that off.
 	// Default: `336h`
 	RejoinWindow time.Duration `key:"rejoin_window"`
 

@@ -173,7 +173,7 @@ type Settings struct {
 	// Example: 24h
 	MaxUptime time.Duration `key:"max_uptime"`
 	// Whether the host can be terminated at any time, as a spot instance can. It then gets no new volume.
-	// See docs/operate/termination-notices.md.
+	// See docs/reference/scaling.md#termination-notices.
 	// Default: `false`
 	Temporary bool `key:"temporary"`
 
