@@ -106,6 +106,7 @@ packages: INITFLAGS := $(TRIMPATH)
 packages: $(TOOLS)/nfpm $(EMBED) ## build the .deb and .rpm in bin/packages (ARCH=arm64 TO=DIR KINDS=deb)
 	$(GOBUILD) $(TRIMPATH) -o bin/packages/slipway ./cmd/slipway
 	@deploy/release/notices >bin/packages/THIRD_PARTY_NOTICES.txt
+	@sed 's|](docs/|](|g' CHANGELOG.md >bin/packages/CHANGELOG.md
 	@for kind in $(or $(KINDS),deb rpm); do \
 		ARCH=$(ARCH) VERSION=$(RELEASE:v%=%) \
 			$(TOOLS)/nfpm package --config deploy/packages/nfpm.yaml --packager $$kind --target $(or $(TO),bin/packages)/; \

@@ -38,6 +38,8 @@ contents:
   - { src: deploy/observability/dashboard.json, dst: /usr/share/doc/slipway/examples/observability/dashboard.json }
   # With a slash after dst, nfpm would put the pages of all directories into one.
   - { src: docs/, dst: /usr/share/doc/slipway }
+  # `make packages` adapts its links to this directory.
+  - { src: bin/packages/CHANGELOG.md, dst: /usr/share/doc/slipway/CHANGELOG.md }
   - { src: LICENSE, dst: /usr/share/doc/slipway/copyright }
   - { src: bin/packages/THIRD_PARTY_NOTICES.txt, dst: /usr/share/doc/slipway/THIRD_PARTY_NOTICES.txt }
   - { dst: /etc/slipway, type: dir, file_info: { mode: 0750, group: slipway } }
