@@ -47,8 +47,7 @@ steps:
 
   - id: vet
     needs: [build]
-    sources: ["!docs", "!**/*.md"]
-    skip_if_passed: true
+    skip_if_passed: true # without sources: the binary embeds the docs
     run: |
       . .slipway/env.sh
       go vet $PARAM_PACKAGES

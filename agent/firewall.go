@@ -69,7 +69,7 @@ func (f *firewall) probe(ctx context.Context) bool {
 		f.log.Info("containers can reach this host again; their steps get S3 endpoints")
 	case !reached && !f.blocked.Swap(true):
 		_ = os.WriteFile(f.markerFile, nil, 0o600) // a failure affects only the first steps after a restart
-		f.log.Warn("a firewall on this host blocks connections from containers: their steps get no S3 endpoint for LOG_PATH until it allows them; see docs/operate/install.md", "endpoint", address)
+		f.log.Warn("a firewall on this host blocks connections from containers: their steps get no S3 endpoint for LOG_PATH until it allows them; see `slipway docs reference/hosts#host-firewalls`", "endpoint", address)
 	}
 	return reached && err == nil
 }

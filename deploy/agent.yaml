@@ -1,6 +1,6 @@
 ## Settings of "slipway agent run". To change one, remove the "# " before its key,
 ## and before the key's section if it has one. Each value is the default or an example.
-## A variable SLIPWAY_<KEY> overrides this file. See docs/reference/configuration.md.
+## A variable SLIPWAY_<KEY> overrides this file. See "slipway docs reference/configuration".
 ## "make docs" generates this example.
 
 ## Directory for the journal, log spool, git mirrors, workspaces and caches. It has the same
@@ -43,7 +43,7 @@
 
 # network:
 ##   URL of the HTTP proxy for the agent and everything that it starts. It may have a password.
-##   See docs/operate/network.md.
+##   See "slipway docs operate/network".
 #   proxy: http://proxy.internal:3128
 
 ##   Hosts, domains and CIDR ranges to reach without that proxy.
@@ -57,7 +57,7 @@
 # step_env: { GOPROXY: "https://goproxy.internal" }
 
 ## A shell command that tests this host. While it fails, the agent is unhealthy and takes no
-## steps. See docs/operate/agent.md#health-command.
+## steps. See "slipway docs operate/agent#health-command".
 # health_command: nvidia-smi && mountpoint /mnt/shared
 
 ## Pause between two runs of health_command. It also runs at the start, and after a step has
@@ -68,7 +68,7 @@
 # health_timeout: 30s
 
 # disk:
-##   Disk usage in percent at which cleanup starts. See docs/operate/disk-cleanup.md.
+##   Disk usage in percent at which cleanup starts. See "slipway docs operate/disk-cleanup".
 #   start: 75
 
 ##   Disk usage in percent at which recently used data is deleted too.
@@ -90,13 +90,13 @@
 #   caps: { cache: 50Gi, mirror: 20Gi }
 
 ## Which Docker data cleanup may delete: pulled, used or all. See
-## docs/operate/disk-cleanup.md#docker-images.
+## "slipway docs operate/disk-cleanup#docker-images".
 # reclaim: used
 
 ## Idle networks kept ready for container steps, at most one per slot. 0 disables the pool.
 # warm_networks: 8
 
-## Maximum size of one attempt's log. See docs/operate/agent.md#logs-and-uploads.
+## Maximum size of one attempt's log. See "slipway docs operate/agent#logs-and-uploads".
 # log_limit: 1Gi
 
 ## Disk space for logs that have not been uploaded yet. Default: 8Gi or a tenth of the disk;
@@ -110,19 +110,19 @@
 # docker_host: unix:///var/run/docker.sock
 
 ## Start Docker engines for each tenant, for docker: private and build steps. See
-## docs/operate/private-engines.md.
+## "slipway docs operate/private-engines".
 # private_engines: true
 
 ## How long a private engine keeps running after its last step. Its images and build cache stay.
 # private_engine_idle: 10m
 
 ## Directory for sockets and the secrets of running steps. Its path must be short, and it should
-## be in memory. See docs/security/encryption-keys.md#where-plaintext-exists. Default:
+## be in memory. See "slipway docs security/encryption-keys#where-plaintext-exists". Default:
 ## /run/slipway as root, otherwise $XDG_RUNTIME_DIR/slipway.
 # runtime_dir: /run/slipway
 
 ## IPv4 range from which each hosted service gets a /24. See
-## docs/operate/service-hosts.md#containers.
+## "slipway docs operate/service-hosts#containers".
 # service_subnets: 10.212.0.0/14
 
 # gossip:
@@ -135,8 +135,8 @@
 
 # proxy:
 ##   IP address of the service proxy's ports. The proxy runs only on hosts that are in an
-##   environment. See docs/delivery/networking.md#ports. Default: all addresses, or loopback if
-##   gossip.listen is.
+##   environment. See "slipway docs delivery/networking#ports". Default: all addresses, or
+##   loopback if gossip.listen is.
 #   listen: 0.0.0.0
 
 ##   Host name or IP address at which other hosts reach the proxy. Default: proxy.listen,
@@ -154,7 +154,7 @@
 #   mesh_port: 7075
 
 ##   Addresses and CIDR ranges of load balancers whose forwarding headers are kept. See
-##   docs/delivery/networking.md#behind-a-load-balancer.
+##   "slipway docs delivery/networking#behind-a-load-balancer".
 #   trusted_proxies: [10.0.0.0/20]
 
 ##   The forwarding headers that those load balancers set. The others are removed. Default:
@@ -162,7 +162,7 @@
 #   trusted_headers: [X-Forwarded-For, X-Forwarded-Proto, X-Forwarded-Port]
 
 ##   Addresses and CIDR ranges local to the host that external peers may have. See
-##   docs/delivery/networking.md#external-peers.
+##   "slipway docs delivery/networking#external-peers".
 #   allow_external: [127.0.0.1]
 
 ## Level of the agent's own log: debug, info, warn or error.
@@ -171,7 +171,7 @@
 ## Format of that log: text, or json for one object per line.
 # log_format: text
 
-## Exit after being idle for this long. See docs/operate/autoscaling.md#ephemeral-hosts.
+## Exit after being idle for this long. See "slipway docs operate/autoscaling#ephemeral-hosts".
 ## Default: unlimited.
 # exit_when_idle: 10m
 
@@ -182,7 +182,7 @@
 # max_uptime: 24h
 
 ## Whether the host can be terminated at any time, as a spot instance can. It then gets no new
-## volume. See docs/reference/scaling.md#termination-notices.
+## volume. See "slipway docs reference/scaling#termination-notices".
 # temporary: false
 
 # notice:
@@ -203,7 +203,7 @@
 
 # otlp:
 ##   URL of the OTLP/HTTP receiver of this host's service logs. See
-##   docs/operate/opentelemetry.md.
+##   "slipway docs operate/opentelemetry".
 #   endpoint: http://collector.internal:4318
 
 ##   HTTP headers for that receiver, such as its credentials.

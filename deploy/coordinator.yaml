@@ -1,6 +1,6 @@
 ## Settings of "slipway coordinator". To change one, remove the "# " before its key,
 ## and before the key's section if it has one. Each value is the default or an example.
-## A variable SLIPWAY_<KEY> overrides this file. See docs/reference/configuration.md.
+## A variable SLIPWAY_<KEY> overrides this file. See "slipway docs reference/configuration".
 ## "make docs" generates this example.
 
 ## The node's data directory: its id, Raft log, snapshots, token and ca.pem.
@@ -16,16 +16,16 @@
 # api_advertise: https://ci.example.com
 
 ## URL of the cluster for webhooks and links. Set the same value on all coordinators. See
-## docs/ci/triggers.md#public-url. Default: the value of api_advertise.
+## "slipway docs ci/triggers#public-url". Default: the value of api_advertise.
 # public_url: https://ci.example.com
 
 ## Addresses and CIDR ranges of the HTTP load balancers whose X-Forwarded-For names the client,
 ## for the audit log and rate limits. Set the same value on all coordinators. See
-## docs/operate/load-balancer.md#client-addresses.
+## "slipway docs operate/load-balancer#client-addresses".
 # trusted_proxies: [10.0.0.5, 10.0.8.0/28]
 
 ## Issuer of ID tokens. Set the same value on all coordinators. AWS accepts no port in it. See
-## docs/security/id-tokens.md. Default: the value of public_url.
+## "slipway docs security/id-tokens". Default: the value of public_url.
 # id_token_issuer: https://oidc.ci.example.com
 
 ## Mutual TLS address for agents and other coordinators.
@@ -51,7 +51,8 @@
 # bootstrap_expect: 3
 
 ## ID of the cluster that this coordinator belongs to. The coordinator does not start without
-## that cluster's secret. The installer sets it. See docs/operate/cluster.md#cluster-identity.
+## that cluster's secret. The installer sets it. See
+## "slipway docs operate/cluster#cluster-identity".
 # cluster_id: 01mbfybcpgpgnm443r1xehjm6v
 
 ## The cluster secret from slipway cluster init, with mode 0600. Default: cluster.secret in the
@@ -59,7 +60,7 @@
 # secret_file: /var/lib/slipway/coordinator/cluster.secret
 
 ## The keys that encrypt tenants' secrets. The coordinator creates the file; back it up. See
-## docs/security/encryption-keys.md. Default: secrets.keys in the data directory.
+## "slipway docs security/encryption-keys". Default: secrets.keys in the data directory.
 # secrets_key_file: /var/lib/slipway/coordinator/secrets.keys
 
 ## Address of an external image registry, which slipway whoami shows. It does not affect the
@@ -67,7 +68,7 @@
 # registry: registry.internal:5000
 
 ## Unauthenticated address for Prometheus /metrics and /debug/pprof/. Use a private address. See
-## docs/operate/monitoring.md.
+## "slipway docs operate/monitoring".
 # debug_listen: 127.0.0.1:7073
 
 ## Multiplies Raft's timeouts, from 1 to 10: an election starts after this many times 300 ms of
@@ -81,8 +82,8 @@
 # raft_snapshot_entries: 8192
 
 ## Memory that the coordinator may use, at least 512Mi. Set it on a shared host. See
-## docs/operate/retention.md#memory. Default: the host's memory, or the limit of the service or
-## container.
+## "slipway docs operate/retention#memory". Default: the host's memory, or the limit of the
+## service or container.
 # memory: 2Gi
 
 ## Level of the coordinator's log on standard error: debug, info, warn or error.
@@ -95,9 +96,8 @@
 ## their lifetime.
 # node_certificates: 24h
 
-## How long after its certificate's expiry an agent may
-## [rejoin](../operate/agent.md#rejoin-after-an-outage) without a token. 0s turns that
-## off.
+## How long after its certificate's expiry an agent may rejoin
+## ("slipway docs operate/agent#rejoin-after-an-outage") without a token. 0s turns that off.
 # rejoin_window: 336h
 
 # tls:
@@ -110,7 +110,7 @@
 #   key_file: /etc/slipway/api.key
 
 # store:
-##   URL of the object store. See docs/operate/cluster.md#object-stores. Default: AWS S3.
+##   URL of the object store. See "slipway docs operate/cluster#object-stores". Default: AWS S3.
 #   endpoint: https://s3.eu-central-1.amazonaws.com
 
 ##   The bucket's region. Default: AWS_REGION, AWS_DEFAULT_REGION, the AWS profile's region if
@@ -139,15 +139,15 @@
 #   withhold_keys: false
 
 ##   ARN of the IAM role through which services use their buckets and other resources on AWS.
-##   See docs/delivery/cloud-resources.md#setting-up.
+##   See "slipway docs delivery/cloud-resources#setting-up".
 #   bucket_role: arn:aws:iam::123456789012:role/slipway-buckets
 
 ##   ARN of the IAM role as which CloudFormation creates the resources of services. See
-##   docs/delivery/cloud-resources.md#setting-up.
+##   "slipway docs delivery/cloud-resources#setting-up".
 #   stack_role: arn:aws:iam::123456789012:role/slipway-stacks
 
 ##   Give agents temporary credentials for their pool's tenants instead of the S3 keys. See
-##   docs/security/isolation.md#temporary-s3-credentials. Default: false.
+##   "slipway docs security/isolation#temporary-s3-credentials". Default: false.
 #   agent_sts: true
 
 ##   ARN of the IAM role for those credentials. Required on AWS. Needs store.agent_sts.
@@ -158,7 +158,7 @@
 #   agent_sts_duration: 1h
 
 # membership:
-##   Maximum number of voters: 1, 3, 5 or 7. See docs/operate/cluster.md#membership.
+##   Maximum number of voters: 1, 3, 5 or 7. See "slipway docs operate/cluster#membership".
 #   voters: 5
 
 ##   How long a new member must keep up before it can vote.
@@ -169,7 +169,7 @@
 
 # retention:
 ##   How long a finished run stays in memory before it is archived to the bucket, at least 10m.
-##   See docs/operate/retention.md#retention.
+##   See "slipway docs operate/retention#retention".
 #   runs: 720h
 
 ##   Maximum number of finished runs in memory.
@@ -184,18 +184,18 @@
 ##   Events kept in memory, at most 100,000. Older ones are read from the bucket.
 #   max_events: 100000
 
-##   Maximum age of a remote cache, at least 10m. See docs/ci/caches.md#retention.
+##   Maximum age of a remote cache, at least 10m. See "slipway docs ci/caches#retention".
 #   caches: 168h
 
 ##   Maximum total size of each tenant's remote caches.
 #   max_caches: 50Gi
 
 ##   How long an image without a tag or a release is kept after its last use, at least 1h. See
-##   docs/delivery/registry.md#garbage-collection.
+##   "slipway docs delivery/registry#garbage-collection".
 #   images: 168h
 
 ##   Maximum total size of the images of each tenant that has no image quota of its own. See
-##   docs/delivery/registry.md#quota.
+##   "slipway docs delivery/registry#quota".
 #   max_images: 20Gi
 
 # agents:
@@ -209,7 +209,7 @@
 #   lost_after: 3m
 
 ##   Silence after which a step with on_disconnect: stop is signaled. See
-##   docs/reference/workflow.md#disconnected-agents.
+##   "slipway docs reference/workflow#disconnected-agents".
 #   self_fence: 60s
 
 ##   Time from that signal until the step is killed.
@@ -223,12 +223,12 @@
 
 # notify:
 ##   Private addresses and networks that may receive notifications. See
-##   docs/delivery/notifications.md#private-addresses.
+##   "slipway docs delivery/notifications#private-addresses".
 #   allow_networks: [10.20.0.0/16]
 
 # network:
 ##   URL of the HTTP proxy for the bucket, forges, registries and other outside servers. It may
-##   have a password. See docs/operate/network.md.
+##   have a password. See "slipway docs operate/network".
 #   proxy: http://proxy.internal:3128
 
 ##   Hosts, domains and CIDR ranges to reach without that proxy.
@@ -239,7 +239,7 @@
 
 # otlp:
 ##   URL of the OTLP/HTTP receiver of the traces of runs and promotions. See
-##   docs/operate/opentelemetry.md.
+##   "slipway docs operate/opentelemetry".
 #   endpoint: http://collector.internal:4318
 
 ##   HTTP headers for that receiver, such as its credentials.

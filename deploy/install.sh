@@ -152,7 +152,7 @@ engine_network() {
 	if [ -f "$engine_unit" ]; then
 		[ "$(engine_variables)" != "$1" ] || return 0
 	elif [ -n "$(docker info -f '{{.HTTPProxy}}{{.HTTPSProxy}}' 2>/dev/null)" ]; then
-		say "Docker keeps its own proxy and CA settings; see docs/operate/network.md"
+		say "Docker keeps its own proxy and CA settings; see 'slipway docs operate/network'"
 		return
 	fi
 	mkdir -p "${engine_unit%/*}"

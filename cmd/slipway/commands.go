@@ -38,6 +38,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/identity/tracecmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/identity/usercmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/network/certificatecmd"
+	"github.com/slipway-ci/slipway/cmd/slipway/onboarding/docscmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/onboarding/trycmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/onboarding/upcmd"
 	"github.com/slipway-ci/slipway/cmd/slipway/runs/artifactcmd"
@@ -80,6 +81,7 @@ func newRoot(env *cli.Env) *cobra.Command {
 		trycmd.Command(env, server.ownFleet),
 		server.demo,
 		server.dev,
+		docscmd.Command(env),
 		server.doctor,
 		workflowcmd.InitCommand(env),
 		workflowcmd.LintCommand(env),

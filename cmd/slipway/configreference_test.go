@@ -20,7 +20,7 @@ const (
 
 	exampleHeader = `## Settings of "%s". To change one, remove the "# " before its key,
 ## and before the key's section if it has one. Each value is the default or an example.
-## A variable SLIPWAY_<KEY> overrides this file. See docs/reference/configuration.md.
+## A variable SLIPWAY_<KEY> overrides this file. See "slipway docs reference/configuration".
 ## "make docs" generates this example.
 `
 	exampleWidth = 96
@@ -35,7 +35,10 @@ type configKey struct {
 
 var (
 	codeSpan = regexp.MustCompile("^`([^`]+)`$")
-	pageName = regexp.MustCompile(`docs/([a-z-]+/[a-z-]+\.md)(#[a-z0-9-]+)?`)
+	pageName = regexp.MustCompile(`docs/([a-z-]+/[a-z-]+)\.md(#[a-z0-9-]+)?`)
+	pageLink = regexp.MustCompile(`\[([^]]+)]\(\.\./([a-z-]+/[a-z-]+)\.md(#[a-z0-9-]+)?\)`)
+	// exampleWord keeps a command that cites the manual on one line.
+	exampleWord = regexp.MustCompile(`\S*"slipway docs \S+|\S+`)
 )
 
 // TestExampleSettings checks the generated examples against the keys that the daemons really load.
@@ -144,7 +147,7 @@ func configTable(title string, keys []configKey) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n## %s\n\n| Key | Default | Description |\n|---|---|---|\n", title)
 	for _, key := range keys {
-		description := pageName.ReplaceAllString(key.description, "[$1](../$1$2)")
+		description := pageName.ReplaceAllString(key.description, "[$1.md](../$1.md$2)")
 		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", key.name, cmp.Or(key.fallback, "none"), description)
 	}
 	return b.String()
@@ -168,8 +171,10 @@ func configExample(command string, keys []configKey) string {
 		if key.fallback != "" && key.fallback != "`"+key.example+"`" {
 			text += " Default: " + key.fallback + "."
 		}
+		text = pageName.ReplaceAllString(text, `"slipway docs $1$2"`)
+		text = pageLink.ReplaceAllString(text, `$1 ("slipway docs $2$3")`)
 		line := "##" + indent
-		for word := range strings.FieldsSeq(strings.ReplaceAll(text, "`", "")) {
+		for _, word := range exampleWord.FindAllString(strings.ReplaceAll(text, "`", ""), -1) {
 			if len(line)+1+len(word) > exampleWidth {
 				b.WriteString(line + "\n")
 				line = "##" + indent

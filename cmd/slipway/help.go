@@ -10,7 +10,7 @@ import (
 // overview is the output of `slipway --help`. With the shell's prompt, it fits a terminal of 80 by 24 characters.
 const overview = `Slipway builds, tests and hosts your services on your own fleet.
 
-Usage: slipway COMMAND [flags]
+Usage: slipway COMMAND [flags], or slipway COMMAND --help
 
 Start     try          Run this project's tests, as a pull request would
           dev          Run a complete fleet on this machine
@@ -29,7 +29,7 @@ Operate   coordinator  Install or run a coordinator
           pool         Group hosts, and scale them with the queue
           doctor       Check this host and suggest fixes
 
-"slipway help all" lists every command. "slipway COMMAND --help" describes one.
+"slipway help all" lists every command. "slipway docs" searches the manual.
 `
 
 // shortenHelp makes the overview the root's help, and moves the complete list to `slipway help all`.

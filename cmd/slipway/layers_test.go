@@ -194,6 +194,9 @@ func checkFolders(t *testing.T, tr *tree) {
 		seen[s.folder] = true
 		r := features.RulesOf(s.folder)
 		base := s.folder[strings.LastIndex(s.folder, "/")+1:]
+		if s.folder == "." {
+			base = filepath.Base(module)
+		}
 		if drawers[base] {
 			t.Errorf("%s: a drawer's name; name it by what it gives", s.folder)
 		}

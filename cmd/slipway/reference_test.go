@@ -136,14 +136,14 @@ func writeFlags(b *strings.Builder, flags *pflag.FlagSet) {
 	})
 }
 
-// markup matches what plain help text means as code or as a link: a quoted command, a
-// page of the manual, a flag or a variable. Its last branch is what Markdown would misread.
-var markup = regexp.MustCompile(`"slipway [^"\n]+"|docs/[a-z-]+/[a-z-]+\.md|\B--[a-z][a-z0-9-]*|\$[A-Z_]+[\w/]*|[*<]`)
+// markup matches what plain help text means as code or as a link: a quoted command, which may
+// cite the manual, a flag or a variable. Its last branch is what Markdown would misread.
+var markup = regexp.MustCompile(`"slipway [^"\n]+"|\B--[a-z][a-z0-9-]*|\$[A-Z_]+[\w/]*|[*<]`)
 
 func markdown(text string) string {
 	return markup.ReplaceAllStringFunc(text, func(m string) string {
-		if page, ok := strings.CutPrefix(m, "docs/"); ok {
-			return "[" + page + "](../" + page + ")"
+		if cited := citedPage.FindStringSubmatch(m); cited != nil {
+			return "[" + cited[1] + "](../" + cited[1] + ".md" + cited[2] + ")"
 		}
 		if len(m) == 1 {
 			return `\` + m

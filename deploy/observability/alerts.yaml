@@ -9,7 +9,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The coordinators have no leader
-          description: Nothing is submitted or scheduled; steps run on. Most of the coordinators must run and reach each other (slipway cluster status). If their disks are gone, see "Recover from permanent loss of quorum" in docs/operate/runbooks.md.
+          description: Nothing is submitted or scheduled; steps run on. Most of the coordinators must run and reach each other (slipway cluster status). If their disks are gone, see "slipway docs operate/runbooks#recover-from-permanent-loss-of-quorum".
 
       - alert: SlipwayMemberDown
         expr: min(up{job="slipway"}) by (instance) == 0
@@ -17,7 +17,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Coordinator {{ $labels.instance }} does not answer
-          description: The cluster stands no further loss with three coordinators. If its host is lost, see "Replace a coordinator" in docs/operate/runbooks.md.
+          description: The cluster stands no further loss with three coordinators. If its host is lost, see "slipway docs operate/runbooks#replace-a-coordinator".
 
       - alert: SlipwayMemberCutOff
         expr: slipway_raft_has_leader == 0 and on () max(slipway_raft_has_leader) == 1
@@ -57,7 +57,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The disk of coordinator {{ $labels.instance }} takes {{ $value | humanizeDuration }} for an fsync"
-          description: Every change waits for it while it leads. See "Repair a slow disk" in docs/operate/runbooks.md.
+          description: Every change waits for it while it leads. See "slipway docs operate/runbooks#repair-a-slow-disk".
 
       - alert: SlipwayCommitsSlow
         # If the leader's own disk is the cause, the rule above says so.
@@ -66,7 +66,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The leader {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a commit"
-          description: The followers' disks, the network or the leader's CPU are slow. See "Repair a slow disk" in docs/operate/runbooks.md.
+          description: The followers' disks, the network or the leader's CPU are slow. See "slipway docs operate/runbooks#repair-a-slow-disk".
 
       - alert: SlipwayClockOffset
         expr: max by (role, node, name) (abs(slipway_clock_offset_seconds)) > 5
@@ -74,7 +74,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The clock of {{ $labels.role }} {{ $labels.name }} differs from the cluster's by {{ $value | humanizeDuration }}"
-          description: Recorded times are wrong, and TLS between nodes can fail. See "Correct a clock" in docs/operate/runbooks.md.
+          description: Recorded times are wrong, and TLS between nodes can fail. See "slipway docs operate/runbooks#correct-a-clock".
 
       - alert: SlipwayMemoryFull
         # At the limit, the gauge drops whenever a run is archived.
@@ -205,7 +205,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "No snapshot has been saved for more than a day"
-          description: Run slipway cluster snapshot save every day. See docs/operate/backup.md.
+          description: Run slipway cluster snapshot save every day. See "slipway docs operate/backup".
 
       - alert: SlipwayScalingDriverMissing
         expr: max by (instance) (slipway_scaler_drivers_missing) > 0
@@ -221,7 +221,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Coordinator {{ $labels.instance }} lacks a key that encrypts secrets"
-          description: No reachable coordinator has the key, or this one cannot save it. Restore secrets_key_file from its backup. See docs/operate/backup.md.
+          description: No reachable coordinator has the key, or this one cannot save it. Restore secrets_key_file from its backup. See "slipway docs operate/backup".
 
       - alert: SlipwaySecretReleasesFail
         expr: sum(increase(slipway_secret_releases_total{result="failed"}[5m])) > 0

@@ -66,7 +66,7 @@ tests:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
               summary: The disk of coordinator a takes 400ms for an fsync
-              description: Every change waits for it while it leads. See "Repair a slow disk" in docs/operate/runbooks.md.
+              description: Every change waits for it while it leads. See "slipway docs operate/runbooks#repair-a-slow-disk".
     promql_expr_test:
       - { expr: 'ALERTS{alertname="SlipwayCommitsSlow"}', eval_time: 8m, exp_samples: [] }
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 18m, exp_samples: [{ labels: '{alertname="SlipwayCommitsSlow"}', value: 1 }] }
@@ -87,11 +87,11 @@ tests:
           - exp_labels: { severity: warning, role: coordinator, node: n1, name: n1 }
             exp_annotations:
               summary: The clock of coordinator n1 differs from the cluster's by 7m 0s
-              description: Recorded times are wrong, and TLS between nodes can fail. See "Correct a clock" in docs/operate/runbooks.md.
+              description: Recorded times are wrong, and TLS between nodes can fail. See "slipway docs operate/runbooks#correct-a-clock".
           - exp_labels: { severity: warning, role: agent, node: g1, name: build-1 }
             exp_annotations:
               summary: The clock of agent build-1 differs from the cluster's by 1m 0s
-              description: Recorded times are wrong, and TLS between nodes can fail. See "Correct a clock" in docs/operate/runbooks.md.
+              description: Recorded times are wrong, and TLS between nodes can fail. See "slipway docs operate/runbooks#correct-a-clock".
     promql_expr_test:
       - { expr: ALERTS, eval_time: 11m, exp_samples: [] }
 

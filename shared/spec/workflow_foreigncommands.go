@@ -20,7 +20,7 @@ const splitHint = "use shards and `slipway step split`"
 
 // foreignCommands has the hints by a program, alone or with its first argument.
 var foreignCommands = map[string]string{
-	"buildkite-agent":           "see docs/ci/migrating.md",
+	"buildkite-agent":           "see `slipway docs ci/migrating`",
 	"buildkite-agent annotate":  "use `slipway step annotate`",
 	"buildkite-agent artifact":  "use artifacts, and inputs in the later steps",
 	"buildkite-agent meta-data": outputHint,

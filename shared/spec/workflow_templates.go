@@ -137,7 +137,7 @@ func (p *parser) usedTemplate(n *yaml.Node) *stepTemplate {
 	}
 	hint := "define it under templates, or include a file that does"
 	if strings.Contains(name, "/") && strings.Contains(name, "@") {
-		hint = "uses names a template, not a GitHub action; see docs/ci/migrating.md"
+		hint = "uses names a template, not a GitHub action; see `slipway docs ci/migrating`"
 	} else if p.budget > len(p.templates) && len(p.templates) > 0 {
 		if near := p.suggestion(name, slices.Sorted(maps.Keys(p.templates))); near != "" {
 			hint = near

@@ -78,7 +78,9 @@ func checkFiles(t *testing.T, m module) {
 		if needed && Of(name) == "" {
 			t.Errorf("%s has no feature: add it or its directory to a section of features.txt", name)
 		}
-		if path.Ext(name) == ".go" && Of(path.Dir(name)) == "" {
+		// An entry for the module's root would cover every path, so its files are listed by name.
+		inRoot := path.Dir(name) == "."
+		if path.Ext(name) == ".go" && !inRoot && Of(path.Dir(name)) == "" {
 			t.Errorf("the package of %s has no feature: add %s to a section of features.txt", name, path.Dir(name))
 		}
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
-// Manual is the page that messages refer to.
-const Manual = "docs/operate/network.md"
+// Manual is the command that prints the page that messages refer to.
+const Manual = "`slipway docs operate/network`"
 
 // currentVariable holds the process's Network in JSON.
 const currentVariable = "SLIPWAY_HOST_NETWORK"

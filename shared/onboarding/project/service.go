@@ -41,7 +41,7 @@ func (p *Project) Service(opt ServiceOptions) (*Service, error) {
 	}
 	s := &Service{}
 	var text lines
-	text.add("# Check this file with `slipway lint`. docs/reference/service-file.md describes every key.")
+	text.add("# Check this file with `slipway lint`. `slipway docs reference/service-file` describes every key.")
 	text.add("service: %s\n%s", yamlString(opt.Name), p.BuildKey())
 	var deploy lines
 	var origin string

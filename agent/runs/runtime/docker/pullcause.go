@@ -52,7 +52,7 @@ var pullCauses = []pullCause{
 	{
 		ci.Unavailable,
 		[]string{"no such host", "server misbehaving", "name resolution"},
-		"%s is not known to this host; check the image's name and the host's DNS, or give the engine a proxy (docs/operate/network.md)",
+		"%s is not known to this host; check the image's name and the host's DNS, or give the engine a proxy (see `slipway docs operate/network`)",
 	},
 	{
 		ci.Unavailable,

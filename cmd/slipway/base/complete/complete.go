@@ -17,6 +17,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/base/cli"
 	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
 	"github.com/slipway-ci/slipway/shared/base/lazyregexp"
+	"github.com/slipway-ci/slipway/shared/onboarding/manual"
 )
 
 // timeout bounds one completion, because the shell accepts no input meanwhile.
@@ -146,6 +147,8 @@ func directories(r *request) []string {
 	r.directive = cobra.ShellCompDirectiveFilterDirs
 	return nil
 }
+
+func pages(*request) []string { return manual.Names() }
 
 func words(values ...string) source { return func(*request) []string { return values } }
 

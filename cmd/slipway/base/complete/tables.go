@@ -58,6 +58,7 @@ var below = map[string]source{
 	"credential rm NAME":   secrets,
 	"deploy --image":       images,
 	"dev --reclaim":        words("pulled", "used", "all"),
+	"docs WORDS":           pages,
 	"env create ENV":       free,
 	"events --kind":        words("run", "run.finished", "step", "step.finished", "attempt", "agent", "tenant", "token", "member"),
 	"image ls NAME":        imageNames,

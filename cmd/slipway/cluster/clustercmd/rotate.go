@@ -24,7 +24,7 @@ func rotateGossipKeyCommand(env *cli.Env) *cobra.Command {
 		Long: `Rotate the key that encrypts gossip between coordinators and agents. All nodes install
 the new key, then use it, then remove the old key. Each phase starts when all nodes have
 completed the previous one. An offline node receives the new key when it reconnects. See
-docs/operate/runbooks.md.
+"slipway docs operate/runbooks#rotate-the-gossip-key".
 
 The command waits for the rotation to finish. If you interrupt it, the rotation
 continues, and "slipway cluster status" shows its progress.`,
@@ -42,7 +42,8 @@ func rotateCACommand(env *cli.Env) *cobra.Command {
 		Short: "Rotate the CA and all node certificates without downtime",
 		Long: `Rotate the cluster's certificate authority (CA). All nodes trust the new CA, which the
 old CA signs, then get certificates from the new CA, then remove the old CA. Afterwards,
-earlier join tokens are invalid and clients need the new ca.pem. See docs/operate/runbooks.md.
+earlier join tokens are invalid and clients need the new ca.pem. See
+"slipway docs operate/runbooks#rotate-the-ca".
 
 The last phase waits for offline nodes until their certificates expire (one day by
 default). With --force it starts immediately, and those nodes must join again.

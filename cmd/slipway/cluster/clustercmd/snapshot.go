@@ -30,7 +30,7 @@ file has mode 0600 and appears only when it is complete. It never replaces anoth
 cluster's snapshot.
 
 A backup also needs the cluster secret, the key file of secrets, the S3 bucket and the
-volumes of services. See docs/operate/backup.md.`,
+volumes of services. See "slipway docs operate/backup".`,
 		Example: `  slipway cluster snapshot save slipway.snapshot`,
 		Args:    cli.Exactly(1, "a file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -170,7 +170,7 @@ Running steps are marked lost and stopped, and retried if their rules cover agen
 cluster, runs that have progressed since keep their results, and are canceled if unfinished.
 
 Services keep running. In a new cluster, the snapshot's join tokens expire, because the
-cluster cannot know which of them were used. See docs/operate/backup.md.`,
+cluster cannot know which of them were used. See "slipway docs operate/backup".`,
 		Args: cli.Exactly(1, "a file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f, err := os.Open(args[0])

@@ -20,7 +20,7 @@ type Host struct {
 
 const (
 	lostRemedy = "mount its data volume, or check data_dir and secret_file; if the data is lost, join the cluster again " +
-		"with a token from `slipway cluster token create`, or restore a backup (docs/operate/cluster.md#cluster-identity)"
+		"with a token from `slipway cluster token create`, or restore a backup (see `slipway docs operate/cluster#cluster-identity`)"
 	createRemedy = "; to create another cluster instead, "
 )
 

@@ -46,8 +46,8 @@ func RecoverCommand(env *cli.Env) *cobra.Command {
 		Short: "Recover a cluster that has permanently lost its quorum",
 		Long: `Make this host's coordinator the only voter, after a majority of the voters has been
 permanently lost. Stop the coordinator first. The command prints what its data
-directory holds and asks for confirmation unless you pass --yes. The full procedure is
-in docs/operate/runbooks.md.
+directory holds and asks for confirmation unless you pass --yes. For the full procedure,
+see "slipway docs operate/runbooks#recover-from-permanent-loss-of-quorum".
 
 If several coordinators survive, inspect each with --dry-run. Recover the one with the
 highest last term and, among those, the highest last index. Empty the data directories

@@ -61,7 +61,8 @@ func Command(env *cli.Env) *cobra.Command {
 schedule steps and serve the API.
 
 Settings come from the YAML file, then SLIPWAY_KEY variables, then flags, then --set;
-later sources override earlier ones. For all keys, see docs/reference/configuration.md.
+later sources override earlier ones. For all keys, see
+"slipway docs reference/configuration#coordinator".
 To set up a host with one command, use "slipway coordinator install".
 
 On SIGTERM the coordinator transfers leadership and exits within 2 seconds. Agents and

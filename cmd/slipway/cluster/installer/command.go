@@ -45,7 +45,7 @@ coordinator instead.
 
 Credentials for the bucket come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, an AWS
 profile or the instance role. Repeating the command changes nothing, and flags that
-conflict with the installed settings are refused. See docs/operate/install.md.`,
+conflict with the installed settings are refused. See "slipway docs operate/install".`,
 		Example: `  slipway coordinator install --bucket s3://my-ci --region eu-central-1 --zone a
   slipway coordinator install --bucket https://minio.internal:9000/my-ci
   slipway coordinator install --join 10.0.1.10:7071 --token TOKEN --zone b

@@ -28,7 +28,7 @@ const (
 	serviceUser     = "slipway"
 	localProgram    = "/usr/local/bin/slipway"
 	packagedProgram = "/usr/bin/slipway"
-	configHeader    = clusterid.InstallerHeader + " docs/reference/configuration.md describes every key.\n"
+	configHeader    = clusterid.InstallerHeader + " `slipway docs reference/configuration` describes every key.\n"
 )
 
 // host has the paths of an installation, and creates the files that are missing.

@@ -95,8 +95,8 @@ func gcCommand(env *cli.Env) *cobra.Command {
 		Short: "Free disk space on an agent",
 		Long: `Run an agent's automatic disk cleanup now. It deletes the least recently used data first
 and never deletes data in use. Without --all or --kind, it deletes nothing while usage
-is below the cleanup threshold; see docs/operate/disk-cleanup.md. You can omit AGENT if there is only
-one.`,
+is below the cleanup threshold; see "slipway docs operate/disk-cleanup". You can omit
+AGENT if there is only one.`,
 		Example: `  slipway agent gc build-1 --all --dry-run`,
 		Args:    cli.AtMost(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -30,7 +30,7 @@ func upgradeCommand(env *cli.Env) *cobra.Command {
 		Short: "Upgrade agents to the coordinators' version",
 		Long: `Roll out the leader's binary to all agents, to one pool, or to the named agents. Each
 agent downloads the binary from a coordinator, tests it and switches to it without
-interrupting its steps. See docs/operate/upgrade.md.
+interrupting its steps. See "slipway docs operate/upgrade#3-upgrade-the-agents".
 
 Agents of another platform than the leader's need --binary, and are skipped and listed
 without it. The cluster keeps that binary, and also installs new hosts with it.

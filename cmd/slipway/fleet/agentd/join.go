@@ -56,13 +56,13 @@ func JoinCommand(env *cli.Env) *cobra.Command {
 		Short: "Join this host to a cluster as an agent",
 		Long: `Join this host to a cluster. HOST:PORT is the node port of any coordinator. An admin
 creates the token with "slipway agent token create". Afterwards, start the agent with
-"slipway agent run"; see docs/operate/agent.md. With several addresses, the command
-uses the first coordinator that is available.
+"slipway agent run"; see "slipway docs operate/agent". With several addresses, the
+command uses the first coordinator that is available.
 
 The private key is generated on this host and never leaves it. The node credentials
 and an initial agent.yaml are saved in the data directory, so the token is needed only
 once. A proxy and a private CA in the usual variables are added to agent.yaml, unless it
-has them; see docs/operate/network.md.
+has them; see "slipway docs operate/network".
 
 If the directory already belongs to a matching agent of that cluster, the command
 changes nothing else and does not use up the token. If that agent's certificate has expired,
@@ -314,7 +314,7 @@ func agentYAML(dir string, o joinOptions) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot write the configuration: %w", err)
 	}
-	return append([]byte("# The agent of this host; docs/reference/configuration.md describes every key.\n"), body...), nil
+	return append([]byte("# The agent of this host; `slipway docs reference/configuration` describes every key.\n"), body...), nil
 }
 
 // showJoined prints the new and the previous identity. old equals kit if nothing has changed.

@@ -46,8 +46,8 @@ func RunCommand(env *cli.Env) *cobra.Command {
 		Short: "Run the agent on this host",
 		Long: `Run the agent on a host that has joined a cluster with "slipway agent join". The agent
 reads agent.yaml in its data directory, or the file given by --config; see
-docs/reference/configuration.md. When it is ready, it prints one line to standard output (JSON with
--o json).
+"slipway docs reference/configuration#agent". When it is ready, it prints one line to
+standard output (JSON with -o json).
 
 SIGTERM or Ctrl-C stops the agent within 2 seconds and leaves its steps running for the
 next start to adopt. With --cancel-on-stop, the agent cancels them first.

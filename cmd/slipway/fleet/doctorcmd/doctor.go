@@ -60,7 +60,7 @@ With --bundle, doctor checks nothing. It writes a .tar.gz for a bug report, with
 version, settings, status, recent log, metrics and goroutines of each node that it can
 reach, and lists the others. Secrets and the output of steps are left out. This needs a
 cluster administrator, but no leader. On a coordinator's host, --coordinator uses the
-cluster secret instead of a token. See docs/operate/troubleshooting.md#report-a-bug.
+cluster secret instead of a token. See "slipway docs operate/troubleshooting#report-a-bug".
 
 The exit code is 1 if a check fails, and 0 otherwise. Warnings are not failures.`,
 		Example: `  slipway doctor
@@ -213,7 +213,7 @@ func privateEngines(ctx context.Context, cfg agent.Config, docker doctor.Finding
 func probeFailure(f doctor.Finding, err error, prerequisites ...doctor.Finding) doctor.Finding {
 	f.State = doctor.Fail
 	f.Found = err.Error()
-	f.Do = "fix this error, or set private_engines: false in agent.yaml; see docs/operate/private-engines.md"
+	f.Do = "fix this error, or set private_engines: false in agent.yaml; see `slipway docs operate/private-engines`"
 	for _, p := range prerequisites {
 		if p.State != doctor.OK {
 			f.State = p.State

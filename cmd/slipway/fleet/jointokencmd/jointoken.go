@@ -38,8 +38,8 @@ func createCommand(env *cli.Env, role string) *cobra.Command {
 		Use:   "create",
 		Short: "Create a join token and print the command for the new host",
 		Long: `Create a join token and print it once, inside the command to run on the new host. A
-second command also installs slipway; see docs/operate/install.md. With --quiet, the
-command prints only the token.
+second command also installs slipway; see "slipway docs operate/install". With --quiet,
+the command prints only the token.
 
 The token contains a hash of the cluster's CA, so a host cannot join the wrong cluster.
 It admits up to --uses hosts until it expires. Anyone who holds a coordinator token can

@@ -34,7 +34,7 @@ func scaleCommand(env *cli.Env) *cobra.Command {
 		Short: "Let a pool start and stop hosts as its queue requires",
 		Long: `Create a group of equal hosts in a pool, or change one. A new group needs --max and a
 driver: --asg or --command. For an existing group, only the given flags change; --queue
-and --tag replace the whole list. See docs/operate/autoscaling.md.
+and --tag replace the whole list. See "slipway docs operate/autoscaling".
 
 The command also ends a group's backoff, so run it after you repair a driver. After you
 change the machine image, use slipway pool refresh.`,

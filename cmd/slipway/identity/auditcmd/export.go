@@ -79,7 +79,7 @@ func rotateKeyCommand(env *cli.Env) *cobra.Command {
 		Short: "Replace the key that signs exports of the audit log",
 		Long: `Replace the key that signs exports of the audit log, and print the new public key.
 Later exports verify only with the new key, and earlier ones only with the old key, so
-keep both. See docs/operate/runbooks.md.`,
+keep both. See "slipway docs operate/runbooks#rotate-the-audit-signing-key".`,
 		Example: `  slipway audit rotate-key --yes > new.key`,
 		Args:    cli.AtMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {

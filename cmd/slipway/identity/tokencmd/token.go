@@ -34,7 +34,7 @@ func createCommand(env *cli.Env) *cobra.Command {
 		Short: "Create an API token",
 		Long: `Create an API token for a user or for automation. The token belongs to the current
 tenant (see --tenant), or to the whole cluster with --all-tenants. For roles, see
-docs/security/identity.md.
+"slipway docs security/identity".
 
 The secret is printed only once; the cluster stores a hash. With --quiet, the command
 prints only the secret.`,

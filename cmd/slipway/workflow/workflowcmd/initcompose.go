@@ -106,7 +106,7 @@ type composeSecret struct {
 
 func (r *composeResult) String() string {
 	var b strings.Builder
-	fmt.Fprintln(&b, "converted "+strings.Join(r.Files, " and ")+"; docs/delivery/compose.md lists what differs from Compose in every project")
+	fmt.Fprintln(&b, "converted "+strings.Join(r.Files, " and ")+"; `slipway docs reference/generated-files#what-differs-from-compose` lists what differs from Compose in every project")
 	omitted := slices.DeleteFunc(slices.Clone(r.Omitted), compose.Omission.General)
 	if len(omitted) > 0 {
 		fmt.Fprintln(&b, "not carried over:")

@@ -55,7 +55,7 @@ func otherCI() (found []pipeline) {
 func portingNotes(pipelines []pipeline) string {
 	var b strings.Builder
 	for _, p := range pipelines {
-		fmt.Fprintf(&b, "\nSlipway does not run %s's %s: port its jobs with docs/ci/migrating.md; `slipway lint %[2]s` names the equivalents of its keys",
+		fmt.Fprintf(&b, "\nSlipway does not run %s's %s: to port its jobs, see `slipway docs ci/migrating`; `slipway lint %[2]s` names the equivalents of its keys",
 			p.System, p.Path)
 	}
 	return b.String()

@@ -39,7 +39,7 @@ func (f *starterFile) fillWorkflow(found *project.Project, dir, branch string, i
 	}
 
 	var w workflowText
-	w.line("# Check this file with `slipway lint`. docs/reference/workflow.md describes every key.\nversion: 1\n")
+	w.line("# Check this file with `slipway lint`. `slipway docs reference/workflow` describes every key.\nversion: 1\n")
 	triggers := fmt.Sprintf("on:\n  push:\n    branches: [%s]\n  pull_request:", strconv.Quote(branch))
 	if tested {
 		w.line("# These events start runs after `slipway repo link`.\n%s\n", triggers)

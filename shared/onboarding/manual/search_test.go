@@ -1,0 +1,96 @@
+package manual
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// Each query lists the pages that a user can mean by it. One of them comes first.
+func TestSearchRanksThePageThatIsMeant(t *testing.T) {
+	t.Parallel()
+	for query, pages := range map[string]string{
+		"cache":                       "ci/caches",
+		"Caching":                     "ci/caches",
+		"tool cache":                  "ci/tool-caches",
+		"rollback":                    "delivery/rollouts",
+		"how do I roll back?":         "delivery/rollouts",
+		"rollb":                       "delivery/rollouts",
+		"secrets":                     "security/secrets",
+		"pull request":                "ci/triggers ci/statuses",
+		"PR comments":                 "ci/statuses",
+		"restore backup":              "operate/backup delivery/backups",
+		"restore a volume":            "delivery/backups",
+		"runs-on":                     "ci/github-actions",
+		"github actions":              "ci/github-actions",
+		"environment variables":       "reference/workflow",
+		"matrix":                      "ci/matrices",
+		"cron":                        "ci/triggers delivery/processes",
+		"flaky tests":                 "ci/tests",
+		"merge queue":                 "delivery/merge-queue",
+		"postgres":                    "delivery/data",
+		"upgrade":                     "operate/upgrade",
+		"install":                     "operate/install",
+		"login":                       "security/sign-in",
+		"docker":                      "ci/docker",
+		"artifacts":                   "ci/files",
+		"spot instances":              "operate/autoscaling",
+		"terraform":                   "operate/terraform",
+		"gitlab":                      "ci/migrating",
+		"lost quorum":                 "operate/runbooks",
+		"slipway up":                  "delivery/up",
+		"skip_if_passed":              "ci/reused-results",
+		"LOG_PATH":                    "ci/step-api",
+		"exit codes":                  "reference/cli ci/failures",
+		"ListPipelinesRequest":        "reference/api-methods",
+		"secrets xyzzy":               "security/secrets",
+		"rotate the gossip key, then": "operate/runbooks",
+	} {
+		results := Search(query).Results
+		first := ""
+		var names []string
+		for _, r := range results {
+			names = append(names, r.Name)
+			section, err := Find(r.Name)
+			if err != nil || r.Title == "" || r.Section != "" && r.Section != section.Title {
+				t.Errorf("%s: %+v leads to %q, %v", query, r, section.Title, err)
+			}
+		}
+		if len(names) > 0 {
+			first, _ = split(names[0])
+		}
+		if !slices.Contains(strings.Fields(pages), first) {
+			t.Errorf("%s: want %s first, got %v", query, pages, names)
+		}
+
+	}
+}
+
+func TestSearchPointsIntoThePage(t *testing.T) {
+	t.Parallel()
+	got := Search("rotate gossip key").Results[0]
+	if got.Name != "operate/runbooks#rotate-the-gossip-key" || got.Title != "Runbooks" || !strings.Contains(got.Excerpt, "key") {
+		t.Errorf("got %+v", got)
+	}
+	got = Search("secrets").Results[0]
+	if got.Name != "security/secrets" || got.Section != "" {
+		t.Errorf("a page with the word in its title: got %+v", got)
+	}
+}
+
+func TestSearchWithoutMatches(t *testing.T) {
+	t.Parallel()
+	for _, query := range []string{"", " ", "xyzzy", "-_-", "(*", "\xff\x00", "日本語", strings.Repeat("é", 1<<20)} {
+		results := Search(query).Results
+		if results == nil || len(results) > 0 {
+			t.Errorf("%.20q: got %#v, want an empty list", query, results)
+		}
+	}
+}
+
+func BenchmarkSearch(b *testing.B) {
+	loadIndex()
+	for b.Loop() {
+		Search("restore backup")
+	}
+}
