@@ -38,6 +38,9 @@ var contentTypes = map[string]string{
 	".css":  "text/css; charset=utf-8",
 	".svg":  "image/svg+xml",
 	".txt":  "text/plain; charset=utf-8",
+	".md":   "text/plain; charset=utf-8", // a browser would download text/markdown
+	".json": "application/json",
+	".png":  "image/png",
 }
 
 // asset is an embedded file.
@@ -46,11 +49,18 @@ type asset struct {
 	plain, gzipped    []byte
 }
 
-func load(name string) (*asset, error) {
-	plain, err := dist.ReadFile(name)
-	if err != nil {
-		return nil, err
-	}
+// lazyAsset returns a function that reads and compresses a file when it is first called.
+func lazyAsset(name string, read func(name string) ([]byte, error)) func() (*asset, error) {
+	return sync.OnceValues(func() (*asset, error) {
+		plain, err := read(name)
+		if err != nil {
+			return nil, err
+		}
+		return newAsset(name, plain)
+	})
+}
+
+func newAsset(name string, plain []byte) (*asset, error) {
 	var gzipped bytes.Buffer
 	z := gzip.NewWriter(&gzipped)
 	if _, err := z.Write(plain); err != nil {
@@ -63,14 +73,14 @@ func load(name string) (*asset, error) {
 	return &asset{contentTypes[path.Ext(name)], fmt.Sprintf(`W/"%x"`, sum[:12]), plain, gzipped.Bytes()}, nil
 }
 
-// Handler serves the embedded files, and the application's page for every other path
+// Handler serves the embedded files and the manual, and the application's page for every other path
 // that a browser navigates to, so that a new page needs no change here. Any other
 // request gets 404, which is what an RPC client expects of an unknown procedure.
 func Handler() http.Handler {
-	assets := map[string]func() (*asset, error){}
+	assets := manualAssets()
 	err := fs.WalkDir(dist, "dist", func(name string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
-			assets[strings.TrimPrefix(name, "dist")] = sync.OnceValues(func() (*asset, error) { return load(name) })
+			assets[strings.TrimPrefix(name, "dist")] = lazyAsset(name, dist.ReadFile)
 		}
 		return err
 	})
@@ -79,6 +89,9 @@ func Handler() http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		get, hashed := assets[r.URL.Path], strings.HasPrefix(r.URL.Path, "/assets/")
+		if r.URL.Path == searchPath {
+			get = func() (*asset, error) { return searchManual(r.URL.Query().Get("q")) }
+		}
 		if get == nil && !hashed && (r.URL.Path == "/" || strings.Contains(r.Header.Get("Accept"), "text/html")) {
 			get = assets["/index.html"]
 		}
@@ -100,6 +113,9 @@ func (a *asset) serve(w http.ResponseWriter, r *http.Request, hashed bool) {
 	h.Set("Content-Security-Policy", policy)
 	if r.URL.Path == manifestPage {
 		h.Set("Content-Security-Policy", manifestPolicy)
+	}
+	if strings.HasPrefix(r.URL.Path, manualPath) && a.contentType == contentTypes[".svg"] {
+		h.Set("Content-Security-Policy", diagramPolicy)
 	}
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "same-origin")

@@ -25,5 +25,14 @@ export default defineConfig({
       },
     },
   },
-  server: { proxy: { "/slipway.v1.": coordinator, "/auth/": coordinator, "/download/": coordinator, "/badges/": coordinator } },
+  server: {
+    proxy: {
+      "/slipway.v1.": coordinator,
+      "/auth/": coordinator,
+      "/download/": coordinator,
+      "/badges/": coordinator,
+      "^/docs/.*\\.(md|json|png|svg)": coordinator,
+      "/llms.txt": coordinator,
+    },
+  },
 });

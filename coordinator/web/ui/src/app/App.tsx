@@ -15,6 +15,7 @@ import { TopBar } from "./TopBar";
 import "./app.css";
 
 const InvitePage = lazy(() => import("@/features/account/InvitePage"));
+const ManualPage = lazy(() => import("@/features/manual/ManualPage"));
 
 export function App() {
   return (
@@ -24,6 +25,13 @@ export function App() {
         <Suspense>
           <InvitePage />
         </Suspense>
+      </Route>
+      <Route path="/docs/*?">
+        <CrashBoundary>
+          <Suspense>
+            <ManualPage />
+          </Suspense>
+        </CrashBoundary>
       </Route>
       <Route component={SignedIn} />
     </Switch>

@@ -1,4 +1,4 @@
-import { Keyboard, KeyRound, LogOut, MenuIcon, Plus, Settings } from "lucide-react";
+import { BookOpen, Keyboard, KeyRound, LogOut, MenuIcon, Plus, Settings } from "lucide-react";
 import { lazy, Suspense, useId, useState } from "react";
 import { Link, useLocation } from "wouter";
 import { SessionService } from "@proto/signin_pb";
@@ -163,6 +163,9 @@ function UserMenu() {
             Cluster settings
           </MenuItem>
         )}
+        <MenuItem icon={BookOpen} onSelect={() => navigate(paths.manual())}>
+          Manual
+        </MenuItem>
         <MenuItem icon={Keyboard} onSelect={showShortcuts}>
           Keyboard shortcuts
         </MenuItem>

@@ -17,7 +17,7 @@ import {
 import type { ReactNode } from "react";
 import { Link } from "wouter";
 import { shortId, words } from "@/lib/format";
-import { paths } from "@/lib/paths";
+import { citedPage, paths } from "@/lib/paths";
 import { type Tone, toneOf } from "@/lib/states";
 
 const byTone: Record<Tone, LucideIcon> = {
@@ -80,9 +80,15 @@ function linked(text: string): ReactNode[] {
   });
 }
 
+function Code({ text }: { text: string }) {
+  const page = citedPage(text);
+  const code = <code>{text}</code>;
+  return page ? <Link href={page}>{code}</Link> : code;
+}
+
 /** Renders a message from the server, with its `code` spans and with links in place of IDs. */
 export function WithCode({ text }: { text: string }) {
-  return <span>{text.split("`").map((part, i) => (i % 2 === 1 ? <code key={i}>{part}</code> : linked(part)))}</span>;
+  return <span>{text.split("`").map((part, i) => (i % 2 === 1 ? <Code key={i} text={part} /> : linked(part)))}</span>;
 }
 
 export function AllClear({ children }: { children: string }) {

@@ -42,8 +42,16 @@ export const paths = {
   pull: (repo: string, number: number) => `/pulls/${part(repo)}/${number}`,
   commit: (sha: string) => `/commits/${part(sha)}`,
   policy: (name: string, tenant: string, version?: number) => withQuery(`/policies/${part(name)}`, { tenant, version }),
+  /** The reference is a page's name with an optional anchor, such as "ci/caches#retention". */
+  manual: (reference = "") => (reference ? `/docs/${reference}` : "/docs"),
   signIn: (next: string) => withQuery("/signin", { next: next === "/" ? "" : next }),
 };
+
+/** Returns the URL of the page of the manual that a command such as `slipway docs ci/caches` prints. */
+export function citedPage(command: string): string | undefined {
+  const reference = /^slipway docs ((?:[a-z]+\/[a-z-]+|changelog)(?:#[\w-]+)?)$/.exec(command)?.[1];
+  return reference && paths.manual(reference);
+}
 
 /** Returns a URL from the server only if it is safe to navigate to. */
 export function httpUrl(url: string): string | undefined {

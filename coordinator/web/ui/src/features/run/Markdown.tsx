@@ -16,7 +16,11 @@ export default function Markdown({ text }: { text: string }) {
   return <div className="markdown">{content}</div>;
 }
 
-function render(tokens: Token[]): ReactNode {
+/** Returns another element for a token and its rendered children, or undefined for the usual one. */
+type Override = (token: Token, children: ReactNode) => ReactNode;
+
+/** Only trusted text, such as the manual, may have an override: it bypasses the checks of links and images. */
+export function render(tokens: Token[], override?: Override): ReactNode {
   const open: { token: Token; siblings: ReactNode[] }[] = [];
   let nodes: ReactNode[] = [];
   for (const token of tokens) {
@@ -27,7 +31,8 @@ function render(tokens: Token[]): ReactNode {
     }
     const parent = token.nesting === -1 ? open.pop() : undefined;
     const inLink = open.some((each) => each.token.tag === "a");
-    const node = parent ? container(parent.token, nodes) : leaf(token, inLink);
+    let node = parent ? override?.(parent.token, nodes) : override?.(token, null);
+    if (node === undefined) node = parent ? container(parent.token, nodes) : leaf(token, inLink, override);
     nodes = parent?.siblings ?? nodes;
     nodes.push(<Fragment key={nodes.length}>{node}</Fragment>);
   }
@@ -45,10 +50,10 @@ function container(token: Token, children: ReactNode): ReactNode {
   return createElement(token.tag, { className: alignment && `align-${alignment}` }, children);
 }
 
-function leaf(token: Token, inLink: boolean): ReactNode {
+function leaf(token: Token, inLink: boolean, override?: Override): ReactNode {
   switch (token.type) {
     case "inline":
-      return render(token.children ?? []);
+      return render(token.children ?? [], override);
     case "code_inline":
       return <code>{token.content}</code>;
     case "code_block":
