@@ -22,7 +22,8 @@ func withCommitTrust(v *state.View, req Request) Request {
 		}
 	}
 	ofPullRequest := req.Trigger != nil && req.Trigger.PullRequest != 0
-	if req.Trust == ci.TrustUntrusted && !ofPullRequest && req.Workflow != nil && !slices.ContainsFunc(req.Warnings, dependabot.IsWarning) {
+	hasCommit := req.Source.SHA != "" || req.Parent != ""
+	if req.Trust == ci.TrustUntrusted && hasCommit && !ofPullRequest && req.Workflow != nil && !slices.ContainsFunc(req.Warnings, dependabot.IsWarning) {
 		req.Warnings = append(slices.Clip(req.Warnings), ci.Warning{
 			File: req.Workflow.Name, Line: 1, Column: 1, Code: "untrusted_commit",
 			Message: "the run is untrusted and gets no secrets, because a commit may be a fork's or Dependabot's; push it to a branch of the repository, and run that",

@@ -21,7 +21,7 @@ func TestSearchRanksThePageThatIsMeant(t *testing.T) {
 		"PR comments":                 "ci/statuses",
 		"restore backup":              "operate/backup delivery/backups",
 		"restore a volume":            "delivery/backups",
-		"runs-on":                     "ci/github-actions",
+		"runs-on":                     "ci/github-actions ci/forge-runners",
 		"github actions":              "ci/github-actions",
 		"environment variables":       "reference/workflow",
 		"matrix":                      "ci/matrices",

@@ -12,7 +12,7 @@ import { RemoveButton } from "@/components/RemoveButton";
 import { Empty, Loaded } from "@/components/States";
 import { Callout } from "@/components/Status";
 import { Table } from "@/components/Table";
-import { count, sentence } from "@/lib/format";
+import { sentence } from "@/lib/format";
 import { ServeLabelDialog } from "./ServeLabelDialog";
 
 const nameOf = ({ label, scope }: ServedLabel) => `${label} of ${scope}`;
@@ -110,7 +110,7 @@ function Waits({ labels }: { labels: ServedLabel[] }) {
             rowKey={({ key }) => key}
             columns={[
               { title: "Label", cell: ({ label }) => nameOf(label) },
-              { title: "Jobs", cell: ({ wait }) => count(wait.jobs, "job") },
+              { title: "Jobs", cell: ({ wait }) => wait.jobs },
               {
                 title: "Reason",
                 cell: ({ wait }) => (

@@ -1,1 +1,0 @@
-import{w as e}from"./Status-B6QKG0EB.js";function t({state:e,verdict:t}){return t?.state??e}function n({state:t,healthy:n,replicas:r}){return t===`healthy`&&r===0?`Deployed`:[`healthy`,`degraded`,`down`].includes(t)?`${n} of ${r} healthy`:e(t)}function r(e){return t(e)===`failing`?`Failing`:n(e)}export{n,t as r,r as t};

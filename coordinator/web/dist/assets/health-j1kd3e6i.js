@@ -1,0 +1,1 @@
+import{w as e}from"./Status-BRoES3KD.js";function t({state:e,verdict:t}){return t?.state??e}function n({state:t,healthy:n,replicas:r}){return t===`healthy`&&r===0?`Deployed`:[`healthy`,`degraded`,`down`].includes(t)?`${n} of ${r} healthy`:e(t)}function r(e){return t(e)===`failing`?`Failing`:n(e)}export{n,t as r,r as t};
