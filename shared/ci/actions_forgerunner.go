@@ -86,13 +86,17 @@ func (l *ServedLabel) Images(kind string) (runner, job string) {
 // whether a job runs again.
 func (l *ServedLabel) Workflow(kind string) *Workflow {
 	runnerImage, jobImage := l.Images(kind)
+	signal := "SIGTERM" // GitHub's runner cancels its job
+	if kind == ForgeGitea {
+		signal = "SIGKILL" // Gitea's runner would report its job as passed
+	}
 	return &Workflow{
 		Version: 1, Name: "runner-" + l.Key.Label, Description: "Runs one job for the " + l.Key.String(),
 		Steps: []Step{{
 			ID: "runner", Image: runnerImage, Executor: ExecutorDocker, Pull: PullIfNotPresent, Network: NetworkBridge,
 			Docker: DockerPrivate, PrivateEngine: true, Checkout: Checkout{Disabled: true}, Completion: CompletionExit,
 			Queue: cmp.Or(l.Queue, "default"), Tags: l.Tags, Resources: l.Resources,
-			Timeout: RunnerTimeout, CancelSignal: "SIGTERM", CancelGrace: time.Minute,
+			Timeout: RunnerTimeout, CancelSignal: signal, CancelGrace: time.Minute,
 			NoManualRetry: "a runner takes one job; run the job again on the forge",
 			ForgeRunner:   &ForgeRunnerStep{Key: l.Key, Kind: kind, JobImage: jobImage},
 		}},

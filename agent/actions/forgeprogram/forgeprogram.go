@@ -17,8 +17,8 @@ const buildxTarget = "/run/slipway-buildx"
 type Machine struct {
 	// Home has GitHub's runner program. ConfigDir receives Launch.Files, and no job's container can mount it.
 	Home, ConfigDir string
-	// BuildxDir has the configuration of Buildx, and can be mounted.
-	BuildxDir string
+	// WorkDir is for the jobs' files, and BuildxDir has the configuration of Buildx. Containers can mount both.
+	WorkDir, BuildxDir string
 	// JobEnv has the variables that the host gives to all steps, including its proxy.
 	JobEnv map[string]string
 }
@@ -60,13 +60,19 @@ func github(credential []byte, m Machine) Launch {
 func gitea(step *ci.ForgeRunnerStep, credential []byte, m Machine) Launch {
 	env := map[string]string{"BUILDX_CONFIG": buildxTarget}
 	maps.Copy(env, m.JobEnv)
+	// The program reports a job that it interrupts as passed, so none of its own timers may expire.
+	never := (2 * ci.RunnerTimeout).String()
 	config, _ := json.Marshal(map[string]any{ // strings always encode, and JSON is YAML
 		"runner": map[string]any{
 			"file": path.Join(m.ConfigDir, "registration.json"), "labels": []string{step.Key.Label + ":docker://" + step.JobImage},
-			"envs": env, "timeout": ci.RunnerTimeout.String(),
+			"envs": env, "timeout": never, "shutdown_timeout": never,
 		},
-		// The engine is the job's own, so it may mount anything.
-		"container": map[string]any{"valid_volumes": []string{"**"}, "options": "--volume " + m.BuildxDir + ":" + buildxTarget, "force_pull": true},
+		"container": map[string]any{
+			"valid_volumes": []string{"**"}, // the engine is the job's own
+			"options":       "--volume " + m.BuildxDir + ":" + buildxTarget, "force_pull": true,
+			// In a volume, the workspace would be empty for `docker run -v "$PWD:/src"`.
+			"bind_workdir": true, "workdir_parent": m.WorkDir,
+		},
 	})
 	return Launch{
 		Command: []string{"gitea-runner", "daemon", "--config", path.Join(m.ConfigDir, "config.yaml")},

@@ -35,7 +35,8 @@ func (w *worker) runForgeRunner(e *Entry, creds *ci.Credentials, spec *runtime.S
 		return nil
 	}
 	machine := forgeprogram.Machine{
-		Home: actionsHomeTarget, ConfigDir: forgeRunnerTarget, BuildxDir: actionsWorkTarget + "/" + buildxDir, JobEnv: map[string]string{},
+		Home: actionsHomeTarget, ConfigDir: forgeRunnerTarget, WorkDir: actionsWorkTarget, BuildxDir: actionsWorkTarget + "/" + buildxDir,
+		JobEnv: map[string]string{},
 	}
 	for name, value := range hostnet.ParseEnviron(spec.Env) {
 		_, forAllSteps := w.sup.deps.StepEnv[name]

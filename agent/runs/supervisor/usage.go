@@ -24,13 +24,18 @@ type meter struct {
 	w       *worker
 	runtime runtime.Runtime // nil if the agent lacks the step's executor
 	handle  runtime.Handle
+	// omitsWork is true for a forge's runner, whose job runs in other containers. Its usage stays unknown.
+	omitsWork bool
 
 	mu  sync.Mutex
 	sum ci.Usage
 }
 
 func newMeter(w *worker) *meter {
-	return &meter{w: w, runtime: w.sup.deps.Runtimes[w.executor()], handle: w.entry.Handle, sum: w.entry.Usage}
+	return &meter{
+		w: w, runtime: w.sup.deps.Runtimes[w.executor()], handle: w.entry.Handle, sum: w.entry.Usage,
+		omitsWork: w.entry.Assignment.Step.ForgeRunner != nil,
+	}
 }
 
 // run measures until ctx ends, or there is nothing to measure.
@@ -63,6 +68,9 @@ func (m *meter) sample(ctx context.Context) bool {
 }
 
 func (m *meter) record(u ci.Usage) {
+	if m.omitsWork {
+		return
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.sum = m.sum.Max(u)

@@ -4,6 +4,9 @@ package e2e
 
 import (
 	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,10 +25,12 @@ import (
 )
 
 const (
-	giteaRunnerImage = "slipway-test/gitea-runner:served"
-	servedOrg        = "acme"
-	servedRepo       = servedOrg + "/app"
+	servedOrg  = "acme"
+	servedRepo = servedOrg + "/app"
 )
+
+// giteaRunnerImage differs between tests, because concurrent builds of one tag fail.
+func giteaRunnerImage(t testing.TB) string { return "slipway-test/gitea-runner:" + t.Name() }
 
 func giteaRunnerProgram(t testing.TB) string {
 	return needs.Cached(t, "gitea-runner-v1.0.8/runner", ".ci/install/gitea-runner")
@@ -61,8 +66,8 @@ func startServedGitea(t testing.TB, f *fleet, images ...string) *servedGitea {
 	if err != nil {
 		t.Fatal(err)
 	}
-	buildImageWith(t, giteaRunnerImage, busybox, "/usr/local/bin/gitea-runner", program, "ENV PATH=/usr/local/bin:/bin")
-	f.publishImages(append(images, busybox, giteaRunnerImage)...)
+	buildImageWith(t, giteaRunnerImage(t), busybox, "/usr/local/bin/gitea-runner", program, "ENV PATH=/usr/local/bin:/bin")
+	f.publishImages(append(images, busybox, giteaRunnerImage(t))...)
 	g := &servedGitea{Server: giteatest.Start(t, giteatest.Options{ActionsAt: needs.HostAddress(t)}), t: t, f: f}
 	g.CreateOrg(t, servedOrg, "app")
 	g.work = forgetest.NewClone(t, g.GitURL(servedRepo, forgetest.Writer))
@@ -83,7 +88,7 @@ func (g *servedGitea) grant() {
 }
 
 func (g *servedGitea) addArgs(flags ...string) []string {
-	return append([]string{"actions", "serve", "add", g.URL + "/" + servedOrg, "--label", "slipway", "--image", busybox, "--runner-image", giteaRunnerImage}, flags...)
+	return append([]string{"actions", "serve", "add", g.URL + "/" + servedOrg, "--label", "slipway", "--image", busybox, "--runner-image", giteaRunnerImage(g.t)}, flags...)
 }
 
 func (g *servedGitea) push(jobs string) {
@@ -137,6 +142,7 @@ const giteaJobs = `
       - run: |
           printf 'FROM ` + busybox + `\nRUN echo built >/mark\n' | docker build -t left-behind -
           test "$(docker run --rm left-behind cat /mark)" = built
+          echo mounted >file && test "$(docker run --rm -v "$PWD:/src" ` + busybox + ` cat /src/file)" = mounted
           docker volume create left-behind
           echo left >/opt/hostedtoolcache/left-behind
           docker buildx create --name own && docker buildx inspect own | grep -F registry.slipway.internal:5000
@@ -159,6 +165,11 @@ const giteaJobs = `
       - uses: docker://` + busybox + `
         with: { args: cp page from-action }
       - run: grep served from-action
+  user:
+    runs-on: slipway
+    container: { image: ` + busybox + `, options: --user 1000 }
+    steps:
+      - run: test "$(id -u)" = 1000
 `
 
 // TestE2EGiteaRunners follows the guide with a real Gitea and its real runner.
@@ -190,7 +201,7 @@ func TestE2EGiteaRunners(t *testing.T) {
 
 	g.push(giteaJobs + "  other: { runs-on: [slipway, gpu], steps: [{ run: 'true' }] }\n")
 	f.eventuallyShows(`runs-on asks for "slipway, gpu"`, "actions", "serve", "ls")
-	jobs, token := g.awaitJobs(3, 5*time.Minute), g.RegistrationToken(t, servedOrg)
+	jobs, token := g.awaitJobs(4, 5*time.Minute), g.RegistrationToken(t, servedOrg)
 	runs := f.endedRunners()
 	for _, j := range jobs {
 		log := g.JobLog(t, servedRepo, j.ID)
@@ -202,8 +213,8 @@ func TestE2EGiteaRunners(t *testing.T) {
 			t.Errorf("no passed, untrusted run links to job %s: %+v", j.Name, runs)
 		}
 	}
-	if len(runs) != 3 {
-		t.Errorf("3 jobs had %d runners: %+v", len(runs), runs)
+	if len(runs) != 4 {
+		t.Errorf("4 jobs had %d runners: %+v", len(runs), runs)
 	}
 	f.eventuallyShows(servedRepo, "usage", "--tenant", "shop", "--by", "workflow")
 	f.eventuallyShows("it is a runner", "runs", "retry", runs[0].ID)
@@ -213,6 +224,48 @@ func TestE2EGiteaRunners(t *testing.T) {
 	f.eventuallyShows("actions.unserve", "audit", "ls", "--tenant", "shop")
 	if hooks, runners := g.RemoveOrgHooks(t, servedOrg), g.Runners(t, servedOrg); hooks+runners > 0 {
 		t.Errorf("Gitea still has %d webhooks and %d runners", hooks, runners)
+	}
+}
+
+// TestE2EStoppedGiteaJobs covers two faults of Gitea's runner: it reports a job that it interrupts as passed, and it
+// continues a job that Gitea has canceled.
+//
+//test:long
+func TestE2EStoppedGiteaJobs(t *testing.T) {
+	t.Parallel()
+	needs.Root(t)
+	needs.Image(t, busybox)
+	f := startFleet(t)
+	t.Cleanup(func() { f.stop() })
+	g := startServedGitea(t, f)
+	g.grant()
+	f.must(g.addArgs()...)
+	started := make(chan struct{}, 2)
+	listener, err := net.Listen("tcp", needs.HostAddress(t)+":0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { started <- struct{}{} })}}
+	server.Start()
+	defer server.Close()
+	pushEndlessJob := func() {
+		g.push(fmt.Sprintf("\n  test: { runs-on: slipway, steps: [{ run: 'wget -qO- %s; sleep 3600' }] }\n", server.URL))
+		f.eventually("the job has started", func() bool { return len(started) > 0 })
+		<-started
+	}
+
+	pushEndlessJob()
+	pushEndlessJob() // a push cancels the branch's earlier run
+	var list struct{ Runs []runnerRun }
+	f.eventually("the canceled job's runner has been stopped", func() bool {
+		f.must("runs", "ls", "-o", "json").decode(t, &list)
+		return list.Runs[len(list.Runs)-1].State == "canceled"
+	})
+	f.must("runs", "cancel", list.Runs[0].ID, "--yes")
+	for _, j := range g.awaitJobs(2, 3*time.Minute) {
+		if j.Conclusion == "success" {
+			t.Errorf("a stopped job has passed:\n%s", g.JobLog(t, servedRepo, j.ID))
+		}
 	}
 }
 

@@ -254,8 +254,8 @@ func (b *board) due(labels []*ci.ServedLabel, notBefore time.Time) (due []ci.Run
 	return due
 }
 
-// replace makes found the jobs of a queue. A waiting job that the list lacks is read by itself: the list may lag, and
-// only the job says which runner has run it.
+// replace makes found the jobs of a queue. A label's job that the list lacks is read by itself: the list may lag, and
+// only the job says which runner has run it, and whether it was canceled.
 func (b *board) replace(ctx context.Context, host forge.RunnerHost, labels []*ci.ServedLabel, name ci.RunnerScope, found []forge.Job) error {
 	listed := map[int64]bool{}
 	var renamed error
@@ -272,7 +272,7 @@ func (b *board) replace(ctx context.Context, host forge.RunnerHost, labels []*ci
 		_, servable := runnerplan.Match(labels, j.Repo, j.Labels)
 		switch {
 		case listed[id] || !name.Covers(j.Repo) || j.State == forge.JobInactive:
-		case j.State == forge.JobQueued && servable && b.queues[name].err == nil:
+		case servable && b.queues[name].err == nil:
 			missing = append(missing, j)
 		default:
 			delete(b.jobs, id)

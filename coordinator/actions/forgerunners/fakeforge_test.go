@@ -23,8 +23,8 @@ type fakeForge struct {
 	registered int64
 	// down fails all requests of the leader. loseAnswers fails registrations after they have had their effect.
 	down, loseAnswers bool
-	// A crashing runner program exits immediately, and a deaf program takes no job.
-	crashing, deaf bool
+	// A crashing runner program exits immediately, and a deaf program takes no job. An unaware program outlasts its registration.
+	crashing, deaf, unaware bool
 }
 
 type fakeJob struct {
@@ -131,7 +131,9 @@ func (f *fakeForge) program(credential string) (exited bool) {
 	defer f.mu.Unlock()
 	r := f.runner(credential)
 	switch {
-	case r == nil || (f.crashing && r.job == nil):
+	case r == nil:
+		return !f.unaware
+	case f.crashing && r.job == nil:
 		return true
 	case r.job != nil && time.Since(r.job.started) >= r.job.duration:
 		f.end(r, "passed")
@@ -147,7 +149,7 @@ func (f *fakeForge) program(credential string) (exited bool) {
 }
 
 func (f *fakeForge) end(r *fakeRunner, how string) {
-	r.job.State, r.job.ended = forge.JobInactive, how
+	r.job.State, r.job.ended, r.job.Canceled = forge.JobInactive, how, how == "canceled"
 	delete(f.runners, r.ID)
 }
 

@@ -86,6 +86,8 @@ type tracked struct {
 	endedAt, refusedAt time.Time
 	// settled is true once the leader has learned all that it can about the job of a runner that has ended.
 	settled bool
+	// jobCanceled is true once the leader has seen that the forge has canceled its job.
+	jobCanceled bool
 }
 
 // labelHistory is what the leader remembers of a label, until its settings change.
@@ -209,7 +211,7 @@ func (k *keeper) act(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	k.board.dropInactive()
+	defer k.board.dropInactive()
 	s := k.snapshot()
 	maps.DeleteFunc(k.runners, func(id ci.RunID, _ *tracked) bool { return state.ForgeRunnerOf(s.view, id) == nil })
 	maps.DeleteFunc(k.labels, func(key ci.LabelKey, h *labelHistory) bool { return h.label != state.ServedLabelOf(s.view, key) })
@@ -295,6 +297,9 @@ func (k *keeper) track(s snapshot, r *state.ForgeRunner) (_ *tracked, counts boo
 	t := cmp.Or(k.runners[r.Run], &tracked{phase: runnerplan.Pending, since: time.Now()})
 	k.runners[r.Run] = t
 	run := s.view.Run(r.Run)
+	if run != nil && run.ForgeJob != nil && k.board.jobs[run.ForgeJob.ID].Canceled {
+		t.jobCanceled = true
+	}
 	phase := runnerplan.Stopping
 	switch {
 	case hasEnded(run):
@@ -323,6 +328,10 @@ func (k *keeper) livePhase(r *state.ForgeRunner, run *ci.Run, t *tracked) runner
 	switch {
 	case time.Since(t.refusedAt) < refusalMemory, run.ForgeJob != nil && k.board.jobs[run.ForgeJob.ID].State == forge.JobRunning:
 		return runnerplan.Busy
+	case run.ForgeJob != nil && attempt.State > ci.AttemptRunning:
+		return runnerplan.Stopping
+	case t.jobCanceled:
+		return runnerplan.Aborted
 	case run.ForgeJob != nil:
 		return runnerplan.Done
 	case r.Registration == 0:
@@ -371,7 +380,7 @@ func (k *keeper) stop(ctx context.Context, s snapshot, stop runnerplan.Stop) err
 	case runnerplan.Surplus:
 		op.Note = "no job waits for the runner"
 	case runnerplan.Lingering:
-		op.Note = "the runner did not exit after its job"
+		op.Note = "its job has ended or has been canceled on the forge"
 	case runnerplan.Stuck:
 		op.Reason = ci.ReasonInfra
 		op.Note = "the forge gave the runner none of the waiting jobs within " + runnerplan.StuckAfter.String()

@@ -118,9 +118,11 @@ func TestOtherJobsGetNoRunner(t *testing.T) {
 	inWorld(t, 4, 6, func(w *world) {
 		w.queue(1, 0, "ubuntu-latest")
 		w.queue(1, 0, label, "gpu")
+		w.queue(1, 0)
 		w.pass(time.Minute)
+		w.wantWait(1, "reusable workflow")
 		w.wantWait(1, `runs-on asks for "slipway, gpu"`)
-		if created, _ := w.runners(); created > 0 || w.status().Waiting != 1 {
+		if created, _ := w.runners(); created > 0 || w.status().Waiting != 2 {
 			w.Errorf("%d runners were created: %+v", created, w.status())
 		}
 	})
@@ -134,6 +136,20 @@ func TestCanceledJobsReleaseTheirRunners(t *testing.T) {
 		w.pass(10 * time.Second)
 		w.forge.cancelQueued()
 		w.pass(30 * time.Second)
+		w.wantNothingLeft()
+	})
+}
+
+func TestCanceledJobStopsItsRunner(t *testing.T) {
+	t.Parallel()
+	inWorld(t, 2, 10, func(w *world) {
+		w.queue(1, time.Hour, label)
+		w.pass(time.Minute)
+		w.forge.change(func() {
+			w.forge.end(w.forge.runners[1], "canceled")
+			w.forge.unaware = true
+		})
+		w.pass(7 * time.Second)
 		w.wantNothingLeft()
 	})
 }

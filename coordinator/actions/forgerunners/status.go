@@ -2,6 +2,7 @@ package forgerunners
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -63,6 +64,9 @@ func (s *Service) Status(key ci.LabelKey) Status {
 	if o.problem != nil {
 		status.Problem = o.problem.Error()
 	}
+	if errors.Is(o.problem, forge.ErrDenied) {
+		status.Problem += "; restore Slipway's access, or replace its credential with `slipway forge add`"
+	}
 	var free []runnerplan.Runner
 	for _, r := range o.runners {
 		if r.Phase == runnerplan.Busy {
@@ -74,16 +78,22 @@ func (s *Service) Status(key ci.LabelKey) Status {
 	}
 	for i, j := range o.waiting {
 		reason, run := o.whyNoRunner()
-		if i < len(free) {
+		if i < len(free) && o.history.failures == 0 {
 			reason, run = s.whyNotTaken(free[i]), free[i].Run
 		}
 		status.addWait(reason, j, run)
 	}
 	for _, j := range o.unservable {
-		labels := ci.Cut(strings.Join(j.Labels, ", "), 200)
-		status.addWait(fmt.Sprintf("runs-on asks for %q, and the runners have only the label %s; write `runs-on: %[2]s`", labels, key.Label), j, "")
+		status.addWait(whyUnservable(j, key.Label), j, "")
 	}
 	return status
+}
+
+func whyUnservable(j forge.Job, label string) string {
+	if len(j.Labels) == 0 {
+		return "Gitea names no label for the call of a reusable workflow; to run it on the fleet, add the called jobs' `runs-on` beside `uses`"
+	}
+	return fmt.Sprintf("runs-on asks for %q, and the runners have only the label %s; write `runs-on: %[2]s`", ci.Cut(strings.Join(j.Labels, ", "), 200), label)
 }
 
 func (s *Status) addWait(reason string, j forge.Job, run ci.RunID) {
@@ -111,18 +121,18 @@ func (s *Service) whyNotTaken(r runnerplan.Runner) string {
 	return "the runner is starting"
 }
 
-// whyNoRunner explains a job beyond the free runners.
+// whyNoRunner explains a job beyond the free runners, and each job while runners fail.
 func (o *observation) whyNoRunner() (reason string, _ ci.RunID) {
 	h := o.history
 	switch {
-	case len(o.runners) >= o.demand.Max:
-		return fmt.Sprintf("the label has reached its maximum of %d; raise it with --max", o.demand.Max), ""
 	case h.failures > 0:
 		next := "one runner at a time tries again"
 		if pause := o.demand.Pause(); pause > 0 {
 			next = "the next one starts in " + pause.Round(time.Second).String()
 		}
 		return fmt.Sprintf("the last runner took no job: %s; %s", h.failure, next), h.failed
+	case len(o.runners) >= o.demand.Max:
+		return fmt.Sprintf("the label has reached its maximum of %d; raise it with --max", o.demand.Max), ""
 	case h.refusal != nil:
 		return "cannot create a runner: " + h.refusal.Error(), ""
 	}

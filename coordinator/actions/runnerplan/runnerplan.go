@@ -16,7 +16,7 @@ const (
 	// StuckAfter is how long a runner may ignore waiting jobs. Gitea's runner does so after it has lost a race for one.
 	StuckAfter = time.Minute
 	// lingerAfter is how long a runner may outlast its job. A job could otherwise keep its host.
-	lingerAfter = 2 * time.Minute
+	lingerAfter = 30 * time.Second
 
 	firstPause, longestPause = 2 * time.Second, 5 * time.Minute
 )
@@ -33,7 +33,8 @@ const (
 	Listening       // has no job
 	Busy
 	Done     // its job has ended
-	Stopping // its run is being canceled
+	Aborted  // its job has been canceled on the forge; Gitea's runner continues with the steps of such a job
+	Stopping // its program has exited after a job, or its run is being canceled
 )
 
 // Free reports whether a runner in this phase stands for one waiting job.
@@ -95,7 +96,7 @@ func Decide(d Demand, runners []Runner) Plan {
 		if r.Phase.Free() {
 			free = append(free, r)
 		}
-		if r.Phase == Done && r.Age >= lingerAfter {
+		if r.Phase == Aborted || (d.Known && r.Phase == Done && r.Age >= lingerAfter) {
 			plan.Stop = append(plan.Stop, Stop{r.Run, Lingering})
 		}
 	}
@@ -125,17 +126,18 @@ func Decide(d Demand, runners []Runner) Plan {
 }
 
 // Match returns the label that a job of a repository is meant for, or nil. servable reports whether the label's runners
-// can take the job: a runner has only its label, and a forge gives it the jobs that ask for no other. Gitea's call of
-// a reusable workflow asks for none, so the first label of its repository serves it.
+// should take the job: a runner has only its label, and a forge gives it the jobs that ask for no other. Gitea's call of
+// a reusable workflow asks for no label, but the jobs that it calls may be meant for other machines.
 func Match(labels []*ci.ServedLabel, repo string, runsOn []string) (label *ci.ServedLabel, servable bool) {
 	for _, l := range labels {
 		if !l.Key.Scope.Covers(repo) {
 			continue
 		}
-		if !slices.ContainsFunc(runsOn, func(name string) bool { return name != l.Key.Label }) {
+		if len(runsOn) > 0 && !slices.ContainsFunc(runsOn, func(name string) bool { return name != l.Key.Label }) {
 			return l, true
 		}
-		if label == nil && slices.ContainsFunc(runsOn, func(name string) bool { return strings.EqualFold(name, l.Key.Label) }) {
+		mayBeMeant := len(runsOn) == 0 || slices.ContainsFunc(runsOn, func(name string) bool { return strings.EqualFold(name, l.Key.Label) })
+		if label == nil && mayBeMeant {
 			label = l
 		}
 	}

@@ -28,6 +28,7 @@ func TestDecide(t *testing.T) {
 		"a lowered limit spares a job":    {demand: known(2, 1), phases: []Phase{Busy, Busy, Pending}, want: Plan{Stop: []Stop{{"2", Surplus}}}},
 		"a deaf runner is replaced":       {demand: known(1, 9), phases: []Phase{Listening}, age: StuckAfter, want: Plan{Stop: []Stop{{"0", Stuck}}}},
 		"a job cannot keep its host":      {demand: known(0, 9), phases: []Phase{Done}, age: lingerAfter, want: Plan{Stop: []Stop{{"0", Lingering}}}},
+		"a canceled job stops at once":    {demand: Demand{}, phases: []Phase{Aborted}, want: Plan{Stop: []Stop{{"0", Lingering}}}},
 		"failures pause the label":        {demand: Demand{Waiting: 4, Max: 9, Failures: 3, SinceFailure: 7 * time.Second}},
 		"one runner ends the pause":       {demand: Demand{Waiting: 4, Max: 9, Failures: 99, SinceFailure: longestPause}, want: Plan{Start: 1}},
 	} {
@@ -52,7 +53,7 @@ func TestMatch(t *testing.T) {
 	}{
 		{"Acme/Web", []string{"small"}, org, true},
 		{"acme/api", []string{"large"}, repo, true},
-		{"acme/api", nil, org, true},
+		{"acme/api", nil, org, false},
 		{"acme/api", []string{"self-hosted", "large"}, repo, false},
 		{"acme/api", []string{"Large"}, repo, false},
 		{"acme/web", []string{"large"}, nil, false},

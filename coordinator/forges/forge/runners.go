@@ -69,6 +69,8 @@ func JobStateOf(status string) JobState {
 type Job struct {
 	ci.ForgeJob
 	State JobState
+	// Canceled is true for a job that has ended because it was canceled.
+	Canceled bool
 	// Labels are those of runs-on. They are in lower case if the forge ignores their case.
 	Labels []string
 	// Runner has taken the job. Gitea forgets its name when it removes the runner.

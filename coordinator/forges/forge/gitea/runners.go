@@ -71,6 +71,7 @@ func (c *client) JobQueues(_ context.Context, scope ci.RunnerScope) ([]ci.Runner
 type workflowJob struct {
 	ID           int64
 	Name, Status string
+	Conclusion   string
 	Labels       []string
 	URL          string
 	HTMLURL      string `json:"html_url"`
@@ -85,6 +86,7 @@ func (j workflowJob) convert() forge.Job {
 	return forge.Job{
 		ForgeJob: ci.ForgeJob{ID: j.ID, Repo: repo, Name: j.Name, URL: j.HTMLURL},
 		State:    forge.JobStateOf(j.Status), Labels: j.Labels, Runner: forge.Runner{ID: j.RunnerID, Name: j.RunnerName},
+		Canceled: j.Conclusion == "cancelled",
 	}
 }
 

@@ -190,6 +190,7 @@ func convertJob(repo string, j *gh.WorkflowJob) forge.Job {
 	job := forge.Job{
 		ForgeJob: ci.ForgeJob{ID: j.GetID(), Repo: repo, Name: j.GetName(), URL: j.GetHTMLURL()},
 		State:    forge.JobStateOf(j.GetStatus()), Runner: forge.Runner{ID: j.GetRunnerID(), Name: j.GetRunnerName()},
+		Canceled: j.GetConclusion() == "cancelled",
 	}
 	for _, label := range j.GetLabels() {
 		job.Labels = append(job.Labels, strings.ToLower(label))
