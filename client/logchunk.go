@@ -22,8 +22,9 @@ const (
 
 // chunkReader decodes the chunks of one log. Its zero value is ready.
 type chunkReader struct {
-	zstd *zstd.Decoder
-	text []byte // reused, so records must not refer to it
+	zstd  *zstd.Decoder
+	text  []byte // reused, so records must not refer to it, unless they are reused too
+	reuse bool
 }
 
 func (c *chunkReader) close() {
@@ -51,22 +52,38 @@ func (c *chunkReader) each(chunk *pb.LogChunk, emit func(*LogRecord) error) (err
 	if lines != int(chunk.GetSkip()+chunk.GetRecords()) {
 		return ci.Errorf(ci.Internal, "a part of the log is damaged: it has %d lines, and the log's index says %d", lines, chunk.GetSkip()+chunk.GetRecords())
 	}
-	var batch recordAllocator
+	message := new(recordAllocator).message
+	if c.reuse {
+		message = new(reusedRecord).message
+	}
+	var r logpath.Record
 	skip := chunk.GetSkip()
 	for line := range bytes.Lines(c.text) {
 		if skip > 0 {
 			skip--
 			continue
 		}
-		r, err := logpath.ParseRecordInPlace(line)
+		r, err = logpath.ParseRecordInPlace(line)
 		if err == nil {
-			err = emit(batch.message(r))
+			err = emit(message(&r))
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// reusedRecord is the one message for all lines, which refers to the chunk's text.
+type reusedRecord struct {
+	record LogRecord
+	at     timestamppb.Timestamp
+}
+
+func (u *reusedRecord) message(r *logpath.Record) *LogRecord {
+	u.at.Seconds, u.at.Nanos = r.Time.Unix(), int32(r.Time.Nanosecond())
+	u.record.At, u.record.Stream, u.record.Data, u.record.Partial = &u.at, r.Stream.String(), r.Data, r.Partial
+	return &u.record
 }
 
 // recordAllocator allocates messages in batches. Three allocations for each line would cost more than decoding it.
@@ -76,7 +93,7 @@ type recordAllocator struct {
 	data    []byte
 }
 
-func (a *recordAllocator) message(r logpath.Record) *LogRecord {
+func (a *recordAllocator) message(r *logpath.Record) *LogRecord {
 	if len(a.records) == 0 {
 		a.records, a.times = make([]LogRecord, recordBatch), make([]timestamppb.Timestamp, recordBatch)
 	}

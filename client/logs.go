@@ -21,6 +21,8 @@ type Log struct {
 	Cursor string
 	Tail   int32 // with an empty Cursor: begin this many lines before the end
 	Follow bool  // keep reading until the log ends
+	// ReuseRecord lets Logs overwrite a record, including its data, once emit has returned. That is faster for a long log.
+	ReuseRecord bool
 	// Page, if set, is called after each page with the cursor to resume from.
 	Page func(cursor string) error
 	// Retried, unless nil, makes Logs continue with the step's later attempts if Attempt
@@ -42,7 +44,7 @@ func (c *Client) Logs(ctx context.Context, l Log, emit func(*LogRecord) error) e
 		req.WaitSeconds = pollSeconds
 		c.learn(ctx)
 	}
-	var chunks chunkReader
+	chunks := chunkReader{reuse: l.ReuseRecord}
 	defer chunks.close()
 	missing := 0.0
 	var attempt int32 // of the previous response

@@ -2,6 +2,7 @@ package logpath
 
 import (
 	"bytes"
+	"encoding/binary"
 	"math"
 	"slices"
 	"strconv"
@@ -11,34 +12,58 @@ import (
 // parseOwn reads a line of the form that Writer.Append writes for text, which is
 // nearly every line of nearly every log. Whatever else it finds it leaves to a
 // parser of JSON.
-func parseOwn(line []byte) (Record, bool) {
-	rest, ok := bytes.CutPrefix(line, []byte(`{"t":`))
-	digits, ns := 0, uint64(0)
-	for ; digits < len(rest) && rest[digits]-'0' <= 9; digits++ {
-		ns = 10*ns + uint64(rest[digits]-'0')
+//
+// It compares with constants, which needs no call, and fills in r, which a result would copy several times.
+func parseOwn(line []byte, r *Record) (ok bool) {
+	const head, beforeStream, beforeText, end, partialEnd = `{"t":`, `,"s":"`, `","m":"`, `"}`, `","p":true}`
+	if len(line) < len(head) || string(line[:len(head)]) != head {
+		return false
 	}
-	if !ok || digits == 0 || digits > 19 || ns > math.MaxInt64 {
-		return Record{}, false
+	ns, digits := leadingNumber(line[len(head):])
+	rest := line[len(head)+digits:]
+	const stream, text = len(beforeStream), len(beforeStream) + 1 + len(beforeText)
+	if digits == 0 || digits > 19 || ns > math.MaxInt64 || len(rest) < text+len(end) {
+		return false
 	}
-	rest, ok = bytes.CutPrefix(rest[digits:], []byte(`,"s":"`))
-	if !ok || len(rest) < len(`o","m":""}`) {
-		return Record{}, false
+	r.Time, r.Stream = time.Unix(0, int64(ns)), Stream(rest[stream])
+	knownStream := r.Stream == Stdout || r.Stream == Stderr || r.Stream == System
+	if !knownStream || string(rest[:stream]) != beforeStream || string(rest[stream+1:text]) != beforeText {
+		return false
 	}
-	r := Record{Time: time.Unix(0, int64(ns)), Stream: Stream(rest[0])}
-	if r.Stream != Stdout && r.Stream != Stderr && r.Stream != System {
-		return Record{}, false
+	rest = rest[text:]
+	n := len(rest)
+	if rest[n-1] == '\n' {
+		n--
 	}
-	if rest, ok = bytes.CutPrefix(rest[1:], []byte(`","m":"`)); !ok {
-		return Record{}, false
+	switch {
+	case n >= len(end) && string(rest[n-len(end):n]) == end:
+		n -= len(end)
+	case n >= len(partialEnd) && string(rest[n-len(partialEnd):n]) == partialEnd:
+		n -= len(partialEnd)
+		r.Partial = true
+	default:
+		return false
 	}
-	rest = bytes.TrimSuffix(rest, []byte("\n"))
-	if text, partial := bytes.CutSuffix(rest, []byte(`","p":true}`)); partial {
-		r.Partial, rest = true, text
-	} else if rest, ok = bytes.CutSuffix(rest, []byte(`"}`)); !ok {
-		return Record{}, false
+	r.Data, ok = unescape(rest[:n])
+	return ok
+}
+
+// leadingNumber returns the value and the number of the digits at the start of s. It reads eight at a time.
+// The value overflows after 19 digits.
+func leadingNumber(s []byte) (value uint64, digits int) {
+	for ; digits+8 <= len(s); digits += 8 {
+		word := binary.LittleEndian.Uint64(s[digits:]) ^ '0'*ones
+		if ((word+(0x80-10)*ones)|word)&highs != 0 {
+			break
+		}
+		word = (word*10 + word>>8) & 0x00ff00ff00ff00ff
+		word = (word*100 + word>>16) & 0x0000ffff0000ffff
+		value = value*1e8 + (word*10000+word>>32)&0xffffffff
 	}
-	r.Data, ok = unescape(rest)
-	return r, ok
+	for ; digits < len(s) && s[digits]-'0' <= 9; digits++ {
+		value = 10*value + uint64(s[digits]-'0')
+	}
+	return value, digits
 }
 
 // unescape undoes appendEscaped. It returns s itself if that has no escape.

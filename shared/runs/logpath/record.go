@@ -169,10 +169,14 @@ func ParseRecord(line []byte) (Record, error) {
 }
 
 // ParseRecordInPlace is ParseRecord without a copy: the record's data may be a part of line.
-func ParseRecordInPlace(line []byte) (Record, error) {
-	if r, ok := parseOwn(line); ok {
+func ParseRecordInPlace(line []byte) (r Record, _ error) {
+	if parseOwn(line, &r) {
 		return r, nil
 	}
+	return parseJSON(line)
+}
+
+func parseJSON(line []byte) (Record, error) {
 	var w wireRecord
 	if err := json.Unmarshal(line, &w); err != nil {
 		return Record{}, ci.Errorf(ci.Invalid, "cannot read log record: %w", err)

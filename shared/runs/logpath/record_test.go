@@ -89,6 +89,32 @@ func TestParseRecordRefuses(t *testing.T) {
 	}
 }
 
+func TestOwnParserAgreesWithJSON(t *testing.T) {
+	t.Parallel()
+	const time = "1798765432109876543"
+	for digits := range len(time) {
+		for _, tail := range []string{`"}`, `a\"b\u001b"}` + "\n", `text","p":true}`} {
+			line := []byte(`{"t":` + time[:digits+1] + `,"s":"e","m":"` + tail)
+			var got Record
+			ok := parseOwn(line, &got)
+			want, err := parseJSON(line)
+			if !ok || err != nil || !got.Time.Equal(want.Time) || got.Stream != want.Stream || got.Partial != want.Partial || !bytes.Equal(got.Data, want.Data) {
+				t.Errorf("%s: got %+v (%t), want %+v (%v)", line, got, ok, want, err)
+			}
+			for end := range len(bytes.TrimSpace(line)) {
+				if parseOwn(line[:end], new(Record)) {
+					t.Errorf("the truncated line %s is accepted", line[:end])
+				}
+			}
+		}
+	}
+	for _, number := range []string{"1798765:32109876543", "179876543210/876543", "17\xb98765432109876543", "9223372036854775808", time + "0"} {
+		if parseOwn([]byte(`{"t":`+number+`,"s":"o","m":""}`), new(Record)) {
+			t.Errorf("the time %q is accepted", number)
+		}
+	}
+}
+
 func FuzzRecord(f *testing.F) {
 	f.Add([]byte("a\x00\xff\x1b[0m"), true)
 	f.Fuzz(func(t *testing.T, data []byte, partial bool) {

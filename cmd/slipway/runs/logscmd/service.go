@@ -15,7 +15,7 @@ import (
 // maxBufferedTail is the largest --tail that does not count the lines of services.
 const maxBufferedTail = 10_000
 
-// readLog passes the records that the options select to emit.
+// readLog passes the records that the options select to emit, which must not keep them.
 func readLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.Ref, o options, emit func(*pb.LogRecord) error) error {
 	var records []*pb.LogRecord
 	var err error
@@ -36,6 +36,7 @@ func readLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 			return tail, err
 		}, runview.InServiceGroup)
 	default:
+		o.log.ReuseRecord = true
 		return runview.ReadLog(ctx, cl, ref, o.log, emit)
 	}
 	if err != nil {

@@ -19,13 +19,14 @@ type LogOptions struct {
 	From        int64
 	Unavailable func(error)
 	Page        func() error // behind each page, before the next is asked for; nil: nothing
-	// Retried is as in slipway.Log.
-	Retried func(attempt int32) error
+	// Retried and ReuseRecord are as in slipway.Log.
+	Retried     func(attempt int32) error
+	ReuseRecord bool
 }
 
 // ReadLog hands every record of an attempt's log to emit, once and in order.
 func ReadLog(ctx context.Context, cl *slipway.Client, ref Ref, opt LogOptions, emit func(*pb.LogRecord) error) error {
-	log := slipway.Log{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Tail: opt.Tail, Follow: opt.Follow, Retried: opt.Retried}
+	log := slipway.Log{Run: ref.Run, Step: ref.Step, Attempt: ref.Attempt, Tail: opt.Tail, Follow: opt.Follow, Retried: opt.Retried, ReuseRecord: opt.ReuseRecord}
 	if opt.From > 1 {
 		log.Cursor = strconv.FormatInt(opt.From-1, 10)
 	}
