@@ -2,7 +2,10 @@ package registry
 
 import (
 	"context"
+	"crypto/md5"
+	"fmt"
 	"path"
+	"strings"
 	"time"
 
 	"github.com/opencontainers/go-digest"
@@ -106,9 +109,17 @@ func (s space) images(ctx context.Context, repo string) (map[image]*entry, []tag
 	if err != nil {
 		return nil, nil, err
 	}
-	// Tags move, so they are not cached.
+	// Tags move, so they are not cached. Most buckets list the MD5 of an object as its ETag, which then identifies a tag's digest.
+	byETag := make(map[string]digest.Digest, len(entries))
+	for _, e := range entries {
+		byETag[fmt.Sprintf("%x", md5.Sum([]byte(e.digest)))] = e.digest
+	}
 	tags, err := readAll(ctx, objects, func(ctx context.Context, o objectstore.Object) (tag, error) {
 		t, _ := parseTagKey(o.Key)
+		t.digest = byETag[strings.Trim(o.ETag, `"`)]
+		if t.digest != "" {
+			return t, nil
+		}
 		data, err := s.read(ctx, o.Key)
 		t.digest = digest.Digest(data)
 		return t, err
