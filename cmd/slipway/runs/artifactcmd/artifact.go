@@ -186,7 +186,8 @@ func download(ctx context.Context, store *http.Client, url string, a *pb.Artifac
 		return ci.Errorf(ci.Unavailable, "cannot fetch %s: the store says %s: %s", a.GetPath(), res.Status, text)
 	}
 	sum := sha256.New()
-	if _, err := io.Copy(io.MultiWriter(w, sum), res.Body); err != nil {
+	buffer := make([]byte, int(min(max(a.GetSize(), 1<<10), 64<<10))) // most files of a directory are small
+	if _, err := io.CopyBuffer(io.MultiWriter(w, sum), res.Body, buffer); err != nil {
 		return ci.Errorf(ci.Unavailable, "cannot fetch %s: %w", a.GetPath(), err)
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); a.GetSha256() != "" && got != a.GetSha256() {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"os"
 	"path"
@@ -104,19 +105,34 @@ func fetchBelow(ctx context.Context, store *http.Client, root *os.Root, name, ur
 		}
 	}
 	name = filepath.FromSlash(name)
-	if err := root.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+	dir, err := enter(root, filepath.Dir(name))
+	if err != nil {
 		return fmt.Errorf("cannot write %s: %w", name, err)
 	}
-	part := filepath.Join(filepath.Dir(name), ".slipway-"+id.New())
-	f, err := root.OpenFile(part, os.O_CREATE|os.O_EXCL|os.O_WRONLY, modeOf(a))
+	defer dir.Close()
+	part := ".slipway-" + id.New()
+	f, err := dir.OpenFile(part, os.O_CREATE|os.O_EXCL|os.O_WRONLY, modeOf(a))
 	if err != nil {
 		return fmt.Errorf("cannot write %s: %w", name, err)
 	}
 	if err = errors.Join(download(ctx, store, url, a, f), f.Close()); err == nil {
-		err = root.Rename(part, name)
+		err = dir.Rename(part, filepath.Base(name))
 	}
 	if err != nil {
-		_ = root.Remove(part)
+		_ = dir.Remove(part)
 	}
 	return err
+}
+
+// enter opens a directory, and creates it if necessary. Each operation on root would resolve the whole path again.
+func enter(root *os.Root, name string) (*os.Root, error) {
+	dir, err := root.OpenRoot(name)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return dir, err
+	}
+	err = root.MkdirAll(name, 0o755)
+	if err != nil {
+		return nil, err
+	}
+	return root.OpenRoot(name)
 }
