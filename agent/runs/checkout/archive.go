@@ -171,13 +171,15 @@ func save(name string, in io.Reader, want string) error {
 }
 
 func extract(ctx context.Context, root *os.Root, entries iter.Seq2[sourcearchive.Entry, error], wanted func(*tar.Header) bool) (files int, _ error) {
+	x := &extractor{root: root, buffer: make([]byte, 128<<10)}
+	defer x.close()
 	for entry, err := range entries {
 		err = cmp.Or(err, ctx.Err())
 		if err != nil {
 			return files, err
 		}
 		if wanted(entry.Header) {
-			err = extractOne(root, entry.Reader, entry.Header)
+			err = x.write(entry.Reader, entry.Header)
 		}
 		if err != nil {
 			return files, fmt.Errorf("%s: %w", entry.Name, err)
@@ -187,27 +189,60 @@ func extract(ctx context.Context, root *os.Root, entries iter.Seq2[sourcearchive
 	return files, nil
 }
 
-func extractOne(root *os.Root, in io.Reader, h *tar.Header) error {
+// extractor writes the entries of an archive. No entry replaces another, so a directory's path stays valid.
+type extractor struct {
+	root *os.Root
+	// dir is the open directory of the last file. Resolving the path of each file would cost as much as writing it.
+	dir     *os.Root
+	dirName string
+	buffer  []byte
+}
+
+func (x *extractor) close() {
+	if x.dir != nil {
+		_ = x.dir.Close()
+		x.dir = nil
+	}
+}
+
+// enter creates and opens a directory.
+func (x *extractor) enter(name string) error {
+	if x.dir != nil && name == x.dirName {
+		return nil
+	}
+	x.close()
+	err := x.root.MkdirAll(name, 0o755)
+	if err != nil {
+		return err
+	}
+	x.dirName = name
+	x.dir, err = x.root.OpenRoot(name)
+	return err
+}
+
+func (x *extractor) write(in io.Reader, h *tar.Header) error {
 	name := path.Clean(h.Name)
 	if !fs.ValidPath(name) {
 		return errors.New("its path is outside the workspace")
 	}
-	if dir := path.Dir(name); dir != "." {
-		if err := root.MkdirAll(dir, 0o755); err != nil {
-			return err
-		}
+	if h.Typeflag == tar.TypeDir {
+		return x.root.MkdirAll(name, 0o755)
+	}
+	err := x.enter(path.Dir(name))
+	if err != nil {
+		return err
 	}
 	switch h.Typeflag {
-	case tar.TypeDir:
-		return root.MkdirAll(name, 0o755)
 	case tar.TypeSymlink:
-		return root.Symlink(h.Linkname, name)
+		return x.dir.Symlink(h.Linkname, path.Base(name))
 	case tar.TypeReg:
-		f, err := root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, fs.FileMode(h.Mode).Perm()|0o600)
+		// With O_NONBLOCK, package os makes no system calls to set that mode and to restore it.
+		f, err := x.dir.OpenFile(path.Base(name), os.O_CREATE|os.O_EXCL|os.O_WRONLY|syscall.O_NONBLOCK, fs.FileMode(h.Mode).Perm()|0o600)
 		if err != nil {
 			return err
 		}
-		if _, err := io.Copy(f, in); err != nil {
+		_, err = io.CopyBuffer(struct{ io.Writer }{f}, in, x.buffer) // the file's ReadFrom would allocate a buffer
+		if err != nil {
 			f.Close()
 			return err
 		}
