@@ -97,7 +97,7 @@ cd tree; echo 0 >version; git init -qb main; git add -A; git -c gc.auto=0 commit
 			operation{name: "five continued steps on one host", run: run("five.yaml"), plain: clone},
 		)
 	}
-	if err == nil {
+	for i := 0; i < 2 && err == nil; i++ { // the first uploads the commit, and the coordinator verifies that during the second
 		err = local(ctx)
 	}
 	if err != nil {
