@@ -41,6 +41,7 @@ type Fleet struct {
 	improved []*Host      // hosts that may now take a step that they refused in the last pass
 	charged  []ci.AgentID // agents with placements that may not have been committed
 	reserved []*Host
+	open     []*Host // the buffer of openHosts
 
 	reachable func(ci.AgentID) bool // optional; see Deps.Reachable
 
@@ -130,15 +131,18 @@ func (f *Fleet) beginPass(now ci.ClusterTime) []*Host {
 	return slices.Compact(improved)
 }
 
-// freeSlots returns an upper bound of the steps that the fleet can take now.
-func (f *Fleet) freeSlots() int {
-	free := 0
+// openHosts returns the hosts that take work and have a free slot, and an upper bound of the steps that they can take now.
+// The list is valid until the next call.
+func (f *Fleet) openHosts() (open []*Host, slots int) {
+	open = f.open[:0]
 	for _, h := range f.hosts {
 		if h.Slots > 0 && h.Agent.TakesWork() {
-			free += h.Slots
+			open = append(open, h)
+			slots += h.Slots
 		}
 	}
-	return free
+	f.open = open
+	return open, slots
 }
 
 // reserve holds a host for one attempt until the next pass.

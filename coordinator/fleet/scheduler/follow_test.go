@@ -67,6 +67,9 @@ func TestFollowedIndexMatchesRebuiltOne(t *testing.T) {
 				member.resign()
 			}
 			changes, v, rebuilt := watch.Changed(), b.store.View(), newPlanner()
+			if turn%7 == 0 { // as after a step of the clock
+				changes = state.Changes{All: true}
+			}
 			member.follow(v, changes)
 			rebuilt.follow(v, state.Changes{All: true})
 			if got, want := member.index(), rebuilt.index(); !maps.Equal(got, want) || len(member.lanes) != len(rebuilt.lanes) {
@@ -78,6 +81,20 @@ func TestFollowedIndexMatchesRebuiltOne(t *testing.T) {
 	}
 	if compared == 0 || placements == 0 {
 		t.Errorf("the histories are too simple: %d waiting attempts and %d placements", compared, placements)
+	}
+}
+
+func TestIndexSurvivesAChangeOfEverything(t *testing.T) {
+	t.Parallel()
+	b, member := newFixture(t), newPlanner()
+	b.run("r", 2, 0)
+	member.follow(b.store.View(), state.Changes{All: true})
+	indexed := member.waiting["r-1"]
+	b.agent("a", 1)
+	b.must(assignment(b.store.View(), member.waiting["r-0"], b.store.View().Agent("a"), ci.Resources{}))
+	member.follow(b.store.View(), state.Changes{All: true})
+	if indexed == nil || member.waiting["r-1"] != indexed || len(member.waiting) != 1 {
+		t.Errorf("the index has %v; want only r-1, as it was", member.index())
 	}
 }
 

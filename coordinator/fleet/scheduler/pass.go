@@ -36,7 +36,7 @@ type lane struct {
 // to propose, and the time when another pass is due even if nothing changes (0 for never).
 //
 // Its cost grows with the lanes and the improved hosts, not with the queue or the fleet. Only a lane that was
-// not blocked searches all hosts. The pass stops when no slot is free, except once a second, for reservations.
+// not blocked searches all open hosts. The pass stops when no slot is free, except once a second, for reservations.
 func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.AssignAttempt, next ci.ClusterTime) {
 	f := t.fleet
 	if t.settled && len(f.improved) == 0 && (f.next == 0 || now < f.next) {
@@ -52,7 +52,7 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 	current := &request{now: now}
 	n := &current.Need
 	search := now >= t.nextSearch
-	free := f.freeSlots()
+	open, free := f.openHosts()
 	more := func() bool { return search || len(placed) < free }
 	order := rounds{fleet: f, quota: quota}
 	take := func(item queue.Item) bool {
@@ -71,16 +71,16 @@ func (t *planner) pass(v *state.View, now ci.ClusterTime) (placed []*state.Assig
 			delete(t.reservations, item.Attempt) // a free agent would not help
 			return false
 		}
-		candidates := f.hosts
+		candidates, mayMatch := open, f.hosts
 		if known {
-			candidates = improved
+			candidates, mayMatch = improved, improved
 		}
 		n.Warm, n.Cached = t.warm[stepName{l.tenant, w.identity, w.step}], t.caches.scores(w.caches)
 		n.Avoid = t.avoided.hostsFor(w)
 		host := f.choose(n, candidates)
 		if host == nil {
 			if !known || l.unsatisfiable {
-				l.unsatisfiable = !slices.ContainsFunc(candidates, func(h *Host) bool { return h.matches(n) })
+				l.unsatisfiable = !slices.ContainsFunc(mayMatch, func(h *Host) bool { return h.matches(n) })
 			}
 			l.blocked = true
 			l.refused = *current

@@ -138,9 +138,7 @@ func (t *planner) sync(v *state.View, c state.Changes) {
 func (t *planner) syncRuns(v *state.View, c state.Changes) {
 	if c.All {
 		clear(t.seen)
-		for key := range t.byStep {
-			t.drop(key)
-		}
+		t.dropOutdated(v)
 		for key := range t.locks.byStep {
 			t.release(key)
 		}
@@ -158,6 +156,31 @@ func (t *planner) syncRuns(v *state.View, c state.Changes) {
 			}
 		}
 	}
+}
+
+// dropOutdated keeps only the waiting attempts whose rows are still in the state, and unblocks their lanes. Anything may
+// have changed after a step of the clock, which follows most restarts, but a long queue takes seconds to index again.
+func (t *planner) dropOutdated(v *state.View) {
+	current := make(map[*ci.Attempt]bool, len(t.byStep))
+	if len(t.byStep) > 0 {
+		v.ActiveRuns(func(r *ci.Run) bool {
+			for _, s := range r.Steps {
+				if a := s.Last(); queued(a) {
+					current[a] = true
+				}
+			}
+			return true
+		})
+	}
+	for key, w := range t.byStep {
+		if !current[w.attempt] {
+			t.drop(key)
+		}
+	}
+	for _, l := range t.lanes {
+		l.blocked = false
+	}
+	t.settled = false
 }
 
 func (t *planner) syncFleet(v *state.View, c state.Changes) {

@@ -90,7 +90,7 @@ func (f *Fleet) closestFit(need Need) (best *Host) {
 	n := &need
 	minShortfall := 0.0
 	for _, h := range f.hosts {
-		if !f.eligible(n, h) {
+		if !h.Agent.TakesWork() || !f.eligible(n, h) { // the cheaper check comes first
 			continue
 		}
 		held := int64(max(h.Agent.Slots-h.Slots, 1))
