@@ -39,7 +39,7 @@ func (s Snapshot) Persist(w io.Writer) error {
 	if _, err := w.Write(append([]byte(snapshotMagic), snapshotVersion)); err != nil {
 		return fmt.Errorf("cannot write snapshot: %w", err)
 	}
-	z, err := zstd.NewWriter(w, zstd.WithEncoderConcurrency(1))
+	z, err := zstd.NewWriter(w, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest))
 	if err != nil {
 		return fmt.Errorf("cannot write snapshot: %w", err)
 	}
