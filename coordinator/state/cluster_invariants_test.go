@@ -210,6 +210,13 @@ func checkDerived(v *View) error {
 			return fmt.Errorf("tenant %s has %+v, %+v is said", t.ID, shares[t.ID], said)
 		}
 	}
+	total := 0
+	for _, s := range shares {
+		total += s.bytes
+	}
+	if v.RunBytes() != total {
+		return fmt.Errorf("the runs take %d bytes, and RunBytes returns %d", total, v.RunBytes())
+	}
 	for _, a := range v.Agents() {
 		if v.Load(a.ID) != load[a.ID] {
 			return fmt.Errorf("agent %s holds %+v, %+v is said", a.ID, load[a.ID], v.Load(a.ID))

@@ -95,6 +95,8 @@ type tables struct {
 	// derived
 	load   *table[ci.AgentID, Load]
 	shares *table[ci.TenantID, share]
+	// runBytes is the sum of the shares' bytes.
+	runBytes int
 
 	summaryCounts *table[string, int] // by tenant
 }

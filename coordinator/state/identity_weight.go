@@ -82,3 +82,6 @@ func (v *View) TenantBytes(id ci.TenantID) int {
 	s, _ := v.t.shares.get(id)
 	return s.bytes
 }
+
+// RunBytes estimates the memory of all tenants' runs, in bytes.
+func (v *View) RunBytes() int { return v.t.runBytes }

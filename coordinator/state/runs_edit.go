@@ -113,6 +113,7 @@ func (t *tables) addShare(id ci.TenantID, d share) {
 	if d == (share{}) {
 		return
 	}
+	t.runBytes += d.bytes
 	s, _ := t.shares.get(id)
 	t.shares.put(id, share{s.waiting + d.waiting, s.bytes + d.bytes, ci.Quota{
 		Running: s.held.Running + d.held.Running, MilliCPU: s.held.MilliCPU + d.held.MilliCPU, Memory: s.held.Memory + d.held.Memory,

@@ -40,16 +40,8 @@ func memoryRefusal(v *state.View, tenant ci.TenantID, memory memorybudget.Budget
 	if own > memory.TenantRuns() {
 		return fmt.Sprintf("the runs of tenant %s take more than %d MiB: %s", tenant, memory.TenantRuns()>>20, memoryRemedy)
 	}
-	if own > guaranteedBytes && totalBytes(v) > memory.AllRuns() {
+	if own > guaranteedBytes && v.RunBytes() > memory.AllRuns() {
 		return fmt.Sprintf("the runs of all tenants take more than %d MiB: %s", memory.AllRuns()>>20, memoryRemedy)
 	}
 	return ""
-}
-
-func totalBytes(v *state.View) int {
-	total := 0
-	for _, t := range v.Tenants() {
-		total += v.TenantBytes(t.ID)
-	}
-	return total
 }
