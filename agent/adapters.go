@@ -56,7 +56,7 @@ func (l *sessionAdapter) Ask(ctx context.Context, path string, request, response
 // workspaces implements supervisor.Workspaces.
 type workspaces struct{ m *checkout.Manager }
 
-func (w workspaces) Prepare(ctx context.Context, a *wire.Assignment, git []ci.GitCredential, keyDir string, logLine func(string)) (supervisor.Workspace, error) {
+func (w workspaces) Prepare(ctx context.Context, a *wire.Assignment, start *workspacefiles.Start, git []ci.GitCredential, keyDir string, logLine func(string)) (supervisor.Workspace, error) {
 	var limit *checkout.Limit
 	if len(a.Step.Sources) > 0 || a.Step.SkipIfPassed {
 		limit = &checkout.Limit{Sources: a.Step.Sources}
@@ -65,7 +65,7 @@ func (w workspaces) Prepare(ctx context.Context, a *wire.Assignment, git []ci.Gi
 		Attempt: a.Attempt, Tenant: a.Tenant, Run: a.Run, Workflow: a.Workflow, Step: a.Step.ID,
 		Source: a.Source, Checkout: a.Step.Checkout, Shown: a.Step.Docker.Reaches() || a.Step.Docker == ci.DockerPrivate,
 		Access: &checkout.Access{Restricted: a.Restricted, Credentials: git, KeyDir: keyDir}, Limit: limit,
-		ContentTimes: filetimes.ScopeOf(&a.Step, a.ToolCaches),
+		ContentTimes: filetimes.ScopeOf(&a.Step, a.ToolCaches), Start: start,
 	}, logLine)
 	if errors.Is(err, checkout.ErrNoSources) || errors.Is(err, checkout.ErrPointers) { // a retry would fail too
 		err = &runtime.Problem{Reason: ci.ReasonInvalidPath, Err: err}
@@ -83,6 +83,10 @@ func (w workspaces) Date(ctx context.Context, attempt ci.AttemptID) error {
 
 func (w workspaces) RefreshIndex(ctx context.Context, attempt ci.AttemptID, size int64) error {
 	return w.m.RefreshIndex(ctx, attempt, size)
+}
+
+func (w workspaces) Offer(attempt ci.AttemptID, sources *workspacefiles.Unchanged) {
+	w.m.Offer(attempt, sources)
 }
 
 func (w workspaces) Link(ctx context.Context, attempt ci.AttemptID, paths []string, onWait func(string)) error {

@@ -21,6 +21,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/base/rmtree"
 	"github.com/slipway-ci/slipway/agent/runs/filetimes"
 	"github.com/slipway-ci/slipway/agent/runs/preparation"
+	"github.com/slipway-ci/slipway/agent/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -54,6 +55,7 @@ type Manager struct {
 	uses    map[string]map[ci.AttemptID]bool // mirrors in use
 	grown   map[string]bool                  // mirrors to repack
 	trees   map[ci.AttemptID]checkedOut      // work trees of repositories
+	spares  map[ci.AttemptID]*spare          // by the attempt that has offered each
 	stalled map[string]stalledFetch          // by mirror
 	current []refresh                        // the latest updates of refs, oldest first
 	// released is closed and replaced when a path leaves taken.
@@ -71,7 +73,7 @@ func New(cfg Config) *Manager {
 	return &Manager{
 		cfg: cfg, timeout: gitTimeout, mirrors: map[string]chan struct{}{}, taken: map[string]ci.AttemptID{},
 		dirs: map[ci.AttemptID]string{}, uses: map[string]map[ci.AttemptID]bool{}, grown: map[string]bool{}, trees: map[ci.AttemptID]checkedOut{},
-		stall: stallLimit, stalled: map[string]stalledFetch{}, released: make(chan struct{}),
+		stall: stallLimit, stalled: map[string]stalledFetch{}, released: make(chan struct{}), spares: map[ci.AttemptID]*spare{},
 	}
 }
 
@@ -91,6 +93,8 @@ type Request struct {
 	Limit *Limit
 	// ContentTimes selects the files whose times follow their contents.
 	ContentTimes filetimes.Scope
+	// Start is set for a workspace that is not fresh. Its checkout may take an ancestor's sources; see Offer.
+	Start *workspacefiles.Start
 }
 
 // Limit selects the files of a workspace. Empty Sources select all.
@@ -195,6 +199,7 @@ func (m *Manager) Release(attempt ci.AttemptID) error {
 	dir, ok := m.dirs[attempt]
 	own := ok && m.taken[dir] == attempt
 	m.mu.Unlock()
+	m.fillSpare(attempt, dir, own)
 	var err error
 	if own {
 		err = m.cfg.RemoveAll(dir)

@@ -58,7 +58,12 @@ func (m *Manager) checkout(ctx context.Context, req Request, target string, logL
 		return "", fmt.Errorf("cannot fetch the Git LFS files of %s: %w", req.Source.Repo, err)
 	}
 	config, err := os.ReadFile(filepath.Join(target, ".git", "config"))
-	m.noteTree(req.Attempt, checkedOut{target, string(config)})
+	tree := checkedOut{dir: target, config: string(config)}
+	if mayLeaveSpare(req, tree.config) {
+		tree.revision = revisionOf(req)
+		tree.index = saveIndex(target)
+	}
+	m.noteTree(req.Attempt, tree)
 	return mirror, err
 }
 
@@ -132,7 +137,15 @@ func borrowObjects(mirror, target string) (string, error) {
 // checkOutFiles writes the commit's files, and names the commit as the run does.
 func (m *Manager) checkOutFiles(ctx context.Context, req Request, target string) error {
 	sha := req.Source.SHA
-	if err := m.git(ctx, target, "-c", "advice.detachedHead=false", "-c", "checkout.workers=4", "checkout", "--quiet", "--detach", sha); err != nil {
+	args := []string{"-c", "advice.detachedHead=false", "-c", "checkout.workers=4", "checkout", "--quiet", "--detach"}
+	hasSpare, err := m.takeSpare(ctx, req, target)
+	if err != nil {
+		return err
+	}
+	if hasSpare {
+		args = append(args, "--force") // restores the files that the spare lacks
+	}
+	if err := m.git(ctx, target, append(args, sha)...); err != nil {
 		return err
 	}
 	if req.Shown && req.Checkout.Depth == 0 {

@@ -31,7 +31,12 @@ func (m *Manager) setContentTimes(ctx context.Context, req Request, target strin
 }
 
 // checkedOut is a work tree, with the git configuration that the agent has written. That of an upload is not trusted.
-type checkedOut struct{ dir, config string }
+type checkedOut struct {
+	dir, config string
+	// These are set if the attempt may leave a spare.
+	revision revision
+	index    savedIndex
+}
 
 // noteTree records the work tree whose index RefreshIndex updates.
 func (m *Manager) noteTree(attempt ci.AttemptID, tree checkedOut) {
@@ -49,9 +54,14 @@ func (m *Manager) RefreshIndex(ctx context.Context, attempt ci.AttemptID, size i
 	if !known || size > maxRefreshedBytes {
 		return nil
 	}
+	ownIndex := tree.index.isIn(tree.dir)
 	err := scratchgit.RefreshIndex(ctx, tree.dir, tree.config, "")
 	if err != nil {
 		m.cfg.Log.Debug("cannot refresh the index", "directory", tree.dir, "error", err)
+	} else if ownIndex {
+		tree.index = saveIndex(tree.dir)
+		tree.index.refreshed = true
+		m.noteTree(attempt, tree)
 	}
 	return ctx.Err()
 }

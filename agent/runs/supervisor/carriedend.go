@@ -33,6 +33,9 @@ func (w *worker) leaveCarried(ctx context.Context) {
 	if plan.Keep {
 		how.Repository = path.Clean(e.Assignment.Step.Checkout.Path)
 	}
+	if e.Assignment.Inheritance.Followed {
+		how.Offer = func(sources *workspacefiles.Unchanged) { w.sup.deps.Workspaces.Offer(w.id, sources) }
+	}
 	var err error
 	how.Masked, err = w.secrets.addedValues()
 	if err == nil { // files must not travel without their masks

@@ -114,7 +114,7 @@ func (w *worker) checkout(ctx context.Context, e *Entry, git []ci.GitCredential,
 			return Workspace{}, ctx.Err()
 		}
 	}
-	return w.sup.deps.Workspaces.Prepare(ctx, &a, git, w.secretsDir().git(), logLine)
+	return w.sup.deps.Workspaces.Prepare(ctx, &a, w.carrying, git, w.secretsDir().git(), logLine)
 }
 
 // setRepoURL keeps the repository URL as assigned, with any password, in memory. The caller holds the

@@ -119,12 +119,14 @@ type Workspace struct {
 // Workspaces provides workspaces with the run's code checked out. All methods are idempotent by attempt.
 type Workspaces interface {
 	// Prepare checks out with a tenant's git credentials. It may create keyDir for key files, and deletes it
-	// before it returns.
-	Prepare(ctx context.Context, a *wire.Assignment, git []ci.GitCredential, keyDir string, logLine func(string)) (Workspace, error)
+	// before it returns. start is nil for a fresh workspace.
+	Prepare(ctx context.Context, a *wire.Assignment, start *workspacefiles.Start, git []ci.GitCredential, keyDir string, logLine func(string)) (Workspace, error)
 	// Date sets the modification times of a workspace's files so that they are newer than the step's caches.
 	Date(ctx context.Context, attempt ci.AttemptID) error
 	// RefreshIndex tells git that the sources, of some total size, only have new times.
 	RefreshIndex(ctx context.Context, attempt ci.AttemptID, size int64) error
+	// Offer lets a dependent's checkout take the attempt's unchanged sources after Release.
+	Offer(attempt ci.AttemptID, sources *workspacefiles.Unchanged)
 	// Link lends the paths of other workspaces to an attempt; see checkout.Manager.Link.
 	Link(ctx context.Context, attempt ci.AttemptID, paths []string, onWait func(path string)) error
 	// Adopt reserves a workspace that an earlier agent process gave to the attempt.

@@ -85,7 +85,7 @@ type fakeWorkspaces fixture
 
 func (s *fakeWorkspaces) Date(context.Context, ci.AttemptID) error { return nil }
 
-func (s *fakeWorkspaces) Prepare(ctx context.Context, a *wire.Assignment, _ []ci.GitCredential, _ string, logLine func(string)) (Workspace, error) {
+func (s *fakeWorkspaces) Prepare(ctx context.Context, a *wire.Assignment, _ *workspacefiles.Start, _ []ci.GitCredential, _ string, logLine func(string)) (Workspace, error) {
 	w := (*fixture)(s)
 	ws := Workspace{Dir: filepath.Join(w.dir, "work", string(a.Attempt)), Mirror: filepath.Join(w.dir, "mirror")}
 	return ws, w.call(ctx, "Checkout", func() error {
@@ -102,6 +102,8 @@ func (s *fakeWorkspaces) Prepare(ctx context.Context, a *wire.Assignment, _ []ci
 }
 
 func (s *fakeWorkspaces) RefreshIndex(context.Context, ci.AttemptID, int64) error { return nil }
+
+func (s *fakeWorkspaces) Offer(ci.AttemptID, *workspacefiles.Unchanged) {}
 
 func (s *fakeWorkspaces) Link(context.Context, ci.AttemptID, []string, func(string)) error {
 	return nil

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/agent/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/runs/caches"
 	"github.com/slipway-ci/slipway/shared/wire"
@@ -27,7 +28,7 @@ type (
 	slowRuntime struct{ runtime.Containers }
 )
 
-func (s slowWorkspaces) Prepare(context.Context, *wire.Assignment, []ci.GitCredential, string, func(string)) (Workspace, error) {
+func (s slowWorkspaces) Prepare(context.Context, *wire.Assignment, *workspacefiles.Start, []ci.GitCredential, string, func(string)) (Workspace, error) {
 	time.Sleep(time.Minute)
 	return Workspace{Dir: s.dir}, os.WriteFile(filepath.Join(s.dir, "file"), []byte("committed"), 0o644)
 }

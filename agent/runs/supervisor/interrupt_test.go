@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/agent/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/wire"
 )
@@ -36,9 +37,9 @@ func (w *fixture) inContainer(ran bool) {
 // uninterruptible simulates a disk on which a checkout blocks for an hour and ignores its context.
 type uninterruptible struct{ Workspaces }
 
-func (u uninterruptible) Prepare(ctx context.Context, a *wire.Assignment, git []ci.GitCredential, keyDir string, logLine func(string)) (Workspace, error) {
+func (u uninterruptible) Prepare(ctx context.Context, a *wire.Assignment, start *workspacefiles.Start, git []ci.GitCredential, keyDir string, logLine func(string)) (Workspace, error) {
 	time.Sleep(time.Hour)
-	return u.Workspaces.Prepare(ctx, a, git, keyDir, logLine)
+	return u.Workspaces.Prepare(ctx, a, start, git, keyDir, logLine)
 }
 
 type fakeHealth struct {

@@ -30,6 +30,8 @@ type Leaving struct {
 	// Masked has the values of `slipway step mask`, and Seed is that of the attempt's caches.
 	Masked []string
 	Seed   string
+	// Offer, if set, is called once the difference has left the workspace.
+	Offer func(*Unchanged)
 }
 
 // Leave moves all that differs from the checkout to the working copy, once the step has ended. It can be repeated.
@@ -44,13 +46,17 @@ func (w Workspace) Leave(ctx context.Context, how Leaving) (Doubts, error) {
 	if CheckLeft(w.Copy) == nil {
 		return s.Doubts, nil
 	}
-	return s.Doubts, w.open(func(m mover) error {
+	err = w.open(func(m mover) error {
 		err := m.moveRepositoryOut(&s.Repository)
 		if err != nil {
 			return err
 		}
 		return m.moveOut(s.Left)
 	})
+	if err == nil && how.Offer != nil {
+		how.Offer(&Unchanged{s})
+	}
+	return s.Doubts, err
 }
 
 // describeEnd adds the masks, the artifacts, the edits and the repository's changes to the state.
@@ -92,6 +98,7 @@ func (w Workspace) compare(ctx context.Context, s *state, how Leaving) error {
 		scanner: newScanner(w.Dir), state: s, index: indexOf(s.Sources), found: make([]bool, len(s.Sources)),
 		mountPoints: setOf(how.MountPoints), aboveMounts: map[string]bool{},
 	}
+	defer c.close()
 	for _, name := range how.MountPoints {
 		for up := path.Dir(name); up != "."; up = path.Dir(up) {
 			c.aboveMounts[up] = true

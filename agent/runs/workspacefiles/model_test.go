@@ -52,6 +52,9 @@ type result struct {
 	doubts  Doubts
 	masked  []string // what it has inherited
 	refusal error
+
+	dir       string
+	unchanged *Unchanged
 }
 
 type step struct {
@@ -70,6 +73,7 @@ type step struct {
 	secrets, masking []string
 	seed             string
 	mayBeRefused     bool
+	reuses           bool // the checkout starts with the unchanged sources of the first ancestor
 }
 
 type stored struct {
@@ -110,7 +114,16 @@ func (h *host) run(s step) result {
 	left := result{attempt: ci.AttemptID(fmt.Sprint("attempt-", h.steps))}
 	dir := filepath.Join(h.dir, string(left.attempt))
 	workingCopy := filepath.Join(h.dir, fmt.Sprint("data-", h.steps%2))
-	write(t, dir, s.sources)
+	left.dir = dir
+	missing := maps.Clone(s.sources)
+	if s.reuses {
+		s.ancestors[0].unchanged.Move(s.ancestors[0].dir, dir)
+		maps.DeleteFunc(missing, func(name, _ string) bool {
+			_, err := os.Lstat(filepath.Join(dir, name))
+			return err == nil
+		})
+	}
+	write(t, dir, missing)
 	if s.checkOut != nil {
 		s.checkOut(dir)
 	}
@@ -139,6 +152,9 @@ func (h *host) run(s step) result {
 	}
 	start, err := NewStart(left.attempt, def, inheritance, s.seed)
 	must(t, err)
+	if s.reuses {
+		start.Reuse(s.ancestors[0].unchanged)
+	}
 	must(t, start.Scan(ctx, dir))
 	must(t, start.UseEarlier(ctx, versions))
 	must(t, h.store.Checkout(ctx, versions.start, workingCopy))
@@ -155,6 +171,7 @@ func (h *host) run(s step) result {
 	s.run(dir)
 	how := Leaving{
 		Repository: ".", Save: func(time.Time) error { return nil }, Warn: func(text string) { t.Error(text) }, Masked: s.masking, Seed: s.seed,
+		Offer: func(u *Unchanged) { left.unchanged = u },
 	}
 	for range 2 {
 		left.doubts, err = start.Leave(ctx, how)
@@ -234,14 +251,15 @@ func TestStepStartsWhereTheLastEnded(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 	sources := map[string]string{"a/a/a": "1", "a/a/b": "2", "a/b": "3", "b/c/a": "4", "c": "5"}
-	for range 8 {
+	for history := range 24 {
 		h := newHost(t)
 		created := time.Now().Add(-time.Hour)
 		var ancestors []result
 		var ended map[string]string
 		checkout := map[string]int64{}
 		for range 6 {
-			ancestors = []result{h.run(step{sources: sources, time: created, ancestors: ancestors, run: func(dir string) {
+			reuses := len(ancestors) > 0 && history%3 > 0
+			ancestors = []result{h.run(step{sources: sources, time: created, ancestors: ancestors, reuses: reuses, run: func(dir string) {
 				found := describe(t, dir, checkout)
 				if ended != nil && !maps.Equal(found, ended) {
 					t.Fatalf("a step has left\n%v\nand the next has got\n%v", ended, found)

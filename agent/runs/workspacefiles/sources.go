@@ -2,7 +2,6 @@ package workspacefiles
 
 import (
 	"context"
-	"io"
 	"os"
 	"path"
 	"path/filepath"
@@ -52,6 +51,11 @@ func (s *source) equals(other *source) bool {
 	return s.Path == other.Path && s.Sum == other.Sum && s.Mode&compared == other.Mode&compared
 }
 
+// isFileOf reports whether a scanned source is a file or link that Unchanged.Move has verified.
+func (s *source) isFileOf(moved *source) bool {
+	return !isDir(s.Mode) && s.scanned == moved.scanned && s.Size == moved.Size && s.Path == moved.Path
+}
+
 // allowsMode also accepts the permissions that the runtime adds for a step whose user is not the owner.
 func (s *source) allowsMode(found uint32) bool {
 	opened := s.Mode | 0o666
@@ -64,24 +68,53 @@ func (s *source) allowsMode(found uint32) bool {
 // gitDir is no source in any directory of a checkout. See repository.go.
 const gitDir = ".git"
 
-// scanner reads a workspace in which no process is running.
+// scanner reads a workspace in which no process is running. The caller must call close.
 type scanner struct {
 	dir    string
 	buffer []byte
 	hash   *xxh3.Hasher
+	// parent is the open directory of the last name, or -1. Resolving the full path of each file would double the cost of a scan.
+	parent     int
+	parentName string
+	// reused has the sources of the ancestor whose unchanged files are in the checkout.
+	reused []source
 }
 
 func newScanner(dir string) *scanner {
-	return &scanner{dir: dir, buffer: make([]byte, 256<<10), hash: xxh3.New()}
+	return &scanner{dir: dir, buffer: make([]byte, 256<<10), hash: xxh3.New(), parent: -1}
+}
+
+func (s *scanner) close() {
+	if s.parent >= 0 {
+		_ = unix.Close(s.parent)
+		s.parent = -1
+	}
+}
+
+// at calls use with the open parent of a name, and the name's last element.
+func (s *scanner) at(op, name string, use func(parent int, base string) error) (err error) {
+	dir, base := path.Split(name)
+	if s.parent < 0 || dir != s.parentName {
+		s.close()
+		s.parentName = dir
+		s.parent, err = unix.Open(filepath.Join(s.dir, dir), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	}
+	if err == nil {
+		err = use(s.parent, base)
+	}
+	if err != nil {
+		return &os.PathError{Op: op, Path: filepath.Join(s.dir, name), Err: err}
+	}
+	return nil
 }
 
 func (s *scanner) stat(name string) (st unix.Stat_t, _ error) {
-	full := filepath.Join(s.dir, name)
-	err := unix.Lstat(full, &st)
-	if err != nil {
-		return st, &os.PathError{Op: "lstat", Path: full, Err: err}
-	}
-	return st, nil
+	err := s.at("lstat", name, func(parent int, base string) error { return unix.Fstatat(parent, base, &st, unix.AT_SYMLINK_NOFOLLOW) })
+	return st, err
+}
+
+func (s *scanner) setTime(name string, modified int64) error {
+	return s.at("utimes", name, func(parent int, base string) error { return setTimeAt(parent, base, modified) })
 }
 
 func (s *scanner) list(name string) ([]string, error) {
@@ -101,14 +134,25 @@ func (s *scanner) sum(name string, mode uint32) (xxh3.Uint128, error) {
 		target, err := os.Readlink(filepath.Join(s.dir, name))
 		return xxh3.HashString128(target), err
 	}
-	f, err := os.OpenFile(filepath.Join(s.dir, name), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
-	if err != nil {
-		return xxh3.Uint128{}, err
-	}
-	defer f.Close()
 	s.hash.Reset()
-	_, err = io.CopyBuffer(s.hash, struct{ io.Reader }{f}, s.buffer) // the file's WriteTo would allocate a buffer
+	err := s.at("read", name, s.hashFile)
 	return s.hash.Sum128(), err
+}
+
+// hashFile avoids os.File, whose further system calls cost as much as reading a small file.
+func (s *scanner) hashFile(parent int, base string) error {
+	file, err := unix.Openat(parent, base, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = unix.Close(file) }()
+	for {
+		n, err := unix.Read(file, s.buffer)
+		if n <= 0 {
+			return err
+		}
+		_, _ = s.hash.Write(s.buffer[:n]) // never fails
+	}
 }
 
 // scan appends a path of a checkout, and everything below it.
@@ -118,6 +162,10 @@ func (s *scanner) scan(ctx context.Context, sources []source, name string) ([]so
 		return nil, err
 	}
 	found := source{Path: name, Mode: st.Mode, Size: st.Size, scanned: identityOf(&st)}
+	if len(sources) < len(s.reused) && found.isFileOf(&s.reused[len(sources)]) {
+		found.Sum = s.reused[len(sources)].Sum
+		return append(sources, found), nil
+	}
 	if !isDir(st.Mode) {
 		found.Sum, err = s.sum(name, st.Mode)
 		return append(sources, found), err

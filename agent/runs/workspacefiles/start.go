@@ -32,6 +32,7 @@ type Start struct {
 	ancestors []ci.InheritedCache
 	writers   []ci.AttemptID
 
+	reused  []source      // see Reuse
 	scanned chan struct{} // closed when state has the sources
 	state   state
 	index   map[string]int
@@ -85,7 +86,10 @@ func (s *Start) BuildClean(reason string) {
 // Scan reads the checkout, before anything else is put into it.
 func (s *Start) Scan(ctx context.Context, dir string) (err error) {
 	s.Dir = dir
-	s.state.Sources, err = newScanner(dir).scan(ctx, nil, ".")
+	scanner := newScanner(dir)
+	defer scanner.close()
+	scanner.reused, s.reused = s.reused, nil
+	s.state.Sources, err = scanner.scan(ctx, make([]source, 0, len(scanner.reused)), ".")
 	if err != nil {
 		return fmt.Errorf("cannot read the checkout: %w", err)
 	}

@@ -79,6 +79,7 @@ func latestFile(dir string) (latest int64) {
 // passed the workspace's times: a tool would take an output that it writes before for older than its inputs.
 func (s *Start) SetTimes(ctx context.Context, say func(string)) (size int64, err error) {
 	scanner := newScanner(s.Dir)
+	defer scanner.close()
 	var latest int64
 	for _, c := range s.ancestors {
 		latest = max(latest, c.Result.Latest)
@@ -92,13 +93,13 @@ func (s *Start) SetTimes(ctx context.Context, say func(string)) (size int64, err
 		if source.Replaced {
 			continue
 		}
-		full := filepath.Join(s.Dir, source.Path)
 		changed, ok := s.dirs[source.Path]
 		if ok && source.Path != "." && !source.allowsMode(changed.Mode) {
-			err = unix.Chmod(full, changed.Mode&0o7777)
+			err = unix.Chmod(filepath.Join(s.Dir, source.Path), changed.Mode&0o7777)
 		}
-		if err == nil {
-			err = setTime(full, max(modified, changed.Modified))
+		modified = max(modified, changed.Modified)
+		if err == nil && st.Mtim.Nano() != modified {
+			err = scanner.setTime(source.Path, modified)
 		}
 		if err != nil {
 			return 0, err
@@ -113,9 +114,13 @@ func (s *Start) SetTimes(ctx context.Context, say func(string)) (size int64, err
 	return size, err
 }
 
-func setTime(name string, modified int64) error {
+func setTimeAt(dir int, name string, modified int64) error {
 	times := []unix.Timespec{{Nsec: unix.UTIME_OMIT}, unix.NsecToTimespec(modified)}
-	err := unix.UtimesNanoAt(unix.AT_FDCWD, name, times, unix.AT_SYMLINK_NOFOLLOW)
+	return unix.UtimesNanoAt(dir, name, times, unix.AT_SYMLINK_NOFOLLOW)
+}
+
+func setTime(name string, modified int64) error {
+	err := setTimeAt(unix.AT_FDCWD, name, modified)
 	if err != nil {
 		return &os.PathError{Op: "utimes", Path: name, Err: err}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/logship"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/agent/runs/supervisor"
+	"github.com/slipway-ci/slipway/agent/runs/workspacefiles"
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/base/lifecycle"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -214,7 +215,7 @@ type folders struct {
 
 func (folders) Date(context.Context, ci.AttemptID) error { return nil }
 
-func (f folders) Prepare(context.Context, *wire.Assignment, []ci.GitCredential, string, func(string)) (supervisor.Workspace, error) {
+func (f folders) Prepare(context.Context, *wire.Assignment, *workspacefiles.Start, []ci.GitCredential, string, func(string)) (supervisor.Workspace, error) {
 	return supervisor.Workspace{Dir: filepath.Join(f.dir, "work")}, nil
 }
 
