@@ -207,10 +207,10 @@ func (t timerReset) Write(p []byte) (int, error) {
 }
 
 func (s *Shipper) download(ctx context.Context, root *os.Root, name string, f inputFile, waiting storeWait) (err error) {
-	if err := cmp.Or(ctx.Err(), prepareTarget(root, name)); err != nil {
-		return err
+	if ctx.Err() != nil {
+		return ctx.Err()
 	}
-	out, err := root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	out, err := createTarget(root, name)
 	if err != nil {
 		return err
 	}
@@ -302,6 +302,20 @@ func link(root *os.Root, name, target string) error {
 		return err
 	}
 	return root.Symlink(to, name)
+}
+
+// createTarget calls prepareTarget only if it must, because most files are new in an existing directory.
+func createTarget(root *os.Root, name string) (*os.File, error) {
+	const flags = os.O_CREATE | os.O_EXCL | os.O_WRONLY
+	out, err := root.OpenFile(name, flags, 0o600)
+	if err == nil {
+		return out, nil
+	}
+	err = prepareTarget(root, name)
+	if err != nil {
+		return nil, err
+	}
+	return root.OpenFile(name, flags, 0o600)
 }
 
 // prepareTarget creates the parents of name and removes the file or link that is there.

@@ -255,3 +255,27 @@ func TestInputWithAnUnmatchedPattern(t *testing.T) {
 		})
 	}
 }
+
+func TestInputReplacesALinkWithoutFollowingIt(t *testing.T) {
+	t.Parallel()
+	root, err := os.OpenRoot(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	err = errors.Join(root.WriteFile("source", []byte("text"), 0o644), root.Symlink("source", "link"), root.Symlink("missing", "dangling"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"link", "dangling", "new/dir/file"} {
+		out, err := createTarget(root, name)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		out.Close()
+		info, err := root.Lstat(name)
+		if err != nil || !info.Mode().IsRegular() || info.Size() != 0 {
+			t.Errorf("%s is not an empty file: %v, %v", name, info, err)
+		}
+	}
+}
