@@ -46,6 +46,7 @@ func BenchmarkForgeRunners(b *testing.B) {
 				alwaysOn = append(alwaysOn, g.timeJobs(alwaysOnLabel, jobs))
 			}
 			b.Logf("fleet: %.2f, always on: %.2f", fleet, alwaysOn)
+			b.Log("the last runner:\n" + f.do("logs", f.endedRunners()[0].ID, "--timestamps").stdout)
 			median := func(times []float64) float64 { return slices.Sorted(slices.Values(times))[len(times)/2] }
 			b.ReportMetric(0, "ns/op")
 			b.ReportMetric(median(fleet), "slipway-s")
@@ -77,7 +78,7 @@ func (g *servedGitea) startAlwaysOnRunner() {
 // clean-up finish, and spreads the pushes over the polling interval of the always-on runner.
 func (g *servedGitea) timeJobs(label string, count int) float64 {
 	g.f.endedRunners()
-	retry.Pause(g.t.Context(), 3*giteaMaxFetchInterval+rand.N(giteaMaxFetchInterval))
+	retry.Pause(g.t.Context(), 2*giteaMaxFetchInterval+rand.N(giteaMaxFetchInterval))
 	numbers := make([]string, count)
 	for i := range numbers {
 		numbers[i] = strconv.Itoa(i)
