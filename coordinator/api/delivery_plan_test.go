@@ -49,6 +49,7 @@ func planFixture(t *testing.T) *fixture {
 	b.api.cfg.Scaling = forbiddenOutside{}
 	b.api.cfg.AWSAccounts = forbiddenOutside{}
 	b.api.cfg.Joins = planJoins{}
+	b.do(&state.PutForge{Forge: ci.Forge{Name: "runners", Kind: ci.ForgeGitea, URL: "https://runners.test"}})
 	return b
 }
 
@@ -83,6 +84,8 @@ var everyChange = []string{
 	`"set_secret":{"tenant":"blog","name":"A","environment":"draft","value":"dGV4dA=="}`,
 	`"set_actions_settings":{"runners":{"runners":[{"labels":["big"],"image":"ubuntu:24.04"}]}}`,
 	`"create_join_token":{}`,
+	`"serve_label":{"tenant":"blog","url":"https://runners.test/acme","label":"big"}`,
+	`"unserve_label":{"tenant":"blog","url":"https://runners.test/acme","label":"big"}`,
 	`"remove_secret":{"tenant":"blog","name":"A","environment":"draft"}`,
 	`"remove_variable":{"tenant":"blog","name":"A","repo":"https://forge.test/acme/blog"}`,
 	`"remove_policy":{"tenant":"blog","name":"own"}`,

@@ -110,8 +110,13 @@ type ForgeRunnerStep struct {
 	JobImage string
 }
 
-// HasJobMachine reports whether the step's container has the directories and the network of a machine for Actions jobs.
+// HasJobMachine reports whether the step's container has the directories of a machine for Actions jobs.
 func (s *Step) HasJobMachine() bool { return s.Actions != nil || s.ForgeRunner != nil }
+
+// RunsJobItself reports whether an Actions job's scripts run in the step's container, which then needs its engine's ports on localhost.
+func (s *Step) RunsJobItself() bool {
+	return s.Actions != nil || (s.ForgeRunner != nil && s.ForgeRunner.Kind != ForgeGitea)
+}
 
 // ForgeRunner returns the runner that the run starts, or nil.
 func (r *Run) ForgeRunner() *ForgeRunnerStep {

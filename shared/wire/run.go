@@ -62,7 +62,9 @@ func RunRow(r *ci.Run) *pb.Run {
 	}
 	if job := r.ForgeJob; job != nil {
 		m.ForgeJob = ForgeJob(job)
-		m.Change = &pb.ChangeSummary{Repository: job.Repo, Subject: job.Name}
+		if r.Change == nil {
+			m.Change = &pb.ChangeSummary{Repository: job.Repo, Subject: job.Name}
+		}
 	}
 	return m
 }

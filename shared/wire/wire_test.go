@@ -262,7 +262,7 @@ func TestNothingForgotten(t *testing.T) {
 	wantAllSet(t, m, "final steps.attempts.artifacts.mode steps.attempts.artifacts.expires_at steps.attempts.artifacts.expired",
 		"steps.attempts.workspace.earlier_run", // its origin names none
 		"steps.excerpt steps.debuggable steps.clean_retry steps.reports_tests warnings.hint warnings.excerpt failure wait_reason critical_path altered",
-		"change.pull_request working_since") // the run has finished, no step has failed or has reports, and the API adds the diagnosis and the pull request
+		"change.pull_request working_since served_label") // the run has finished, is no runner, no step has failed or has reports, and the API adds the diagnosis and the pull request
 	if a := m.Steps[0].Attempts[0]; a.Agent != "builder" || a.LogPath != "s3://b/p" {
 		t.Errorf("attempt: %v", a)
 	}
@@ -273,7 +273,7 @@ func TestNothingForgotten(t *testing.T) {
 	wantAllSet(t, Agent(agent, ci.Resources{MilliCPU: 1, Memory: 2, Disk: 3, Pids: 4}, []string{"r/s#1"}), "health.detail instances databases")
 	wantAllSet(t, AuditEntry(filled[ci.AuditEntry]()))
 	row := RunRow(run)
-	wantAllSet(t, row, "final", "steps", "warnings", "failure", "wait_reason", "critical_path", "altered", "manual_inputs", "change.pull_request", "vars", "actions", "working_since")
+	wantAllSet(t, row, "final", "steps", "warnings", "failure", "wait_reason", "critical_path", "altered", "manual_inputs", "change.pull_request", "vars", "actions", "working_since", "served_label")
 }
 
 func TestDiskMessages(t *testing.T) {

@@ -67,6 +67,7 @@ func gitea(step *ci.ForgeRunnerStep, credential []byte, m Machine) Launch {
 			"file": path.Join(m.ConfigDir, "registration.json"), "labels": []string{step.Key.Label + ":docker://" + step.JobImage},
 			"envs": env, "timeout": never, "shutdown_timeout": never,
 		},
+		"cache": map[string]any{"enabled": false}, // it would end with the job
 		"container": map[string]any{
 			"valid_volumes": []string{"**"}, // the engine is the job's own
 			"options":       "--volume " + m.BuildxDir + ":" + buildxTarget, "force_pull": true,

@@ -95,9 +95,9 @@ func (m *Manager) fetchInto(ctx context.Context, req Request, origin *remote, ta
 	return mirror, nil
 }
 
-// workspaceConfig makes git detect changes only by size and modification time, because the files change their owner
-// to the step's user.
-const workspaceConfig = "[core]\n\tcheckStat = minimal\n\ttrustctime = false\n"
+// workspaceConfig makes git ignore change times, because the files get the step's user as their owner. Git must still
+// compare inodes, or it would miss a file that `mv` has replaced with another of the same size.
+const workspaceConfig = "[core]\n\ttrustctime = false\n"
 
 // populate makes target a repository that borrows the mirror's objects or, with a depth, a shallow clone of it.
 func (m *Manager) populate(ctx context.Context, req Request, mirror, target string) error {

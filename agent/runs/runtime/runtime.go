@@ -101,6 +101,8 @@ type Spec struct {
 	Lease string
 	// Say puts a line of the agent's own into the step's log; nil is allowed.
 	Say func(line string) `json:"-"`
+	// NewOwner is told the IDs with which the step will see the workspace's files, before they change. A negative gid stays. Optional.
+	NewOwner func(uid, gid int) `json:"-"`
 	// Writable are folders on the host that the step's user must be able to
 	// write; the runtime gives them, with what is in them at Prepare, to the
 	// image's numeric user, or opens them.

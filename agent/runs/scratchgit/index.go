@@ -114,8 +114,8 @@ func (r *Repository) copyIndex(gitDir *os.Root, config string) error {
 	if err != nil {
 		return err
 	}
-	// The files change their owner to the step's user, so git must compare only sizes and times.
-	config += "[core]\n\tcheckStat = minimal\n\ttrustctime = false\n" + formatConfig(gitDir)
+	// Git compares the files as it does in a step.
+	config += "[core]\n\ttrustctime = false\n" + formatConfig(gitDir)
 	// Git reads the files again that are as new as the index.
 	return errors.Join(r.write("index", string(index)), os.Chtimes(r.path("index"), modified, modified), r.write("config", config))
 }

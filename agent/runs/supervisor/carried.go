@@ -46,6 +46,10 @@ func (w *worker) beginCarrying(a *wire.Assignment) error {
 	if err != nil {
 		return withReason(ci.ReasonInfra, err)
 	}
+	start.Known, err = w.conditionsOf(a, start.Plan(), nil)
+	if err != nil { // a container has no images yet
+		start.Known = start.Plan().Conditions
+	}
 	w.carrying = start
 	if w.unfit != "" {
 		w.carrying.BuildClean(w.unfit)
@@ -150,7 +154,8 @@ func (w *worker) finishCarrying(e *Entry, creds *ci.Credentials) error {
 	if w.carrying == nil {
 		return nil
 	}
-	conditions, err := w.conditionsOf(e, w.carrying.Plan())
+	images := append([]string{e.Handle.ImageDigest}, strings.Fields(e.Handle.ServiceDigests)...)
+	conditions, err := w.conditionsOf(&e.Assignment, w.carrying.Plan(), images)
 	if err != nil { // no other attempt has this condition
 		conditions = stepenv.Parts{"the image": string(w.id)}
 	}
@@ -169,14 +174,13 @@ func (w *worker) finishCarrying(e *Entry, creds *ci.Credentials) error {
 	return nil
 }
 
-func (w *worker) conditionsOf(e *Entry, plan ci.WorkspacePlan) (stepenv.Parts, error) {
-	images := append([]string{e.Handle.ImageDigest}, strings.Fields(e.Handle.ServiceDigests)...)
-	parts, err := stepenv.Of(&e.Assignment.Step, stepenv.Host{Platform: plan.Platform, Pool: plan.Pool}, images)
+func (w *worker) conditionsOf(a *wire.Assignment, plan ci.WorkspacePlan, images []string) (stepenv.Parts, error) {
+	parts, err := stepenv.Of(&a.Step, stepenv.Host{Platform: plan.Platform, Pool: plan.Pool}, images)
 	if err != nil {
 		return nil, err
 	}
 	maps.Copy(parts, plan.Conditions)
-	if w.network(&e.Assignment).HasLogin() {
+	if w.network(a).HasLogin() {
 		parts[stepenv.SecretPrefix+"of the host's proxy"] = "given"
 	}
 	return parts, nil

@@ -130,7 +130,7 @@ func (w *worker) attachEngine(ctx context.Context, e *Entry, endpoints Opened, s
 	spec.NoDevices = w.executor() == ci.ExecutorDocker // a process keeps the agent's privileges
 	use := EngineUse{Executor: w.executor(), ReportDir: w.reportDir(), Sockets: endpoints.Folder, NoDevices: spec.NoDevices, Say: spec.Say}
 	use.TempDir = w.tempDir(&e.Assignment)
-	if e.Assignment.Step.HasJobMachine() {
+	if e.Assignment.Step.RunsJobItself() {
 		use.JoinNetwork = func(container string) { spec.NetworkOf = container }
 	}
 	spec.DockerSocket = false // the step creates nothing on the host's engine

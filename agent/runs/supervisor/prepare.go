@@ -12,6 +12,7 @@ import (
 
 	"github.com/slipway-ci/slipway/agent/runs/preparation"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
+	"github.com/slipway-ci/slipway/agent/runs/scratchgit"
 	"github.com/slipway-ci/slipway/shared/base/failpoint"
 	"github.com/slipway-ci/slipway/shared/base/id"
 	"github.com/slipway-ci/slipway/shared/ci"
@@ -179,6 +180,9 @@ func (w *worker) provision(ctx context.Context, e *Entry) error {
 	}
 	spec := specOf(e, w.dir(), w.reportDir(), endpoints, env)
 	spec.Say, spec.Registries, spec.Registry = logLine, creds.Registries, w.registryAccess()
+	spec.NewOwner = func(uid, gid int) {
+		_ = scratchgit.SetOwner(e.Workspace.Dir, a.Step.Checkout.Path, uid, gid) // there may be no repository; git also repairs its index
+	}
 	secrets.apply(&spec)
 	w.useTempDir(a, &spec)
 	if err := w.completeSpec(e, creds, &spec); err != nil {

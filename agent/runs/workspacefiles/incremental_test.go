@@ -170,6 +170,26 @@ func TestCleanMeansThatNothingCameFromAnEarlierRun(t *testing.T) {
 	}
 }
 
+func TestKnownConditionsKeepFilesFromReturning(t *testing.T) {
+	t.Parallel()
+	h := newHost(t)
+	sources := map[string]string{".gitignore": "out\n", "a.c": "1"}
+	first := h.run(step{
+		sources: sources, time: time.Now(), conditions: map[string]string{"the image": "a", "the pool": "small"},
+		run: func(dir string) { write(t, dir, map[string]string{"out/app": ""}) },
+	})
+	for pool, origin := range map[string]string{"small": "incremental from", "large": "clean build, because the pool differs from run ci#1"} {
+		var returned bool
+		second := h.run(step{
+			sources: sources, time: time.Now(), earlier: &first, known: map[string]string{"the pool": pool},
+			run: func(dir string) { returned = exists(dir, "out/app") },
+		})
+		if !strings.HasPrefix(second.origin, origin) || returned != (pool == "small") {
+			t.Errorf("in the pool %s, returned is %t, and the origin is %q", pool, returned, second.origin)
+		}
+	}
+}
+
 func TestFastClocksCostOnlyACleanBuild(t *testing.T) {
 	t.Parallel()
 	h := newHost(t)

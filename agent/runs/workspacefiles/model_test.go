@@ -60,6 +60,7 @@ type result struct {
 type step struct {
 	id         string
 	conditions map[string]string
+	known      map[string]string
 	sources    map[string]string
 	time       time.Time
 	ancestors  []result
@@ -152,6 +153,7 @@ func (h *host) run(s step) result {
 	}
 	start, err := NewStart(left.attempt, def, inheritance, s.seed)
 	must(t, err)
+	start.Known = s.known
 	if s.reuses {
 		start.Reuse(s.ancestors[0].unchanged)
 	}

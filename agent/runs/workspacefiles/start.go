@@ -26,6 +26,9 @@ var ErrOtherCheckout = errors.New("an earlier step had other sources; give both 
 // UseEarlier runs concurrently with the checkout and Scan.
 type Start struct {
 	Workspace
+	// Known has the step's conditions that do not depend on its images. It lets UseEarlier refuse a run before restoring its files.
+	Known map[string]string
+
 	step      *ci.Step
 	seed      string
 	plan      ci.WorkspacePlan
@@ -196,6 +199,11 @@ func (s *Start) whyNotFrom(earlier *state) string {
 		return fmt.Sprintf("the sources of run %s have a time in the future; check the clocks of the coordinators", name)
 	case len(earlier.Masks) > maxEarlierMasks:
 		return fmt.Sprintf("the runs up to %s have masked more than %d KiB", name, maxEarlierMasks>>10)
+	}
+	for _, condition := range slices.Sorted(maps.Keys(s.Known)) {
+		if earlier.Conditions[s.step.ID][condition] != s.Known[condition] {
+			return fmt.Sprintf("%s differs from run %s", condition, name)
+		}
 	}
 	return ""
 }

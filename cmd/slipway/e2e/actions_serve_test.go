@@ -21,6 +21,7 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/gitea/giteatest"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/github/githubtest"
 	"github.com/slipway-ci/slipway/shared/base/needs"
+	"github.com/slipway-ci/slipway/shared/base/retry"
 	"github.com/slipway-ci/slipway/shared/base/testkit"
 )
 
@@ -73,7 +74,10 @@ func startServedGitea(t testing.TB, f *fleet, images ...string) *servedGitea {
 	g.work = forgetest.NewClone(t, g.GitURL(servedRepo, forgetest.Writer))
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(g.f.do("actions", "serve", "ls"), g.f.do("runs", "ls"))
+			t.Log(g.f.do("actions", "serve", "ls"), g.f.do("runs", "ls"), g.Jobs(t, servedRepo, "pending"), g.Jobs(t, servedRepo, "skipped"))
+			for _, j := range g.Jobs(t, servedRepo, "failure") {
+				t.Log(g.JobLog(t, servedRepo, j.ID))
+			}
 		}
 	})
 	return g
@@ -102,7 +106,7 @@ func (g *servedGitea) push(jobs string) {
 func (g *servedGitea) awaitJobs(count int, timeout time.Duration) (jobs []giteatest.Job) {
 	g.t.Helper()
 	testkit.Within(g.t, timeout, fmt.Sprint(count, " jobs have ended"), func() bool {
-		time.Sleep(300 * time.Millisecond) // Gitea's list is expensive
+		retry.Pause(g.t.Context(), 300*time.Millisecond) // Gitea's list is expensive
 		jobs = g.Jobs(g.t, servedRepo, "completed")
 		return len(jobs) >= count
 	})

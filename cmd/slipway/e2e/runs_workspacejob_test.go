@@ -53,6 +53,30 @@ func TestE2EWorkspaceKeepsCommitsAndTags(t *testing.T) {
 	f.expectLog(run, "join", "disagree on .git/HEAD")
 }
 
+// TestE2EGitSeesChangesAsInAClone checks that a checkout is clean to commands that read no file, whoever owns it, and that
+// git notices a replaced file with the same size and time.
+func TestE2EGitSeesChangesAsInAClone(t *testing.T) {
+	t.Parallel()
+	needs.Image(t, actionsImage)
+	const asUser = "slipway-test/actions:as-user"
+	buildImageWith(t, asUser, actionsImage, "/unused", nil, "USER 1234:1234")
+	f := startFleet(t)
+	project := f.newRepo(map[string]string{"app.conf": "staging\n", "prod.conf": "product\n"})
+	const script = `|
+      sleep 1; git diff-index --quiet HEAD; git status -s
+      touch -r app.conf prod.conf; mv prod.conf app.conf; git add -A
+      test "$(git show :app.conf)" = product`
+	for _, flags := range [][]string{nil, {"--local"}} {
+		workflow := "steps:\n"
+		for i, executor := range []string{"executor: process", "image: " + actionsImage, "image: " + asUser} {
+			workflow += fmt.Sprintf("  - { id: first%d, needs: [], %s, run: git diff-index --quiet HEAD }\n", i, executor)
+			workflow += fmt.Sprintf("  - id: continued%d\n    needs: [first%[1]d]\n    %s\n    run: %s\n", i, executor, script)
+			workflow += fmt.Sprintf("  - id: fresh%d\n    needs: []\n    workspace: fresh\n    %s\n    run: %s\n", i, executor, script)
+		}
+		f.mustPass(project.runIn("workspace: continue\n"+workflow, flags...))
+	}
+}
+
 // TestE2EWorkspaceMasksSurviveTheAgentsRestart prints the values of an earlier step before and after a restart.
 func TestE2EWorkspaceMasksSurviveTheAgentsRestart(t *testing.T) {
 	t.Parallel()

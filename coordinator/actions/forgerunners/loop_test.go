@@ -33,7 +33,7 @@ func inWorld(t *testing.T, slots, maxRunners int, test func(*world)) {
 		w := &world{T: t, leader: leadertest.Start(t, nil), forge: &fakeForge{runners: map[int64]*fakeRunner{}}}
 		w.leader.AddTenant("shop")
 		w.must(&state.PutForge{Forge: ci.Forge{Name: key.Forge, Kind: ci.ForgeGitea, URL: "https://git.test"}})
-		w.must(&state.ServeLabel{Label: ci.ServedLabel{Key: key, Tenant: "shop", Max: maxRunners}})
+		w.leader.AddLabel(ci.ServedLabel{Key: key, Tenant: "shop", Max: maxRunners})
 		w.RunnerFleet = w.leader.ServeRunners(fakeForges{w.forge}, slots, w.forge.program)
 		w.Killed = w.forge.killed
 		test(w)

@@ -38,6 +38,12 @@ type RunnerFleet struct {
 	term    *lifecycle.Tasks
 }
 
+// AddLabel stores a served label.
+func (l *Leader) AddLabel(label ci.ServedLabel) {
+	l.t.Helper()
+	l.must(&state.ServeLabel{Label: label})
+}
+
 // ServeRunners runs a RunnerFleet with so many slots until the test ends.
 func (l *Leader) ServeRunners(forges forgerunners.Forges, slots int, program RunnerProgram) *RunnerFleet {
 	f := &RunnerFleet{leader: l, forges: forges, program: program, Killed: func(string) {}}

@@ -1,6 +1,9 @@
 package engine
 
 import (
+	"cmp"
+	"time"
+
 	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
@@ -29,4 +32,17 @@ func overLimit(r *ci.Run, tenant *ci.Tenant, now ci.ClusterTime) (stops []intent
 		}
 	}
 	return stops, next
+}
+
+// stepTimeLimits has the tenants' limits as they were last seen. A tenant also changes with each step that leaves its queue.
+type stepTimeLimits map[ci.TenantID]time.Duration
+
+// update reports whether the limit of one of the tenants has changed.
+func (l stepTimeLimits) update(v *state.View, tenants []ci.TenantID) (changed bool) {
+	for _, id := range tenants {
+		limit := cmp.Or(v.Tenant(id), &ci.Tenant{}).MaxStepTime
+		changed = changed || l[id] != limit
+		l[id] = limit
+	}
+	return changed
 }

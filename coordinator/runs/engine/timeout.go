@@ -89,6 +89,7 @@ func (e *Engine) detectLost(ctx context.Context) error {
 	agentTimer, runTimer := time.NewTimer(time.Hour), time.NewTimer(time.Hour)
 	defer agentTimer.Stop()
 	defer runTimer.Stop()
+	limits := stepTimeLimits{}
 	for {
 		now := e.d.Now()
 		agents.arm(agentTimer, now)
@@ -104,13 +105,15 @@ func (e *Engine) detectLost(ctx context.Context) error {
 			c := watch.Changed()
 			v := e.d.Source.View()
 			if c.All {
-				c.Runs = state.HeldRuns(v) // no other attempt can be overdue
 				for _, a := range v.Agents() {
 					c.Agents = append(c.Agents, a.ID)
 				}
+				for _, t := range v.Tenants() {
+					c.Tenants = append(c.Tenants, t.ID)
+				}
 			}
-			if len(c.Tenants) > 0 { // a time limit may have changed
-				c.Runs = append(c.Runs, state.HeldRuns(v)...)
+			if limits.update(v, c.Tenants) || c.All {
+				c.Runs = append(c.Runs, state.HeldRuns(v)...) // no other attempt can be overdue
 			}
 			e.watchAgents(v, c.Agents, agents)
 			for _, id := range c.Runs {

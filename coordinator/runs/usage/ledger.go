@@ -103,7 +103,7 @@ type attempt struct {
 
 // addAttempts adds each finished attempt of a run on the day of its end.
 func (ls ledgers) addAttempts(v *state.View, r *ci.Run) {
-	if state.ForgeRunnerOf(v, r.ID) != nil {
+	if r.ForgeRunner() != nil && state.ForgeRunnerOf(v, r.ID) != nil {
 		return // an entry never changes, and the leader may still learn the repository of the runner's job
 	}
 	for i, s := range r.Steps {

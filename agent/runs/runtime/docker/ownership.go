@@ -14,6 +14,9 @@ import (
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 )
 
+// overflowID is the owner that a user namespace shows for a user that it does not map.
+const overflowID = 65534
+
 // giveDirs lets the image's user write the directories of Spec.Writable, and the mount points that they need.
 // The user also owns the workspace under an agent without root, because git and other tools refuse another user's files.
 // If owners is not nil, the caller completes that with extractOwners.
@@ -22,6 +25,13 @@ func (r *Runtime) giveDirs(ctx context.Context, s runtime.Spec, user string) (ow
 	remapped := r.remapped.Load()
 	uid, gid, numeric := parseUser(user)
 	needsHelper := os.Geteuid() != 0 && s.Workspace != "" && numeric && !remapped && r.initPath() != ""
+	switch {
+	case s.NewOwner == nil:
+	case remapped:
+		s.NewOwner(overflowID, overflowID)
+	case needsHelper || (numeric && uid != 0 && os.Geteuid() == 0):
+		s.NewOwner(uid, gid)
+	}
 	if needsHelper {
 		if len(s.Replaced) > 0 { // the container is prepared for copies anyway
 			owners = ownerArchive(s.Workspace, uid, gid)

@@ -28,13 +28,13 @@ func readLog(ctx context.Context, env *cli.Env, cl *slipway.Client, ref runview.
 		ref.Attempt = live.attempt
 		records, err = serviceLog(ctx, cl, ref, o, live.lines)
 	case o.log.Tail > 0 && o.log.Tail <= maxBufferedTail && !o.log.Follow:
-		records, err = logpath.TailWithoutServices(int(o.log.Tail), func(n int) (tail []*pb.LogRecord, err error) {
+		records, err = tailLines(int(o.log.Tail), func(n int) (tail []*pb.LogRecord, err error) {
 			err = runview.ReadLog(ctx, cl, ref, runview.LogOptions{Tail: int32(n)}, func(r *pb.LogRecord) error { //nolint:gosec // n is small
 				tail = append(tail, r)
 				return nil
 			})
 			return tail, err
-		}, runview.InServiceGroup)
+		})
 	default:
 		o.log.ReuseRecord = true
 		return runview.ReadLog(ctx, cl, ref, o.log, emit)

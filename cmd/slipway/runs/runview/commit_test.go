@@ -54,3 +54,25 @@ func TestLeftOutRunDoesNotDecideCommit(t *testing.T) {
 		})
 	}
 }
+
+func TestOldestRunOfACommitCounts(t *testing.T) {
+	t.Parallel()
+	server := &runServer{searched: 5}
+	for id := 'z'; id > 'a'; id-- {
+		server.runs = append(server.runs, &pb.Run{Id: string(id), Sha: "abc", State: "passed"})
+	}
+	server.runs = append(server.runs, &pb.Run{Id: "a", Sha: "abc", State: "failed"})
+	mux := http.NewServeMux()
+	mux.Handle(slipwayv1connect.NewRunServiceHandler(server))
+	listener := httptest.NewServer(mux)
+	defer listener.Close()
+	cl, err := slipway.New(slipway.Config{Servers: []string{listener.URL}, OnlyServers: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	commit, err := resolver{ctx: t.Context(), cl: cl}.readCommit("abc")
+	if err != nil || len(commit.runs) != len(server.runs) || commit.runs[0].GetState() != "failed" {
+		t.Errorf("got %v, %v", commit, err)
+	}
+}

@@ -234,14 +234,8 @@ func (r resolver) ofCommit(sha string) ([]*pb.Run, error) {
 }
 
 // readCommit finds the runs of a commit. Those with local changes on top of it do not count.
-// It searches the archive only if it must, so that a recent commit needs no bucket.
 func (r resolver) readCommit(sha string) (*CommitRuns, error) {
-	req := &pb.ListRunsRequest{Tenant: r.tenant, Sha: sha, Limit: maxCandidates, SkipArchive: true, CommitState: true}
-	res, err := r.list(req)
-	if err == nil && len(res.GetRuns()) == 0 && res.GetArchiveSkipped() {
-		req.SkipArchive, req.Limit = false, maxListed
-		res, err = r.list(req)
-	}
+	res, err := r.listCommit(sha)
 	if err != nil {
 		return nil, err
 	}
@@ -259,6 +253,25 @@ func (r resolver) readCommit(sha string) (*CommitRuns, error) {
 	}
 	slices.SortFunc(commit.runs, commit.byResult)
 	return commit, nil
+}
+
+// listCommit includes the archived runs, because any of them can decide the commit's result. The first page lacks some
+// if the bucket is slow or unavailable. A command that only selects a run then continues with a warning.
+func (r resolver) listCommit(sha string) (*pb.ListRunsResponse, error) {
+	req := &pb.ListRunsRequest{Tenant: r.tenant, Sha: sha, Limit: maxCandidates, CommitState: true}
+	all, err := r.list(req)
+	for err == nil && all.GetNext() != "" {
+		if r.warn != nil {
+			r.warn("older runs of the commit may be left out; `slipway runs ls --sha` lists all")
+			break
+		}
+		req.Before = all.GetNext()
+		var older *pb.ListRunsResponse
+		older, err = r.list(req)
+		proto.Merge(all, &pb.ListRunsResponse{Runs: older.GetRuns(), CommitState: &pb.CommitState{ReplacedRuns: older.GetCommitState().GetReplacedRuns()}})
+		all.Next = older.GetNext()
+	}
+	return all, err
 }
 
 // numbered finds the runs with a number among the workflows that have run lately: those of this repository.

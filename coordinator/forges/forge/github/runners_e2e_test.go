@@ -11,7 +11,6 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/actions/forgerunners"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/github/githubtest"
-	"github.com/slipway-ci/slipway/coordinator/state"
 	"github.com/slipway-ci/slipway/shared/ci"
 )
 
@@ -42,8 +41,7 @@ func TestRunnersStayWithinRateLimits(t *testing.T) {
 			label, _, err = fleet.Service().Prepare(c.Context(), forgerunners.Request{Label: *label, ClusterAdmin: true})
 			c.check(err)
 		}
-		_, err = c.Propose(c.Context(), state.Command{Actor: ci.System, Op: &state.ServeLabel{Label: *label}})
-		c.check(err)
+		c.AddLabel(*label)
 
 		for _, repo := range repos {
 			for range 5 {
