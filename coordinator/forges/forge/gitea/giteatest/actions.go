@@ -7,11 +7,14 @@ import (
 	"github.com/slipway-ci/slipway/coordinator/forges/forge/forgetest"
 )
 
-// actionsConfig lets Gitea notice a lost runner in half a minute instead of a quarter of an hour.
+// actionsConfig lets Gitea notice a lost runner in half a minute instead of a quarter of an hour. Its
+// queue in memory can take an item for a duplicate forever, and a job would then never follow the job that it needs.
 const actionsConfig = `[actions]
 ENABLED = true
 DEFAULT_ACTIONS_URL = self
 ZOMBIE_TASK_TIMEOUT = 30s
+[queue.actions_ready_job]
+TYPE = level
 [cron.stop_zombie_tasks]
 SCHEDULE = @every 3s
 `
