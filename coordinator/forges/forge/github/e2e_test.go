@@ -217,7 +217,7 @@ func TestE2EGitHubPublishedPayloads(t *testing.T) {
 			case forge.EventRelease:
 				got = append(got, e.Ref, "false")
 				want = append(want, forge.TagPrefix+at("release.tag_name"), at("release.draft"))
-			case forge.EventComment, forge.EventOther:
+			case forge.EventComment, forge.EventJob, forge.EventOther:
 			}
 			if !slices.Equal(got, want) {
 				t.Errorf("%s example %d: got %v, want %v", name, i, got, want)
