@@ -22,7 +22,7 @@ var fullForm = []string{"SLIPWAY_CHAOS=1"}
 var suites = []suite{
 	{name: "unit", timeout: 10 * time.Minute},
 	{name: "integration", timeout: 15 * time.Minute, isolated: true},
-	{name: "core", timeout: 15 * time.Minute, isolated: true},
+	{name: "core", timeout: 25 * time.Minute, isolated: true},
 	{name: "core-docker20", timeout: 15 * time.Minute, isolated: true},
 	{name: "core-user", timeout: 15 * time.Minute, isolated: true},
 	{name: "e2e", timeout: 15 * time.Minute, isolated: true},

@@ -43,7 +43,7 @@ var memberReads = strings.Fields(`
 	ResourceService/ListResources ResourceService/ListResourceTypes StepLogService/ReadStepServiceLog
 	SecretService/ListSecrets VariableService/ListVariables TenantService/GetQuota WorkflowService/GetRunWorkflow
 	ProcessService/ListJobs ProcessService/ListJobRuns
-	SearchService/Search SearchService/ListRepositoryNames BadgeService/ListBadges ActionsService/GetActionsSettings
+	SearchService/Search SearchService/ListRepositoryNames BadgeService/ListBadges ActionsService/GetActionsSettings ActionsService/ListServedLabels
 	UsageService/GetUsage UsageService/RankFlakyTests
 	OverviewService/ListAttention OverviewService/GetServiceOverview OverviewService/PlanRollback OverviewService/GetRunDelivery
 	ServiceMapService/GetServiceMap FleetService/InspectAgent FleetService/GetAgentUsage FleetService/GetPoolScaling FleetService/ListCaches

@@ -101,9 +101,7 @@ func TestForwardToALeaderThatVanishes(t *testing.T) {
 	young := g.without(old).leader(t)
 	await(t, "the follower hear of the new leader", func() bool { id, _ := follower.node.LeaderID(); return id == young.cfg.ID })
 	// A retry with the same key applies it exactly once, whatever the first outcome was.
-	if _, err := follower.node.Propose(soon(t), tenant("swallowed", 0)); err != nil {
-		t.Fatal(err)
-	}
+	follower.propose(t, "swallowed")
 	g.link(true)
 	g.settle(t)
 	g.sameLog(t)
