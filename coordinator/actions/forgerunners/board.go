@@ -31,7 +31,7 @@ const (
 	// GitHub allows 900 requests a minute, also if they return nothing new. A listing takes three, and one for each run.
 	listingsPerSecond, listingBurst = 2, 4
 	// GitHub allows 5,000 requests an hour that return something new.
-	chargedPerHour, chargedBurst = 1200, 200
+	chargedPerHour, chargedBurst = 2000, 200
 
 	parallelReads = 8
 )
@@ -47,6 +47,8 @@ type board struct {
 	hintedAt  time.Time
 	listings  *rate.Limiter
 	charged   *rate.Limiter
+	// throttledAt is when charged last prevented a poll.
+	throttledAt time.Time
 }
 
 // scope is an organization or a repository that has labels or runners.
@@ -133,6 +135,7 @@ func (b *board) readAgain(ctx context.Context, host forge.RunnerHost, jobs []for
 // unless they were listed after notBefore. It reports whether it has listed any.
 func (b *board) poll(ctx context.Context, host forge.RunnerHost, labels []*ci.ServedLabel, scopes []ci.RunnerScope, notBefore time.Time) bool {
 	if b.charged.Tokens() < 1 {
+		b.throttledAt = time.Now()
 		return false
 	}
 	usage := &ratelimit.Usage{}

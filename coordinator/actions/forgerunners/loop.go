@@ -23,7 +23,7 @@ const (
 	passInterval = 500 * time.Millisecond
 	// refusalMemory is how long a runner counts as busy after the forge has refused to remove it.
 	refusalMemory = 30 * time.Second
-	// settleLimit is how long the leader looks for the job of a runner that has ended.
+	// settleLimit is how long the leader looks for the job of a runner that has ended. It starts again whenever the board waits for its budget.
 	settleLimit     = time.Minute
 	parallelSubmits = 8
 )
@@ -344,7 +344,8 @@ func (k *keeper) livePhase(r *state.ForgeRunner, run *ci.Run, t *tracked) runner
 
 func (k *keeper) isSettled(s snapshot, r *state.ForgeRunner, t *tracked) bool {
 	run := s.view.Run(r.Run)
-	if run == nil || run.ForgeJob != nil || r.Registration == 0 || time.Since(t.endedAt) >= settleLimit {
+	searched := min(time.Since(t.endedAt), time.Since(k.board.throttledAt))
+	if run == nil || run.ForgeJob != nil || r.Registration == 0 || searched >= settleLimit {
 		return true
 	}
 	return k.board.listedAll(r.Key.Scope) && k.board.waitingListedSince(s.labels, r.Key.Scope, t.endedAt)
