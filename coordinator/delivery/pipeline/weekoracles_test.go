@@ -55,6 +55,8 @@ type decision struct {
 	at                          int
 	asked, rollback, breakGlass bool
 	refused, started, rolledOut bool
+	// joined is set if the last call was answered with the pipeline's own promotion, which a later hold still stops.
+	joined bool
 	// changed is set if its rollout has replaced another release.
 	changed bool
 	// overruled is set if it must not start, and excused if it need not.
@@ -112,6 +114,7 @@ func (l *ledger) called(req Request, answer *promotion.Promotion) {
 	l.clock++
 	d.at = l.clock
 	d.asked = true
+	d.joined = answer.Automatic
 	d.rollback = req.Via == promotion.ViaRollback
 	d.breakGlass = d.breakGlass || req.BreakGlass
 	d.overruled = false
@@ -220,7 +223,7 @@ func (l *ledger) closedGate(v *state.View, d *decision, slack time.Duration) str
 		return "the approval"
 	case l.rules.manual && !d.asked:
 		return "the manual gate"
-	case !d.asked && held(v, prod) && d.resumes != v.Pipeline("api").Stages["prod"].Hold:
+	case (!d.asked || d.joined) && held(v, prod) && d.resumes != v.Pipeline("api").Stages["prod"].Hold:
 		return "the hold"
 	}
 	return ""
