@@ -46,6 +46,16 @@ type claim struct {
 	exposes, deletes []string
 }
 
+// excludeWriters makes a claim conflict with every other claim that writes one of its names.
+func (c *claim) excludeWriters() {
+	reads := map[string]string{}
+	for _, name := range c.writes {
+		reads[name] = anyImage
+	}
+	maps.Copy(reads, c.reads)
+	c.reads = reads
+}
+
 // conflict returns a name that two claims cannot use concurrently, or "".
 func (c *claim) conflict(other *claim) string {
 	if c.owner == other.owner {

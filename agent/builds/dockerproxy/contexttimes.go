@@ -8,12 +8,10 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/slipway-ci/slipway/agent/builds/engineapi"
 	"github.com/slipway-ci/slipway/shared/base/lazyregexp"
 )
 
@@ -38,16 +36,7 @@ const (
 
 // needsDistinctTimes reports whether a tunnel is a session of BuildKit with the host's containerd store.
 func (p *Proxy) needsDistinctTimes(r *http.Request) bool {
-	if p.cfg.Private != nil || !sessionPath.MatchString(r.URL.Path) {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), lookupTimeout)
-	defer cancel()
-	var info struct{ DriverStatus [][]string }
-	err := p.engine.Call(ctx, engineapi.Request{Method: http.MethodGet, Path: "/info"}, &info)
-	return err != nil || slices.ContainsFunc(info.DriverStatus, func(row []string) bool {
-		return strings.Contains(strings.Join(row, " "), "io.containerd.snapshotter")
-	})
+	return p.cfg.Private == nil && sessionPath.MatchString(r.URL.Path) && p.traits(r.Context()).skipsEqualFiles
 }
 
 // relaySession relays the calls of BuildKit to its client.

@@ -74,6 +74,8 @@ type Proxy struct {
 	own    *namespace            // nil without Config.Job and Config.Try
 	paths  atomic.Pointer[Paths] // the result of stepPaths
 	links  imagelinks.Resolver
+	// knownTraits is the result of traits.
+	knownTraits atomic.Pointer[engineTraits]
 	// unhosted holds the IDs of containers and networks that are known not to belong to a service.
 	unhosted sync.Map
 	// running is read-locked by each request. Serve write-locks it to wait for all of them.

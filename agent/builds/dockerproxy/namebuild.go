@@ -140,8 +140,11 @@ func (plan *buildPlan) claim(ctx context.Context, x *exchange) error {
 		}
 	}
 	c := &claim{reads: plan.reads, writes: plan.writes, deletes: plan.writes}
-	if plan.classic {
+	switch {
+	case plan.classic:
 		c = &claim{reads: plan.reads, writes: plan.writes, exposes: append(slices.Clone(plan.writes), layerCache)}
+	case len(plan.writes) > 0 && plan.t.p.traits(ctx).racesForNames:
+		c.excludeWriters()
 	}
 	return plan.t.await(ctx, x, c)
 }
@@ -360,10 +363,6 @@ func (q imageRequest) create(ctx context.Context) error {
 		return q.bindFirst(ctx, names, origin{built: true}, q.x.progress.lastResult()...)
 	}
 	c := setting(names)
-	// The containerd store fails one of two concurrent commits that move the same name.
-	c.reads = map[string]string{}
-	for _, name := range names {
-		c.reads[name] = anyImage
-	}
+	c.excludeWriters() // the containerd store fails one of two concurrent commits that move the same name
 	return q.await(ctx, q.x, c)
 }

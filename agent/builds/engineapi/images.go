@@ -121,7 +121,7 @@ func (i Image) HasDigest(pinned string) bool {
 // Inspect returns the image with a name, a digest or an ID. Its ID is empty if the engine has none.
 func (c Client) Inspect(ctx context.Context, ref string) (Image, error) {
 	var image Image
-	err := c.Call(ctx, Request{Method: http.MethodGet, Path: "/images/" + ref + "/json", Query: url.Values{"manifests": {"1"}}}, &image)
+	err := c.read(ctx, "/images/"+ref+"/json", url.Values{"manifests": {"1"}}, &image, http.StatusInternalServerError)
 	if IsNotFound(err) {
 		return Image{}, nil
 	}
@@ -134,15 +134,19 @@ func (c Client) Images(ctx context.Context, filter, value string) (listed []Imag
 	return listed, err
 }
 
-// listTries is how often List asks.
-const listTries = 5
+// List decodes a list of images in an API version, such as /v1.41, or else in the newest.
+func (c Client) List(ctx context.Context, version string, query url.Values, out any) error {
+	return c.read(ctx, version+"/images/json", query, out, http.StatusNotFound, http.StatusInternalServerError)
+}
 
-// List decodes a list of images in an API version, such as /v1.41, or else in the newest. It repeats a request that
-// the containerd store fails because another one has deleted an image meanwhile.
-func (c Client) List(ctx context.Context, version string, query url.Values, out any) (err error) {
-	for range listTries {
-		err = c.Call(ctx, Request{Method: http.MethodGet, Path: version + "/images/json", Query: query}, out)
-		if !IsNotFound(err) && !HasStatus(err, http.StatusInternalServerError) {
+// readTries is how often read asks.
+const readTries = 5
+
+// read repeats a GET request after the statuses with which the containerd store fails it if an image is deleted meanwhile.
+func (c Client) read(ctx context.Context, path string, query url.Values, out any, transient ...int) (err error) {
+	for range readTries {
+		err = c.Call(ctx, Request{Method: http.MethodGet, Path: path, Query: query}, out)
+		if !slices.ContainsFunc(transient, func(status int) bool { return HasStatus(err, status) }) {
 			break
 		}
 	}
