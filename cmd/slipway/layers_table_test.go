@@ -74,7 +74,7 @@ var libs = []lib{
 	{"github.com/johannesboyne/gofakes3", nil, "accepts wrong secrets: a second opinion in tests, never a server"},
 	{"github.com/kballard/go-shellquote", []string{"agent/actions/actionsrunner", "cmd/slipway/workflow/workflowcmd"}, "the options of a container are one quoted string, and init prints commands"},
 	{"github.com/klauspost/compress", []string{"*", "coordinator/state", "shared/cluster/snapshotfile"}, "zstd; the state keeps workflows packed (whole buffers: no stream, no goroutine)"},
-	{"github.com/kljensen/snowball", []string{"shared/onboarding/manual"}, "the stems and stop words of the manual's search"},
+	{"github.com/blevesearch", []string{"shared/onboarding/manual"}, "the manual's search"},
 	{"github.com/oklog/ulid", []string{"shared/base/id"}, "one kind of id, made in one place"},
 	{"github.com/rogpeppe/go-internal", nil, "scripts drive the real binary from tests"},
 	{"github.com/rs/zerolog", nil, "the logger that toxiproxy wants"},

@@ -35,7 +35,11 @@ func manualAssets() map[string]func() (*asset, error) {
 }
 
 func searchManual(query string) (*asset, error) {
-	results, err := json.Marshal(manual.Search(query))
+	found, err := manual.Search(query)
+	if err != nil {
+		return nil, err
+	}
+	results, err := json.Marshal(found)
 	if err != nil {
 		return nil, err
 	}

@@ -2,11 +2,12 @@ package manual
 
 import (
 	"cmp"
-	"math"
+	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/kljensen/snowball/english"
+	"github.com/blevesearch/bleve/v2"
+	"github.com/blevesearch/bleve/v2/search/query"
 )
 
 // Result is a page that matches a query.
@@ -32,236 +33,147 @@ const (
 	excerptLength = 160
 )
 
-// The parameters of BM25F. The weights say how many occurrences in the body equal one in another field.
 const (
-	saturation    = 3.0
-	lengthEffect  = 0.75
-	summaryWeight = 8
-	headingWeight = 6
-)
-
-const (
-	// A page's score is that of its text, plus these shares of the scores of its title and its best section.
-	titleWeight, sectionWeight = 0.5, 0.5
-	// These factors apply if a page's title or a section's heading is exactly the query.
-	exactTitle, exactHeading = 1.2, 1.4
-	// orderEffect is the share of its score that the last page loses. The table of contents starts with what most users need.
-	orderEffect = 0.1
+	// sectionDecay is the share of its score that a page's second-best section adds. The third adds its square.
+	sectionDecay = 0.55
+	// orderEffect is the share of its score that a page loses for each page before it. The table of contents starts with what most users need.
+	orderEffect = 0.001
 )
 
 // priority ranks the guides, which teach the common case, above the pages that list details or concern contributors.
 func priority(name string) float64 {
 	switch {
 	case name == "reference/api-methods", name == Changelog, strings.HasPrefix(name, "develop/"):
-		return 0.6
+		return 0.35
 	case name == "reference/cli":
-		return 0.75
+		return 0.5
 	case strings.HasPrefix(name, "reference/"):
-		return 0.85
+		return 0.6
 	}
 	return 1
 }
 
-// clause is a word of the query, or two adjacent words as a phrase.
-type clause struct {
-	first, second term // second is 0 for a word
-	rarity        float64
-}
-
-func (c clause) count(terms []term) (n float64) {
-	for i, t := range terms {
-		// A sequence ends with 0, so a match is never its last element.
-		if t == c.first && (c.second == 0 || terms[i+1] == c.second) {
-			n++
+// Search returns the best pages for a query in English.
+func Search(text string) (Results, error) {
+	x, err := loadIndex()
+	if err != nil {
+		return Results{}, fmt.Errorf("cannot index the manual: %w", err)
+	}
+	terms := x.terms(text[:min(len(text), maxQueryBytes)])
+	terms = terms[:min(len(terms), maxQueryWords)]
+	for i, term := range terms {
+		terms[i], err = x.complete(term)
+		if err != nil {
+			return Results{}, fmt.Errorf("cannot search the manual: %w", err)
 		}
 	}
-	return n
-}
-
-func (c clause) score(frequency float64) float64 {
-	return c.rarity * frequency / (frequency + saturation)
-}
-
-// Search returns the best pages for a query in English. If any page has all of its words, only such pages match.
-func Search(query string) Results {
-	x := loadIndex()
-	clauses := x.parse(query[:min(len(query), maxQueryBytes)])
-	var matches []match
-	most := 1
-	for i := range x.pages {
-		m := x.match(&x.pages[i], clauses)
-		m.score *= priority(m.page.name) * (1 - orderEffect*float64(i)/float64(len(x.pages)))
-		most = max(most, m.words)
-		matches = append(matches, m)
+	hits, err := x.find(terms)
+	if err != nil {
+		return Results{}, fmt.Errorf("cannot search the manual: %w", err)
 	}
-	matches = slices.DeleteFunc(matches, func(m match) bool { return m.words < most })
-	slices.SortStableFunc(matches, func(a, b match) int { return cmp.Compare(b.score, a.score) })
-
 	results := []Result{}
-	for _, m := range matches[:min(len(matches), maxResults)] {
-		results = append(results, x.result(m, clauses))
+	for _, id := range x.bestOfPages(hits) {
+		results = append(results, x.result(id, terms))
 	}
-	return Results{results}
+	return Results{results}, nil
 }
 
-// parse returns the clauses of a query. A word such as "the" counts only in a phrase, unless the query has no other.
-func (x *index) parse(query string) []clause {
-	words := x.queryWords(query)
-	words = words[:min(len(words), maxQueryWords)]
-	onlyStopWords := !slices.ContainsFunc(words, func(word string) bool { return !english.IsStopWord(word) })
-	var clauses []clause
-	var previous term
-	previousCounts := false
-	for _, word := range words {
-		t := x.lookup(word)
-		counts := onlyStopWords || !english.IsStopWord(word)
-		if t != 0 && counts {
-			clauses = append(clauses, x.newClause(t, 0))
+func (x *index) terms(text string) (terms []string) {
+	for _, token := range x.Mapping().AnalyzerNamed(analyzerName).Analyze([]byte(text)) {
+		terms = append(terms, string(token.Term))
+	}
+	return terms
+}
+
+// hit is a section that matches a query.
+type hit struct {
+	id    string
+	score float64
+}
+
+// find returns the sections with any of the terms, best first. A section loses score for each term that it lacks, and
+// gains score if its heading has the terms as a phrase. Bleve's disjunction would penalize each field without a term.
+func (x *index) find(terms []string) (hits []hit, err error) {
+	scores, matched := map[string]float64{}, map[string]float64{}
+	add := func(q query.Query, has map[string]bool) {
+		found, failure := x.Search(bleve.NewSearchRequestOptions(q, len(x.sections), 0, false))
+		if failure != nil {
+			err = failure
+			return
 		}
-		known := t != 0 && previous != 0
-		if known && (counts || previousCounts) {
-			phrase := x.newClause(previous, t)
-			if counts != previousCounts {
-				phrase.rarity /= 4 // "the key" says little more than "key"
+		for _, match := range found.Hits {
+			scores[match.ID] += match.Score
+			if !has[match.ID] {
+				has[match.ID] = true
+				matched[match.ID]++
 			}
-			clauses = append(clauses, phrase)
-		}
-		previous, previousCounts = t, counts
-	}
-	return clauses
-}
-
-// synonyms has the manual's terms for words that users know from elsewhere.
-var synonyms = [][2]string{
-	{"pr", "pull request"}, {"prs", "pull request"}, {"login", "sign-in"}, {"sso", "sign-in"}, {"ssl", "https"}, {"rbac", "roles"},
-}
-
-// queryWords splits a compound that the manual lacks into its parts, and completes an unknown word.
-func (x *index) queryWords(query string) []string {
-	var words []string
-	for _, token := range tokens(query) {
-		i := slices.IndexFunc(synonyms, func(pair [2]string) bool { return pair[0] == token })
-		all := spellings(token)
-		switch {
-		case i >= 0:
-			words = append(words, x.queryWords(synonyms[i][1])...)
-		case x.lookup(all[0]) != 0:
-			words = append(words, all[0])
-		case len(all) > 1:
-			words = append(words, all[1:]...)
-		default:
-			words = append(words, x.complete(token))
 		}
 	}
-	return words
-}
-
-// complete returns the shortest word of the manual that starts with prefix, or else prefix.
-func (x *index) complete(prefix string) string {
-	best := ""
-	for word := range x.words {
-		if strings.HasPrefix(word, prefix) && (best == "" || cmp.Or(len(word)-len(best), strings.Compare(word, best)) < 0) {
-			best = word
+	for _, term := range terms {
+		has := map[string]bool{}
+		for _, field := range fields {
+			add(&query.TermQuery{Term: term, FieldVal: field}, has)
 		}
 	}
-	return cmp.Or(best, prefix)
-}
-
-func (x *index) newClause(first, second term) clause {
-	c := clause{first: first, second: second}
-	var with, all float64
-	for _, page := range x.pages {
-		for _, s := range page.sections {
-			all++
-			with += min(c.count(s.head)+c.count(s.body), 1)
-		}
+	if len(terms) > 1 {
+		add(query.NewPhraseQuery(terms, fieldHeading), map[string]bool{})
 	}
-	c.rarity = math.Log(1 + (all-with+0.5)/(with+0.5))
-	return c
-}
-
-type match struct {
-	page    *indexedPage
-	section int  // the best one; 0 is the top of the page
-	isTitle bool // the page's title has all words of the query
-	words   int  // how many words of the query the page has
-	score   float64
-}
-
-func (x *index) match(page *indexedPage, clauses []clause) match {
-	m := match{page: page, isTitle: true}
-	sectionScores := make([]float64, len(page.sections))
-	for _, c := range clauses {
-		var inHeadings, inBodies float64
-		for i, s := range page.sections {
-			head, body := c.count(s.head), c.count(s.body)
-			sectionScores[i] += c.score(headingWeight*head + normalize(body, len(s.body), x.sectionLength))
-			inHeadings += head
-			inBodies += body
-		}
-		inTitle := min(c.count(page.title), 1)
-		frequency := summaryWeight*c.count(page.summary) + headingWeight*min(inHeadings, 2) + normalize(inBodies, page.length, x.pageLength)
-		m.score += c.score(frequency) + titleWeight*c.rarity*inTitle
-		if c.second == 0 && frequency+inTitle > 0 {
-			m.words++
-		}
-		if c.second == 0 && inTitle == 0 {
-			m.isTitle = false
-		}
+	for id, score := range scores {
+		hits = append(hits, hit{id, score * matched[id] * matched[id]})
 	}
-	for i, s := range page.sections {
-		switch {
-		case !isExactly(s.head, clauses):
-		case i == 0:
-			m.score *= exactTitle
-		default:
-			sectionScores[i] *= exactHeading
-		}
-	}
-	best := slices.Max(sectionScores)
-	if !m.isTitle {
-		m.section = slices.Index(sectionScores, best)
-	}
-	m.score += sectionWeight * best
-	return m
+	slices.SortFunc(hits, func(a, b hit) int { return cmp.Or(cmp.Compare(b.score, a.score), cmp.Compare(a.id, b.id)) })
+	return hits, err
 }
 
-// isExactly reports whether a heading has the words of the query, and no others.
-func isExactly(heading []term, clauses []clause) bool {
-	for _, c := range clauses {
-		if c.second != 0 {
-			continue
-		}
-		if heading[0] != c.first {
-			return false
-		}
-		heading = heading[1:]
+// complete returns the first term of the manual that starts with prefix, which is prefix itself if the manual has it.
+func (x *index) complete(prefix string) (string, error) {
+	dictionary, err := x.FieldDictPrefix(fieldBody, []byte(prefix))
+	if err != nil {
+		return "", err
 	}
-	return heading[0] == 0
+	defer dictionary.Close()
+	first, err := dictionary.Next()
+	if first == nil {
+		return prefix, err
+	}
+	return first.Term, err
 }
 
-// normalize discounts the occurrences in a text that is longer than the average.
-func normalize(count float64, length int, average float64) float64 {
-	return count / (1 - lengthEffect + lengthEffect*float64(length)/average)
+// bestOfPages ranks the pages by their sections, and returns the ID of each page's best section.
+func (x *index) bestOfPages(hits []hit) (ids []string) {
+	type rank struct {
+		best          string
+		score, weight float64
+	}
+	var ranks []*rank
+	byPage := map[*indexedPage]*rank{}
+	for _, hit := range hits {
+		page := x.sections[hit.id].page
+		if byPage[page] == nil {
+			byPage[page] = &rank{best: hit.id, weight: priority(page.name) * (1 - orderEffect*float64(page.order))}
+			ranks = append(ranks, byPage[page])
+		}
+		byPage[page].score += byPage[page].weight * hit.score
+		byPage[page].weight *= sectionDecay
+	}
+	slices.SortStableFunc(ranks, func(a, b *rank) int { return cmp.Compare(b.score, a.score) })
+	for _, r := range ranks[:min(len(ranks), maxResults)] {
+		ids = append(ids, r.best)
+	}
+	return ids
 }
 
-func (x *index) result(m match, clauses []clause) Result {
-	s := m.page.sections[m.section]
-	r := Result{Name: m.page.name, Title: m.page.sections[0].heading}
-	if m.section > 0 {
-		r.Name += "#" + s.anchor
+func (x *index) result(id string, terms []string) Result {
+	s := x.sections[id]
+	r := Result{Name: id, Title: s.page.title, Excerpt: x.excerpt(s.section, terms)}
+	if id != s.page.name {
 		r.Section = s.heading
-	}
-	if m.isTitle && len(s.prose) > 0 {
-		r.Excerpt = shorten(s.prose[0])
-	} else {
-		r.Excerpt = x.excerpt(s.section, clauses)
 	}
 	return r
 }
 
-// excerpt returns the first sentence of a section with the most words of the query. A line of code must have more.
-func (x *index) excerpt(s section, clauses []clause) string {
+// excerpt returns the first sentence of a section with the most terms. A line of code must have more.
+func (x *index) excerpt(s section, terms []string) string {
 	var candidates []string
 	for _, paragraph := range s.prose {
 		candidates = append(candidates, strings.SplitAfter(paragraph, ". ")...)
@@ -269,21 +181,12 @@ func (x *index) excerpt(s section, clauses []clause) string {
 	for _, block := range s.code {
 		candidates = append(candidates, strings.Split(block, "\n")...)
 	}
-	best, bestScore := "", -1.0
+	best, most := "", -1
 	for _, candidate := range candidates {
-		var terms []term
-		for _, token := range tokens(candidate) {
-			for _, word := range spellings(token) {
-				terms = append(terms, x.words[word])
-			}
-		}
-		terms = append(terms, 0)
-		score := 0.0
-		for _, c := range clauses {
-			score += c.rarity * min(c.count(terms), 1)
-		}
-		if score > bestScore {
-			best, bestScore = candidate, score
+		has := x.terms(candidate)
+		count := len(slices.DeleteFunc(slices.Clone(terms), func(term string) bool { return !slices.Contains(has, term) }))
+		if count > most {
+			best, most = candidate, count
 		}
 	}
 	return shorten(best)

@@ -6,6 +6,15 @@ import (
 	"testing"
 )
 
+func mustSearch(t testing.TB, query string) []Result {
+	t.Helper()
+	found, err := Search(query)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return found.Results
+}
+
 // Each query lists the pages that a user can mean by it. One of them comes first.
 func TestSearchRanksThePageThatIsMeant(t *testing.T) {
 	t.Parallel()
@@ -46,7 +55,7 @@ func TestSearchRanksThePageThatIsMeant(t *testing.T) {
 		"secrets xyzzy":               "security/secrets",
 		"rotate the gossip key, then": "operate/runbooks",
 	} {
-		results := Search(query).Results
+		results := mustSearch(t, query)
 		first := ""
 		var names []string
 		for _, r := range results {
@@ -68,11 +77,11 @@ func TestSearchRanksThePageThatIsMeant(t *testing.T) {
 
 func TestSearchPointsIntoThePage(t *testing.T) {
 	t.Parallel()
-	got := Search("rotate gossip key").Results[0]
+	got := mustSearch(t, "rotate gossip key")[0]
 	if got.Name != "operate/runbooks#rotate-the-gossip-key" || got.Title != "Runbooks" || !strings.Contains(got.Excerpt, "key") {
 		t.Errorf("got %+v", got)
 	}
-	got = Search("secrets").Results[0]
+	got = mustSearch(t, "secrets")[0]
 	if got.Name != "security/secrets" || got.Section != "" {
 		t.Errorf("a page with the word in its title: got %+v", got)
 	}
@@ -81,7 +90,7 @@ func TestSearchPointsIntoThePage(t *testing.T) {
 func TestSearchWithoutMatches(t *testing.T) {
 	t.Parallel()
 	for _, query := range []string{"", " ", "xyzzy", "-_-", "(*", "\xff\x00", "日本語", strings.Repeat("é", 1<<20)} {
-		results := Search(query).Results
+		results := mustSearch(t, query)
 		if results == nil || len(results) > 0 {
 			t.Errorf("%.20q: got %#v, want an empty list", query, results)
 		}
@@ -89,8 +98,8 @@ func TestSearchWithoutMatches(t *testing.T) {
 }
 
 func BenchmarkSearch(b *testing.B) {
-	loadIndex()
+	mustSearch(b, "")
 	for b.Loop() {
-		Search("restore backup")
+		mustSearch(b, "restore backup")
 	}
 }

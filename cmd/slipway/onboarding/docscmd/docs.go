@@ -105,7 +105,10 @@ func showInPager(env *cli.Env, text string) error {
 }
 
 func search(env *cli.Env, query string) error {
-	found := manual.Search(query)
+	found, err := manual.Search(query)
+	if err != nil {
+		return err
+	}
 	if env.Output == "name" || env.Output == "jsonl" {
 		for _, r := range found.Results {
 			err := env.PrintValue(r, r.Name, nil)
