@@ -47,8 +47,8 @@ func (f *fleet) offerImages(images ...string) {
 func (f *fleet) publishImages(images ...string) {
 	f.t.Helper()
 	if f.imageOrigin == "" {
-		blobs := registry.WithBlobHandler(registry.NewDiskBlobHandler(f.t.TempDir()))
-		origin := httptest.NewServer(registry.New(blobs, registry.Logger(log.New(io.Discard, "", 0))))
+		// The blobs stay in memory. The handler for a disk hashes a blob for each HEAD, which can outlast the mirror's timeout.
+		origin := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
 		f.t.Cleanup(origin.Close)
 		f.imageOrigin = origin.Listener.Addr().String()
 		f.t.Cleanup(f.removeMirroredNames)
