@@ -178,7 +178,7 @@ cluster cannot know which of them were used. See "slipway docs operate/backup".`
 				return fmt.Errorf("cannot restore: %w", err)
 			}
 			defer func() { _ = f.Close() }()
-			if err := env.Confirm(cmd.Context(), "replace the present state by that in "+args[0]+", and lose all later runs, releases, approvals and settings"); err != nil {
+			if err := env.Confirm(cmd.Context(), "replace the present state by that in "+args[0]+", and lose all later runs, and later changes to variables and quotas"); err != nil {
 				return err
 			}
 			client, err := env.Client()
