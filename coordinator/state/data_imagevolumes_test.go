@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/slipway-ci/slipway/shared/service"
@@ -27,5 +28,17 @@ func TestOnlyANewRolloutChecksTheVolumesOfItsImage(t *testing.T) {
 	w.must(&StartDeployment{ID: "back", Key: apiKey, Kind: service.KindRollback})
 	if refuses() {
 		t.Error("a rollback is refused for a VOLUME that the newer file calls temporary")
+	}
+}
+
+func TestOnlyAOneOffCommandHasWithheldVolumes(t *testing.T) {
+	w := hostingWorld(t)
+	w.deploy("first", service.Config{Replicas: 1, Volumes: []service.Mount{{Name: "data", Path: "/data"}}})
+	v := w.s.View()
+	for process, want := range map[string][]string{"": nil, service.OneOff: {"/data"}} {
+		a := v.assignment(v.Agent("a1"), v.Deployment(apiKey, 1), &service.Instance{Want: service.WantRun, Process: process, Task: process != ""})
+		if !slices.Equal(a.WithheldVolumes, want) || len(a.Volumes)+len(a.WithheldVolumes) != 1 {
+			t.Errorf("process %q has %v, and lacks %v", process, a.Volumes, a.WithheldVolumes)
+		}
 	}
 }

@@ -64,12 +64,17 @@ func (v *View) assignment(agent *ci.Agent, d *service.Deployment, in *service.In
 }
 
 func (v *View) assignmentOf(agent *ci.Agent, d *service.Deployment, r *service.Release, in *service.Instance) service.Assignment {
-	mounts := DataOf(v).mountsOf(d, in)
+	mounts, withheld := DataOf(v).mountsOf(d, in), []string(nil)
+	if in.Process == service.OneOff && len(mounts) == 0 {
+		for _, m := range d.Config.Volumes {
+			withheld = append(withheld, m.Path)
+		}
+	}
 	d = d.For(in.Process)
 	a := service.Assignment{
 		ID: in.ID, Key: d.Key, Tenant: d.Tenant, Deployment: d.Number, Release: r.Name(), Commit: r.Source.SHA,
 		Epoch: in.Epoch, Want: in.Want, Task: in.Task, Image: cmp.Or(r.Digest, r.Image), Config: d.Config,
-		Env: v.releaseEnv(d, r), Credentials: len(d.Secrets) > 0, Restricted: true,
+		Env: v.releaseEnv(d, r), Credentials: len(d.Secrets) > 0, Restricted: true, WithheldVolumes: withheld,
 	}
 	a.Env["SLIPWAY_INSTANCE"] = string(in.ID)
 	if in.Task {

@@ -31,6 +31,8 @@ type Assignment struct {
 	// Env is Config.Env plus the variables that Slipway sets.
 	Env     map[string]string `json:",omitempty"`
 	Volumes []VolumeMount     `json:",omitempty"`
+	// WithheldVolumes has the paths of the service's volumes that a one-off command lacks. They are empty and read-only, because a write would be lost.
+	WithheldVolumes []string `json:",omitempty"`
 	// Contents has the files that Config.Files takes from the repository, by their Source.
 	Contents map[string][]byte `json:",omitempty"`
 	// Terminal gives a one-off command a terminal.

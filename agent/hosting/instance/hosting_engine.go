@@ -268,6 +268,7 @@ func (e *engine) create(
 	}
 	if isOneOff(a) {
 		configureOneOff(a, cfg, host)
+		host.Mounts = append(host.Mounts, withheldMounts(a, img)...)
 	}
 	if limits.Pids > 0 {
 		host.PidsLimit = &limits.Pids

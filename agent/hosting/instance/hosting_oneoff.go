@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/image"
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/slipway-ci/slipway/agent/runs/relay"
@@ -43,6 +47,23 @@ func configureOneOff(a *service.Assignment, cfg *container.Config, host *contain
 	cfg.OpenStdin, cfg.StdinOnce, cfg.Tty = true, true, a.Terminal
 	cfg.AttachStdin, cfg.AttachStdout, cfg.AttachStderr = true, true, true
 	host.LogConfig = container.LogConfig{Type: "none"}
+}
+
+// withheldMounts returns an empty, read-only directory for each volume that a one-off command lacks, and for each VOLUME of its image inside one.
+func withheldMounts(a *service.Assignment, img *image.InspectResponse) (mounts []mount.Mount) {
+	paths := map[string]string{}
+	for _, path := range a.WithheldVolumes {
+		paths[path] = path
+	}
+	if img.Config != nil {
+		for _, inner := range nestedIn(paths, slices.Collect(maps.Keys(img.Config.Volumes))) {
+			paths[inner.path] = inner.path
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(paths)) {
+		mounts = append(mounts, mount.Mount{Type: mount.TypeTmpfs, Target: path, ReadOnly: true})
+	}
+	return mounts
 }
 
 // awaitClient returns once a session is attached to the created container.

@@ -92,3 +92,20 @@ func TestOneOffLivesAsLongAsItsSession(t *testing.T) {
 	h.start()
 	stopped(restarted)
 }
+
+func TestOneOffCannotWriteToAVolumeThatItLacks(t *testing.T) {
+	testkit.Integration(t)
+	t.Parallel()
+	a := taskOf(service.OneOff, "exec sleep 600")
+	a.Image = derive(t, "mkdir -p /data/db /uploads; touch /data/seed", "VOLUME /data /data/db")
+	h := newHost(t)
+	a.WithheldVolumes = []string{"/data", "/uploads"}
+	h.assign(a)
+	h.await(a, service.StatePrepared, "")
+	h.console(service.ConsoleRequest{Key: apiKey, Tenant: "shop", Session: string(a.ID), Exec: &service.ExecCommand{Instance: a.ID, Attach: true}})
+	h.await(a, service.StateStarting, "")
+	got := h.sh(a, "ls /data; for dir in /data /data/db /uploads /tmp; do if touch $dir/new 2>/dev/null; then echo $dir; fi; done")
+	if got != "db /tmp" {
+		t.Errorf("the listing of /data and the writable directories are %q", got)
+	}
+}

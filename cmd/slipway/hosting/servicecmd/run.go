@@ -28,9 +28,10 @@ func runCommand(env *cli.Env) *cobra.Command {
 		Use:   "run ENV -- COMMAND [ARG...]",
 		Short: "Run a command in a new container of a service",
 		Long: `Run a command in a new container of the deployed release, with the variables, secrets,
-files and peers of the service, but without its volumes. Standard input is passed to the
-command, and slipway exits with the command's exit code. The output is neither masked nor kept.
+files and peers of the service. Standard input is passed to the command, and slipway exits
+with the command's exit code. The output is neither masked nor kept.
 
+The paths of the service's volumes are empty and read-only.
 With --volumes, the instance is stopped while the command runs, and the command has its volumes.
 That is the default for a database that is down.
 
