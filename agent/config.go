@@ -65,6 +65,8 @@ type Config struct {
 	// with NoPrivateEngines, the agent starts no private engines.
 	EngineKeeper     []string
 	NoPrivateEngines bool
+	// GuardMetadata keeps container steps from the cloud's instance metadata service, through the host's firewall.
+	GuardMetadata bool
 	// PrivateEngineIdle is how long a private engine runs without a step; default 10 minutes.
 	PrivateEngineIdle time.Duration
 	// Builds enables build steps. The running binary must be slipway, which is also the builder.

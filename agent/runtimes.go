@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/slipway-ci/slipway/agent/network/proxy"
 	"github.com/slipway-ci/slipway/agent/runs/runtime"
 	"github.com/slipway-ci/slipway/agent/runs/runtime/docker"
 	"github.com/slipway-ci/slipway/agent/runs/runtime/process"
@@ -73,10 +74,14 @@ func openRuntimes(ctx context.Context, cfg Config, live func(context.Context) ([
 		cfg.Log.Warn("container steps run without an init: a busy shell ignores SIGTERM, so they are stopped with SIGKILL after the grace period", "error", err)
 	}
 	self := cfg.Identity.Identity()
+	var runAsRoot func(context.Context, string) error
+	if os.Geteuid() == 0 {
+		runAsRoot = proxy.RunScript
+	}
 	d, err := docker.New(docker.Config{
 		Host: cfg.DockerHost, Cluster: self.Cluster, Agent: ci.AgentID(self.NodeID), Init: pid1, InitProblem: problem, Sandboxes: min(cfg.Slots, cfg.WarmNetworks),
 		Reclaim: docker.Reclaim(cfg.Reclaim), Records: filepath.Join(cfg.Dir, "images.json"), Live: live, Log: cfg.Log,
-		Probes: filepath.Join(cfg.Dir, "probes"),
+		Probes: filepath.Join(cfg.Dir, "probes"), GuardMetadata: cfg.GuardMetadata, RunAsRoot: runAsRoot,
 	})
 	if err != nil {
 		return nil, err

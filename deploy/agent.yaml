@@ -109,6 +109,11 @@
 ## Address of the Docker engine. Default: DOCKER_HOST, or the standard socket.
 # docker_host: unix:///var/run/docker.sock
 
+## Let container steps reach the cloud's instance metadata service, and so use the host's role.
+## That includes the steps of forks and of restricted tenants. Drain the agent before you
+## restart it with this key.
+# allow_instance_metadata: false
+
 ## Start Docker engines for each tenant, for docker: private and build steps. See
 ## "slipway docs operate/private-engines".
 # private_engines: true

@@ -77,7 +77,7 @@ func (r *Runtime) createAttemptNetwork(ctx context.Context, s runtime.Spec) erro
 		labels := r.childLabels(s)
 		labels[labelRange] = within.String()
 		_, err = r.createNetwork(ctx, s, network.CreateOptions{
-			Labels: labels, IPAM: &network.IPAM{Config: []network.IPAMConfig{{Subnet: subnet.String()}}},
+			Labels: labels, Options: r.attemptBridgeOptions(s.Attempt), IPAM: &network.IPAM{Config: []network.IPAMConfig{{Subnet: subnet.String()}}},
 		})
 		if err == nil || try == networkTries || !errdefs.IsConflict(err) && !strings.Contains(err.Error(), "overlap") {
 			return err

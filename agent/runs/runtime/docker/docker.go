@@ -96,6 +96,10 @@ type Config struct {
 	// With an error, the list may be incomplete. Live may be nil.
 	Live func(ctx context.Context) ([]string, error)
 	Log  *slog.Logger // default: nothing is logged
+	// GuardMetadata changes the host's firewall, so that steps cannot reach a cloud's instance metadata service.
+	GuardMetadata bool
+	// RunAsRoot runs a shell script as root in the host's network namespace. The default is ConfigureHostNetwork.
+	RunAsRoot func(ctx context.Context, script string) error
 }
 
 // Runtime runs steps in containers. It is a runtime.Runtime.
@@ -125,6 +129,8 @@ type Runtime struct {
 
 	netMu   sync.Mutex
 	gateway string // of the steps' network; empty until that is known to exist
+	bridge  string // that network's interface on the host
+	guard   metadataGuard
 
 	subnetTurn chan struct{} // holds a value while an attempt network is created
 

@@ -60,6 +60,7 @@ func (r *Runtime) Gateway(ctx context.Context) (string, error) {
 			"network", r.cfg.Network, "engine_mtu", mtu)
 	}
 	if r.gateway = gatewayOf(n); r.gateway != "" {
+		r.bridge = fmt.Sprintf("br-%.12s", n.ID)
 		return r.gateway, nil
 	}
 	return "", ci.Errorf(ci.Internal, "cannot use the network %s of steps: it has no gateway address; delete it: docker network rm %s",

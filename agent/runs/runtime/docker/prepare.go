@@ -106,6 +106,7 @@ func (r *Runtime) prepareWith(ctx context.Context, s runtime.Spec, img localImag
 	if err != nil {
 		return runtime.Handle{}, infra(err, "prepare step %s", s.Step)
 	}
+	r.guardMetadata(ctx)
 	if err := createRecordDir(s); err != nil {
 		return runtime.Handle{}, infra(err, "create the directory for the exit record of step %s", s.Step)
 	}

@@ -50,6 +50,7 @@ func (r *Runtime) Start(ctx context.Context, h runtime.Handle) error {
 		if _, err := r.Gateway(ctx); err != nil {
 			return infra(err, "start attempt %s", h.Attempt)
 		}
+		r.guardMetadata(ctx)
 		err = r.api().ContainerStart(ctx, id, container.StartOptions{})
 	}
 	if err == nil {

@@ -33,6 +33,7 @@ func (r *Runtime) Sweep(ctx context.Context) error {
 	if err := r.checkAPIVersion(ctx); err != nil {
 		return err
 	}
+	r.guardMetadata(ctx)
 	all, err := r.api().ContainerList(ctx, container.ListOptions{All: true, Filters: r.agentFilter(LabelSandbox)})
 	if err != nil {
 		return fmt.Errorf("cannot list the network sandboxes of this agent: %w", err)

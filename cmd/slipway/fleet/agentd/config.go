@@ -124,7 +124,7 @@ func (s *Settings) Config() (agent.Config, error) {
 			MinFree: int64(s.Disk.MinFree), Roomy: int64(s.Disk.Roomy), Fresh: s.Disk.Fresh, Caps: caps,
 		},
 		Reclaim: s.Reclaim, WarmNetworks: warm, LogLimit: int64(s.LogLimit), LogSpool: int64(s.LogSpool), UploadDeadline: s.UploadDeadline, DockerHost: s.DockerHost,
-		NoPrivateEngines: !s.PrivateEngines, PrivateEngineIdle: s.PrivateEngineIdle,
+		NoPrivateEngines: !s.PrivateEngines, PrivateEngineIdle: s.PrivateEngineIdle, GuardMetadata: !s.AllowInstanceMetadata,
 		GossipBind: s.Gossip.Listen, GossipAdvertise: s.Gossip.Advertise, Proxy: proxy,
 		Coordinators: s.Coordinators, Seeds: func() []string { return s.Seeds },
 		HealthCommand: s.HealthCommand, HealthInterval: s.HealthInterval, HealthTimeout: s.HealthTimeout,

@@ -126,6 +126,10 @@ type Settings struct {
 	// Default: `DOCKER_HOST`, or the standard socket
 	// Example: unix:///var/run/docker.sock
 	DockerHost string `key:"docker_host"`
+	// Let container steps reach the cloud's instance metadata service, and so use the host's role. That includes the steps of forks and of
+	// restricted tenants. Drain the agent before you restart it with this key.
+	// Default: `false`
+	AllowInstanceMetadata bool `key:"allow_instance_metadata"`
 	// Start Docker engines for each tenant, for `docker: private` and `build` steps. See docs/operate/private-engines.md.
 	// Default: `true`
 	PrivateEngines bool `key:"private_engines"`
