@@ -47,6 +47,8 @@ func TestSearchRanksThePageThatIsMeant(t *testing.T) {
 		"terraform":                   "operate/terraform",
 		"gitlab":                      "ci/migrating",
 		"lost quorum":                 "operate/runbooks",
+		"custom domain":               "delivery/networking",
+		"deploy freeze":               "delivery/policy",
 		"slipway up":                  "delivery/up",
 		"skip_if_passed":              "ci/reused-results",
 		"LOG_PATH":                    "ci/step-api",
