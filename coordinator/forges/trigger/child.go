@@ -26,7 +26,7 @@ func (s *Service) StartChild(ctx context.Context, parent *ci.Run, step string, c
 	tenant := cmp.Or(child.Tenant, parent.Tenant)
 	switch {
 	case parent.Trust == ci.TrustUntrusted:
-		return "", ci.Errorf(ci.Forbidden, "an untrusted run, such as that of a fork or of Dependabot, cannot start other workflows")
+		return "", ci.Errorf(ci.Forbidden, "an untrusted run, such as a pull request from a fork or from Dependabot, cannot start other workflows")
 	case tenant != parent.Tenant && parent.Trust != ci.TrustProtected:
 		return "", ci.Errorf(ci.Forbidden, "only a run of a protected ref can start a workflow of another tenant")
 	case depth > maxChildDepth:

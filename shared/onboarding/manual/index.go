@@ -3,6 +3,7 @@ package manual
 import (
 	"errors"
 	"path"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -44,12 +45,17 @@ type indexedPage struct {
 	order int
 }
 
+// Bleve starts its indexing workers when the program starts. Only loadIndex needs them.
+func init() { bleve.Config.Shutdown() }
+
 // loadIndex builds the index for the first search.
 var loadIndex = sync.OnceValues(func() (*index, error) {
 	err := registry.RegisterAnalyzer(analyzerName, newAnalyzer)
 	if err != nil {
 		return nil, err
 	}
+	bleve.Config.SetAnalysisQueueSize(runtime.GOMAXPROCS(0))
+	defer bleve.Config.Shutdown()
 	x := &index{sections: map[string]indexedSection{}}
 	x.Index, err = bleve.NewUsing("", newMapping(), scorch.Name, scorch.Name, nil)
 	if err != nil {
