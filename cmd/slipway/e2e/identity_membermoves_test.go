@@ -197,9 +197,9 @@ steps: [{ id: t, run: exit 0 }, { id: s, secrets: [` + secret + `], run: '` + pr
 	"FleetService/RemoveCaches": func(m *model) {
 		m.submit(`{ id: s, executor: process, cache: { path: own, key: own }, run: 'touch own/file' }`)
 		m.check()
-		for _, key := range []string{"own", field(m.call("FleetService/ListCaches", args{"trust": "protected"}), "key")} {
-			m.call("FleetService/RemoveCaches", args{"key": key})
-		}
+		m.call("FleetService/RemoveCaches", args{"key": "own", "repo": ""})
+		protected := field(m.call("FleetService/ListCaches", args{"trust": "protected", "repo": ""}), "key")
+		m.call("FleetService/RemoveCaches", args{"key": protected, "repo": ""})
 	},
 	"PreviewService/PreviewChange": func(m *model) {
 		for _, change := range []args{
