@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -93,10 +94,18 @@ func TestE2EBuildWithLFS(t *testing.T) {
 		t.Errorf("the image has %q\n%s", got, f.allLogs(r))
 	}
 
+	res := f.in(code.dir, "run", "--local", "--follow")
+	if !strings.Contains(res.String(), "script  | picture") {
+		t.Errorf("an upload should have the content from the repository's store: %s", res)
+	}
+
+	if err := os.RemoveAll(filepath.Join(code.dir, ".git/lfs/objects")); err != nil {
+		t.Fatal(err)
+	}
 	for _, args := range [][]string{{"run", "--local", "--follow"}, {"up"}} {
 		res := f.in(code.dir, args...)
 		if res.code == 0 || !strings.Contains(res.String(), "`git lfs pull` in your work tree") {
-			t.Errorf("an uploaded pointer: %s", res)
+			t.Errorf("an uploaded pointer without its content: %s", res)
 		}
 	}
 }
