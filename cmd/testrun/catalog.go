@@ -63,7 +63,7 @@ var targets = []target{
 	{name: "observability", share: 0.5, features: []string{"cluster"}, inputs: []string{"deploy/observability"}},
 	{name: "cross-check", share: 0.5, features: []string{"base", "onboarding"}, inputs: []string{"go.mod", "cmd/slipway/commands_other.go"}},
 	{
-		name: "demo-chaos", share: 0.25, features: []string{"cluster", "onboarding"}, setups: []string{testImages, e2eBinaries},
+		name: "demo-chaos", share: 0.5, features: []string{"cluster", "onboarding"}, setups: []string{testImages, e2eBinaries},
 		inputs: []string{"cmd/slipway/onboarding/demo"},
 	},
 }

@@ -307,8 +307,6 @@ func (d *chaosDemo) showLogs() {
 
 // cleanUp ends every process, agents first, and deletes what there was.
 func (d *chaosDemo) cleanUp() error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
 	var errs []error
 	if d.fleet != nil && d.fleet.Process != nil && d.fleet.ProcessState == nil {
 		_ = d.fleet.Process.Kill()
@@ -319,7 +317,7 @@ func (d *chaosDemo) cleanUp() error {
 			errs = append(errs, p.end())
 		}
 	}
-	errs = append(errs, d.endEngine(ctx))
+	errs = append(errs, d.endEngine())
 	if d.dir != "" {
 		errs = append(errs, os.RemoveAll(d.dir))
 	}

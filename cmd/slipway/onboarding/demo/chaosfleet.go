@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -122,21 +123,35 @@ func (d *chaosDemo) startEngine(ctx context.Context) error {
 	})
 }
 
-// endEngine removes what the engine still has and what it has mounted.
-func (d *chaosDemo) endEngine(ctx context.Context) error {
+// killContainers ends the running containers, which live-restore would keep after the engine has stopped.
+// Stopped containers are deleted with the engine's directory.
+func (d *chaosDemo) killContainers() error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	docker := func(args ...string) ([]byte, error) {
+		cmd := exec.CommandContext(ctx, "docker", args...)
+		cmd.Env = d.env
+		return cmd.Output()
+	}
+	for {
+		out, err := docker("ps", "--quiet")
+		if err != nil {
+			return fmt.Errorf("cannot stop the containers of the demo's Docker engine: %w", cmp.Or(ctx.Err(), err))
+		}
+		ids := strings.Fields(string(out))
+		if len(ids) == 0 {
+			return nil
+		}
+		_, _ = docker(append([]string{"kill"}, ids...)...) // fails for a container that has just exited; the next list decides
+	}
+}
+
+// endEngine stops the engine and its containers, and unmounts what the engine has mounted.
+func (d *chaosDemo) endEngine() error {
 	if d.engine == nil || d.engine.cmd == nil {
 		return nil
 	}
-	var errs []error
-	list := exec.CommandContext(ctx, "docker", "ps", "-aq")
-	list.Env = d.env
-	out, err := list.Output()
-	if ids := strings.Fields(string(out)); err == nil && len(ids) > 0 {
-		rm := exec.CommandContext(ctx, "docker", append([]string{"rm", "-f"}, ids...)...)
-		rm.Env = d.env
-		errs = append(errs, rm.Run())
-	}
-	errs = append(errs, d.engine.end())
+	errs := []error{d.killContainers(), d.engine.end()}
 	mounts, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
 		return errors.Join(append(errs, err)...)
