@@ -105,7 +105,22 @@ func TestStalledRolloutCanBeRetried(t *testing.T) {
 	b.attends(beta, "r1 could not start in beta [*retry r1]")
 }
 
-func TestRollbackSkipsReleaseThatFailedElsewhere(t *testing.T) {
+func TestRollbackIgnoresAnotherEnvironmentsFailedRollout(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, guardedFile)
+	b.ship(nil)
+	b.check(b.approve("bob", b.last(prod)))
+	b.badImages[b.ship(nil)] = true // after beta, and before prod
+	b.check(b.approve("bob", b.last(prod)))
+	b.settle()
+	b.judges("r2", "failed in prod")
+	b.ship(nil)
+	if got := RollbackAction(b.view(), beta, true).Release; got != "r2" {
+		t.Errorf("a rollback of beta from r3 would restore %q, want r2", got)
+	}
+}
+
+func TestRollbackSkipsReleaseThatWasRolledBackElsewhere(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, plainFile)
 	b.ship(nil)

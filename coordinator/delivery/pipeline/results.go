@@ -31,6 +31,8 @@ type Result struct {
 	Reason string
 	// Promotion is the ID of the promotion that led to the result. It may have been pruned.
 	Promotion string
+	// neverServed means that only rollouts have failed, which the environment can have caused.
+	neverServed bool
 }
 
 // Bad reports whether the release has failed or was rolled back.
@@ -85,7 +87,9 @@ func ResultsIn(v *state.View, k service.Key) map[string]Result {
 		case d.Phase == service.PhaseFailed:
 			// A release is not at fault if it has already run here, or if its rollout only waited.
 			if (!known || before.Bad()) && !d.Stalled() {
-				set(d.Release, ResultFailed, d.Reason, d.ID)
+				results[d.Release] = Result{
+					Environment: k.Environment, State: ResultFailed, Reason: d.Reason, Promotion: d.ID, neverServed: !known || before.neverServed,
+				}
 			}
 			continue
 		case d.Kind == service.KindRollback && d.Phase != service.PhaseSucceeded:
@@ -144,6 +148,11 @@ func (all Results) Failure(release string) string {
 		}
 	}
 	return strings.Join(list, " and ")
+}
+
+// rejected reports whether a release has served somewhere, and then failed its verification or was rolled back.
+func (all Results) rejected(release string) bool {
+	return slices.ContainsFunc(all[release], func(r Result) bool { return r.Bad() && !r.neverServed })
 }
 
 // Next returns the release to recommend for a key, or nil: the newest that is ready for it, unless that one

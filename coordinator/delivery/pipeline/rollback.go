@@ -33,7 +33,7 @@ func pickRollback(v *state.View, k service.Key, automatic bool, secrets Secrets)
 		compared[i] = asRestored(v, d, secrets)
 	}
 	target := lastDifferent(compared, asRestored(v, from, secrets), func(d *service.Deployment) bool {
-		if d.Release != from.Release && (results[d.Release].Bad() || everywhere.Failure(d.Release) != "") {
+		if d.Release != from.Release && (results[d.Release].Bad() || everywhere.rejected(d.Release)) {
 			return false
 		}
 		r := v.Release(d.Release)
