@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -37,6 +38,7 @@ type connection struct {
 	store       slipwayv1connect.StoreCredentialServiceClient
 	http        *http.Client // for requests that are not RPCs
 	calls       batcher
+	openOrders  atomic.Int64 // received and not yet answered
 	tasks       *lifecycle.Tasks
 	close       func()
 	broken      chan error // capacity 1; receives when a call finds the session invalid
@@ -174,7 +176,11 @@ func (s *Session) handleAssignments(conn *connection, m *pb.AssignmentsResponse)
 		conn.tasks.Go("tail", func(ctx context.Context) { s.tail(ctx, conn, o) })
 	}
 	for _, o := range m.GetOrders() {
-		conn.tasks.Go("order", func(ctx context.Context) { s.handleOrder(ctx, conn, o) })
+		conn.openOrders.Add(1)
+		conn.tasks.Go("order", func(ctx context.Context) {
+			defer conn.openOrders.Add(-1)
+			s.handleOrder(ctx, conn, o)
+		})
 	}
 }
 

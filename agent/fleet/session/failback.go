@@ -61,7 +61,10 @@ func (s *Session) watchFailback(ctx context.Context, conn *connection) error {
 			since = time.Time{}
 			continue
 		}
-		return errFailback
+		// Closing the connection would cancel an order, such as a disk cleanup.
+		if conn.openOrders.Load() == 0 {
+			return errFailback
+		}
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/slipway-ci/slipway/shared/base/testkit"
 	"github.com/slipway-ci/slipway/shared/ci"
 	"github.com/slipway-ci/slipway/shared/cluster/pki"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/runs/logpath"
 	"github.com/slipway-ci/slipway/shared/wire"
 
@@ -40,6 +41,7 @@ type fixture struct {
 	addrs     atomic.Value // []Coordinator
 	ended     chan error
 	failback  failbackTiming
+	orders    orders.Handlers
 	dial      func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
@@ -80,7 +82,7 @@ func (b *fixture) session(w *work, known ...*coordinator) *Session {
 		TLS:          func() *tls.Config { return me.ClientConfig(pki.RoleCoordinator, "", pki.ProtoHTTP) },
 		Work:         w, News: w.news, Tail: tailer{}, DiskFree: func() float64 { return 0.25 },
 		Boottime: func() time.Duration { return time.Since(began) + time.Second },
-		Log:      slog.New(slog.DiscardHandler), Dial: b.dial, Instances: b.instances,
+		Log:      slog.New(slog.DiscardHandler), Dial: b.dial, Instances: b.instances, Orders: b.orders,
 	})
 	s.failback = b.failback.withDefaults()
 	tasks := lifecycle.NewTasks(context.Background())

@@ -1,11 +1,15 @@
 package session
 
 import (
+	"context"
 	"testing"
 	"time"
 
 	"github.com/slipway-ci/slipway/shared/ci"
+	"github.com/slipway-ci/slipway/shared/fleet/orders"
 	"github.com/slipway-ci/slipway/shared/wire"
+
+	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 )
 
 func TestRoute(t *testing.T) {
@@ -82,6 +86,35 @@ func TestGoesHome(t *testing.T) {
 		t.Error("it goes back and forth")
 	case <-time.After(200 * time.Millisecond):
 	}
+}
+
+func TestFailbackWaitsForAnOrder(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.failback = failbackTiming{poll: 5 * time.Millisecond, idle: 10 * time.Millisecond, busy: 10 * time.Millisecond}
+	started, finish := make(chan struct{}), make(chan struct{})
+	b.orders = orders.Handlers{orders.Renew.Handle(func(ctx context.Context, none orders.None) (orders.None, error) {
+		close(started)
+		select {
+		case <-finish:
+		case <-ctx.Done():
+		}
+		return none, nil
+	})}
+	near, far := b.coordinator(), b.coordinator()
+	far.distance = OtherZone
+	b.session(&work{}, far)
+	far.send <- &pb.AssignmentsResponse{Orders: []*pb.AgentOrder{{Id: "o1", Kind: orders.Renew.Name()}}}
+	<-started
+	near.set(func() { near.incarnation = 1 })
+	b.setCoordinators(far, near)
+	select {
+	case <-near.opens:
+		t.Fatal("the agent has moved during an order")
+	case <-time.After(200 * time.Millisecond):
+	}
+	close(finish)
+	<-near.opens
 }
 
 // An announced but unreachable coordinator does not interrupt the current connection.
