@@ -92,6 +92,8 @@ func visit(t *testing.T) *world {
 func found(t *testing.T) {
 	t.Helper()
 	w := &world{net: newNetwork(t), home: os.Getenv("SLIPWAY_ZONES_HOME"), bin: binary(t)}
+	// Beside other tests, the fastest failover repeats elections for longer than self_fence. The short form has the default.
+	w.raftMultiplier = times(2, 1)
 	w.foundCoordinators(t, "", leases)
 	w.join(t)
 	shared = w
