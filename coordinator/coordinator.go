@@ -341,7 +341,7 @@ func (c *coordinator) wire() {
 		OnClock: func(agent ci.AgentID, wall time.Time) { c.clocks.Add(string(agent), wall, clocks.Direct) },
 	})
 	c.rotator = &keys.Rotator{
-		Ring: &c.keys, Store: c.store, Cluster: c.node, Authority: cfg.Authority, Save: cfg.KeepSecret,
+		Ring: &c.keys, Store: c.store, Cluster: c.node, Authority: cfg.Authority, Token: c.starter(), Save: cfg.KeepSecret,
 		UseGossip: c.gossip.UseKeys, Reissue: c.certs.Reissue, RenewAgents: c.dispatch.RenewKits,
 		DeadAfter: cfg.Membership.DeadAfter, SuspectAfter: cfg.SuspectAfter, Log: cfg.Log,
 		CertificateLife: max(join.DefaultLife, cfg.NodeCertificates), // the setting may have been longer before

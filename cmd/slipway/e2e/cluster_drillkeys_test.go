@@ -3,6 +3,8 @@
 package e2e
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -99,6 +101,7 @@ func TestE2EDrillRotateCA(t *testing.T) {
 	long := f.submit(on("h1", "until test -e "+f.path("go")+"; do sleep 0.1; done"))
 	f.awaitStep(long.ID, "s", "running")
 	begun := time.Now()
+	leaked := c.fleet(leader)
 	ended := replaceCA(c, f, leader)
 	f.run(on("h1", "echo meanwhile")).ends(t, 0, "s=passed")
 	away.start(true)
@@ -106,6 +109,12 @@ func TestE2EDrillRotateCA(t *testing.T) {
 		t.Fatalf("rotate-ca: %v", err)
 	}
 	t.Logf("the certificate authority was replaced within %s", time.Since(begun).Round(time.Millisecond))
+	if res := leaked.do("token", "ls"); res.code == 0 {
+		t.Errorf("the token that the old secret reveals still works: %s", res)
+	}
+	for _, s := range c.seats {
+		c.fleet(s).must("token", "ls")
+	}
 	for _, h := range []string{"h1", "h2"} {
 		f.run(on(h, "echo after")).ends(t, 0, "s=passed")
 	}
@@ -146,16 +155,26 @@ func TestE2EDrillRotateCA(t *testing.T) {
 	})
 }
 
-// replaceCA begins to replace the authority, and returns when that waits for h2.
+// replaceCA begins to replace the authority, and returns when that waits for h2. The fleet then has the new first token.
 func replaceCA(c *council, f *fleet, leader *seat) (wait func() error) {
 	f.t.Helper()
+	// Like root on a coordinator's host, the command reads the token file.
+	contexts := fmt.Sprintf("current: local\ncontexts:\n- { name: local, url: %q, token_file: %q }\n", leader.URL, leader.TokenFile)
+	config := f.t.TempDir()
+	err := errors.Join(os.Mkdir(filepath.Join(config, "slipway"), 0o700), os.WriteFile(filepath.Join(config, "slipway/config.yaml"), []byte(contexts), 0o600))
+	if err != nil {
+		f.t.Fatal(err)
+	}
 	rotating := f.command("cluster", "rotate-ca")
+	rotating.Env = []string{"HOME=" + config, "XDG_CONFIG_HOME=" + config}
 	if err := rotating.Start(); err != nil {
 		f.t.Fatal(err)
 	}
 	f.t.Cleanup(func() { _ = rotating.Process.Kill() })
 	f.eventually("it waits for the agent that is away", func() bool {
-		return strings.Contains(c.must(leader.URL, "cluster", "status"), "agent h2, which is offline")
+		status, _ := c.slipway(leader.URL, "cluster", "status") // fails if the token is replaced at that moment
+		return strings.Contains(status, "agent h2, which is offline")
 	})
+	f.token = c.fleet(leader).token
 	return rotating.Wait
 }

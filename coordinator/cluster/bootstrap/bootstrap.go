@@ -4,8 +4,6 @@ package bootstrap
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/base32"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -124,7 +122,7 @@ func (c Starter) Prepare(ctx context.Context) error {
 		secret = id.Secret(tokenBytes)
 	}
 	if !known && (!prepared || mend) {
-		if err := c.createToken(ctx, c.Hash(secret)); err != nil {
+		if err := c.createToken(ctx, ci.System, c.Hash(secret)); err != nil {
 			return err
 		}
 		known = true
@@ -140,21 +138,6 @@ func (c Starter) Prepare(ctx context.Context) error {
 	}
 	err = c.propose(ctx, &state.CreateTenant{Tenant: ci.Tenant{ID: ci.DefaultTenant, Grants: c.Grants}})
 	if err != nil && c.Store.View().Tenant(ci.DefaultTenant) == nil {
-		return err
-	}
-	return nil
-}
-
-// createToken makes the token of the first user, unless another member just has.
-func (c Starter) createToken(ctx context.Context, hash string) error {
-	// Members that race must choose the same ID. With two, the secret would survive the revocation of one.
-	// The zeros sort it before all later tokens.
-	sum := sha256.Sum256([]byte(hash))
-	tokenID := ci.TokenID(fmt.Sprintf("00%x", sum[:12]))
-	err := c.propose(ctx, &state.CreateToken{Token: ci.Token{
-		ID: tokenID, Hash: hash, User: firstUser, Role: ci.RoleAdmin,
-	}})
-	if err != nil && c.Store.View().TokenByHash(hash) == nil {
 		return err
 	}
 	return nil
@@ -180,15 +163,11 @@ func (c Starter) firstSecret() (secret string, lost bool, err error) {
 	case !errors.Is(err, fs.ErrNotExist):
 		return "", false, ci.Errorf(ci.Invalid, "cannot read the token file: %w", err)
 	}
-	secret = id.Secret(tokenBytes)
-	if c.Authority != nil {
-		derived, err := c.Authority.Derive("first token")
-		if err != nil {
-			return "", false, err
-		}
-		secret = strings.ToLower(base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(derived))
+	if c.Authority == nil {
+		return id.Secret(tokenBytes), true, nil
 	}
-	return secret, true, nil
+	secret, err = derivedSecret(c.Authority)
+	return secret, true, err
 }
 
 // writeToken puts the file in place whole, readable by its owner alone.

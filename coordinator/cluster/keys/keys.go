@@ -56,12 +56,19 @@ type Cluster interface {
 	Behind(ctx context.Context, revision uint64) (answering, others []string)
 }
 
+// FirstToken replaces the cluster's first admin token, which derives from the CA key.
+type FirstToken interface {
+	RenewFirstToken(ctx context.Context, old, next *pki.Authority) error
+	RevokeFirstToken(ctx context.Context, old *pki.Authority) error
+}
+
 // Rotator takes part in rotations on one coordinator.
 type Rotator struct {
 	Ring      *Ring
 	Store     interface{ View() *state.View }
 	Cluster   Cluster
 	Authority *pki.Authority
+	Token     FirstToken
 	// Save writes a new cluster secret to disk. If it is nil, no rotation can start.
 	Save func(*pki.Secret) error
 	// UseGossip installs gossip keys, Reissue replaces this node's certificates, and
@@ -142,6 +149,10 @@ func (r *Rotator) install(ctx context.Context) error {
 			return err
 		}
 	}
+	// A node that has saved a revision does not install it again, so the token comes before that.
+	if err := r.replaceToken(ctx, k, now.Authority, other.Authority); err != nil {
+		return err
+	}
 	// Save first: a node that restarted with the old secret might be locked out. While the
 	// write fails this node stays behind, and the rotation waits for it.
 	now.Authority.Become(now.Authority, other.Authority)
@@ -160,6 +171,21 @@ func (r *Rotator) install(ctx context.Context) error {
 	r.Ring.Set(k.Revision, now.GossipKey, other.GossipKey)
 	r.Log.Info("this node has the cluster's new keys", "replaced", k.What, "phase", string(k.Phase), "revision", k.Revision)
 	return nil
+}
+
+// replaceToken revokes the old token one phase after it has added the new token, when the coordinators' token files
+// have changed. A node that has missed the first phase does both.
+func (r *Rotator) replaceToken(ctx context.Context, k state.Keys, inUse, other *pki.Authority) error {
+	if k.What != state.KeyAuthority || other == nil {
+		return nil
+	}
+	if k.Phase == state.KeyInstall {
+		return r.Token.RenewFirstToken(ctx, inUse, other)
+	}
+	if err := r.Token.RenewFirstToken(ctx, other, inUse); err != nil {
+		return err
+	}
+	return r.Token.RevokeFirstToken(ctx, other)
 }
 
 func (r *Rotator) unseal(sealed []byte) (*pki.Secret, error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/slipway-ci/slipway/cmd/slipway/base/render"
 	pb "github.com/slipway-ci/slipway/proto/slipway/v1"
 	"github.com/slipway-ci/slipway/shared/base/retry"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // rotationLook is the pause between looks at a rotation.
@@ -42,7 +43,8 @@ func rotateCACommand(env *cli.Env) *cobra.Command {
 		Short: "Rotate the CA and all node certificates without downtime",
 		Long: `Rotate the cluster's certificate authority (CA). All nodes trust the new CA, which the
 old CA signs, then get certificates from the new CA, then remove the old CA. Afterwards,
-earlier join tokens are invalid and clients need the new ca.pem. See
+earlier join tokens are invalid and clients need the new ca.pem. The first admin token
+derives from the CA, so each coordinator gets a new token in its token file. See
 "slipway docs operate/runbooks#rotate-the-ca".
 
 The last phase waits for offline nodes until their certificates expire (one day by
@@ -76,6 +78,16 @@ func rotate(ctx context.Context, env *cli.Env, req *pb.RotateKeysRequest) error 
 	said := ""
 	for {
 		res, err := cl.GetCluster(ctx, &pb.GetClusterRequest{})
+		if ci.KindOf(err) == ci.Unauthenticated {
+			// The rotation may have replaced the token in the context's token file.
+			if cl, err = service(env); err == nil {
+				res, err = cl.GetCluster(ctx, &pb.GetClusterRequest{})
+			}
+		}
+		if ci.KindOf(err) == ci.Unauthenticated && req.GetWhat() == "ca" {
+			return ci.Errorf(ci.Unauthenticated, "the rotation continues, but it has replaced the first admin token: "+
+				"take the new token from the file `token` in a coordinator's data directory, and follow with `slipway cluster status`")
+		}
 		if err != nil {
 			return err
 		}
