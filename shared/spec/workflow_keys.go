@@ -72,7 +72,7 @@ var foreign = map[string]string{
 	"label": "name", "key": "id", "title": "name",
 	"variables": "env", "environment_variables": "env",
 	"container": "image", "runs-on": "tags", "runs_on": "tags", "labels": "tags", "agents": "tags",
-	"timeout-minutes": "timeout", "timeout_in_minutes": "timeout",
+	"timeout-minutes": "timeout", "timeout_minutes": "timeout", "timeout_in_minutes": "timeout",
 	"continue-on-error": "soft_fail", "allow_failure": "soft_fail", "failure": "soft_fail",
 	"retries": "retry", "artifact_paths": "artifacts", "caches": "cache",
 	"always": "finally", "after_script": "finally", "inputs": "params", "parameters": "params",

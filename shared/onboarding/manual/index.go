@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/blevesearch/bleve/v2"
+	"github.com/blevesearch/bleve/v2/analysis/analyzer/keyword"
 	"github.com/blevesearch/bleve/v2/index/scorch"
 	"github.com/blevesearch/bleve/v2/mapping"
 	"github.com/blevesearch/bleve/v2/registry"
@@ -26,6 +27,9 @@ const (
 )
 
 var fields = []string{fieldTitle, fieldSummary, fieldHeading, fieldBody}
+
+// fieldKeys has a section's keys as they are written, because a key can be a stop word, such as "if".
+const fieldKeys = "keys"
 
 // index is a full-text index in memory, with one document for each section.
 type index struct {
@@ -80,6 +84,7 @@ func newMapping() mapping.IndexMapping {
 	for _, name := range fields {
 		m.DefaultMapping.AddFieldMappingsAt(name, &mapping.FieldMapping{Type: "text", Index: true, IncludeTermVectors: name == fieldHeading})
 	}
+	m.DefaultMapping.AddFieldMappingsAt(fieldKeys, &mapping.FieldMapping{Type: "text", Index: true, Analyzer: keyword.Name})
 	return m
 }
 
@@ -92,7 +97,7 @@ func (x *index) addPage(batch *bleve.Batch, entry Entry, order int) (err error) 
 	page := &indexedPage{name: entry.Name, title: all[0].heading, order: order}
 	for i, s := range all {
 		id := entry.Name + "#" + s.anchor
-		document := map[string]any{fieldHeading: lines(s.keywords, s.heading), fieldBody: lines(s.prose, s.code...)}
+		document := map[string]any{fieldHeading: lines(s.keywords, s.heading), fieldBody: lines(s.prose, s.code...), fieldKeys: s.keys}
 		if i == 0 {
 			id = entry.Name
 			document[fieldTitle] = lines(s.keywords, s.heading, entry.Title, path.Base(entry.Name))

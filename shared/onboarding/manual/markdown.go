@@ -26,6 +26,8 @@ type section struct {
 	prose, code []string
 	// keywords has the terms of a comment "<!-- Keywords: A, B -->".
 	keywords []string
+	// keys has the names that its tables define: the code in the first column.
+	keys []string
 }
 
 // sections splits a page at its headings. The result is never empty.
@@ -58,8 +60,15 @@ func sections(source []byte) []section {
 
 func (s *section) add(node ast.Node, source []byte) {
 	switch n := node.(type) {
-	case *ast.Paragraph, *tables.TableRow:
+	case *ast.Paragraph:
 		s.prose = append(s.prose, plainText(n, source))
+	case *tables.TableRow:
+		s.prose = append(s.prose, plainText(n, source))
+		for part := range n.FirstChild().Children() {
+			if _, isCode := part.(*ast.CodeSpan); isCode {
+				s.keys = append(s.keys, strings.ToLower(plainText(part, source)))
+			}
+		}
 	case *ast.CodeBlock:
 		s.code = append(s.code, n.Value.Str(source))
 	case *ast.HTMLBlock:

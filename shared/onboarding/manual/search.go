@@ -59,15 +59,16 @@ func Search(text string) (Results, error) {
 	if err != nil {
 		return Results{}, fmt.Errorf("cannot index the manual: %w", err)
 	}
-	terms := x.terms(text[:min(len(text), maxQueryBytes)])
+	text = text[:min(len(text), maxQueryBytes)]
+	terms := x.terms(text)
 	terms = terms[:min(len(terms), maxQueryWords)]
 	for i, term := range terms {
-		terms[i], err = x.complete(term)
+		terms[i], err = x.correct(term)
 		if err != nil {
 			return Results{}, fmt.Errorf("cannot search the manual: %w", err)
 		}
 	}
-	hits, err := x.find(terms)
+	hits, err := x.find(strings.ToLower(strings.TrimSpace(text)), terms)
 	if err != nil {
 		return Results{}, fmt.Errorf("cannot search the manual: %w", err)
 	}
@@ -92,8 +93,9 @@ type hit struct {
 }
 
 // find returns the sections with any of the terms, best first. A section loses score for each term that it lacks, and
-// gains score if its heading has the terms as a phrase. Bleve's disjunction would penalize each field without a term.
-func (x *index) find(terms []string) (hits []hit, err error) {
+// gains score if its heading has the terms as a phrase, or if it defines the whole query as a key.
+// Bleve's disjunction would penalize each field without a term.
+func (x *index) find(whole string, terms []string) (hits []hit, err error) {
 	scores, matched := map[string]float64{}, map[string]float64{}
 	add := func(q query.Query, has map[string]bool) {
 		found, failure := x.Search(bleve.NewSearchRequestOptions(q, len(x.sections), 0, false))
@@ -118,25 +120,24 @@ func (x *index) find(terms []string) (hits []hit, err error) {
 	if len(terms) > 1 {
 		add(query.NewPhraseQuery(terms, fieldHeading), map[string]bool{})
 	}
+	// A query of one plain word means a topic, even if some table has that key.
+	defines := map[string]bool{}
+	if len(terms) != 1 {
+		add(&query.TermQuery{Term: whole, FieldVal: fieldKeys}, defines)
+	}
+	best := 0.0
+	for id := range scores {
+		scores[id] *= matched[id] * matched[id]
+		best = max(best, scores[id])
+	}
 	for id, score := range scores {
-		hits = append(hits, hit{id, score * matched[id] * matched[id]})
+		if defines[id] {
+			score = best // a table of keys is long, which lowers its own score
+		}
+		hits = append(hits, hit{id, score})
 	}
 	slices.SortFunc(hits, func(a, b hit) int { return cmp.Or(cmp.Compare(b.score, a.score), cmp.Compare(a.id, b.id)) })
 	return hits, err
-}
-
-// complete returns the first term of the manual that starts with prefix, which is prefix itself if the manual has it.
-func (x *index) complete(prefix string) (string, error) {
-	dictionary, err := x.FieldDictPrefix(fieldBody, []byte(prefix))
-	if err != nil {
-		return "", err
-	}
-	defer dictionary.Close()
-	first, err := dictionary.Next()
-	if first == nil {
-		return prefix, err
-	}
-	return first.Term, err
 }
 
 // bestOfPages ranks the pages by their sections, and returns the ID of each page's best section.

@@ -19,6 +19,15 @@ func mustSearch(t testing.TB, query string) []Result {
 func TestSearchRanksThePageThatIsMeant(t *testing.T) {
 	t.Parallel()
 	for query, pages := range map[string]string{
+		"secerts":                     "security/secrets",
+		"pipline syntax":              "reference/workflow",
+		"workflow syntax":             "reference/workflow",
+		"job stuck in queue":          "operate/troubleshooting",
+		"cancel in progress":          "reference/workflow",
+		"block step":                  "ci/approvals",
+		"getting started":             "start/try start/first-build",
+		"x509":                        "operate/network",
+		"kamal accessories":           "delivery/data",
 		"cache":                       "ci/caches",
 		"Caching":                     "ci/caches",
 		"tool cache":                  "ci/tool-caches",
@@ -74,6 +83,19 @@ func TestSearchRanksThePageThatIsMeant(t *testing.T) {
 			t.Errorf("%s: want %s first, got %v", query, pages, names)
 		}
 
+	}
+}
+
+func TestSearchFindsTheDefinitionOfAKey(t *testing.T) {
+	t.Parallel()
+	for key, page := range map[string]string{
+		"store.withhold_keys": "reference/configuration", "if": "reference/workflow", "max_parallel": "reference/workflow",
+	} {
+		results := mustSearch(t, key)
+		top := results[:min(len(results), 3)]
+		if !slices.ContainsFunc(top, func(r Result) bool { return strings.HasPrefix(r.Name, page) }) {
+			t.Errorf("%s: want %s among the first three, got %+v", key, page, top)
+		}
 	}
 }
 

@@ -22,7 +22,7 @@ const minWidth, maxWidth = 40, 100
 
 // Command returns `slipway docs`.
 func Command(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "docs [WORDS...]",
 		Short: "Search and read the manual",
 		Long: `Search the manual for WORDS, and list the ten best pages. With the name of a page instead,
@@ -34,6 +34,7 @@ gets the page's Markdown. The web UI has the same pages under /docs.`,
 		Example: `  slipway docs restore backup
   slipway docs ci/caches
   slipway docs operate/runbooks#rotate-the-ca
+  slipway docs -- --ca-file
   slipway docs changelog`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -46,6 +47,10 @@ gets the page's Markdown. The web UI has the same pages under /docs.`,
 			return search(env, strings.Join(args, " "))
 		},
 	}
+	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
+		return cli.Usagef("%v; to search for a flag, put -- before it", err)
+	})
+	return cmd
 }
 
 func printPage(env *cli.Env, reference string) error {
