@@ -8,7 +8,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -75,10 +74,8 @@ func TestE2EBuildWithLFS(t *testing.T) {
 	t.Cleanup(func() { f.stop() }) // which stops the engines
 	const picture = "picture\n"
 	oid := fmt.Sprintf("%x", sha256.Sum256([]byte(picture)))
-	code := f.newRepo(map[string]string{
-		".gitattributes": "*.png filter=lfs -text\n",
-		"logo.png":       fmt.Sprintf("version https://git-lfs.github.com/spec/v1\noid sha256:%s\nsize %d\n", oid, len(picture)),
-	})
+	pointer := fmt.Sprintf("version https://git-lfs.github.com/spec/v1\noid sha256:%s\nsize %d\n", oid, len(picture))
+	code := f.newRepo(map[string]string{".gitattributes": "*.png filter=lfs -text\n", "logo.png": pointer})
 	code.write(map[string]string{filepath.Join(".git/lfs/objects", oid[:2], oid[2:4], oid): picture})
 	r := f.wait(f.startBuild(code, "FROM scratch\nCOPY logo.png /\n", `
 - { id: fetched, build: { push: "registry.slipway.internal/default/fetched:1" } }
@@ -99,9 +96,7 @@ func TestE2EBuildWithLFS(t *testing.T) {
 		t.Errorf("an upload should have the content from the repository's store: %s", res)
 	}
 
-	if err := os.RemoveAll(filepath.Join(code.dir, ".git/lfs/objects")); err != nil {
-		t.Fatal(err)
-	}
+	code.write(map[string]string{"logo.png": strings.Replace(pointer, oid, strings.Repeat("0", len(oid)), 1)})
 	for _, args := range [][]string{{"run", "--local", "--follow"}, {"up"}} {
 		res := f.in(code.dir, args...)
 		if res.code == 0 || !strings.Contains(res.String(), "`git lfs pull` in your work tree") {
