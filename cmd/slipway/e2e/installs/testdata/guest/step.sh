@@ -5,7 +5,7 @@ workflow 'image: "slipway-test/busybox:latest", resources: { memory: 128Mi, pids
 test "\$(ulimit -n)" -gt 1024
 $pause
 sh -c '$eat_memory; echo "exit code \$?"' | grep 'exit code 137'
-sh -c '$eat_processes' 2>&1 | grep "can't fork"
+(sh -c '$eat_processes' 2>&1 || true) | grep "can't fork"
 END
 run=$(slipway run -f workflow.yaml -o name)
 eventually paused
