@@ -119,8 +119,12 @@ func (interceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) conne
 }
 
 func (c *Client) setHeaders(h interface{ Set(key, value string) }) {
-	if c.cfg.Token != "" {
-		h.Set("Authorization", "Bearer "+c.cfg.Token)
+	token := c.cfg.Token
+	if c.cfg.CurrentToken != nil {
+		token = cmp.Or(c.cfg.CurrentToken(), token)
+	}
+	if token != "" {
+		h.Set("Authorization", "Bearer "+token)
 	}
 	if s := c.seen.text(); s != "" {
 		h.Set(headerSeen, s)

@@ -28,6 +28,8 @@ type Config struct {
 	// one must be up. The first is asked first. The addresses that members advertise are used only while these fail.
 	Servers []string
 	Token   string
+	// CurrentToken, if set, is called for each request. Unless its result is empty, the result replaces Token.
+	CurrentToken func() string
 	// CAFile is a PEM file of CA certificates used to verify the members. If empty, the system's are used.
 	CAFile string
 	// OnlyServers restricts the client to Servers. Set it if the members' advertised URLs are unreachable.

@@ -30,7 +30,15 @@ func (env *Env) Client() (*slipway.Client, error) {
 func Dial(e Endpoint) (*slipway.Client, error) { return slipway.New(e.clientConfig()) }
 
 func (e Endpoint) clientConfig() slipway.Config {
-	return slipway.Config{Servers: e.Servers, Members: e.members, Token: e.Token, CAFile: e.CAFile, Origin: e.Origin}
+	config := slipway.Config{Servers: e.Servers, Members: e.members, Token: e.Token, CAFile: e.CAFile, Origin: e.Origin}
+	if e.tokenFile != "" {
+		// A rotation of the CA replaces the token in a coordinator's file while commands are running.
+		config.CurrentToken = func() string {
+			token, _ := ReadToken(e.tokenFile) // after an error, the client uses the token that was read first
+			return token
+		}
+	}
+	return config
 }
 
 // Remember writes the members that the client has learned of into the context

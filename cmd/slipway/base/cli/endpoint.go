@@ -19,6 +19,8 @@ type Endpoint struct {
 	CAFile  string // empty: the system's
 	Origin  string // where it was found, for error texts
 	context string // the context it came from, or empty
+	// tokenFile is the context's file from which Token was read, or empty.
+	tokenFile string
 }
 
 // Servers splits a list of URLs.
@@ -149,11 +151,11 @@ func (env *Env) fromContext(file ContextFile, name string) (Endpoint, error) {
 		if err != nil {
 			return Endpoint{}, err
 		}
-		e.Token = token
+		e.Token, e.tokenFile = token, ctx.TokenFile
 	}
 	// Who names a context means its token too: that of the variable is another server's.
 	if t := os.Getenv("SLIPWAY_TOKEN"); t != "" && (env.Context == "" || e.Token == "") {
-		e.Token = t
+		e.Token, e.tokenFile = t, ""
 	}
 	return e, nil
 }

@@ -78,12 +78,6 @@ func rotate(ctx context.Context, env *cli.Env, req *pb.RotateKeysRequest) error 
 	said := ""
 	for {
 		res, err := cl.GetCluster(ctx, &pb.GetClusterRequest{})
-		if ci.KindOf(err) == ci.Unauthenticated {
-			// The rotation may have replaced the token in the context's token file.
-			if cl, err = service(env); err == nil {
-				res, err = cl.GetCluster(ctx, &pb.GetClusterRequest{})
-			}
-		}
 		if ci.KindOf(err) == ci.Unauthenticated && req.GetWhat() == "ca" {
 			return ci.Errorf(ci.Unauthenticated, "the rotation continues, but it has replaced the first admin token: "+
 				"take the new token from the file `token` in a coordinator's data directory, and follow with `slipway cluster status`")
