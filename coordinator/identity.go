@@ -20,8 +20,10 @@ func (c *coordinator) sharedCredentials(role pki.Role) (join.Kit, error) {
 	cfg := c.cfg
 	revision, key, other := c.keys.Get()
 	k := join.Kit{GossipKey: key, OtherKey: other, Keys: revision, Store: cfg.storeFor(role)}
+	// A new coordinator must reach each listed coordinator. After a recovery, gossip still has the lost ones for a while.
+	members := append(c.node.Others(), c.identity.NodeID)
 	for _, m := range c.gossip.Members() {
-		if m.Meta.Role == string(pki.RoleCoordinator) {
+		if m.Meta.Role == string(pki.RoleCoordinator) && (role != pki.RoleCoordinator || slices.Contains(members, m.Meta.NodeID)) {
 			k.Seeds = append(k.Seeds, m.Addr)
 			k.Coordinators = append(k.Coordinators, join.Address{NodeID: m.Meta.NodeID, Address: m.Meta.NodeAddr, Zone: m.Meta.Zone})
 		}
