@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/slipway-ci/slipway/coordinator/state"
+	"github.com/slipway-ci/slipway/shared/ci"
 )
 
 // applyingNode commits each command immediately.
@@ -24,7 +25,7 @@ func TestFoundersCreateOneFirstToken(t *testing.T) {
 	store := state.New()
 	founder := Starter{Node: &applyingNode{store: store}, Store: store}
 	for range 3 { // none has seen the others' token yet
-		if err := founder.createToken(t.Context(), "abc123"); err != nil {
+		if err := founder.createToken(t.Context(), ci.System, "abc123"); err != nil {
 			t.Fatal(err)
 		}
 	}
